@@ -61,6 +61,7 @@ mod tests;
 pub use api::broker_configs_page;
 pub use broker::{Broker, BrokerParts, BrokerStartError};
 pub use options::{
-    BrokerOptions, ConsumerGroupOptions, EdgeOptions, LISTENER_DEFAULT, ListenerOptions,
+    ADMIN_LISTEN_CONFIG, BrokerOptions, ConsumerGroupOptions, EdgeOptions, LISTENER_DEFAULT,
+    ListenerOptions,
 };
 pub use session::{BrokerEnd, JobSession};

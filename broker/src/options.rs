@@ -14,6 +14,9 @@ use crate::limits;
 /// The name of the first listener: Kafka's for one without TLS and authentication.
 pub const LISTENER_DEFAULT: &str = "PLAINTEXT";
 
+/// The name of the broker config that shows [`BrokerOptions::admin`].
+pub const ADMIN_LISTEN_CONFIG: &str = "ottla.admin.listen";
+
 /// A broker's settings.
 #[derive(Clone, Debug)]
 pub struct BrokerOptions {
@@ -22,6 +25,8 @@ pub struct BrokerOptions {
     pub listeners: Vec<ListenerOptions>,
     /// The address for the other nodes of the cluster.
     pub internal: HostPort,
+    /// The address of the node's admin listener, which tools may look up.
+    pub admin: Option<SocketAddr>,
     /// The broker's id, as clients see it.
     pub node_id: BrokerId,
     /// The zone it runs in.
@@ -188,6 +193,7 @@ impl Default for BrokerOptions {
         Self {
             listeners: vec![ListenerOptions::default()],
             internal: HostPort::default(),
+            admin: None,
             node_id: BrokerId(1),
             az: Az::default(),
             client_zones: ClientZones::default(),

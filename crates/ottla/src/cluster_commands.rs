@@ -8,13 +8,13 @@ use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use ottla::{BrokerReport, ClusterReport, ControllerReport};
 use ottla_env::delay;
-use ottla_model::HostPort;
 use serde::Serialize;
 use tokio::time::Instant;
 
+use crate::change::Change;
 use crate::exit::{Failure, NOT_FOUND, TIMED_OUT, UNHEALTHY};
 use crate::learner_command::{AddLearnerArgs, run_add_learner};
-use crate::node_client::AdminArgs;
+use crate::node_address::NodeArgs;
 use crate::output::{OutputFormat, confirm, print, print_json, table};
 use crate::storage_commands::{CostArgs, run_cost};
 
@@ -23,16 +23,6 @@ const HEALTH_PAUSE: Duration = Duration::from_millis(250);
 
 /// Entries that a voter may lack while it keeps up: those in flight under load.
 const MISSING_ENTRIES_MAX: u64 = 10_000;
-
-/// The node that is asked, and the form of the answer.
-#[derive(Clone, Debug, Args)]
-pub struct NodeArgs {
-    #[command(flatten)]
-    admin: AdminArgs,
-    /// The form of the output.
-    #[arg(short, long, value_enum, default_value_t = OutputFormat::Table)]
-    output: OutputFormat,
-}
 
 /// The commands about the cluster.
 #[derive(Debug, Subcommand)]
@@ -92,12 +82,7 @@ pub struct MemberArgs {
     /// The controller's Raft id, from `ottla quorum status`.
     raft_id: u64,
     #[command(flatten)]
-    admin: AdminArgs,
-}
-
-/// Parses the address of a listener.
-pub fn address(text: &str) -> Result<HostPort, &'static str> {
-    text.parse().map_err(|_| "expected a host and a port such as 10.0.0.1:9094")
+    node: NodeArgs,
 }
 
 /// Waits for the answer of a node.
@@ -107,7 +92,7 @@ pub fn block_on<T>(answer: impl Future<Output = Result<T, Failure>>) -> Result<T
 }
 
 fn report_of(node: &NodeArgs) -> Result<ClusterReport, Failure> {
-    block_on(node.admin.client().cluster())
+    block_on(node.address.cluster())
 }
 
 /// Runs a command about the cluster.
@@ -157,8 +142,8 @@ pub fn run_quorum(command: &QuorumCommand) -> Result<(), Failure> {
         QuorumCommand::AddLearner(args) => return run_add_learner(args),
         QuorumCommand::Promote(member) => ("promote", member),
         QuorumCommand::Remove { member, dry_run: true, .. } => {
-            let report = block_on(member.admin.client().cluster())?;
-            return print(&without_controller(&report, member.raft_id)?);
+            let message = without_controller(&report_of(&member.node)?, member.raft_id)?;
+            return Change::dry_run("remove", member.raft_id, message).print(member.node.output);
         }
         QuorumCommand::Remove { member, yes, .. } => {
             if !yes {
@@ -170,9 +155,11 @@ pub fn run_quorum(command: &QuorumCommand) -> Result<(), Failure> {
         }
         QuorumCommand::TransferLeader(member) => ("transfer-leader", member),
     };
-    let order = format!("quorum/{order}/{}", member.raft_id);
-    block_on(member.admin.client().order(&order))?;
-    print("done\n")
+    let MemberArgs { raft_id, node } = member;
+    block_on(async {
+        node.address.admin().await?.order(&format!("quorum/{order}/{raft_id}")).await
+    })?;
+    Change::done(order, raft_id).print(node.output)
 }
 
 /// Says how many controllers vote without one of them.
@@ -185,14 +172,14 @@ fn without_controller(report: &ClusterReport, raft_id: u64) -> Result<String, Fa
     }
     let voters = others.iter().filter(|one| one.role != "learner").count();
     let spare = voters.saturating_sub(1) / 2;
-    Ok(format!("{voters} controllers would vote, and {spare} could fail; nothing was changed\n"))
+    Ok(format!("{voters} controllers would vote, and {spare} could fail; nothing was changed"))
 }
 
 fn check_health(node: &NodeArgs, wait: Option<Duration>) -> Result<(), Failure> {
     let problems = block_on(async {
-        let (client, began) = (node.admin.client(), Instant::now());
+        let began = Instant::now();
         loop {
-            let problems = match client.cluster().await {
+            let problems = match node.address.cluster().await {
                 Ok(report) => problems_of(&report),
                 Err(failure) => vec![failure.to_string()],
             };
@@ -364,7 +351,7 @@ mod tests {
     #[test]
     fn a_removal_leaves_the_other_voters() {
         let mut report = report();
-        let text = "2 controllers would vote, and 0 could fail; nothing was changed\n";
+        let text = "2 controllers would vote, and 0 could fail; nothing was changed";
         assert_eq!(without_controller(&report, 1_001).unwrap(), text);
         report.controllers[1].role = "learner".to_owned();
         assert_eq!(without_controller(&report, 1_002).unwrap(), text);

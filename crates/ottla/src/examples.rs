@@ -64,10 +64,7 @@ const EXAMPLES: &[(&str, &[&str])] = &[
         ],
     ),
     ("ottla group", &["ottla group list", "ottla group lag billing"]),
-    (
-        "ottla group list",
-        &["ottla group list", "ottla group list -o json --bootstrap 10.0.0.1:9092"],
-    ),
+    ("ottla group list", &["ottla group list", "ottla group list -o json --admin 10.0.0.1:9094"]),
     (
         "ottla group describe",
         &["ottla group describe billing", "ottla group describe billing -o json"],
@@ -82,7 +79,10 @@ const EXAMPLES: &[(&str, &[&str])] = &[
         &["ottla cluster status", "ottla cluster status --admin 10.0.0.1:9094"],
     ),
     ("ottla cluster nodes", &["ottla cluster nodes", "ottla cluster nodes -o json"]),
-    ("ottla cluster zones", &["ottla cluster zones", "ottla cluster zones --admin 10.0.0.1:9094"]),
+    (
+        "ottla cluster zones",
+        &["ottla cluster zones", "ottla cluster zones --bootstrap 10.0.0.11:9092"],
+    ),
     (
         "ottla cluster health",
         &[

@@ -42,6 +42,11 @@ impl Failure {
         Self { code, ..self }
     }
 
+    /// The same with what to do about it.
+    pub fn with_advice(self, advice: &str) -> Self {
+        Self { text: format!("{}; {advice}", self.text), ..self }
+    }
+
     /// Writes the errors to standard error and returns the exit code.
     pub fn report(self) -> ExitCode {
         for line in self.text.lines() {

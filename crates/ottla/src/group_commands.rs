@@ -13,14 +13,14 @@ use kafka_protocol::messages::{
     ListGroupsRequest, MetadataRequest, OffsetFetchRequest,
 };
 use kafka_protocol::protocol::{Decodable, StrBytes};
-use ottla_model::HostPort;
 use serde::Serialize;
 
 use crate::cluster_commands::block_on;
 use crate::exit::{Failure, NOT_FOUND};
-use crate::kafka_client::{KafkaClient, error_text};
+use crate::kafka_client::{KafkaClient, error_text, host_port};
+use crate::node_address::{NodeAddress, NodeArgs};
 use crate::output::{OutputFormat, print_json, print_rows};
-use crate::topic_requests::{BootstrapArgs, LATEST, METADATA_VERSION, offsets};
+use crate::topic_requests::{LATEST, METADATA_VERSION, offsets};
 
 /// The versions of the requests.
 mod version {
@@ -42,30 +42,21 @@ pub enum GroupCommand {
     /// List all groups.
     List {
         #[command(flatten)]
-        brokers: BootstrapArgs,
-        /// The form of the output.
-        #[arg(short, long, value_enum, default_value_t = OutputFormat::Table)]
-        output: OutputFormat,
+        node: NodeArgs,
     },
     /// Show the members of a group with their partitions.
     Describe {
         /// Its id.
         group: String,
         #[command(flatten)]
-        brokers: BootstrapArgs,
-        /// The form of the output.
-        #[arg(short, long, value_enum, default_value_t = OutputFormat::Table)]
-        output: OutputFormat,
+        node: NodeArgs,
     },
     /// Show how many records a group has not consumed yet, by partition.
     Lag {
         /// Its id.
         group: String,
         #[command(flatten)]
-        brokers: BootstrapArgs,
-        /// The form of the output.
-        #[arg(short, long, value_enum, default_value_t = OutputFormat::Table)]
-        output: OutputFormat,
+        node: NodeArgs,
     },
 }
 
@@ -105,8 +96,8 @@ struct PartitionLag {
 /// Runs a command about groups.
 pub fn run_group(command: &GroupCommand) -> Result<(), Failure> {
     match command {
-        GroupCommand::List { brokers, output } => {
-            let groups = block_on(list(brokers))?;
+        GroupCommand::List { node: NodeArgs { address, output } } => {
+            let groups = block_on(list(address))?;
             if *output == OutputFormat::Json {
                 return print_json("Group", &groups);
             }
@@ -116,8 +107,8 @@ pub fn run_group(command: &GroupCommand) -> Result<(), Failure> {
             };
             print_rows(["GROUP", "STATE", "TYPE", ">COORDINATOR"], groups.iter().map(row))
         }
-        GroupCommand::Describe { group, brokers, output } => {
-            let members = block_on(describe(brokers, group))?;
+        GroupCommand::Describe { group, node: NodeArgs { address, output } } => {
+            let members = block_on(describe(address, group))?;
             if *output == OutputFormat::Json {
                 return print_json("Member", &members);
             }
@@ -132,8 +123,8 @@ pub fn run_group(command: &GroupCommand) -> Result<(), Failure> {
             };
             print_rows(["MEMBER", "CLIENT", "HOST", "PARTITIONS"], members.iter().map(row))
         }
-        GroupCommand::Lag { group, brokers, output } => {
-            let partitions = block_on(lag(brokers, group))?;
+        GroupCommand::Lag { group, node: NodeArgs { address, output } } => {
+            let partitions = block_on(lag(address, group))?;
             if *output == OutputFormat::Json {
                 return print_json("PartitionLag", &partitions);
             }
@@ -149,9 +140,9 @@ pub fn run_group(command: &GroupCommand) -> Result<(), Failure> {
 }
 
 /// Asks every broker for the groups that it coordinates.
-async fn list(brokers: &BootstrapArgs) -> Result<Vec<GroupRow>, Failure> {
+async fn list(address: &NodeAddress) -> Result<Vec<GroupRow>, Failure> {
     let request = MetadataRequest::default().with_topics(Some(Vec::new()));
-    let metadata = brokers.connect().await?.call(METADATA_VERSION, &request).await;
+    let metadata = address.broker().await?.call(METADATA_VERSION, &request).await;
     let mut listed = Vec::new();
     for broker in metadata?.brokers {
         let mut client = connect(&broker.host, broker.port).await?;
@@ -170,10 +161,10 @@ async fn list(brokers: &BootstrapArgs) -> Result<Vec<GroupRow>, Failure> {
     Ok(listed)
 }
 
-async fn describe(brokers: &BootstrapArgs, group: &str) -> Result<Vec<DescribedMember>, Failure> {
+async fn describe(address: &NodeAddress, group: &str) -> Result<Vec<DescribedMember>, Failure> {
     let key = StrBytes::from_string(group.to_owned());
     let request = FindCoordinatorRequest::default().with_key(key.clone());
-    let found = brokers.connect().await?.call(version::FIND_COORDINATOR, &request).await?;
+    let found = address.broker().await?.call(version::FIND_COORDINATOR, &request).await?;
     check(group, found.error_code, found.error_message.as_deref())?;
 
     let mut coordinator = connect(&found.host, found.port).await?;
@@ -240,8 +231,8 @@ fn partitions(mut assignment: Bytes) -> BTreeMap<String, Vec<i32>> {
     by_topic.map(|of_topic| (of_topic.topic.to_string(), of_topic.partitions)).collect()
 }
 
-async fn lag(brokers: &BootstrapArgs, group: &str) -> Result<Vec<PartitionLag>, Failure> {
-    let mut client = brokers.connect().await?;
+async fn lag(address: &NodeAddress, group: &str) -> Result<Vec<PartitionLag>, Failure> {
+    let mut client = address.broker().await?;
     let wanted = OffsetFetchRequestGroup::default()
         .with_group_id(GroupId(StrBytes::from_string(group.to_owned())))
         .with_topics(None);
@@ -276,9 +267,7 @@ async fn lag(brokers: &BootstrapArgs, group: &str) -> Result<Vec<PartitionLag>, 
 }
 
 async fn connect(host: &str, port: i32) -> Result<KafkaClient, Failure> {
-    let port = u16::try_from(port).map_err(|_| Failure::new(format!("{host} has port {port}")))?;
-    let broker = HostPort { host: host.into(), port };
-    KafkaClient::connect(&[broker]).await
+    KafkaClient::connect(&[host_port(host, port)?]).await
 }
 
 /// Fails when the code is that of an error.

@@ -15,6 +15,9 @@ use tokio::time::timeout;
 
 use crate::exit::{Failure, TIMED_OUT};
 
+/// The time for a connection. A machine that is gone refuses none, and the next broker is tried.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+
 /// The time for a response: a request may wait for the election of a controller.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -35,11 +38,12 @@ impl KafkaClient {
     /// # Errors
     /// One line with the reason of the last one.
     pub async fn connect(brokers: &[HostPort]) -> Result<Self, Failure> {
-        let mut reason = "no broker is named".to_owned();
+        let mut reason = "there is no broker".to_owned();
         for broker in brokers {
-            match net::connect_host(&broker.host, broker.port).await {
-                Ok(socket) => return Ok(Self { broker: broker.clone(), socket, last: 0 }),
-                Err(error) => reason = format!("cannot connect to {broker}: {error}"),
+            match timeout(CONNECT_TIMEOUT, net::connect_host(&broker.host, broker.port)).await {
+                Ok(Ok(socket)) => return Ok(Self { broker: broker.clone(), socket, last: 0 }),
+                Ok(Err(error)) => reason = format!("cannot connect to {broker}: {error}"),
+                Err(_) => reason = format!("cannot connect to {broker} in {CONNECT_TIMEOUT:?}"),
             }
         }
         Err(Failure::new(reason))
@@ -105,6 +109,15 @@ pub fn error_text(code: i16, message: Option<&str>) -> Option<String> {
     let known = ResponseError::try_from_code(code).map(|error| error.to_string());
     let known = known.unwrap_or_else(|| format!("error {code}"));
     Some(message.filter(|message| !message.is_empty()).map_or(known, str::to_owned))
+}
+
+/// The address of a broker, as a response has it.
+///
+/// # Errors
+/// When the number is no port.
+pub fn host_port(host: &str, port: i32) -> Result<HostPort, Failure> {
+    let port = u16::try_from(port).map_err(|_| Failure::new(format!("{host} has port {port}")))?;
+    Ok(HostPort::new(host, port))
 }
 
 /// A topic name as messages hold it.

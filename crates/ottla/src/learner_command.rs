@@ -15,8 +15,8 @@ use tokio::time::Instant;
 
 use crate::cluster_commands::block_on;
 use crate::exit::{Failure, TIMED_OUT};
-use crate::node_client::AdminArgs;
-use crate::output::{print, print_error};
+use crate::node_address::NodeArgs;
+use crate::output::{OutputFormat, print, print_error, print_json};
 
 /// The pause between two looks at a controller that joins.
 const JOIN_PAUSE: Duration = Duration::from_millis(250);
@@ -31,18 +31,29 @@ pub struct AddLearnerArgs {
     #[arg(long, value_name = "SECONDS", default_value_t = 60)]
     wait: u64,
     #[command(flatten)]
-    admin: AdminArgs,
+    node: NodeArgs,
 }
 
 /// Waits until a controller has joined as a learner and may vote.
 pub fn run_add_learner(args: &AddLearnerArgs) -> Result<(), Failure> {
-    print(&block_on(until_joined(args))?)
+    let (controller, joined) = (&args.controller, block_on(until_joined(args))?);
+    let raft_id = &joined.raft_id;
+    match args.node.output {
+        OutputFormat::Json => print_json("Controller", &[joined]),
+        OutputFormat::Table if joined.role == "learner" => print(&format!(
+            "controller {controller} is a learner. It votes after:\n  ottla quorum promote {raft_id}\n"
+        )),
+        OutputFormat::Table => print(&format!(
+            "controller {controller} votes already, as {raft_id}. With a new disk it has another Raft id: start \
+             it, and ask again\n"
+        )),
+    }
 }
 
-/// Returns the result for people.
-async fn until_joined(args: &AddLearnerArgs) -> Result<String, Failure> {
-    let AddLearnerArgs { controller, wait, admin } = args;
-    let (client, began) = (admin.client(), Instant::now());
+/// Returns the controller, once it may vote or does.
+async fn until_joined(args: &AddLearnerArgs) -> Result<ControllerReport, Failure> {
+    let AddLearnerArgs { controller, wait, node } = args;
+    let (client, began) = (node.address.admin().await?, Instant::now());
     let report = client.cluster().await?;
     let mut progress = LearnerProgress::of(controller, &report);
     if progress == LearnerProgress::Absent {
@@ -51,18 +62,7 @@ async fn until_joined(args: &AddLearnerArgs) -> Result<String, Failure> {
     }
     loop {
         let problem = match progress {
-            LearnerProgress::Ready(raft_id) => {
-                return Ok(format!(
-                    "controller {controller} is a learner. It votes after:\n  \
-                     ottla quorum promote {raft_id}\n"
-                ));
-            }
-            LearnerProgress::Votes(raft_id) => {
-                return Ok(format!(
-                    "controller {controller} votes already, as {raft_id}. With a new disk it has another Raft id: start \
-                     it, and ask again\n"
-                ));
-            }
+            LearnerProgress::Joined(member) => return Ok(member),
             LearnerProgress::Behind => "has joined, and lacks entries",
             LearnerProgress::Absent => "has not joined",
         };
@@ -85,10 +85,8 @@ enum LearnerProgress {
     Absent,
     /// It is a learner that lacks too many entries to vote.
     Behind,
-    /// It is a learner that may vote. With its Raft id.
-    Ready(String),
-    /// It votes. With its Raft id.
-    Votes(String),
+    /// It is a learner that may vote, or a voter.
+    Joined(ControllerReport),
 }
 
 impl LearnerProgress {
@@ -98,12 +96,12 @@ impl LearnerProgress {
         let members: Vec<&ControllerReport> =
             members.filter(|one| one.node == Some(new.node_id) && one.address == address).collect();
         // A node that lost its disk is a voter as well, until the learner is promoted.
-        let Some(learner) = members.iter().find(|member| member.role == "learner") else {
-            let voter = members.first().map(|voter| Self::Votes(voter.raft_id.clone()));
+        let Some(&learner) = members.iter().find(|member| member.role == "learner") else {
+            let voter = members.first().map(|&voter| Self::Joined(voter.clone()));
             return voter.unwrap_or(Self::Absent);
         };
         let may_vote = learner.missing_entries.is_some_and(|missing| missing <= PROMOTED_LAG_MAX);
-        if may_vote { Self::Ready(learner.raft_id.clone()) } else { Self::Behind }
+        if may_vote { Self::Joined(learner.clone()) } else { Self::Behind }
     }
 }
 
@@ -149,10 +147,10 @@ mod tests {
         let new: ListedController = "4@10.0.0.4:9093".parse().unwrap();
         let (leader, voter) = (member(1, "leader", Some(0)), member(4, "voter", Some(0)));
         let learner = |missing| member(4, "learner", missing);
-        let ready = LearnerProgress::Ready("learner-4".to_owned());
+        let ready = LearnerProgress::Joined(learner(Some(PROMOTED_LAG_MAX)));
         for (members, expected) in [
             (vec![], LearnerProgress::Absent),
-            (vec![voter.clone()], LearnerProgress::Votes("voter-4".to_owned())),
+            (vec![voter.clone()], LearnerProgress::Joined(voter.clone())),
             (vec![learner(None)], LearnerProgress::Behind),
             (vec![learner(Some(PROMOTED_LAG_MAX + 1))], LearnerProgress::Behind),
             (vec![voter, learner(Some(PROMOTED_LAG_MAX))], ready),

@@ -9,6 +9,7 @@
 //! line and has an exit code ([`exit`]). [`cli`] defines the commands, [`examples`] begins their help.
 
 mod bucket_settings;
+mod change;
 mod cli;
 mod cluster_commands;
 mod commands;
@@ -19,6 +20,7 @@ mod group_commands;
 mod kafka_client;
 mod learner_command;
 mod new_cluster_command;
+mod node_address;
 mod node_client;
 mod node_commands;
 mod object_store_check;

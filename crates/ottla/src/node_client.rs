@@ -2,14 +2,12 @@
 
 use std::time::Duration;
 
-use clap::Args;
 use ottla::{COMMAND_HEADER, ClusterReport};
 use ottla_env::net;
 use ottla_model::HostPort;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
-use crate::cluster_commands::address;
 use crate::exit::{Failure, NOT_FOUND, TIMED_OUT};
 
 /// The time for an answer: a node may have to wait for an election.
@@ -17,28 +15,6 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The longest answer. A report of a thousand nodes has a quarter of a megabyte.
 const ANSWER_BYTES_MAX: u64 = 16 << 20;
-
-/// The node that a command asks.
-#[derive(Clone, Debug, Args)]
-pub struct AdminArgs {
-    /// The admin listener of any node of the cluster.
-    #[arg(
-        long,
-        value_name = "HOST:PORT",
-        env = "OTTLA_ADMIN",
-        hide_env_values = true,
-        default_value = "127.0.0.1:9094",
-        value_parser = address
-    )]
-    admin: HostPort,
-}
-
-impl AdminArgs {
-    /// The way to the node.
-    pub fn client(&self) -> NodeClient {
-        NodeClient(self.admin.clone())
-    }
-}
 
 /// A node, by the address of its admin listener.
 #[derive(Clone, Debug)]

@@ -9,11 +9,13 @@ use ottla_env::delay;
 use ottla_model::HostPort;
 use tokio::time::timeout;
 
+use crate::change::Change;
 use crate::cluster_commands::block_on;
 use crate::exit::{Failure, NOT_FOUND, TIMED_OUT};
 use crate::kafka_client::KafkaClient;
-use crate::node_client::{AdminArgs, NodeClient};
-use crate::output::{confirm, print};
+use crate::node_address::NodeArgs;
+use crate::node_client::NodeClient;
+use crate::output::confirm;
 use crate::topic_requests::METADATA_VERSION;
 
 /// The pause between two looks at a broker that drains.
@@ -60,17 +62,14 @@ pub struct BrokerArgs {
     /// The broker's node id, from `ottla cluster nodes`.
     node: i32,
     #[command(flatten)]
-    admin: AdminArgs,
+    asked: NodeArgs,
 }
 
 /// Runs a command about a broker.
 pub fn run_node(command: &NodeCommand) -> Result<(), Failure> {
     let (order, broker, wait) = match command {
-        NodeCommand::Drain { broker, dry_run: true, .. }
-        | NodeCommand::Forget { broker, dry_run: true, .. } => {
-            let report = block_on(broker.admin.client().cluster())?;
-            return print(&without_broker(&report, broker.node)?);
-        }
+        NodeCommand::Drain { broker, dry_run: true, .. } => return dry_run("drain", broker),
+        NodeCommand::Forget { broker, dry_run: true, .. } => return dry_run("forget", broker),
         NodeCommand::Drain { broker, wait, .. } => ("drain", broker, *wait),
         NodeCommand::Undrain(broker) => ("undrain", broker, None),
         NodeCommand::Forget { broker, yes, .. } => {
@@ -83,7 +82,7 @@ pub fn run_node(command: &NodeCommand) -> Result<(), Failure> {
         }
     };
     block_on(async {
-        let node = broker.admin.client();
+        let node = broker.asked.address.admin().await?;
         node.order(&format!("nodes/{order}/{}", broker.node)).await?;
         let Some(wait) = wait.map(Duration::from_secs) else { return Ok(()) };
         let sent_away = timeout(wait, until_drained(&node, broker.node)).await;
@@ -92,7 +91,12 @@ pub fn run_node(command: &NodeCommand) -> Result<(), Failure> {
             Err(Failure::new(format!("broker {}: {reason}", broker.node)).with_code(TIMED_OUT))
         })
     })?;
-    print("done\n")
+    Change::done(order, broker.node).print(broker.asked.output)
+}
+
+fn dry_run(order: &'static str, BrokerArgs { node, asked }: &BrokerArgs) -> Result<(), Failure> {
+    let message = without_broker(&block_on(asked.address.cluster())?, *node)?;
+    Change::dry_run(order, node, message).print(asked.output)
 }
 
 /// Says how many brokers serve clients without one of them.
@@ -104,7 +108,7 @@ fn without_broker(report: &ClusterReport, node: i32) -> Result<String, Failure> 
     let near = others.clone().filter(|one| one.zone == broker.zone).count();
     let others = others.count();
     Ok(format!(
-        "{others} other brokers serve clients, {near} of them in its zone; nothing was changed\n"
+        "{others} other brokers serve clients, {near} of them in its zone; nothing was changed"
     ))
 }
 

@@ -23,8 +23,9 @@ use tokio::time::timeout;
 
 use crate::exit::Failure;
 use crate::kafka_client::{KafkaClient, topic_name};
+use crate::node_address::NodeAddress;
 use crate::output::{OutputFormat, print_bytes};
-use crate::topic_requests::{BootstrapArgs, EARLIEST, LATEST, check, leaders, offsets};
+use crate::topic_requests::{EARLIEST, LATEST, check, leaders, offsets};
 
 /// The versions of the requests, all with topics by name.
 mod version {
@@ -58,7 +59,7 @@ pub struct ProduceArgs {
     #[arg(short, long, value_name = "TEXT")]
     key_separator: Option<String>,
     #[command(flatten)]
-    brokers: BootstrapArgs,
+    address: NodeAddress,
 }
 
 /// What `ottla topic consume` reads.
@@ -79,7 +80,7 @@ pub struct ConsumeArgs {
     #[arg(short, long)]
     exit: bool,
     #[command(flatten)]
-    brokers: BootstrapArgs,
+    address: NodeAddress,
     /// The form of the output: the values as they are, or an object for each record.
     #[arg(short, long, value_enum, default_value_t = OutputFormat::Table)]
     output: OutputFormat,
@@ -118,7 +119,7 @@ struct JsonRecord {
 
 /// Writes the lines of standard input, each as a record, up to its end.
 pub async fn produce(args: &ProduceArgs) -> Result<(), Failure> {
-    let mut client = args.brokers.connect().await?;
+    let mut client = args.address.broker().await?;
     let partitions = leaders(&mut client, &args.name).await?.len();
     let mut lines = lines_of_stdin()?;
     let (mut stored, mut turn) = (0_usize, 0_usize);
@@ -245,7 +246,7 @@ async fn store(
 
 /// Prints the records of a topic.
 pub async fn consume(args: &ConsumeArgs) -> Result<(), Failure> {
-    let mut client = args.brokers.connect().await?;
+    let mut client = args.address.broker().await?;
     let mut partitions = leaders(&mut client, &args.name).await?;
     partitions.retain(|partition, _| args.partition.is_none_or(|wanted| wanted == *partition));
     if partitions.is_empty() {

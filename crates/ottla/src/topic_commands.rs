@@ -8,16 +8,16 @@ use kafka_protocol::messages::{CreateTopicsRequest, DeleteTopicsRequest, Metadat
 use kafka_protocol::protocol::StrBytes;
 use serde::Serialize;
 
+use crate::change::Change;
 use crate::cli::SettingArgs;
 use crate::cluster_commands::block_on;
 use crate::exit::Failure;
 use crate::kafka_client::topic_name;
-use crate::output::{OutputFormat, confirm, print, print_json, print_rows};
+use crate::node_address::{NodeAddress, NodeArgs};
+use crate::output::{OutputFormat, confirm, print_json, print_rows};
 use crate::record_commands::{ConsumeArgs, ProduceArgs, consume, produce};
 use crate::storage_commands::describe_storage;
-use crate::topic_requests::{
-    BootstrapArgs, EARLIEST, LATEST, METADATA_VERSION, check, leaders, offsets,
-};
+use crate::topic_requests::{EARLIEST, LATEST, METADATA_VERSION, check, leaders, offsets};
 
 /// The versions of the requests, all with topics by name.
 mod version {
@@ -37,10 +37,7 @@ pub enum TopicCommand {
     /// List all topics.
     List {
         #[command(flatten)]
-        brokers: BootstrapArgs,
-        /// The form of the output.
-        #[arg(short, long, value_enum, default_value_t = OutputFormat::Table)]
-        output: OutputFormat,
+        node: NodeArgs,
     },
     /// Create a topic.
     Create(CreateTopicArgs),
@@ -56,10 +53,7 @@ pub enum TopicCommand {
         #[command(flatten)]
         settings: SettingArgs,
         #[command(flatten)]
-        brokers: BootstrapArgs,
-        /// The form of the output.
-        #[arg(short, long, value_enum, default_value_t = OutputFormat::Table)]
-        output: OutputFormat,
+        node: NodeArgs,
     },
     /// Delete a topic with its records, for ever.
     Delete {
@@ -72,7 +66,7 @@ pub enum TopicCommand {
         #[arg(long)]
         yes: bool,
         #[command(flatten)]
-        brokers: BootstrapArgs,
+        node: NodeArgs,
     },
     /// Write the lines of standard input, each as a record.
     Produce(ProduceArgs),
@@ -98,7 +92,7 @@ pub struct CreateTopicArgs {
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
-    brokers: BootstrapArgs,
+    node: NodeArgs,
 }
 
 /// A topic in a list.
@@ -127,8 +121,8 @@ fn config(text: &str) -> Result<(String, String), &'static str> {
 /// Runs a command about topics.
 pub fn run_topic(command: &TopicCommand) -> Result<(), Failure> {
     match command {
-        TopicCommand::List { brokers, output } => {
-            let topics = block_on(list(brokers))?;
+        TopicCommand::List { node: NodeArgs { address, output } } => {
+            let topics = block_on(list(address))?;
             match output {
                 OutputFormat::Json => print_json("Topic", &topics),
                 OutputFormat::Table => {
@@ -140,13 +134,17 @@ pub fn run_topic(command: &TopicCommand) -> Result<(), Failure> {
         }
         TopicCommand::Create(args) => {
             block_on(create(args))?;
-            print(if args.dry_run { "valid; nothing was created\n" } else { "done\n" })
+            let change = match args.dry_run {
+                true => Change::dry_run("create", &args.name, "valid; nothing was created".into()),
+                false => Change::done("create", &args.name),
+            };
+            change.print(args.node.output)
         }
-        TopicCommand::Describe { name, storage: true, settings, output, .. } => {
-            describe_storage(name, *output, settings.clone())
+        TopicCommand::Describe { name, storage: true, settings, node } => {
+            describe_storage(name, node.output, settings.clone())
         }
-        TopicCommand::Describe { name, brokers, output, .. } => {
-            let partitions = block_on(describe(brokers, name))?;
+        TopicCommand::Describe { name, node: NodeArgs { address, output }, .. } => {
+            let partitions = block_on(describe(address, name))?;
             match output {
                 OutputFormat::Json => print_json("Partition", &partitions),
                 OutputFormat::Table => {
@@ -160,26 +158,27 @@ pub fn run_topic(command: &TopicCommand) -> Result<(), Failure> {
                 }
             }
         }
-        TopicCommand::Delete { name, dry_run, yes, brokers } => {
+        TopicCommand::Delete { name, dry_run, yes, node: NodeArgs { address, output } } => {
             if *dry_run || !yes {
-                let content = block_on(content(brokers, name))?;
+                let content = block_on(content(address, name))?;
                 if *dry_run {
-                    return print(&format!("{content}; nothing was deleted\n"));
+                    let message = format!("{content}; nothing was deleted");
+                    return Change::dry_run("delete", name, message).print(*output);
                 }
                 let question = format!("{content}. This deletes them for ever.");
                 confirm(&question, name, "nothing was deleted")?;
             }
-            block_on(delete(brokers, name))?;
-            print("done\n")
+            block_on(delete(address, name))?;
+            Change::done("delete", name).print(*output)
         }
         TopicCommand::Produce(args) => block_on(produce(args)),
         TopicCommand::Consume(args) => block_on(consume(args)),
     }
 }
 
-async fn list(brokers: &BootstrapArgs) -> Result<Vec<ListedTopic>, Failure> {
+async fn list(address: &NodeAddress) -> Result<Vec<ListedTopic>, Failure> {
     let request = MetadataRequest::default().with_topics(None);
-    let response = brokers.connect().await?.call(METADATA_VERSION, &request).await;
+    let response = address.broker().await?.call(METADATA_VERSION, &request).await;
     let topics = response?.topics.into_iter();
     let topics = topics.filter(|topic| !topic.is_internal).map(|topic| ListedTopic {
         name: topic.name.map(|name| name.to_string()).unwrap_or_default(),
@@ -205,7 +204,7 @@ async fn create(args: &CreateTopicArgs) -> Result<(), Failure> {
         .with_topics(vec![topic])
         .with_timeout_ms(CHANGE_TIMEOUT_MS)
         .with_validate_only(args.dry_run);
-    let response = args.brokers.connect().await?.call(version::CREATE_TOPICS, &request).await;
+    let response = args.node.address.broker().await?.call(version::CREATE_TOPICS, &request).await;
     for result in response?.topics {
         if result.error_code != TOPIC_EXISTS || !args.if_not_exists {
             check(&args.name, result.error_code, result.error_message.as_deref())?;
@@ -215,26 +214,26 @@ async fn create(args: &CreateTopicArgs) -> Result<(), Failure> {
 }
 
 /// Says what a topic has, for those who are about to delete it.
-async fn content(brokers: &BootstrapArgs, name: &str) -> Result<String, Failure> {
-    let partitions = describe(brokers, name).await?;
+async fn content(address: &NodeAddress, name: &str) -> Result<String, Failure> {
+    let partitions = describe(address, name).await?;
     let records = partitions.iter().map(|one| one.log_end.saturating_sub(one.log_start));
     let records = records.fold(0, i64::saturating_add);
     Ok(format!("{name} has {} partitions with up to {records} records", partitions.len()))
 }
 
-async fn delete(brokers: &BootstrapArgs, name: &str) -> Result<(), Failure> {
+async fn delete(address: &NodeAddress, name: &str) -> Result<(), Failure> {
     let request = DeleteTopicsRequest::default()
         .with_topic_names(vec![topic_name(name)])
         .with_timeout_ms(CHANGE_TIMEOUT_MS);
-    let response = brokers.connect().await?.call(version::DELETE_TOPICS, &request).await;
+    let response = address.broker().await?.call(version::DELETE_TOPICS, &request).await;
     for result in response?.responses {
         check(name, result.error_code, result.error_message.as_deref())?;
     }
     Ok(())
 }
 
-async fn describe(brokers: &BootstrapArgs, name: &str) -> Result<Vec<DescribedPartition>, Failure> {
-    let mut client = brokers.connect().await?;
+async fn describe(address: &NodeAddress, name: &str) -> Result<Vec<DescribedPartition>, Failure> {
+    let mut client = address.broker().await?;
     let leaders = leaders(&mut client, name).await?;
     let log_starts = offsets(&mut client, name, leaders.keys(), EARLIEST).await?;
     let log_ends = offsets(&mut client, name, leaders.keys(), LATEST).await?;

@@ -2,13 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use clap::Args;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{BrokerId, ListOffsetsRequest, MetadataRequest};
-use ottla_model::HostPort;
 
-use crate::cluster_commands::address;
 use crate::exit::{Failure, NOT_FOUND};
 use crate::kafka_client::{KafkaClient, error_text, topic_name};
 
@@ -21,30 +18,6 @@ pub const EARLIEST: i64 = -2;
 pub const LATEST: i64 = -1;
 
 const UNKNOWN_TOPIC: i16 = 3;
-
-/// The brokers that are asked.
-#[derive(Clone, Debug, Args)]
-pub struct BootstrapArgs {
-    /// Brokers of the cluster, as for any Kafka client.
-    #[arg(
-        short,
-        long,
-        value_name = "HOST:PORT,…",
-        env = "OTTLA_BOOTSTRAP",
-        hide_env_values = true,
-        default_value = "127.0.0.1:9092",
-        value_delimiter = ',',
-        value_parser = address
-    )]
-    bootstrap: Vec<HostPort>,
-}
-
-impl BootstrapArgs {
-    /// Connects to one of the brokers.
-    pub async fn connect(&self) -> Result<KafkaClient, Failure> {
-        KafkaClient::connect(&self.bootstrap).await
-    }
-}
 
 /// Fails when the code is that of an error.
 pub fn check(name: &str, code: i16, message: Option<&str>) -> Result<(), Failure> {

@@ -10,11 +10,12 @@ use ottla_tests::ottla::{Ottla, binary};
 use ottla_tests::raw::RawClient;
 use ottla_tests::real_clients::{IDEMPOTENT, RealClients};
 use ottla_tests::{Scratch, topic};
+use serde_json::Value;
 use tokio::io::AsyncWriteExt;
 use tokio::process::Command;
 use tokio::time::{Instant, timeout};
 
-use super::{CLIENTS_RESUME_WITHIN, UNDISTURBED, start_cluster};
+use super::{CLIENTS_RESUME_WITHIN, UNDISTURBED, items, start_cluster};
 
 /// The clients are in the first zone, and have two brokers there.
 const ZONES: [&str; 3] = ["a", "a", "b"];
@@ -30,6 +31,9 @@ const MISSED_WITHIN: Duration = Duration::from_secs(10);
 const POLL: Duration = Duration::from_millis(100);
 /// The exit code of `ottla cluster health` when something is wrong.
 const UNHEALTHY: i32 = 10;
+
+/// An address without a listener.
+const NOWHERE: &str = "127.0.0.1:1";
 
 /// A shell in which the two variables for addresses are set.
 struct Operator {
@@ -164,6 +168,33 @@ async fn until_unhealthy(operator: &Operator, problem: &str) -> Result<()> {
     }
 }
 
+/// Each kind of command reaches the cluster by each flag, although the variables name another place.
+async fn either_address_is_enough(cluster: &Cluster) -> Result<()> {
+    let elsewhere = Operator { admin: NOWHERE.to_owned(), bootstrap: NOWHERE.to_owned() };
+    let flags = [
+        format!("--admin 127.0.0.1:{}", cluster.controllers[0].admin_port()),
+        format!("--bootstrap {}", cluster.bootstrap()),
+    ];
+    for flag in flags {
+        elsewhere.expect(&format!("cluster status {flag}"), &["controllers 3"]).await?;
+        elsewhere.expect(&format!("topic consume lines --count 1 {flag}"), &["one"]).await?;
+        elsewhere.expect(&format!("group list {flag}"), &["GROUP"]).await?;
+        for (command, action, target, is_dry_run) in [
+            ("topic create more", "create", "more", false),
+            ("topic delete more --yes", "delete", "more", false),
+            ("node drain 11 --dry-run", "drain", "11", true),
+            ("node undrain 11", "undrain", "11", false),
+        ] {
+            let changes = items(&elsewhere.ask(&format!("{command} -o json {flag}")).await?)?;
+            let is_it = |one: &Value| {
+                one["action"] == action && one["target"] == target && one["dryRun"] == is_dry_run
+            };
+            ensure!(matches!(&changes[..], [one] if is_it(one)), "{command}: {changes:?}");
+        }
+    }
+    Ok(())
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn operators_write_and_read_records_and_see_that_a_controller_is_gone() -> Result<()> {
     let scratch = Scratch::new("cluster-health")?;
@@ -178,6 +209,7 @@ async fn operators_write_and_read_records_and_see_that_a_controller_is_gone() ->
     ensure!(read == written, "other records were read: {read:?}");
 
     operator.expect("cluster health --wait", &["healthy"]).await?;
+    either_address_is_enough(&cluster).await?;
     // One that does not lead: clients do not notice its loss, so the command must.
     let killed = (cluster.leader().await? + 1) % cluster.controllers.len();
     cluster.controllers[killed].kill().await?;

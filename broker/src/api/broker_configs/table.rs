@@ -7,7 +7,7 @@ use ottla_control_api::topic_configs::TopicDefaults;
 use super::super::api_versions::{CONSUMER_GROUPS_FROM, metadata_version_name};
 use super::super::describe_configs::{BOOLEAN, DOUBLE, INT, LIST, LONG, PASSWORD, SHORT, STRING};
 use super::config::{BrokerConfig, accepted, fixed, live, of_level, of_tls, of_topics, setting};
-use crate::options::{BrokerOptions, ListenerOptions};
+use crate::options::{ADMIN_LISTEN_CONFIG, BrokerOptions, ListenerOptions};
 
 /// All configs, by name.
 pub static BROKER_CONFIGS: LazyLock<Vec<BrokerConfig>> = LazyLock::new(|| {
@@ -300,6 +300,13 @@ const OTHER_CONFIGS: &[BrokerConfig] = &[
     ),
     fixed("offsets.topic.replication.factor", SHORT, "3", "The control plane keeps the offsets."),
     fixed("offsets.topic.segment.bytes", INT, "104857600", "The control plane keeps the offsets."),
+    setting(
+        ADMIN_LISTEN_CONFIG,
+        STRING,
+        "admin.listen",
+        |options| options.admin.map(|address| address.to_string()).unwrap_or_default(),
+        "The address of the admin listener, by which `ottla --bootstrap` finds it.",
+    ),
     live("ottla.merge.paused", BOOLEAN, "false", "Pauses the merge of objects on all compactors."),
     live(
         "ottla.sweep.paused",

@@ -184,6 +184,7 @@ impl Node {
         };
         let mut broker = options.broker.clone();
         broker.internal = self.rpc.address.clone();
+        broker.admin = Some(self.admin.address());
         self.broker = Some(Broker::start(broker, parts).await.map_err(broker_error)?);
         Ok(())
     }

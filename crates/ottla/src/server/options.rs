@@ -183,6 +183,8 @@ fn broker_options(
         listeners: listeners(kafka)?,
         client_zones: kafka.client_zones.clone(),
         internal: cluster.advertise.clone(),
+        // Its port is known when it listens.
+        admin: None,
         node_id: cluster.node_id,
         az: Az(config.node.zone.clone()),
         log_dir: log_dir(store),

@@ -14,8 +14,8 @@ use serde::Serialize;
 use super::access::ClusterAccess;
 use super::objects::with_access;
 use crate::cli::SettingArgs;
-use crate::cluster_commands::address;
 use crate::exit::Failure;
+use crate::node_address::address;
 use crate::node_client::NodeClient;
 use crate::output::{OutputFormat, human_bytes, print, print_json, print_rows};
 

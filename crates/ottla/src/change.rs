@@ -1,0 +1,42 @@
+//! The result of a command that changes a cluster.
+
+use std::fmt;
+
+use serde::Serialize;
+
+use crate::exit::Failure;
+use crate::output::{OutputFormat, print, print_json};
+
+/// A change that was made, or only looked at.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Change {
+    /// The last word of the command, such as `drain`.
+    action: &'static str,
+    /// The name of the topic, or the id of the node.
+    target: String,
+    /// Whether nothing was changed on purpose.
+    dry_run: bool,
+    /// The result for people.
+    message: String,
+}
+
+impl Change {
+    /// A change that was made.
+    pub fn done(action: &'static str, target: impl fmt::Display) -> Self {
+        Self { action, target: target.to_string(), dry_run: false, message: "done".to_owned() }
+    }
+
+    /// A dry run, with what it has found.
+    pub fn dry_run(action: &'static str, target: impl fmt::Display, message: String) -> Self {
+        Self { dry_run: true, message, ..Self::done(action, target) }
+    }
+
+    /// Writes it to standard output.
+    pub fn print(self, output: OutputFormat) -> Result<(), Failure> {
+        match output {
+            OutputFormat::Table => print(&format!("{}\n", self.message)),
+            OutputFormat::Json => print_json("Change", &[self]),
+        }
+    }
+}
