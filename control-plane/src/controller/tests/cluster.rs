@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use ottla_control_api::{AppliedCommand, CallError, Retriable};
-use ottla_env::disk::MemoryDisk;
+use ottla_env::disk::{MemoryDisk, PowerLoss, SyncTime};
 use ottla_env::{Clock, Random, VitalTasks, net};
 use ottla_format::command::CommandBody;
 use ottla_model::{AppliedIndex, BrokerId, HostPort, TimestampMs};
@@ -20,7 +20,9 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
 
+use super::harness::copy_tree;
 use crate::controller::{Controller, ControllerOptions, OpenedController, StartError};
+use crate::limits::CHECKPOINT_INTERVAL_MS;
 
 /// No step of a test takes longer.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -229,4 +231,37 @@ async fn replicated_time_goes_on_from_the_states_time_when_the_leader_changes() 
     let after = members[&successor].controller.state().time();
     let passed = i64::try_from(killed.elapsed().as_millis()).unwrap();
     assert!((before.0..=before.0 + 2 * passed).contains(&after.0), "{before:?} {after:?}");
+}
+
+/// A follower applies what the others hold, while its own sync has not ended. A checkpoint with these entries would be
+/// ahead of its log after a loss of power, and it would refuse to start.
+#[tokio::test(start_paused = true)]
+async fn a_follower_that_loses_power_during_a_long_sync_starts_again() {
+    let mut cluster = TestCluster::new(3);
+    let _entered = cluster.network.enter();
+    // sled needs real files. They lose nothing here: that is the worst case.
+    let folder = tempfile::tempdir().unwrap();
+    let checkpoint_of = |name: &str| folder.path().join(name);
+    for (node, disk) in &cluster.disks {
+        disk.set_system_path(&checkpoint_of(&node.to_string()));
+    }
+    let mut members = cluster.start_all().await;
+    let (leader, applied) = propose(&members, CommandBody::Tick).await;
+    until_equal(&members, applied.index.0).await;
+    let checkpoints_pass = Duration::from_millis(2 * CHECKPOINT_INTERVAL_MS);
+    ottla_env::delay(checkpoints_pass).await;
+
+    let slow = leader % 3 + 1;
+    cluster.disks[&slow].set_sync_time(SyncTime::UpTo(10 * checkpoints_pass, Random::seeded(1)));
+    let (_, unsynced) = propose(&members, CommandBody::Tick).await;
+    ottla_env::delay(checkpoints_pass).await;
+    assert!(members[&slow].controller.digest().0 >= unsynced.index, "it has waited for its sync");
+
+    let disk = cluster.disks[&slow].after(PowerLoss::LosesAll);
+    copy_tree(&checkpoint_of(&slow.to_string()), &checkpoint_of("after"));
+    disk.set_system_path(&checkpoint_of("after"));
+    cluster.disks.insert(slow, disk);
+    members.remove(&slow).unwrap().kill().await;
+    members.insert(slow, cluster.start(slow).await.unwrap());
+    until_equal(&members, unsynced.index.0).await;
 }

@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -65,6 +65,7 @@ struct MemoryDiskState {
     /// Path and number of each file.
     names: BTreeMap<String, usize>,
     durable_names: BTreeMap<String, usize>,
+    system_path: Option<PathBuf>,
     files: Vec<FileContent>,
     operations: u64,
     fault: Option<(u64, DiskFault)>,
@@ -101,7 +102,14 @@ impl MemoryDisk {
     /// A directory; the path of the root is empty.
     pub fn directory(&self, path: &str) -> Arc<dyn Directory> {
         let prefix = if path.is_empty() { String::new() } else { format!("{path}/") };
-        Arc::new(MemoryDirectory { disk: self.clone(), prefix })
+        let system_path = self.lock().system_path.clone();
+        Arc::new(MemoryDirectory { disk: self.clone(), prefix, system_path })
+    }
+
+    /// Gives all directories one folder of the system, for files that cannot be in memory. A loss of power leaves
+    /// a disk without it.
+    pub fn set_system_path(&self, path: &Path) {
+        self.lock().system_path = Some(path.to_owned());
     }
 
     /// Plans a failure of the operation with this number.
@@ -302,6 +310,7 @@ struct MemoryDirectory {
     disk: MemoryDisk,
     /// The begin of the paths of its files.
     prefix: String,
+    system_path: Option<PathBuf>,
 }
 
 impl MemoryDirectory {
@@ -385,7 +394,7 @@ impl Directory for MemoryDirectory {
     }
 
     fn system_path(&self) -> Option<&Path> {
-        None
+        self.system_path.as_deref()
     }
 }
 

@@ -20,6 +20,7 @@ use ottla_model::{
 };
 
 use super::client::RETENTION_MS;
+use super::life_events::LifeEvent;
 use super::lock;
 use super::runs::Machines;
 use super::waiting_commands::due_since_proposal;
@@ -81,6 +82,10 @@ pub enum Defect {
     OffsetsTooHighAfterMove,
     /// The delay of condemned objects counts from the time in the command: see `waiting_commands`.
     DelayFromProposal,
+    /// A deposed leader hands the end of a session to its successor.
+    FenceForwarded,
+    /// A snapshot is removed for newer ones while it is sent.
+    SnapshotNotPinned,
 }
 
 impl Defect {
@@ -92,8 +97,17 @@ impl Defect {
         }
     }
 
+    /// The event that shows it, when random faults do not.
+    pub fn event(self) -> Option<LifeEvent> {
+        match self {
+            Self::FenceForwarded => Some(LifeEvent::LateFence),
+            Self::SnapshotNotPinned => Some(LifeEvent::SnapshotOutdated),
+            _ => None,
+        }
+    }
+
     /// Those of several nodes, and some that several nodes could hide.
-    const OF_A_CLUSTER: [Self; 17] = [
+    const OF_A_CLUSTER: [Self; 19] = [
         Self::GroupReadFromFollower,
         Self::ExtentsReadFromFollower,
         Self::ProducerIdsAssignedTwice,
@@ -111,6 +125,8 @@ impl Defect {
         Self::MergeNotCheckedAgain,
         Self::OffsetsTooHighAfterMove,
         Self::DelayFromProposal,
+        Self::FenceForwarded,
+        Self::SnapshotNotPinned,
     ];
 
     const OF_A_NODE: [Self; 15] = [

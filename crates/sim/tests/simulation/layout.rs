@@ -184,6 +184,11 @@ impl Layout {
         places.filter(|(_, place)| place.is_spare).map(|(at, _)| at).collect()
     }
 
+    /// The place of one of the first controllers that is not the one at `not`.
+    pub fn other_controller(&self, not: usize) -> usize {
+        (not + 1) % ZONES.len()
+    }
+
     /// The place of the first broker.
     pub fn first_broker(&self) -> usize {
         let first = self.servers.iter().position(|place| !place.is_controller);

@@ -4,11 +4,13 @@
 //! Random faults have all of these, too, but no bound for the time without writes. Each event ends as a run with random
 //! faults does: everything comes to rest, and all records are read again.
 
+use ottla_model::BrokerAuthor;
 use ottla_sim::checker::Violation;
 
 use super::counts::Report;
 use super::failures::{PRODUCER_MS_MAX, RETURN_MS_MAX};
 use super::fault_events::Repair;
+use super::races::FREQUENT_SNAPSHOTS;
 use super::world::World;
 
 /// From the start of a broker until it serves clients.
@@ -30,7 +32,7 @@ const DAY_MS: i64 = 86_400_000;
 pub enum LifeEvent {
     /// A broker starts beside the others.
     BrokerJoins,
-    /// A broker stands still for a minute, and continues after it was fenced.
+    /// A broker stands still for a minute, and continues after it was fenced. Then its fence arrives once more.
     BrokerFrozen,
     /// The store is away for 30 seconds, and then for 110.
     StoreAway,
@@ -44,11 +46,15 @@ pub enum LifeEvent {
     FiveControllers,
     /// The wall clock of the next leader is a day ahead.
     LeaderDayAhead,
+    /// The leader is deposed just after it has ended a session (`races`).
+    LateFence,
+    /// The leader writes newer snapshots while it sends one (`races`).
+    SnapshotOutdated,
 }
 
 impl LifeEvent {
     /// In the order of a test.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 10] = [
         Self::BrokerJoins,
         Self::BrokerFrozen,
         Self::StoreAway,
@@ -57,6 +63,8 @@ impl LifeEvent {
         Self::RollingRestarts,
         Self::FiveControllers,
         Self::LeaderDayAhead,
+        Self::LateFence,
+        Self::SnapshotOutdated,
     ];
 }
 
@@ -66,6 +74,9 @@ impl World {
     /// # Errors
     /// When a promise is broken. L3: something takes too long.
     pub fn run_life_event(mut self, event: LifeEvent) -> Result<Report, Violation> {
+        if event == LifeEvent::SnapshotOutdated {
+            self.servers.iter_mut().for_each(|one| one.set_snapshot_entries(FREQUENT_SNAPSHOTS));
+        }
         self.heal();
         self.run_until(Self::all_nodes_run)?;
         self.until_clients_write(None, RETURN_MS_MAX)?;
@@ -78,6 +89,8 @@ impl World {
             LifeEvent::RollingRestarts => (0..3).try_for_each(|_| self.restart_one_by_one()),
             LifeEvent::FiveControllers => (0..2).try_for_each(|_| self.change_controllers()),
             LifeEvent::LeaderDayAhead => self.elect_leader_a_day_ahead(),
+            LifeEvent::LateFence => self.depose_leader_with_fence(),
+            LifeEvent::SnapshotOutdated => self.outdate_snapshot_in_transfer(),
         };
         happened.map_err(|broken| format!("{event:?}: {broken}"))?;
         self.come_to_rest()
@@ -97,7 +110,7 @@ impl World {
 
     fn freeze_broker(&mut self) -> Result<(), Violation> {
         let at = self.layout.last_broker();
-        let before = self.registration(at);
+        let before = self.registration(at).ok_or("the broker has no session")?;
         let until_ms = self.now_ms + 60_000;
         self.servers[at].frozen_until_ms = until_ms;
         self.within(BROKER_MS_MAX, "the broker is not fenced", |world| {
@@ -105,8 +118,23 @@ impl World {
         })?;
         self.pass(until_ms - self.now_ms)?;
         self.within(BROKER_MS_MAX, "the broker has not registered again", |world| {
-            world.registration(at).is_some_and(|now| Some(now) != before)
-        })
+            world.registration(at).is_some_and(|now| now != before)
+        })?;
+        let renewed = self.registration(at);
+        self.fence(before)?;
+        self.pass(ELECTION_MS_MAX)?;
+        if self.registration(at) != renewed {
+            return Err(format!("the fence of {before:?} has ended {renewed:?}"));
+        }
+        Ok(())
+    }
+
+    /// Lets the leader propose the end of a session.
+    pub(super) fn fence(&self, session: BrokerAuthor) -> Result<(), Violation> {
+        let leader = &self.servers[self.leader().ok_or("there is no leader")?];
+        let control = leader.controller().ok_or("there is no leader")?.controller().api();
+        leader.spawn(async move { control.fence_broker(session).await.expect("it leads") });
+        Ok(())
     }
 
     fn take_store(&mut self, ms: u64) -> Result<(), Violation> {
@@ -166,13 +194,13 @@ impl World {
     }
 
     /// Runs for some time.
-    fn pass(&mut self, ms: u64) -> Result<(), Violation> {
+    pub(super) fn pass(&mut self, ms: u64) -> Result<(), Violation> {
         let until_ms = self.now_ms + ms;
         self.within(ms, "time stands still", |world| world.now_ms >= until_ms)
     }
 
     /// Runs until a condition holds, which it must within some time.
-    fn within(
+    pub(super) fn within(
         &mut self,
         ms_max: u64,
         otherwise: &str,

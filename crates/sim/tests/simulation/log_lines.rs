@@ -1,4 +1,4 @@
-//! The log lines of the nodes, as lines of the trace.
+//! The log lines of the nodes, as lines of the trace. A scenario can wait for one, to act at that very moment.
 
 use std::cell::Cell;
 use std::fmt::{self, Write as _};
@@ -6,6 +6,7 @@ use std::net::IpAddr;
 
 use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
+use tracing::subscriber::Interest;
 use tracing::{Event, Level, Metadata, Subscriber};
 
 use super::trace::Trace;
@@ -13,6 +14,18 @@ use super::trace::Trace;
 thread_local! {
     /// The machine whose turn it is.
     static SPEAKER: Cell<Option<IpAddr>> = const { Cell::new(None) };
+    /// A part of the line that the world waits for, until a node has logged it.
+    static AWAITED: Cell<Option<&'static str>> = const { Cell::new(None) };
+}
+
+/// Begins to wait for a line with this text.
+pub fn await_line(text: &'static str) {
+    AWAITED.set(Some(text));
+}
+
+/// Whether the awaited line is still missing.
+pub fn is_line_awaited() -> bool {
+    AWAITED.get().is_some()
 }
 
 /// The machine that writes the next lines.
@@ -38,10 +51,13 @@ impl Visit for Line {
 }
 
 impl Subscriber for LogLines {
+    fn register_callsite(&self, metadata: &'static Metadata<'static>) -> Interest {
+        let is_shown = *metadata.level() <= Level::INFO && metadata.target().starts_with("ottla");
+        if is_shown { Interest::sometimes() } else { Interest::never() }
+    }
+
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        self.0.is_written()
-            && *metadata.level() <= Level::INFO
-            && metadata.target().starts_with("ottla")
+        (self.0.is_written() || is_line_awaited()) && metadata.target().starts_with("ottla")
     }
 
     fn new_span(&self, _: &Attributes<'_>) -> Id {
@@ -55,6 +71,7 @@ impl Subscriber for LogLines {
     fn event(&self, event: &Event<'_>) {
         let mut line = Line::default();
         event.record(&mut line);
+        AWAITED.set(AWAITED.get().filter(|text| !line.0.contains(text)));
         if let Some(speaker) = SPEAKER.get() {
             self.0.note(format_args!("{speaker} {}{}", event.metadata().level(), line.0));
         }

@@ -45,6 +45,7 @@ mod operator;
 mod pipe;
 mod process;
 mod producer;
+mod races;
 mod raft_checker;
 mod reader;
 pub mod runs;

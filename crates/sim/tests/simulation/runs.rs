@@ -94,14 +94,15 @@ pub fn run_here(machines: Machines) {
     }));
     tracing::subscriber::set_global_default(LogLines(trace.clone())).expect("nobody else logs");
     let defect = number(DEFECT).map(|at| Defect::of(machines)[at as usize]);
+    let event = number(LIFE_EVENT).map(|at| LifeEvent::ALL[at as usize]);
     let ms = number(MINUTES).map_or(machines.usual_ms(), |minutes| minutes * 60_000);
     let world = World::new(seed, machines, trace.clone(), defect, ms);
     let ended = if let Some(seconds) = number(BEGIN) {
         world.run_begin(seconds * 1_000, number(PAUSES).is_some())
     } else if let Some(first) = number(FAILURES) {
         world.run_failures(first_failures(first as usize))
-    } else if let Some(at) = number(LIFE_EVENT) {
-        world.run_life_event(LifeEvent::ALL[at as usize])
+    } else if let Some(event) = event.or(defect.and_then(Defect::event)) {
+        world.run_life_event(event)
     } else if number(CRASH_LOOP).is_some() {
         world.run_crash_loop()
     } else {

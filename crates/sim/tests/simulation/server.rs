@@ -8,6 +8,7 @@ use std::time::Duration;
 use ottla::{DRAIN_MAX, Node, NodeEnvironment, NodeOptions, RestoredDirectory, restore};
 use ottla_config::Sources;
 use ottla_control_api::ControlPlane;
+use ottla_control_plane::limits::SNAPSHOTS_KEPT;
 use ottla_env::disk::{DiskFault, MemoryDisk, PowerLoss, SyncTime};
 use ottla_env::{Random, delay};
 use ottla_model::{BrokerId, TimestampMs};
@@ -317,6 +318,21 @@ impl Server {
         self.running = None;
         self.frozen_until_ms = 0;
         self.shared.trace.note(format_args!("{} is killed: {loss:?}", self.address()));
+    }
+
+    /// Sets the entries between two snapshots, from the next start on.
+    pub fn set_snapshot_entries(&mut self, entries: u32) {
+        self.options.controller.snapshot_entries = entries;
+    }
+
+    /// Removes all snapshots but the newest ones, also those that are being sent.
+    pub fn remove_old_snapshots(&self) {
+        let directory = self.disk.directory("/data/controller/snapshots");
+        let mut names = directory.list().expect("the disk works");
+        names.sort();
+        for name in names.iter().rev().skip(SNAPSHOTS_KEPT) {
+            directory.remove(name).expect("the disk works");
+        }
     }
 
     /// Puts an empty disk in the place of the old one.
