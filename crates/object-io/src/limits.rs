@@ -63,6 +63,10 @@ pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// arrives within 200 ms, so hedges are rare, and each saves most of a slow second.
 pub const HEDGE_AFTER: Duration = Duration::from_millis(400);
 
+/// The same for each whole mebibyte of the read, in addition: a third of the speed of a connection to S3. Otherwise the
+/// longest reads would get most of the hedges, and be paid for twice.
+pub const HEDGE_AFTER_PER_MIB: Duration = Duration::from_millis(40);
+
 /// Concurrent reads near the end of partitions. A broker starts half of it, and hedges need some.
 pub const TAIL_READS_AT_ONCE_MAX: usize = 128;
 

@@ -19,7 +19,7 @@ use crate::{Store, StoreUrl, UrlError, backend};
 pub struct StoreOptions {
     /// For `s3://` URLs, and for `az://` and `gs://` URLs as far as they have such options.
     pub s3: S3Options,
-    /// The time after which a read gets a hedge. `None`: 400 ms for stores over the network, never
+    /// The time after which a short read gets a hedge. `None`: 400 ms for stores over the network, never
     /// for local ones.
     pub hedge_after: Option<Duration>,
     /// The caller only reads: a missing directory is not created, and unfinished writes stay in it.

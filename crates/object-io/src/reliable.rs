@@ -24,8 +24,9 @@ use tokio::time::timeout;
 use crate::accounting::{Accounting, Operation};
 use crate::keys::area;
 use crate::limits::{
-    LIST_TIME_MAX, READ_ATTEMPTS_MAX, READ_PAUSE_FIRST, READ_PAUSE_MAX, READ_TIME_MAX,
-    READ_TIMEOUT, UPLOAD_BYTES_PER_SECOND_MIN, WHOLE_OBJECT_BYTES_MAX, WRITE_TIMEOUT,
+    HEDGE_AFTER_PER_MIB, LIST_TIME_MAX, READ_ATTEMPTS_MAX, READ_PAUSE_FIRST, READ_PAUSE_MAX,
+    READ_TIME_MAX, READ_TIMEOUT, UPLOAD_BYTES_PER_SECOND_MIN, WHOLE_OBJECT_BYTES_MAX,
+    WRITE_TIMEOUT,
 };
 use crate::request_budget::{RequestBudget, RequestBudgets};
 use crate::store::delete_each;
@@ -130,7 +131,9 @@ impl ReliableStore {
     ) -> Result<Bytes, StoreError> {
         let mut first = pin!(self.read_once(key, range.clone(), cause));
         let Some(hedge_after) = self.hedge_after else { return first.await };
-        if let Ok(done) = timeout(hedge_after, &mut first).await {
+        let mebibytes = range.end.saturating_sub(range.start) >> 20;
+        let transfer = HEDGE_AFTER_PER_MIB.saturating_mul(mebibytes.try_into().unwrap_or(u32::MAX));
+        if let Ok(done) = timeout(hedge_after.saturating_add(transfer), &mut first).await {
             return done;
         }
         if !self.budgets.reads(cause).try_hedge() {

@@ -150,6 +150,17 @@ async fn a_slow_read_gets_a_hedge_and_the_first_success_wins() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_long_read_has_time_for_its_bytes_before_a_hedge() {
+    let (faults, store, metrics) = faulty().await;
+    store.put("long", Bytes::from(vec![0; 16 << 20]).into()).await.unwrap();
+    for (ms, hedges) in [(800, 0), (5_000, 1)] {
+        faults.script_read(ReadFault::Slow(Duration::from_millis(ms)));
+        store.get_range("long", 0..16 << 20, ReadCause::CatchUp).await.unwrap();
+        assert_eq!(metrics.object_store.hedges.get(), hedges);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_failed_hedge_does_not_fail_a_slow_success() {
     let (faults, store, _) = faulty().await;
     faults.script_read(ReadFault::Slow(Duration::from_secs(2)));
