@@ -17,7 +17,7 @@ use ottla_object_io::{ReadCause, Store, StoreError, keys};
 use ottla_telemetry::Metrics;
 use tokio::sync::Semaphore;
 
-use super::sequential_reads::{RequestedBlocks, SequentialReads};
+use super::growing_reads::{GrowingReads, RequestedBlocks};
 use super::{Block, BlockKey, BlockSource, Cache, ReadClass, block_ranges};
 use crate::limits::{
     BLOCK_BYTES, BLOCKS_PER_READ_MAX, CATCH_UP_READS_MAX, FREE_BLOCKS_PER_READ_MAX,
@@ -48,7 +48,7 @@ struct BlockReaderInner {
     /// The waiters keep a read alive, not this map. Tail and catch-up do not share reads: the tail
     /// must not wait in catch-up's queue.
     in_flight: Mutex<ReadsInFlight>,
-    sequential: SequentialReads,
+    growing: GrowingReads,
 }
 
 /// The object and the purpose of a read.
@@ -68,7 +68,7 @@ impl BlockReader {
         metrics: Arc<Metrics>,
     ) -> Self {
         Self(Arc::new(BlockReaderInner {
-            sequential: SequentialReads::new(cache.catch_up_bytes()),
+            growing: GrowingReads::new(cache.bytes_max()),
             cache,
             store,
             cluster,
@@ -202,7 +202,10 @@ impl BlockReader {
                 !in_flight.contains_key(&key) && !self.0.cache.contains(&key.2)
             };
             let request = match may_grow {
-                true => self.0.sequential.extend(read.object, needed, is_missing),
+                true => {
+                    let cache_bytes = self.0.cache.catch_up_bytes();
+                    self.0.growing.extend(read.object, needed, cache_bytes, is_missing)
+                }
                 false => needed.into(),
             };
             let blocks = request.blocks.clone();

@@ -84,10 +84,10 @@ impl<K: Ord + Copy, V> Fifo<K, V> {
         Some(entry.pushed)
     }
 
-    pub(crate) fn remove(&mut self, key: &K) {
-        if let Some(entry) = self.entries.remove(key) {
-            self.order.remove(&entry.order);
-            self.bytes -= entry.bytes;
-        }
+    pub(crate) fn remove(&mut self, key: &K) -> Option<V> {
+        let entry = self.entries.remove(key)?;
+        self.order.remove(&entry.order);
+        self.bytes -= entry.bytes;
+        Some(entry.value)
     }
 }

@@ -31,7 +31,7 @@ mod block;
 mod block_reader;
 mod cached_reads;
 mod fifo;
-mod sequential_reads;
+mod growing_reads;
 #[cfg(test)]
 mod tests;
 mod written;
@@ -213,10 +213,15 @@ impl Cache {
         self.lock().bytes()
     }
 
-    /// The part of the cache that the tail never takes from catch-up, in bytes.
+    /// The budget of the whole cache, in bytes.
+    fn bytes_max(&self) -> usize {
+        self.lock().bytes_max
+    }
+
+    /// The part of the cache that the tail leaves to catch-up now, in bytes.
     fn catch_up_bytes(&self) -> usize {
         let state = self.lock();
-        state.bytes_max - state.tail_bytes_max
+        state.bytes_max - state.written.bytes() - state.tail.bytes()
     }
 
     /// Removes a damaged block with the whole read that loaded it, and the object as it was written.

@@ -67,12 +67,18 @@ pub const BLOCKS_PER_READ_MAX: u64 = 8;
 /// still take well below a second.
 pub const MERGED_BLOCKS_PER_READ_MAX: u64 = 16;
 
-/// Blocks in flight that requests have added behind those that were asked for: two of the longest requests. Further
-/// requests are as long as they need to be.
-pub const EXTRA_BLOCKS_MAX: usize = 32;
+/// The objects of so many requests count as being read. A consumer of many partitions reads some six at a time.
+pub const LAST_REQUESTS: usize = 64;
 
-/// Sequences of requests whose end is remembered, 150 bytes each: more than the cache has blocks.
-pub const READ_SEQUENCES_MAX: usize = 1_024;
+/// Blocks in flight that requests have added to those that were asked for: four of the longest requests. Twice as many
+/// saved no request. Further requests are as long as they need to be.
+pub const EXTRA_BLOCKS_MAX: usize = 64;
+
+/// Merged objects whose requested blocks are remembered, about a kilobyte each: more than the default cache has blocks.
+pub const REQUESTED_OBJECTS_MAX: usize = 512;
+
+/// The time for which they are remembered. Requests of a later reader grow again.
+pub const REQUESTS_REMEMBERED_FOR: Duration = Duration::from_secs(60);
 
 /// Blocks in one request to a store that does not charge for requests. Reads of this length are as fast from a
 /// directory, and a write waits a quarter as long behind one.
@@ -130,6 +136,11 @@ pub const PEER_BLOCKS_MAX: usize = 16;
 pub const PEERS_BLOCKS_MAX: usize = 32;
 
 const _: () = assert!(OBJECT_BYTES_DEFAULT as u64 <= OWNED_BLOCKS / 2 * BLOCK_BYTES);
+const _: () = assert!(
+    MERGED_BLOCKS_PER_READ_MAX.is_power_of_two()
+        && OWNED_BLOCKS.is_multiple_of(MERGED_BLOCKS_PER_READ_MAX),
+    "a window has one owner"
+);
 const _: () = assert!(BLOCKS_PER_READ_MAX as usize <= PEER_BLOCKS_MAX);
 const _: () = assert!(PEER_BLOCKS_MAX <= PEERS_BLOCKS_MAX);
 const _: () = assert!(OWNER_ANSWER_TIME_MAX.as_nanos() < OWNER_LOAD_TIME_MAX.as_nanos());

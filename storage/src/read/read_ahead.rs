@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use ottla_model::ObjectOrigin;
 use ottla_object_io::ReadCause;
 use tokio::task::JoinSet;
 
@@ -13,7 +14,7 @@ use super::object_reader::ObjectReader;
 use super::partition_read::PartitionRead;
 use super::plan::ReadRange;
 use crate::cache::{BlockKey, ReadClass};
-use crate::limits::{READ_AHEAD_BLOCKS_MAX, READ_AHEADS_MAX};
+use crate::limits::{FETCH_BLOCKS_MAX, READ_AHEAD_BLOCKS_MAX, READ_AHEADS_MAX};
 
 /// The read-aheads in flight: a bounded number of tasks that end with the reader.
 #[derive(Debug, Default)]
@@ -59,22 +60,51 @@ impl Reader {
         }
         let partitions = catch_up.into_iter().map(PartitionRead::unplanned_ranges);
         let mut partitions: Vec<_> = partitions.collect();
-        let mut blocks = BTreeSet::new();
-        let mut ranges: Vec<ReadRange> = Vec::new();
-        while !partitions.is_empty() && blocks.len() < READ_AHEAD_BLOCKS_MAX {
+        let mut plan = ReadAheadPlan::default();
+        while !partitions.is_empty() && !plan.is_full() {
             // One range of each partition at a time, in the order of the next fetches.
             partitions.retain_mut(|partition| {
                 let Some(range) = partition.next() else { return false };
-                let missing: Vec<BlockKey> = self.objects.missing_blocks(&range).collect();
-                if !missing.is_empty() && blocks.len() < READ_AHEAD_BLOCKS_MAX {
-                    blocks.extend(missing);
-                    ranges.push(range);
-                }
+                plan.add(range, &self.objects);
                 true
             });
         }
-        if !ranges.is_empty() {
-            self.read_aheads.start(&self.objects, ranges);
+        if !plan.ranges.is_empty() {
+            self.read_aheads.start(&self.objects, plan.ranges);
+        }
+    }
+}
+
+/// The ranges of one read-ahead.
+#[derive(Default)]
+struct ReadAheadPlan {
+    ranges: Vec<ReadRange>,
+    /// Their blocks that are not cached.
+    missing: BTreeSet<BlockKey>,
+    /// The blocks of merged objects that the next fetch will need, cached or not.
+    merged: BTreeSet<BlockKey>,
+}
+
+impl ReadAheadPlan {
+    /// Requests for merged objects bring more than was asked for. A read-ahead that passed over all these blocks would get
+    /// further ahead with each fetch, until its blocks are evicted unread.
+    fn is_full(&self) -> bool {
+        self.missing.len() >= READ_AHEAD_BLOCKS_MAX || self.merged.len() >= FETCH_BLOCKS_MAX
+    }
+
+    fn add(&mut self, range: ReadRange, objects: &ObjectReader) {
+        if self.is_full() {
+            return;
+        }
+        let object = range.object.name;
+        if matches!(object.origin, ObjectOrigin::Merged { .. }) {
+            self.merged
+                .extend(BlockKey::covering(&range.bytes).map(|block| BlockKey { object, block }));
+        }
+        let missing: Vec<BlockKey> = objects.missing_blocks(&range).collect();
+        if !missing.is_empty() {
+            self.missing.extend(missing);
+            self.ranges.push(range);
         }
     }
 }

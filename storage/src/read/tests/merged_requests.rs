@@ -25,11 +25,16 @@ enum NextOrder {
     ServedLast,
     /// It begins one partition further, as librdkafka does.
     Rotated,
+    /// The same with the last partition first, as librdkafka does after an assignment.
+    RotatedDownwards,
 }
 
 /// Reads all partitions to their end. Returns the bytes of records for each request to the store.
 async fn read_everything(world: &World, next_order: NextOrder) -> usize {
     let mut order: Vec<i32> = (0..PARTITIONS).collect();
+    if next_order == NextOrder::RotatedDownwards {
+        order.reverse();
+    }
     let mut next = [0; PARTITIONS as usize];
     while next.iter().any(|offset| *offset < OBJECTS) {
         let offsets: Vec<_> = order.iter().map(|index| (*index, next[*index as usize])).collect();
@@ -47,7 +52,7 @@ async fn read_everything(world: &World, next_order: NextOrder) -> usize {
         match next_order {
             // In the order that they had before.
             NextOrder::ServedLast => order.sort_by_key(|index| served.contains(index)),
-            NextOrder::Rotated => order.rotate_left(1),
+            NextOrder::Rotated | NextOrder::RotatedDownwards => order.rotate_left(1),
         }
     }
     EXTENT_BYTES * (PARTITIONS as usize) * (OBJECTS as usize) / world.store.reads().len()
@@ -83,7 +88,7 @@ async fn merged_world() -> World {
 
 #[tokio::test]
 async fn one_request_brings_megabytes_of_many_partitions() {
-    for next_order in [NextOrder::ServedLast, NextOrder::Rotated] {
+    for next_order in [NextOrder::ServedLast, NextOrder::Rotated, NextOrder::RotatedDownwards] {
         let bytes = read_everything(&merged_world().await, next_order).await;
         println!("{next_order:?}: {bytes} bytes for each request");
         assert!(bytes >= BYTES_OF_A_REQUEST, "{next_order:?}: only {bytes} bytes for each request");
