@@ -168,7 +168,7 @@ async fn admin_listener_of(
 fn reached_at(listen: SocketAddr, broker: HostPort) -> HostPort {
     match listen.ip().is_unspecified() {
         true => HostPort { port: listen.port(), ..broker },
-        false => HostPort::new(&listen.ip().to_string(), listen.port()),
+        false => HostPort::new(listen.ip().to_string(), listen.port()),
     }
 }
 
