@@ -162,6 +162,11 @@ impl Controller {
         self.log.ids(from)
     }
 
+    /// The state as it changes, for checks that cannot reach the controller itself.
+    pub fn state_machine(&self) -> StateMachine {
+        self.machine.clone()
+    }
+
     /// A copy of the state, for checks and inspection.
     pub fn state(&self) -> crate::state::State {
         self.machine.state()

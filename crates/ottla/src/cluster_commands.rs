@@ -11,7 +11,7 @@ use ottla_env::delay;
 use serde::Serialize;
 use tokio::time::Instant;
 
-use crate::change::Change;
+use crate::change_report::ChangeReport;
 use crate::exit::{Failure, NOT_FOUND, TIMED_OUT, UNHEALTHY};
 use crate::learner_command::{AddLearnerArgs, run_add_learner};
 use crate::node_address::NodeArgs;
@@ -143,7 +143,8 @@ pub fn run_quorum(command: &QuorumCommand) -> Result<(), Failure> {
         QuorumCommand::Promote(member) => ("promote", member),
         QuorumCommand::Remove { member, dry_run: true, .. } => {
             let message = without_controller(&report_of(&member.node)?, member.raft_id)?;
-            return Change::dry_run("remove", member.raft_id, message).print(member.node.output);
+            return ChangeReport::dry_run("remove", member.raft_id, message)
+                .print(member.node.output);
         }
         QuorumCommand::Remove { member, yes, .. } => {
             if !yes {
@@ -159,7 +160,7 @@ pub fn run_quorum(command: &QuorumCommand) -> Result<(), Failure> {
     block_on(async {
         node.address.admin().await?.order(&format!("quorum/{order}/{raft_id}")).await
     })?;
-    Change::done(order, raft_id).print(node.output)
+    ChangeReport::done(order, raft_id).print(node.output)
 }
 
 /// Says how many controllers vote without one of them.

@@ -9,7 +9,7 @@
 //! line and has an exit code ([`exit`]). [`cli`] defines the commands, [`examples`] begins their help.
 
 mod bucket_settings;
-mod change;
+mod change_report;
 mod cli;
 mod cluster_commands;
 mod commands;

@@ -9,7 +9,7 @@ use ottla_env::delay;
 use ottla_model::HostPort;
 use tokio::time::timeout;
 
-use crate::change::Change;
+use crate::change_report::ChangeReport;
 use crate::cluster_commands::block_on;
 use crate::exit::{Failure, NOT_FOUND, TIMED_OUT};
 use crate::kafka_client::KafkaClient;
@@ -91,12 +91,12 @@ pub fn run_node(command: &NodeCommand) -> Result<(), Failure> {
             Err(Failure::new(format!("broker {}: {reason}", broker.node)).with_code(TIMED_OUT))
         })
     })?;
-    Change::done(order, broker.node).print(broker.asked.output)
+    ChangeReport::done(order, broker.node).print(broker.asked.output)
 }
 
 fn dry_run(order: &'static str, BrokerArgs { node, asked }: &BrokerArgs) -> Result<(), Failure> {
     let message = without_broker(&block_on(asked.address.cluster())?, *node)?;
-    Change::dry_run(order, node, message).print(asked.output)
+    ChangeReport::dry_run(order, node, message).print(asked.output)
 }
 
 /// Says how many brokers serve clients without one of them.

@@ -8,7 +8,7 @@ use kafka_protocol::messages::{CreateTopicsRequest, DeleteTopicsRequest, Metadat
 use kafka_protocol::protocol::StrBytes;
 use serde::Serialize;
 
-use crate::change::Change;
+use crate::change_report::ChangeReport;
 use crate::cli::SettingArgs;
 use crate::cluster_commands::block_on;
 use crate::exit::Failure;
@@ -135,8 +135,10 @@ pub fn run_topic(command: &TopicCommand) -> Result<(), Failure> {
         TopicCommand::Create(args) => {
             block_on(create(args))?;
             let change = match args.dry_run {
-                true => Change::dry_run("create", &args.name, "valid; nothing was created".into()),
-                false => Change::done("create", &args.name),
+                true => {
+                    ChangeReport::dry_run("create", &args.name, "valid; nothing was created".into())
+                }
+                false => ChangeReport::done("create", &args.name),
             };
             change.print(args.node.output)
         }
@@ -163,13 +165,13 @@ pub fn run_topic(command: &TopicCommand) -> Result<(), Failure> {
                 let content = block_on(content(address, name))?;
                 if *dry_run {
                     let message = format!("{content}; nothing was deleted");
-                    return Change::dry_run("delete", name, message).print(*output);
+                    return ChangeReport::dry_run("delete", name, message).print(*output);
                 }
                 let question = format!("{content}. This deletes them for ever.");
                 confirm(&question, name, "nothing was deleted")?;
             }
             block_on(delete(address, name))?;
-            Change::done("delete", name).print(*output)
+            ChangeReport::done("delete", name).print(*output)
         }
         TopicCommand::Produce(args) => block_on(produce(args)),
         TopicCommand::Consume(args) => block_on(consume(args)),

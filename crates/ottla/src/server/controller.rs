@@ -52,6 +52,7 @@ pub async fn start_controller(
     };
     let last = opened.last_entry();
     let controller = opened.start(context.clock.clone()).await.map_err(start_error)?;
+    (context.observe_controller)(&controller);
     if !context.options.cluster.is_alone() {
         let caught_up = tokio::select! {
             biased;

@@ -4,12 +4,16 @@ use std::fmt;
 use std::sync::Arc;
 
 use ottla_control_api::ControlPlane;
+use ottla_control_plane::controller::Controller;
 use ottla_env::disk::Disk;
 use ottla_env::{Clock, Random};
 use ottla_object_io::Store;
 
 /// Wraps a part of a node in another implementation of the same trait.
 pub type Wrapper<T> = Box<dyn FnOnce(Arc<T>) -> Arc<T> + Send>;
+
+/// Looks at a controller.
+pub type ControllerObserver = Box<dyn Fn(&Controller) + Send + Sync>;
 
 /// The environment of a node. The default has no wrappers and the machine's clock and randomness;
 /// the binary runs with it. Tests inject failures here.
@@ -20,6 +24,8 @@ pub struct NodeEnvironment {
     pub wrap_store: Wrapper<dyn Store>,
     /// Wraps the control plane for the broker and for the jobs of a compactor.
     pub wrap_control: Wrapper<dyn ControlPlane>,
+    /// Gets the controller as soon as it runs. It can lead long before the node has started.
+    pub observe_controller: ControllerObserver,
     /// The wall clock.
     pub clock: Clock,
     /// The source of all random numbers.
@@ -32,6 +38,7 @@ impl Default for NodeEnvironment {
             wrap_disk: Box::new(|disk| disk),
             wrap_store: Box::new(|store| store),
             wrap_control: Box::new(|control| control),
+            observe_controller: Box::new(|_| ()),
             clock: Clock::system(),
             random: Random::system(),
         }

@@ -67,8 +67,21 @@ impl Node {
     /// One line for the operator. Nothing is left running.
     pub async fn start(options: &NodeOptions, environment: NodeEnvironment) -> Result<Self> {
         let metrics = Metrics::new();
-        let NodeEnvironment { wrap_disk, wrap_store, wrap_control, clock, random } = environment;
-        let context = StartContext { options, clock, random, metrics: Arc::clone(&metrics) };
+        let NodeEnvironment {
+            wrap_disk,
+            wrap_store,
+            wrap_control,
+            observe_controller,
+            clock,
+            random,
+        } = environment;
+        let context = StartContext {
+            options,
+            clock,
+            random,
+            observe_controller,
+            metrics: Arc::clone(&metrics),
+        };
         let is_controller = options.cluster.roles.has(Role::Controller);
         let disk =
             is_controller.then(|| wrap_disk(Arc::new(LocalDisk::new(options.store.disk.clone()))));

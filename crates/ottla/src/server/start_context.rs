@@ -7,7 +7,7 @@ use ottla_env::{Clock, Random, spawn_blocking};
 use ottla_object_io::Store;
 use ottla_telemetry::Metrics;
 
-use super::environment::Wrapper;
+use super::environment::{ControllerObserver, Wrapper};
 use super::options::NodeOptions;
 
 /// See the module.
@@ -15,6 +15,7 @@ pub struct StartContext<'a> {
     pub options: &'a NodeOptions,
     pub clock: Clock,
     pub random: Random,
+    pub observe_controller: ControllerObserver,
     pub metrics: Arc<Metrics>,
 }
 

@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use ottla::Node;
-use ottla_control_plane::controller::Controller;
+use ottla_control_plane::raft::StateMachine;
 use ottla_control_plane::state::{State, invariants};
 use ottla_format::command::BatchOutcome;
 use ottla_model::{
@@ -100,11 +100,13 @@ impl NodeChecker {
         Self { deletable, ..Self::default() }
     }
 
-    /// Checks the nodes with controllers, the bucket and the events after a turn. A node that starts is not among
-    /// them, and its controller may lead already. Events that are ahead of the state therefore wait for it.
+    /// Checks the nodes with controllers, the bucket and the events after a turn. Of nodes that start there is only
+    /// the state: their controller may lead already, and records can be stored and expire meanwhile. A node that stops is not
+    /// seen at all, so events that are ahead of the state wait for it.
     pub fn check_turn(
         &mut self,
         controllers: &[Arc<Node>],
+        starting: Vec<StateMachine>,
         bucket: &mut Bucket,
         mut events: Vec<ClientEvent>,
     ) -> Result<(), Violation> {
@@ -132,22 +134,19 @@ impl NodeChecker {
             }
         }
         self.turns += 1;
-        let mut newest: Option<(AppliedIndex, &Controller)> = None;
         for node in controllers {
-            let controller = node.controller();
-            let (applied, digest) = controller.digest();
-            self.raft.check(node, controllers, (applied, digest))?;
-            if newest.is_none_or(|(highest, _)| highest < applied) {
-                newest = Some((applied, controller));
-            }
+            self.raft.check(node, controllers, node.controller().digest())?;
         }
+        let states =
+            controllers.iter().map(|node| node.controller().state_machine()).chain(starting);
+        let newest = states.map(|state| (state.with(State::applied), state)).max_by_key(|at| at.0);
         // Older states are those of controllers that are behind.
-        if let Some((applied, controller)) = newest
+        if let Some((applied, newest)) = newest
             && (applied > self.last_applied
                 || applied == self.last_applied && !bucket.changed.is_empty())
         {
             self.last_applied = applied;
-            self.check_state(controller.state(), bucket)?;
+            self.check_state(newest.state(), bucket)?;
         }
         self.events.extend(events);
         for event in std::mem::take(&mut self.events) {

@@ -9,6 +9,7 @@ use ottla::{DRAIN_MAX, Node, NodeEnvironment, NodeOptions, RestoredDirectory, re
 use ottla_config::Sources;
 use ottla_control_api::ControlPlane;
 use ottla_control_plane::limits::SNAPSHOTS_KEPT;
+use ottla_control_plane::raft::StateMachine;
 use ottla_env::disk::{DiskFault, MemoryDisk, PowerLoss, SyncTime};
 use ottla_env::{Random, delay};
 use ottla_model::{BrokerId, TimestampMs};
@@ -44,7 +45,8 @@ const NO_OPERATION: u64 = u64::MAX;
 /// The phase of the process.
 #[derive(Clone)]
 enum Phase {
-    Starting,
+    /// With the state of its controller, once that runs.
+    Starting(Option<StateMachine>),
     /// The start failed, for example in an outage of the store. The operator starts the node again.
     NotStarted(String),
     Running(Arc<Node>),
@@ -228,12 +230,13 @@ impl Server {
         assert!(self.running.is_none(), "the node runs already");
         self.shared.trace.note(format_args!("{} starts", self.address()));
         let process = Process::new(self.address(), &self.shared.network, now_ms);
-        let phase = Arc::new(Mutex::new(Phase::Starting));
+        let phase = Arc::new(Mutex::new(Phase::Starting(None)));
         self.older_disk = self.disk.after(PowerLoss::LosesNothing);
         let (disk, store) = (self.disk.clone(), self.store.clone());
         let (defect, random) = (self.shared.defect, Random::seeded(self.random.u64()));
         let calls = self.calls.clone();
         let is_remote = !self.place.is_controller;
+        let starting = phase.clone();
         let environment = NodeEnvironment {
             wrap_disk: Box::new(move |_| Arc::new(disk)),
             wrap_store: Box::new(move |_| store),
@@ -247,6 +250,9 @@ impl Server {
                     Some(defect) => DefectiveControlPlane::wrap(control, defect, random),
                     None => control,
                 }
+            }),
+            observe_controller: Box::new(move |controller| {
+                *lock(&starting) = Phase::Starting(Some(controller.state_machine()));
             }),
             clock: self.clock.clock.clone(),
             random: Random::seeded(self.random.u64()),
@@ -394,6 +400,14 @@ impl Server {
     pub fn start_error(&self) -> Option<String> {
         match &*lock(&self.running.as_ref()?.phase) {
             Phase::NotStarted(error) => Some(error.clone()),
+            _ => None,
+        }
+    }
+
+    /// The state of its controller while the node starts.
+    pub fn starting_state(&self) -> Option<StateMachine> {
+        match &*lock(&self.running.as_ref()?.phase) {
+            Phase::Starting(state) => state.clone(),
             _ => None,
         }
     }

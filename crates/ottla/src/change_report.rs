@@ -10,7 +10,7 @@ use crate::output::{OutputFormat, print, print_json};
 /// A change that was made, or only looked at.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Change {
+pub struct ChangeReport {
     /// The last word of the command, such as `drain`.
     action: &'static str,
     /// The name of the topic, or the id of the node.
@@ -21,7 +21,7 @@ pub struct Change {
     message: String,
 }
 
-impl Change {
+impl ChangeReport {
     /// A change that was made.
     pub fn done(action: &'static str, target: impl fmt::Display) -> Self {
         Self { action, target: target.to_string(), dry_run: false, message: "done".to_owned() }
