@@ -10,9 +10,6 @@ use rdkafka::topic_partition_list::{Offset, TopicPartitionList};
 
 use crate::produce::{PARTITIONS, RECORD_BYTES};
 
-/// The number of consumers. Each reads partitions that follow each other, as Kafka's range assignor gives
-/// them.
-const CONSUMERS: i32 = 4;
 /// A consumer that receives no record for this long has failed.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -23,6 +20,9 @@ pub struct ReadLoad<'a> {
     pub topic: &'a str,
     /// The number of its partitions.
     pub partitions: i32,
+    /// The number of consumers. Each reads partitions that follow each other, as Kafka's range assignor gives
+    /// them.
+    pub consumers: i32,
     /// The number of reads from the beginning to the end.
     pub rounds: u64,
     /// The records of a round; `None`: those that exist at the start.
@@ -32,16 +32,22 @@ pub struct ReadLoad<'a> {
 }
 
 impl<'a> ReadLoad<'a> {
-    /// Reads everything in a topic with [`PARTITIONS`] once.
+    /// Reads everything in a topic with [`PARTITIONS`] once, with four consumers.
     pub fn of(topic: &'a str) -> Self {
-        let partition_fetch_bytes = 1 << 20;
-        Self { topic, partitions: PARTITIONS, rounds: 1, records: None, partition_fetch_bytes }
+        Self {
+            topic,
+            partitions: PARTITIONS,
+            consumers: 4,
+            rounds: 1,
+            records: None,
+            partition_fetch_bytes: 1 << 20,
+        }
     }
 
     /// Reads; returns when every record has arrived.
     pub fn run(&self, bootstrap: &str) -> Result<()> {
         thread::scope(|scope| {
-            let consumers: Vec<_> = (0..CONSUMERS)
+            let consumers: Vec<_> = (0..self.consumers)
                 .map(|number| scope.spawn(move || self.run_consumer(bootstrap, number)))
                 .collect();
             for consumer in consumers {
@@ -62,7 +68,7 @@ impl<'a> ReadLoad<'a> {
             .create()?;
         let mut assignment = TopicPartitionList::new();
         let mut wanted = 0;
-        let first = |consumer| self.partitions * consumer / CONSUMERS;
+        let first = |consumer| self.partitions * consumer / self.consumers;
         for partition in first(number)..first(number + 1) {
             wanted += match self.records {
                 Some(records) => records / self.partitions as u64,

@@ -75,10 +75,10 @@ pub async fn run() -> Result<()> {
 
     let table = Table::begin(&[
         "records",
-        "client",
+        "consumers",
         "objects",
         "extents",
-        "GETs of a reader",
+        "GETs",
         "MB/s",
         "MB per CPU-second",
     ]);
@@ -87,7 +87,9 @@ pub async fn run() -> Result<()> {
         if stage == "merged" {
             (beside_merges, merged_bytes) = merge(&mut server).await?;
         }
-        for client in [Client::Librdkafka, Client::Java] {
+        for client in
+            [Client::Librdkafka { consumers: 1 }, Client::Librdkafka { consumers: 4 }, Client::Java]
+        {
             server.stop().await?;
             server.start().await?;
             let (objects, extents) = stored(&server).await?;
@@ -97,7 +99,7 @@ pub async fn run() -> Result<()> {
             let megabytes = load.bytes() as f64 / 1e6;
             table.row(&[
                 stage.to_owned(),
-                format!("{client:?}"),
+                client.name(),
                 objects.to_string(),
                 extents.to_string(),
                 format!("{:.0}", stats.gets_per_second * stats.seconds),
@@ -118,16 +120,24 @@ pub async fn run() -> Result<()> {
 /// A client that reads all records.
 #[derive(Clone, Copy, Debug)]
 enum Client {
-    Librdkafka,
+    Librdkafka { consumers: i32 },
     Java,
 }
 
 impl Client {
+    fn name(self) -> String {
+        match self {
+            Self::Librdkafka { consumers } => format!("{consumers} of librdkafka"),
+            Self::Java => "1 of Java".to_owned(),
+        }
+    }
+
     async fn read(self, bootstrap: &str, records: u64) -> Result<()> {
         match self {
-            Self::Librdkafka => {
+            Self::Librdkafka { consumers } => {
                 let read = ReadLoad {
                     partitions: PARTITIONS,
+                    consumers,
                     partition_fetch_bytes: FETCH_BYTES,
                     ..ReadLoad::of(TOPIC)
                 };
