@@ -33,7 +33,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use ottla_control_plane::archive::{ArchivedState, LineWriter, line_of, read_archive};
+use ottla_control_plane::archive::{
+    ArchiveError, ArchivedState, LineWriter, line_of, read_archive,
+};
 use ottla_control_plane::controller::restored_files::{EmptyDirectory, RestoredFiles};
 use ottla_control_plane::limits::ARCHIVE_INDEXES_SKIPPED;
 use ottla_env::disk::Disk;
@@ -52,6 +54,11 @@ pub(crate) use unfinished::UnfinishedCopy;
 
 /// Pieces that a cluster can write to its archive while a restore wants to end it.
 const LATE_PIECES_MAX: usize = 100;
+
+/// The advice for a store without an archive. An empty state in its place would pass for a restored cluster.
+const WITHOUT_ARCHIVE: &str = "The cluster ran with controller.archive_interval = 0, it was lost before its first \
+    write of one, or the archive was deleted. A repetition does not help: restore a backup (--backup), or start a \
+    new cluster in another bucket or prefix";
 
 /// The place for a controller's new files.
 #[derive(Debug)]
@@ -105,7 +112,10 @@ pub async fn restore(
         }
     };
     let cluster = bucket_owner(&**store).await?.context("the store has no objects of a cluster")?;
-    let mut archived = read_archive(&**store, cluster).await?;
+    let mut archived = match read_archive(&**store, cluster).await {
+        Err(error @ ArchiveError::Empty(_)) => bail!("{error}. {WITHOUT_ARCHIVE}"),
+        archived => archived?,
+    };
     ensure!(
         !archived.is_outdated(),
         "the newest state in the archive cannot be read: {}. Delete these objects to continue from the one before it",

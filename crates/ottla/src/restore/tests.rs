@@ -6,6 +6,7 @@ use kafka_protocol::records::{
     Compression, Record, RecordBatchEncoder, RecordEncodeOptions, TimestampType,
 };
 use ottla_control_plane::state::State;
+use ottla_env::disk::MemoryDisk;
 use ottla_format::command::{Command, CreateTopic, RegisterBroker};
 use ottla_format::object::{BatchSummary, ObjectEncoder, ObjectHeader};
 use ottla_format::raft_entry::{Entry, EntryContent, LogId};
@@ -265,4 +266,23 @@ async fn entries_that_are_archived_while_the_line_ends_are_restored() {
     assert_eq!(archived.next, first + 20);
     let found = leader.write_piece(first + 20, blank_entries(first + 20)).await.unwrap();
     assert_eq!(found.entries, []);
+}
+
+#[tokio::test]
+async fn a_store_without_an_archive_is_refused_with_advice_and_left_as_it_is() {
+    let cluster = LostCluster::with_brokers(&[1]).await;
+    let first_piece = keys::archived_log(CLUSTER, ArchiveLine(0), 0);
+    cluster.store.delete(&first_piece).await.unwrap();
+    let directory = RestoredDirectory {
+        node: BrokerId(1),
+        disk: Arc::new(MemoryDisk::default()),
+        data_dir: "/data".into(),
+    };
+    let refused = restore(&cluster.store, Some(directory), &Random::seeded(1)).await;
+    let refused = refused.unwrap_err().to_string();
+    for part in ["no archive", &CLUSTER.to_string(), "--backup", "another bucket or prefix"] {
+        assert!(refused.contains(part), "{refused}");
+    }
+    // An end of the line would stop a leader that is only late with its first write.
+    assert!(cluster.store.get(&first_piece).await.is_err());
 }
