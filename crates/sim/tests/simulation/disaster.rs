@@ -7,8 +7,6 @@
 
 use std::sync::{Arc, Mutex};
 
-use ottla_object_io::keys;
-
 use super::fault_events::Repair;
 use super::lock;
 use super::process::Process;
@@ -30,11 +28,15 @@ const MISSING_ARCHIVE_MS: i64 = 8_000;
 /// The controller that is rebuilt.
 const REBUILT: usize = 0;
 
+fn is_of_archive(key: &str) -> bool {
+    key.contains("/archive/")
+}
+
 impl World {
     /// Stops all nodes, and begins a restore. Nothing else starts a node before its end.
     pub(super) fn lose_all_disks(&mut self) {
-        if lock(&self.shared.bucket).get(keys::MARKER).is_none() {
-            // The store was away since the beginning: there is no cluster to restore.
+        if !lock(&self.shared.bucket).objects.keys().any(|key| is_of_archive(key)) {
+            // The cluster is new, or the store has failed since it was: a restore would refuse, and say so.
             return;
         }
         self.count_fault("loss of all disks");
@@ -60,9 +62,9 @@ impl World {
             self.lose_all_disks();
             let mut bucket = lock(&self.shared.bucket);
             let until_ms = bucket.now_ms - MISSING_ARCHIVE_MS;
-            bucket.objects.retain(|key, (_, written_ms)| {
-                !key.contains("/archive/") || *written_ms < until_ms
-            });
+            bucket
+                .objects
+                .retain(|key, (_, written_ms)| !is_of_archive(key) || *written_ms < until_ms);
         }
     }
 
