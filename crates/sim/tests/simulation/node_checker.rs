@@ -100,13 +100,13 @@ impl NodeChecker {
         Self { deletable, ..Self::default() }
     }
 
-    /// Checks the nodes with controllers, the bucket and the events after a turn. Of nodes that start there is only
-    /// the state: their controller may lead already, and records can be stored and expire meanwhile. A node that stops is not
-    /// seen at all, so events that are ahead of the state wait for it.
+    /// Checks the nodes with controllers, the bucket and the events after a turn. `states` are also those of nodes that start
+    /// or stop: their controller may lead, and records can be stored and expire meanwhile. Events that are ahead of
+    /// all states wait for them.
     pub fn check_turn(
         &mut self,
         controllers: &[Arc<Node>],
-        starting: Vec<StateMachine>,
+        states: Vec<StateMachine>,
         bucket: &mut Bucket,
         mut events: Vec<ClientEvent>,
     ) -> Result<(), Violation> {
@@ -137,9 +137,10 @@ impl NodeChecker {
         for node in controllers {
             self.raft.check(node, controllers, node.controller().digest())?;
         }
-        let states =
-            controllers.iter().map(|node| node.controller().state_machine()).chain(starting);
-        let newest = states.map(|state| (state.with(State::applied), state)).max_by_key(|at| at.0);
+        let newest = states
+            .into_iter()
+            .map(|state| (state.with(State::applied), state))
+            .max_by_key(|at| at.0);
         // Older states are those of controllers that are behind.
         if let Some((applied, newest)) = newest
             && (applied > self.last_applied

@@ -2,7 +2,7 @@
 
 use std::io;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use ottla::{DRAIN_MAX, Node, NodeEnvironment, NodeOptions, RestoredDirectory, restore};
@@ -45,8 +45,7 @@ const NO_OPERATION: u64 = u64::MAX;
 /// The phase of the process.
 #[derive(Clone)]
 enum Phase {
-    /// With the state of its controller, once that runs.
-    Starting(Option<StateMachine>),
+    Starting,
     /// The start failed, for example in an outage of the store. The operator starts the node again.
     NotStarted(String),
     Running(Arc<Node>),
@@ -64,6 +63,8 @@ enum Phase {
 struct RunningProcess {
     // Dropped before the runtime, as when the process ends in order.
     phase: Arc<Mutex<Phase>>,
+    /// The state of its controller, once that runs.
+    state: Arc<OnceLock<StateMachine>>,
     /// `None` once it was stopped.
     stop: Option<oneshot::Sender<()>>,
     process: Process,
@@ -230,13 +231,14 @@ impl Server {
         assert!(self.running.is_none(), "the node runs already");
         self.shared.trace.note(format_args!("{} starts", self.address()));
         let process = Process::new(self.address(), &self.shared.network, now_ms);
-        let phase = Arc::new(Mutex::new(Phase::Starting(None)));
+        let phase = Arc::new(Mutex::new(Phase::Starting));
         self.older_disk = self.disk.after(PowerLoss::LosesNothing);
         let (disk, store) = (self.disk.clone(), self.store.clone());
         let (defect, random) = (self.shared.defect, Random::seeded(self.random.u64()));
         let calls = self.calls.clone();
         let is_remote = !self.place.is_controller;
-        let starting = phase.clone();
+        let state = Arc::<OnceLock<StateMachine>>::default();
+        let observed = state.clone();
         let environment = NodeEnvironment {
             wrap_disk: Box::new(move |_| Arc::new(disk)),
             wrap_store: Box::new(move |_| store),
@@ -252,7 +254,7 @@ impl Server {
                 }
             }),
             observe_controller: Box::new(move |controller| {
-                *lock(&starting) = Phase::Starting(Some(controller.state_machine()));
+                observed.get_or_init(|| controller.state_machine());
             }),
             clock: self.clock.clock.clone(),
             random: Random::seeded(self.random.u64()),
@@ -265,7 +267,7 @@ impl Server {
                 Err(error) => *lock(&shown) = Phase::NotStarted(format!("{error:#}")),
             }
         });
-        self.running = Some(RunningProcess { phase, stop: Some(stop), process });
+        self.running = Some(RunningProcess { phase, state, stop: Some(stop), process });
     }
 
     /// Sends SIGTERM to a node that has started. Returns whether there is one.
@@ -404,12 +406,9 @@ impl Server {
         }
     }
 
-    /// The state of its controller while the node starts.
-    pub fn starting_state(&self) -> Option<StateMachine> {
-        match &*lock(&self.running.as_ref()?.phase) {
-            Phase::Starting(state) => state.clone(),
-            _ => None,
-        }
+    /// The state of its controller, also while the node starts or stops.
+    pub fn state(&self) -> Option<StateMachine> {
+        self.running.as_ref()?.state.get().cloned()
     }
 
     /// The node, once it has started.

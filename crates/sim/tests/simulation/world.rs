@@ -431,8 +431,8 @@ impl World {
         if self.shared.defect == Some(Defect::DelayFromProposal) {
             self.show_delay_from_proposal(&controllers);
         }
-        let starting = self.servers.iter().filter_map(Server::starting_state).collect();
-        self.checker.check_turn(&controllers, starting, &mut lock(&self.shared.bucket), events)?;
+        let states = self.servers.iter().filter_map(Server::state).collect();
+        self.checker.check_turn(&controllers, states, &mut lock(&self.shared.bucket), events)?;
         if self.sees_all_controllers() {
             self.checker.seen_all(self.clock.now());
         }
