@@ -219,3 +219,22 @@ async fn operators_write_and_read_records_and_see_that_a_controller_is_gone() ->
     scratch.done();
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_order_by_bootstrap_does_not_reach_another_cluster() -> Result<()> {
+    let scratch = Scratch::new("cluster-mistaken")?;
+    let other = Ottla::start_new(&scratch).await?;
+    // As when both advertise the default address, and the operator reaches one of them through a tunnel.
+    let named = Ottla::new(&scratch, "named")?;
+    let order = format!("node drain 1 --bootstrap {}", named.bootstrap());
+    let mut named = named.serves_at(other.bootstrap().parse()?);
+    named.start().await?;
+    let operator = Operator { admin: NOWHERE.to_owned(), bootstrap: NOWHERE.to_owned() };
+    let (code, printed) = operator.run(&order, "").await?;
+    ensure!(code == Some(1), "{code:?}: {printed}");
+    ensure!(printed.contains("is not the admin listener of broker 1"), "{printed}");
+    let nodes = other.ask("cluster nodes").await?;
+    ensure!(nodes.contains("serving"), "{nodes}");
+    scratch.done();
+    Ok(())
+}
