@@ -9,7 +9,7 @@
 //! * What was requested of the object lately. A consumer of one extent in each object gets nothing more.
 //! * The cache. It has room for a window of each object that is being read: longer ones would be evicted unread.
 //!
-//! A request for blocks that were evicted too early does not grow, and no block is an extra one twice.
+//! A short rest of the object joins the last window. A request for blocks that were evicted too early does not grow, and no block is an extra one twice.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;
@@ -23,7 +23,7 @@ use tokio::time::Instant;
 use super::Fifo;
 use crate::limits::{
     BLOCK_BYTES, EXTRA_BLOCKS_MAX, LAST_REQUESTS, MERGED_BLOCKS_PER_READ_MAX,
-    REQUESTED_OBJECTS_MAX, REQUESTS_REMEMBERED_FOR,
+    OBJECT_REST_BLOCKS_MAX, REQUESTED_OBJECTS_MAX, REQUESTS_REMEMBERED_FOR,
 };
 
 /// Decides the length of requests for merged objects.
@@ -81,10 +81,16 @@ impl GrowingReads {
         let mut recent = history.take(object.name);
         let share = cache_bytes as u64 / BLOCK_BYTES / history.objects_being_read();
         let window = recent.window(&needed, share);
-        let window = window.start..window.end.min(object.size.div_ceil(BLOCK_BYTES));
+        let object_end = object.size.div_ceil(BLOCK_BYTES);
+        let rest = match object_end.saturating_sub(window.end) {
+            rest @ ..=OBJECT_REST_BLOCKS_MAX if window != needed => rest,
+            _ => 0,
+        };
+        let window = window.start..object_end.min(window.end + rest);
 
         let is_wanted = |block: &u64| !recent.blocks.contains(block) && is_missing(*block);
-        let room = MERGED_BLOCKS_PER_READ_MAX.saturating_sub(needed.end - needed.start) as usize;
+        let room =
+            (MERGED_BLOCKS_PER_READ_MAX + rest).saturating_sub(needed.end - needed.start) as usize;
         let room = room.min(self.extra_blocks.available_permits());
         let after = (needed.end..window.end).take_while(is_wanted).take(room).count();
         let before = (window.start..needed.start).rev().take_while(is_wanted);
@@ -172,6 +178,18 @@ mod tests {
         assert_eq!(upwards, [0..1, 1..2, 2..4, 4..8, 8..16, 16..32, 32..40]);
         let downwards = requests(&GrowingReads::new(usize::MAX), (0..40).rev());
         assert_eq!(downwards, [39..40, 38..39, 36..38, 32..36, 16..32, 0..16]);
+    }
+
+    #[test]
+    fn a_short_rest_of_an_object_joins_a_request_that_grows() {
+        for (blocks, expected) in [(33, 16..33), (34, 16..34), (35, 16..32)] {
+            let object = ObjectRef { size: blocks * BLOCK_BYTES, ..object() };
+            let reads = GrowingReads::new(usize::MAX);
+            let request = |needed| reads.extend(&object, needed, usize::MAX, |_| true).blocks;
+            request(0..16);
+            assert_eq!(request(16..17), expected);
+        }
+        assert_eq!(request(&GrowingReads::new(usize::MAX), 37..39), 37..39);
     }
 
     #[tokio::test(start_paused = true)]

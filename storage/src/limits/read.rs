@@ -67,6 +67,10 @@ pub const BLOCKS_PER_READ_MAX: u64 = 8;
 /// still take well below a second.
 pub const MERGED_BLOCKS_PER_READ_MAX: u64 = 16;
 
+/// Blocks at the end of a merged object that join the window before them. An object ends with the extent that passes
+/// 64 MiB, so its last block or two would have a request of their own.
+pub const OBJECT_REST_BLOCKS_MAX: u64 = 2;
+
 /// The objects of so many requests count as being read. A consumer of many partitions reads some six at a time.
 pub const LAST_REQUESTS: usize = 64;
 
@@ -139,7 +143,7 @@ const _: () = assert!(OBJECT_BYTES_DEFAULT as u64 <= OWNED_BLOCKS / 2 * BLOCK_BY
 const _: () = assert!(
     MERGED_BLOCKS_PER_READ_MAX.is_power_of_two()
         && OWNED_BLOCKS.is_multiple_of(MERGED_BLOCKS_PER_READ_MAX),
-    "a window has one owner"
+    "a window has one owner, but for the rest of an object"
 );
 const _: () = assert!(BLOCKS_PER_READ_MAX as usize <= PEER_BLOCKS_MAX);
 const _: () = assert!(PEER_BLOCKS_MAX <= PEERS_BLOCKS_MAX);
