@@ -11,7 +11,7 @@ TEST_RELEASE := $(CARGO) test --release --locked -p ottla -p ottla-sim
 SIMULATIONS := $(patsubst %,--test %,$(filter-out simulation,$(basename $(notdir $(wildcard crates/sim/tests/*)))))
 
 .DEFAULT_GOAL := help
-.PHONY: help run build test programs unit simulations sim fuzz e2e faults torture tools fix verify deny bench scale
+.PHONY: help run build test tested-binary programs unit simulations sim fuzz e2e suites faults torture tools fix verify deny bench scale
 
 help: ## Lists the targets
 	@grep -hE '^[a-z0-9]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z0-9]+):.*## (.*)/  make \1\t\2/' | expand -t 16
@@ -23,13 +23,15 @@ build: ## Builds the release binary, target/release/ottla
 	$(CARGO) build --release --locked -p ottla
 
 # Two things at a time, as tests and installations often wait: first the compiler works while the tools are installed,
-# then the simulations run beside everything else.
+# then the simulations are compiled and run beside everything else.
 test: ## Installs what the tests need into .tools/ and runs all of them
 	$(MAKE) --jobs=2 tools programs
-	$(MAKE) --jobs=2 simulations unit e2e
+	$(MAKE) --jobs=2 simulations unit suites
 
-programs:
-	$(TEST_RELEASE) $(SIMULATIONS) --test command_line --no-run
+tested-binary:
+	$(TEST_RELEASE) --test command_line --no-run
+
+programs: tested-binary
 	$(TEST) --tests --examples --no-run
 	$(TEST) $(SUITES) --no-run
 
@@ -56,8 +58,11 @@ endif
 fuzz: ## Gives damaged bytes to everything that reads bytes from outside (FOR=10m SEED=n TARGET=name)
 	$(CARGO) run --locked -p ottla-fuzz -- --for $(or $(FOR),10m) $(if $(SEED),--seed $(SEED)) $(if $(TARGET),--target $(TARGET))
 
-e2e: ## Runs the end-to-end suites against the release binary (after make tools)
-	$(TEST_RELEASE) --test command_line --no-run
+e2e: tested-binary ## Runs the end-to-end suites against the release binary (after make tools)
+	$(MAKE) suites
+
+# Without a build of the binary, which would wait for that of the simulations.
+suites:
 	$(TEST) $(SUITES) --no-fail-fast -- --test-threads=2
 
 faults: build ## Runs the fault and the cluster suite with outages as long as docs/failures.md says (20 minutes)
