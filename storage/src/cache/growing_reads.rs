@@ -9,7 +9,8 @@
 //! * What was requested of the object lately. A consumer of one extent in each object gets nothing more.
 //! * The cache. It has room for a window of each object that is being read: longer ones would be evicted unread.
 //!
-//! A short rest of the object joins the last window. A request for blocks that were evicted too early does not grow, and no block is an extra one twice.
+//! A short rest of the object joins the last window.
+//! A request for blocks that were evicted too early does not grow, and no block is an extra one twice.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;
