@@ -68,7 +68,10 @@ pub enum ArchiveError {
     #[error(transparent)]
     Store(#[from] StoreError),
     /// The bucket has no archive of the cluster.
-    #[error("the object store has no archive of cluster {0}")]
+    #[error(
+        "the object store has no archive of cluster {0}: check the URL. A cluster has none with \
+         controller.archive_interval = 0, before its first write of one, or after it was deleted"
+    )]
     Empty(ClusterId),
     /// A restore wants a state from before the archive.
     #[error("the archive does not reach back so far")]

@@ -56,9 +56,8 @@ pub(crate) use unfinished::UnfinishedCopy;
 const LATE_PIECES_MAX: usize = 100;
 
 /// The advice for a store without an archive. An empty state in its place would pass for a restored cluster.
-const WITHOUT_ARCHIVE: &str = "The cluster ran with controller.archive_interval = 0, it was lost before its first \
-    write of one, or the archive was deleted. A repetition does not help: restore a backup (--backup), or start a \
-    new cluster in another bucket or prefix";
+const WITHOUT_ARCHIVE: &str = "Restore a backup if there is one (--backup URL --at TIME), or start a new cluster \
+    in another bucket or prefix";
 
 /// The place for a controller's new files.
 #[derive(Debug)]

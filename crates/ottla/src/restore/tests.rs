@@ -280,7 +280,7 @@ async fn a_store_without_an_archive_is_refused_with_advice_and_left_as_it_is() {
     };
     let refused = restore(&cluster.store, Some(directory), &Random::seeded(1)).await;
     let refused = refused.unwrap_err().to_string();
-    for part in ["no archive", &CLUSTER.to_string(), "--backup", "another bucket or prefix"] {
+    for part in ["no archive", &CLUSTER.to_string(), "--at TIME", "another bucket or prefix"] {
         assert!(refused.contains(part), "{refused}");
     }
     // An end of the line would stop a leader that is only late with its first write.
