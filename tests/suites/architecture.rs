@@ -323,8 +323,8 @@ fn no_task_is_started_where_nobody_misses_it() -> Result<()> {
         "crates/ottla/src/output.rs",
         // Reads standard input, which may never end, until the command ends.
         "crates/ottla/src/record_commands.rs",
-        "crates/ottla/src/run.rs",
-        "crates/telemetry/src/logs.rs",
+        "crates/ottla/src/run/mod.rs",
+        "crates/telemetry/src/logs/mod.rs",
     ];
     no_product_source(&folders, &starts, &missed_otherwise)
 }

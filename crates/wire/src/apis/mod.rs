@@ -92,7 +92,7 @@ impl Api {
 
 /// The versions that Apache Kafka has: its name and version, then a line for each API with its key, its name and its
 /// versions. The suite `differences` compares the file with a real Kafka, and renews it.
-const OF_KAFKA: &str = include_str!("apis/kafka.txt");
+const OF_KAFKA: &str = include_str!("kafka.txt");
 
 /// The reference page: a table in Markdown.
 pub fn reference_page() -> String {

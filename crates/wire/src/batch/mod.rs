@@ -309,5 +309,4 @@ pub fn patched_header(
 }
 
 #[cfg(test)]
-#[path = "batch_tests.rs"]
 mod tests;

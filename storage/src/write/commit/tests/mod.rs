@@ -18,7 +18,6 @@ use super::super::ticket::{AppendResult, AppendTicket};
 use super::super::upload::UploadedObject;
 use super::*;
 
-#[path = "commit_interleaving_tests.rs"]
 mod interleavings;
 
 /// A committer with a ticket for each batch. All batches go to one partition.

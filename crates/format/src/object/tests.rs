@@ -5,8 +5,8 @@ use ottla_model::{
 };
 use proptest::prelude::*;
 
-const GOLDEN_V1: &[u8] = include_bytes!("../golden/object_v1.bin");
-const GOLDEN_MERGED_V1: &[u8] = include_bytes!("../golden/object_v1_merged.bin");
+const GOLDEN_V1: &[u8] = include_bytes!("../../golden/object_v1.bin");
+const GOLDEN_MERGED_V1: &[u8] = include_bytes!("../../golden/object_v1_merged.bin");
 const CLUSTER: ClusterId = ClusterId(0x0123_4567_89ab_cdef_0011_2233_4455_6677);
 
 fn header() -> ObjectHeader {

@@ -294,5 +294,4 @@ fn invalid(reason: &str) -> io::Error {
 }
 
 #[cfg(test)]
-#[path = "decompress_tests.rs"]
 mod tests;

@@ -399,5 +399,4 @@ fn invalid(what: &'static str, value: impl Into<i128>) -> DecodeError {
 }
 
 #[cfg(test)]
-#[path = "object_tests.rs"]
 mod tests;

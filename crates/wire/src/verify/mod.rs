@@ -289,5 +289,4 @@ impl VerifiedBatch {
 }
 
 #[cfg(test)]
-#[path = "verify_tests.rs"]
 mod tests;

@@ -438,5 +438,4 @@ impl PendingObject {
 }
 
 #[cfg(test)]
-#[path = "commit_tests.rs"]
 mod tests;

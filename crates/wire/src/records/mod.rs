@@ -242,5 +242,4 @@ impl<B: BufRead> ByteSource for Streamed<'_, B> {
 }
 
 #[cfg(test)]
-#[path = "records_tests.rs"]
 mod tests;
