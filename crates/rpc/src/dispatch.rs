@@ -16,8 +16,8 @@ use tonic::server::{Grpc, StreamingService, UnaryService};
 use tonic::{Status, Streaming};
 use tonic_prost::ProstCodec;
 
-use crate::generated::{Message, Node};
 use crate::limits::{ENVELOPE_BYTES_MAX, MESSAGE_BYTES_MAX};
+use crate::messages::{Message, Node};
 use crate::method::HELLO_PATH;
 use crate::peers::outcome;
 use crate::services::{MessageStream, ReplyStream, Services};

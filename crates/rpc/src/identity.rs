@@ -6,8 +6,8 @@ use std::sync::{Arc, OnceLock};
 use ottla_model::{BrokerId, ClusterId, FeatureLevel, SOFTWARE_VERSION};
 
 use crate::RpcError;
-use crate::generated::Node;
 use crate::limits::VERSION_BYTES_MAX;
+use crate::messages::Node;
 
 /// This node as its peers know it. Clones share the cluster.
 #[derive(Clone, Debug)]

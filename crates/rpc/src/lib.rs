@@ -26,16 +26,12 @@ mod error;
 mod identity;
 mod limits;
 mod link;
+mod messages;
 mod metered_socket;
 mod method;
 mod peers;
 mod server;
 mod services;
-
-#[allow(missing_docs, clippy::all, reason = "generated")]
-mod generated {
-    tonic::include_proto!("ottla.v1");
-}
 
 pub use error::RpcError;
 pub use identity::{LocalNode, PeerNode};

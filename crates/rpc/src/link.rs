@@ -23,11 +23,11 @@ use tonic::client::{Grpc, GrpcService};
 use tonic_prost::ProstCodec;
 
 use crate::connection_tasks::{ConnectionTasks, Lifeline};
-use crate::generated::Message;
 use crate::limits::{
     CALLS_PER_CONNECTION_MAX, CONNECTION_WINDOW_BYTES, ENVELOPE_BYTES_MAX, KEEP_ALIVE_INTERVAL,
     KEEP_ALIVE_TIMEOUT, MESSAGE_BYTES_MAX, STREAM_MESSAGES_MAX, STREAM_WINDOW_BYTES,
 };
+use crate::messages::Message;
 use crate::metered_socket::MeteredSocket;
 use crate::method::HELLO_PATH;
 use crate::peers::RpcStream;
