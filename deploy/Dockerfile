@@ -2,6 +2,8 @@
 FROM rust:1.95-bookworm AS build
 WORKDIR /ottla
 COPY . .
+# The context has no .git: --build-arg OTTLA_COMMIT=$(git rev-parse --short HEAD)
+ARG OTTLA_COMMIT
 RUN cargo build --release --locked -p ottla
 
 FROM debian:bookworm-slim

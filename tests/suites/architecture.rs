@@ -123,7 +123,7 @@ const OWNERS: &[(&str, &[&str])] = &[
     ("tracing-subscriber", &["ottla-telemetry", "ottla-tests"]),
     ("clap", &["ottla", "ottla-fuzz", "ottla-tests"]),
     ("tikv-jemallocator", &["ottla", "ottla-control-plane", "ottla-fuzz"]),
-    ("tikv-jemalloc-ctl", &["ottla-telemetry", "ottla-fuzz"]),
+    ("tikv-jemalloc-ctl", &["ottla", "ottla-fuzz"]),
     ("axum", &["ottla"]),
     ("rand", &["ottla-env"]),
     ("rdkafka", &["ottla-tests", "ottla-benches"]),

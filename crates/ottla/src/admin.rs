@@ -333,7 +333,7 @@ mod tests {
         let admin = start().await;
         let metrics = ask(&admin, "/metrics").await;
         assert!(metrics.contains("content-type: text/plain; version=0.0.4"), "{metrics}");
-        assert!(metrics.contains("ottla_build_info{version=\""), "{metrics}");
+        assert!(metrics.contains("ottla_build_info{commit=\"unknown\",version=\""), "{metrics}");
         let other = ask(&admin, "/nope").await;
         assert!(other.starts_with("HTTP/1.1 404 ") && other.contains("/readyz"), "{other}");
         admin.stop().await;

@@ -9,7 +9,7 @@ use crate::node_commands::run_node;
 use crate::output::{print, print_bytes};
 use crate::storage_commands::{run_fsck, run_merge, run_object, run_sweep};
 use crate::topic_commands::run_topic;
-use crate::{examples, object_store_check, pages, run as server};
+use crate::{examples, object_store_check, pages, program, run as server};
 
 /// Runs a command to its end.
 pub fn run(command: Subcommands) -> Result<(), Failure> {
@@ -43,7 +43,9 @@ pub fn run(command: Subcommands) -> Result<(), Failure> {
             clap_complete::generate(shell, &mut examples::command(), "ottla", &mut script);
             print_bytes(&script).map(drop)
         }
-        Subcommands::Version => print(&format!("ottla {}\n", env!("CARGO_PKG_VERSION"))),
+        Subcommands::Version => {
+            print(&format!("ottla {} ({})\n", env!("CARGO_PKG_VERSION"), program::THIS.commit))
+        }
         Subcommands::Docs { write: true } => pages::write(),
         Subcommands::Docs { write: false } => pages::check(),
     }

@@ -26,6 +26,7 @@ mod node_commands;
 mod object_store_check;
 mod output;
 mod pages;
+mod program;
 mod record_commands;
 mod run;
 mod storage_commands;
@@ -34,16 +35,8 @@ mod topic_requests;
 
 use std::process::ExitCode;
 
-/// jemalloc, for two reasons:
-///
-/// - A count in a request can make a decoder reserve terabytes. jemalloc reserves address space for
-///   them, and the decoder then finds that the bytes are missing. The system's allocator would
-///   abort the process.
-/// - Its background threads release the memory of a burst while the process is idle.
-#[global_allocator]
-static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
-
 fn main() -> ExitCode {
+    program::THIS.install();
     match commands::run(examples::parse().command) {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => failure.report(),

@@ -9,5 +9,7 @@
 pub mod limits;
 pub mod logs;
 pub mod metrics;
+mod program;
 
 pub use metrics::{MetricInfo, Metrics};
+pub use program::Program;

@@ -185,6 +185,7 @@ mod tests {
 
     #[test]
     fn a_scrape_has_the_counted_values() {
+        crate::Program { commit: "0123abc", allocator_bytes: || vec![("allocated", 5)] }.install();
         let metrics = Metrics::new();
         metrics.object_store.requests.with(["put", "wal", "ok"]).inc();
         metrics.produce.stage_seconds.with(["upload"]).time(Duration::from_millis(30));
@@ -197,7 +198,8 @@ mod tests {
         );
         assert!(text.contains(r#"ottla_produce_stage_seconds_count{stage="upload"} 1"#), "{text}");
         assert!(text.contains("# TYPE process_resident_memory_bytes gauge"), "{text}");
-        assert!(text.contains(r#"ottla_allocator_bytes{kind="allocated"}"#), "{text}");
+        assert!(text.contains(r#"ottla_allocator_bytes{kind="allocated"} 5"#), "{text}");
+        assert!(text.contains(r#"ottla_build_info{commit="0123abc",version=""#), "{text}");
     }
 
     #[test]

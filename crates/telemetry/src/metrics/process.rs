@@ -1,16 +1,15 @@
 //! Values of the operating system and the allocator for this process, read at every scrape.
 //!
 //! The values from `/proc` have the names and meanings of Prometheus' client libraries. They stay 0
-//! on a system without it, as do those of the allocator in a program with another one.
+//! on a system without it. The allocator's values and the commit come from the [`Program`].
 
 use std::fs;
 use std::time::Duration;
 
-use tikv_jemalloc_ctl::{epoch, stats};
-
 use super::define::group;
 use super::handle::{Counter, Gauge, GaugeVec, SecondsCounter};
 use crate::logs;
+use crate::program::Program;
 
 /// `USER_HZ`: the unit of times in `/proc/<pid>/stat`. Fixed at 100 by the kernel's ABI on every
 /// architecture we build for.
@@ -43,18 +42,21 @@ group! {
         allocator: GaugeVec<1> = "ottla_allocator_bytes", labels ["kind"];
         /// Log lines that were dropped because standard error was not read.
         log_lines_dropped: Counter = "ottla_log_lines_dropped_total";
-        /// Always 1; the label has the version.
-        build_info: GaugeVec<1> = "ottla_build_info", labels ["version"];
+        /// Always 1; the labels have the version and the commit of the build.
+        build_info: GaugeVec<2> = "ottla_build_info", labels ["version", "commit"];
     }
 }
 
 impl ProcessMetrics {
     /// Updates all values. A value that cannot be read stays unchanged.
     pub(super) fn refresh(&self) {
-        self.refresh_allocator();
+        let program = Program::current();
+        for (kind, bytes) in (program.allocator_bytes)() {
+            self.allocator.with([kind]).set_bytes(bytes);
+        }
         let dropped = logs::dropped_lines();
         self.log_lines_dropped.add(dropped.saturating_sub(self.log_lines_dropped.get()));
-        self.build_info.with([env!("CARGO_PKG_VERSION")]).set(1);
+        self.build_info.with([env!("CARGO_PKG_VERSION"), program.commit]).set(1);
         if let Some(stat) =
             fs::read_to_string("/proc/self/stat").ok().as_deref().and_then(parse_stat)
         {
@@ -78,26 +80,6 @@ impl ProcessMetrics {
         if let Some(max) = fs::read_to_string("/proc/self/limits").ok().as_deref().and_then(max_fds)
         {
             set(&self.max_fds, max);
-        }
-    }
-}
-
-impl ProcessMetrics {
-    fn refresh_allocator(&self) {
-        // This takes a consistent copy of the allocator's values.
-        if epoch::advance().is_err() {
-            return;
-        }
-        let kinds = [
-            ("allocated", stats::allocated::read()),
-            ("active", stats::active::read()),
-            ("resident", stats::resident::read()),
-            ("retained", stats::retained::read()),
-        ];
-        for (kind, bytes) in kinds {
-            if let Ok(bytes) = bytes {
-                self.allocator.with([kind]).set_bytes(bytes);
-            }
         }
     }
 }
