@@ -2,7 +2,7 @@
 //!
 //! | Module, from the inside out | Is |
 //! | --- | --- |
-//! | [`state`] | the state machine: a pure function of its commands |
+//! | [`state`] | the state machine, which is the crate `ottla-state`: a pure function of its commands |
 //! | [`raft_log`] | the log and vote on disk |
 //! | [`snapshot`] | the state on disk, so that the log can be purged |
 //! | [`archive`] | snapshots and log in the bucket, and the way back from there |
@@ -21,5 +21,6 @@ pub mod limits;
 pub mod raft;
 pub mod raft_log;
 pub mod snapshot;
-pub mod state;
 pub mod watch;
+
+pub use ottla_state as state;

@@ -1,6 +1,11 @@
 //! Every bound of this crate, with its reason. Bounds that decide what a command does are in
 //! [`crate::state::semantics`]: those are the same on every node.
 
+pub use ottla_state::limits::{
+    DIRTY_KEYS_MAX, EXTENT_PAGE_INLINE_BYTES_MAX, EXTENT_PAGE_MAX, OFFSETS_TOPIC_BYTES_MAX,
+    OLD_OFFSETS_MAX, RETENTION_PARTITIONS, TOPIC_STORAGE_MAX,
+};
+
 /// How many producer states are kept for the whole of
 /// [`PRODUCER_EXPIRY_MS`](crate::state::semantics::PRODUCER_EXPIRY_MS), over all partitions: about
 /// half a GiB. When there are more, those of [`PRODUCERS_CROWDED_MS`] without use go.
@@ -15,20 +20,6 @@ pub const PRODUCERS_CROWDED_MS: i64 = 15 * 60 * 1_000;
 /// Kafka's default of `offsets.retention.minutes`.
 pub const OFFSETS_RETENTION: std::time::Duration = std::time::Duration::from_secs(7 * 86_400);
 
-/// Partitions that a leader looks through for expired records at a time, twice a second or more often: all
-/// of 100,000 in ten seconds, at some 2 ms a look. Also the most partitions that one command trims.
-pub const RETENTION_PARTITIONS: usize = 5_000;
-
-/// The most old offsets in a reply: 200 KB. The rest is in the next one.
-pub const OLD_OFFSETS_MAX: usize = 10_000;
-
-/// The most topics in a reply that says where their records are: 3 MB, if all have the longest names.
-pub const TOPIC_STORAGE_MAX: usize = 10_000;
-
-/// Bytes of records in a page of the offsets topic, shared by its reads; each has one record at least. Every
-/// second, a new reader receives some 60,000 records.
-pub const OFFSETS_TOPIC_BYTES_MAX: usize = 4 << 20;
-
 const _: () = assert!(
     OFFSETS_TOPIC_BYTES_MAX
         + ottla_control_api::OFFSETS_TOPIC_READS_MAX
@@ -42,17 +33,6 @@ const _: () = assert!(
     (COMMAND_BYTES_MAX / 20) as i64 <= ottla_control_api::OFFSETS_PER_MS,
     "the offsets of a millisecond suffice for the longest command"
 );
-
-/// The most extents in one answer, whatever bytes were asked for: about 100 KiB of them.
-pub const EXTENT_PAGE_MAX: usize = 1_024;
-
-/// An answer with extents ends with the one that brings the bytes they hold by value to this: they are
-/// in the answer, whatever a reader wants of them.
-pub const EXTENT_PAGE_INLINE_BYTES_MAX: u64 = 1 << 20;
-
-/// How many changed keys the state remembers for the checkpoint before it gives up on telling
-/// them apart and has the whole checkpoint rewritten: a checkpoint that stalls never grows memory.
-pub const DIRTY_KEYS_MAX: usize = 1_000_000;
 
 /// Length at which a segment of the Raft log is closed. A purge removes whole segments, so a snapshot
 /// frees disk space in steps of this size.

@@ -48,7 +48,10 @@ fn stale_pages_are_reported_with_the_command_that_renews_them() {
 #[test]
 fn the_version_and_the_api_table_are_printed() {
     let version = text(&ottla(&["version"]).output().unwrap().stdout);
-    assert_eq!(version, format!("ottla {} ({})\n", env!("CARGO_PKG_VERSION"), env!("OTTLA_COMMIT")));
+    assert_eq!(
+        version,
+        format!("ottla {} ({})\n", env!("CARGO_PKG_VERSION"), env!("OTTLA_COMMIT"))
+    );
     let table = text(&ottla(&["api-versions"]).output().unwrap().stdout);
     assert!(table.lines().any(|l| l.split_whitespace().eq(["0", "Produce", "0", "13"])), "{table}");
 }

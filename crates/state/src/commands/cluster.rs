@@ -1,0 +1,95 @@
+//! Commands of the operator that concern the whole cluster.
+//!
+//! # Step of time
+//!
+//! Replicated time continues from wherever it began. It never goes backward, and it follows the
+//! wall clock at most at twice real speed. A cluster that began with a clock of 2099 would stamp
+//! its records with 2099 for ever. Therefore the state has two numbers:
+//!
+//! * *Replicated time* measures the ages of producers, idle groups and condemned objects. No step
+//!   changes it: nothing expires early or late because of one.
+//! * The *wall offset* is added to it to get the wall-clock time, which records with log-append
+//!   time are stamped with. A step changes only this number, in either direction.
+//!
+//! A step is refused unless the operator accepts it, or nothing in the state has a time yet.
+//! Records from before a step keep the timestamps that clients were told. Within a partition,
+//! log-append times therefore go backward once, as Kafka's do after a clock was set back.
+//!
+//! The rejected alternative moves all stored times instead: it visits every producer, group and
+//! object, and rewrites the checkpoint.
+//!
+//! # Accepted loss
+//!
+//! An operator who continues from an older copy of the state gives up everything after the copy.
+//! The lost time assigned broker epochs, producer ids and object names that this state will assign
+//! again. Clients and the bucket still hold the first ones:
+//!
+//! * *Producer ids.* Two producers with one id would share their sequences, and a batch of one
+//!   could be acknowledged as a duplicate of the other's. The command skips more ids than any lost
+//!   time can have used.
+//! * *Objects.* An object that a broker uploaded after the copy may hold acknowledged records. This
+//!   state takes it for an upload that was never committed, and the sweep would delete it. The
+//!   command therefore forgets all brokers. From feature level 7 on, it also begins a new *history* of broker
+//!   epochs: objects of earlier ones are foreign, and stay. A process that lived through the lost time registers
+//!   with its old nonce. It gets an epoch that nobody has had, so it overwrites none of its objects. Below that
+//!   level it may get an epoch that it had, and the sweep may delete its objects of the lost time.
+//!   Merged objects stay, too: the nonces of leases are forgotten.
+//!   Objects that are committed here are known by their own names.
+
+use ottla_control_api::view::Change;
+use ottla_format::command::{ChangeEntityConfigs, CommandReply, LevelRefusal, StepTime};
+use ottla_format::feature_level::FeatureLevel;
+use ottla_model::ProducerId;
+
+use crate::State;
+use crate::semantics::{HISTORIES_FROM, PRODUCER_IDS_SKIPPED};
+use crate::view_changes::ViewChanges;
+
+impl State {
+    /// Returns whether the step was taken.
+    pub(super) fn step_time(&mut self, step: StepTime) -> bool {
+        let is_taken = step.is_accepted || self.is_without_times();
+        if is_taken {
+            let counters = &mut self.tracker.counters;
+            counters.wall_offset_ms = step.wall.0.saturating_sub(counters.time.0);
+        }
+        is_taken
+    }
+
+    pub(super) fn accept_loss(&mut self, changes: &mut ViewChanges) -> CommandReply {
+        let counters = &mut self.tracker.counters;
+        let next = counters.next_producer_id.0.saturating_add(PRODUCER_IDS_SKIPPED);
+        counters.next_producer_id = ProducerId(next);
+        if counters.feature_level >= HISTORIES_FROM {
+            counters.next_broker_epoch = counters.next_broker_epoch.next_history();
+        }
+        self.producer_ids.time_lost(&mut self.tracker);
+        self.leases.forget_outputs(&mut self.tracker);
+        let forgotten = self.brokers.forget_all(&mut self.tracker);
+        forgotten.into_iter().for_each(|broker| changes.push(Change::BrokerGone(broker)));
+        CommandReply::Done
+    }
+
+    /// Changes configs of a broker or of clients, unless there would be too many bytes of them.
+    pub(super) fn change_entity_configs(&mut self, change: &ChangeEntityConfigs) -> CommandReply {
+        match self.entity_configs.change(change, &mut self.tracker) {
+            Ok(()) => CommandReply::Done,
+            Err(too_long) => CommandReply::TextTooLong(too_long),
+        }
+    }
+
+    /// Sets the feature level, unless that would lower it, or a registered process does not know it.
+    /// A repeated command changes nothing.
+    pub(super) fn raise_feature_level(&mut self, to: FeatureLevel) -> Result<(), LevelRefusal> {
+        let current = self.tracker.counters.feature_level;
+        if to < current {
+            return Err(LevelRefusal::Lower { current });
+        }
+        if let Some(info) = self.brokers.infos().find(|info| info.profile.is_too_old_for(to)) {
+            let (broker, knows) = (info.author.broker, info.profile.feature_level);
+            return Err(LevelRefusal::Unknown { broker, knows });
+        }
+        self.tracker.counters.feature_level = to;
+        Ok(())
+    }
+}

@@ -1,0 +1,36 @@
+//! Producer ids, and the expiry of producers.
+
+use ottla_format::command::{AllocateProducerIds, CommandReply, Fenced};
+use ottla_model::{ProducerId, TimestampMs};
+
+use crate::State;
+use crate::semantics::PRODUCER_EXPIRY_MS;
+
+impl State {
+    /// Assigns a block of producer ids to a broker and returns the first one.
+    pub(super) fn allocate_producer_ids(
+        &mut self,
+        allocate: &AllocateProducerIds,
+    ) -> Result<ProducerId, Fenced> {
+        self.check_not_fenced(allocate.author)?;
+        let first = self.tracker.counters.next_producer_id;
+        let next = first.0.saturating_add(i64::from(allocate.count));
+        self.tracker.counters.next_producer_id = ProducerId(next);
+        if self.has_feature_level(allocate.author) {
+            self.producer_ids.assigned(first, &mut self.tracker);
+        }
+        Ok(first)
+    }
+
+    /// Expires the producers without a batch for [`PRODUCER_EXPIRY_MS`].
+    pub(super) fn tick(&mut self) -> CommandReply {
+        let until = self.tracker.counters.time.0.saturating_sub(PRODUCER_EXPIRY_MS);
+        self.expire_producers(TimestampMs(until))
+    }
+
+    pub(super) fn expire_producers(&mut self, until: TimestampMs) -> CommandReply {
+        self.topics.expire_producers(until, &mut self.tracker);
+        self.producer_ids.producers_expired(until, &mut self.tracker);
+        CommandReply::Done
+    }
+}

@@ -1,0 +1,27 @@
+//! Every bound of this crate, with its reason. Bounds that decide what a command does are in
+//! [`crate::semantics`]: those are the same on every node.
+
+/// Partitions that a leader looks through for expired records at a time, twice a second or more often: all
+/// of 100,000 in ten seconds, at some 2 ms a look. Also the most partitions that one command trims.
+pub const RETENTION_PARTITIONS: usize = 5_000;
+
+/// The most old offsets in a reply: 200 KB. The rest is in the next one.
+pub const OLD_OFFSETS_MAX: usize = 10_000;
+
+/// The most topics in a reply that says where their records are: 3 MB, if all have the longest names.
+pub const TOPIC_STORAGE_MAX: usize = 10_000;
+
+/// Bytes of records in a page of the offsets topic, shared by its reads; each has one record at least. Every
+/// second, a new reader receives some 60,000 records.
+pub const OFFSETS_TOPIC_BYTES_MAX: usize = 4 << 20;
+
+/// The most extents in one answer, whatever bytes were asked for: about 100 KiB of them.
+pub const EXTENT_PAGE_MAX: usize = 1_024;
+
+/// An answer with extents ends with the one that brings the bytes they hold by value to this: they are
+/// in the answer, whatever a reader wants of them.
+pub const EXTENT_PAGE_INLINE_BYTES_MAX: u64 = 1 << 20;
+
+/// How many changed keys the state remembers for the checkpoint before it gives up on telling
+/// them apart and has the whole checkpoint rewritten: a checkpoint that stalls never grows memory.
+pub const DIRTY_KEYS_MAX: usize = 1_000_000;

@@ -1,0 +1,239 @@
+//! Broker ids, each with its newest broker epoch and the outcomes of its objects (I-FENCE).
+//!
+//! No epoch is assigned twice, and only the newest one of an id can be unfenced. Therefore one
+//! entry per id is enough: a command is refused unless it carries exactly the epoch of an unfenced
+//! entry.
+
+use std::sync::Arc;
+
+use imbl::OrdMap;
+use ottla_control_api::BrokerInfo;
+use ottla_format::command::ObjectOutcome;
+use ottla_format::state::{BrokerEntry, BrokerStatus, StateKey, put_outcome};
+use ottla_model::{BrokerAuthor, BrokerId, ObjectSeq};
+
+use crate::assertions::assert_invariant;
+use crate::change_tracker::ChangeTracker;
+use crate::semantics::{DRAINING_KEPT, OUTCOMES_KEPT_MAX};
+
+/// A broker id with its newest broker epoch. Cheap to clone.
+#[derive(Clone, Debug)]
+pub struct RegisteredBroker {
+    pub(crate) entry: BrokerEntry,
+    /// Outcomes of the sequences from the frontier up to the next undecided one, without a gap.
+    pub(crate) outcomes: OrdMap<ObjectSeq, ObjectOutcome>,
+}
+
+impl RegisteredBroker {
+    /// The newest broker epoch.
+    pub fn entry(&self) -> &BrokerEntry {
+        &self.entry
+    }
+
+    /// The outcomes that are kept.
+    pub fn outcomes(&self) -> &OrdMap<ObjectSeq, ObjectOutcome> {
+        &self.outcomes
+    }
+
+    fn is_fenced(&self) -> bool {
+        self.entry.status.is_fenced()
+    }
+
+    fn info(&self, broker: BrokerId) -> BrokerInfo {
+        BrokerInfo {
+            author: BrokerAuthor { broker, epoch: self.entry.epoch },
+            profile: Arc::clone(&self.entry.profile),
+            draining: self.entry.status == BrokerStatus::Draining,
+        }
+    }
+
+    /// The outcome to reply with, without a change; `None` when the object is the next to be
+    /// decided.
+    pub(crate) fn known_outcome(&self, seq: ObjectSeq) -> Option<ObjectOutcome> {
+        let next = self.entry.next;
+        if seq == next && self.outcomes.len() < OUTCOMES_KEPT_MAX {
+            return None;
+        }
+        if seq < self.entry.frontier {
+            return Some(ObjectOutcome::BelowFrontier);
+        }
+        let kept = self.outcomes.get(&seq).cloned();
+        Some(kept.unwrap_or(ObjectOutcome::NotYet { next }))
+    }
+
+    /// Keeps the outcome of the next object.
+    pub(crate) fn decide(
+        &mut self,
+        broker: BrokerId,
+        seq: ObjectSeq,
+        outcome: ObjectOutcome,
+        tracker: &mut ChangeTracker,
+    ) {
+        assert_invariant("I-ORDER", seq == self.entry.next, || {
+            format!("broker {broker} had object {seq} decided and {} is next", self.entry.next)
+        });
+        tracker.digest.add(&StateKey::Outcome(broker, seq), |out| put_outcome(out, &outcome));
+        self.outcomes.insert(seq, outcome);
+        self.entry.next = seq.next();
+    }
+
+    /// Forgets the outcomes below `frontier`, which the writer holds. A frontier beyond the decided
+    /// objects is invalid and counts up to the next undecided one.
+    pub(crate) fn advance_frontier(
+        &mut self,
+        broker: BrokerId,
+        frontier: ObjectSeq,
+        tracker: &mut ChangeTracker,
+    ) {
+        self.entry.frontier = self.entry.frontier.max(frontier.min(self.entry.next));
+        while let Some((seq, outcome)) = self.outcomes.get_min().cloned() {
+            if seq >= self.entry.frontier {
+                break;
+            }
+            tracker.digest.remove(&StateKey::Outcome(broker, seq), |out| {
+                put_outcome(out, &outcome);
+            });
+            self.outcomes.remove(&seq);
+        }
+    }
+
+    fn forget_outcomes(&mut self, broker: BrokerId, tracker: &mut ChangeTracker) {
+        for (seq, outcome) in std::mem::take(&mut self.outcomes) {
+            tracker.digest.remove(&StateKey::Outcome(broker, seq), |out| {
+                put_outcome(out, &outcome);
+            });
+        }
+    }
+
+    fn begin_change(&self, broker: BrokerId, tracker: &mut ChangeTracker) {
+        tracker.digest.remove(&StateKey::Broker(broker), |out| self.entry.put(out));
+    }
+
+    /// Records the changed entry; the counterpart of [`Brokers::begin_change`].
+    pub(crate) fn finish_change(&self, broker: BrokerId, tracker: &mut ChangeTracker) {
+        let BrokerEntry { status, frontier, next, epoch, .. } = self.entry;
+        let kept = match status {
+            BrokerStatus::Fenced | BrokerStatus::FencedDraining => 0,
+            BrokerStatus::Live | BrokerStatus::Draining => next.0.saturating_sub(frontier.0),
+        };
+        let is_sound = self.outcomes.len() as u64 == kept
+            && frontier <= next
+            && epoch < tracker.counters.next_broker_epoch;
+        assert_invariant("I-FENCE", is_sound, || {
+            format!("broker {broker} keeps {} outcomes: {:?}", self.outcomes.len(), self.entry)
+        });
+        tracker.digest.add(&StateKey::Broker(broker), |out| self.entry.put(out));
+        tracker.dirty.mark_broker(broker);
+    }
+}
+
+/// All broker ids. Cheap to clone.
+#[derive(Clone, Debug, Default)]
+pub struct Brokers(OrdMap<BrokerId, Arc<RegisteredBroker>>);
+
+impl Brokers {
+    /// All brokers, by id.
+    pub fn iter(&self) -> impl Iterator<Item = (BrokerId, &RegisteredBroker)> {
+        self.0.iter().map(|(id, broker)| (*id, &**broker))
+    }
+
+    /// The broker with this id.
+    pub fn get(&self, broker: BrokerId) -> Option<&RegisteredBroker> {
+        self.0.get(&broker).map(|broker| &**broker)
+    }
+
+    /// The author's broker; `None` when the author's broker epoch is fenced or unknown.
+    pub fn unfenced(&self, author: BrokerAuthor) -> Option<&RegisteredBroker> {
+        let broker = self.get(author.broker)?;
+        (broker.entry.epoch == author.epoch && !broker.is_fenced()).then_some(broker)
+    }
+
+    /// The unfenced brokers, as the metadata view has them.
+    pub fn infos(&self) -> impl Iterator<Item = BrokerInfo> {
+        self.iter().filter(|(_, broker)| !broker.is_fenced()).map(|(id, broker)| broker.info(id))
+    }
+
+    /// Opens the author's entry for a change; `None` when its broker epoch is fenced or unknown.
+    /// The caller ends the change with [`RegisteredBroker::finish_change`].
+    pub(crate) fn begin_change(
+        &mut self,
+        author: BrokerAuthor,
+        tracker: &mut ChangeTracker,
+    ) -> Option<&mut RegisteredBroker> {
+        self.unfenced(author)?;
+        let broker = self.broker_mut(author.broker)?;
+        broker.begin_change(author.broker, tracker);
+        Some(broker)
+    }
+
+    /// Replaces the entry of a broker id, which fences its older epochs.
+    pub(crate) fn register(
+        &mut self,
+        id: BrokerId,
+        entry: BrokerEntry,
+        tracker: &mut ChangeTracker,
+    ) -> BrokerInfo {
+        if let Some(replaced) = self.broker_mut(id) {
+            replaced.begin_change(id, tracker);
+            replaced.forget_outcomes(id, tracker);
+        }
+        let broker = RegisteredBroker { entry, outcomes: OrdMap::new() };
+        broker.finish_change(id, tracker);
+        let info = broker.info(id);
+        self.0.insert(id, Arc::new(broker));
+        info
+    }
+
+    /// Ends a broker epoch: none of its undecided objects can be decided any more. Returns whether
+    /// the epoch was unfenced.
+    pub(crate) fn fence(&mut self, author: BrokerAuthor, tracker: &mut ChangeTracker) -> bool {
+        let keeps_draining = tracker.counters.feature_level >= DRAINING_KEPT;
+        let Some(broker) = self.begin_change(author, tracker) else { return false };
+        broker.forget_outcomes(author.broker, tracker);
+        broker.entry.status = match broker.entry.status {
+            BrokerStatus::Draining if keeps_draining => BrokerStatus::FencedDraining,
+            _ => BrokerStatus::Fenced,
+        };
+        broker.finish_change(author.broker, tracker);
+        true
+    }
+
+    /// Changes an unfenced broker between live and draining. Returns its new info; `None` when nothing
+    /// changed.
+    pub(crate) fn set_status(
+        &mut self,
+        author: BrokerAuthor,
+        status: BrokerStatus,
+        tracker: &mut ChangeTracker,
+    ) -> Option<BrokerInfo> {
+        self.unfenced(author).filter(|broker| broker.entry.status != status)?;
+        let broker = self.begin_change(author, tracker)?;
+        broker.entry.status = status;
+        broker.finish_change(author.broker, tracker);
+        Some(broker.info(author.broker))
+    }
+
+    /// Forgets every broker id. Returns those that were unfenced.
+    pub(crate) fn forget_all(&mut self, tracker: &mut ChangeTracker) -> Vec<BrokerId> {
+        let mut unfenced = Vec::new();
+        for (id, mut broker) in std::mem::take(&mut self.0) {
+            let broker = Arc::make_mut(&mut broker);
+            broker.begin_change(id, tracker);
+            broker.forget_outcomes(id, tracker);
+            tracker.dirty.mark_broker(id);
+            if !broker.is_fenced() {
+                unfenced.push(id);
+            }
+        }
+        unfenced
+    }
+
+    /// Inserts a broker from its record; its outcomes follow.
+    pub(crate) fn load(&mut self, broker: BrokerId, entry: BrokerEntry) {
+        self.0.insert(broker, Arc::new(RegisteredBroker { entry, outcomes: OrdMap::new() }));
+    }
+
+    pub(crate) fn broker_mut(&mut self, broker: BrokerId) -> Option<&mut RegisteredBroker> {
+        self.0.get_mut(&broker).map(Arc::make_mut)
+    }
+}

@@ -1,0 +1,432 @@
+//! Consumer groups: committed offsets and durable metadata.
+//!
+//! A group has a *number*, which a counter of the state assigns when the group is created. Offsets,
+//! indexes and records have the number; the id, a text that a client chose, is kept once. No number
+//! is assigned twice, so that no offset of a forgotten group shows in a later one with the same id.
+//!
+//! A group without members is *idle* since its last member left or its last offset was committed,
+//! in replicated time. An index by that time finds expired groups without a scan. Groups with
+//! members are in an index of their own. Their coordinator loads them after a start, because
+//! members that died with it do not send requests.
+//!
+//! A coordinator stores the first members of a group with their assignment, up to minutes after they joined. It
+//! has loaded the group by then, and that counts as a use. Otherwise the group could expire while they join.
+//!
+//! # Fence
+//!
+//! A coordinator that loads a group gets a *group epoch*. The group keeps the epoch and the sequence
+//! of its last write, and refuses a write that does not follow it ([`GroupFence::follows`]). So a
+//! former coordinator stores nothing, and neither does a late command of the present one.
+//!
+//! A group that does not exist has no fence. It belongs to the first coordinator that writes it, and
+//! the others learn that from the refusal of their writes. Thus a request about a group that does not
+//! exist leaves nothing in the state.
+//!
+//! A group with a fence is forgotten only when it expires, also without members and offsets, and
+//! when it is deleted. Otherwise a late command could create it again.
+
+mod reads;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use imbl::{OrdMap, OrdSet};
+use ottla_format::command::{
+    CommitOffsets, CommittedOffset, DeleteGroup, DeleteOffsets, Fenced, GroupFence, GroupKind,
+    GroupMember, GroupMetadata, PutGroup,
+};
+use ottla_format::state::{GroupEntry, StateKey, StoredOffset, put_group_fence};
+use ottla_model::{
+    GroupEpoch, GroupId, GroupNumber, PartitionId, PartitionIndex, TimestampMs, TopicId,
+};
+
+use crate::change_tracker::ChangeTracker;
+use crate::semantics::{
+    COMMIT_TIMES_FROM, GROUP_OFFSETS_EXPIRED_MAX, GROUPS_EXPIRED_MAX, LOADS_ARE_USES_FROM,
+};
+
+/// A group, which exists while it has members, an offset or a fence. Cheap to clone.
+#[derive(Clone, Debug)]
+pub struct Group {
+    pub(crate) entry: GroupEntry,
+    /// The place of the last write; `None` when no coordinator had a group epoch yet.
+    pub(crate) fence: Option<GroupFence>,
+    pub(crate) offsets: OrdMap<PartitionId, StoredOffset>,
+}
+
+/// All groups. Cheap to clone.
+#[derive(Clone, Debug, Default)]
+pub struct Groups {
+    pub(crate) numbers: OrdMap<GroupId, GroupNumber>,
+    pub(crate) by_number: OrdMap<GroupNumber, Arc<Group>>,
+    /// The groups with offsets in a topic, so that its deletion visits no others.
+    pub(crate) by_topic: OrdSet<(TopicId, GroupNumber)>,
+    /// The groups without members, the longest idle first.
+    pub(crate) idle: OrdSet<(TimestampMs, GroupNumber)>,
+    /// The groups with members.
+    pub(crate) active: OrdSet<GroupId>,
+}
+
+impl Group {
+    /// The bytes of texts that clients chose: in the entry and beside the offsets.
+    pub(crate) fn text_bytes(&self) -> u64 {
+        let offsets = self.offsets.values().map(|offset| offset.committed.metadata.len() as u64);
+        entry_text_bytes(&self.entry) + offsets.sum::<u64>()
+    }
+
+    /// The partitions of a topic in which the group has an offset.
+    fn partitions_of(&self, topic: TopicId) -> impl Iterator<Item = PartitionId> {
+        let partition = |index| PartitionId { topic, index: PartitionIndex(index) };
+        self.offsets.range(partition(i32::MIN)..=partition(i32::MAX)).map(|(id, _)| *id)
+    }
+
+    /// Whether the group has anything to be kept for.
+    pub(crate) fn is_needed(&self) -> bool {
+        self.entry.has_members() || !self.offsets.is_empty() || self.fence.is_some()
+    }
+}
+
+impl Groups {
+    /// Begins a group epoch: writes of the earlier ones are refused from now on.
+    pub(crate) fn take(&mut self, group: &GroupId, epoch: GroupEpoch, tracker: &mut ChangeTracker) {
+        let Some(number) = self.numbers.get(group).copied() else { return };
+        self.set_fence(number, GroupFence::start(epoch), tracker);
+        if tracker.counters.feature_level >= LOADS_ARE_USES_FROM {
+            self.refresh_idle_time(number, tracker);
+        }
+    }
+
+    /// Checks that a write may follow the last one of its group.
+    pub(crate) fn check_fence(
+        &self,
+        group: &GroupId,
+        write: Option<GroupFence>,
+    ) -> Result<(), Fenced> {
+        let Some(group) = self.numbers.get(group).and_then(|n| self.by_number.get(n)) else {
+            return Ok(());
+        };
+        let is_accepted = match (group.fence, write) {
+            (Some(last), Some(write)) => write.follows(last),
+            (None, None) => true,
+            (Some(_), None) | (None, Some(_)) => false,
+        };
+        if is_accepted { Ok(()) } else { Err(Fenced) }
+    }
+
+    fn set_fence(&mut self, number: GroupNumber, fence: GroupFence, tracker: &mut ChangeTracker) {
+        let Some(group) = self.by_number.get_mut(&number) else { return };
+        if group.fence == Some(fence) {
+            return;
+        }
+        let before = Arc::make_mut(group).fence.replace(fence);
+        fence_removed(number, before, tracker);
+        tracker.digest.add(&StateKey::GroupFence(number), |out| put_group_fence(out, fence));
+        tracker.dirty.mark_group_fence(number);
+    }
+
+    /// Stores some of a command's offsets. The group is created if it does not exist.
+    pub(crate) fn commit_offsets(
+        &mut self,
+        commit: &CommitOffsets,
+        offsets: &[&(PartitionId, CommittedOffset)],
+        tracker: &mut ChangeTracker,
+    ) {
+        let number = self.get_or_create(&commit.group, tracker);
+        let keeps_time = tracker.counters.feature_level >= COMMIT_TIMES_FROM;
+        let committed_at = keeps_time.then_some(tracker.counters.time);
+        for (partition, committed) in offsets {
+            let offset = StoredOffset { committed: committed.clone(), committed_at };
+            self.put_offset(number, *partition, offset, tracker);
+        }
+        self.refresh_idle_time(number, tracker);
+        commit.fence.into_iter().for_each(|fence| self.set_fence(number, fence, tracker));
+    }
+
+    fn put_offset(
+        &mut self,
+        number: GroupNumber,
+        partition: PartitionId,
+        offset: StoredOffset,
+        tracker: &mut ChangeTracker,
+    ) {
+        let key = StateKey::GroupOffset(number, partition);
+        tracker.digest.add(&key, |out| offset.put(out));
+        tracker.counts.text_bytes += offset.committed.metadata.len() as u64;
+        if let Some(before) = self.insert_offset(number, partition, offset).flatten() {
+            tracker.digest.remove(&key, |out| before.put(out));
+            tracker.counts.text_bytes -= before.committed.metadata.len() as u64;
+        } else {
+            tracker.counts.group_offsets += 1;
+        }
+        tracker.dirty.mark_group_offset(number, partition);
+    }
+
+    /// Replaces a group's metadata. A group without members is kept while it has offsets or a fence.
+    pub(crate) fn put(&mut self, put: &PutGroup, tracker: &mut ChangeTracker) {
+        let known = self.numbers.get(&put.group).copied();
+        let group = known.and_then(|number| self.by_number.get(&number));
+        let has_offsets = group.is_some_and(|group| !group.offsets.is_empty());
+        if put.metadata.members.is_empty() && !has_offsets && put.fence.is_none() {
+            known.into_iter().for_each(|number| self.remove(number, tracker));
+            return;
+        }
+        let number = self.get_or_create(&put.group, tracker);
+        self.change(number, tracker, |entry| {
+            entry.kind = put.kind;
+            entry.metadata = Some(Arc::new(put.metadata.clone()));
+        });
+        put.fence.into_iter().for_each(|fence| self.set_fence(number, fence, tracker));
+    }
+
+    /// Deletes offsets of a group that exists.
+    pub(crate) fn delete_offsets(&mut self, delete: &DeleteOffsets, tracker: &mut ChangeTracker) {
+        let Some(number) = self.numbers.get(&delete.group).copied() else { return };
+        self.set_fence(number, delete.fence, tracker);
+        let Some(group) = self.by_number.get(&number) else { return };
+        let is_due = |partition: &&PartitionId| match delete.committed_until {
+            Some(until) => group.offsets.get(*partition).is_some_and(|o| o.is_from_before(until)),
+            None => true,
+        };
+        let partitions: Vec<_> = delete.partitions.iter().filter(is_due).copied().collect();
+        self.remove_offsets(number, &partitions, tracker);
+    }
+
+    /// Deletes the offsets and the metadata of a group that exists. Its fence stays.
+    pub(crate) fn delete(&mut self, delete: &DeleteGroup, tracker: &mut ChangeTracker) {
+        let Some(number) = self.numbers.get(&delete.group).copied() else { return };
+        let offsets = self.by_number.get(&number).map(|group| group.offsets.keys().copied());
+        let partitions: Vec<PartitionId> = offsets.into_iter().flatten().collect();
+        self.set_fence(number, delete.fence, tracker);
+        self.remove_offsets(number, &partitions, tracker);
+        self.change(number, tracker, |entry| {
+            entry.kind = GroupKind::default();
+            entry.metadata = None;
+        });
+    }
+
+    /// The number of the group with this id, which is created if it does not exist.
+    fn get_or_create(&mut self, id: &GroupId, tracker: &mut ChangeTracker) -> GroupNumber {
+        if let Some(number) = self.numbers.get(id) {
+            return *number;
+        }
+        let number = tracker.counters.next_group;
+        tracker.counters.next_group = GroupNumber(number.0 + 1);
+        let entry = GroupEntry {
+            id: id.clone(),
+            kind: GroupKind::Classic,
+            idle_since: Some(tracker.counters.time),
+            metadata: None,
+        };
+        self.entry_added(number, &entry, tracker);
+        self.insert(number, entry);
+        number
+    }
+
+    /// Sets the idle time of a group without members to now.
+    fn refresh_idle_time(&mut self, number: GroupNumber, tracker: &mut ChangeTracker) {
+        let now = tracker.counters.time;
+        let is_current = |group: &Arc<Group>| group.entry.idle_since.is_none_or(|at| at == now);
+        if !self.by_number.get(&number).is_some_and(is_current) {
+            self.change(number, tracker, |_| {});
+        }
+    }
+
+    /// Changes a group's entry, and sets its idle time to now if it has no members.
+    fn change(
+        &mut self,
+        number: GroupNumber,
+        tracker: &mut ChangeTracker,
+        change: impl FnOnce(&mut GroupEntry),
+    ) {
+        let Some(group) = self.by_number.get(&number) else { return };
+        let mut entry = group.entry.clone();
+        self.entry_removed(number, &entry, tracker);
+        change(&mut entry);
+        entry.idle_since = (!entry.has_members()).then_some(tracker.counters.time);
+        self.entry_added(number, &entry, tracker);
+        if let Some(group) = self.by_number.get_mut(&number) {
+            Arc::make_mut(group).entry = entry;
+        }
+    }
+
+    /// Records and indexes an entry that the state now has.
+    fn entry_added(
+        &mut self,
+        number: GroupNumber,
+        entry: &GroupEntry,
+        tracker: &mut ChangeTracker,
+    ) {
+        tracker.digest.add(&StateKey::Group(number), |out| entry.put(out));
+        tracker.dirty.mark_group(number);
+        tracker.counts.text_bytes += entry_text_bytes(entry);
+        self.index(number, entry);
+    }
+
+    /// The reverse of [`Groups::entry_added`].
+    fn entry_removed(
+        &mut self,
+        number: GroupNumber,
+        entry: &GroupEntry,
+        tracker: &mut ChangeTracker,
+    ) {
+        tracker.digest.remove(&StateKey::Group(number), |out| entry.put(out));
+        tracker.dirty.mark_group(number);
+        tracker.counts.text_bytes -= entry_text_bytes(entry);
+        if let Some(since) = entry.idle_since {
+            self.idle.remove(&(since, number));
+        } else {
+            self.active.remove(&entry.id);
+        }
+    }
+
+    fn index(&mut self, number: GroupNumber, entry: &GroupEntry) {
+        if let Some(since) = entry.idle_since {
+            self.idle.insert((since, number));
+        } else {
+            self.active.insert(entry.id.clone());
+        }
+    }
+
+    /// Forgets a group with its offsets.
+    fn remove(&mut self, number: GroupNumber, tracker: &mut ChangeTracker) {
+        let Some(group) = self.by_number.remove(&number) else { return };
+        self.entry_removed(number, &group.entry, tracker);
+        fence_removed(number, group.fence, tracker);
+        self.numbers.remove(&group.entry.id);
+        for (partition, offset) in &group.offsets {
+            self.offset_removed(number, *partition, offset, tracker);
+            self.by_topic.remove(&(partition.topic, number));
+        }
+    }
+
+    fn offset_removed(
+        &self,
+        number: GroupNumber,
+        partition: PartitionId,
+        offset: &StoredOffset,
+        tracker: &mut ChangeTracker,
+    ) {
+        let key = StateKey::GroupOffset(number, partition);
+        tracker.digest.remove(&key, |out| offset.put(out));
+        tracker.counts.group_offsets -= 1;
+        tracker.counts.text_bytes -= offset.committed.metadata.len() as u64;
+        // The checkpoint removes all offsets of a forgotten group as one range.
+        if self.by_number.contains_key(&number) {
+            tracker.dirty.mark_group_offset(number, partition);
+        }
+    }
+
+    /// Forgets groups that have been idle since `until` or longer, the longest idle first. At least
+    /// one goes; the numbers of groups and of offsets are bounded.
+    pub(crate) fn expire(&mut self, until: TimestampMs, tracker: &mut ChangeTracker) {
+        let offsets_before = tracker.counts.group_offsets;
+        for _ in 0..GROUPS_EXPIRED_MAX {
+            let first = self.idle.get_min().filter(|(since, _)| *since <= until);
+            let Some((_, number)) = first.copied() else { return };
+            self.remove(number, tracker);
+            if offsets_before - tracker.counts.group_offsets >= GROUP_OFFSETS_EXPIRED_MAX {
+                return;
+            }
+        }
+    }
+
+    /// Forgets the offsets of all groups in a deleted topic, and the groups that had no others.
+    pub(crate) fn topic_deleted(&mut self, topic: TopicId, tracker: &mut ChangeTracker) {
+        let all = (topic, GroupNumber(0))..=(topic, GroupNumber(u64::MAX));
+        let numbers: Vec<GroupNumber> = self.by_topic.range(all).map(|(_, n)| *n).collect();
+        for number in numbers {
+            let Some(group) = self.by_number.get(&number) else { continue };
+            let partitions: Vec<PartitionId> = group.partitions_of(topic).collect();
+            self.remove_offsets(number, &partitions, tracker);
+        }
+    }
+
+    /// Forgets offsets of a group, and the group if it had nothing else.
+    fn remove_offsets(
+        &mut self,
+        number: GroupNumber,
+        partitions: &[PartitionId],
+        tracker: &mut ChangeTracker,
+    ) {
+        let Some(group) = self.by_number.get_mut(&number).map(Arc::make_mut) else { return };
+        let removed = partitions.iter().filter_map(|p| Some((*p, group.offsets.remove(p)?)));
+        let removed: Vec<_> = removed.collect();
+        let topics: BTreeSet<TopicId> = removed.iter().map(|(id, _)| id.topic).collect();
+        for topic in topics.into_iter().filter(|topic| group.partitions_of(*topic).next().is_none())
+        {
+            self.by_topic.remove(&(topic, number));
+        }
+        let is_over = !group.is_needed();
+        for (partition, offset) in &removed {
+            self.offset_removed(number, *partition, offset, tracker);
+        }
+        if is_over {
+            self.remove(number, tracker);
+        }
+    }
+
+    /// Inserts a new group without offsets. The caller indexes it.
+    fn insert(&mut self, number: GroupNumber, entry: GroupEntry) {
+        self.numbers.insert(entry.id.clone(), number);
+        let group = Group { entry, fence: None, offsets: OrdMap::new() };
+        self.by_number.insert(number, Arc::new(group));
+    }
+
+    /// Inserts an offset. Returns the previous one; the outer `None` means that there is no such
+    /// group.
+    pub(crate) fn insert_offset(
+        &mut self,
+        number: GroupNumber,
+        partition: PartitionId,
+        offset: StoredOffset,
+    ) -> Option<Option<StoredOffset>> {
+        let group = Arc::make_mut(self.by_number.get_mut(&number)?);
+        let before = group.offsets.insert(partition, offset);
+        if before.is_none() {
+            self.by_topic.insert((partition.topic, number));
+        }
+        Some(before)
+    }
+
+    /// Inserts a group from its record; `None` when it contradicts earlier records or itself.
+    pub(crate) fn load(&mut self, number: GroupNumber, entry: GroupEntry) -> Option<()> {
+        let is_new = !self.by_number.contains_key(&number) && !self.numbers.contains_key(&entry.id);
+        if !is_new || entry.idle_since.is_some() == entry.has_members() {
+            return None;
+        }
+        self.index(number, &entry);
+        self.insert(number, entry);
+        Some(())
+    }
+
+    /// Adds the fence of a group from its record; `None` without the group.
+    pub(crate) fn load_fence(&mut self, number: GroupNumber, fence: GroupFence) -> Option<()> {
+        Arc::make_mut(self.by_number.get_mut(&number)?).fence = Some(fence);
+        Some(())
+    }
+}
+
+/// Records that a group no longer has this fence.
+fn fence_removed(number: GroupNumber, fence: Option<GroupFence>, tracker: &mut ChangeTracker) {
+    if let Some(fence) = fence {
+        tracker.digest.remove(&StateKey::GroupFence(number), |out| put_group_fence(out, fence));
+        tracker.dirty.mark_group_fence(number);
+    }
+}
+
+/// The bytes of the texts in a group's entry, metadata and assignments of members included.
+fn entry_text_bytes(entry: &GroupEntry) -> u64 {
+    let of_member = |member: &GroupMember| {
+        let protocols = member.protocols.iter().map(|(name, bytes)| name.len() + bytes.len());
+        member.member_id.len()
+            + member.instance_id.as_deref().map_or(0, str::len)
+            + member.client_id.len()
+            + member.client_host.len()
+            + protocols.sum::<usize>()
+            + member.assignment.len()
+    };
+    let of_metadata = |metadata: &GroupMetadata| {
+        metadata.protocol_type.len() + metadata.members.iter().map(of_member).sum::<usize>()
+    };
+    (entry.id.as_str().len() + entry.metadata.as_deref().map_or(0, of_metadata)) as u64
+}

@@ -1,0 +1,188 @@
+//! Committed objects, by number.
+//!
+//! Numbers are assigned in commit order, so a new object is always the last one. Forgotten objects
+//! leave gaps, which cost nothing. Entries lie in chunks of 256 numbers that copies of the state
+//! share. An index holds the condemned objects by time. No record holds the index; a load rebuilds
+//! it.
+
+use std::sync::Arc;
+
+use imbl::{OrdMap, OrdSet};
+use ottla_control_api::view::ObjectRef;
+use ottla_format::state::{
+    ObjectEntry, ObjectStatus, StateKey, object_chunk_and_slot, object_in_slot,
+};
+use ottla_model::{ObjectId, TimestampMs};
+
+use super::released_extents::ReleasedExtents;
+use super::shared_chunk::writable_chunk;
+use crate::assertions::assert_invariant;
+use crate::change_tracker::ChangeTracker;
+
+/// Objects with their slots (number modulo 256), ascending.
+type ObjectChunk = Vec<(u8, ObjectEntry)>;
+
+/// See the module. Cheap to clone.
+#[derive(Clone, Debug, Default)]
+pub struct Objects {
+    by_chunk: OrdMap<u64, Arc<ObjectChunk>>,
+    condemned: OrdSet<(TimestampMs, ObjectId)>,
+}
+
+impl Objects {
+    /// The object with this number.
+    pub fn get(&self, object: ObjectId) -> Option<&ObjectEntry> {
+        let (number, slot) = object_chunk_and_slot(object);
+        let chunk = self.by_chunk.get(&number)?;
+        let at = chunk.binary_search_by_key(&slot, |(slot, _)| *slot).ok()?;
+        chunk.get(at).map(|(_, entry)| entry)
+    }
+
+    /// All objects, in order of number.
+    pub fn iter(&self) -> impl Iterator<Item = (ObjectId, &ObjectEntry)> {
+        self.by_chunk.iter().flat_map(|(number, chunk)| {
+            chunk.iter().map(move |(slot, entry)| (object_in_slot(*number, *slot), entry))
+        })
+    }
+
+    /// The objects after this number, in order.
+    pub fn after(&self, after: Option<ObjectId>) -> impl Iterator<Item = (ObjectId, &ObjectEntry)> {
+        let first = after.map_or(0, |after| object_chunk_and_slot(after).0);
+        let chunks = self.by_chunk.range(first..);
+        let objects = chunks.flat_map(|(number, chunk)| {
+            chunk.iter().map(move |(slot, entry)| (object_in_slot(*number, *slot), entry))
+        });
+        objects.skip_while(move |(id, _)| Some(*id) <= after)
+    }
+
+    /// An object as brokers refer to it.
+    pub fn reference(&self, object: ObjectId) -> Option<Arc<ObjectRef>> {
+        let entry = self.get(object)?;
+        Some(Arc::new(ObjectRef { id: object, name: entry.name, size: entry.size }))
+    }
+
+    /// The number of objects.
+    pub fn len(&self) -> usize {
+        self.by_chunk.values().map(|chunk| chunk.len()).sum()
+    }
+
+    /// Whether there is no object.
+    pub fn is_empty(&self) -> bool {
+        self.by_chunk.is_empty()
+    }
+
+    /// Objects without a reference, in the order in which they lost the last one.
+    pub fn condemned(&self) -> &OrdSet<(TimestampMs, ObjectId)> {
+        &self.condemned
+    }
+
+    pub(crate) fn chunks(&self) -> impl Iterator<Item = (u64, &[(u8, ObjectEntry)])> {
+        self.by_chunk.iter().map(|(number, chunk)| (*number, chunk.as_slice()))
+    }
+
+    pub(crate) fn chunk(&self, number: u64) -> Option<&[(u8, ObjectEntry)]> {
+        self.by_chunk.get(&number).map(|chunk| chunk.as_slice())
+    }
+
+    /// Inserts a chunk from its record.
+    pub(crate) fn load_chunk(&mut self, number: u64, chunk: ObjectChunk) {
+        for (slot, entry) in &chunk {
+            index_if_condemned(&mut self.condemned, object_in_slot(number, *slot), entry);
+        }
+        self.by_chunk.insert(number, Arc::new(chunk));
+    }
+
+    /// Inserts a new object, whose number is the highest so far.
+    pub(crate) fn insert(
+        &mut self,
+        object: ObjectId,
+        entry: ObjectEntry,
+        tracker: &mut ChangeTracker,
+    ) {
+        let (number, slot) = object_chunk_and_slot(object);
+        let last = self.by_chunk.get_max().and_then(|(_, chunk)| chunk.last());
+        let is_highest = self.by_chunk.get_max().is_none_or(|(last_number, chunk)| {
+            let last_slot = chunk.last().map(|(slot, _)| *slot);
+            (*last_number, last_slot) < (number, Some(slot))
+        });
+        assert_invariant("I-ONE", is_highest, || format!("object {object} comes behind {last:?}"));
+        assert_counted(object, &entry);
+        index_if_condemned(&mut self.condemned, object, &entry);
+        writable_chunk(self.by_chunk.entry(number).or_default()).push((slot, entry));
+        tracker.counts.objects += 1;
+        tracker.digest.add(&StateKey::Objects(object.0), |out| entry.put(out));
+        tracker.dirty.mark_object_chunk(number);
+    }
+
+    /// Subtracts released extents from their objects. An object is condemned with its last extent. A deep
+    /// partition loses an extent in each of very many objects, so whole chunks are changed.
+    pub(crate) fn release(&mut self, released: &ReleasedExtents, tracker: &mut ChangeTracker) {
+        let at = tracker.counters.time;
+        tracker.counts.inline_bytes -= released.inline_bytes();
+        for (number, by_slot) in released.by_chunk() {
+            let Some(chunk) = self.by_chunk.get_mut(&number) else { continue };
+            tracker.dirty.mark_object_chunk(number);
+            for (slot, entry) in Arc::make_mut(chunk) {
+                let (extents, bytes) = by_slot[usize::from(*slot)];
+                if extents == 0 {
+                    continue;
+                }
+                let object = object_in_slot(number, *slot);
+                let held = (entry.references, entry.live_bytes);
+                assert_invariant("I-LIVE", held.0 >= extents && held.1 >= bytes, || {
+                    format!(
+                        "object {object} loses {extents} extents, {bytes} bytes, and has {held:?}"
+                    )
+                });
+                let key = StateKey::Objects(object.0);
+                tracker.digest.remove(&key, |out| entry.put(out));
+                entry.references -= extents;
+                entry.live_bytes -= bytes;
+                if entry.references == 0 && entry.status == ObjectStatus::Live {
+                    entry.status = ObjectStatus::Condemned { at };
+                }
+                assert_counted(object, entry);
+                index_if_condemned(&mut self.condemned, object, entry);
+                tracker.digest.add(&key, |out| entry.put(out));
+            }
+        }
+    }
+
+    /// Forgets objects that were deleted from the bucket. Ignores all but condemned ones: no
+    /// command can forget a live object (I-LIVE).
+    pub(crate) fn forget(&mut self, objects: &[ObjectId], tracker: &mut ChangeTracker) {
+        for object in objects {
+            let Some(entry) = self.get(*object).copied() else { continue };
+            let ObjectStatus::Condemned { at } = entry.status else { continue };
+            let (number, slot) = object_chunk_and_slot(*object);
+            self.condemned.remove(&(at, *object));
+            tracker.digest.remove(&StateKey::Objects(object.0), |out| entry.put(out));
+            tracker.dirty.mark_object_chunk(number);
+            tracker.counts.objects -= 1;
+            if let Some(chunk) = self.by_chunk.get_mut(&number) {
+                let chunk = Arc::make_mut(chunk);
+                chunk.retain(|(other, _)| *other != slot);
+                if chunk.is_empty() {
+                    self.by_chunk.remove(&number);
+                }
+            }
+        }
+    }
+}
+
+/// I-LIVE: an object is live exactly while it has extents, and they lie within it.
+fn assert_counted(object: ObjectId, entry: &ObjectEntry) {
+    let is_live = entry.status == ObjectStatus::Live;
+    let is_sound = (entry.references > 0) == is_live && entry.live_bytes <= entry.size;
+    assert_invariant("I-LIVE", is_sound, || format!("object {object} is {entry:?}"));
+}
+
+fn index_if_condemned(
+    condemned: &mut OrdSet<(TimestampMs, ObjectId)>,
+    object: ObjectId,
+    entry: &ObjectEntry,
+) {
+    if let ObjectStatus::Condemned { at } = entry.status {
+        condemned.insert((at, object));
+    }
+}

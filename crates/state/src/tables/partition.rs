@@ -1,0 +1,379 @@
+//! One partition: its offsets, extents and producers.
+
+use std::sync::Arc;
+
+use ottla_control_api::PartitionBounds;
+use ottla_format::command::{BatchOutcome, CommitBatch};
+use ottla_format::state::{ExtentEntry, ExtentLocation, PartitionEntry, StateKey};
+use ottla_model::{BytePosition, ExtentFlags, ObjectId, Offset, PartitionId, TimestampMs};
+
+use super::extents::Extents;
+use super::extents::splice::SpliceResult;
+use super::producer_ids::NewProducers;
+use super::producers::{Producers, SequenceCheck, check_sequence, record_count};
+use super::released_extents::ReleasedExtents;
+use crate::assertions::assert_invariant;
+use crate::change_tracker::{ChangeTracker, CheckpointPeriod};
+
+/// A partition. Cheap to clone.
+#[derive(Clone, Debug, Default)]
+pub struct Partition {
+    pub(crate) log_start: Offset,
+    pub(crate) next_offset: Offset,
+    pub(crate) extents: Extents,
+    pub(crate) producers: Producers,
+    /// Its time in the index of producer expiry; `None` without producers.
+    pub(crate) expiry_time: Option<TimestampMs>,
+    /// The checkpoint period in which it was last marked as changed.
+    marked_in: CheckpointPeriod,
+    /// The chunk of extents that was marked last in that period: appends change the same one
+    /// repeatedly.
+    marked_chunk: Option<Offset>,
+}
+
+/// A run of a commit: the batches of one object that go to one partition, in order of position.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct CommitRun<'a> {
+    pub(crate) partition: PartitionId,
+    pub(crate) object: ObjectId,
+    /// `message.timestamp.type` of the topic is `LogAppendTime`.
+    pub(crate) has_log_append_time: bool,
+    /// The producers that begin with sequence 0.
+    pub(crate) new_producers: NewProducers,
+    pub(crate) batches: &'a [CommitBatch],
+}
+
+/// Batches of one partition that become one extent by value.
+#[derive(Clone, Debug)]
+pub(crate) struct InlineBatches {
+    /// Whole batches, one after the other.
+    pub(crate) bytes: Arc<[u8]>,
+    /// Offset of the last record, less that of the first.
+    pub(crate) last_offset_delta: u32,
+    /// The largest timestamp of the records.
+    pub(crate) max_timestamp: TimestampMs,
+    pub(crate) flags: ExtentFlags,
+}
+
+impl Partition {
+    /// The offsets that readers see. Without transactions, every committed record is stable.
+    pub fn bounds(&self) -> PartitionBounds {
+        PartitionBounds {
+            log_start: self.log_start,
+            high_watermark: self.next_offset,
+            last_stable: self.next_offset,
+        }
+    }
+
+    /// Its extents.
+    pub fn extents(&self) -> &Extents {
+        &self.extents
+    }
+
+    /// Its producers.
+    pub fn producers(&self) -> &Producers {
+        &self.producers
+    }
+
+    /// The value of its own record. Extents and producers have theirs.
+    pub fn entry(&self) -> PartitionEntry {
+        PartitionEntry {
+            log_start: self.log_start,
+            next_offset: self.next_offset,
+            extents: self.extents.len() as u64,
+        }
+    }
+
+    /// A partition from its record; extents and producers follow.
+    pub(crate) fn load(entry: PartitionEntry) -> Self {
+        Self { log_start: entry.log_start, next_offset: entry.next_offset, ..Self::default() }
+    }
+
+    /// Marks the partition for the next checkpoint.
+    pub(crate) fn mark_changed(&mut self, id: PartitionId, tracker: &mut ChangeTracker) {
+        let period = tracker.dirty.period();
+        if self.marked_in != period {
+            self.marked_in = period;
+            self.marked_chunk = None;
+            tracker.dirty.mark_partition(id);
+        }
+    }
+
+    /// Stores the valid batches of a run and pushes one outcome per batch to `outcomes`. The new
+    /// extents begin at the next offset from before.
+    ///
+    /// An extent holds batches that follow each other in the object without a gap, so that base
+    /// offsets within it follow from last offset deltas alone. A batch that is not stored is dead
+    /// bytes and ends the extent before it. An extent also ends when one more batch would exceed 32
+    /// bits of offsets or bytes.
+    pub(crate) fn append(
+        &mut self,
+        run: CommitRun<'_>,
+        tracker: &mut ChangeTracker,
+        outcomes: &mut Vec<BatchOutcome>,
+    ) {
+        let before = self.entry();
+        self.mark_changed(run.partition, tracker);
+        let mut open = None;
+        for batch in run.batches {
+            outcomes.push(self.append_batch(run, batch, &mut open, tracker));
+        }
+        self.push_extent(run.partition, open, tracker);
+        self.assert_dense(run.partition);
+        self.record_entry(run.partition, before, tracker);
+    }
+
+    /// `open` is the extent that the next batch may continue.
+    fn append_batch(
+        &mut self,
+        run: CommitRun<'_>,
+        batch: &CommitBatch,
+        open: &mut Option<ExtentEntry>,
+        tracker: &mut ChangeTracker,
+    ) -> BatchOutcome {
+        let log_start = self.log_start;
+        let records = record_count(batch);
+        let check = match batch.producer {
+            Some(sender) => {
+                let known = self.producers.get(sender.id);
+                check_sequence(known, sender, records, run.new_producers)
+            }
+            None => SequenceCheck::Next,
+        };
+        match check {
+            SequenceCheck::Next => {}
+            SequenceCheck::Duplicate(stored) => {
+                self.push_extent(run.partition, open.take(), tracker);
+                let append_time = Some(stored.append_time).filter(|t| *t != TimestampMs::NONE);
+                let base_offset = stored.base_offset;
+                return BatchOutcome::Duplicate { base_offset, append_time, log_start };
+            }
+            SequenceCheck::Refused(refusal) => {
+                self.push_extent(run.partition, open.take(), tracker);
+                return BatchOutcome::Refused(refusal);
+            }
+        }
+        let base_offset = self.next_offset;
+        let append_time = run.has_log_append_time.then_some(tracker.counters.append_time());
+        // Saturates after 2^63 records, which nobody stores.
+        self.next_offset = Offset(base_offset.0.saturating_add(i64::from(records)));
+        let is_continued =
+            open.as_mut().is_some_and(|extent| try_extend(extent, batch, self.next_offset));
+        if !is_continued {
+            let next = new_extent(run, batch, base_offset, append_time);
+            self.push_extent(run.partition, open.replace(next), tracker);
+        }
+        if let Some(sender) = batch.producer {
+            let stored = (base_offset, append_time.unwrap_or(TimestampMs::NONE));
+            self.producers.remember(run.partition, batch, sender, stored, tracker);
+        }
+        BatchOutcome::Appended { base_offset, append_time, log_start }
+    }
+
+    /// Appends batches by value as one extent and returns its first offset.
+    pub(crate) fn append_inline(
+        &mut self,
+        id: PartitionId,
+        batches: InlineBatches,
+        tracker: &mut ChangeTracker,
+    ) -> Offset {
+        let InlineBatches { bytes, last_offset_delta, max_timestamp, flags } = batches;
+        let before = self.entry();
+        self.mark_changed(id, tracker);
+        let base_offset = self.next_offset;
+        self.next_offset = base_offset.plus(i64::from(last_offset_delta) + 1);
+        let location = ExtentLocation::Inline(bytes);
+        let extent = ExtentEntry { base_offset, last_offset_delta, max_timestamp, flags, location };
+        self.push_extent(id, Some(extent), tracker);
+        self.record_entry(id, before, tracker);
+        base_offset
+    }
+
+    /// Moves the log start forward, to the next offset at most; never back. Extents that end before
+    /// it are released. The first remaining extent may begin before the log start.
+    pub(crate) fn trim(
+        &mut self,
+        id: PartitionId,
+        log_start: Offset,
+        released: &mut ReleasedExtents,
+        tracker: &mut ChangeTracker,
+    ) {
+        let log_start = log_start.min(self.next_offset);
+        if log_start <= self.log_start {
+            return;
+        }
+        let before = self.entry();
+        self.log_start = log_start;
+        let hashes = self.extents.digest();
+        let spliced = self.extents.trim(log_start, |extent| extent_hash(id, extent, tracker));
+        self.record_splice(id, (before, hashes), &spliced, tracker);
+        released.add(&spliced.removed);
+    }
+
+    /// Replaces extents by merged ones, which cover the same offsets and refer to one new object. Only
+    /// extents of `inputs` are replaced; a range with another one stays as it is. Merged extents below
+    /// the log start are left out. Returns those that are now part of the partition, of which the
+    /// caller counts the references.
+    pub(crate) fn replace_by_merged<'a>(
+        &mut self,
+        id: PartitionId,
+        merged: &'a [ExtentEntry],
+        inputs: &[ObjectId],
+        released: &mut ReleasedExtents,
+        tracker: &mut ChangeTracker,
+    ) -> &'a [ExtentEntry] {
+        let Some((begin, front)) =
+            merged.first().map(|e| e.base_offset).zip(self.extents.first_offset())
+        else {
+            return &[];
+        };
+        let trimmed = merged.partition_point(|extent| extent.last_offset() < self.log_start);
+        let merged = merged.get(trimmed..).unwrap_or_default();
+        let Some(last) = merged.last().map(ExtentEntry::last_offset) else { return &[] };
+        let replaced = self.extents.from_offset(begin.max(front));
+        let is_input = |object| inputs.binary_search(&object).is_ok();
+        let has_only_inputs = replaced
+            .take_while(|extent| extent.base_offset <= last)
+            .all(|extent| extent.object().is_some_and(is_input));
+        if !has_only_inputs {
+            return &[];
+        }
+        let before = self.entry();
+        let hashes = self.extents.digest();
+        let hash = |extent: &ExtentEntry| extent_hash(id, extent, tracker);
+        let spliced = if begin <= front {
+            self.extents.replace_front(last, merged, hash)
+        } else {
+            self.extents.replace(begin, last, merged, hash)
+        };
+        let Ok(spliced) = spliced else { return &[] };
+        self.record_splice(id, (before, hashes), &spliced, tracker);
+        released.add(&spliced.removed);
+        merged
+    }
+
+    /// Records a splice of the extents. `before` and `hashes` are the partition's entry and the sum
+    /// of its extents' hashes from before.
+    fn record_splice(
+        &mut self,
+        id: PartitionId,
+        (before, hashes): (PartitionEntry, u128),
+        spliced: &SpliceResult,
+        tracker: &mut ChangeTracker,
+    ) {
+        self.assert_dense(id);
+        self.assert_trimmed(id);
+        self.mark_changed(id, tracker);
+        for chunk in &spliced.changed_chunks {
+            tracker.dirty.mark_extent_chunk(id, *chunk);
+        }
+        tracker.digest.remove_hashes(hashes);
+        tracker.digest.add_hashes(self.extents.digest());
+        let counts = &mut tracker.counts;
+        counts.extents = counts.extents + self.extents.len() as u64 - before.extents;
+        self.record_entry(id, before, tracker);
+    }
+
+    /// Adjusts the digest when the partition's own entry is not what it was before.
+    fn record_entry(&self, id: PartitionId, before: PartitionEntry, tracker: &mut ChangeTracker) {
+        let after = self.entry();
+        if after != before {
+            let key = StateKey::Partition(id);
+            tracker.digest.remove(&key, |out| before.put(out));
+            tracker.digest.add(&key, |out| after.put(out));
+        }
+    }
+
+    /// I-DENSE at both ends: the extents begin at the log start or before it, and reach to the next
+    /// offset. [`Extents`] asserts that they follow each other. The first extent itself is not read:
+    /// each append would wait for its memory.
+    fn assert_dense(&self, id: PartitionId) {
+        let (first, last) = (self.extents.first_offset(), self.extents.last());
+        let is_dense = match (first, last) {
+            (Some(first), Some(last)) => {
+                first <= self.log_start
+                    && self.log_start <= self.next_offset
+                    && last.last_offset().plus(1) == self.next_offset
+            }
+            _ => self.log_start == self.next_offset,
+        };
+        assert_invariant("I-DENSE", is_dense, || {
+            format!("partition {id} is {:?} with extents from {first:?} to {last:?}", self.entry())
+        });
+    }
+
+    /// After a change at the front: no remaining extent ends before the log start.
+    fn assert_trimmed(&self, id: PartitionId) {
+        let first = self.extents.iter().next();
+        assert_invariant("I-DENSE", first.is_none_or(|first| first.holds(self.log_start)), || {
+            format!("partition {id} is {:?} with extents from {first:?}", self.entry())
+        });
+    }
+
+    /// Appends an extent, if there is one. The caller has moved the next offset and marked the
+    /// partition.
+    fn push_extent(
+        &mut self,
+        id: PartitionId,
+        extent: Option<ExtentEntry>,
+        tracker: &mut ChangeTracker,
+    ) {
+        let Some(extent) = extent else { return };
+        let key = StateKey::Extents(id, extent.base_offset);
+        let hash = tracker.digest.add(&key, |out| extent.put(out));
+        tracker.counts.extents += 1;
+        tracker.counts.inline_bytes += extent.inline_bytes();
+        let chunk = self.extents.push(extent, hash);
+        if self.marked_chunk != Some(chunk) {
+            self.marked_chunk = Some(chunk);
+            tracker.dirty.mark_extent_chunk(id, chunk);
+        }
+    }
+}
+
+/// The extent that begins with a batch.
+fn new_extent(
+    run: CommitRun<'_>,
+    batch: &CommitBatch,
+    base_offset: Offset,
+    append_time: Option<TimestampMs>,
+) -> ExtentEntry {
+    let flags =
+        if run.has_log_append_time { ExtentFlags::LOG_APPEND_TIME } else { ExtentFlags::NONE };
+    let (object, position, length) = (run.object, batch.position, batch.length);
+    ExtentEntry {
+        base_offset,
+        last_offset_delta: (record_count(batch) - 1).unsigned_abs(),
+        max_timestamp: append_time.unwrap_or(batch.max_timestamp),
+        flags,
+        location: ExtentLocation::Object { object, position, length },
+    }
+}
+
+/// Adds the next batch of the object to an extent. Returns `false`, and changes nothing, when the
+/// batch does not follow in the object or the extent would exceed 32 bits.
+fn try_extend(extent: &mut ExtentEntry, batch: &CommitBatch, next_offset: Offset) -> bool {
+    let ExtentLocation::Object { position, length, .. } = &mut extent.location else {
+        return false;
+    };
+    let end = position.0.checked_add(u64::from(*length)).map(BytePosition);
+    let new_length = length.checked_add(batch.length);
+    let last_offset_delta = u32::try_from(next_offset.0 - 1 - extent.base_offset.0);
+    let (Some(new_length), Ok(last_offset_delta)) = (new_length, last_offset_delta) else {
+        return false;
+    };
+    if end != Some(batch.position) {
+        return false;
+    }
+    *length = new_length;
+    extent.last_offset_delta = last_offset_delta;
+    if !extent.flags.contains(ExtentFlags::LOG_APPEND_TIME) {
+        extent.max_timestamp = extent.max_timestamp.max(batch.max_timestamp);
+    }
+    true
+}
+
+/// The hash of an extent in the state digest.
+fn extent_hash(id: PartitionId, extent: &ExtentEntry, tracker: &mut ChangeTracker) -> u128 {
+    tracker.digest.hash(&StateKey::Extents(id, extent.base_offset), |out| extent.put(out))
+}

@@ -1,0 +1,452 @@
+//! Random commands against the naive model, with all invariants checked after every command.
+
+use ottla_control_api::FindExtents;
+use ottla_format::command::*;
+use ottla_format::feature_level::FeatureLevel;
+use ottla_format::limits::GROUP_ID_BYTES_MAX;
+use ottla_format::state::ObjectStatus;
+use ottla_model::*;
+use proptest::prelude::*;
+
+use super::fixture::*;
+use super::model::Model;
+use super::operations::{Batch, Fence, Merge, Operation, an_operation};
+use crate::{State, invariants};
+
+const NAMES: [&str; 4] = ["a.b", "a_b", "c", "d"];
+
+/// The id with the highest number is too long.
+fn group_id(number: usize) -> GroupId {
+    let too_long = "g".repeat(GROUP_ID_BYTES_MAX + 1);
+    GroupId::from(["", "g", "h", &too_long][number])
+}
+
+/// The state machine and the model with the same commands.
+pub(super) struct Comparison {
+    state: State,
+    model: Model,
+    time: i64,
+    /// The group epochs that were assigned so far.
+    group_epochs: Vec<GroupEpoch>,
+    pub(super) log: Vec<Command>,
+}
+
+impl Comparison {
+    /// Two brokers and a topic.
+    pub(super) fn new() -> Self {
+        let mut comparison = Self {
+            state: State::new(CLUSTER),
+            model: Model::default(),
+            time: 1_000,
+            group_epochs: Vec::new(),
+            log: Vec::new(),
+        };
+        comparison.step(&Operation::Raise { to: 4 });
+        for broker in [1, 2] {
+            comparison.step(&Operation::Register { broker, nonce: 1, knows: 0 });
+        }
+        let (again, log_append) = (false, false);
+        comparison.step(&Operation::Create { topic: 1, again, name: 3, partitions: 2, log_append });
+        comparison
+    }
+
+    fn author(&self, broker: i32, stale: bool) -> BrokerAuthor {
+        let newest = self.model.newest(BrokerId(broker)).map_or(0, |(epoch, _)| epoch.0);
+        let epoch = BrokerEpoch(newest.saturating_sub(u64::from(stale)));
+        BrokerAuthor { broker: BrokerId(broker), epoch }
+    }
+
+    /// The next sequence of a broker's newest epoch, plus `skew`.
+    fn seq(&self, broker: i32, skew: i64) -> u64 {
+        let newest = self.model.newest(BrokerId(broker));
+        newest.map_or(0, |(_, epoch)| epoch.decided.len() as u64).saturating_add_signed(skew)
+    }
+
+    /// The last lease of a job, or the one before it.
+    fn lease(&self, job: JobId, stale: bool) -> LeaseEpoch {
+        let last = self.state.leases.get(job).map_or(0, |lease| lease.epoch.0);
+        LeaseEpoch(last.saturating_sub(u64::from(stale)))
+    }
+
+    /// The id of a topic's present incarnation.
+    fn id(&self, topic: u128) -> u128 {
+        let mut incarnations = (topic..).step_by(100);
+        incarnations.find(|id| !self.model.deleted.contains(id)).unwrap()
+    }
+
+    fn built(&self, seq: u64, batches: &[Batch]) -> CommitObject {
+        let mut position = 64;
+        let batches = batches.iter().map(|b| {
+            position += b.gap;
+            let producer = b.producer.and_then(|(id, epoch, seq)| producer(id, epoch, seq));
+            let mut batch = batch(partition(self.id(b.topic), b.index), b.records, producer);
+            batch.position = BytePosition(position);
+            position += u64::from(batch.length);
+            batch
+        });
+        let batches = batches.collect();
+        CommitObject { seq: ObjectSeq(seq), attempt: Attempt(0), size: position, batches }
+    }
+
+    fn fence(&self, group: &GroupId, fence: Fence) -> Option<GroupFence> {
+        let epoch = *self.group_epochs.iter().rev().nth(fence.age?)?;
+        let last = self.model.groups.fences.get(group).filter(|(of, _)| *of == epoch.0);
+        let next = last.map_or(0, |(_, sequence)| *sequence) + 1;
+        Some(GroupFence { epoch, sequence: next.saturating_add_signed(fence.skew) })
+    }
+
+    #[expect(clippy::too_many_lines, reason = "one arm per command")]
+    fn body(&mut self, operation: &Operation) -> CommandBody {
+        match operation {
+            Operation::Register { broker, nonce, knows } => {
+                CommandBody::RegisterBroker(register_with_level(*broker, *nonce, *knows))
+            }
+            Operation::Fence { broker, stale } => {
+                CommandBody::FenceBroker(self.author(*broker, *stale))
+            }
+            Operation::EndSession { broker, stale, within } => {
+                CommandBody::EndSession(EndSession {
+                    author: self.author(*broker, *stale),
+                    until: TimestampMs(self.time + within),
+                })
+            }
+            Operation::Drain { broker, is_over } => {
+                let author = self.author(*broker, false);
+                if *is_over {
+                    CommandBody::UndrainBroker(author)
+                } else {
+                    CommandBody::DrainBroker(author)
+                }
+            }
+            Operation::Lease { broker, stale, job, nonce } => {
+                CommandBody::AcquireLease(AcquireLease {
+                    author: self.author(*broker, *stale),
+                    job: JobId(*job),
+                    nonce: (JobId(*job) == JobId::MERGE).then_some(LeaseNonce(*nonce)),
+                })
+            }
+            Operation::Release { job, stale } => {
+                let job = JobId(*job);
+                CommandBody::ReleaseLease(ReleaseLease { job, lease: self.lease(job, *stale) })
+            }
+            Operation::Commit { broker, stale, skew, frontier, objects } => {
+                let first = self.seq(*broker, *skew);
+                let objects = (first..).zip(objects).map(|(seq, batches)| self.built(seq, batches));
+                CommandBody::CommitObjects(CommitObjects {
+                    author: self.author(*broker, *stale),
+                    frontier: ObjectSeq(self.seq(*broker, *frontier)),
+                    objects: objects.collect(),
+                })
+            }
+            Operation::Abandon { broker, skew, frontier } => {
+                CommandBody::AbandonObject(AbandonObject {
+                    author: self.author(*broker, false),
+                    frontier: ObjectSeq(self.seq(*broker, *frontier)),
+                    seq: ObjectSeq(self.seq(*broker, *skew)),
+                })
+            }
+            Operation::Create { topic, again, name, partitions, log_append } => {
+                // A repeated command of an earlier incarnation, now and then.
+                let id = if *again { *topic } else { self.id(*topic) };
+                let mut create = create_topic(id, NAMES[*name], *partitions);
+                if *log_append {
+                    let name = "message.timestamp.type".to_owned();
+                    create.configs.insert(name, "LogAppendTime".to_owned());
+                }
+                CommandBody::CreateTopic(create)
+            }
+            Operation::Delete { topic } => CommandBody::DeleteTopic(TopicId(self.id(*topic))),
+            Operation::Grow { topic, total } => CommandBody::CreatePartitions(CreatePartitions {
+                topic: TopicId(self.id(*topic)),
+                total: *total,
+            }),
+            Operation::Allocate { broker, stale, count } => {
+                let author = self.author(*broker, *stale);
+                CommandBody::AllocateProducerIds(AllocateProducerIds { author, count: *count })
+            }
+            Operation::Take { broker, stale, group } => CommandBody::TakeGroup(TakeGroup {
+                author: self.author(*broker, *stale),
+                group: group_id(*group),
+            }),
+            Operation::Offsets { broker, stale, group, fence, offsets } => {
+                let offset = |at| CommittedOffset {
+                    offset: Offset(at),
+                    leader_epoch: -1,
+                    metadata: "".into(),
+                };
+                CommandBody::CommitOffsets(CommitOffsets {
+                    author: self.author(*broker, *stale),
+                    group: group_id(*group),
+                    offsets: offsets
+                        .iter()
+                        .map(|(topic, index, at)| (partition(self.id(*topic), *index), offset(*at)))
+                        .collect(),
+                    fence: self.fence(&group_id(*group), *fence),
+                })
+            }
+            Operation::Group { broker, group, fence, members } => {
+                let fence = self.fence(&group_id(*group), *fence);
+                // Consumer groups are written under a fence only.
+                let is_consumer = fence.is_some() && members % 2 == 1;
+                CommandBody::PutGroup(PutGroup {
+                    author: self.author(*broker, false),
+                    group: group_id(*group),
+                    kind: if is_consumer { GroupKind::Consumer } else { GroupKind::Classic },
+                    metadata: metadata(*members),
+                    fence,
+                })
+            }
+            Operation::DeleteGroup { broker, group, fence, partitions, ago } => {
+                let (author, group) = (self.author(*broker, false), group_id(*group));
+                let none = GroupFence { epoch: GroupEpoch(0), sequence: 1 };
+                let fence = self.fence(&group, *fence).unwrap_or(none);
+                let Some(partitions) = partitions else {
+                    return CommandBody::DeleteGroup(DeleteGroup { author, group, fence });
+                };
+                let partitions = partitions.iter().map(|(id, at)| partition(self.id(*id), *at));
+                let partitions = partitions.collect();
+                let committed_until = ago.map(|ago| TimestampMs(self.time - ago));
+                CommandBody::DeleteOffsets(DeleteOffsets {
+                    author,
+                    group,
+                    partitions,
+                    fence,
+                    committed_until,
+                })
+            }
+            Operation::Pass { ms } => {
+                self.time += ms;
+                CommandBody::Tick
+            }
+            Operation::StepTime { by, is_accepted } => {
+                let wall = TimestampMs(self.time + by);
+                CommandBody::StepTime(StepTime { wall, is_accepted: *is_accepted })
+            }
+            Operation::Forget { objects, stale_lease } => {
+                let objects = objects.iter().copied().map(ObjectId).collect();
+                let lease = stale_lease.map(|stale| self.lease(JobId::SWEEP, stale));
+                CommandBody::ForgetObjects(ForgetObjects { objects, lease })
+            }
+            Operation::ConfirmCondemned { ago } => {
+                CommandBody::ConfirmCondemned { before: TimestampMs(self.time - ago) }
+            }
+            Operation::AcceptLoss => CommandBody::AcceptLoss,
+            Operation::ExpireProducers { ago } => {
+                CommandBody::ExpireProducers { until: TimestampMs(self.time - ago) }
+            }
+            Operation::ExpireGroups { ago } => {
+                CommandBody::ExpireGroups { until: TimestampMs(self.time - ago) }
+            }
+            Operation::Raise { to } => CommandBody::RaiseFeatureLevel { to: FeatureLevel(*to) },
+            Operation::Reload => CommandBody::Tick,
+            Operation::Configure { topic, log_append, expected } => {
+                let name = "message.timestamp.type".to_owned();
+                let value = |log_append| if log_append { "LogAppendTime" } else { "CreateTime" };
+                let to = |append: Option<bool>| append.map(|append| value(append).to_owned());
+                let expected = expected.map(|expected| (name.clone(), to(expected)));
+                CommandBody::ChangeTopicConfigs(ChangeTopicConfigs {
+                    topic: TopicId(self.id(*topic)),
+                    changes: [(name, to(*log_append))].into(),
+                    expected: expected.into_iter().collect(),
+                })
+            }
+            Operation::Trim { trims } => {
+                let trims = trims.iter().map(|(topic, index, log_start)| PartitionTrim {
+                    partition: partition(self.id(*topic), *index),
+                    log_start: Offset(*log_start),
+                });
+                CommandBody::TrimPartitions(trims.collect())
+            }
+            Operation::Quota { user, name, value } => {
+                let entity = [(EntityKind::User, (*user > 0).then(|| "u".repeat(*user)))].into();
+                let value = value.map(|length| "v".repeat(length));
+                let changes = [("n".repeat(*name), value)].into();
+                CommandBody::ChangeEntityConfigs(ChangeEntityConfigs { entity, changes })
+            }
+            Operation::Merge(merge) => CommandBody::CommitMerge(self.merge(*merge)),
+        }
+    }
+
+    /// The merge of some extents as the state has them.
+    fn merge(&self, merge: Merge) -> CommitMerge {
+        let id = partition(self.id(merge.topic), merge.index);
+        let found = self.state.topics.partition(id).into_iter().flat_map(|p| p.extents().iter());
+        let chosen: Vec<_> = found.skip(merge.from).take(merge.count).collect();
+        let mut inputs: Vec<ObjectId> = chosen.iter().filter_map(|e| e.object()).collect();
+        inputs.sort_unstable();
+        inputs.dedup();
+        if merge.lacks_input {
+            inputs.pop();
+        }
+        let range =
+            chosen.first().zip(chosen.last()).map(|(a, b)| (a.base_offset, b.last_offset()));
+        let extents = range.map(|range| merged_pieces(id, range, merge.pieces));
+        let lease = self.state.leases.get(JobId::MERGE);
+        let outputs = lease.and_then(|lease| lease.outputs.as_ref());
+        let next = outputs.map_or(0, |outputs| outputs.next.0);
+        CommitMerge {
+            lease: self.lease(JobId::MERGE, merge.stale),
+            output: JobOutput(next.saturating_add_signed(merge.skew as i32)),
+            attempt: Attempt(0),
+            size: 1 << 20,
+            level: 1,
+            inputs,
+            extents: extents.unwrap_or_default(),
+        }
+    }
+
+    pub(super) fn step(&mut self, operation: &Operation) {
+        let command = Command { body: self.body(operation), time: TimestampMs(self.time) };
+        let before = self.state.clone();
+        let digest_before = before.digest();
+        let index = AppliedIndex(self.state.applied().0 + 1);
+
+        let applied = self.state.apply(index, &command);
+
+        assert_eq!(applied.reply, self.model.apply(&command), "{command:?}");
+        if let CommandReply::GroupTaken(Ok(epoch)) = applied.reply {
+            self.group_epochs.push(epoch);
+        }
+        self.state.check().unwrap();
+        invariants::forward(&before, &self.state).unwrap();
+        if let Some(author) = author_of(&command.body) {
+            invariants::fenced(&before, author, &self.state).unwrap();
+        }
+        assert_eq!(before.recompute_digest(), digest_before, "a copy changed");
+        self.compare();
+        self.log.push(command);
+        if matches!(operation, Operation::Reload) {
+            let identity = self.state.identity();
+            self.state = State::from_records(identity, self.state.records()).unwrap();
+        }
+    }
+
+    /// Compares everything that can be read with the model.
+    fn compare(&self) {
+        for (topic, index) in (1..4).flat_map(|topic| (0..3).map(move |index| (topic, index))) {
+            let id = partition(self.id(topic), index);
+            let bounds = self.state.bounds(id);
+            let wanted = self.model.partition(id);
+            let bounds = bounds.map(|bounds| (bounds.log_start.0, bounds.high_watermark.0));
+            assert_eq!(bounds, wanted.map(|p| (p.log_start, p.end)));
+            let Some(wanted) = wanted else { continue };
+            let find = FindExtents { partition: id, from: Offset(0), max_bytes: u64::MAX };
+            let found: Vec<_> = self
+                .state
+                .find_extents(&find)
+                .extents
+                .iter()
+                .map(|e| {
+                    let (base, end) = (e.base_offset.0, e.last_offset.0 + 1);
+                    let (position, length) = (e.positions().start, e.length());
+                    (base, end, e.object().unwrap().id.0, position, length, e.append_time())
+                })
+                .collect();
+            assert_eq!(found, wanted.extents());
+        }
+        for id in 0..self.model.objects {
+            let status = self.state.objects.get(ObjectId(id)).map(|object| object.status);
+            assert_eq!(status.is_none(), self.model.forgotten.contains(&id));
+            assert_eq!(status == Some(ObjectStatus::Live), self.model.is_referenced(id));
+        }
+        for group in (0..4).map(group_id) {
+            // No number is assigned twice, and a group that is created again has a new one.
+            let number = self.state.groups.numbers.get(&group).map(|number| number.0 as usize);
+            let given = self.model.groups.numbers.iter().rposition(|id| *id == group);
+            assert_eq!(number, given.filter(|_| self.model.groups.exists(&group)));
+            let found = self.state.group(&group);
+            let metadata = found.as_ref().and_then(|found| found.metadata.as_ref());
+            assert_eq!(metadata, self.model.groups.metadata.get(&group));
+            let offsets: Vec<_> = found.iter().flat_map(|found| &found.offsets).collect();
+            let of_group = self.model.groups.offsets.iter().filter(|((g, _), _)| *g == group);
+            let wanted: Vec<_> = of_group.map(|((_, partition), at)| (partition, at)).collect();
+            assert_eq!(offsets, wanted);
+        }
+        assert_eq!(self.state.entity_configs(), self.model.entity_configs);
+        assert_eq!(
+            self.state.tracker.counters.next_group.0,
+            self.model.groups.numbers.len() as u64
+        );
+    }
+}
+
+fn metadata(members: usize) -> GroupMetadata {
+    let member = GroupMember {
+        member_id: "m".into(),
+        instance_id: None,
+        client_id: "app".into(),
+        client_host: "/127.0.0.1".into(),
+        session_timeout_ms: 1,
+        rebalance_timeout_ms: 1,
+        protocols: vec![],
+        assignment: Default::default(),
+    };
+    GroupMetadata {
+        generation: 1,
+        protocol_type: "consumer".into(),
+        protocol: None,
+        leader: None,
+        members: vec![member; members],
+    }
+}
+
+fn author_of(body: &CommandBody) -> Option<BrokerAuthor> {
+    match body {
+        CommandBody::FenceBroker(author) | CommandBody::DrainBroker(author) => Some(*author),
+        CommandBody::CommitObjects(commit) => Some(commit.author),
+        CommandBody::AbandonObject(abandon) => Some(abandon.author),
+        CommandBody::AllocateProducerIds(allocate) => Some(allocate.author),
+        CommandBody::CommitOffsets(commit) => Some(commit.author),
+        CommandBody::PutGroup(put) => Some(put.author),
+        CommandBody::TakeGroup(take) => Some(take.author),
+        CommandBody::DeleteOffsets(delete) => Some(delete.author),
+        CommandBody::DeleteGroup(delete) => Some(delete.author),
+        CommandBody::AcquireLease(acquire) => Some(acquire.author),
+        _ => None,
+    }
+}
+
+/// Cuts a checkpoint and updates `records` by the changed records alone.
+fn checkpoint(state: &mut State, records: &mut std::collections::BTreeMap<Vec<u8>, Vec<u8>>) {
+    use crate::changed_records::RecordChange;
+    let (copy, dirty) = state.cut_checkpoint();
+    copy.changed_records(&dirty, &mut |change| match change {
+        RecordChange::Put((key, value)) => {
+            records.insert(key, value);
+        }
+        RecordChange::Remove(key) => {
+            records.remove(&key);
+        }
+        RecordChange::RemovePrefix(prefix) => records.retain(|key, _| !key.starts_with(&prefix)),
+    });
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 200, ..ProptestConfig::default() })]
+
+    #[test]
+    fn random_commands_agree_with_the_model(operations in proptest::collection::vec(an_operation(), 1..60)) {
+        let mut comparison = Comparison::new();
+        for operation in &operations {
+            comparison.step(operation);
+        }
+
+        // The same log leads to the same state, also when every command was encoded and decoded,
+        // and when checkpoints were cut in between.
+        let mut again = State::new(CLUSTER);
+        let mut records = Default::default();
+        for (at, command) in comparison.log.iter().enumerate() {
+            let mut bytes = Vec::new();
+            command.encode(&mut bytes);
+            let decoded = Command::decode(&bytes).unwrap();
+            prop_assert_eq!(&decoded, command);
+            again.apply(AppliedIndex(at as u64 + 1), &decoded);
+            if at % 7 == 3 {
+                checkpoint(&mut again, &mut records);
+                let wanted: std::collections::BTreeMap<_, _> = again.records().collect();
+                prop_assert_eq!(&records, &wanted);
+            }
+        }
+        prop_assert_eq!(again.digest(), comparison.state.digest());
+    }
+}
