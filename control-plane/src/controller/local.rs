@@ -28,6 +28,7 @@ use crate::limits::CALL_DEADLINE;
 use crate::raft::messages::quorum::{QuorumReply, QuorumRequest};
 use crate::raft::{MemberAddress, Raft, StateMachine, ask_leader, member_addresses, quorum_status};
 use crate::state::State;
+use crate::state::answers::is_scan;
 
 /// See the module.
 #[derive(Debug)]
@@ -48,101 +49,21 @@ impl ControlPlane for LocalControlPlane {
         }
     }
 
-    #[expect(clippy::too_many_lines, reason = "one arm per query")]
     async fn query(&self, query: Query) -> Result<QueryResult, CallError> {
         Ok(match query {
             Query::RenewSession(author) => QueryResult::Session(self.renew(author).await?),
-            Query::Applied => QueryResult::Applied(self.current_state().await?.applied()),
-            Query::PartitionBounds(partition) => {
-                QueryResult::PartitionBounds(self.current_state().await?.bounds(partition))
-            }
-            Query::FindExtents(find) => {
-                QueryResult::Extents(self.current_state().await?.find_extents(&find))
-            }
-            Query::FindTimestamp(partition, timestamp) => {
-                let state = self.current_state().await?;
-                QueryResult::Extents(state.find_timestamp(partition, timestamp))
-            }
-            Query::Group(group) => QueryResult::Group(self.current_state().await?.group(&group)),
-            Query::GroupMetadata(group) => {
-                QueryResult::Group(self.current_state().await?.group_metadata(&group))
-            }
-            Query::GroupOffsetPage { group, after, max } => {
-                let state = self.current_state().await?;
-                QueryResult::GroupOffsets(state.group_offsets_after(&group, after, max))
-            }
-            Query::GroupOffsets { group, partitions } => {
-                let state = self.current_state().await?;
-                QueryResult::GroupOffsets(state.group_offsets(&group, partitions.as_deref()))
-            }
-            Query::OldOffsets { groups, after, age_ms } => QueryResult::OldOffsets(
-                self.scan(move |state| state.old_offsets(&groups, after, age_ms)).await?,
-            ),
-            Query::FeatureLevel => {
-                QueryResult::FeatureLevel(self.current_state().await?.feature_level())
-            }
-            Query::GroupsWithMembers { after, max } => {
-                let state = self.current_state().await?;
-                QueryResult::Groups(state.groups_with_members(after.as_ref(), max))
-            }
-            Query::Groups { after, max } => {
-                let state = self.current_state().await?;
-                QueryResult::GroupSummaries(state.groups(after.as_ref(), max))
-            }
             Query::OffsetsTopic(reads) => {
                 QueryResult::OffsetsTopic(self.offsets_topic(reads.into()).await?)
             }
             Query::Condemned { max } => QueryResult::Condemned(self.condemned(max).await?),
-            Query::BucketHour => QueryResult::BucketHour(self.current_state().await?.bucket_hour()),
             Query::ReportMissing(object) => QueryResult::Applied(self.report_missing(object)?),
             Query::TakeMissingObjects => QueryResult::Objects(self.take_missing().await?),
-            Query::Standings(names) => {
-                QueryResult::Standings(self.scan(move |state| state.standings(&names)).await?)
-            }
-            Query::Brokers => {
-                QueryResult::Brokers(self.current_state().await?.living_brokers().collect())
-            }
-            Query::PartitionsWithRecords => {
-                let state = self.current_state().await?;
-                let bounds = state.all_offsets().map(|partition| partition.bounds);
-                let with_records = bounds.filter(|b| b.high_watermark > b.log_start).count();
-                QueryResult::PartitionsWithRecords(with_records as u64)
-            }
-            Query::PlanMerge(request) => {
-                QueryResult::MergePlan(self.scan(move |state| state.plan_merge(&request)).await?)
-            }
-            Query::ExtentsIn(objects) => {
-                QueryResult::MergePlan(self.scan(move |state| state.extents_in(&objects)).await?)
-            }
-            Query::TrimsBehindLost(objects) => {
-                QueryResult::Trims(self.scan(move |state| state.trims_behind_lost(&objects)).await?)
-            }
-            Query::Objects { after, max } => {
-                QueryResult::Objects(self.current_state().await?.known_objects(after, max))
-            }
-            Query::TopicStorage { after, extents_max } => {
-                let storage = move |state: &State| state.topic_storage(after, extents_max);
-                QueryResult::TopicStorage(self.scan(storage).await?)
-            }
-            Query::Lease(job) => QueryResult::Lease(self.current_state().await?.lease(job)),
             Query::Quorum => {
                 // Only a leader knows how far the others are.
                 self.current_state().await?;
                 QueryResult::Quorum(quorum_status(&self.raft))
             }
-            Query::EntityConfigs => {
-                QueryResult::EntityConfigs(self.current_state().await?.entity_configs())
-            }
-            Query::TopicSizes(topics) => {
-                QueryResult::TopicSizes(self.current_state().await?.topic_sizes(&topics))
-            }
-            Query::PartitionProducers { partition, max } => {
-                let state = self.current_state().await?;
-                QueryResult::PartitionProducers(state.partition_producers(partition, max))
-            }
-            Query::FindProducers(producers) => {
-                QueryResult::Producers(self.current_state().await?.find_producers(&producers))
-            }
+            query => self.answer_from_state(query).await?,
         })
     }
 
@@ -208,6 +129,15 @@ impl LocalControlPlane {
             }
             Err(error) => Err(CallError::Unavailable(error.to_string())),
         }
+    }
+
+    async fn answer_from_state(&self, query: Query) -> Result<QueryResult, CallError> {
+        let result = if is_scan(&query) {
+            self.scan(move |state| state.answer(&query)).await?
+        } else {
+            self.current_state().await?.answer(&query)
+        };
+        result.ok_or_else(|| CallError::Internal("the leader does not serve this query".to_owned()))
     }
 
     async fn renew(&self, author: BrokerAuthor) -> Result<Result<Session, Fenced>, CallError> {

@@ -18,6 +18,7 @@
 //! | Layer | Holds |
 //! | --- | --- |
 //! | [`commands`] | [`State::apply`], and what each command does |
+//! | [`answers`] | [`State::answer`], the result of each query |
 //! | `queries`, [`retention`], [`merge_plan`], `offsets_topic`, `sweep`, `storage`, [`records`], [`changed_records`], [`load`], [`size`], [`invariants`] | what others read of a state |
 //! | [`State`] | the tables and their tracker |
 //! | [`tables`] | topics with their partitions, extents and producers; objects; brokers; groups; leases; configs |
@@ -45,6 +46,7 @@
 //! too, scans all producers of the partitions in which one may be due. The numbers of producers and
 //! of groups that expire with one command are bounded.
 
+pub mod answers;
 mod assertions;
 pub mod change_tracker;
 pub mod changed_records;
