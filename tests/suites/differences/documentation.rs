@@ -1,4 +1,4 @@
-//! The section of docs/compatibility.md with all known differences.
+//! The section of docs/reference/differences.md with all known differences.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -9,10 +9,10 @@ use ottla_tests::root;
 
 use super::KNOWN;
 
-const PAGE: &str = "docs/compatibility.md";
+const PAGE: &str = "docs/reference/differences.md";
 const HEADING: &str = "\n## Answers that differ\n";
 const RENEW: &str =
-    "OTTLA_WRITE_GOLDEN=1 cargo test -p ottla-tests --test differences documentation";
+    "OTTLA_WRITE_GOLDEN=1 cargo test -p ottla-tests --test suites differences::documentation";
 
 #[test]
 fn the_page_lists_every_known_difference() -> Result<()> {
