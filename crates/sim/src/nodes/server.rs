@@ -1,0 +1,444 @@
+//! A machine, and the node on it: the parts and the order of `ottla server`.
+
+use std::io;
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Duration;
+
+use crate::protocol::bucket::Bucket;
+use ottla::{DRAIN_MAX, Node, NodeEnvironment, NodeOptions, RestoredDirectory, restore};
+use ottla_config::Sources;
+use ottla_control_api::ControlPlane;
+use ottla_control_plane::limits::SNAPSHOTS_KEPT;
+use ottla_control_plane::raft::StateMachine;
+use ottla_env::disk::{DiskFault, MemoryDisk, PowerLoss, SyncTime};
+use ottla_env::{Random, delay};
+use ottla_model::{BrokerId, TimestampMs};
+use ottla_object_io::faults::FaultStore;
+use ottla_telemetry::Metrics;
+use ottla_test_kit::{CallFaults, FaultyControlPlane};
+use tokio::sync::oneshot;
+use tokio::time::timeout;
+
+use super::defects::{Defect, DefectiveControlPlane};
+use super::disaster::Restore;
+use super::faults::Faults;
+use super::lagging_views::LaggingControlPlane;
+use super::layout::ServerPlace;
+use super::lock;
+use super::network::Network;
+use super::process::Process;
+use super::store::BucketStore;
+use super::trace::Trace;
+use super::wall_clock::WallClock;
+
+/// The interval at which calls that were held back arrive.
+const HELD_CALLS_ARRIVE: Duration = Duration::from_secs(3);
+
+/// The failure of a write or a sync.
+const DISK_ERROR: DiskFault = DiskFault::Error(io::ErrorKind::Other);
+/// The next operations of a disk, one of which fails: of the log, and often of a snapshot.
+const DISK_ERROR_WITHIN: u64 = 20;
+/// No disk has so many operations.
+const NO_OPERATION: u64 = u64::MAX;
+
+/// The phase of the process.
+#[derive(Clone)]
+enum Phase {
+    Starting,
+    /// The start failed, for example in an outage of the store. The operator starts the node again.
+    NotStarted(String),
+    Running(Arc<Node>),
+    /// The operator has stopped it.
+    Draining(Arc<Metrics>),
+    /// The process has ended in order, or at the end of the time that it has for that.
+    Stopped {
+        is_in_time: bool,
+        metrics: Arc<Metrics>,
+    },
+    /// The process has ended by itself, for this reason.
+    Ended(String),
+}
+
+struct RunningProcess {
+    // Dropped before the runtime, as when the process ends in order.
+    phase: Arc<Mutex<Phase>>,
+    /// The state of its controller, once that runs.
+    state: Arc<OnceLock<StateMachine>>,
+    /// `None` once it was stopped.
+    stop: Option<oneshot::Sender<()>>,
+    process: Process,
+}
+
+/// Raft snapshots of a controller.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct SnapshotCounts {
+    pub written: u64,
+    /// The snapshots that it received from a leader: it lacked entries that the leader had purged.
+    pub installed: u64,
+}
+
+/// The parts of the world that all machines share.
+#[derive(Clone, Debug)]
+pub struct Surroundings {
+    pub bucket: Arc<Mutex<Bucket>>,
+    pub network: Network,
+    pub trace: Trace,
+    pub defect: Option<Defect>,
+}
+
+/// A machine with its disk and clock, and the node on it while it runs.
+pub struct Server {
+    place: ServerPlace,
+    options: NodeOptions,
+    pub clock: WallClock,
+    /// Whether the operator wants the node to run.
+    pub is_wanted: bool,
+    random: Random,
+    shared: Surroundings,
+    /// The process has no turns before this time.
+    pub frozen_until_ms: u64,
+    disk: MemoryDisk,
+    /// The operation of the disk that fails.
+    disk_error_at: u64,
+    /// The disk when the process started.
+    older_disk: MemoryDisk,
+    pub store: Arc<FaultStore>,
+    sync_max: Duration,
+    /// The faults of calls between broker and controller.
+    calls: Arc<Mutex<CallFaults>>,
+    running: Option<RunningProcess>,
+    /// Of the processes that have ended.
+    snapshots: SnapshotCounts,
+}
+
+/// Runs a node until it ends, or until the operator stops it.
+async fn run_node(node: Arc<Node>, stopped: oneshot::Receiver<()>, phase: &Mutex<Phase>) {
+    *lock(phase) = Phase::Running(node.clone());
+    let metrics = node.metrics().clone();
+    tokio::select! {
+        biased;
+        ended = node.ended() => return *lock(phase) = Phase::Ended(ended.to_string()),
+        Ok(()) = stopped => *lock(phase) = Phase::Draining(metrics.clone()),
+    }
+    let node = Arc::into_inner(node).expect("the world keeps no node between two turns");
+    let is_in_time = timeout(DRAIN_MAX, node.stop()).await.is_ok();
+    *lock(phase) = Phase::Stopped { is_in_time, metrics };
+}
+
+impl Server {
+    pub fn new(place: ServerPlace, now: TimestampMs, random: Random, shared: Surroundings) -> Self {
+        let settings = place.settings.iter().map(|(name, value)| match (shared.defect, *name) {
+            (Some(Defect::CondemnedTooShortly), "OTTLA__SWEEP__CONDEMNED_DELAY") => {
+                ((*name).into(), "2s".into())
+            }
+            _ => ((*name).into(), (*value).into()),
+        });
+        let sources = Sources {
+            flags: place.flags.clone(),
+            environment: settings.collect(),
+            ..Sources::default()
+        };
+        let mut config = sources.load().expect("the settings are valid").config;
+        if let Some(bytes) = place.produce_budget {
+            config.produce.budget_bytes = bytes;
+        }
+        let mut options = NodeOptions::new(&config).expect("the settings fit together");
+        options.controller.snapshot_entries = place.snapshot_entries;
+        options.archive_tail_pieces_max = place.archive_tail_pieces_max;
+        let bare = BucketStore { random: random.clone(), shared: shared.clone() };
+        let store = FaultStore::charging(Arc::new(bare), random.clone());
+        Self {
+            is_wanted: !place.is_spare,
+            place,
+            options,
+            clock: WallClock::new(now),
+            random,
+            shared,
+            frozen_until_ms: 0,
+            disk: MemoryDisk::default(),
+            disk_error_at: NO_OPERATION,
+            older_disk: MemoryDisk::default(),
+            store,
+            sync_max: Duration::ZERO,
+            calls: Arc::default(),
+            running: None,
+            snapshots: SnapshotCounts::default(),
+        }
+    }
+
+    /// Sets the faults of the store, the calls and the disk.
+    pub fn set_faults(&mut self, faults: &Faults) {
+        self.store.set_rates(faults.store);
+        *lock(&self.calls) = faults.calls;
+        self.sync_max = faults.sync_max;
+        // A pending error belongs to the earlier faults.
+        self.fail_disk_at(NO_OPERATION);
+        let drift_max = faults.drift_max;
+        self.clock.drift = self.random.below(2 * drift_max + 1) as i64 - drift_max as i64;
+        self.set_sync_time();
+    }
+
+    fn set_sync_time(&self) {
+        self.disk.set_sync_time(match self.shared.defect {
+            Some(Defect::SyncReportedEarly) => SyncTime::ReportedEarly,
+            _ => SyncTime::UpTo(self.sync_max, self.random.clone()),
+        });
+    }
+
+    /// Lets one of the disk's next operations fail.
+    pub fn fail_disk(&mut self) {
+        self.fail_disk_at(self.disk.operations() + self.random.below(DISK_ERROR_WITHIN));
+    }
+
+    /// Lets this operation of the disk fail, unless an earlier one has failed.
+    fn fail_disk_at(&mut self, operation: u64) {
+        if !self.has_disk_error() {
+            self.disk_error_at = operation;
+            self.disk.fail_at(operation, DISK_ERROR);
+        }
+    }
+
+    /// Whether an operation of the disk has failed since the process started.
+    fn has_disk_error(&self) -> bool {
+        self.disk.operations() > self.disk_error_at
+    }
+
+    pub fn address(&self) -> IpAddr {
+        self.place.address
+    }
+
+    pub fn node_id(&self) -> BrokerId {
+        self.options.cluster.node_id
+    }
+
+    pub fn is_controller(&self) -> bool {
+        self.place.is_controller
+    }
+
+    pub fn is_up(&self) -> bool {
+        self.running.is_some()
+    }
+
+    /// Whether the node has started, and has not ended.
+    pub fn is_running(&self) -> bool {
+        let phase = self.running.as_ref().map(|running| lock(&running.phase).clone());
+        matches!(phase, Some(Phase::Running(_)))
+    }
+
+    /// Starts the process.
+    pub fn start(&mut self, now_ms: u64) {
+        assert!(self.running.is_none(), "the node runs already");
+        self.shared.trace.note(format_args!("{} starts", self.address()));
+        let process = Process::new(self.address(), &self.shared.network, now_ms);
+        let phase = Arc::new(Mutex::new(Phase::Starting));
+        self.older_disk = self.disk.after(PowerLoss::LosesNothing);
+        let (disk, store) = (self.disk.clone(), self.store.clone());
+        let (defect, random) = (self.shared.defect, Random::seeded(self.random.u64()));
+        let calls = self.calls.clone();
+        let is_remote = !self.place.is_controller;
+        let state = Arc::<OnceLock<StateMachine>>::default();
+        let observed = state.clone();
+        let environment = NodeEnvironment {
+            wrap_disk: Box::new(move |_| Arc::new(disk)),
+            wrap_store: Box::new(move |_| store),
+            wrap_control: Box::new(move |mut control| {
+                if is_remote {
+                    control =
+                        Arc::new(LaggingControlPlane { inner: control, random: random.clone() });
+                }
+                let control = behind_bad_network(control, random.clone(), calls);
+                match defect {
+                    Some(defect) => DefectiveControlPlane::wrap(control, defect, random),
+                    None => control,
+                }
+            }),
+            observe_controller: Box::new(move |controller| {
+                observed.get_or_init(|| controller.state_machine());
+            }),
+            clock: self.clock.clock.clone(),
+            random: Random::seeded(self.random.u64()),
+        };
+        let (options, shown) = (self.options.clone(), phase.clone());
+        let (stop, stopped) = oneshot::channel();
+        process.spawn(async move {
+            match Node::start(&options, environment).await {
+                Ok(node) => run_node(Arc::new(node), stopped, &shown).await,
+                Err(error) => *lock(&shown) = Phase::NotStarted(format!("{error:#}")),
+            }
+        });
+        self.running = Some(RunningProcess { phase, state, stop: Some(stop), process });
+    }
+
+    /// Sends SIGTERM to a node that has started. Returns whether there is one.
+    pub fn stop(&mut self) -> bool {
+        let is_running = self.is_running();
+        let stop = self.running.as_mut().filter(|_| is_running).and_then(|node| node.stop.take());
+        // An error means that the node has just ended.
+        stop.is_some_and(|stop| stop.send(()).is_ok())
+    }
+
+    /// Whether a stop has ended in time; `None` when none has ended.
+    pub fn stopped_in_time(&self) -> Option<bool> {
+        match &*lock(&self.running.as_ref()?.phase) {
+            Phase::Stopped { is_in_time, .. } => Some(*is_in_time),
+            _ => None,
+        }
+    }
+
+    /// Runs a task in the process.
+    pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        if let Some(running) = &self.running {
+            running.process.spawn(task);
+        }
+    }
+
+    /// The Raft snapshots of all its processes so far.
+    pub fn snapshots(&self) -> SnapshotCounts {
+        let SnapshotCounts { written, installed } = self.snapshots;
+        let Some(running) = &self.running else { return self.snapshots };
+        let metrics = match &*lock(&running.phase) {
+            Phase::Running(node) => node.metrics().clone(),
+            Phase::Draining(metrics) | Phase::Stopped { metrics, .. } => metrics.clone(),
+            _ => return self.snapshots,
+        };
+        SnapshotCounts {
+            written: written + metrics.raft.snapshots.get(),
+            installed: installed + metrics.raft.installed_snapshots.get(),
+        }
+    }
+
+    /// Kills the process at any point. A power loss ends its machine as well, and the disk then keeps
+    /// any subset of the unsynced writes.
+    pub fn kill(&mut self, loses_power: bool) {
+        let loss = match loses_power {
+            true => PowerLoss::Random(self.random.u64()),
+            false => PowerLoss::LosesNothing,
+        };
+        // Writes of the old process while it is dropped reach only the old disk.
+        self.disk = match self.shared.defect {
+            Some(Defect::SyncWithoutEffect) if loses_power => self.older_disk.clone(),
+            _ => self.disk.after(loss),
+        };
+        self.disk_error_at = NO_OPERATION;
+        self.set_sync_time();
+        self.snapshots = self.snapshots();
+        self.running = None;
+        self.frozen_until_ms = 0;
+        self.shared.trace.note(format_args!("{} is killed: {loss:?}", self.address()));
+    }
+
+    /// Sets the entries between two snapshots, from the next start on.
+    pub fn set_snapshot_entries(&mut self, entries: u32) {
+        self.options.controller.snapshot_entries = entries;
+    }
+
+    /// Removes all snapshots but the newest ones, also those that are being sent.
+    pub fn remove_old_snapshots(&self) {
+        let directory = self.disk.directory("/data/controller/snapshots");
+        let mut names = directory.list().expect("the disk works");
+        names.sort();
+        for name in names.iter().rev().skip(SNAPSHOTS_KEPT) {
+            directory.remove(name).expect("the disk works");
+        }
+    }
+
+    /// Puts an empty disk in the place of the old one.
+    pub fn replace_disk(&mut self) {
+        assert!(self.running.is_none(), "the node runs");
+        self.disk = MemoryDisk::default();
+        self.set_sync_time();
+    }
+
+    /// Runs `ottla controller restore` on this machine.
+    pub fn start_restore(&self, now_ms: u64) -> Restore {
+        let process = Process::new(self.address(), &self.shared.network, now_ms);
+        let outcome = Arc::<Mutex<Option<Result<(), String>>>>::default();
+        let random = Random::seeded(self.random.u64());
+        let (store, options) = (self.store.clone(), &self.options);
+        let store =
+            ottla_object_io::reliable(store, &options.store, random.clone(), Metrics::new());
+        let directory = RestoredDirectory {
+            node: options.cluster.node_id,
+            disk: Arc::new(self.disk.clone()),
+            data_dir: options.data_dir.clone(),
+        };
+        let (shown, trace) = (outcome.clone(), self.shared.trace.clone());
+        process.spawn(async move {
+            let report = restore(&store, Some(directory), &random).await;
+            if let Ok(report) = &report {
+                trace.note(format_args!("restored: {:?}", report.recommitted));
+            }
+            *lock(&shown) = Some(report.map(drop).map_err(|error| format!("{error:#}")));
+        });
+        Restore { process, outcome }
+    }
+
+    /// Runs the process's turn, unless it is frozen.
+    ///
+    /// # Errors
+    /// When the process has ended by itself without an error of its disk.
+    pub fn run_turn(&self, turn_ms: u64, now_ms: u64) -> Result<(), String> {
+        let Some(running) = &self.running else { return Ok(()) };
+        if now_ms < self.frozen_until_ms {
+            return Ok(());
+        }
+        running.process.run_turn(turn_ms, now_ms);
+        match &*lock(&running.phase) {
+            Phase::Ended(why) if !self.has_disk_error() => {
+                Err(format!("{} has ended: {why}", self.address()))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Whether the process has ended by itself.
+    pub fn has_ended(&self) -> bool {
+        let running = self.running.as_ref();
+        running.is_some_and(|running| matches!(*lock(&running.phase), Phase::Ended(_)))
+    }
+
+    /// The error of a failed start.
+    pub fn start_error(&self) -> Option<String> {
+        match &*lock(&self.running.as_ref()?.phase) {
+            Phase::NotStarted(error) => Some(error.clone()),
+            _ => None,
+        }
+    }
+
+    /// The state of its controller, also while the node starts or stops.
+    pub fn state(&self) -> Option<StateMachine> {
+        self.running.as_ref()?.state.get().cloned()
+    }
+
+    /// The node, once it has started.
+    pub fn node(&self) -> Option<Arc<Node>> {
+        match &*lock(&self.running.as_ref()?.phase) {
+            Phase::Running(node) => Some(node.clone()),
+            _ => None,
+        }
+    }
+
+    /// The node with its controller, once it has started.
+    pub fn controller(&self) -> Option<Arc<Node>> {
+        self.node().filter(|_| self.place.is_controller)
+    }
+}
+
+/// Loses, doubles and delays the calls to a control plane.
+fn behind_bad_network(
+    control: Arc<dyn ControlPlane>,
+    random: Random,
+    faults: Arc<Mutex<CallFaults>>,
+) -> Arc<dyn ControlPlane> {
+    let control = FaultyControlPlane::new(control, random, *lock(&faults));
+    let network = control.clone();
+    tokio::spawn(async move {
+        loop {
+            delay(HELD_CALLS_ARRIVE).await;
+            network.set_faults(*lock(&faults));
+            network.release().await;
+        }
+    });
+    control
+}

@@ -1,0 +1,8 @@
+//! All simulations, in one program. A filter selects one: `clusters::`, `groups::`.
+
+mod clusters;
+mod commit_protocol;
+mod groups;
+mod node;
+mod sweep;
+mod watch;
