@@ -2,7 +2,7 @@
 //!
 //! `OTTLA_SIM_SEED=n` runs one seed, and a variable of each kind of machines says how many are run.
 //! `OTTLA_SIM_MINUTES=n` simulates n minutes with faults in each, and `OTTLA_SIM_BEGIN=n` only the first n
-//! seconds. `OTTLA_SIM_DEFECT=n` searches for one planted defect, `OTTLA_SIM_DEFECT=all` for all of them.
+//! seconds. `OTTLA_SIM_DEFECT=n` searches for one planted defect instead of all.
 //! `OTTLA_SIM_TRACE=file` writes the trace of one seed to a file. `long_run` has one more variable.
 
 #![allow(
@@ -16,8 +16,6 @@ use std::ops::Range;
 use std::process::Command;
 use std::thread;
 use std::time::Duration;
-
-use ottla_env::Clock;
 
 use super::counts::Report;
 use super::defects::Defect;
@@ -224,15 +222,13 @@ pub fn assert_same_traces(machines: Machines, seed: u64, seconds: u64) {
     assert_eq!(traces[0].len(), traces[1].len());
 }
 
-/// Finds one defect that is drawn anew in each test run, or those that are asked for.
+/// Finds every planted defect, or the one that is asked for.
 #[track_caller]
 pub fn assert_defects_are_found(machines: Machines, seeds: Range<u64>) {
     let defects = Defect::of(machines);
-    let drawn = Clock::system().now().0.unsigned_abs() % defects.len() as u64;
     let asked = match std::env::var(DEFECT).as_deref() {
-        Ok("all") => None,
+        Ok("all") | Err(_) => None,
         Ok(_) => number(DEFECT),
-        Err(_) => Some(drawn),
     };
     for (at, defect) in (0..).zip(defects) {
         if asked.is_some_and(|asked| asked != at) {
