@@ -13,9 +13,15 @@ use tokio::time::timeout;
 use crate::driver::{Read, WITHIN, Write};
 use crate::process::run;
 use crate::records::{Lines, Report, TestRecord};
+use crate::tool;
 
 /// Partition, offset, timestamp, length of the key (−1: none), key, the same for the value, headers.
 const FORMAT: &str = r"%p\t%o\t%T\t%K\t%k\t%S\t%s\t%h\n";
+
+/// kcat without arguments.
+pub fn command() -> Result<Command> {
+    Ok(Command::new(tool("bin/kcat")?))
+}
 
 /// The record that kcat writes for an index, except for its timestamp.
 pub fn written(seed: u64, index: u64) -> TestRecord {
@@ -37,7 +43,7 @@ pub async fn produce(write: &Write<'_>) -> Result<()> {
             input.push_str(record.value.as_deref().unwrap_or_default());
             input.push('\n');
         }
-        let mut command = Command::new("kcat");
+        let mut command = command()?;
         // -Z: empty keys and values are none at all.
         command.args(["-P", "-Z", "-K", "\t", "-b", write.bootstrap, "-t", write.topic]);
         command.args(["-p", &partition.to_string(), "-H", &format!("seed={}", write.seed)]);
@@ -66,7 +72,7 @@ pub async fn consume(read: &Read<'_>) -> Result<Report> {
 
 /// The lines of all records that kcat reads.
 pub async fn lines(read: &Read<'_>) -> Result<Lines> {
-    let mut command = Command::new("kcat");
+    let mut command = command()?;
     command.args(["-C", "-q", "-b", read.bootstrap, "-t", read.topic, "-o", "beginning", "-e"]);
     command.args(["-c", &read.count.to_string(), "-f", FORMAT]);
     parse(&run(command, WITHIN).await?)
@@ -74,7 +80,7 @@ pub async fn lines(read: &Read<'_>) -> Result<Lines> {
 
 /// Reads as a member of a group; kcat commits when it leaves.
 pub async fn group(read: &Read<'_>, group: &str) -> Result<Report> {
-    let mut command = Command::new("kcat");
+    let mut command = command()?;
     command.args(["-b", read.bootstrap, "-q", "-X", "auto.offset.reset=earliest"]);
     command.args(["-c", &read.count.to_string(), "-f", FORMAT, "-G", group, read.topic]);
     Ok(Report::of(&parse(&run(command, WITHIN).await?)?))

@@ -1,176 +1,204 @@
 #!/usr/bin/env bash
-# Installs the tools of the tests and benchmarks into .tools/ of the checkout.
+# Installs the tools of the tests and benchmarks into .tools/ of the checkout, and nothing into the system.
 #
-# Each part is checked by version and skipped when present. The script names every part that it cannot
-# install, says how to get it, and fails: a test is never skipped in silence.
+#   install.sh            every tool except `linters`
+#   install.sh NAME...    these tools and their prerequisites
+#
+# OTTLA_TOOL_JOBS limits the installations that run at a time (default 3). OTTLA_TOOLS names another folder.
+#
+# Each tool ends with one of two files, which tests/src/tools.rs reads:
+#
+#   .tools/stamps/NAME    installed; holds the version, so the next run skips the tool
+#   .tools/missing/NAME   not installed; line 1 is the reason, line 2 the remedy
+#
+# The tests of a missing tool are skipped, and skipped.sh lists them. With CI=true a missing tool fails this script.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
+# shellcheck source=/dev/null
 source tests/tools/versions.env
-tools=$PWD/.tools
-mkdir -p "$tools/bin" "$tools/stamps"
+tools=${OTTLA_TOOLS:-.tools}
+mkdir -p "$tools/bin" "$tools/stamps" "$tools/missing" "$tools/logs"
+tools=$(cd "$tools" && pwd -P)
 
-problems=()
+# Lanes run in parallel, the longest first. The tools of a lane share a cache or a lock, and install in order.
+# librdkafka precedes all lanes, because two of them link it.
+LANES=(
+  "versitygw go"
+  "rskafka rust-tests"
+  "node-native node azurite"
+  "java kafka"
+  "python kafka-python-tests"
+  "minio kcat promtool rsyslog postgres linters"
+)
+
 say() { printf 'tools: %s\n' "$*"; }
-missing() { problems+=("$1"); }
+has() { command -v "$1" >/dev/null 2>&1; }
+checksum() { find "$@" -type f | LC_ALL=C sort | xargs cat | cksum; }
 
-# Runs `install` unless the stamp of `part` says that `version` is there.
-ensure() { # part version install-function
-  local stamp=$tools/stamps/$1 log=$tools/$1.log
-  if [ -f "$stamp" ] && [ "$(cat "$stamp")" = "$2" ]; then return; fi
-  rm -f "$stamp"
-  say "installing $1"
-  local begin=$SECONDS
-  if "$3" >"$log" 2>&1; then
-    printf '%s' "$2" >"$stamp"
-    say "installed $1 in $((SECONDS - begin)) s"
-  else
-    tail -n 15 "$log" >&2
-    missing "$1 could not be installed; the whole output is in $log"
-  fi
+# A change of this text installs the tool again.
+version_of() {
+  case $1 in
+    librdkafka) echo "$LIBRDKAFKA_VERSION" ;;
+    versitygw) echo "$VERSITYGW_VERSION" ;;
+    go) checksum tests/clients/go ;;
+    rskafka) checksum tests/clients/rskafka tests/src/records.rs ;;
+    rust-tests) echo "$LIBRDKAFKA_VERSION $(checksum tests/clients/rust-tests)" ;;
+    node-native) echo "$LIBRDKAFKA_VERSION $(checksum tests/clients/node-native)" ;;
+    node) checksum tests/clients/node ;;
+    azurite) echo "$AZURITE_VERSION" ;;
+    java) checksum tests/clients/java ;;
+    kafka) checksum tests/tools/kafka/pom.xml ;;
+    python) checksum tests/clients/python/requirements.txt ;;
+    kafka-python-tests) checksum tests/clients/python/requirements.txt tests/clients/kafka-python-tests ;;
+    minio) echo "$MINIO_VERSION" ;;
+    kcat | promtool) command -v "$1" || echo packaged ;;
+    rsyslog) command -v rsyslogd || echo packaged ;;
+    postgres) system_postgres || echo "$POSTGRES_VERSION" ;;
+    linters) echo "$RUFF_VERSION $MYPY_VERSION $SHELLCHECK_VERSION" ;;
+    *) return 1 ;;
+  esac
 }
 
-need() { # command what-for how-to-get-it
-  command -v "$1" >/dev/null 2>&1 || missing "$1 is missing ($2): $3"
+prerequisite_of() {
+  case $1 in
+    node-native | rust-tests) echo librdkafka ;;
+    kafka-python-tests) echo python ;;
+  esac
 }
 
-checksum() { cat "$@" | sha256sum | cut -c1-16; }
+# --- Sources of packages
 
-# Debian packages, where the script may install them.
-debian() { # command package
-  command -v "$1" >/dev/null 2>&1 && return
-  if [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null 2>&1; then
-    say "installing Debian package $2"
-    { apt-get update && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends "$2"; } \
-      >"$tools/apt-$2.log" 2>&1 || true
-  fi
+# Ends the installation of the current tool.
+give_up() { # reason remedy
+  printf '%s\n%s\n' "$1" "$2" >"$tools/missing/$tool"
+  exit 1
 }
 
-for pair in kcat:kcat c++:g++ make:make pkg-config:pkg-config; do debian "${pair%%:*}" "${pair##*:}"; done
+need() { # command remedy
+  has "$1" || give_up "$1 is not on the PATH" "$2"
+}
+need_go() { need go "install Go 1.26 or newer"; }
+need_npm() { need npm "install Node.js 20 or newer with npm"; }
+need_python() { need python3 "install Python 3.10 or newer with its venv module"; }
+need_cargo() { need cargo "install a stable Rust toolchain"; }
+need_maven() {
+  need javac "install a JDK, 17 or newer"
+  need mvn "install Maven 3.8 or newer"
+}
 
-need kcat "a Kafka client" "install the package kcat $KCAT_VERSION of your system"
-need c++ "builds librdkafka" "install a C++ compiler (package g++ or clang)"
-need make "builds librdkafka" "install the package make of your system"
-need pkg-config "finds librdkafka for the tests of Rust libraries" "install the package pkg-config or pkgconf of your system"
-need go "builds versitygw, an emulator of Google Cloud Storage and the Go clients" "install Go 1.26 or newer"
-need python3 "the Python clients" "install Python 3.9 or newer with its venv module"
-need javac "the Java client" "install a JDK, 17 or newer"
-need npm "the Node clients, an emulator of Azure Blob Storage" "install Node.js 20 or newer with npm"
-need cargo "builds a Rust client" "install a stable Rust toolchain"
-need micromamba "fetches MinIO and librdkafka" "install micromamba 2 or newer"
-need mvn "fetches the Java client" "install Maven 3.8 or newer"
-if [ ${#problems[@]} -eq 0 ] && ! kcat -V 2>&1 | grep -qF "Version $KCAT_VERSION"; then
-  missing "kcat is not version $KCAT_VERSION (the tests read its output format)"
-fi
+from_conda() { # folder package
+  has micromamba && rm -rf "$1" && micromamba create -y -q -p "$1" --override-channels -c conda-forge "$2"
+}
 
-install_versitygw() {
-  GOBIN=$tools/bin go install "github.com/versity/versitygw/cmd/versitygw@$VERSITYGW_VERSION"
-}
-install_minio() {
-  rm -rf "$tools/minio"
-  micromamba create -y -p "$tools/minio" -c conda-forge "minio-server=$MINIO_VERSION"
-  ln -sf "$tools/minio/bin/minio" "$tools/bin/minio"
-  "$tools/bin/minio" --version
-}
-install_azurite() {
-  rm -rf "$tools/azurite"
-  npm install --no-audit --no-fund --prefix "$tools/azurite" "azurite@$AZURITE_VERSION"
-}
-# Unpacks Debian packages into a new folder: the installation of these would start a server.
-unpack_debian() { # folder package…
-  rm -rf "$1"
-  mkdir -p "$1"
-  (
-    cd "$1"
-    shift
-    apt-get download "$@" || { apt-get update && apt-get download "$@"; }
-    for package in *.deb; do dpkg-deb -x "$package" . && rm "$package"; done
+# Unpacks Debian packages into a folder. An installation would need root and start servers.
+from_debian() { # folder package...
+  has apt-get && has dpkg-deb && rm -rf "$1" && mkdir -p "$1" && (
+    cd "$1" && shift || exit
+    apt-get download "$@" || { apt-get update && apt-get download "$@"; } || exit
+    for package in *.deb; do dpkg-deb -x "$package" . && rm "$package" || exit; done
   )
 }
-# promtool alone.
-install_promtool() {
-  local found
-  if found=$(command -v promtool); then
-    ln -s "$found" "$tools/bin/promtool.new"
-  else
-    command -v apt-get >/dev/null && command -v dpkg-deb >/dev/null ||
-      { echo "install promtool $PROMTOOL_VERSION (part of Prometheus) in your PATH"; return 1; }
-    unpack_debian "$tools/promtool" prometheus
-    ln -s "$tools/promtool/usr/bin/promtool" "$tools/bin/promtool.new"
-  fi
-  mv -f "$tools/bin/promtool.new" "$tools/bin/promtool"
-  "$tools/bin/promtool" --version 2>&1 | grep -F "version $PROMTOOL_VERSION" ||
-    { echo "promtool is not version $PROMTOOL_VERSION (the tests read what it says)"; return 1; }
-}
-# The log shipper with its Kafka modules, and the libraries that only it needs.
-install_rsyslog() {
-  command -v apt-get >/dev/null && command -v dpkg-deb >/dev/null ||
-    { echo "rsyslog $RSYSLOG_VERSION comes from the packages of Debian 12"; return 1; }
-  unpack_debian "$tools/rsyslog" rsyslog rsyslog-kafka libestr0 libfastjson4
+
+# The same with the dependencies that the system lacks. FOLDER/libraries leads to their shared libraries.
+from_debian_with_libraries() { # folder package...
+  local folder=$1 lacking
+  shift
+  has apt-get || return
+  apt-cache show "$@" >/dev/null || apt-get update || return
+  # An upgrade has the installed version in brackets, and is left out.
+  lacking=$(apt-get --simulate --no-install-recommends install "$@" | awk '/^Inst/ && $3 !~ /^\[/ { print $2 }') || return
+  # shellcheck disable=SC2046 # One word per package.
+  from_debian "$folder" $(printf '%s\n' "$@" "$lacking" | sort -u) || return
   # The name of their folder has the processor in it.
-  (cd "$tools/rsyslog" && ln -s "$(dirname "$(find . -name libestr.so.0)")" libraries)
-  LD_LIBRARY_PATH=$tools/rsyslog/libraries "$tools/rsyslog/usr/sbin/rsyslogd" -v | grep -F " $RSYSLOG_VERSION " ||
-    { echo "rsyslog is not version $RSYSLOG_VERSION"; return 1; }
+  find "$folder/usr" -maxdepth 2 -path '*/usr/lib/*-linux-*' -exec ln -s {} "$folder/libraries" ';'
 }
-install_python() {
-  rm -rf "$tools/python"
-  python3 -m venv "$tools/python"
-  "$tools/python/bin/pip" install --quiet --disable-pip-version-check -r tests/clients/python/requirements.txt
+
+link() { # name program
+  [ -x "$2" ] && rm -f "$tools/bin/$1" && ln -s "$2" "$tools/bin/$1"
 }
-# The tests that kafka-python has of itself are in its source distribution.
-install_kafka_python_tests() {
-  local to=$tools/kafka-python-tests own=tests/clients/kafka-python-tests
-  rm -rf "$to"
-  mkdir -p "$to"
-  "$tools/python/bin/pip" install --quiet --disable-pip-version-check --target "$to/pytest" -r $own/requirements.txt
-  "$tools/python/bin/pip" download --quiet --disable-pip-version-check --no-deps --no-binary :all: --dest "$to" \
-    "$(grep '^kafka-python==' tests/clients/python/requirements.txt)"
-  tar -xzf "$to"/kafka_python-*.tar.gz -C "$to" --strip-components=1 --wildcards '*/test/*'
-  touch "$to/test/__init__.py"
-  cp $own/service.py "$to/test/"
+
+link_from_path() { # name
+  local found
+  found=$(command -v "$1") && [ ! "$(dirname "$found")" -ef "$tools/bin" ] && link "$1" "$found"
 }
-install_java() {
-  rm -rf "$tools/java"
-  mvn -q -B -f tests/clients/java/pom.xml dependency:copy-dependencies -DoutputDirectory="$tools/java/jars"
-  javac -d "$tools/java/classes" -cp "$tools/java/jars/*" tests/clients/java/*.java
+
+# Writes bin/NAME, which starts a program of from_debian_with_libraries.
+wrap() { # name folder program argument...
+  local wrapper=$tools/bin/$1 folder=$2 program=$3
+  shift 3
+  [ -x "$folder/$program" ] && rm -f "$wrapper" && {
+    printf '#!/usr/bin/env bash\nLD_LIBRARY_PATH=%q exec' "$folder/libraries"
+    printf ' %q' "$folder/$program" "$@"
+    printf ' "$@"\n'
+  } >"$wrapper" && chmod +x "$wrapper"
 }
+
+# --- The tools
+
+# Cargo links this build instead of compiling librdkafka: .cargo/config.toml includes the override.
+install_librdkafka() {
+  local prefix=$tools/librdkafka library override
+  need_cargo
+  if ! ls "$prefix/conda-meta/librdkafka-$LIBRDKAFKA_VERSION"-*.json; then
+    rm -f "$tools/cargo.toml"
+    need micromamba "install micromamba 2 or newer"
+    from_conda "$prefix" "librdkafka=$LIBRDKAFKA_VERSION"
+  fi
+  # The linker sees this library alone, not conda's zlib, zstd and libgcc beside it.
+  mkdir -p "$prefix/link"
+  for library in librdkafka.so librdkafka.dylib; do
+    if [ -e "$prefix/lib/$library" ] && [ ! -e "$prefix/link/$library" ]; then ln -s "../lib/$library" "$prefix/link/"; fi
+  done
+  override="[target.$(rustc -vV | sed -n 's/^host: //p').rdkafka]
+rustc-link-lib = [\"dylib=rdkafka\"]
+rustc-link-search = [\"native=$prefix/link\"]"
+  if [ "$(cat "$tools/cargo.toml")" != "$override" ]; then
+    printf '%s\n' "$override" >"$tools/cargo.toml.new"
+    mv "$tools/cargo.toml.new" "$tools/cargo.toml"
+  fi
+}
+
+# Builds without debug information. Cloud SDKs are most of the code and on no measured path, so they are not optimised.
+go_cheaply() { # command argument...
+  local command=$1 packages flags=("-gcflags=all=-dwarf=false" "-ldflags=-s -w" "-tags=disable_grpc_modules")
+  shift
+  for packages in github.com/aws/aws-sdk-go-v2/service github.com/Azure github.com/AzureAD github.com/hashicorp \
+    github.com/nats-io cloud.google.com google.golang.org go.opentelemetry.io go.opencensus.io; do
+    flags+=("-gcflags=$packages/...=-dwarf=false -N -l")
+  done
+  CGO_ENABLED=0 GOGC=400 GOBIN=$tools/bin go "$command" "${flags[@]}" "$@"
+}
+
+install_versitygw() {
+  need_go
+  go_cheaply install "github.com/versity/versitygw/cmd/versitygw@$VERSITYGW_VERSION"
+}
+
+# The Go clients, and an emulator of Google Cloud Storage.
 install_go() {
-  go build -C tests/clients/go -o "$tools/bin/" ./...
+  need_go
+  cd tests/clients/go
+  go_cheaply install ./...
 }
-install_node() {
-  rm -rf "$tools/node"
-  cp -r tests/clients/node "$tools/node"
-  (cd -P "$tools/node" && npm ci --no-audit --no-fund)
-}
-# The client for Node.js that is a library in C++: npm has its source alone. conda-forge's librdkafka is newer than
-# Debian's, which this client does not compile with.
-install_node_native() (
-  rm -rf "$tools/node-native"
-  cp -r tests/clients/node-native "$tools/node-native"
-  cd -P "$tools/node-native"
-  micromamba create -y -p "$PWD/librdkafka" -c conda-forge "librdkafka=$LIBRDKAFKA_VERSION"
-  local prefix
-  prefix=$(node -p 'path.resolve(process.execPath, "../..")')
-  # Without the headers of Node.js beside it, npm fetches them.
-  if [ -d "$prefix/include/node" ]; then export npm_config_nodedir=$prefix; fi
-  BUILD_LIBRDKAFKA=0 npm_config_build_from_source=true CPATH=$PWD/librdkafka/include/librdkafka \
-    LIBRARY_PATH=$PWD/librdkafka/lib LDFLAGS="-Wl,-rpath,$PWD/librdkafka/lib" npm ci --no-audit --no-fund
-)
+
 install_rskafka() {
-  cargo build --locked --manifest-path tests/clients/rskafka/Cargo.toml --target-dir "$tools/rskafka"
+  need_cargo
+  CARGO_INCREMENTAL=0 cargo build --locked --manifest-path tests/clients/rskafka/Cargo.toml --target-dir "$tools/rskafka"
 }
-# The tests that rdkafka and rskafka have for themselves are in their packages, which cargo fetches. They use the
-# librdkafka of the client for Node.js.
+
+# The tests that rdkafka and rskafka have for themselves are in their packages, which cargo fetches.
 install_rust_tests() {
   local to=$tools/rust-tests library version program
   rm -rf "$to"
-  cp -r tests/clients/rust-tests "$to"
+  cp -R tests/clients/rust-tests "$to"
   cargo fetch --locked --manifest-path "$to/Cargo.toml"
   for library in rdkafka rskafka; do
     version=$(sed -n "s/^$library = { version = \"=\([0-9.]*\)\".*/\1/p" "$to/$library/Cargo.toml")
-    cp -r "${CARGO_HOME:-$HOME/.cargo}"/registry/src/*/"$library-$version/tests" "$to/$library/" &&
-      PKG_CONFIG_PATH=$tools/node-native/librdkafka/lib/pkgconfig cargo test --locked --no-run \
-        --message-format json-render-diagnostics --manifest-path "$to/$library/Cargo.toml" \
-        --target-dir "$tools/rskafka" >"$to/$library/built.json" || return 1
+    cp -R "${CARGO_HOME:-$HOME/.cargo}"/registry/src/*/"$library-$version/tests" "$to/$library/"
+    # GNU ld finds the libraries that librdkafka needs through LD_RUN_PATH.
+    CARGO_INCREMENTAL=0 LD_RUN_PATH=$tools/librdkafka/lib cargo test --locked --no-run \
+      --message-format json-render-diagnostics --manifest-path "$to/$library/Cargo.toml" \
+      --target-dir "$tools/rskafka" >"$to/$library/built.json"
     mkdir "$to/$library/programs"
     # Their names end with a hash.
     sed -n 's/.*"executable":"\([^"]*\)".*/\1/p' "$to/$library/built.json" | while read -r program; do
@@ -178,49 +206,212 @@ install_rust_tests() {
     done
   done
 }
+
+# The client for Node.js that wraps librdkafka. It does not compile with Debian's older librdkafka.
+install_node_native() {
+  local library=$tools/librdkafka prefix
+  need_npm
+  need c++ "install a C++ compiler (package g++ or clang)"
+  need make "install make"
+  rm -rf "$tools/node-native"
+  cp -R tests/clients/node-native "$tools/node-native"
+  cd "$tools/node-native"
+  prefix=$(node -p 'path.resolve(process.execPath, "../..")')
+  # Without the headers of Node.js beside it, npm fetches them.
+  if [ -d "$prefix/include/node" ]; then export npm_config_nodedir=$prefix; fi
+  BUILD_LIBRDKAFKA=0 npm_config_build_from_source=true CXXFLAGS="-O0 -g0" CPATH=$library/include/librdkafka \
+    LIBRARY_PATH=$library/lib LDFLAGS="-Wl,-rpath,$library/lib" npm ci --no-audit --no-fund
+}
+
+install_node() {
+  need_npm
+  rm -rf "$tools/node"
+  cp -R tests/clients/node "$tools/node"
+  cd "$tools/node"
+  npm ci --no-audit --no-fund
+}
+
+install_azurite() {
+  need_npm
+  rm -rf "$tools/azurite"
+  npm install --no-audit --no-fund --prefix "$tools/azurite" "azurite@$AZURITE_VERSION"
+}
+
+# Maven and javac run for seconds, which does not repay the optimising compiler of the JVM.
+copy_jars() { # pom folder
+  MAVEN_OPTS="${MAVEN_OPTS:-} -XX:TieredStopAtLevel=1" mvn -q -B -f "$1" dependency:copy-dependencies -DoutputDirectory="$2"
+}
+
+install_java() {
+  need_maven
+  rm -rf "$tools/java"
+  copy_jars tests/clients/java/pom.xml "$tools/java/jars"
+  javac -J-XX:TieredStopAtLevel=1 -d "$tools/java/classes" -cp "$tools/java/jars/*" tests/clients/java/*.java
+}
+
 install_kafka() {
+  need_maven
   rm -rf "$tools/kafka"
-  mvn -q -B -f tests/tools/kafka/pom.xml dependency:copy-dependencies -DoutputDirectory="$tools/kafka"
+  copy_jars tests/tools/kafka/pom.xml "$tools/kafka"
 }
 
-# The system's PostgreSQL, or conda-forge's. Debian's package is not installed here, because that starts a server.
-install_postgres() {
-  rm -rf "$tools/postgres"
-  local found
-  found=$(ls -d /usr/lib/postgresql/*/bin/postgres 2>/dev/null | sort -V | tail -n 1)
-  found=${found:-$(command -v postgres || true)}
-  if [ -n "$found" ]; then
-    ln -s "$(dirname "$(dirname "$(readlink -f "$found")")")" "$tools/postgres"
-  elif command -v micromamba >/dev/null; then
-    micromamba create -y -p "$tools/postgres" -c conda-forge "postgresql=$POSTGRES_VERSION"
+pip_of() { # environment command argument...
+  "$tools/$1/bin/python" -m pip --quiet --disable-pip-version-check "${@:2}"
+}
+
+install_python() {
+  need_python
+  python3 -m venv --clear "$tools/python"
+  pip_of python install -r tests/clients/python/requirements.txt
+}
+
+# The tests that kafka-python has of itself are in its source distribution.
+install_kafka_python_tests() {
+  local to=$tools/kafka-python-tests own=tests/clients/kafka-python-tests
+  rm -rf "$to"
+  mkdir -p "$to/source"
+  pip_of python install --target "$to/pytest" -r $own/requirements.txt
+  pip_of python download --no-deps --no-binary kafka-python --dest "$to" \
+    "$(grep '^kafka-python==' tests/clients/python/requirements.txt)"
+  tar -xzf "$to"/kafka_python-*.tar.gz -C "$to/source" --strip-components=1
+  mv "$to/source/test" "$to/"
+  rm -rf "$to/source"
+  touch "$to/test/__init__.py"
+  cp $own/service.py "$to/test/"
+}
+
+install_minio() {
+  if has micromamba; then
+    from_conda "$tools/minio" "minio-server=$MINIO_VERSION"
+    link minio "$tools/minio/bin/minio"
   else
-    echo "install PostgreSQL 14 or newer, or micromamba"
-    return 1
+    link_from_path minio || give_up "neither minio nor micromamba is on the PATH" "install MinIO, or micromamba 2 or newer"
   fi
-  "$tools/postgres/bin/postgres" --version && "$tools/postgres/bin/psql" --version
+  "$tools/bin/minio" --version
 }
 
-if [ ${#problems[@]} -eq 0 ]; then
-  ensure versitygw "$VERSITYGW_VERSION" install_versitygw
-  ensure minio "$MINIO_VERSION" install_minio
-  ensure azurite "$AZURITE_VERSION" install_azurite
-  ensure promtool "$PROMTOOL_VERSION" install_promtool
-  ensure python "$(checksum tests/clients/python/requirements.txt)" install_python
-  ensure kafka-python-tests "$(checksum tests/clients/python/requirements.txt tests/clients/kafka-python-tests/*)" \
-    install_kafka_python_tests
-  ensure java "$(checksum tests/clients/java/pom.xml tests/clients/java/*.java)" install_java
-  ensure go "$(checksum tests/clients/go/go.* tests/clients/go/*/*.go)" install_go
-  ensure node "$(checksum tests/clients/node/*)" install_node
-  ensure node-native "$LIBRDKAFKA_VERSION $(checksum tests/clients/node-native/*)" install_node_native
-  ensure rskafka "$(checksum tests/clients/rskafka/* tests/src/records.rs)" install_rskafka
-  ensure rust-tests "$LIBRDKAFKA_VERSION $(checksum $(find tests/clients/rust-tests -type f | sort))" install_rust_tests
-  ensure rsyslog "$RSYSLOG_VERSION" install_rsyslog
-  ensure kafka "$(checksum tests/tools/kafka/pom.xml)" install_kafka
-  ensure postgres "$POSTGRES_VERSION" install_postgres
-fi
+install_kcat() {
+  local to=$tools/kcat
+  link_from_path kcat ||
+    { from_debian_with_libraries "$to" kcat && wrap kcat "$to" usr/bin/kcat; } ||
+    { from_conda "$to" kafkacat && link kcat "$to/bin/kcat"; } ||
+    give_up "kcat is not on the PATH, and neither apt nor micromamba provides it" "install kcat"
+  "$tools/bin/kcat" -V
+}
 
-if [ ${#problems[@]} -gt 0 ]; then
-  printf '\nThe tests cannot run:\n' >&2
-  printf '  - %s\n' "${problems[@]}" >&2
-  exit 1
+# Debian 13 has a package of its own for it.
+install_promtool() {
+  local to=$tools/promtool package=prometheus
+  if apt-cache show promtool 2>/dev/null | grep '^Package: promtool'; then package=promtool; fi
+  link_from_path promtool ||
+    { from_debian "$to" $package && link promtool "$to/usr/bin/promtool"; } ||
+    { from_conda "$to" prometheus && link promtool "$to/bin/promtool"; } ||
+    give_up "promtool is not on the PATH, and neither apt nor micromamba provides it" "install promtool (part of Prometheus)"
+  "$tools/bin/promtool" --version
+}
+
+rsyslog_has_kafka() {
+  printf '%s\n' 'module(load="imkafka")' 'module(load="omkafka")' \
+    'action(type="omfile" file="/dev/null")' >"$tools/logs/rsyslog.conf"
+  "$tools/bin/rsyslogd" -N1 -f "$tools/logs/rsyslog.conf"
+}
+
+install_rsyslog() {
+  local to=$tools/rsyslog
+  { link_from_path rsyslogd && rsyslog_has_kafka; } ||
+    { from_debian_with_libraries "$to" rsyslog rsyslog-kafka &&
+      wrap rsyslogd "$to" usr/sbin/rsyslogd -M "$to/libraries/rsyslog" && rsyslog_has_kafka; } ||
+    give_up "no rsyslogd with the Kafka modules is on the PATH, and apt does not provide one" \
+      "install rsyslog with imkafka and omkafka (package rsyslog-kafka)"
+}
+
+# Debian keeps the server off the PATH.
+system_postgres() {
+  command -v postgres || find /usr/lib/postgresql -path '*/bin/postgres' 2>/dev/null | sort | tail -n 1 | grep .
+}
+
+install_postgres() {
+  local found
+  rm -rf "$tools/postgres"
+  if found=$(system_postgres); then
+    ln -s "$(dirname "$(dirname "$(readlink -f "$found")")")" "$tools/postgres"
+  else
+    from_conda "$tools/postgres" "postgresql=$POSTGRES_VERSION" ||
+      give_up "postgres is not on the PATH, and micromamba does not provide it" "install PostgreSQL 14 or newer"
+  fi
+  "$tools/postgres/bin/initdb" --version
+  "$tools/postgres/bin/psql" --version
+}
+
+# ruff, mypy and shellcheck, for `make verify`.
+install_linters() {
+  local to=$tools/shellcheck
+  need_python
+  python3 -m venv --clear "$tools/linters"
+  pip_of linters install --no-compile "ruff==$RUFF_VERSION" "mypy==$MYPY_VERSION"
+  link ruff "$tools/linters/bin/ruff"
+  link mypy "$tools/linters/bin/mypy"
+  { from_conda "$to" "shellcheck=$SHELLCHECK_VERSION" && link shellcheck "$to/bin/shellcheck"; } ||
+    link_from_path shellcheck ||
+    { from_debian_with_libraries "$to" shellcheck && wrap shellcheck "$to" usr/bin/shellcheck; } ||
+    give_up "shellcheck is not on the PATH, and neither micromamba nor apt provides it" "install shellcheck"
+}
+
+# --- Running them
+
+# Installs a tool unless its stamp is current, and leaves its stamp or its reason.
+# Never call this in a condition: bash would ignore `set -e` in the installation.
+ensure() {
+  local tool=$1 stamp=$tools/stamps/$1 missing=$tools/missing/$1 log=$tools/logs/$1.log version prerequisite status
+  # Python environments and run paths do not survive a move of the checkout.
+  version="$(version_of "$tool") in $tools"
+  if [ -f "$stamp" ] && [ "$(cat "$stamp")" = "$version" ]; then return; fi
+  rm -f "$stamp" "$missing"
+  prerequisite=$(prerequisite_of "$tool")
+  if [ -n "$prerequisite" ] && [ -f "$tools/missing/$prerequisite" ]; then
+    sed "1s/^/$prerequisite is missing: /" "$tools/missing/$prerequisite" >"$missing"
+    return
+  fi
+  say "installing $tool"
+  local TIMEFORMAT=$'\n%0R s (CPU: %0U s user, %0S s system)'
+  set +e
+  { time (set -e && "install_${tool//-/_}") </dev/null; } >"$log" 2>&1
+  status=$?
+  set -e
+  if [ $status -eq 0 ]; then
+    printf '%s' "$version" >"$stamp"
+    say "installed $tool in $(tail -n 1 "$log")"
+  elif [ ! -f "$missing" ]; then
+    tail -n 15 "$log" >&2
+    printf '%s\n%s\n' "its installation failed" "fix the error in $log" >"$missing"
+  fi
+}
+
+if [ "${1:-}" = --lane ]; then
+  for name in "${@:2}"; do ensure "$name"; done
+else
+  wanted=" "
+  all="librdkafka ${LANES[*]}"
+  names=${*:-${all/ linters/}}
+  for name in $names; do
+    version_of "$name" >/dev/null || { say "unknown tool $name; expected one of: $all" >&2 && exit 2; }
+    wanted+="$name $(prerequisite_of "$name") "
+  done
+  wanted_of() { for name in $1; do if [[ $wanted == *" $name "* ]]; then printf ' %s' "$name"; fi; done; }
+
+  for name in $(wanted_of librdkafka); do ensure "$name"; done
+  for lane in "${LANES[@]}"; do echo "--lane$(wanted_of "$lane")"; done |
+    xargs -L 1 -P "${OTTLA_TOOL_JOBS:-3}" "$BASH" tests/tools/install.sh
+
+  complete=true
+  for name in $(wanted_of "$all"); do
+    if [ -f "$tools/missing/$name" ]; then
+      complete=false
+      say "$name is missing: $(sed -n 1p "$tools/missing/$name"). To get it: $(sed -n 2p "$tools/missing/$name")." >&2
+    fi
+  done
+  if [ $complete = false ] && [ "${CI:-}" = true ]; then
+    say "CI=true requires every tool" >&2
+    exit 1
+  fi
 fi

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use ottla_tests::cluster::Cluster;
 use ottla_tests::process::run;
-use ottla_tests::{Scratch, topic};
+use ottla_tests::{Scratch, kcat, topic};
 use tokio::process::Command;
 
 use super::ZONES;
@@ -23,10 +23,10 @@ const METADATA_BYTES_MAX: f64 = 10_000.0;
 const WITHIN: Duration = Duration::from_secs(60);
 
 /// kcat as a client of a zone, which knows the broker there to begin with.
-fn kcat(bootstrap: &str, zone: &str) -> Command {
-    let mut command = Command::new("kcat");
+fn kcat(bootstrap: &str, zone: &str) -> Result<Command> {
+    let mut command = kcat::command()?;
     command.args(["-b", bootstrap, "-t", TOPIC, "-X", &format!("client.id=kcat,zone={zone}")]);
-    command
+    Ok(command)
 }
 
 /// In each zone a client writes to all partitions and reads all of them, what the other zones wrote included.
@@ -35,13 +35,13 @@ pub async fn write_and_read_in_zones(scratch: &Scratch, cluster: &Cluster) -> Re
     let lines = scratch.path().join("lines.txt");
     fs::write(&lines, "a record\n".repeat(RECORDS))?;
     for (zone, broker) in ZONES.iter().zip(&cluster.brokers) {
-        let mut produce = kcat(&broker.bootstrap(), zone);
+        let mut produce = kcat(&broker.bootstrap(), zone)?;
         produce.args(["-P", "-l"]).arg(&lines);
         run(produce, WITHIN).await?;
     }
     let (mut same, mut cross, mut misplaced) = (0.0, 0.0, 0.0);
     for (zone, broker) in ZONES.iter().zip(&cluster.brokers) {
-        let mut consume = kcat(&broker.bootstrap(), zone);
+        let mut consume = kcat(&broker.bootstrap(), zone)?;
         consume.args(["-C", "-q", "-o", "beginning", "-e"]);
         let read = run(consume, WITHIN).await?.lines().count();
         ensure!(read == ZONES.len() * RECORDS, "{read} records in zone {zone}");

@@ -8,11 +8,10 @@ use ottla_tests::driver::{Client, WITHIN, Write};
 use ottla_tests::kafka_tools::KafkaTools;
 use ottla_tests::ottla::Ottla;
 use ottla_tests::process::run;
-use ottla_tests::{Scratch, topic};
+use ottla_tests::{Scratch, kcat, topic};
 use rdkafka::ClientConfig;
 use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer};
 use rdkafka::topic_partition_list::{Offset, TopicPartitionList};
-use tokio::process::Command;
 use tokio::time::Instant;
 
 const RECORDS: u64 = 100;
@@ -35,7 +34,7 @@ async fn commit(bootstrap: &str, offsets: [i64; 2]) -> Result<()> {
 
 /// The records of the topic as kcat decodes them: partition of the topic, key and value.
 async fn read_with_kcat(bootstrap: &str) -> Result<Vec<String>> {
-    let mut command = Command::new("kcat");
+    let mut command = kcat::command()?;
     command.args([
         "-C",
         "-q",

@@ -60,11 +60,8 @@ ruleset(name="consume") {{
 "#
         );
         fs::write(&settings, text)?;
-        let installed = tool("rsyslog")?;
-        let mut command = Command::new(installed.join("usr/sbin/rsyslogd"));
-        command.env("LD_LIBRARY_PATH", installed.join("libraries"));
-        command.arg("-n").arg("-M").arg(installed.join("libraries/rsyslog"));
-        command.arg("-f").arg(settings).arg("-i").arg(format!("{folder}/pid"));
+        let mut command = Command::new(tool("bin/rsyslogd")?);
+        command.args(["-n", "-f"]).arg(settings).arg("-i").arg(format!("{folder}/pid"));
         let process = Process::start("rsyslog", command, &scratch.path().join("rsyslog.log"))?;
         Ok(Self { shipped, written: 0, consumed, _process: process })
     }

@@ -138,7 +138,7 @@ impl Program {
     async fn run(&self, arguments: &[&str]) -> Result<String> {
         let mut command = Command::new(&self.path);
         command.args(arguments).kill_on_drop(true);
-        command.env("LD_LIBRARY_PATH", tool("node-native/librdkafka/lib")?);
+        command.env("LD_LIBRARY_PATH", tool("librdkafka/lib")?);
         command.env(self.tests.address, &self.server).envs(self.tests.environment.iter().copied());
         let output = timeout(WITHIN, command.output()).await.context("it hangs")??;
         OpenOptions::new().create(true).append(true).open(&self.log)?.write_all(&output.stdout)?;
