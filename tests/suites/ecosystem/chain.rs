@@ -17,7 +17,7 @@ use rdkafka::message::Message;
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 use tokio::task::JoinHandle;
 
-use crate::{WITHIN, until};
+use super::{WITHIN, until};
 
 const PARTITIONS: i32 = 4;
 /// Members of each group.

@@ -14,7 +14,7 @@ use ottla_tests::ottla::Ottla;
 use ottla_tests::{Scratch, topic};
 use serde_json::{Value, json};
 
-use crate::until;
+use super::until;
 
 const TOPIC: &str = "lines";
 /// Lines that are written at once.

@@ -9,8 +9,8 @@ use ottla_tests::ottla::Ottla;
 use ottla_tests::{Scratch, topic};
 use serde_json::{Value, json};
 
-use crate::postgres::Postgres;
-use crate::until;
+use super::postgres::Postgres;
+use super::until;
 
 /// Debezium's name for the topic of the table.
 const TOPIC: &str = "shop.public.stock";

@@ -14,7 +14,7 @@ use ottla_tests::process::Process;
 use ottla_tests::raw::RawClient;
 use ottla_tests::{Scratch, jvm, topic};
 
-use crate::until;
+use super::until;
 
 const PARTITIONS: u64 = 2;
 /// Records of one round.

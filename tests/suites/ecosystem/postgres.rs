@@ -10,7 +10,7 @@ use ottla_tests::process::{Process, run};
 use ottla_tests::{Scratch, ports, tool};
 use tokio::process::Command;
 
-use crate::until;
+use super::until;
 
 /// The user that a server started by root runs as: PostgreSQL refuses root. Linux calls it `nobody`.
 const NOBODY: u32 = 65_534;

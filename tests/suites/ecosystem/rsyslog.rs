@@ -15,7 +15,7 @@ use ottla_tests::process::Process;
 use ottla_tests::{Scratch, tool, topic};
 use tokio::process::Command;
 
-use crate::until;
+use super::until;
 
 const TOPIC: &str = "lines";
 /// Lines that are written together, and the time between two such writes.

@@ -12,7 +12,7 @@ use ottla_tests::{Scratch, jvm, topic};
 use rdkafka::ClientConfig;
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 
-use crate::{WITHIN, until};
+use super::{WITHIN, until};
 
 const PARTITIONS: i32 = 2;
 /// Records of one round.

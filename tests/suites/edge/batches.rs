@@ -10,7 +10,7 @@ use ottla_tests::edge::{Edge, TOPIC};
 use ottla_tests::raw::{RawClient, version};
 use ottla_tests::topic;
 
-use crate::claims::sealed;
+use super::claims::sealed;
 
 const CORRUPT_MESSAGE: i16 = 2;
 const INVALID_TIMESTAMP: i16 = 32;

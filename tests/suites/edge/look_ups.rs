@@ -12,7 +12,7 @@ use ottla_tests::raw::{RawClient, topic_name, version};
 use ottla_tests::topic;
 use tokio::time::Instant;
 
-use crate::claims::{sealed, varint};
+use super::claims::{sealed, varint};
 
 /// "At once" on a machine that also runs other tests.
 const AT_ONCE: Duration = Duration::from_secs(5);

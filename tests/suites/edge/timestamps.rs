@@ -11,7 +11,7 @@ use ottla_tests::edge::{Edge, TOPIC};
 use ottla_tests::raw::{RawClient, topic_name, version};
 use ottla_tests::topic;
 
-use crate::claims::sealed;
+use super::claims::sealed;
 
 /// Timestamp of the first record.
 const BEGIN: i64 = 1_700_000_000_000;

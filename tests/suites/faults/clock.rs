@@ -16,9 +16,9 @@ use ottla_tests::real_clients::{GROUP, MEMBERS};
 use ottla_tests::{Scratch, ports, short_or, topic};
 use tokio::time::Instant;
 
-use crate::node::FaultyNode;
-use crate::round::Round;
-use crate::seconds;
+use super::node::FaultyNode;
+use super::round::Round;
+use super::seconds;
 
 /// Time until all clients are active.
 const JOINED_WITHIN: Duration = seconds(30);

@@ -9,8 +9,8 @@ use ottla_test_kit::CallFaults;
 use ottla_tests::clients::CALM;
 use tokio::time::Instant;
 
-use crate::round::Round;
-use crate::{FAULTY, seconds};
+use super::round::Round;
+use super::{FAULTY, seconds};
 
 /// Kills of a node during other faults.
 const KILLS: usize = 3;

@@ -15,7 +15,7 @@ use ottla_tests::{Scratch, http, short_or, topic};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
-use crate::seconds;
+use super::seconds;
 
 /// Topic that is read from the directory, because it is larger than the cache.
 const OLD: &str = "old";

@@ -19,8 +19,8 @@ use ottla_tests::{Scratch, short_or, topic};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
 
-use crate::round::Round;
-use crate::seconds;
+use super::round::Round;
+use super::seconds;
 
 /// The smallest budget for records that are not durable.
 const BUDGET: (&str, &str) = ("OTTLA__PRODUCE__BUDGET_BYTES", "8MiB");

@@ -26,7 +26,7 @@ use ottla_tests::{Scratch, topic};
 use ottla_wire::batch::walk;
 use tokio::time::Instant;
 
-use crate::node::FaultyNode;
+use super::node::FaultyNode;
 
 const TOPIC: &str = "rewritten";
 /// Each becomes an object of its own. The first three are merged, the next one is kept by value.

@@ -6,7 +6,7 @@ use ottla_tests::Scratch;
 use ottla_tests::clients::{CALM, Clients};
 use ottla_tests::real_clients::DeliverySummary;
 
-use crate::node::FaultyNode;
+use super::node::FaultyNode;
 
 /// A node in this process under load.
 pub struct Round {

@@ -12,9 +12,9 @@ use ottla_tests::ottla::Ottla;
 use ottla_tests::versitygw::Versitygw;
 use tokio::time::Instant;
 
-use crate::node::FaultyNode;
-use crate::round::Round;
-use crate::{FAULTY, log, seconds};
+use super::node::FaultyNode;
+use super::round::Round;
+use super::{FAULTY, log, seconds};
 
 /// A cache so small that reads come from the store.
 const COLD: (&str, &str) = ("OTTLA__CACHE__BYTES", "1MiB");

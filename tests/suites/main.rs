@@ -1,0 +1,21 @@
+//! The end-to-end suites, as one program: they link once, and tests of different suites overlap.
+//!
+//! A filter selects a suite: `cargo test -p ottla-tests --test suites kill::`.
+
+mod archive;
+mod clients;
+mod cluster;
+mod differences;
+mod disk;
+mod ecosystem;
+mod edge;
+mod faults;
+mod kill;
+mod metrics;
+mod objects;
+mod protocol;
+mod restart;
+mod stores;
+mod tools;
+mod torture;
+mod zone_cache;
