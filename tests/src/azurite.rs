@@ -8,7 +8,7 @@ use ottla_env::delay;
 use tokio::process::Command;
 use tokio::time::Instant;
 
-use crate::process::Process;
+use crate::process::{Process, output};
 use crate::{Scratch, ports, root, tool};
 
 const READY_WITHIN: Duration = Duration::from_secs(30);
@@ -64,6 +64,6 @@ async fn start(folder: &Path, log: &Path, port: u16) -> Result<Process> {
 async fn has_container(port: u16) -> Result<bool> {
     let mut create = Command::new("node");
     create.arg(root().join("tests/tools/azurite/create-container.js"));
-    let created = create.args([&port.to_string(), CONTAINER]).output().await?;
-    Ok(created.status.success())
+    create.args([&port.to_string(), CONTAINER]);
+    Ok(output(create, b"", READY_WITHIN).await?.status.success())
 }

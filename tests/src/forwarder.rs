@@ -168,7 +168,8 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn bytes_arrive_late_and_in_order_without_a_limit_of_the_throughput() {
+    async fn bytes_arrive_late_and_in_order_without_a_limit_of_the_throughput() -> Result<()> {
+        crate::isolate!(Light);
         let server = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
         let mut tasks = JoinSet::new();
         let address = start(server.local_addr().unwrap(), &mut tasks);
@@ -191,10 +192,12 @@ mod tests {
         assert!(received == sent);
         let one_by_one = TRANSIT * (BYTES / CHUNK_BYTES) as u32;
         assert!(begin.elapsed() < one_by_one / 2, "{:?}", begin.elapsed());
+        Ok(())
     }
 
     #[tokio::test]
-    async fn a_port_refuses_connections_while_its_server_does() {
+    async fn a_port_refuses_connections_while_its_server_does() -> Result<()> {
+        crate::isolate!(Light);
         let server = TcpListener::bind(("127.0.0.1", ports::free().unwrap())).await.unwrap();
         let at = server.local_addr().unwrap();
         let mut tasks = JoinSet::new();
@@ -211,5 +214,6 @@ mod tests {
             delay(REFUSED_POLL).await;
         }
         server.accept().await.unwrap();
+        Ok(())
     }
 }

@@ -1,8 +1,15 @@
 //! The few HTTP requests that tests make.
 
+use std::time::Duration;
+
 use anyhow::{Context, Result};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
+
+use crate::wait::within;
+
+/// Kafka Connect holds a request for up to 90 s.
+const RESPONSE_WITHIN: Duration = Duration::from_secs(120);
 
 /// GET on a loopback port: status and body.
 pub async fn get(port: u16, path: &str) -> Result<(u16, String)> {
@@ -11,6 +18,11 @@ pub async fn get(port: u16, path: &str) -> Result<(u16, String)> {
 
 /// A request with a body in JSON, which may be empty, on a loopback port: status and body.
 pub async fn request(port: u16, method: &str, path: &str, body: &str) -> Result<(u16, String)> {
+    let awaited = format!("the response to {method} {path}");
+    within(&awaited, RESPONSE_WITHIN, exchange(port, method, path, body)).await?
+}
+
+async fn exchange(port: u16, method: &str, path: &str, body: &str) -> Result<(u16, String)> {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).await?;
     // Version 1.0: the response comes in one piece and ends with the connection.
     let request = format!(

@@ -3,15 +3,11 @@
 //! All records of a kcat run have the same headers and the present time. Its records therefore
 //! differ from those of other drivers in these two; see [`written`].
 
-use std::process::Stdio;
-
-use anyhow::{Context, Result, bail, ensure};
-use tokio::io::AsyncWriteExt;
+use anyhow::{Result, bail, ensure};
 use tokio::process::Command;
-use tokio::time::timeout;
 
 use crate::driver::{Read, WITHIN, Write};
-use crate::process::run;
+use crate::process::{output, run};
 use crate::records::{Lines, Report, TestRecord};
 use crate::tool;
 
@@ -49,12 +45,7 @@ pub async fn produce(write: &Write<'_>) -> Result<()> {
         command.args(["-p", &partition.to_string(), "-H", &format!("seed={}", write.seed)]);
         command.args(["-X", &format!("compression.codec={}", write.codec)]);
         command.args(["-X", &format!("enable.idempotence={}", write.idempotent)]);
-        command.stdin(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
-        let mut child = command.spawn().context("start kcat")?;
-        let mut stdin = child.stdin.take().context("kcat has no input")?;
-        stdin.write_all(input.as_bytes()).await?;
-        drop(stdin);
-        let output = timeout(WITHIN, child.wait_with_output()).await.context("kcat hangs")??;
+        let output = output(command, input.as_bytes(), WITHIN).await?;
         ensure!(
             output.status.success(),
             "kcat: {}\n{}",

@@ -1,9 +1,9 @@
 //! The harness of the end-to-end suites: real processes, real clients, real object stores.
 //!
-//! A suite (`tests/suites/*.rs`) makes a [`Scratch`] folder, starts servers in it, drives clients
-//! against them, and calls [`Scratch::done`] at its end. After any other end the folder stays, and
-//! the last lines of every log in it are printed. A process ends when its value is dropped. Servers
-//! listen on loopback only.
+//! A test in `tests/suites/` begins with [`isolate`], which gives it a process, a deadline and its
+//! tools. It makes a [`Scratch`] folder, starts servers in it, drives clients against them, and calls
+//! [`Scratch::done`] at its end. After any other end the folder stays, and the last lines of every log
+//! in it are printed. A process ends when its value is dropped. Servers listen on loopback only.
 //!
 //! In reading order: processes and their folder, the servers, the clients, the checker of histories.
 //!
@@ -13,11 +13,14 @@
 
 pub mod durations;
 pub mod http;
+pub mod isolation;
 pub mod jvm;
 pub mod ports;
 pub mod process;
 pub mod scrape;
 pub mod scratch;
+mod tools;
+pub mod wait;
 
 pub mod cluster;
 pub mod disk_faults;
@@ -56,6 +59,7 @@ pub mod paced;
 pub mod torture;
 
 pub use scratch::Scratch;
+pub use tools::tool;
 
 use std::path::PathBuf;
 
@@ -68,11 +72,4 @@ pub fn root() -> PathBuf {
 /// `long` when `OTTLA_LONG=1` asks for the durations and numbers of the long runs.
 pub fn short_or<T>(short: T, long: T) -> T {
     if std::env::var_os("OTTLA_LONG").is_some_and(|set| set == "1") { long } else { short }
-}
-
-/// A program or folder that `tests/tools/install.sh` installs, or an error that says so.
-pub fn tool(path: &str) -> anyhow::Result<PathBuf> {
-    let tool = root().join(".tools").join(path);
-    anyhow::ensure!(tool.exists(), "{} is missing: run tests/tools/install.sh", tool.display());
-    Ok(tool)
 }

@@ -232,7 +232,9 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn bytes_wait_at_a_cut_in_its_direction_only_and_take_time_to_another_zone() {
+    async fn bytes_wait_at_a_cut_in_its_direction_only_and_take_time_to_another_zone() -> Result<()>
+    {
+        crate::isolate!(Light);
         const DELAY: Duration = Duration::from_millis(50);
         let node = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
         let mut network = NodeNetwork::with_delays(BTreeMap::from([((1, 0), DELAY)]));
@@ -267,5 +269,6 @@ mod tests {
         drop(called);
         caller.kill().unwrap();
         caller.wait().unwrap();
+        Ok(())
     }
 }

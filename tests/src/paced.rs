@@ -20,6 +20,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::raw::{Frames, RESPONSE_WITHIN, topic_name, version};
 use crate::topic;
+use crate::wait::within;
 
 /// Requests of a connection in flight, at most. The load fails when a server is so far behind.
 const UNANSWERED_MAX: usize = 10_000;
@@ -135,7 +136,8 @@ impl Paced {
             if due.try_send(at).is_err() {
                 bail!("{UNANSWERED_MAX} requests without an answer, or the connection is gone");
             }
-            write.write_all(&frame).await.context("write a request")?;
+            let written = within("the server to read", RESPONSE_WITHIN, write.write_all(&frame));
+            written.await?.context("write a request")?;
             at += period;
         }
         Ok(())

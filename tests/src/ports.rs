@@ -4,22 +4,33 @@
 //! down. Ports therefore come from below that range.
 
 use std::net::TcpListener;
-use std::sync::atomic::{AtomicU16, Ordering};
+use std::sync::LazyLock;
+use std::sync::atomic::{AtomicU32, Ordering};
 
 use anyhow::{Result, anyhow};
 
-const FIRST: u16 = 12_000;
-const COUNT: u16 = 18_000;
+const FIRST: u32 = 12_000;
+const COUNT: u32 = 18_000;
+/// More ports than any test uses. Two tests therefore never find the same port free.
+const BLOCK: u32 = 100;
+/// The variable that passes the result of [`reserve_block`] to the process of a test.
+pub(crate) const START: &str = "OTTLA_TEST_PORTS";
 
-static NEXT: AtomicU16 = AtomicU16::new(0);
+/// Programs that nobody has assigned a block begin at different ports: they may run at the same time.
+static NEXT: LazyLock<AtomicU32> = LazyLock::new(|| {
+    let assigned = std::env::var(START).ok().and_then(|start| start.parse().ok());
+    AtomicU32::new(assigned.unwrap_or(std::process::id() % COUNT * 131))
+});
+
+/// Reserves consecutive ports for the process of a test.
+pub(crate) fn reserve_block() -> u32 {
+    NEXT.fetch_add(BLOCK, Ordering::Relaxed)
+}
 
 /// A port of the loopback interface on which nothing listens now.
 pub fn free() -> Result<u16> {
-    // Each process begins at another port: suites run at the same time.
-    let start = (std::process::id() as u16).wrapping_mul(131);
     for _ in 0..COUNT {
-        let step = NEXT.fetch_add(1, Ordering::Relaxed);
-        let port = FIRST + start.wrapping_add(step) % COUNT;
+        let port = (FIRST + NEXT.fetch_add(1, Ordering::Relaxed) % COUNT) as u16;
         if TcpListener::bind(("127.0.0.1", port)).is_ok() {
             return Ok(port);
         }

@@ -3,13 +3,16 @@
 use std::fs::{File, OpenOptions};
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
-use std::process::{ExitStatus, Stdio};
+use std::process::{ExitStatus, Output, Stdio};
 use std::thread;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use tokio::io::AsyncWriteExt;
 use tokio::process::{Child, Command};
 use tokio::time::timeout;
+
+use crate::wait::{self, SOON};
 
 /// A running server. Dropping it kills it.
 #[derive(Debug)]
@@ -70,15 +73,13 @@ impl Process {
 
     /// `kill -9`, and waits for its end.
     pub async fn kill(&mut self) -> Result<()> {
-        self.child.kill().await.with_context(|| format!("kill {}", self.name))
+        let killed = wait::within("the end of a killed process", SOON, self.child.kill()).await;
+        killed?.with_context(|| format!("kill {}", self.name))
     }
 
     /// Sends a signal by name (`TERM`, `STOP`, …).
     pub async fn signal(&self, signal: &str) -> Result<()> {
-        let id = self.id()?.to_string();
-        let status = Command::new("kill").args([&format!("-{signal}"), &id]).status().await?;
-        anyhow::ensure!(status.success(), "kill -{signal} {id}: {status}");
-        Ok(())
+        send_signal(&self.id()?.to_string(), signal).await
     }
 
     /// Waits for its end by itself.
@@ -119,6 +120,26 @@ impl Process {
         let kib: u64 = line.split_whitespace().nth(1).context(name)?.parse()?;
         Ok(kib * 1024)
     }
+}
+
+/// Sends a signal by name to a process id, or to a process group as `-id`.
+pub(crate) async fn send_signal(target: &str, signal: &str) -> Result<()> {
+    let mut kill = Command::new("sh");
+    kill.args(["-c", &format!("kill -s {signal} -- {target}")]);
+    run(kill, SOON).await.map(drop)
+}
+
+/// Runs a program with this standard input to its end, whatever its exit status.
+pub async fn output(mut command: Command, input: &[u8], within: Duration) -> Result<Output> {
+    command.kill_on_drop(true).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut child = command.spawn().with_context(|| format!("start {command:?}"))?;
+    let mut stdin = child.stdin.take().context("no standard input")?;
+    let write = async move {
+        // The status and the errors of a program that ends early say more than the broken pipe.
+        let _ = stdin.write_all(input).await;
+    };
+    let ended = timeout(within, async { tokio::join!(write, child.wait_with_output()).1 }).await;
+    Ok(ended.with_context(|| format!("still runs after {within:?}: {command:?}"))??)
 }
 
 /// The end of a failed program's output that is shown: test runners write what failed there.

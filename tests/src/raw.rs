@@ -13,6 +13,10 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::timeout;
 
+use crate::wait::within;
+
+/// A server without memory stops reading. This exceeds the longest outage of a store in the tests.
+const WRITE_WITHIN: Duration = Duration::from_secs(180);
 /// Time for a response, unless a test sets another one.
 pub const RESPONSE_WITHIN: Duration = Duration::from_secs(20);
 /// The client id of clients without a zone.
@@ -119,13 +123,13 @@ impl RawClient {
     pub async fn send<R: Request>(&mut self, version: i16, request: &R) -> Result<()> {
         let frame = self.frame(version, request)?;
         self.waiting.push_back((self.frames.last, R::KEY, version));
-        self.stream.write_all(&frame).await.context("write a request")
+        self.send_bytes(&frame).await
     }
 
     /// Writes a request that is never answered (produce with acks=0).
     pub async fn send_unanswered<R: Request>(&mut self, version: i16, request: &R) -> Result<()> {
         let frame = self.frame(version, request)?;
-        self.stream.write_all(&frame).await.context("write a request")
+        self.send_bytes(&frame).await
     }
 
     /// Encodes a request with its length, header and a fresh correlation id.
@@ -135,7 +139,8 @@ impl RawClient {
 
     /// Writes bytes as they are.
     pub async fn send_bytes(&mut self, bytes: &[u8]) -> Result<()> {
-        self.stream.write_all(bytes).await.context("write bytes")
+        let written = within("the server to read", WRITE_WITHIN, self.stream.write_all(bytes));
+        written.await?.context("write a request")
     }
 
     /// The response of the oldest request that has none yet.

@@ -24,6 +24,7 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use crate::topic::{self, PartitionContent};
+use crate::wait::{SOON, Wait, within};
 
 /// Topic of the idempotent producer; one partition.
 pub const IDEMPOTENT: &str = "written-once";
@@ -51,6 +52,8 @@ const POLL: Duration = Duration::from_millis(200);
 const FLUSH: Duration = Duration::from_secs(60);
 /// Time for the group to read everything after the producers have stopped.
 const SEEN_WITHIN: Duration = Duration::from_secs(90);
+/// Time for a consumer to commit and close. librdkafka waits up to a session of 45 s for each.
+pub const CLOSED_WITHIN: Duration = Duration::from_secs(120);
 
 /// Delivery reports of a producer.
 #[derive(Clone, Default)]
@@ -210,7 +213,8 @@ impl RealClients {
         let mut report = DeliverySummary { stored: 0, longest_silence: Duration::ZERO };
         let mut logs = BTreeMap::new();
         for (topic, deliveries, task) in self.producers {
-            task.await?.with_context(|| format!("the producer of {topic}"))?;
+            let ended = within("its end", FLUSH + SOON, task).await;
+            ended.and_then(|ended| ended?).with_context(|| format!("the producer of {topic}"))?;
             let DeliveriesState { stored, failed, longest_silence, .. } =
                 std::mem::take(&mut *deliveries.lock());
             if let Some(error) = failed.first() {
@@ -226,9 +230,12 @@ impl RealClients {
         }
         let seen = wait_until_seen(&self.seen, &logs).await;
         drop(self.consuming);
+        let wait = Wait::new("the consumers to leave their group", CLOSED_WITHIN);
         for consumer in self.consumers {
-            let ended = spawn_blocking(move || consumer.join()).await?;
-            ended.map_err(|_| anyhow!("a consumer panicked"))??;
+            while !consumer.is_finished() {
+                wait.pause().await.with_context(|| format!("after reading: {seen:?}"))?;
+            }
+            consumer.join().map_err(|_| anyhow!("a consumer panicked"))??;
         }
         seen?;
         Ok(report)

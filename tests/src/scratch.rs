@@ -20,7 +20,7 @@ pub struct Scratch {
 impl Scratch {
     /// A folder named after the test.
     pub fn new(test: &str) -> Result<Self> {
-        let path = crate::root().join("target/e2e").join(format!("{test}-{}", std::process::id()));
+        let path = parent().join(format!("{test}-{}", std::process::id()));
         if path.exists() {
             fs::remove_dir_all(&path)?;
         }
@@ -45,22 +45,37 @@ impl Scratch {
 }
 
 impl Drop for Scratch {
-    #[allow(clippy::print_stderr, reason = "a failing test shows its logs")]
     fn drop(&mut self) {
         if !self.keep {
             let _ = fs::remove_dir_all(&self.path);
-            return;
+        } else if self.shown {
+            show_logs(&self.path);
         }
-        if !self.shown {
-            return;
-        }
-        eprintln!("\nfiles of the failed test: {}", self.path.display());
-        for entry in fs::read_dir(&self.path).into_iter().flatten().flatten() {
-            let path = entry.path();
-            if path.extension().is_some_and(|extension| extension == "log") {
-                eprintln!("--- {}", path.display());
-                eprintln!("{}", last_lines(&path));
-            }
+    }
+}
+
+/// The folder that holds the folders of all tests.
+pub(crate) fn parent() -> PathBuf {
+    crate::root().join("target/e2e")
+}
+
+/// Prints the logs in the folders of a process that was killed before it could.
+pub(crate) fn show_logs_of_process(id: u32) {
+    let ending = format!("-{id}");
+    let folders = fs::read_dir(parent()).into_iter().flatten().flatten();
+    for folder in folders.filter(|folder| folder.file_name().to_string_lossy().ends_with(&ending)) {
+        show_logs(&folder.path());
+    }
+}
+
+#[allow(clippy::print_stderr, reason = "a failing test shows its logs")]
+fn show_logs(folder: &Path) {
+    eprintln!("\nfiles of the failed test: {}", folder.display());
+    for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
+        let path = entry.path();
+        if path.extension().is_some_and(|extension| extension == "log") {
+            eprintln!("--- {}", path.display());
+            eprintln!("{}", last_lines(&path));
         }
     }
 }

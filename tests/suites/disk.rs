@@ -15,6 +15,7 @@ use ottla_tests::killed::{
 };
 use ottla_tests::load::Load;
 use ottla_tests::ottla::Ottla;
+use ottla_tests::wait::{SOON, Wait};
 use ottla_tests::{Scratch, topic};
 
 /// Length of a frame of the log without a body, as of `docs/formats/raft-log.md`.
@@ -54,26 +55,31 @@ async fn fails_under_load(name: &str, fault: DiskFault, words: &[&str]) -> Resul
 
 #[tokio::test]
 async fn f24_a_full_disk_ends_the_process_and_loses_nothing() -> Result<()> {
+    ottla_tests::isolate!(Light);
     fails_under_load("disk-full", DiskFault::Full, &["raft", "is full", "free space"]).await
 }
 
 #[tokio::test]
 async fn f24_a_disk_that_turns_read_only_ends_the_process_and_loses_nothing() -> Result<()> {
+    ottla_tests::isolate!(Light);
     fails_under_load("disk-readonly", DiskFault::ReadOnly, &["raft", "restart"]).await
 }
 
 #[tokio::test]
 async fn f24_one_failed_write_ends_the_process_and_loses_nothing() -> Result<()> {
+    ottla_tests::isolate!(Light);
     fails_under_load("disk-write", DiskFault::WriteOnce, &["raft", "restart"]).await
 }
 
 #[tokio::test]
 async fn f25_one_failed_sync_ends_the_process_and_is_never_tried_again() -> Result<()> {
+    ottla_tests::isolate!(Light);
     fails_under_load("disk-sync", DiskFault::SyncOnce, &["raft", "unknown", "restart"]).await
 }
 
 #[tokio::test]
 async fn f24_a_start_on_a_full_or_read_only_disk_is_refused_in_one_line() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let scratch = Scratch::new("disk-start")?;
     let (disk, mut server) =
         DiskFaults::below_controller(&scratch, Ottla::new(&scratch, "ottla")?).await?;
@@ -96,6 +102,7 @@ async fn f24_a_start_on_a_full_or_read_only_disk_is_refused_in_one_line() -> Res
 /// Without a free descriptor the log's writer waits for one, also when it begins a new file.
 #[tokio::test]
 async fn f62_a_log_that_can_open_no_file_waits_and_goes_on() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let scratch = Scratch::new("disk-no-files")?;
     let server = Ottla::new(&scratch, "ottla")?.env("OTTLA__CONTROLLER__LOG_FILE_SIZE", "64KiB");
     let (disk, mut server) = DiskFaults::below_controller(&scratch, server).await?;
@@ -111,9 +118,10 @@ async fn f62_a_log_that_can_open_no_file_waits_and_goes_on() -> Result<()> {
         delay(Duration::from_secs(2)).await;
         let before = newest(&server)?;
         disk.mend()?;
+        let wait = Wait::new("a new file of the log", SOON);
         while newest(&server)? == before {
             server.process()?.check_running()?;
-            delay(Duration::from_millis(50)).await;
+            wait.pause().await?;
         }
     }
     let history = load.stop().await?;
@@ -129,6 +137,7 @@ async fn f62_a_log_that_can_open_no_file_waits_and_goes_on() -> Result<()> {
 /// count, it can be lost.
 #[tokio::test]
 async fn f28_the_names_of_all_folders_are_synced_by_every_start() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let scratch = Scratch::new("disk-folders")?;
     let server = Ottla::new(&scratch, "a/nested/new/folder")?;
     let (disk, mut server) = DiskFaults::below_controller(&scratch, server).await?;
@@ -182,6 +191,7 @@ fn known_synced(segment: &Path) -> Result<u64> {
 
 #[tokio::test]
 async fn f26_flipped_bits_anywhere_below_the_synced_position_are_refused() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let scratch = Scratch::new("disk-flip")?;
     let mut killed = KilledServer::after_load(Ottla::new(&scratch, "ottla")?).await?;
     let segment = segments(&killed.controller())?.pop().context("no segment")?;
@@ -203,6 +213,7 @@ async fn f26_flipped_bits_anywhere_below_the_synced_position_are_refused() -> Re
 
 #[tokio::test]
 async fn f26_a_piece_missing_in_the_middle_or_at_the_end_is_refused() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let scratch = Scratch::new("disk-cut")?;
     let mut killed = KilledServer::after_load(Ottla::new(&scratch, "ottla")?).await?;
     // A clean stop leaves a checkpoint with the end of the log.
@@ -246,6 +257,7 @@ async fn f26_a_piece_missing_in_the_middle_or_at_the_end_is_refused() -> Result<
 #[tokio::test]
 async fn f27_a_state_without_any_whole_snapshot_is_refused_and_leftovers_are_removed() -> Result<()>
 {
+    ottla_tests::isolate!(Light);
     let scratch = Scratch::new("disk-snapshot")?;
     let mut server =
         Ottla::new(&scratch, "ottla")?.env("OTTLA__CONTROLLER__LOG_FILE_SIZE", "64KiB");
@@ -255,8 +267,9 @@ async fn f27_a_state_without_any_whole_snapshot_is_refused_and_leftovers_are_rem
     let controller = server.data().join("controller");
     let first = controller.join("raft").join(format!("{:016x}.log", 0));
     let load = Load::start(&bootstrap, TOPIC, &[ProducerKind::Idempotent; PARTITIONS as usize], 27);
+    let wait = Wait::new("the purge of the first file of the log", SOON);
     while first.exists() {
-        delay(Duration::from_millis(200)).await;
+        wait.pause().await?;
     }
     load.stop().await?;
     let log = read_all(&bootstrap).await?;
@@ -290,6 +303,7 @@ async fn f27_a_state_without_any_whole_snapshot_is_refused_and_leftovers_are_rem
 
 #[tokio::test]
 async fn f29_a_checkpoint_corrupted_in_a_hundred_ways_changes_nothing() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let scratch = Scratch::new("disk-checkpoint")?;
     let mut killed = KilledServer::after_load(Ottla::new(&scratch, "ottla")?).await?;
     let kept = scratch.path().join("kept");
@@ -324,6 +338,7 @@ async fn f29_a_checkpoint_corrupted_in_a_hundred_ways_changes_nothing() -> Resul
 
 #[tokio::test]
 async fn strange_data_directories_are_refused_and_left_as_they_are() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let scratch = Scratch::new("disk-strange")?;
     let mut killed = KilledServer::after_load(Ottla::new(&scratch, "ottla")?).await?;
     let mut other = Ottla::new(&scratch, "other")?;

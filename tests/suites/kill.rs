@@ -39,6 +39,7 @@ async fn read_all(bootstrap: &str) -> Result<BTreeMap<i32, PartitionContent>> {
 
 #[tokio::test]
 async fn acknowledged_records_survive_twenty_kills() -> Result<()> {
+    ottla_tests::isolate!(Alone);
     let scratch = Scratch::new("kill")?;
     let mut server = Ottla::start_new(&scratch).await?;
     let bootstrap = server.bootstrap();

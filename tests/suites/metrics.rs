@@ -2,7 +2,6 @@
 //! the store.
 
 use std::path::Path;
-use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
@@ -13,8 +12,8 @@ use ottla_tests::ottla::Ottla;
 use ottla_tests::paced::Paced;
 use ottla_tests::raw::{RawClient, version};
 use ottla_tests::scrape::Scrape;
-use ottla_tests::{Scratch, tool, topic};
-use tokio::io::AsyncWriteExt;
+use ottla_tests::wait::SOON;
+use ottla_tests::{Scratch, process, tool, topic};
 use tokio::process::Command;
 use tokio::time::Instant;
 
@@ -46,6 +45,7 @@ fn same(what: &str, metric: f64, counted: u64) -> Result<()> {
 /// Both libraries that push metrics do so in their default settings.
 #[tokio::test]
 async fn clients_push_the_metrics_that_an_operator_subscribes_to() -> Result<()> {
+    ottla_tests::isolate!(Heavy, "java", "kafka");
     let scratch = Scratch::new("metrics-pushed")?;
     let server = Ottla::start_new(&scratch).await?;
     let bootstrap = server.bootstrap();
@@ -106,6 +106,7 @@ async fn loaded_server(scratch: &Scratch) -> Result<(Ottla, u64, Scrape)> {
 
 #[tokio::test]
 async fn requests_batches_and_bytes_are_those_that_were_sent_and_stored() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let scratch = Scratch::new("metrics-counts")?;
     let (server, requests, now) = loaded_server(&scratch).await?;
     let bootstrap = server.bootstrap();
@@ -181,6 +182,7 @@ async fn read_all(bootstrap: &str) -> Result<u64> {
 /// stage of the request.
 #[tokio::test]
 async fn the_stages_of_a_request_add_up_to_its_latency() -> Result<()> {
+    ottla_tests::isolate!(Alone);
     const REQUESTS: u32 = 200;
     /// Time of a request outside of the stages: reading, checking and responding.
     const REST: Duration = Duration::from_millis(2);
@@ -233,6 +235,7 @@ async fn the_stages_of_a_request_add_up_to_its_latency() -> Result<()> {
 
 #[tokio::test]
 async fn promtool_finds_nothing_to_say() -> Result<()> {
+    ottla_tests::isolate!(Light, "promtool");
     let scratch = Scratch::new("metrics-promtool")?;
     let server = Ottla::start_new(&scratch).await?;
     topic::create(&server.bootstrap(), TOPIC, PARTITIONS).await?;
@@ -241,16 +244,9 @@ async fn promtool_finds_nothing_to_say() -> Result<()> {
     let request = topic::produce_request(TOPIC, 0, batch);
     client.call::<ProduceRequest>(version::PRODUCE, &request).await?;
     let scrape = server.scrape().await?;
-    let mut promtool = Command::new(tool("bin/promtool")?)
-        .args(["check", "metrics"])
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()?;
-    let mut stdin = promtool.stdin.take().context("promtool has no input")?;
-    stdin.write_all(scrape.text().as_bytes()).await?;
-    drop(stdin);
-    let output = promtool.wait_with_output().await?;
+    let mut promtool = Command::new(tool("bin/promtool")?);
+    promtool.args(["check", "metrics"]);
+    let output = process::output(promtool, scrape.text().as_bytes(), SOON).await?;
     let said = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success() && said.is_empty(), "{}: {said}", output.status);
     scratch.done();

@@ -78,6 +78,7 @@ async fn committed(bootstrap: &str, group: &'static str) -> Result<i64> {
 
 #[tokio::test]
 async fn a_thousand_pipelined_offset_commits_end_at_the_last() -> Result<()> {
+    ottla_tests::isolate!(Light);
     const COMMITS: i64 = 1_000;
     let (scratch, _server, bootstrap) = start("pipelined-commits").await?;
     let mut client = RawClient::connect(&bootstrap).await?;
@@ -97,6 +98,7 @@ async fn a_thousand_pipelined_offset_commits_end_at_the_last() -> Result<()> {
 
 #[tokio::test]
 async fn an_offset_commit_followed_at_once_by_leave_group_is_committed() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let (scratch, _server, bootstrap) = start("commit-leave").await?;
     let mut client = RawClient::connect(&bootstrap).await?;
     coordinator(&mut client, "leaver").await?;
@@ -137,6 +139,7 @@ async fn advertised(bootstrap: &str) -> Result<ApiVersionsResponse> {
 
 #[tokio::test]
 async fn unsupported_requests_close_the_connection() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let (scratch, mut server, bootstrap) = start("unsupported").await?;
     for (key, api_version) in [(3, 99), (3, -1), (0, 2), (999, 0), (-1, 0)] {
         let mut client = RawClient::connect(&bootstrap).await?;
@@ -150,6 +153,7 @@ async fn unsupported_requests_close_the_connection() -> Result<()> {
 
 #[tokio::test]
 async fn a_too_new_api_versions_request_is_answered_in_version_0() -> Result<()> {
+    ottla_tests::isolate!(Light);
     const UNSUPPORTED_VERSION: i16 = 35;
     let (scratch, _server, bootstrap) = start("api-versions").await?;
     let mut client = RawClient::connect(&bootstrap).await?;
@@ -169,6 +173,7 @@ async fn a_too_new_api_versions_request_is_answered_in_version_0() -> Result<()>
 
 #[tokio::test]
 async fn every_version_of_api_versions_lists_the_same() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let (scratch, _server, bootstrap) = start("api-versions-all").await?;
     let first = advertised(&bootstrap).await?;
     let produce = first.api_keys.iter().find(|api| api.api_key == 0).context("no Produce")?;
@@ -199,6 +204,7 @@ async fn every_version_of_api_versions_lists_the_same() -> Result<()> {
 
 #[tokio::test]
 async fn frames_may_come_in_pieces_and_stop_in_the_middle() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let (scratch, mut server, bootstrap) = start("half-frames").await?;
     let mut slow = RawClient::connect(&bootstrap).await?;
     let request = frame(18, 0, false, &[]);
@@ -217,6 +223,7 @@ async fn frames_may_come_in_pieces_and_stop_in_the_middle() -> Result<()> {
 
 #[tokio::test]
 async fn answers_keep_the_order_of_requests() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let (scratch, _server, bootstrap) = start("answer-order").await?;
     let mut client = RawClient::connect(&bootstrap).await?;
     for number in 0..50 {
@@ -237,6 +244,7 @@ async fn answers_keep_the_order_of_requests() -> Result<()> {
 
 #[tokio::test]
 async fn without_acknowledgement_there_is_no_answer_and_an_error_closes() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let (scratch, _server, bootstrap) = start("acks-0").await?;
     let mut client = RawClient::connect(&bootstrap).await?;
     let batch = topic::batch(&["unanswered".to_owned()], 0, None)?;
@@ -258,6 +266,7 @@ async fn without_acknowledgement_there_is_no_answer_and_an_error_closes() -> Res
 
 #[tokio::test]
 async fn a_fetch_behind_an_acknowledgement_finds_the_record_without_waiting() -> Result<()> {
+    ottla_tests::isolate!(Light);
     const ROUNDS: i64 = 1_000;
     let (scratch, mut server, bootstrap) = start("read-your-writes").await?;
     let mut producer = RawClient::connect(&bootstrap).await?;

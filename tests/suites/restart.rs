@@ -21,11 +21,13 @@ use ottla_tests::member::{Member, coordinator};
 use ottla_tests::ottla::Ottla;
 use ottla_tests::raw::{RawClient, version};
 use ottla_tests::topic::ProducerSequence;
+use ottla_tests::wait::{SOON, Wait};
 use ottla_tests::{Scratch, topic};
 use tokio::time::Instant;
 
 #[tokio::test]
 async fn every_way_to_the_state_gives_the_same_state() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let scratch = Scratch::new("restart-ways")?;
     let mut killed = KilledServer::after_load(Ottla::new(&scratch, "ottla")?).await?;
     let kept = scratch.path().join("kept");
@@ -63,6 +65,7 @@ async fn every_way_to_the_state_gives_the_same_state() -> Result<()> {
 
 #[tokio::test]
 async fn bytes_of_an_unfinished_write_at_the_end_of_the_log_are_dropped() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let scratch = Scratch::new("restart-torn")?;
     let mut killed = KilledServer::after_load(Ottla::new(&scratch, "ottla")?).await?;
     let segment = segments(&killed.controller())?.pop().context("no segment")?;
@@ -78,6 +81,7 @@ async fn bytes_of_an_unfinished_write_at_the_end_of_the_log_are_dropped() -> Res
 /// purge the log yet.
 #[tokio::test]
 async fn log_alone_checkpoint_and_snapshot_make_the_same_state() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let scratch = Scratch::new("restart-snapshot")?;
     let server = Ottla::new(&scratch, "ottla")?.env("OTTLA__CONTROLLER__LOG_FILE_SIZE", "64KiB");
     let mut killed = with_snapshots(server, 1).await?;
@@ -109,6 +113,7 @@ async fn log_alone_checkpoint_and_snapshot_make_the_same_state() -> Result<()> {
 /// after damage to the newest one.
 #[tokio::test]
 async fn a_purged_log_goes_on_from_the_newest_snapshot_or_the_one_before() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let scratch = Scratch::new("restart-purged")?;
     let server = Ottla::new(&scratch, "ottla")?.env("OTTLA__CONTROLLER__LOG_FILE_SIZE", "64KiB");
     let mut killed = with_snapshots(server, 3).await?;
@@ -177,6 +182,7 @@ async fn with_snapshots(server: Ottla, count: usize) -> Result<KilledServer> {
 
 #[tokio::test]
 async fn a_retried_batch_is_answered_with_its_first_offset_after_a_restart() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let scratch = Scratch::new("restart-idempotent")?;
     let mut server = Ottla::start_new(&scratch).await?;
     let bootstrap = server.bootstrap();
@@ -217,6 +223,7 @@ async fn a_retried_batch_is_answered_with_its_first_offset_after_a_restart() -> 
 
 #[tokio::test]
 async fn a_signal_drains_and_nothing_is_lost() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let scratch = Scratch::new("restart-drain")?;
     let mut server = Ottla::start_new(&scratch).await?;
     let bootstrap = server.bootstrap();
@@ -236,6 +243,7 @@ async fn a_signal_drains_and_nothing_is_lost() -> Result<()> {
 
 #[tokio::test]
 async fn a_second_process_on_one_data_folder_is_refused() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let scratch = Scratch::new("restart-lock")?;
     let mut first = Ottla::start_new(&scratch).await?;
     // Its own ports, the same folder.
@@ -293,13 +301,14 @@ async fn height_follows(server: &Ottla) -> Result<()> {
         let is_height = file.iter().any(|part| part == "height");
         is_height && name.parse::<u64>().is_ok_and(|height| height > applied)
     };
+    let wait = Wait::new("a later height in the bucket", SOON);
     loop {
         let mut files = Vec::new();
         files_below(&server.data().join("objects"), &mut files)?;
         if files.iter().any(is_later) {
             return Ok(());
         }
-        delay(Duration::from_millis(50)).await;
+        wait.pause().await?;
     }
 }
 
@@ -323,8 +332,9 @@ async fn an_older_copy(mut server: Ottla, kept: &Path, lost_ids: &[i64]) -> Resu
     server.start().await?;
     let id = produce_with_a_new_id(&server.bootstrap()).await?;
     ensure!(lost_ids.iter().all(|lost| id > lost + 1_000_000), "{id} after {lost_ids:?}");
+    let wait = Wait::new("the sweep to count the foreign objects", SOON);
     while server.metric("ottla_sweep_foreign_objects").await? < Some(lost_ids.len() as f64) {
-        delay(Duration::from_millis(50)).await;
+        wait.pause().await?;
     }
     // The setting may stay: it concerns that one copy.
     for _ in 0..2 {
@@ -344,6 +354,7 @@ async fn an_older_copy(mut server: Ottla, kept: &Path, lost_ids: &[i64]) -> Resu
 /// offsets expire.
 #[tokio::test]
 async fn a_group_whose_members_died_with_the_server_is_forgotten() -> Result<()> {
+    ottla_tests::isolate!(Light);
     const SESSION: Duration = Duration::from_secs(6);
     let scratch = Scratch::new("restart-group")?;
     let server = Ottla::new(&scratch, "ottla")?;
@@ -373,6 +384,7 @@ async fn a_group_whose_members_died_with_the_server_is_forgotten() -> Result<()>
 
 #[tokio::test]
 async fn f55_an_older_copy_is_refused_until_its_loss_is_accepted() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let scratch = Scratch::new("restart-older")?;
     let mut server = eager_sweep(Ottla::new(&scratch, "ottla")?);
     server.start().await?;
@@ -393,6 +405,7 @@ async fn f55_an_older_copy_is_refused_until_its_loss_is_accepted() -> Result<()>
 /// A copy as a snapshot of the volume makes it: the broker epoch in it continued after the copy.
 #[tokio::test]
 async fn f55_a_copy_of_a_running_node_is_refused_until_its_loss_is_accepted() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let scratch = Scratch::new("restart-volume")?;
     let mut server = eager_sweep(Ottla::new(&scratch, "ottla")?);
     server.start().await?;

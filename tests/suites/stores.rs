@@ -20,6 +20,7 @@ const PRODUCERS: [ProducerKind; 2] = [ProducerKind::Idempotent, ProducerKind::Re
 
 #[tokio::test]
 async fn records_in_a_bucket_survive_kills_of_broker_and_store() -> Result<()> {
+    ottla_tests::isolate!(Light, "versitygw");
     let scratch = Scratch::new("s3")?;
     let mut s3 = Versitygw::start_new(&scratch).await?;
     let server = Ottla::new(&scratch, "ottla")?.on_s3(&s3);
@@ -30,6 +31,7 @@ async fn records_in_a_bucket_survive_kills_of_broker_and_store() -> Result<()> {
 
 #[tokio::test]
 async fn records_in_minio_survive_kills_of_broker_and_store() -> Result<()> {
+    ottla_tests::isolate!(Light, "minio");
     let scratch = Scratch::new("minio")?;
     let mut minio = Minio::start_new(&scratch).await?;
     let server = Ottla::new(&scratch, "ottla")?.on_s3_at(&minio.endpoint());
@@ -42,6 +44,7 @@ async fn records_in_minio_survive_kills_of_broker_and_store() -> Result<()> {
 
 #[tokio::test]
 async fn records_in_azure_survive_kills_of_the_broker() -> Result<()> {
+    ottla_tests::isolate!(Light, "azurite");
     let scratch = Scratch::new("azure")?;
     let azurite = Azurite::start_new(&scratch).await?;
     let server = Ottla::new(&scratch, "ottla")?.on_azure(&azurite);
@@ -55,6 +58,7 @@ async fn records_in_azure_survive_kills_of_the_broker() -> Result<()> {
 
 #[tokio::test]
 async fn records_in_google_cloud_storage_survive_kills_of_broker_and_store() -> Result<()> {
+    ottla_tests::isolate!(Light, "go");
     let scratch = Scratch::new("google")?;
     let mut gcs = GoogleStorage::start_new(&scratch).await?;
     let server = Ottla::new(&scratch, "ottla")?.on_google(&gcs);
@@ -96,6 +100,7 @@ async fn records_survive_kills(
 
 #[tokio::test]
 async fn a_bucket_of_another_cluster_is_refused() -> Result<()> {
+    ottla_tests::isolate!(Light, "versitygw");
     let scratch = Scratch::new("s3-foreign")?;
     let s3 = Versitygw::start_new(&scratch).await?;
     let mut owner = Ottla::new(&scratch, "owner")?.on_s3(&s3);
@@ -131,6 +136,7 @@ fn files(folder: &Path) -> Result<BTreeSet<PathBuf>> {
 
 #[tokio::test]
 async fn a_check_beside_a_cluster_finds_a_good_store_and_leaves_nothing() -> Result<()> {
+    ottla_tests::isolate!(Light, "versitygw");
     let scratch = Scratch::new("s3-check")?;
     let s3 = Versitygw::start_new(&scratch).await?;
     let mut owner = Ottla::new(&scratch, "owner")?.on_s3(&s3);
@@ -150,6 +156,7 @@ async fn a_check_beside_a_cluster_finds_a_good_store_and_leaves_nothing() -> Res
 
 #[tokio::test]
 async fn a_check_says_what_to_do() -> Result<()> {
+    ottla_tests::isolate!(Light, "versitygw");
     let scratch = Scratch::new("s3-check-fails")?;
     let mut s3 = Versitygw::start_new(&scratch).await?;
     let good = Ottla::new(&scratch, "good")?.on_s3(&s3);

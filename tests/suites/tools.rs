@@ -15,7 +15,9 @@ use ottla_tests::driver::{Client, Write};
 use ottla_tests::kafka::Kafka;
 use ottla_tests::kafka_tools::KafkaTools;
 use ottla_tests::raw::{RawClient, version};
+use ottla_tests::real_clients::CLOSED_WITHIN;
 use ottla_tests::server::Server;
+use ottla_tests::wait::{SOON, within};
 use ottla_tests::{Scratch, topic};
 use rdkafka::ClientConfig;
 use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer};
@@ -66,7 +68,7 @@ async fn join(bootstrap: &str, protocol: &str) -> Result<BaseConsumer> {
     config.set("bootstrap.servers", bootstrap).set("group.id", "readers");
     config.set("auto.offset.reset", "earliest").set("enable.auto.commit", "false");
     let member: BaseConsumer = config.create()?;
-    ottla_env::spawn_blocking(move || {
+    let joined = ottla_env::spawn_blocking(move || {
         member.subscribe(&["orders"])?;
         let begin = Instant::now();
         let mut seen = 0;
@@ -79,12 +81,19 @@ async fn join(bootstrap: &str, protocol: &str) -> Result<BaseConsumer> {
         }
         member.commit_consumer_state(CommitMode::Sync)?;
         Ok(member)
-    })
-    .await?
+    });
+    within("the first commit of a member", SOON, joined).await??
+}
+
+/// Closes a consumer, which waits for its coordinator.
+async fn leave(member: BaseConsumer) -> Result<()> {
+    let left = ottla_env::spawn_blocking(move || drop(member));
+    Ok(within("a member to leave", CLOSED_WITHIN, left).await??)
 }
 
 #[tokio::test]
 async fn topics_and_records() -> Result<()> {
+    ottla_tests::isolate!(Heavy, "java", "kafka");
     on_new_server("tools-topics", async |scratch, tools| check_topics(scratch, tools).await).await
 }
 
@@ -170,13 +179,14 @@ async fn check_group_in_use(tools: &mut KafkaTools, kind: &str, state: &str) -> 
 
 #[tokio::test]
 async fn groups_and_their_offsets() -> Result<()> {
+    ottla_tests::isolate!(Heavy, "java", "kafka");
     on_new_server("tools-groups", async |_, tools| check_classic_group(tools).await).await
 }
 
 async fn check_classic_group(tools: &mut KafkaTools) -> Result<()> {
     let member = join(tools.bootstrap(), "classic").await?;
     check_group_in_use(tools, "Classic", "Stable").await?;
-    drop(member);
+    leave(member).await?;
 
     let group = "consumer-groups";
     let reset = "--reset-offsets --group readers --topic orders --to-earliest --execute";
@@ -195,6 +205,7 @@ async fn check_classic_group(tools: &mut KafkaTools) -> Result<()> {
 
 #[tokio::test]
 async fn groups_of_the_consumer_protocol() -> Result<()> {
+    ottla_tests::isolate!(Heavy, "java", "kafka");
     on_new_server("tools-consumers", async |_, tools| check_consumer_group(tools).await).await
 }
 
@@ -202,7 +213,7 @@ async fn groups_of_the_consumer_protocol() -> Result<()> {
 async fn check_consumer_group(tools: &mut KafkaTools) -> Result<()> {
     let member = join(tools.bootstrap(), "consumer").await?;
     check_group_in_use(tools, "Consumer", "uniform Stable").await?;
-    drop(member);
+    leave(member).await?;
 
     let group = "consumer-groups";
     let reset = "--reset-offsets --group readers --topic orders --to-earliest --execute";
@@ -213,6 +224,7 @@ async fn check_consumer_group(tools: &mut KafkaTools) -> Result<()> {
 
 #[tokio::test]
 async fn the_cluster() -> Result<()> {
+    ottla_tests::isolate!(Heavy, "java", "kafka");
     on_new_server("tools-cluster", async |_, tools| check_cluster(tools).await).await
 }
 
@@ -262,6 +274,7 @@ async fn heartbeat_interval(bootstrap: &str) -> Result<i32> {
 
 #[tokio::test]
 async fn configs_of_groups() -> Result<()> {
+    ottla_tests::isolate!(Heavy, "java", "kafka");
     on_new_server("tools-group-configs", async |_, tools| check_group_configs(tools).await).await
 }
 
@@ -290,6 +303,7 @@ async fn check_group_configs(tools: &mut KafkaTools) -> Result<()> {
 
 #[tokio::test]
 async fn configs_quotas_acls_and_reassignments() -> Result<()> {
+    ottla_tests::isolate!(Heavy, "java", "kafka");
     on_new_server("tools-configs", async |scratch, tools| check_configs(scratch, tools).await).await
 }
 
@@ -330,6 +344,7 @@ async fn check_configs(scratch: &Scratch, tools: &mut KafkaTools) -> Result<()> 
 
 #[tokio::test]
 async fn apache_kafka_passes_the_same_checks() -> Result<()> {
+    ottla_tests::isolate!(Heavy, "java", "kafka");
     let scratch = Scratch::new("tools-kafka")?;
     let kafka = Kafka::start_new(&scratch).await?;
     let mut tools = prepare(&kafka.bootstrap()).await?;

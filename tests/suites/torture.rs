@@ -24,6 +24,7 @@ const ACKNOWLEDGED_MIN: u64 = 1_000;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_round_on_a_failing_s3_server_has_no_anomalies() -> Result<()> {
+    ottla_tests::isolate!(Heavy, "versitygw");
     let plan = Plan::new(SEED, StoreKind::S3, LOAD);
     let mut world = World::new("torture", StoreKind::S3, SEED).await?;
     let mut counts = Counts::default();
@@ -41,6 +42,7 @@ async fn a_round_on_a_failing_s3_server_has_no_anomalies() -> Result<()> {
 
 #[tokio::test]
 async fn fsck_names_an_object_that_is_missing_and_counts_one_that_nobody_knows() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let scratch = Scratch::new("fsck")?;
     let mut server = Ottla::start_new(&scratch).await?;
     topic::create(&server.bootstrap(), "checked", 1).await?;

@@ -125,6 +125,7 @@ async fn finish(mut consumers: JoinSet<Result<(i32, u32)>>) -> Result<Vec<u32>> 
 
 #[tokio::test]
 async fn ten_consumers_over_two_brokers_of_each_zone_read_the_store_once() -> Result<()> {
+    ottla_tests::isolate!(Heavy, "versitygw");
     let scratch = Scratch::new("zone-cache")?;
     let s3 = Versitygw::start_new(&scratch).await?;
     let mut stores = Vec::new();

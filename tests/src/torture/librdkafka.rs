@@ -16,6 +16,7 @@ use rdkafka::producer::{BaseRecord, Producer, ProducerContext, ThreadedProducer}
 use crate::history::{Attempt, AttemptOutcome, ProducerKind};
 use crate::payload;
 use crate::real_clients::IDEMPOTENT_LINGER;
+use crate::wait::{SOON, within};
 
 /// Pause between two bursts.
 const PACE: Duration = Duration::from_millis(30);
@@ -131,7 +132,8 @@ impl LibrdkafkaProducer {
             let finished = producer.flush(FINISH_WITHIN);
             (finished, producer.client().fatal_error())
         });
-        let (finished, fatal) = finished.await?;
+        let (finished, fatal) =
+            within("a producer to close", FINISH_WITHIN + SOON, finished).await??;
         let mut written = ProducerHistory::default();
         let who =
             format!("librdkafka producer {} ({:?}) of {}", self.producer, self.kind, self.topic);

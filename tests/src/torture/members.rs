@@ -19,6 +19,8 @@ use tokio::time::Instant;
 use super::LogicalClock;
 use crate::history::groups::{Commit, GroupHistory, PartitionAssignment};
 use crate::history::reads::id_of;
+use crate::real_clients::CLOSED_WITHIN;
+use crate::wait::within;
 
 const POLL: Duration = Duration::from_millis(100);
 /// Records between two commits, at most.
@@ -99,7 +101,7 @@ impl Members {
         }
         self.shared.stop.store(true, Ordering::SeqCst);
         for slot in self.slots {
-            slot.await??;
+            within("a member to leave its group", CLOSED_WITHIN, slot).await???;
         }
         Ok((self.shared.with(std::mem::take), complete))
     }

@@ -26,6 +26,7 @@ use crate::history::{self, Attempt, AttemptOutcome, ProducerKind};
 use crate::payload;
 use crate::raw::{RawClient, topic_name, version};
 use crate::topic::{self, PartitionContent};
+use crate::wait::within;
 
 const PARTITIONS: i32 = 2;
 /// The first version of Produce that names topics by id.
@@ -98,9 +99,10 @@ pub async fn run(
         }
         let mut history = Vec::new();
         for writer in writers {
-            history.extend(writer.await??);
+            history.extend(within("the last write", CHANGE_WITHIN, writer).await???);
         }
-        incarnations.push(Incarnation { id, history, polls: reader.await?? });
+        let polls = within("the last read", CHANGE_WITHIN, reader).await???;
+        incarnations.push(Incarnation { id, history, polls });
         if last {
             return Ok(incarnations);
         }

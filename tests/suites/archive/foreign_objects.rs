@@ -39,6 +39,7 @@ async fn sweep(server: &Ottla, flag: &str) -> Result<(bool, String)> {
 
 #[tokio::test]
 async fn operators_delete_what_a_lost_control_plane_has_left() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let scratch = Scratch::new("archive-foreign")?;
     let server = Ottla::new(&scratch, "ottla")?.env("OTTLA__SWEEP__ORPHAN_AGE", "0ms");
     // No pass of the node removes the height below.

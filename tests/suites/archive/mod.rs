@@ -76,6 +76,7 @@ async fn lose_the_disk_under_load(mut server: Ottla) -> Result<()> {
 
 #[tokio::test]
 async fn every_acknowledged_record_is_there_after_the_control_planes_disk_was_lost() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let scratch = Scratch::new("archive-lost")?;
     lose_the_disk_under_load(Ottla::new(&scratch, "ottla")?).await?;
     scratch.done();
@@ -84,6 +85,7 @@ async fn every_acknowledged_record_is_there_after_the_control_planes_disk_was_lo
 
 #[tokio::test]
 async fn the_same_holds_for_a_bucket() -> Result<()> {
+    ottla_tests::isolate!(Light, "versitygw");
     let scratch = Scratch::new("archive-lost-s3")?;
     let s3 = Versitygw::start_new(&scratch).await?;
     lose_the_disk_under_load(Ottla::new(&scratch, "ottla")?.on_s3(&s3)).await?;
@@ -107,6 +109,7 @@ fn controller(server: &Ottla) -> PathBuf {
 
 #[tokio::test]
 async fn the_old_data_directory_is_refused_after_a_restore() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let scratch = Scratch::new("archive-old")?;
     let mut killed = KilledServer::after_load(Ottla::new(&scratch, "ottla")?).await?;
     let kept: &Path = &scratch.path().join("kept");
@@ -156,6 +159,7 @@ async fn archive_lags(server: &Ottla, work: impl Future<Output = Result<()>>) ->
 /// The figures of the archive, and its silence while nothing happens.
 #[tokio::test]
 async fn the_archive_is_a_second_behind_at_most_and_costs_nothing_while_idle() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let scratch = Scratch::new("archive-lag")?;
     // The first pass of the sweep takes a lease, which is a command.
     let mut server = Ottla::new(&scratch, "ottla")?.env("OTTLA__SWEEP__INTERVAL", "1h");
@@ -206,6 +210,7 @@ async fn expect_end_of_old_broker(broker: &mut Ottla) -> Result<()> {
 /// the others join it.
 #[tokio::test]
 async fn a_cluster_is_rebuilt_from_its_bucket() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let scratch = Scratch::new("archive-cluster")?;
     let mut cluster = Cluster::start_new(&scratch, &["a", "b"]).await?;
     let bootstrap = cluster.brokers[0].bootstrap();
@@ -303,6 +308,7 @@ async fn have_a_topic_back(mut old: Ottla, new: Ottla, from: &str) -> Result<Str
 
 #[tokio::test]
 async fn a_deleted_topic_is_had_back_in_a_new_cluster() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let scratch = Scratch::new("archive-time")?;
     let (old, new) = (Ottla::new(&scratch, "old")?, Ottla::new(&scratch, "new")?);
     let from = format!("file://{}", old.data().join("objects").display());
@@ -313,6 +319,7 @@ async fn a_deleted_topic_is_had_back_in_a_new_cluster() -> Result<()> {
 
 #[tokio::test]
 async fn a_bucket_copies_the_objects_of_a_new_cluster_by_itself() -> Result<()> {
+    ottla_tests::isolate!(Light, "versitygw");
     let scratch = Scratch::new("archive-time-s3")?;
     let s3 = Versitygw::start_new(&scratch).await?;
     let old = Ottla::new(&scratch, "old")?.on_s3(&s3);
@@ -328,6 +335,7 @@ async fn a_bucket_copies_the_objects_of_a_new_cluster_by_itself() -> Result<()> 
 /// gone.
 #[tokio::test]
 async fn a_backup_makes_a_new_cluster_and_lost_records_are_named() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let scratch = Scratch::new("archive-backup")?;
     let mut old = Ottla::new(&scratch, "old")?.env("OTTLA__SWEEP__CONDEMNED_DELAY", "0ms");
     old.start().await?;

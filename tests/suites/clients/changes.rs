@@ -9,12 +9,11 @@ use ottla_tests::driver::{Client, Read, Write};
 use ottla_tests::raw::RawClient;
 use ottla_tests::records::TestRecord;
 use ottla_tests::topic;
+use ottla_tests::wait::{SOON, Wait};
 use tokio::task::JoinSet;
 
 /// The libraries that most applications have.
 const CLIENTS: [Client; 3] = [Client::Java, Client::Rdkafka, Client::FranzGo];
-/// Time between two looks at a topic.
-const POLL: Duration = Duration::from_millis(50);
 /// Time without the topic, in which clients notice that it is gone.
 const WITHOUT_TOPIC: Duration = Duration::from_secs(1);
 
@@ -99,8 +98,9 @@ async fn write_across_recreation(bootstrap: &str, topic: &str, client: Client) -
     let write = Write { pause: PAUSE, ..write(bootstrap, topic, RECORDS) };
     let recreate = async {
         let mut raw = RawClient::connect(bootstrap).await?;
+        let wait = Wait::new("the first record", SOON);
         while topic::end(&mut raw, topic, 0).await? == 0 {
-            delay(POLL).await;
+            wait.pause().await?;
         }
         topic::delete(bootstrap, topic).await?;
         delay(WITHOUT_TOPIC).await;

@@ -26,6 +26,7 @@ const PAUSE: Duration = Duration::from_millis(5);
 
 #[tokio::test]
 async fn java_consumers_continue_when_their_broker_is_killed_and_starts_again() -> Result<()> {
+    ottla_tests::isolate!(Heavy, "java");
     let scratch = Scratch::new("consumer-groups")?;
     let mut server = Ottla::new(&scratch, "ottla")?.env(HEARTBEAT.0, HEARTBEAT.1);
     server.start().await?;
@@ -45,6 +46,7 @@ async fn java_consumers_continue_when_their_broker_is_killed_and_starts_again() 
 #[tokio::test]
 async fn java_consumers_continue_with_another_broker_when_their_coordinator_is_killed() -> Result<()>
 {
+    ottla_tests::isolate!(Heavy, "java");
     let scratch = Scratch::new("consumer-groups-cluster")?;
     let mut cluster = Cluster::new(&scratch, 3, &ZONES, None)?.env(HEARTBEAT.0, HEARTBEAT.1);
     cluster.start().await?;

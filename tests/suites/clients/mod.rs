@@ -117,6 +117,7 @@ async fn read_by_others(bootstrap: &str, readers: usize) -> Result<()> {
 
 #[tokio::test]
 async fn every_client_reads_what_every_other_wrote() -> Result<()> {
+    ottla_tests::isolate!(Heavy, "kcat", "python", "java", "go");
     let scratch = Scratch::new("clients")?;
     let server = Server::start(&scratch).await?;
     read_by_others(&server.bootstrap(), Client::ALL.len()).await?;
@@ -126,6 +127,7 @@ async fn every_client_reads_what_every_other_wrote() -> Result<()> {
 
 #[tokio::test]
 async fn every_client_reads_what_another_wrote_to_a_cluster() -> Result<()> {
+    ottla_tests::isolate!(Heavy, "kcat", "python", "java", "go");
     let scratch = Scratch::new("clients-cluster")?;
     // A producer would create its topic again by itself, with another retention.
     let mut cluster =
@@ -180,6 +182,7 @@ async fn read_in_halves(bootstrap: &str) -> Result<()> {
 
 #[tokio::test]
 async fn every_client_goes_on_where_its_group_was() -> Result<()> {
+    ottla_tests::isolate!(Heavy, "kcat", "python", "java", "go");
     let scratch = Scratch::new("groups")?;
     let server = Server::start(&scratch).await?;
     let bootstrap = server.bootstrap();
@@ -191,6 +194,7 @@ async fn every_client_goes_on_where_its_group_was() -> Result<()> {
 
 #[tokio::test]
 async fn groups_and_admin_methods_of_every_client_work_in_a_cluster() -> Result<()> {
+    ottla_tests::isolate!(Heavy, "kcat", "python", "java", "go");
     let scratch = Scratch::new("groups-cluster")?;
     let cluster = Cluster::start_new(&scratch, &ZONES).await?;
     let bootstrap = cluster.bootstrap();
@@ -284,6 +288,7 @@ impl HalfRead {
 
 #[tokio::test]
 async fn further_libraries_go_on_where_their_groups_were_before_a_kill() -> Result<()> {
+    ottla_tests::isolate!(Heavy, "python", "go", "node", "node-native", "rskafka");
     let scratch = Scratch::new("clients-further")?;
     if is_against_kafka() {
         // It only shows what is right without a kill.

@@ -4,11 +4,11 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use ottla_env::delay;
 use ottla_tests::driver::{Client, Read, Write};
 use ottla_tests::ottla::Ottla;
 use ottla_tests::raw::RawClient;
 use ottla_tests::records::{Report, TestRecord};
+use ottla_tests::wait::{SOON, Wait};
 use ottla_tests::{Scratch, topic};
 use tokio::task::JoinSet;
 
@@ -20,11 +20,10 @@ const READ: &str = "read";
 /// The records of the library's producer, and its pause after each: four seconds.
 const RECORDS: u64 = 200;
 const PAUSE: Duration = Duration::from_millis(20);
-/// Time between two looks at a client's progress.
-const POLL: Duration = Duration::from_millis(100);
 
 #[tokio::test]
 async fn further_libraries_keep_running_through_a_kill_of_their_broker() -> Result<()> {
+    ottla_tests::isolate!(Heavy, "python", "go", "node", "node-native");
     let mut libraries = JoinSet::new();
     for client in Client::FURTHER {
         libraries.spawn(async move { run_through_kill(client).await.context(client.name()) });
@@ -59,8 +58,9 @@ async fn run_through_kill(client: Client) -> Result<()> {
     // The member waits for the other half, which follows the kill. Both clients end by themselves when nothing happens.
     let read = Read { bootstrap, topic: READ, partitions: PARTITIONS, count: 2 * RECORDS };
     let write_and_kill = async {
+        let wait = Wait::new("a stable group", SOON);
         while !is_stable(&server).await? {
-            delay(POLL).await;
+            wait.pause().await?;
         }
         tokio::try_join!(client.produce(&paced), kill_after_first_record(&mut server))?;
         Client::Rdkafka.produce(&half(1)).await
@@ -81,8 +81,9 @@ async fn is_stable(server: &Ottla) -> Result<bool> {
 
 async fn kill_after_first_record(server: &mut Ottla) -> Result<()> {
     let mut raw = RawClient::connect(&server.bootstrap()).await?;
+    let wait = Wait::new("the first record", SOON);
     while topic::end(&mut raw, WRITTEN, 0).await? == 0 {
-        delay(POLL).await;
+        wait.pause().await?;
     }
     server.kill().await?;
     server.start().await.map(drop)

@@ -14,6 +14,7 @@ const RECORDS: u64 = 100;
 
 #[tokio::test]
 async fn a_static_member_is_restarted_without_a_rebalance() -> Result<()> {
+    ottla_tests::isolate!(Heavy, "java");
     for protocol in ["classic", "consumer"] {
         let scratch = Scratch::new(&format!("static-members-{protocol}"))?;
         let server = Ottla::new(&scratch, "ottla")?;

@@ -120,6 +120,7 @@ async fn run_trial(cluster: &mut Cluster, trial: u32) -> Result<[Duration; 2]> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clients_see_no_error_when_brokers_are_stopped_and_started() -> Result<()> {
+    ottla_tests::isolate!(Heavy, "versitygw", "java", "go");
     let scratch = Scratch::new("cluster-drain")?;
     let s3 = Versitygw::start_new(&scratch).await?;
     let remote = remote_store::start(&s3, 1).await?;

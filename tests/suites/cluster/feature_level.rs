@@ -54,6 +54,7 @@ pub(super) async fn raise_level(cluster: &mut Cluster) -> Result<String> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_feature_level_is_raised_under_load_once_all_nodes_know_it() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let scratch = Scratch::new("cluster-level")?;
     let (_store, cluster) = new_cluster(&scratch, &ZONES).await?;
     let mut cluster = cluster.env("OTTLA__NODE__FEATURE_LEVEL_MAX", &OLDER.to_string());

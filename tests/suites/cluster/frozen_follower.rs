@@ -25,6 +25,7 @@ async fn applied(controller: &Ottla) -> Result<f64> {
 /// busy machine there may be an election meanwhile, which takes less.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn writes_go_on_beside_a_frozen_follower_that_catches_up_later() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let scratch = Scratch::new("cluster-frozen-follower")?;
     let (_store, mut cluster) = start_cluster(&scratch, &ZONES).await?;
     let clients = RealClients::start(&cluster.bootstrap()).await?;

@@ -45,6 +45,7 @@ async fn term(admin_port: u16) -> Result<u64> {
 /// would be lost or doubled, which the clients check.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn writes_resume_beside_a_frozen_leader_that_answers_nothing_stale_later() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let scratch = Scratch::new("cluster-frozen-leader")?;
     let (_store, mut cluster) = start_cluster(&scratch, &ZONES).await?;
     let clients = RealClients::start(&cluster.bootstrap()).await?;

@@ -20,6 +20,7 @@ const SOONER_THAN_A_SESSION: Duration = Duration::from_secs(8);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clients_go_on_in_their_zone_when_the_leader_of_their_partition_is_killed() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let scratch = Scratch::new("cluster-zone-kill")?;
     let (_store, mut cluster) = start_cluster(&scratch, &[ZONE, ZONE]).await?;
     let clients = RealClients::start_in_zone(&cluster.bootstrap(), ZONE).await?;

@@ -112,6 +112,7 @@ async fn write_and_read(writer: &Ottla, reader: &Ottla, name: &str) -> Result<()
 /// A broker keeps nothing on its machine: the first byte that it writes into a file ends it.
 #[tokio::test]
 async fn records_written_through_one_broker_are_read_through_another() -> Result<()> {
+    ottla_tests::isolate!(Light, "versitygw", "kcat");
     let scratch = Scratch::new("cluster")?;
     let s3 = Versitygw::start_new(&scratch).await?;
     let mut cluster = Cluster::new(&scratch, 3, &ZONES, Some(&s3))?;
@@ -130,6 +131,7 @@ async fn records_written_through_one_broker_are_read_through_another() -> Result
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn writes_resume_when_the_leader_or_a_broker_is_killed() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let scratch = Scratch::new("cluster-kill")?;
     let (_store, mut cluster) = start_cluster(&scratch, &ZONES).await?;
     for (name, within) in
@@ -157,6 +159,7 @@ async fn writes_resume_when_the_leader_or_a_broker_is_killed() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clients_do_not_notice_that_each_node_is_stopped_and_started() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let scratch = Scratch::new("cluster-restart")?;
     let (_store, mut cluster) = start_cluster(&scratch, &ZONES).await?;
     let clients = RealClients::start(&cluster.bootstrap()).await?;
@@ -175,6 +178,7 @@ async fn clients_do_not_notice_that_each_node_is_stopped_and_started() -> Result
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn everything_acknowledged_is_there_after_all_nodes_were_killed() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let scratch = Scratch::new("cluster-power")?;
     let (_store, mut cluster) = start_cluster(&scratch, &ZONES).await?;
     let clients = RealClients::start(&cluster.bootstrap()).await?;
@@ -195,6 +199,7 @@ async fn everything_acknowledged_is_there_after_all_nodes_were_killed() -> Resul
 /// again.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nothing_is_lost_or_doubled_when_a_broker_freezes() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let scratch = Scratch::new("cluster-freeze")?;
     let (_store, mut cluster) = start_cluster(&scratch, &ZONES).await?;
     let clients = RealClients::start(&cluster.bootstrap()).await?;
@@ -213,6 +218,7 @@ async fn nothing_is_lost_or_doubled_when_a_broker_freezes() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clients_do_not_notice_that_the_controllers_change() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let scratch = Scratch::new("cluster-members")?;
     let (store, mut cluster) = start_cluster(&scratch, &ZONES).await?;
     let clients = RealClients::start(&cluster.bootstrap()).await?;
@@ -251,6 +257,7 @@ async fn clients_do_not_notice_that_the_controllers_change() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn operators_see_groups_with_their_members_and_lag() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let scratch = Scratch::new("cluster-groups")?;
     let (_store, cluster) = start_cluster(&scratch, &ZONES).await?;
     let clients = RealClients::start(&cluster.bootstrap()).await?;
@@ -289,6 +296,7 @@ fn items(output: &str) -> Result<Vec<Value>> {
 
 #[tokio::test]
 async fn nodes_of_another_cluster_are_refused_by_name() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let scratch = Scratch::new("cluster-foreign")?;
     let ours = Cluster::start_new(&scratch, &["a"]).await?;
     let other_scratch = Scratch::new("cluster-other")?;

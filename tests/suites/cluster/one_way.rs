@@ -21,6 +21,7 @@ const WRITES_RESUME_WITHIN: Duration = Duration::from_secs(10);
 /// What the leader sends still arrives, so the others would follow it for ever.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn writes_resume_when_the_leader_hears_no_other_node() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let scratch = Scratch::new("cluster-one-way")?;
     let mut network = NodeNetwork::default();
     let store = ClusterStore::start(&scratch).await?;

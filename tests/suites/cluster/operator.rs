@@ -1,6 +1,5 @@
 //! The commands by which operators look at a running cluster, take brokers out of it, and write and read records.
 
-use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -9,11 +8,10 @@ use ottla_tests::cluster::{Cluster, FIRST_BROKER};
 use ottla_tests::ottla::{Ottla, binary};
 use ottla_tests::raw::RawClient;
 use ottla_tests::real_clients::{IDEMPOTENT, RealClients};
-use ottla_tests::{Scratch, topic};
+use ottla_tests::{Scratch, process, topic};
 use serde_json::Value;
-use tokio::io::AsyncWriteExt;
 use tokio::process::Command;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 use super::{CLIENTS_RESUME_WITHIN, UNDISTURBED, items, start_cluster};
 
@@ -54,13 +52,7 @@ impl Operator {
         let mut ottla = Command::new(binary()?);
         ottla.args(command.split(' '));
         ottla.env("OTTLA_ADMIN", &self.admin).env("OTTLA_BOOTSTRAP", &self.bootstrap);
-        ottla.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        let mut running = ottla.kill_on_drop(true).spawn()?;
-        let mut stdin = running.stdin.take().context("no standard input")?;
-        stdin.write_all(input.as_bytes()).await?;
-        drop(stdin);
-        let ended = timeout(RUN_WITHIN, running.wait_with_output()).await;
-        let output = ended.with_context(|| format!("ottla {command} hangs"))??;
+        let output = process::output(ottla, input.as_bytes(), RUN_WITHIN).await?;
         let printed = [output.stdout, output.stderr].concat();
         Ok((output.status.code(), String::from_utf8_lossy(&printed).into_owned()))
     }
@@ -115,6 +107,7 @@ async fn until_unused(broker: &Ottla) -> Result<f64> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clients_see_no_error_when_a_broker_is_drained_undrained_and_forgotten() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let scratch = Scratch::new("cluster-operator")?;
     let (_store, mut cluster) = start_cluster(&scratch, &ZONES).await?;
     let operator = Operator::of(&cluster)?;
@@ -197,6 +190,7 @@ async fn either_address_is_enough(cluster: &Cluster) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn operators_write_and_read_records_and_see_that_a_controller_is_gone() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let scratch = Scratch::new("cluster-health")?;
     let (_store, mut cluster) = start_cluster(&scratch, &ZONES[..1]).await?;
     let operator = Operator::of(&cluster)?;
@@ -222,6 +216,7 @@ async fn operators_write_and_read_records_and_see_that_a_controller_is_gone() ->
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_order_by_bootstrap_does_not_reach_another_cluster() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let scratch = Scratch::new("cluster-mistaken")?;
     let other = Ottla::start_new(&scratch).await?;
     // As when both advertise the default address, and the operator reaches one of them through a tunnel.

@@ -41,6 +41,7 @@ async fn start_java(bootstrap: &str, topic: String) -> Result<JoinHandle<Result<
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clients_see_no_error_when_the_store_is_away() -> Result<()> {
+    ottla_tests::isolate!(Heavy, "versitygw", "java");
     let outages: &[u64] = short_or(&[12], &[30, 110]);
     let scratch = Scratch::new("cluster-store")?;
     let s3 = Versitygw::start_new(&scratch).await?;

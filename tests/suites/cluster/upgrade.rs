@@ -7,9 +7,9 @@ use std::path::PathBuf;
 
 use anyhow::{Result, ensure};
 use ottla_env::delay;
-use ottla_tests::Scratch;
 use ottla_tests::cluster::Cluster;
 use ottla_tests::real_clients::RealClients;
+use ottla_tests::{Scratch, isolation};
 
 use super::{UNDISTURBED, drain, feature_level, new_cluster};
 
@@ -29,11 +29,11 @@ async fn restart_pair(cluster: &mut Cluster, pair: usize, trial: &str) -> Result
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clients_see_no_error_when_an_earlier_version_is_replaced() -> Result<()> {
+    ottla_tests::isolate!(Heavy, "java", "go");
     let Some(old) = std::env::var_os("OTTLA_OLD_BIN").map(PathBuf::from) else {
-        println!(
-            "to run it: OTTLA_OLD_BIN=/old/ottla cargo test -p ottla-tests --test cluster upgrade"
+        return isolation::skip(
+            "OTTLA_OLD_BIN is not set. Set it to the binary of an earlier release.",
         );
-        return Ok(());
     };
     ensure!(old.exists(), "OTTLA_OLD_BIN: {} is missing", old.display());
     let scratch = Scratch::new("cluster-upgrade")?;

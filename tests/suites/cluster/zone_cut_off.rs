@@ -86,6 +86,7 @@ impl ZonedCluster {
 /// session of its broker ends.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn other_zones_do_not_notice_that_one_is_cut_off() -> Result<()> {
+    ottla_tests::isolate!(Light, "versitygw");
     let scratch = Scratch::new("cluster-zone")?;
     let mut zones = ZonedCluster::start(&scratch).await?;
     let leader = zones.cluster.leader().await?;
@@ -133,6 +134,7 @@ async fn other_zones_do_not_notice_that_one_is_cut_off() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn other_zones_write_on_when_that_of_the_leading_controller_is_cut_off() -> Result<()> {
+    ottla_tests::isolate!(Light, "versitygw");
     let scratch = Scratch::new("cluster-leading-zone")?;
     let mut zones = ZonedCluster::start(&scratch).await?;
     let lost = zones.cluster.leader().await?;

@@ -37,6 +37,7 @@ const KNOWN: &str = "tests/suites/differences/known.txt";
 
 #[tokio::test]
 async fn ottla_answers_as_kafka_does() -> Result<()> {
+    ottla_tests::isolate!(Heavy, "kafka");
     let scratch = Scratch::new("differences")?;
     // The first member of a group does not wait for others.
     let kafka = Kafka::start_with(&scratch, "group.initial.rebalance.delay.ms=0\n").await?;

@@ -12,6 +12,7 @@ use kafka_protocol::protocol::StrBytes;
 use ottla_env::delay;
 use ottla_tests::raw::{Frames, RawClient, topic_name, version};
 use ottla_tests::topic;
+use ottla_tests::wait::{SOON, Wait};
 use tokio::time::Instant;
 use tokio::time::error::Elapsed;
 use uuid::Uuid;
@@ -152,8 +153,9 @@ async fn create_topics(bootstrap: &str) -> Result<()> {
             Ok::<_, anyhow::Error>(response.responses[0].partition_responses[0].error_code == 0)
         };
         // A new partition has no leader for a moment.
+        let wait = Wait::new("a leader of the partition", SOON);
         while !stored(&mut client).await? {
-            delay(Duration::from_millis(100)).await;
+            wait.pause().await?;
         }
     }
     Ok(())

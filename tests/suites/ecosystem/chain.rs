@@ -10,6 +10,7 @@ use std::time::Duration;
 use anyhow::Result;
 use ottla_env::spawn_blocking;
 use ottla_tests::ottla::Ottla;
+use ottla_tests::wait::within;
 use ottla_tests::{Scratch, topic};
 use rdkafka::ClientConfig;
 use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer};
@@ -65,7 +66,7 @@ impl Members {
     async fn leave(self) -> Result<()> {
         drop(self.stay);
         for copy in self.copies {
-            copy.await??;
+            within("a member to leave", 2 * WITHIN, copy).await???;
         }
         Ok(())
     }
@@ -138,6 +139,7 @@ async fn arrived(bootstrap: &str) -> Result<BTreeSet<u64>> {
 
 #[tokio::test]
 async fn records_pass_a_chain_of_groups_that_rebalance_together() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let scratch = Scratch::new("ecosystem-chain")?;
     let mut server = Ottla::new(&scratch, "ottla")?
         .env("OTTLA__KAFKA__GROUP_INITIAL_REBALANCE_DELAY", "0ms")

@@ -63,6 +63,7 @@ impl Files {
 
 #[tokio::test]
 async fn connect_copies_every_line() -> Result<()> {
+    ottla_tests::isolate!(Heavy, "java", "kafka");
     let scratch = Scratch::new("ecosystem-connect")?;
     let mut cluster = Cluster::start_new(&scratch, &["a"; 3]).await?;
     let bootstrap = cluster.bootstrap();
@@ -85,6 +86,7 @@ async fn connect_copies_every_line() -> Result<()> {
 /// The internal topics ask for three replicas here, too.
 #[tokio::test]
 async fn one_broker_is_enough_for_connect() -> Result<()> {
+    ottla_tests::isolate!(Heavy, "java", "kafka");
     let scratch = Scratch::new("ecosystem-connect-one-broker")?;
     let server = Ottla::start_new(&scratch).await?;
     let (workers, mut files) = copy_first_lines(&scratch, &server.bootstrap()).await?;

@@ -47,6 +47,7 @@ const SETTINGS: &str = "\
 
 #[tokio::test]
 async fn mirror_maker_copies_topics_and_groups() -> Result<()> {
+    ottla_tests::isolate!(Heavy, "java", "kafka");
     let scratch = Scratch::new("ecosystem-mirror-maker")?;
     let kafka = Kafka::start_new(&scratch).await?;
     let mut nodes = [Ottla::new(&scratch, "east")?, Ottla::new(&scratch, "west")?];

@@ -8,6 +8,7 @@ use ottla_tests::driver::{Client, WITHIN, Write};
 use ottla_tests::kafka_tools::KafkaTools;
 use ottla_tests::ottla::Ottla;
 use ottla_tests::process::run;
+use ottla_tests::wait::{SOON, within};
 use ottla_tests::{Scratch, kcat, topic};
 use rdkafka::ClientConfig;
 use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer};
@@ -21,14 +22,14 @@ async fn commit(bootstrap: &str, offsets: [i64; 2]) -> Result<()> {
     let mut config = ClientConfig::new();
     config.set("bootstrap.servers", bootstrap).set("group.id", "readers");
     let consumer: BaseConsumer = config.create()?;
-    spawn_blocking(move || {
+    let commit = spawn_blocking(move || {
         let mut committed = TopicPartitionList::new();
         for (partition, offset) in (0..).zip(offsets) {
             committed.add_partition_offset("orders", partition, Offset::Offset(offset))?;
         }
         consumer.commit(&committed, CommitMode::Sync)
-    })
-    .await??;
+    });
+    within("the commit", SOON, commit).await???;
     Ok(())
 }
 
@@ -63,6 +64,7 @@ fn end_with(records: &[String], offsets: [i64; 2]) -> bool {
 
 #[tokio::test]
 async fn tools_find_committed_offsets_in_their_topic() -> Result<()> {
+    ottla_tests::isolate!(Heavy, "kcat", "java", "kafka");
     let scratch = Scratch::new("ecosystem-offsets")?;
     let server = Ottla::start_new(&scratch).await?;
     let bootstrap = server.bootstrap();

@@ -45,6 +45,7 @@ impl Application {
 
 #[tokio::test]
 async fn a_running_application_changes_its_protocol_and_back() -> Result<()> {
+    ottla_tests::isolate!(Heavy, "java", "kafka");
     let scratch = Scratch::new("ecosystem-protocols")?;
     let server = Server::start(&scratch).await?;
     let bootstrap = server.bootstrap();

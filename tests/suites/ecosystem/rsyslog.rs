@@ -100,6 +100,7 @@ ruleset(name="consume") {{
 
 #[tokio::test]
 async fn every_line_of_a_log_arrives_once_and_in_order() -> Result<()> {
+    ottla_tests::isolate!(Light, "rsyslog");
     let scratch = Scratch::new("ecosystem-rsyslog")?;
     let mut server = Ottla::start_new(&scratch).await?;
     let bootstrap = server.bootstrap();

@@ -26,6 +26,7 @@ type Counts = BTreeMap<String, u64>;
 
 #[tokio::test]
 async fn streams_count_and_restore_their_state() -> Result<()> {
+    ottla_tests::isolate!(Heavy, "java");
     let scratch = Scratch::new("ecosystem-streams")?;
     let server = Server::start(&scratch).await?;
     let bootstrap = server.bootstrap();

@@ -117,17 +117,20 @@ async fn echoes_behind_long_polls(
 
 #[tokio::test]
 async fn f44_echoes_behind_long_polls_of_one_address_keep_nobody_waiting() -> Result<()> {
+    ottla_tests::isolate!(Heavy);
     echoes_behind_long_polls("echoes", same_address, 3 * ECHO_BYTES).await
 }
 
 #[tokio::test]
 async fn f44_echoes_behind_long_polls_of_many_addresses_keep_nobody_waiting() -> Result<()> {
+    ottla_tests::isolate!(Heavy);
     echoes_behind_long_polls("many-echoes", own_address, 14 * ECHO_BYTES).await
 }
 
 /// A connection gets the responses to both when it reads them.
 #[tokio::test]
 async fn f44_a_long_poll_ends_when_an_answer_behind_it_needs_memory() -> Result<()> {
+    ottla_tests::isolate!(Heavy);
     let edge = Edge::start("echo-behind", &[]).await?;
     let mut client = RawClient::connect(&edge.bootstrap).await?;
     client.send(version::FETCH, &long_poll()).await?;
@@ -158,6 +161,7 @@ async fn unread(test: &str, frame: &[u8], connections: usize, grown_max: u64) ->
 
 #[tokio::test]
 async fn f44_echoes_that_nobody_reads_stay_within_their_memory() -> Result<()> {
+    ottla_tests::isolate!(Heavy);
     let frame = ottla_tests::raw::Frames::default().frame(LIST_OFFSETS, &echo())?;
     unread("unread-echoes", &frame, 40, 300 << 20).await
 }
@@ -165,6 +169,7 @@ async fn f44_echoes_that_nobody_reads_stay_within_their_memory() -> Result<()> {
 #[tokio::test]
 async fn f44_long_answers_to_short_requests_that_nobody_reads_stay_within_their_memory()
 -> Result<()> {
+    ottla_tests::isolate!(Heavy);
     let frame = ottla_tests::raw::Frames::default().frame(FIND_COORDINATORS, &coordinators())?;
     unread("unread-coordinators", &frame, 100, 400 << 20).await
 }

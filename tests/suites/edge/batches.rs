@@ -87,6 +87,7 @@ fn unreadable() -> Result<Vec<(String, Bytes)>> {
 
 #[tokio::test]
 async fn f40_a_record_that_no_consumer_can_read_is_refused() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let edge = Edge::start("unreadable-batches", &[]).await?;
     let mut client = RawClient::connect(&edge.bootstrap).await?;
     let mut written = 0;
@@ -127,6 +128,7 @@ async fn refused_by(
 
 #[tokio::test]
 async fn f40_the_records_without_a_key_are_named_one_by_one() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let edge = Edge::start("records-without-key", &[]).await?;
     // Three records, of which the second has an empty key.
     let records: Vec<u8> =
@@ -142,6 +144,7 @@ async fn f40_the_records_without_a_key_are_named_one_by_one() -> Result<()> {
 
 #[tokio::test]
 async fn f40_only_the_broker_says_that_times_are_its_own() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let edge = Edge::start("forged-timestamp-type", &[]).await?;
     for kind in ["LogAppendTime", "CreateTime"] {
         let config = ("message.timestamp.type", kind);
@@ -212,6 +215,7 @@ fn forged() -> Vec<(&'static str, Bytes, &'static [i16])> {
 
 #[tokio::test]
 async fn f40_a_forged_batch_fails_its_partition_only() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let edge = Edge::start("forged-batches", &[]).await?;
     let mut client = RawClient::connect(&edge.bootstrap).await?;
     let mut written = 0;

@@ -59,6 +59,7 @@ fn count_bombs() -> Vec<(i16, i16, Vec<u8>)> {
 
 #[tokio::test]
 async fn f41_a_count_that_the_bytes_cannot_hold_closes_that_connection_only() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let mut edge = Edge::start("count-bombs", &[]).await?;
     for round in 0..20 {
         for (key, api_version, body) in count_bombs() {
@@ -78,6 +79,7 @@ async fn f41_a_count_that_the_bytes_cannot_hold_closes_that_connection_only() ->
 /// Requests with true counts, whose elements need fifty times their bytes when decoded.
 #[tokio::test]
 async fn f41_very_many_small_elements_are_refused() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let mut edge = Edge::start("many-elements", &[]).await?;
     let api = Api::find(3).context("no Metadata")?;
     // 8 million topics with empty names.
@@ -133,6 +135,7 @@ fn header_bomb() -> Bytes {
 
 #[tokio::test]
 async fn f41_a_batch_of_72_bytes_with_a_billion_headers_costs_nothing() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let edge = Edge::start("header-bomb", &[]).await?;
     let compacted = "compacted";
     topic::create_with(&edge.bootstrap, compacted, 1, &[("cleanup.policy", "compact")]).await?;
@@ -231,6 +234,7 @@ fn bombs() -> Result<Vec<Bomb>> {
 /// Batches of a topic whose rule needs to see the keys. The largest is of 2 MB.
 #[tokio::test]
 async fn f41_a_decompression_bomb_is_refused_within_its_cap() -> Result<()> {
+    ottla_tests::isolate!(Heavy);
     const INVALID_RECORD: i16 = 87;
     const ROUNDS: usize = 4;
     let bombs = bombs()?;

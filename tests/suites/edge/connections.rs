@@ -14,6 +14,7 @@ const GONE_WITHIN: Duration = Duration::from_secs(30);
 
 #[tokio::test]
 async fn f42_what_is_not_a_frame_closes_before_anything_is_allocated() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let mut edge = Edge::start("not-frames", &[]).await?;
     let not_frames: [&[u8]; 7] = [
         &[0xff; 64],
@@ -43,6 +44,7 @@ async fn f42_what_is_not_a_frame_closes_before_anything_is_allocated() -> Result
 
 #[tokio::test]
 async fn f42_the_line_about_a_bad_request_says_who_and_what() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let edge = Edge::start("who-and-why", &[]).await?;
     let metadata = Api::find(3).context("no Metadata")?;
     let mut client = RawClient::connect(&edge.bootstrap).await?;
@@ -57,6 +59,7 @@ async fn f42_the_line_about_a_bad_request_says_who_and_what() -> Result<()> {
 
 #[tokio::test]
 async fn f43_half_sent_frames_hold_nothing_and_end() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let mut edge =
         Edge::start("half-frames", &[("OTTLA__KAFKA__CONNECTIONS_MAX_IDLE", "10s")]).await?;
     let whole = request_frame(Api::find(18).context("no ApiVersions")?, 0, &[]);
@@ -78,6 +81,7 @@ async fn f43_half_sent_frames_hold_nothing_and_end() -> Result<()> {
 
 #[tokio::test]
 async fn f45_two_thousand_idle_connections_cost_little_and_end_when_idle() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let mut edge = Edge::start("idle", &[("OTTLA__KAFKA__CONNECTIONS_MAX_IDLE", "15s")]).await?;
     let mut idle = Vec::new();
     for _ in 0..2_000 {
@@ -98,6 +102,7 @@ async fn f45_two_thousand_idle_connections_cost_little_and_end_when_idle() -> Re
 
 #[tokio::test]
 async fn f45_connections_beyond_the_bound_are_closed() -> Result<()> {
+    ottla_tests::isolate!(Light);
     const MOST: usize = 40;
     let edge = Edge::start("connections-max", &[("OTTLA__KAFKA__CONNECTIONS_MAX", "40")]).await?;
     let mut open = Vec::new();
@@ -125,6 +130,7 @@ async fn f45_connections_beyond_the_bound_are_closed() -> Result<()> {
 
 #[tokio::test]
 async fn f45_connections_come_at_the_rate_after_what_was_saved_up() -> Result<()> {
+    ottla_tests::isolate!(Light);
     const RATE: u32 = 20;
     const CONNECTIONS: u32 = 100;
     let edge = Edge::start("rate", &[("OTTLA__KAFKA__CONNECTIONS_RATE", "20")]).await?;

@@ -69,6 +69,7 @@ async fn heartbeats(bootstrap: String, first: usize) -> Result<()> {
 
 #[tokio::test]
 async fn f63_heartbeats_of_unknown_groups_leave_nothing() -> Result<()> {
+    ottla_tests::isolate!(Heavy);
     let mut edge = Edge::start("unknown-groups", &[]).await?;
     let mut honest = RawClient::connect_from(HONEST, &edge.bootstrap).await?;
     member::coordinator(&mut honest, GROUP).await?;
@@ -104,6 +105,7 @@ async fn groups_bytes(edge: &Edge) -> Result<u64> {
 /// Nine megabytes of protocols with neither name nor metadata: refused, whatever their number.
 #[tokio::test]
 async fn f63_protocols_that_say_nothing_count() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let edge = Edge::start("empty-protocols", &[]).await?;
     let mut client = RawClient::connect(&edge.bootstrap).await?;
     member::coordinator(&mut client, GROUP).await?;
@@ -133,6 +135,7 @@ async fn f63_protocols_that_say_nothing_count() -> Result<()> {
 /// before that of the node, and others join meanwhile.
 #[tokio::test]
 async fn f63_what_members_say_is_charged_and_refused_at_the_bound() -> Result<()> {
+    ottla_tests::isolate!(Light);
     const METADATA_BYTES: usize = 1 << 20;
     const SHARE: u64 = 64 << 20;
     let mut edge = Edge::start("large-members", &[]).await?;
@@ -180,6 +183,7 @@ async fn f63_what_members_say_is_charged_and_refused_at_the_bound() -> Result<()
 /// its bound, while other clients create groups and keep theirs.
 #[tokio::test]
 async fn f63_new_groups_are_refused_at_the_bound_of_a_client() -> Result<()> {
+    ottla_tests::isolate!(Light);
     const NEW_GROUPS: usize = 12_000;
     /// Three quarters of a client's share.
     const BOUND: u64 = 48 << 20;
@@ -221,6 +225,7 @@ async fn f63_new_groups_are_refused_at_the_bound_of_a_client() -> Result<()> {
 
 #[tokio::test]
 async fn f63_names_that_are_too_long_are_refused() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let edge = Edge::start("long-names", &[]).await?;
     let mut client = RawClient::connect(&edge.bootstrap).await?;
     member::coordinator(&mut client, GROUP).await?;

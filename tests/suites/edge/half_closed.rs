@@ -29,6 +29,7 @@ async fn send_and_close<R: Request>(edge: &Edge, version: i16, request: &R) -> R
 
 #[tokio::test]
 async fn f67_what_was_received_before_the_end_is_answered() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let edge = Edge::start("last-words", &[]).await?;
     let metadata = MetadataRequest::default().with_topics(None);
     let response = send_and_close(&edge, version::METADATA, &metadata).await.context("Metadata")?;
@@ -60,6 +61,7 @@ async fn f67_what_was_received_before_the_end_is_answered() -> Result<()> {
 
 #[tokio::test]
 async fn f67_requests_in_a_row_and_the_end_are_all_answered() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let edge = Edge::start("many-last-words", &[]).await?;
     let mut client = RawClient::connect(&edge.bootstrap).await?;
     for value in ["a", "b", "c"] {
@@ -80,6 +82,7 @@ async fn f67_requests_in_a_row_and_the_end_are_all_answered() -> Result<()> {
 
 #[tokio::test]
 async fn f67_a_pause_inside_a_request_is_waited_for() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let edge = Edge::start("pause", &[]).await?;
     let pauses = [5, 12].map(Duration::from_secs);
     let mut small = Vec::new();

@@ -66,6 +66,7 @@ fn look_up() -> ListOffsetsRequest {
 
 #[tokio::test]
 async fn f66_very_many_look_ups_of_one_client_hold_up_no_other() -> Result<()> {
+    ottla_tests::isolate!(Heavy);
     let mut edge = Edge::start("many-look-ups", &[]).await?;
     produce(&edge, 0, long_batch()?).await?;
     produce(&edge, 1, topic::batch(&["old".to_owned()], 0, None)?).await?;

@@ -87,6 +87,7 @@ async fn sender(bootstrap: Arc<str>, seed: u64, requests: u64) -> Result<u64> {
 #[tokio::test]
 #[allow(clippy::print_stdout, reason = "a failing run is repeated by its seed")]
 async fn no_request_of_any_version_harms_the_server() -> Result<()> {
+    ottla_tests::isolate!(Heavy);
     let (seed, requests) =
         (setting("OTTLA_NOISE_SEED", SEED), setting("OTTLA_NOISE_REQUESTS", REQUESTS));
     println!("seed {seed}, {requests} requests");

@@ -38,6 +38,7 @@ async fn produce(client: &mut RawClient) -> Result<()> {
 
 #[tokio::test]
 async fn f61_a_log_that_nobody_reads_holds_up_nothing() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let scratch = Scratch::new("log-unread")?;
     let mut server = Ottla::new(&scratch, "ottla")?
         .env("OTTLA__KAFKA__CONNECTIONS_RATE", "0")
@@ -70,6 +71,7 @@ async fn f61_a_log_that_nobody_reads_holds_up_nothing() -> Result<()> {
 
 #[tokio::test]
 async fn f61_each_place_in_the_code_has_a_number_of_lines() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let edge =
         Edge::start("log-rate", &[("OTTLA__KAFKA__GROUP_INITIAL_REBALANCE_DELAY", "0s")]).await?;
     let mut client = RawClient::connect(&edge.bootstrap).await?;
@@ -88,6 +90,7 @@ async fn f61_each_place_in_the_code_has_a_number_of_lines() -> Result<()> {
 
 #[tokio::test]
 async fn f62_idle_connections_for_http_take_no_file_from_the_store() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let scratch = Scratch::new("admin-idle")?;
     let mut server = Ottla::new(&scratch, "ottla")?.open_files_max(OPEN_FILES);
     server.start().await?;
@@ -118,6 +121,7 @@ async fn f62_idle_connections_for_http_take_no_file_from_the_store() -> Result<(
 /// Such tools ask for the topic's metadata first, which creates a missing topic.
 #[tokio::test]
 async fn a_tool_that_reads_an_internal_topic_of_kafka_learns_that_there_is_none() -> Result<()> {
+    ottla_tests::isolate!(Light);
     const UNKNOWN_TOPIC: i16 = 3;
     let scratch = Scratch::new("internal-topic")?;
     let server = Ottla::start_new(&scratch).await?;

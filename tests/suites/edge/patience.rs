@@ -42,6 +42,7 @@ async fn produce(client: &mut RawClient, batch: Bytes) -> Result<()> {
 
 #[tokio::test]
 async fn f43_three_hundred_claims_of_90_mb_do_not_keep_a_producer_waiting() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let mut edge = Edge::start("claims", &[]).await?;
     for (sent, same_address) in [(1_000, true), (1_000, false), (20_000, true)] {
         let mut claims = Vec::new();
@@ -82,6 +83,7 @@ async fn budget_is_full(edge: &Edge) -> Result<()> {
 /// Produce is served at once, and Produce after the time-out of these senders.
 #[tokio::test]
 async fn f46_with_the_produce_budget_full_all_else_is_served_at_once() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let edge = Edge::start("full-budget", &[("OTTLA__PRODUCE__BUDGET_BYTES", "8MiB")]).await?;
     let mut honest = RawClient::connect_from(HONEST, &edge.bootstrap).await?;
     produce(&mut honest, large_batch(1_000)?).await?;
@@ -121,6 +123,7 @@ async fn f46_with_the_produce_budget_full_all_else_is_served_at_once() -> Result
 
 #[tokio::test]
 async fn f43_a_byte_now_and_then_keeps_a_connection_no_longer_than_it_may_be_idle() -> Result<()> {
+    ottla_tests::isolate!(Light);
     const ROUNDS: usize = 40;
     let flags = [("OTTLA__KAFKA__CONNECTIONS_MAX_IDLE", "15s")];
     let mut edge = Edge::start("slow-loris", &flags).await?;
@@ -173,6 +176,7 @@ async fn ask_without_reading(
 
 #[tokio::test]
 async fn f44_clients_that_never_read_hold_a_bounded_amount_and_are_closed() -> Result<()> {
+    ottla_tests::isolate!(Heavy);
     let mut edge = Edge::start(
         "never-reads",
         &[
@@ -213,6 +217,7 @@ async fn f44_clients_that_never_read_hold_a_bounded_amount_and_are_closed() -> R
 /// fetches of clients that never read release their places all the same.
 #[tokio::test]
 async fn f44_old_data_is_served_beside_clients_that_asked_for_it_and_never_read() -> Result<()> {
+    ottla_tests::isolate!(Heavy);
     const BATCHES: i64 = 100;
     const ASKED_BYTES: i32 = 20 << 20;
     let flags = [("OTTLA__CACHE__BYTES", "8MiB"), ("OTTLA__KAFKA__ANSWER_BYTES", "1GiB")];

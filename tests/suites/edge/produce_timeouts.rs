@@ -24,6 +24,7 @@ const PAUSE: Duration = Duration::from_millis(30);
 
 #[tokio::test]
 async fn f57_a_short_time_out_is_answered_with_the_truth() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let edge = Edge::start("short-timeouts", &CHARGED).await?;
     let mut client = RawClient::connect(&edge.bootstrap).await?;
     let mut stored = 0;
@@ -49,6 +50,7 @@ async fn f57_a_short_time_out_is_answered_with_the_truth() -> Result<()> {
 /// librdkafka sends `request.timeout.ms` and relies on the broker's response.
 #[tokio::test]
 async fn f57_librdkafka_with_a_short_time_out_stores_each_record_once() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let edge = Edge::start("short-timeouts-librdkafka", &CHARGED).await?;
     for (timeout_ms, acks) in [("1", "1"), ("10", "1"), ("50", "1"), ("100", "1"), ("100", "all")] {
         let name = format!("{timeout_ms}-{acks}");

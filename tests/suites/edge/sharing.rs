@@ -63,6 +63,7 @@ async fn fetches_at_once(edge: &Edge) -> Result<()> {
 /// together more than all memory for such requests.
 #[tokio::test]
 async fn f66_joins_that_wait_keep_no_other_request_waiting() -> Result<()> {
+    ottla_tests::isolate!(Heavy);
     const GROUPS: usize = 20;
     let edge = Edge::start("waiting-joins", &[]).await?;
     topic::create(&edge.bootstrap, LARGE, PARTITIONS).await?;
@@ -107,6 +108,7 @@ async fn f66_joins_that_wait_keep_no_other_request_waiting() -> Result<()> {
 
 #[tokio::test]
 async fn f66_a_thousand_consumers_wait_for_a_thousand_partitions_each() -> Result<()> {
+    ottla_tests::isolate!(Heavy);
     const CONSUMERS: usize = 1_000;
     const WOKEN: usize = 10;
     let mut edge = Edge::start("long-polls", &[]).await?;

@@ -55,6 +55,7 @@ async fn at(client: &mut RawClient, partition: i32, time: i64) -> Result<(i64, i
 
 #[tokio::test]
 async fn f40_look_ups_by_time_do_not_believe_headers() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let edge = Edge::start("maximum-timestamps", &[]).await?;
     let mut client = RawClient::connect(&edge.bootstrap).await?;
     for gzip in [false, true] {

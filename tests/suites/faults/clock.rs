@@ -13,6 +13,7 @@ use ottla_tests::clients::{CALM, Clients, IDEMPOTENT_PRODUCERS};
 use ottla_tests::ottla::Ottla;
 use ottla_tests::raw::{RawClient, version};
 use ottla_tests::real_clients::{GROUP, MEMBERS};
+use ottla_tests::wait::{SOON, within};
 use ottla_tests::{Scratch, ports, short_or, topic};
 use tokio::time::Instant;
 
@@ -31,6 +32,7 @@ const STAMPED: &str = "stamped";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn f18_nothing_expires_when_the_clock_jumps() -> Result<()> {
+    ottla_tests::isolate!(Light);
     const HOUR_MS: i64 = 3_600_000;
     let round = Round::start("f18-clock").await?;
     let expiring = wait_for_clients(&round.node).await?;
@@ -85,6 +87,7 @@ async fn wait_for_clients(node: &FaultyNode) -> Result<ExpiringState> {
 /// Freezes the binary for longer than its session.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn f18_nothing_expires_when_the_process_is_frozen() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let scratch = Scratch::new("f18-frozen")?;
     let mut server = Ottla::start_new(&scratch).await?;
     let clients = Clients::start(&server.bootstrap()).await?;
@@ -105,6 +108,7 @@ async fn f18_nothing_expires_when_the_process_is_frozen() -> Result<()> {
 /// and names the setting that ends it. With that setting it stamps the right time.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn f70_a_cluster_that_began_with_a_wrong_clock_is_set_right_by_a_setting() -> Result<()> {
+    ottla_tests::isolate!(Light);
     const SETTING: &str = "controller.accept_clock_step_at = ";
     let scratch = Scratch::new("f18-century")?;
     let mut server = Ottla::new(&scratch, "ottla")?;
@@ -113,7 +117,7 @@ async fn f70_a_cluster_that_began_with_a_wrong_clock_is_set_right_by_a_setting()
     let (node, bootstrap) = node_in(server.data(), wrong).await?;
     create_stamped(&bootstrap).await?;
     ensure!(is_close(stamp(&bootstrap).await?, YEARS_MS), "the clock is wrong");
-    node.stop().await;
+    within("the stop of the node", SOON, node.stop()).await?;
 
     server.start().await?;
     ensure!(is_close(stamp(&server.bootstrap()).await?, YEARS_MS), "nobody accepted a step");
@@ -148,6 +152,7 @@ async fn f70_a_cluster_that_began_with_a_wrong_clock_is_set_right_by_a_setting()
 /// The time in the log advances while nothing is written: a start after a crash continues from it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn f18_log_append_time_does_not_lag_by_the_idle_time_before_a_crash() -> Result<()> {
+    ottla_tests::isolate!(Light);
     /// Ten seconds between two ticks, and the restart.
     const LAG_MAX_MS: i64 = 15_000;
     let scratch = Scratch::new("f18-idle")?;
@@ -166,6 +171,7 @@ async fn f18_log_append_time_does_not_lag_by_the_idle_time_before_a_crash() -> R
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn f70_an_empty_cluster_follows_its_clock_and_one_with_topics_does_not() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let scratch = Scratch::new("f18-empty")?;
     let mut node = FaultyNode::start(&scratch, false, &[]).await?;
     let ahead_ms =
@@ -204,7 +210,8 @@ async fn node_in(data: &Path, clock: Clock) -> Result<(Node, String)> {
     };
     let options = NodeOptions::new(&sources.load()?.config)?;
     let environment = NodeEnvironment { clock, ..NodeEnvironment::default() };
-    let node = Node::start(&options, environment).await?;
+    let start = Box::pin(Node::start(&options, environment));
+    let node = within("the start of the node", SOON, start).await??;
     Ok((node, bootstrap))
 }
 

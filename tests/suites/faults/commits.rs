@@ -17,6 +17,7 @@ const KILLS: usize = 3;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn f01_uploaded_objects_without_a_commit_are_never_seen() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let mut round = Round::start("f01").await?;
     for _ in 0..KILLS {
         round.node.set_control_faults(CallFaults::NO_LEADER)?;
@@ -33,6 +34,7 @@ async fn f01_uploaded_objects_without_a_commit_are_never_seen() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn f02_commits_that_nobody_heard_of_are_found_by_the_retry() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let mut round = Round::start("f02").await?;
     for _ in 0..KILLS {
         let lost = CallFaults { lost_reply: 1.0, ..CallFaults::default() };
@@ -48,6 +50,7 @@ async fn f02_commits_that_nobody_heard_of_are_found_by_the_retry() -> Result<()>
 /// Held calls take effect long after the replies to later ones.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn f03_lost_late_and_doubled_calls_are_applied_once() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let round = Round::start("f03").await?;
     round.node.set_control_faults(CallFaults {
         lost_request: 0.1,
@@ -65,6 +68,7 @@ async fn f03_lost_late_and_doubled_calls_are_applied_once() -> Result<()> {
 /// Longer than the session lasts, so that the broker registers again.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn f04_a_leader_that_is_away_for_ten_seconds_costs_no_record() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let round = Round::start("f04").await?;
     round.node.set_control_faults(CallFaults::NO_LEADER)?;
     delay(seconds(10)).await;
@@ -74,6 +78,7 @@ async fn f04_a_leader_that_is_away_for_ten_seconds_costs_no_record() -> Result<(
 /// Abandonments and commits are late and repeated; so are the uploads themselves.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn f05_an_upload_that_is_given_up_is_never_committed() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let round = Round::start("f05").await?;
     let faults =
         CallFaults { lost_reply: 0.3, held: 0.3, delay_max: CALM, ..CallFaults::default() };

@@ -1,38 +1,28 @@
-//! Warnings and errors that the nodes in this process have logged, of all tests together.
+//! The warnings and errors of the node in this process, in `node.log` of the test's folder.
 
-use std::io::{self, Write};
-use std::sync::{Mutex, Once, PoisonError};
+use std::fs::{self, File};
+use std::path::PathBuf;
+use std::sync::OnceLock;
 
+use anyhow::{Context, Result};
+use ottla_tests::Scratch;
 use tracing_subscriber::filter::LevelFilter;
 
-static CAPTURED: Mutex<Vec<u8>> = Mutex::new(Vec::new());
+static PATH: OnceLock<PathBuf> = OnceLock::new();
 
-struct LogCapture;
-
-impl Write for LogCapture {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        CAPTURED.lock().unwrap_or_else(PoisonError::into_inner).extend(bytes);
-        Ok(bytes.len())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
-}
-
-/// Captures the log from now on.
-pub fn capture() {
-    static ONCE: Once = Once::new();
-    ONCE.call_once(|| {
-        let subscriber =
-            tracing_subscriber::fmt().with_max_level(LevelFilter::WARN).with_ansi(false);
-        subscriber.with_writer(|| LogCapture).init();
-    });
+/// Captures the log from now on. A test calls it once.
+pub fn capture(scratch: &Scratch) -> Result<()> {
+    let path = scratch.path().join("node.log");
+    let file = File::create(&path)?;
+    PATH.set(path).ok().context("the log is captured already")?;
+    let subscriber = tracing_subscriber::fmt().with_max_level(LevelFilter::WARN).with_ansi(false);
+    subscriber.with_writer(file).init();
+    Ok(())
 }
 
 /// The number of lines that contain all of these parts.
-pub fn lines_with(parts: &[&str]) -> usize {
-    let captured = CAPTURED.lock().unwrap_or_else(PoisonError::into_inner);
+pub fn lines_with(parts: &[&str]) -> Result<usize> {
+    let captured = fs::read(PATH.get().context("the log is not captured")?)?;
     let captured = String::from_utf8_lossy(&captured);
-    captured.lines().filter(|line| parts.iter().all(|part| line.contains(part))).count()
+    Ok(captured.lines().filter(|line| parts.iter().all(|part| line.contains(part))).count())
 }

@@ -11,6 +11,7 @@ use ottla_tests::disk_faults::{DiskFault, DiskFaults};
 use ottla_tests::member::{self, Member};
 use ottla_tests::ottla::Ottla;
 use ottla_tests::raw::{RawClient, version};
+use ottla_tests::wait::{SOON, Wait};
 use ottla_tests::{Scratch, http, short_or, topic};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
@@ -93,6 +94,7 @@ async fn check_unaffected(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn f60_a_mount_that_hangs_takes_nothing_else_along() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let scratch = Scratch::new("f60")?;
     let server = Ottla::new(&scratch, "ottla")?.env(CACHE.0, CACHE.1).env(UPLOADS.0, UPLOADS.1);
     let (disk, mut server) = DiskFaults::below_objects(&scratch, server).await?;
@@ -146,6 +148,7 @@ async fn f60_a_mount_that_hangs_takes_nothing_else_along() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn f60_a_signal_ends_a_node_whose_mount_hangs() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let scratch = Scratch::new("f60-signal")?;
     let (disk, mut server) =
         DiskFaults::below_objects(&scratch, Ottla::new(&scratch, "ottla")?).await?;
@@ -160,9 +163,10 @@ async fn f60_a_signal_ends_a_node_whose_mount_hangs() -> Result<()> {
     // The node waits for the mount and has not begun to serve.
     server.spawn()?;
     let opened = |server: &Ottla| server.output().matches("read the control plane's files").count();
+    let wait = Wait::new("the second start", SOON);
     while opened(&server) < 2 {
         server.process()?.check_running()?;
-        delay(Duration::from_millis(50)).await;
+        wait.pause().await?;
     }
     server.terminate(ENDS_WITHIN).await.context("during a start")?;
     disk.mend()?;

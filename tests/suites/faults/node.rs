@@ -18,9 +18,12 @@ use ottla_model::{ClusterId, TimestampMs};
 use ottla_object_io::faults::{FaultRates, FaultStore};
 use ottla_object_io::{Store, keys};
 use ottla_test_kit::{CallFaults, FaultyControlPlane};
+use ottla_tests::wait::within;
 use ottla_tests::{Scratch, ports};
 use tokio::runtime::Runtime;
 use tokio::time::{Instant, timeout};
+
+use super::log;
 
 /// Time of a start or an orderly stop, at most.
 const CHANGE_WITHIN: Duration = Duration::from_secs(60);
@@ -82,6 +85,7 @@ impl FaultyNode {
         charging: bool,
         settings: &[(&str, &str)],
     ) -> Result<Self> {
+        log::capture(scratch)?;
         let port = ports::free()?;
         let listen = format!("127.0.0.1:{port}");
         let environment = SETTINGS.iter().chain(settings);
@@ -144,7 +148,7 @@ impl FaultyNode {
         // happen inside a task.
         let runtime = OwnRuntime(Some(runtime));
         let node = timeout(CHANGE_WITHIN, starting).await.context("the start hangs")???;
-        let control = control_in.recv().context("the control plane was not wrapped")?;
+        let control = control_in.try_recv().context("the control plane was not wrapped")?;
         self.running = Some(Running { node, control, runtime });
         Ok(())
     }
@@ -192,7 +196,7 @@ impl FaultyNode {
     /// Delivers the calls to the control plane that were held back; returns their number.
     pub async fn release_calls(&self) -> Result<usize> {
         let running = self.running.as_ref().context("it does not run")?;
-        Ok(running.control.release().await)
+        within("the held calls", CHANGE_WITHIN, running.control.release()).await
     }
 
     /// Its wall clock, which tests can move.
@@ -262,7 +266,7 @@ impl FaultyNode {
     /// Waits until nothing is buffered and the bucket holds exactly the objects with records. Then
     /// checks the invariants of the state. To be called after all faults.
     pub async fn wait_until_idle(&self) -> Result<()> {
-        self.store.settle().await;
+        within("the late writes of the store", REST_WITHIN, self.store.settle()).await?;
         let begin = Instant::now();
         loop {
             let pending_work = self.pending_work().await?;

@@ -77,6 +77,7 @@ async fn start_java(bootstrap: &str) -> Result<JoinHandle<Result<()>>> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn f09_clients_ride_out_a_store_that_is_away() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let mut round = Round::start_with("f09", false, &[BUDGET]).await?;
     round.clients.start_bulk().await?;
     round.node.store().set_outage(true);
@@ -100,6 +101,7 @@ async fn f09_clients_ride_out_a_store_that_is_away() -> Result<()> {
 /// Requests get no response at all. Recent records can be read all the same.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn f09_clients_ride_out_a_store_that_is_silent() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let round = Round::start_with("f09-silent", false, &[BUDGET]).await?;
     write_one(round.node.bootstrap()).await?;
     round.node.store().set_rates(FaultRates { silent: 1.0, ..FaultRates::default() });
@@ -113,6 +115,7 @@ async fn f09_clients_ride_out_a_store_that_is_silent() -> Result<()> {
 /// The binary on an S3 server whose connections break, almost for the delivery time-out of Java.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn f09_java_with_its_defaults_rides_out_an_s3_server_that_is_away() -> Result<()> {
+    ottla_tests::isolate!(Heavy, "versitygw", "java");
     let away = short_or(seconds(12), seconds(110));
     let scratch = Scratch::new("f09-s3")?;
     let gateway = Versitygw::start_new(&scratch).await?;

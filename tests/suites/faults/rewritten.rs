@@ -35,6 +35,7 @@ const MERGED: usize = 3;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn extents_of_every_kind_are_read_and_swept_like_those_that_were_written() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let scratch = Scratch::new("rewritten")?;
     let mut node = FaultyNode::start(&scratch, false, &[]).await?;
     topic::create(node.bootstrap(), TOPIC, 1).await?;

@@ -21,6 +21,7 @@ const COLD: (&str, &str) = ("OTTLA__CACHE__BYTES", "1MiB");
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn f06_uploads_whose_answer_is_lost_are_made_again_and_swept() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let round = Round::start("f06").await?;
     round.node.store().set_rates(FaultRates {
         write_failed_after: 0.3,
@@ -36,6 +37,7 @@ async fn f06_uploads_whose_answer_is_lost_are_made_again_and_swept() -> Result<(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn f07_uploads_that_were_cut_short_are_not_committed() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let round = Round::start("f07").await?;
     round.node.store().set_rates(FaultRates {
         write_truncated: 0.2,
@@ -52,6 +54,7 @@ async fn f07_uploads_that_were_cut_short_are_not_committed() -> Result<()> {
 /// (`a_store_that_serves_less_than_it_is_asked_for_is_not_driven_further`).
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn f08_a_store_that_says_slow_down_is_not_driven_further() -> Result<()> {
+    ottla_tests::isolate!(Light);
     const SERVED: u32 = 20;
     const STORM: Duration = Duration::from_secs(10);
     let round = Round::start("f08").await?;
@@ -73,6 +76,7 @@ async fn f08_a_store_that_says_slow_down_is_not_driven_further() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn f10_a_slow_request_in_fifty_holds_nobody_up_for_its_five_seconds() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let round = Round::start_with("f10", true, &[COLD]).await?;
     let latency = Latency { usual: Duration::from_millis(40), slow: seconds(10), slow_share: 0.02 };
     round.node.store().set_rates(FaultRates { latency, ..FaultRates::default() });
@@ -92,6 +96,7 @@ async fn f10_a_slow_request_in_fifty_holds_nobody_up_for_its_five_seconds() -> R
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn f11_refused_credentials_are_waited_out() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let round = Round::start("f11").await?;
     round.node.store().set_rates(FaultRates { denied: 1.0, ..FaultRates::default() });
     delay(FAULTY).await;
@@ -105,6 +110,7 @@ async fn f11_refused_credentials_are_waited_out() -> Result<()> {
 /// object.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn f11_refused_credentials_are_logged() -> Result<()> {
+    ottla_tests::isolate!(Light, "versitygw");
     const LOGGED_WITHIN: Duration = seconds(30);
     let scratch = Scratch::new("f11-s3")?;
     let gateway = Versitygw::start_new(&scratch).await?;
@@ -137,9 +143,9 @@ async fn f11_refused_credentials_are_logged() -> Result<()> {
 /// Each kind of damage alone until it is noticed, and all at once; every time with an empty cache.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn f12_damaged_reads_are_found_and_never_served() -> Result<()> {
+    ottla_tests::isolate!(Light);
     /// A flipped bit is noticed only when it is in what is then served, a tenth of an object.
     const TRIES_MAX: usize = 8;
-    log::capture();
     let mut round = Round::start_with("f12", true, &[COLD]).await?;
     let none = FaultRates::default();
     let mixed = FaultRates {
@@ -193,7 +199,7 @@ impl Damage {
     fn noticed(self, node: &FaultyNode) -> Result<f64> {
         let requests = |labels| node.metric("ottla_objectstore_requests_total", labels);
         let warning = ["read damaged bytes again", " partition=", " object=", " position="];
-        let changed = log::lines_with(&warning) as f64;
+        let changed = log::lines_with(&warning)? as f64;
         match self {
             Self::Short => requests(r#"outcome="retry""#),
             Self::Changed => Ok(changed),

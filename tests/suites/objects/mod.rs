@@ -56,6 +56,7 @@ fn objects(server: &Ottla) -> Result<usize> {
 
 #[tokio::test]
 async fn merged_records_keep_every_byte_while_the_server_is_killed() -> Result<()> {
+    ottla_tests::isolate!(Heavy);
     let scratch = Scratch::new("objects-merged")?;
     let mut server = hasty(&scratch)?;
     server.start().await?;
@@ -98,6 +99,7 @@ async fn merged_records_keep_every_byte_while_the_server_is_killed() -> Result<(
 
 #[tokio::test]
 async fn expired_records_leave_the_bucket_and_producers_do_not_notice() -> Result<()> {
+    ottla_tests::isolate!(Light);
     const NAME: &str = "expiring";
     let scratch = Scratch::new("objects-expired")?;
     let mut server = hasty(&scratch)?;
@@ -136,6 +138,7 @@ async fn expired_records_leave_the_bucket_and_producers_do_not_notice() -> Resul
 
 #[tokio::test]
 async fn deleted_records_are_gone_for_all_readers_and_after_a_restart() -> Result<()> {
+    ottla_tests::isolate!(Light);
     const OUT_OF_RANGE: i16 = 1;
     const UNKNOWN: i16 = 3;
     const POLICY: i16 = 44;
@@ -184,6 +187,7 @@ fn written_objects(server: &Ottla) -> Result<Vec<PathBuf>> {
 
 #[tokio::test]
 async fn lost_records_are_named_and_given_up_while_the_server_runs() -> Result<()> {
+    ottla_tests::isolate!(Heavy, "kcat", "python", "java", "go");
     let scratch = Scratch::new("objects-lost")?;
     let mut server = Ottla::start_new(&scratch).await?;
     let bootstrap = server.bootstrap();
@@ -255,6 +259,7 @@ const DAMAGE: [(&str, Damage); 9] = [
 
 #[tokio::test]
 async fn fsck_names_every_kind_of_damage() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let scratch = Scratch::new("objects-damaged")?;
     let mut server = Ottla::start_new(&scratch).await?;
     let bootstrap = server.bootstrap();
@@ -313,6 +318,7 @@ async fn operate(server: &Ottla, command: &str) -> Result<String> {
 
 #[tokio::test]
 async fn operators_pause_the_compactor_and_do_its_work_themselves() -> Result<()> {
+    ottla_tests::isolate!(Light);
     const OBJECTS: usize = 40;
     let scratch = Scratch::new("objects-paused")?;
     let mut server = hasty(&scratch)?;
@@ -397,6 +403,7 @@ async fn produce_steadily(bootstrap: String, sum: Weak<AtomicU64>) -> Result<()>
 /// bucket gets several gigabytes then.
 #[tokio::test]
 async fn a_short_retention_bounds_the_bucket() -> Result<()> {
+    ottla_tests::isolate!(Light);
     let (retention, sweep) = short_or(("12000", "2s"), ("60000", "20s"));
     let scratch = Scratch::new("objects-short-retention")?;
     let server = Ottla::new(&scratch, "ottla")?;

@@ -21,6 +21,7 @@ async fn fail(server: &Ottla, command: &str, code: i32, reason: &str) -> Result<
 
 #[tokio::test]
 async fn operators_see_the_objects_and_which_one_is_damaged() -> Result<()> {
+    ottla_tests::isolate!(Light);
     const OBJECTS: usize = 3;
     let scratch = Scratch::new("objects-shown")?;
     let server = Ottla::start_new(&scratch).await?;

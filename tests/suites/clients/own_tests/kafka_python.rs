@@ -21,6 +21,7 @@ const EXCLUDED: [(&str, &str); 3] = [
 
 #[tokio::test]
 async fn kafka_pythons_own_tests_pass() -> Result<()> {
+    ottla_tests::isolate!(Heavy, "python", "kafka-python-tests");
     let scratch = Scratch::new("kafka-python-tests")?;
     // Groups do not wait for members, and sessions are short.
     let settings =

@@ -66,11 +66,13 @@ const RSKAFKA: OwnTests = OwnTests {
 
 #[tokio::test]
 async fn rdkafkas_own_tests_pass() -> Result<()> {
+    ottla_tests::isolate!(Heavy, "librdkafka", "rust-tests");
     RDKAFKA.pass().await
 }
 
 #[tokio::test]
 async fn rskafkas_own_tests_pass() -> Result<()> {
+    ottla_tests::isolate!(Heavy, "librdkafka", "rust-tests");
     RSKAFKA.pass().await
 }
 
