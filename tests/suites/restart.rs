@@ -6,11 +6,12 @@ use std::collections::BTreeMap;
 use std::fs::{self, OpenOptions};
 use std::io::Write;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use kafka_protocol::messages::{InitProducerIdRequest, ProducerId};
-use ottla_env::{Random, delay};
+use ottla_env::delay;
 use ottla_tests::history::ProducerKind;
 use ottla_tests::killed::{
     KilledServer, PARTITIONS, TOPIC, copy, files_below, load_for, overwrite, read_all, segments,
@@ -292,9 +293,10 @@ fn record_objects(server: &Ottla) -> Result<Vec<PathBuf>> {
 /// Waits until the bucket has a height that covers everything up to now. It creates a topic for
 /// this, because ticks alone leave no height.
 async fn height_follows(server: &Ottla) -> Result<()> {
+    static TOPICS: AtomicU32 = AtomicU32::new(0);
     let applied = server.metric("ottla_raft_applied_index").await?.context("no applied index")?;
     let applied = applied as u64;
-    let name = format!("height-{:016x}", Random::system().u64());
+    let name = format!("height-{}", TOPICS.fetch_add(1, Ordering::Relaxed));
     topic::create(&server.bootstrap(), &name, 1).await?;
     let is_later = |file: &PathBuf| {
         let name = file.file_name().and_then(|name| name.to_str()).unwrap_or_default();

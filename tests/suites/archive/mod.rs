@@ -21,6 +21,8 @@ use ottla_tests::versitygw::{BUCKET, Versitygw};
 use ottla_tests::{Scratch, short_or, topic};
 use tokio::time::{Instant, timeout};
 
+/// Chooses the records, and the moments of the kills.
+const SEED: u64 = 71;
 /// The topic of the broker that freezes.
 const FROZEN: &str = "frozen";
 /// Longer than a broker is frozen while its cluster is rebuilt.
@@ -44,7 +46,7 @@ fn value(found: &str, name: &str) -> Result<u64> {
 /// Kills a server under load again and again, each time with the loss of the control plane's disk.
 #[expect(clippy::print_stdout, reason = "the figures are for people")]
 async fn lose_the_disk_under_load(mut server: Ottla) -> Result<()> {
-    let random = Random::system();
+    let random = Random::seeded(SEED);
     server.start().await?;
     let bootstrap = server.bootstrap();
     topic::create(&bootstrap, TOPIC, PARTITIONS).await?;

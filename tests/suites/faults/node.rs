@@ -25,6 +25,8 @@ use tokio::time::{Instant, timeout};
 
 use super::log;
 
+/// Chooses the requests and calls that fail.
+const SEED: u64 = 1;
 /// Time of a start or an orderly stop, at most.
 const CHANGE_WITHIN: Duration = Duration::from_secs(60);
 /// Time until everything is decided and swept after the last fault.
@@ -102,7 +104,7 @@ impl FaultyNode {
                 ("object-store", "memory:".to_owned()),
             ],
         };
-        let random = Random::seeded(u64::from(port));
+        let random = Random::seeded(SEED);
         let inner = ottla_object_io::memory();
         let store = if charging {
             FaultStore::charging(inner, random.clone())
