@@ -43,11 +43,7 @@ pub struct RecoveredState {
 
 /// Reads all partitions of the topic.
 pub async fn read_all(bootstrap: &str) -> Result<BTreeMap<i32, PartitionContent>> {
-    let mut log = BTreeMap::new();
-    for partition in 0..PARTITIONS {
-        log.insert(partition, topic::read(bootstrap, TOPIC, partition).await?);
-    }
-    Ok(log)
+    topic::read_all(bootstrap, TOPIC, PARTITIONS).await
 }
 
 /// Runs load for this time.

@@ -28,10 +28,10 @@ pub mod fault_proxy;
 mod forwarder;
 pub mod google_storage;
 pub mod kafka;
-pub mod minio;
 pub mod node_network;
 pub mod ottla;
 pub mod remote_store;
+pub mod s3_server;
 pub mod server;
 pub mod versitygw;
 

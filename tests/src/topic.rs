@@ -1,5 +1,6 @@
 //! Topics and their content, by the raw client.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -272,6 +273,19 @@ pub struct PartitionContent {
     pub records: Vec<(i64, i64, String)>,
     /// The log end when reading began.
     pub end: i64,
+}
+
+/// Reads the first `partitions` partitions of a topic.
+pub async fn read_all(
+    bootstrap: &str,
+    topic: &str,
+    partitions: i32,
+) -> Result<BTreeMap<i32, PartitionContent>> {
+    let mut log = BTreeMap::new();
+    for partition in 0..partitions {
+        log.insert(partition, read(bootstrap, topic, partition).await?);
+    }
+    Ok(log)
 }
 
 /// Reads a partition from offset 0 to its end.

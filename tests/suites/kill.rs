@@ -30,11 +30,7 @@ const PRODUCERS: [ProducerKind; 6] = [
 ];
 
 async fn read_all(bootstrap: &str) -> Result<BTreeMap<i32, PartitionContent>> {
-    let mut log = BTreeMap::new();
-    for partition in 0..PRODUCERS.len() as i32 {
-        log.insert(partition, topic::read(bootstrap, TOPIC, partition).await?);
-    }
-    Ok(log)
+    topic::read_all(bootstrap, TOPIC, PRODUCERS.len() as i32).await
 }
 
 #[tokio::test]

@@ -5,8 +5,8 @@ use ottla_tests::azurite::Azurite;
 use ottla_tests::google_storage::GoogleStorage;
 use ottla_tests::history::{ProducerKind, anomalies};
 use ottla_tests::load::Load;
-use ottla_tests::minio::Minio;
 use ottla_tests::ottla::Ottla;
+use ottla_tests::s3_server::{S3Server, S3Software};
 use ottla_tests::versitygw::{BUCKET, Versitygw};
 use ottla_tests::{Scratch, topic};
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,7 +33,7 @@ async fn records_in_a_bucket_survive_kills_of_broker_and_store() -> Result<()> {
 async fn records_in_minio_survive_kills_of_broker_and_store() -> Result<()> {
     ottla_tests::isolate!(Light, "minio");
     let scratch = Scratch::new("minio")?;
-    let mut minio = Minio::start_new(&scratch).await?;
+    let mut minio = S3Server::start(&scratch, S3Software::Minio).await?;
     let server = Ottla::new(&scratch, "ottla")?.on_s3_at(&minio.endpoint());
     let (status, output, complaints) = server.run("object-store check --requests 5").await?;
     ensure!(status.success() && !output.contains("failed"), "{output}{complaints}");

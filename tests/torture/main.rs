@@ -67,22 +67,16 @@ fn main() -> Result<ExitCode> {
 
 #[allow(clippy::print_stdout, clippy::print_stderr, reason = "a program that reports")]
 async fn report(options: Options) -> ExitCode {
-    if options.cluster {
-        return match run_cluster(&options).await {
-            Ok(all) => {
-                println!("\n{all}");
-                ExitCode::SUCCESS
-            }
-            Err(error) => {
-                eprintln!("torture: {error:#}");
-                ExitCode::FAILURE
-            }
-        };
-    }
-    match run(&options).await {
-        Ok(all) => {
-            println!("\n{}", table(&all));
-            ExitCode::from(u8::from(all.anomalies > 0))
+    let seed = options.seed.unwrap_or_else(|| Random::system().u64() >> 32);
+    let ended = if options.cluster {
+        run_cluster(&options, seed).await.map(|all| (all.to_string(), 0))
+    } else {
+        run(&options, seed).await.map(|all| (table(&all), all.anomalies))
+    };
+    match ended {
+        Ok((summary, anomalies)) => {
+            println!("\n{summary}");
+            ExitCode::from(u8::from(anomalies > 0))
         }
         Err(error) => {
             eprintln!("torture: {error:#}");
@@ -106,8 +100,7 @@ fn seed_of_round(seed: u64, number: u64) -> u64 {
 
 /// Ends at the first failed round, and leaves its nodes' folders and logs.
 #[allow(clippy::print_stdout, reason = "a program that reports")]
-async fn run_cluster(options: &Options) -> Result<ClusterCounts> {
-    let seed = options.seed.unwrap_or_else(|| Random::system().u64() >> 32);
+async fn run_cluster(options: &Options, seed: u64) -> Result<ClusterCounts> {
     println!("seed {seed}");
     let until = Instant::now() + options.r#for;
     let load = options.round.unwrap_or(CLUSTER_ROUND);
@@ -155,8 +148,7 @@ fn leave(world: ClusterWorld, when: &str, error: anyhow::Error) -> anyhow::Error
 }
 
 #[allow(clippy::print_stdout, reason = "a program that reports")]
-async fn run(options: &Options) -> Result<Counts> {
-    let seed = options.seed.unwrap_or_else(|| Random::system().u64() >> 32);
+async fn run(options: &Options, seed: u64) -> Result<Counts> {
     let folder = root().join(format!("target/torture/seed-{seed}"));
     fs::create_dir_all(&folder)?;
     println!("seed {seed}, histories in {}", folder.display());

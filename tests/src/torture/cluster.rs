@@ -22,9 +22,8 @@ use tokio::time::Instant;
 use super::cluster_faults::FaultyCluster;
 use super::libraries::Libraries;
 use super::plan::{Plan, StoreKind};
-use super::recreated;
 use super::report::Counts;
-use super::round::{BucketContent, Logs, check_left};
+use super::round::{BucketContent, Logs, check_and_delete, check_left};
 use super::round_clients::RoundClients;
 use super::round_history::RoundHistory;
 use super::trimmed::{Trim, TrimmedResult, TrimmedTopic};
@@ -137,10 +136,7 @@ impl ClusterWorld {
         let mut anomalies = Vec::new();
         let (history, logs) = clients.finish(&mut counts, &mut anomalies).await?;
 
-        anomalies.extend(check_left(&bootstrap, &self.left, "a round later").await?);
-        for name in self.left.keys() {
-            recreated::delete(&bootstrap, name).await?;
-        }
+        anomalies.extend(check_and_delete(&bootstrap, &self.left).await?);
         self.nodes.count_snapshots(&mut counts).await?;
         self.nodes.count_merges(&mut counts).await;
         self.nodes.restart_all().await?;
@@ -215,9 +211,7 @@ impl ClusterClients {
             anomalies.extend(result.anomalies);
             counts.clients.acknowledged += result.acknowledged;
         }
-        let history = self.round.finish(anomalies).await?;
-        anomalies.extend(history.anomalies());
-        history.count(&mut counts.clients);
+        let history = self.round.finish(&mut counts.clients, anomalies).await?;
         let mut logs = history.logs();
         let of_libraries = self.libraries.finish(anomalies).await?;
         let records = of_libraries.values().flat_map(|log| log.values()).map(|log| log.end as u64);

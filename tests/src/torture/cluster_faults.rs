@@ -10,12 +10,13 @@ use tokio::time::{Instant, timeout};
 
 use super::cluster::ClusterCounts;
 use super::cluster_network::{BROKERS, COMPACTORS, CONTROLLERS, ClusterNetwork, ZONES, zone_of};
-use super::cluster_store::ClusterStore;
 use super::merge_counts::SeenMerges;
-use super::plan::pick;
+use super::plan::{RESTART_PAUSE, StoreEvent, fault_rates, log_settings, pick};
+use super::store::FaultyStore;
 use crate::Scratch;
 use crate::cluster::Cluster;
 use crate::ottla::Ottla;
+use crate::s3_server::S3Software;
 
 /// The names of the zones.
 const ZONE_NAMES: [&str; ZONES] = ["a", "b", "c"];
@@ -29,10 +30,8 @@ const HASTY: [(&str, &str); 6] = [
     ("OTTLA__SWEEP__ORPHAN_AGE", "3s"),
     ("OTTLA__SWEEP__SHARE_PERCENT", "100"),
 ];
-/// Log entries between two snapshots: many snapshots in a round, some, or none.
-const SNAPSHOT_ENTRIES: [&str; 3] = ["200", "3000", "200000"];
-/// Length of the log's files: filled many times in a round, or never.
-const LOG_FILE_SIZES: [&str; 2] = ["64KiB", "64MiB"];
+/// Share of the worlds that have MinIO, which takes more of the machine than versitygw.
+const MINIO_SHARE: f64 = 0.3;
 /// Time between two looks at what is away.
 const STEP: Duration = Duration::from_millis(100);
 /// Time between two looks at the merges. A process that is killed takes those since the last one with it.
@@ -47,8 +46,6 @@ const PROMOTED_WITHIN: Duration = Duration::from_secs(30);
 const AWAY_MAX: Duration = Duration::from_secs(15);
 /// The time for which a compactor is frozen: another one has its leases for long when it goes on.
 const COMPACTOR_FROZEN: Duration = Duration::from_secs(60);
-/// Back-off before the restart of a node that ended by itself, as an orchestrator has it.
-const RESTART_PAUSE: Duration = Duration::from_millis(300);
 
 /// A node that is away, until a time.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -69,7 +66,7 @@ pub(super) struct FaultyCluster {
     away: Vec<Option<Away>>,
     started: Vec<Instant>,
     network: ClusterNetwork,
-    store: ClusterStore,
+    store: FaultyStore,
     merges: SeenMerges,
     timeline: FaultTimeline,
 }
@@ -104,12 +101,12 @@ impl FaultyCluster {
     /// Starts all nodes.
     pub(super) async fn start(scratch: &Scratch, seed: u64) -> Result<Self> {
         let random = Random::seeded(seed);
-        let store = ClusterStore::start(scratch, ZONES, &random).await?;
+        let software =
+            if random.chance(MINIO_SHARE) { S3Software::Minio } else { S3Software::Versitygw };
+        let store =
+            FaultyStore::start(scratch, software, &ZONE_NAMES.map(|_| random.u64())).await?;
         let mut network = ClusterNetwork::new(&random);
-        let log = [
-            ("OTTLA__CONTROLLER__SNAPSHOT_ENTRIES", pick(&random, &SNAPSHOT_ENTRIES)),
-            ("OTTLA__CONTROLLER__LOG_FILE_SIZE", pick(&random, &LOG_FILE_SIZES)),
-        ];
+        let log = log_settings(&random);
         let mut prepare = |place: usize, node: Ottla| {
             let node = network.connect_node(node)?.on_s3_at(&store.endpoint(zone_of(place)));
             let settings = HASTY.iter().chain(&log);
@@ -126,7 +123,11 @@ impl FaultyCluster {
         let nodes = cluster.nodes().count();
         let (away, started) = (vec![None; nodes], vec![Instant::now(); nodes]);
         let mut timeline = FaultTimeline::create(scratch)?;
-        timeline.note(format!("{}, delays between zones: {:?}", store.name(), network.delays()))?;
+        timeline.note(format!(
+            "{}, delays between zones: {:?}",
+            software.name(),
+            network.delays()
+        ))?;
         let merges = SeenMerges::default();
         let mut all = Self { cluster, away, started, network, store, merges, timeline };
         all.start_nodes().await?;
@@ -262,7 +263,7 @@ impl FaultyCluster {
                     let status = node.wait_for_exit().await.context("a drain")?;
                     // SIGTERM itself ends a process that has only just begun.
                     let is_clean = status.success() || status.code().is_none();
-                    let is_excused = !self.store.was_well_since(self.started[place]);
+                    let is_excused = !self.store.health().was_healthy_since(self.started[place]);
                     ensure!(is_clean || is_excused, "SIGTERM: {status}");
                 }
                 Some(_) => continue,
@@ -272,7 +273,7 @@ impl FaultyCluster {
                     }
                     let status = node.wait_for_exit().await?;
                     // A start needs the store.
-                    if self.store.was_well_since(self.started[place]) {
+                    if self.store.health().was_healthy_since(self.started[place]) {
                         bail!("node {place} ended by itself: {status}");
                     }
                     counts.clients.refused_starts += 1;
@@ -307,17 +308,21 @@ impl FaultyCluster {
                 let zone = self.network.cut_nodes(random, time);
                 if let Some(zone) = zone
                     && random.chance(0.5)
-                    && !self.store.has_fault()
+                    && self.store.fault().is_none()
                 {
                     self.store.make_unreachable(zone, time);
                 }
                 counts.cuts += 1;
                 Ok(())
             }
-            10..14 if !self.store.has_fault() => {
-                let is_away = self.store.begin_fault(random, time).await?;
-                counts.clients.outages += u64::from(is_away);
-                Ok(())
+            10..14 if self.store.fault().is_none() => {
+                let event = match random.below(8) {
+                    0..4 => StoreEvent::Faults(fault_rates(random), time),
+                    4..6 => StoreEvent::Unreachable(time),
+                    6 => StoreEvent::Kill(time),
+                    _ => StoreEvent::Freeze(time),
+                };
+                self.store.begin_fault(event, &mut counts.clients).await.map(drop)
             }
             14..22 if self.away[at].is_none() => {
                 self.node(at)?.kill().await?;

@@ -6,7 +6,6 @@ use anyhow::{Context, Result};
 use tokio::task::JoinHandle;
 
 use super::round::Logs;
-use super::round_clients::read;
 use crate::driver::{Client, Read, Write};
 use crate::topic;
 
@@ -69,7 +68,7 @@ impl Libraries {
             writing.await?.with_context(|| format!("the producer of {topic}"))?;
             let difference = reading.await?.with_context(|| format!("the group of {topic}"))?;
             anomalies.extend(difference.map(|what| format!("other-records: {topic}: {what}")));
-            let log = read(&self.bootstrap, &topic, PARTITIONS as i32).await?;
+            let log = topic::read_all(&self.bootstrap, &topic, PARTITIONS as i32).await?;
             logs.insert(topic, log);
         }
         Ok(logs)

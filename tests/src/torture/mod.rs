@@ -4,13 +4,14 @@
 //! | Module | Is |
 //! | --- | --- |
 //! | [`plan`] | the events of a round, drawn from its seed |
-//! | [`world`] | the server and its store, with their faults |
+//! | [`world`] | the server with its faults |
+//! | `store` | the S3 server with its faults, for one server and for a cluster |
 //! | [`librdkafka`], [`tail`], [`members`], [`recreated`] | clients beside those of [`crate::load`], with their histories |
 //! | `round_clients` | all of these in one round |
 //! | [`round`] | one round from its topics to its anomalies |
 //! | [`round_history`] | the history of a round: its file and its anomalies |
 //! | [`report`] | the printed counts |
-//! | [`cluster`] | rounds of a cluster, with faults of its nodes, its network (`cluster_faults`, `cluster_network`) and its store (`cluster_store`), and with the number of its merges (`merge_counts`) |
+//! | [`cluster`] | rounds of a cluster, with faults of its nodes and its network (`cluster_faults`, `cluster_network`), and with the number of its merges (`merge_counts`) |
 //! | `libraries`, `trimmed` | more clients of a cluster: Java and franz-go; topics that lose their oldest records |
 //!
 //! A seed repeats a plan, not an interleaving. A failed round therefore keeps its history and its
@@ -32,7 +33,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 pub mod cluster;
 mod cluster_faults;
 mod cluster_network;
-mod cluster_store;
 mod libraries;
 pub mod librdkafka;
 pub mod members;
@@ -43,6 +43,7 @@ pub mod report;
 pub mod round;
 mod round_clients;
 pub mod round_history;
+mod store;
 pub mod tail;
 mod trimmed;
 pub mod world;

@@ -43,6 +43,17 @@ pub enum StoreEvent {
     Freeze(Duration),
 }
 
+impl StoreEvent {
+    /// The time that it lasts.
+    pub fn time(self) -> Duration {
+        let (Self::Faults(_, time)
+        | Self::Unreachable(time)
+        | Self::Kill(time)
+        | Self::Freeze(time)) = self;
+        time
+    }
+}
+
 /// The plan of a round.
 #[derive(Clone, Debug)]
 pub struct Plan {
@@ -65,6 +76,9 @@ pub struct Plan {
     /// Bytes that pad a record of librdkafka producers, at most.
     pub padding_max: u64,
 }
+
+/// Back-off before the restart of a node that ended by itself, as an orchestrator has it.
+pub(super) const RESTART_PAUSE: Duration = Duration::from_millis(300);
 
 const CODECS: [&str; 5] = ["none", "gzip", "snappy", "lz4", "zstd"];
 const ASSIGNORS: [&str; 3] = ["range", "roundrobin", "cooperative-sticky"];
@@ -96,6 +110,16 @@ impl Plan {
             padding_max: pick(&random, &PADDINGS),
         }
     }
+}
+
+/// Draws the settings of the Raft log.
+pub(super) fn log_settings(random: &Random) -> [(&'static str, &'static str); 2] {
+    [
+        // Many snapshots in a round, some, or none.
+        ("OTTLA__CONTROLLER__SNAPSHOT_ENTRIES", pick(random, &["200", "3000", "200000"])),
+        // Filled many times in a round, or never.
+        ("OTTLA__CONTROLLER__LOG_FILE_SIZE", pick(random, &["64KiB", "64MiB"])),
+    ]
 }
 
 /// Picks one of these.

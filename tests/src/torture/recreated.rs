@@ -128,11 +128,7 @@ pub fn anomalies(
 
 /// Reads the content under the topic's name.
 pub async fn read(bootstrap: &str, name: &str) -> Result<BTreeMap<i32, PartitionContent>> {
-    let mut log = BTreeMap::new();
-    for partition in 0..PARTITIONS {
-        log.insert(partition, topic::read(bootstrap, name, partition).await?);
-    }
-    Ok(log)
+    topic::read_all(bootstrap, name, PARTITIONS).await
 }
 
 async fn create(bootstrap: &str, name: &str) -> Result<Uuid> {

@@ -10,10 +10,10 @@ use ottla_env::delay;
 use super::plan::Plan;
 use super::recreated;
 use super::report::Counts;
-use super::round_clients::{RoundClients, read};
+use super::round_clients::RoundClients;
 use super::round_history::RoundHistory;
 use super::world::World;
-use crate::topic::PartitionContent;
+use crate::topic::{self, PartitionContent};
 
 /// Time of the sweep after the last change: the age of orphans, the delay of condemned objects, and
 /// a few passes.
@@ -46,15 +46,9 @@ pub async fn run(
     let bootstrap = world.server.bootstrap();
     let clients = RoundClients::start(&bootstrap, number, plan).await?;
     let mut anomalies = world.inject_faults(plan, counts).await?;
-    let history = clients.finish(&mut anomalies).await?;
+    let history = clients.finish(counts, &mut anomalies).await?;
     // From here on, clients and faults have ended.
-    anomalies.extend(history.anomalies());
-    history.count(counts);
-
-    anomalies.extend(check_left(&bootstrap, &left, "a round later").await?);
-    for name in left.keys() {
-        recreated::delete(&bootstrap, name).await?;
-    }
+    anomalies.extend(check_and_delete(&bootstrap, &left).await?);
     anomalies.extend(check_objects(world, plan, counts).await?);
     let left = history.logs();
     anomalies.extend(check_left(&bootstrap, &left, "after the last start").await?);
@@ -64,11 +58,20 @@ pub async fn run(
     Ok(RoundResult { history, anomalies, left })
 }
 
+/// Checks the topics of the round before for the last time, and deletes them.
+pub(super) async fn check_and_delete(bootstrap: &str, left: &Logs) -> Result<Vec<String>> {
+    let anomalies = check_left(bootstrap, left, "a round later").await?;
+    for name in left.keys() {
+        recreated::delete(bootstrap, name).await?;
+    }
+    Ok(anomalies)
+}
+
 /// Checks that the content of topics is unchanged.
 pub(super) async fn check_left(bootstrap: &str, left: &Logs, when: &str) -> Result<Vec<String>> {
     let mut found = Vec::new();
     for (name, log) in left {
-        if read(bootstrap, name, log.len() as i32).await? != *log {
+        if topic::read_all(bootstrap, name, log.len() as i32).await? != *log {
             found.push(format!("other-bytes: {name} {when}"));
         }
     }

@@ -17,6 +17,7 @@ use super::librdkafka::{LibrdkafkaProducer, ProducerHistory};
 use super::members::{Members, group_of};
 use super::plan::Plan;
 use super::recreated::{self, Incarnation};
+use super::report::Counts;
 use super::round_history::{RoundHistory, TopicHistory};
 use super::tail::TailReader;
 use crate::history::ProducerKind;
@@ -24,7 +25,7 @@ use crate::history::groups::ObservedOffset;
 use crate::history::reads::Poll;
 use crate::load::{Load, LoadOptions};
 use crate::raw::{RawClient, next_broker, topic_name, version};
-use crate::topic::{self, PartitionContent};
+use crate::topic;
 
 /// Partitions of the topic that librdkafka producers write to.
 const LIBRARY_PARTITIONS: i32 = 4;
@@ -143,8 +144,12 @@ impl RoundClients {
     }
 
     /// Ends the clients after all faults, and reads all topics. Producers wait until everything is
-    /// acknowledged, readers read to the end.
-    pub(super) async fn finish(self, anomalies: &mut Vec<String>) -> Result<RoundHistory> {
+    /// acknowledged, readers read to the end. Checks and counts the history.
+    pub(super) async fn finish(
+        self,
+        counts: &mut Counts,
+        anomalies: &mut Vec<String>,
+    ) -> Result<RoundHistory> {
         self.stop.store(true, Ordering::SeqCst);
         let mut raw = TopicHistory { attempts: self.raw.stop().await?, ..TopicHistory::default() };
         let mut library = TopicHistory::default();
@@ -173,27 +178,17 @@ impl RoundClients {
         for ((name, mut topic), partitions) in
             [(self.raw_topic, raw), (self.library_topic, library)].into_iter().zip(partitions)
         {
-            topic.log = read(&self.bootstrap, &name, partitions).await?;
+            topic.log = topic::read_all(&self.bootstrap, &name, partitions).await?;
             fetch_committed_offsets(&self.bootstrap, &name, partitions, &mut topic).await?;
             topics.insert(name, topic);
         }
         let recreated_log = recreated::read(&self.bootstrap, &self.recreated_topic).await?;
         let recreated_topic = self.recreated_topic;
-        Ok(RoundHistory { topics, incarnations, recreated_topic, recreated_log })
+        let history = RoundHistory { topics, incarnations, recreated_topic, recreated_log };
+        anomalies.extend(history.anomalies());
+        history.count(counts);
+        Ok(history)
     }
-}
-
-/// Reads all partitions of a topic.
-pub(super) async fn read(
-    bootstrap: &str,
-    name: &str,
-    partitions: i32,
-) -> Result<BTreeMap<i32, PartitionContent>> {
-    let mut log = BTreeMap::new();
-    for partition in 0..partitions {
-        log.insert(partition, topic::read(bootstrap, name, partition).await?);
-    }
-    Ok(log)
 }
 
 /// Fetches the committed offsets of a topic's group from outside of it, as an operator's tool does.

@@ -8,12 +8,12 @@ use anyhow::{Context, Result, bail, ensure};
 use ottla_env::{Random, delay};
 use tokio::time::Instant;
 
-use super::plan::{Plan, ProcessEvent, StoreEvent, StoreKind, pick};
+use super::plan::{Plan, ProcessEvent, RESTART_PAUSE, StoreKind, log_settings, pick};
 use super::report::Counts;
+use super::store::{FaultyStore, StoreHealth};
 use crate::Scratch;
-use crate::fault_proxy::{FaultProxy, ProxyFaults};
 use crate::ottla::Ottla;
-use crate::versitygw::Versitygw;
+use crate::s3_server::S3Software;
 
 /// Memory for records that are not durable yet.
 const BUDGET_MIB: u64 = 64;
@@ -21,10 +21,6 @@ const BUDGET_MIB: u64 = 64;
 const CACHES_MIB: [u64; 2] = [32, 1];
 /// Objects per second that a world writes to S3, at most: as few as by default, or many.
 const PUT_RATES: [u64; 2] = [8, 100];
-/// Log entries between two snapshots: many snapshots in a round, some, or none.
-const SNAPSHOT_ENTRIES: [u64; 3] = [200, 3_000, 200_000];
-/// Length of the log's files: filled many times in a round, or never.
-const LOG_FILE_SIZES: [&str; 2] = ["64KiB", "64MiB"];
 /// Memory of the server beside these two, at most.
 const OTHER_MIB: u64 = 200;
 /// Open files and sockets of the server, at most: some for each client of a round, for the store
@@ -35,8 +31,6 @@ const DESCRIPTORS_MAX: u64 = 400;
 const READY_WITHIN: Duration = Duration::from_secs(3);
 /// Time in which repeated starts succeed, under any faults of the store.
 const READY_AT_ALL: Duration = Duration::from_secs(120);
-/// Back-off before the restart of a server that ended by itself, as an orchestrator has it.
-const RESTART_PAUSE: Duration = Duration::from_millis(300);
 /// Time of a drain. It lasts 20 s at most; the rest is for clients and checkers on the same
 /// processors.
 const DRAIN_WITHIN: Duration = Duration::from_secs(40);
@@ -52,19 +46,17 @@ pub struct World {
     pub kind: StoreKind,
     /// The server.
     pub server: Ottla,
-    s3: Option<(Versitygw, FaultProxy)>,
+    s3: Option<FaultyStore>,
     monitor: Arc<ServerMonitor>,
     log: CheckedLog,
 }
 
-/// Measurements of the process, and the state of its store.
+/// Measurements of the process.
 #[derive(Debug, Default)]
 struct ServerMonitor {
     pid: AtomicU32,
     resident_max: AtomicU64,
     descriptors_max: AtomicU64,
-    /// Begins and ends of store faults. The store has a fault while the number is odd.
-    store_changes: AtomicU64,
 }
 
 impl World {
@@ -73,26 +65,25 @@ impl World {
         let scratch = Scratch::new(name)?;
         let random = Random::seeded(seed);
         let cache_mib = pick(&random, &CACHES_MIB);
-        let snapshot_entries = pick(&random, &SNAPSHOT_ENTRIES).to_string();
         let mut server = Ottla::new(&scratch, "ottla")?
             .env("OTTLA__PRODUCE__BUDGET_BYTES", &format!("{BUDGET_MIB}MiB"))
             .env("OTTLA__CACHE__BYTES", &format!("{cache_mib}MiB"))
-            .env("OTTLA__CONTROLLER__SNAPSHOT_ENTRIES", &snapshot_entries)
-            .env("OTTLA__CONTROLLER__LOG_FILE_SIZE", pick(&random, &LOG_FILE_SIZES))
             // These times are so short that a round covers the whole sweep.
             .env("OTTLA__SWEEP__INTERVAL", "500ms")
             .env("OTTLA__SWEEP__CONDEMNED_DELAY", "3s")
             .env("OTTLA__SWEEP__ORPHAN_AGE", "3s")
             // Where most uploads fail, most objects are orphans.
             .env("OTTLA__SWEEP__SHARE_PERCENT", "100");
+        for (name, value) in log_settings(&random) {
+            server.set_env(name, value);
+        }
         let mut s3 = None;
         if kind == StoreKind::S3 {
-            let gateway = Versitygw::start_new(&scratch).await?;
-            let proxy = FaultProxy::start(gateway.address(), seed).await?;
+            let store = FaultyStore::start(&scratch, S3Software::Versitygw, &[seed]).await?;
             server = server
-                .on_s3_at(&proxy.endpoint())
+                .on_s3_at(&store.endpoint(0))
                 .env("OTTLA__PRODUCE__PUT_RATE", &pick(&random, &PUT_RATES).to_string());
-            s3 = Some((gateway, proxy));
+            s3 = Some(store);
         }
         let monitor = Arc::new(ServerMonitor::default());
         server.start().await?;
@@ -103,27 +94,18 @@ impl World {
     /// Runs the events of the plan against server and store, for the plan's time, and leaves both
     /// running without faults. Returns the anomalies.
     pub async fn inject_faults(&mut self, plan: &Plan, counts: &mut Counts) -> Result<Vec<String>> {
-        let before = self.s3.as_ref().map(|(_, proxy)| proxy.counts()).unwrap_or_default();
         let until = Instant::now() + plan.load;
         let monitoring = tokio::spawn(monitor_process(self.monitor.clone()));
-        let mut by_store = Counts::default();
         let mut complaints = Vec::new();
-        let server = ProcessFaults { server: &mut self.server, monitor: &self.monitor };
-        let process = server.process_events(plan, until, counts, &mut complaints);
-        let (process, store) = match &mut self.s3 {
-            Some((gateway, proxy)) => {
-                let monitor = &self.monitor;
-                let store = store_events(plan, until, gateway, proxy, monitor, &mut by_store);
-                tokio::join!(process, store)
-            }
-            None => (process.await, Ok(())),
-        };
+        let store = self.s3.as_ref().map_or_else(StoreHealth::new, |s3| s3.health().clone());
+        let server = ProcessFaults { server: &mut self.server, monitor: &self.monitor, store };
+        let (process, store) = tokio::join!(
+            server.process_events(plan, until, counts, &mut complaints),
+            store_events(plan, until, self.s3.as_mut()),
+        );
         monitoring.abort();
-        store?;
+        counts.add(&store?);
         process?;
-        let after = self.s3.as_ref().map(|(_, proxy)| proxy.counts()).unwrap_or_default();
-        counts.store_faults += after.faults - before.faults;
-        counts.outages += by_store.outages;
         self.collect_usage(counts, &mut complaints);
         Ok(complaints)
     }
@@ -185,6 +167,7 @@ impl CheckedLog {
 struct ProcessFaults<'a> {
     server: &'a mut Ottla,
     monitor: &'a ServerMonitor,
+    store: StoreHealth,
 }
 
 impl ProcessFaults<'_> {
@@ -195,7 +178,7 @@ impl ProcessFaults<'_> {
         counts: &mut Counts,
         complaints: &mut Vec<String>,
     ) -> Result<()> {
-        let Self { server, monitor } = self;
+        let Self { server, monitor, store } = self;
         for (pause, event) in &plan.process {
             if Instant::now() + *pause > until {
                 break;
@@ -220,9 +203,9 @@ impl ProcessFaults<'_> {
                     counts.kills += 2;
                 }
                 ProcessEvent::Restart => {
-                    let before = monitor.store_changes();
+                    let before = Instant::now();
                     let status = server.terminate(DRAIN_WITHIN).await.context("drain")?;
-                    if monitor.store_was_healthy_since(before) && !status.success() {
+                    if store.was_healthy_since(before) && !status.success() {
                         complaints.push(format!("drain: SIGTERM ended it with {status}"));
                     }
                     counts.restarts += 1;
@@ -235,7 +218,7 @@ impl ProcessFaults<'_> {
                     continue;
                 }
             }
-            start_until_ready(server, monitor, counts, complaints).await?;
+            start_until_ready(server, monitor, &store, counts, complaints).await?;
         }
         delay(until.saturating_duration_since(Instant::now())).await;
         server.process()?.check_running()
@@ -246,15 +229,16 @@ impl ProcessFaults<'_> {
 async fn start_until_ready(
     server: &mut Ottla,
     monitor: &ServerMonitor,
+    store: &StoreHealth,
     counts: &mut Counts,
     complaints: &mut Vec<String>,
 ) -> Result<()> {
     let begin = Instant::now();
     loop {
-        let before = monitor.store_changes();
+        let before = Instant::now();
         let left = READY_AT_ALL.saturating_sub(begin.elapsed());
         let started = server.start_within(left).await;
-        let healthy = monitor.store_was_healthy_since(before);
+        let healthy = store.was_healthy_since(before);
         match started {
             Ok(ready) => {
                 monitor.note_pid(server)?;
@@ -281,60 +265,29 @@ async fn start_until_ready(
     }
 }
 
-/// Runs the store's events of the plan, and leaves the store without faults.
+/// Runs the store's events of the plan, and leaves the store without faults. Returns their counts.
 async fn store_events(
     plan: &Plan,
     until: Instant,
-    gateway: &mut Versitygw,
-    proxy: &FaultProxy,
-    monitor: &ServerMonitor,
-    counts: &mut Counts,
-) -> Result<()> {
+    store: Option<&mut FaultyStore>,
+) -> Result<Counts> {
+    let mut counts = Counts::default();
+    let Some(store) = store else { return Ok(counts) };
+    let before = store.faults();
     for (pause, event) in &plan.store {
         if Instant::now() + *pause > until {
             break;
         }
         delay(*pause).await;
-        monitor.store_changes.fetch_add(1, Ordering::SeqCst);
-        match *event {
-            StoreEvent::Faults(rates, time) => {
-                proxy.set(rates);
-                delay(time).await;
-            }
-            StoreEvent::Unreachable(time) => {
-                proxy.set(ProxyFaults { unreachable: true, ..ProxyFaults::default() });
-                counts.outages += 1;
-                delay(time).await;
-            }
-            StoreEvent::Kill(time) => {
-                gateway.kill().await?;
-                counts.outages += 1;
-                delay(time).await;
-                gateway.restart().await?;
-            }
-            StoreEvent::Freeze(time) => {
-                gateway.process().signal("STOP").await?;
-                counts.outages += 1;
-                delay(time).await;
-                gateway.process().signal("CONT").await?;
-            }
-        }
-        proxy.set(ProxyFaults::default());
-        monitor.store_changes.fetch_add(1, Ordering::SeqCst);
+        let end = store.begin_fault(*event, &mut counts).await?;
+        delay(event.time()).await;
+        store.end_fault(end).await?;
     }
-    Ok(())
+    counts.store_faults = store.faults() - before;
+    Ok(counts)
 }
 
 impl ServerMonitor {
-    fn store_changes(&self) -> u64 {
-        self.store_changes.load(Ordering::SeqCst)
-    }
-
-    /// Whether the store had no fault since `before`, not even one that began and ended meanwhile.
-    fn store_was_healthy_since(&self, before: u64) -> bool {
-        before.is_multiple_of(2) && self.store_changes() == before
-    }
-
     fn note_pid(&self, server: &mut Ottla) -> Result<()> {
         self.pid.store(server.process()?.id()?, Ordering::SeqCst);
         Ok(())
