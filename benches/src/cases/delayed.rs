@@ -5,17 +5,15 @@
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
-use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use async_trait::async_trait;
-use bytes::Bytes;
 use ottla::{Node, NodeEnvironment, NodeOptions};
 use ottla_config::Sources;
-use ottla_env::delay;
-use ottla_object_io::{ListedObject, Payload, PutResult, ReadCause, Store, StoreError};
+use ottla_env::Random;
+use ottla_object_io::Store;
+use ottla_object_io::faults::{FaultStore, WriteLink};
 use ottla_tests::Scratch;
 use tokio::time::Instant;
 
@@ -55,7 +53,7 @@ async fn start(scratch: &Scratch) -> Result<Node> {
     flags.insert("data-dir", scratch.path().join("ottla").display().to_string());
     let config =
         Sources { flags: flags.into_iter().collect(), ..Sources::default() }.load()?.config;
-    let wrap_store = Box::new(|store| Arc::new(Delayed(store)) as Arc<dyn Store>);
+    let wrap_store = Box::new(delayed);
     let environment = NodeEnvironment { wrap_store, ..NodeEnvironment::default() };
     Node::start(&NodeOptions::new(&config)?, environment).await
 }
@@ -78,46 +76,8 @@ async fn measure(
 }
 
 /// A store that delays each PUT before it forwards it.
-#[derive(Debug)]
-struct Delayed(Arc<dyn Store>);
-
-#[async_trait]
-impl Store for Delayed {
-    async fn put(&self, key: &str, payload: Payload) -> Result<PutResult, StoreError> {
-        delay(ADDED).await;
-        self.0.put(key, payload).await
-    }
-
-    async fn put_if_absent(&self, key: &str, body: Bytes) -> Result<bool, StoreError> {
-        self.0.put_if_absent(key, body).await
-    }
-
-    async fn get_range(
-        &self,
-        key: &str,
-        range: Range<u64>,
-        cause: ReadCause,
-    ) -> Result<Bytes, StoreError> {
-        self.0.get_range(key, range, cause).await
-    }
-
-    async fn get(&self, key: &str) -> Result<Bytes, StoreError> {
-        self.0.get(key).await
-    }
-
-    async fn list(&self, prefix: &str) -> Result<Vec<ListedObject>, StoreError> {
-        self.0.list(prefix).await
-    }
-
-    async fn delete(&self, key: &str) -> Result<(), StoreError> {
-        self.0.delete(key).await
-    }
-
-    async fn prepare(&self, folders: &[String]) -> Result<(), StoreError> {
-        self.0.prepare(folders).await
-    }
-
-    fn charges_for_requests(&self) -> bool {
-        self.0.charges_for_requests()
-    }
+fn delayed(inner: Arc<dyn Store>) -> Arc<dyn Store> {
+    let store = FaultStore::new(inner, Random::seeded(1));
+    store.set_write_link(WriteLink { delay: ADDED, ..WriteLink::default() });
+    store
 }

@@ -1,6 +1,6 @@
 //! The store with faults.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::fmt;
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -12,15 +12,21 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
 use super::capacity::Capacity;
-use super::{FaultRates, ReadFault, WriteFault};
+use super::{FaultRates, ReadFault, WriteFault, WriteLink};
 use crate::limits::WRITE_TIMEOUT;
-use crate::{ListedObject, Payload, PutResult, ReadCause, Store, StoreError};
+use crate::store::delete_each;
+use crate::{DeleteResults, ListedObject, Payload, PutResult, ReadCause, Store, StoreError};
+
+/// The keys of one request to a store with bulk deletes, as in S3.
+const BULK_DELETE_KEYS: usize = 1_000;
 
 /// A store that adds faults to another one. See the module.
 pub struct FaultStore {
     inner: Arc<dyn Store>,
     random: Random,
     charges: bool,
+    /// Each write on the link holds a clone.
+    running_writes: Arc<()>,
     state: Mutex<FaultState>,
 }
 
@@ -31,6 +37,9 @@ struct FaultState {
     reads: VecDeque<ReadFault>,
     outage: bool,
     capacity: Option<Capacity>,
+    link: WriteLink,
+    undeletable: BTreeSet<String>,
+    bulk_delete_error: Option<StoreError>,
     late: JoinSet<()>,
     requested_puts: Vec<String>,
     requested_reads: Vec<(String, Range<u64>)>,
@@ -62,13 +71,20 @@ impl FaultStore {
             charges: inner.charges_for_requests(),
             inner,
             random,
+            running_writes: Arc::default(),
             state: Mutex::default(),
         })
     }
 
     /// As [`FaultStore::new`], for a store whose requests cost money.
     pub fn charging(inner: Arc<dyn Store>, random: Random) -> Arc<Self> {
-        Arc::new(Self { inner, random, charges: true, state: Mutex::default() })
+        Arc::new(Self {
+            inner,
+            random,
+            charges: true,
+            running_writes: Arc::default(),
+            state: Mutex::default(),
+        })
     }
 
     /// Sets the rates of drawn faults.
@@ -94,6 +110,26 @@ impl FaultStore {
     /// Sets the number of writes per second; further ones are refused. `None`: no limit.
     pub fn set_write_capacity(&self, per_second: Option<u32>) {
         self.state().capacity = per_second.map(|rate| Capacity::new(rate, Instant::now()));
+    }
+
+    /// Sets the link over which objects are written.
+    pub fn set_write_link(&self, link: WriteLink) {
+        self.state().link = link;
+    }
+
+    /// Denies every delete of this key, until [`FaultStore::allow_deletes`].
+    pub fn deny_delete(&self, key: String) {
+        self.state().undeletable.insert(key);
+    }
+
+    /// Allows the deletes that were denied.
+    pub fn allow_deletes(&self) {
+        self.state().undeletable.clear();
+    }
+
+    /// Offers requests that delete many objects, and fails each of them with this error.
+    pub fn fail_bulk_deletes(&self, error: StoreError) {
+        self.state().bulk_delete_error = Some(error);
     }
 
     /// Waits until all late writes have arrived.
@@ -228,7 +264,10 @@ impl Store for FaultStore {
     async fn put(&self, key: &str, payload: Payload) -> Result<PutResult, StoreError> {
         let fault = self.next_write(key);
         self.enter(key).await?;
+        let link = self.state().link;
+        link.transfer(payload.length, &self.running_writes).await;
         match fault {
+            None if link.discards => Ok(PutResult { bytes: payload.length }),
             None => self.inner.put(key, payload).await,
             Some(WriteFault::Refused) => Err(refused(key)),
             Some(WriteFault::FailedBefore) => Err(unknown(key)),
@@ -295,7 +334,22 @@ impl Store for FaultStore {
 
     async fn delete(&self, key: &str) -> Result<(), StoreError> {
         self.enter(key).await?;
+        if self.state().undeletable.contains(key) {
+            return Err(denied(key));
+        }
         self.inner.delete(key).await
+    }
+
+    fn deletes_at_once(&self) -> usize {
+        if self.state().bulk_delete_error.is_some() { BULK_DELETE_KEYS } else { 1 }
+    }
+
+    async fn delete_many(&self, keys: &[String]) -> Result<DeleteResults, StoreError> {
+        let error = self.state().bulk_delete_error.clone();
+        match error {
+            Some(error) => Err(error),
+            None => Ok(delete_each(self, keys).await),
+        }
     }
 
     async fn prepare(&self, folders: &[String]) -> Result<(), StoreError> {

@@ -1,57 +1,7 @@
 //! Stores that are compatible otherwise, and cannot delete many objects with one request.
 
-use std::ops::Range;
-
-use async_trait::async_trait;
-
 use super::*;
-use crate::{DeleteResults, ListedObject, PutResult, StoreError};
-
-/// A store in memory that answers such requests with this error.
-#[derive(Debug)]
-struct WithoutBulkDeletes {
-    inner: Arc<dyn Store>,
-    error: StoreError,
-}
-
-#[async_trait]
-impl Store for WithoutBulkDeletes {
-    async fn put(&self, key: &str, payload: Payload) -> Result<PutResult, StoreError> {
-        self.inner.put(key, payload).await
-    }
-    async fn put_if_absent(&self, key: &str, body: Bytes) -> Result<bool, StoreError> {
-        self.inner.put_if_absent(key, body).await
-    }
-    async fn get_range(
-        &self,
-        key: &str,
-        range: Range<u64>,
-        cause: ReadCause,
-    ) -> Result<Bytes, StoreError> {
-        self.inner.get_range(key, range, cause).await
-    }
-    async fn get(&self, key: &str) -> Result<Bytes, StoreError> {
-        self.inner.get(key).await
-    }
-    async fn list(&self, prefix: &str) -> Result<Vec<ListedObject>, StoreError> {
-        self.inner.list(prefix).await
-    }
-    async fn delete(&self, key: &str) -> Result<(), StoreError> {
-        self.inner.delete(key).await
-    }
-    fn deletes_at_once(&self) -> usize {
-        1_000
-    }
-    async fn delete_many(&self, _: &[String]) -> Result<DeleteResults, StoreError> {
-        Err(self.error.clone())
-    }
-    async fn prepare(&self, folders: &[String]) -> Result<(), StoreError> {
-        self.inner.prepare(folders).await
-    }
-    fn charges_for_requests(&self) -> bool {
-        true
-    }
-}
+use crate::StoreError;
 
 /// How many of three objects are left after a request that deletes them, and whether that failed.
 async fn left_after(error: StoreError) -> (usize, bool) {
@@ -60,7 +10,8 @@ async fn left_after(error: StoreError) -> (usize, bool) {
     for key in &keys {
         inner.put(key, Payload::default()).await.unwrap();
     }
-    let store = Arc::new(WithoutBulkDeletes { inner: Arc::clone(&inner), error });
+    let store = FaultStore::charging(Arc::clone(&inner), Random::seeded(1));
+    store.fail_bulk_deletes(error);
     let store = reliable(store, &StoreOptions::default(), Random::seeded(2), Metrics::new());
     let failed = store.delete_many(&keys).await.is_err();
     (inner.list("a").await.unwrap().len(), failed)

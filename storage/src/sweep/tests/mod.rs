@@ -1,6 +1,6 @@
 //! Passes over a memory store with faults and a simple control plane.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use ottla_control_api::{
     BucketHour, CallError, CondemnedObject, CondemnedPage, JobLeases, KnownObject, ObjectStanding,
     OpError, SweepControl, SweepMark,
 };
-use ottla_env::{Clock, StoppableTask};
+use ottla_env::{Clock, Random, StoppableTask};
 use ottla_format::command::{
     AcquireLease, Fenced, ForgetObjects, LeaseRefusal, PartitionTrim, ReleaseLease,
 };
@@ -18,7 +18,8 @@ use ottla_model::{
     AppliedIndex, BrokerAuthor, BrokerEpoch, BrokerId, ClusterId, JobId, LeaseEpoch, ObjectId,
     ObjectName, ObjectOrigin, Offset, PartitionId, PartitionIndex, TopicId,
 };
-use ottla_object_io::{Payload, PutResult, ReadCause, Store, StoreError, keys, read_heights};
+use ottla_object_io::faults::FaultStore;
+use ottla_object_io::{Payload, Store as _, keys, read_heights};
 use ottla_telemetry::Metrics;
 use ottla_test_kit::values::{merged_name, object_name};
 use tokio::sync::watch;
@@ -168,56 +169,13 @@ impl JobLeases for FakeControl {
     }
 }
 
-/// A memory store of which some keys cannot be deleted.
-#[derive(Debug)]
-struct UndeletableStore {
-    inner: Arc<dyn Store>,
-    keys: Mutex<BTreeSet<String>>,
-}
-
-#[async_trait]
-impl Store for UndeletableStore {
-    async fn put(&self, key: &str, payload: Payload) -> Result<PutResult, StoreError> {
-        self.inner.put(key, payload).await
-    }
-    async fn put_if_absent(&self, key: &str, body: Bytes) -> Result<bool, StoreError> {
-        self.inner.put_if_absent(key, body).await
-    }
-    async fn get_range(
-        &self,
-        key: &str,
-        range: std::ops::Range<u64>,
-        cause: ReadCause,
-    ) -> Result<Bytes, StoreError> {
-        self.inner.get_range(key, range, cause).await
-    }
-    async fn get(&self, key: &str) -> Result<Bytes, StoreError> {
-        self.inner.get(key).await
-    }
-    async fn list(&self, prefix: &str) -> Result<Vec<ottla_object_io::ListedObject>, StoreError> {
-        self.inner.list(prefix).await
-    }
-    async fn delete(&self, key: &str) -> Result<(), StoreError> {
-        if self.keys.lock().unwrap().contains(key) {
-            return Err(StoreError::Denied { key: key.to_owned(), reason: "test".to_owned() });
-        }
-        self.inner.delete(key).await
-    }
-    async fn prepare(&self, folders: &[String]) -> Result<(), StoreError> {
-        self.inner.prepare(folders).await
-    }
-    fn charges_for_requests(&self) -> bool {
-        false
-    }
-}
-
 fn author(broker: i32) -> BrokerAuthor {
     BrokerAuthor { broker: BrokerId(broker), epoch: BrokerEpoch(1) }
 }
 
 struct World {
     control: Arc<FakeControl>,
-    store: Arc<UndeletableStore>,
+    store: Arc<FaultStore>,
     metrics: Arc<Metrics>,
     options: SweepOptions,
     clock: Clock,
@@ -226,10 +184,9 @@ struct World {
 impl World {
     fn new() -> Self {
         let metrics = Metrics::new();
-        let inner = ottla_object_io::memory();
         Self {
             control: Arc::default(),
-            store: Arc::new(UndeletableStore { inner, keys: Mutex::default() }),
+            store: FaultStore::new(ottla_object_io::memory(), Random::seeded(1)),
             metrics,
             options: SweepOptions { orphan_age: Duration::ZERO, ..SweepOptions::default() },
             clock: Clock::system(),
@@ -275,11 +232,11 @@ impl World {
     }
 
     fn prevent_delete(&self, seq: u64) {
-        self.store.keys.lock().unwrap().insert(keys::object(CLUSTER, &object_name(seq)));
+        self.store.deny_delete(keys::object(CLUSTER, &object_name(seq)));
     }
 
     fn allow_deletes(&self) {
-        self.store.keys.lock().unwrap().clear();
+        self.store.allow_deletes();
     }
 
     /// The sequences of the WAL objects in the store, and the jobs of the merged ones.

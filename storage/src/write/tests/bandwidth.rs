@@ -1,72 +1,18 @@
 //! A store that takes everything, but slowly: all writes share a narrow link.
 
-use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use ottla_model::ObjectName;
-use ottla_object_io::{ListedObject, Payload, PutResult, ReadCause, Store, StoreError, memory};
+use ottla_object_io::faults::WriteLink;
 use tokio::time::{Instant, timeout_at};
 
-use super::world::{World, all_stored, ms};
+use super::world::{World, all_stored};
 use crate::write::testing::{batch_bytes, partition, unopened};
 use crate::write::{AppendBatch, WrittenObjects};
-
-/// Writes progress in steps of this length.
-const STEP: Duration = ms(20);
-
-/// A store whose writes share a link. It forgets what was written.
-#[derive(Debug)]
-struct NarrowStore {
-    bytes_per_second: f64,
-    /// Each running write holds a clone, also one that is cancelled later.
-    running: Arc<()>,
-    inner: Arc<dyn Store>,
-}
-
-#[async_trait]
-impl Store for NarrowStore {
-    async fn put(&self, _: &str, payload: Payload) -> Result<PutResult, StoreError> {
-        let running = self.running.clone();
-        let mut left = payload.length as f64;
-        while left > 0.0 {
-            ottla_env::delay(STEP).await;
-            let writes = Arc::strong_count(&running) - 1;
-            left -= self.bytes_per_second * STEP.as_secs_f64() / writes as f64;
-        }
-        Ok(PutResult { bytes: payload.length })
-    }
-    async fn put_if_absent(&self, key: &str, body: Bytes) -> Result<bool, StoreError> {
-        self.inner.put_if_absent(key, body).await
-    }
-    async fn get_range(
-        &self,
-        key: &str,
-        range: Range<u64>,
-        cause: ReadCause,
-    ) -> Result<Bytes, StoreError> {
-        self.inner.get_range(key, range, cause).await
-    }
-    async fn get(&self, key: &str) -> Result<Bytes, StoreError> {
-        self.inner.get(key).await
-    }
-    async fn list(&self, prefix: &str) -> Result<Vec<ListedObject>, StoreError> {
-        self.inner.list(prefix).await
-    }
-    async fn delete(&self, key: &str) -> Result<(), StoreError> {
-        self.inner.delete(key).await
-    }
-    async fn prepare(&self, folders: &[String]) -> Result<(), StoreError> {
-        self.inner.prepare(folders).await
-    }
-    fn charges_for_requests(&self) -> bool {
-        false
-    }
-}
 
 /// A cache that keeps nothing: the test writes hundreds of megabytes.
 #[derive(Debug)]
@@ -102,12 +48,13 @@ async fn a_store_with_little_bandwidth_is_used_for_most_of_what_it_takes() {
     // With 4 MB/s, three quarters of the batches cannot be stored before their clients give up.
     for (bytes_per_second, share_min) in [(12e6, 0.6), (4e6, 0.3)] {
         let mut world = World::on_free_store(|_| {});
-        let (running, inner) = (Arc::default(), memory());
-        let store = Arc::new(NarrowStore { bytes_per_second, running, inner });
-        world.replace_writer(|parts| {
-            parts.store = store;
-            parts.written = Arc::new(NoCache);
-        });
+        let link = WriteLink {
+            bytes_per_second: Some(bytes_per_second),
+            discards: true,
+            ..WriteLink::default()
+        };
+        world.store.set_write_link(link);
+        world.replace_writer(|parts| parts.written = Arc::new(NoCache));
         let stored = stored_bytes(&world, TIME).await as f64;
         let share = stored / (bytes_per_second * TIME.as_secs_f64());
         assert!(share >= share_min, "{share:.2} of {bytes_per_second} B/s");
