@@ -299,13 +299,12 @@ install_kcat() {
   "$tools/bin/kcat" -V
 }
 
-# Debian 13 has a package of its own for it.
+# Debian 13 has a package of its own for it. conda-forge's prometheus lacks it.
 install_promtool() {
   local to=$tools/promtool package=prometheus
   if apt-cache show promtool 2>/dev/null | grep '^Package: promtool'; then package=promtool; fi
   link_from_path promtool ||
     { from_debian "$to" $package && link promtool "$to/usr/bin/promtool"; } ||
-    { from_conda "$to" prometheus && link promtool "$to/bin/promtool"; } ||
     give_up "promtool is not on the PATH, and neither apt nor micromamba provides it" "install promtool (part of Prometheus)"
   "$tools/bin/promtool" --version
 }
