@@ -4,18 +4,12 @@
 //! command line, logs, signals and exit codes. Tests and simulations start nodes in their own
 //! process, with an [`NodeEnvironment`] that injects failures.
 
-mod admin;
-mod cluster_report;
-mod restore;
-mod server;
-
-pub use admin::COMMAND_HEADER;
-pub use cluster_report::{BrokerReport, ClusterReport, ControllerReport};
-pub use restore::{
-    BackupReport, CopyProgress, OldCluster, OldState, Recommitted, RestoreReport,
-    RestoredDirectory, back_up, parse_time, restore, utc,
-};
-pub use server::{
+pub use ottla_http::{BrokerReport, COMMAND_HEADER, ClusterReport, ControllerReport};
+pub use ottla_node::{
     ClusterOptions, DRAIN_MAX, Node, NodeEnd, NodeEnvironment, NodeOptions, StaleCopyCheck,
-    WriteSettings, object_store,
+    WriteSettings, object_store, parse_time, utc,
+};
+pub use ottla_operations::{
+    BackupReport, CopyProgress, OldCluster, OldState, Recommitted, RestoreReport,
+    RestoredDirectory, back_up, restore,
 };

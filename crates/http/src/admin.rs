@@ -30,7 +30,7 @@ use tokio::task::{AbortHandle, JoinHandle, JoinSet};
 use tokio::time::timeout;
 
 use crate::cluster_report::{BrokerOrder, ClusterReporter};
-use crate::server::limits::{ADMIN_ACCEPT_PAUSE, ADMIN_CONNECTION_TIME_MAX, ADMIN_CONNECTIONS_MAX};
+use crate::limits::{ADMIN_ACCEPT_PAUSE, ADMIN_CONNECTION_TIME_MAX, ADMIN_CONNECTIONS_MAX};
 
 /// The phase of a node, as `/readyz` shows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

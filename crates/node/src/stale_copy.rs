@@ -33,7 +33,7 @@ use ottla_format::command::{CommandBody, CommandReply};
 use ottla_model::{AppliedIndex, ClusterId};
 use ottla_object_io::{Store, read_heights, write_height};
 
-use super::limits::{HEIGHT_ATTEMPTS_MAX, HEIGHT_PAUSE_FIRST};
+use crate::limits::{HEIGHT_ATTEMPTS_MAX, HEIGHT_PAUSE_FIRST};
 
 /// The comparison of a controller's log with the cluster's bucket.
 #[derive(Debug)]

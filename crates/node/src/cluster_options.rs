@@ -9,7 +9,7 @@ use ottla_format::limits::HOST_BYTES_MAX;
 use ottla_model::{BrokerId, HostPort};
 use ottla_object_io::StoreUrl;
 
-use super::options::advertise;
+use crate::advertised_address::advertise;
 
 /// The address for other nodes when no setting has one.
 const LISTEN_DEFAULT: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 9093);
@@ -157,7 +157,7 @@ mod tests {
     use ottla_config::Sources;
 
     use super::*;
-    use crate::server::NodeOptions;
+    use crate::options::NodeOptions;
 
     const LIST: &str = "1@10.0.0.1:9093,2@10.0.0.2:9093,3@10.0.0.3:9093";
 

@@ -10,14 +10,14 @@ use ottla_broker::{BrokerOptions, ConsumerGroupOptions, EdgeOptions};
 use ottla_config::Config;
 use ottla_control_plane::limits::ARCHIVE_TAIL_PIECES_MAX;
 use ottla_format::limits::AZ_BYTES_MAX;
-use ottla_model::{AppliedIndex, Az, HostPort};
+use ottla_model::{AppliedIndex, Az};
 use ottla_object_io::{S3Credentials, S3Options, Store, StoreOptions, StoreUrl};
 use ottla_storage::merge::MergeOptions;
 use ottla_storage::sweep::SweepOptions;
 use ottla_storage::write::WriteOptions;
 
-use super::cluster_options::ClusterOptions;
-use super::listener_options::listeners;
+use crate::cluster_options::ClusterOptions;
+use crate::listener_options::listeners;
 
 /// The directory of objects in the data directory, when no store is named.
 const OBJECTS: &str = "objects";
@@ -78,7 +78,7 @@ impl WriteSettings {
 }
 
 impl NodeOptions {
-    /// The log entry up to which a loss is accepted; see [`super::StaleCopyCheck`].
+    /// The log entry up to which a loss is accepted; see [`crate::StaleCopyCheck`].
     pub fn accept_loss_up_to(&self) -> Option<AppliedIndex> {
         self.controller.accept_loss_up_to.map(AppliedIndex)
     }
@@ -238,27 +238,10 @@ fn group_options(config: &Config) -> Result<GroupOptions> {
     })
 }
 
-/// The address that others connect to. A wildcard is refused: others would connect to themselves.
-pub(super) fn advertise(
-    section: &str,
-    others: &str,
-    listen: SocketAddr,
-    advertise: Option<&HostPort>,
-) -> Result<HostPort> {
-    if let Some(advertise) = advertise {
-        return Ok(advertise.clone());
-    }
-    ensure!(
-        !listen.ip().is_unspecified(),
-        "{section}.listen is {listen}, a wildcard that {others} cannot connect to: set \
-         {section}.advertise (--{section}-advertise HOST:PORT) to the address they reach this node by"
-    );
-    Ok(HostPort::new(listen.ip().to_string(), listen.port()))
-}
-
 #[cfg(test)]
 mod tests {
     use ottla_config::Sources;
+    use ottla_model::HostPort;
 
     use super::*;
 

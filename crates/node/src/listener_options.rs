@@ -8,7 +8,7 @@ use ottla_config::Kafka;
 use ottla_format::limits::{ENDPOINTS_BYTES_MAX, HOST_BYTES_MAX};
 use ottla_model::HostPort;
 
-use super::options::advertise;
+use crate::advertised_address::advertise;
 
 /// The listeners, that of `kafka.listen` first.
 pub(super) fn listeners(kafka: &Kafka) -> Result<Vec<ListenerOptions>> {

@@ -9,6 +9,7 @@ use ottla_control_api::remote::{
 };
 use ottla_env::net::Bound;
 use ottla_env::{Random, VitalTasks};
+use ottla_http::ClusterReporter;
 use ottla_model::{Az, ClusterId, HostPort};
 use ottla_rpc::{LocalNode, Peers, RpcServer, Services};
 use ottla_storage::zone::ZoneMember;
@@ -16,8 +17,7 @@ use ottla_telemetry::Metrics;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
-use super::cluster_options::ClusterOptions;
-use crate::cluster_report::ClusterReporter;
+use crate::cluster_options::ClusterOptions;
 
 /// The listener for other nodes, and the calls to them.
 #[derive(Debug)]

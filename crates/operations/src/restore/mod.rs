@@ -25,8 +25,6 @@ mod new_cluster;
 mod recommit;
 #[cfg(test)]
 mod tests;
-mod time_text;
-mod unfinished;
 mod waiting_objects;
 
 use std::path::PathBuf;
@@ -49,8 +47,6 @@ pub use needed_objects::CopyProgress;
 pub use new_cluster::{OldCluster, OldState};
 pub use recommit::Recommitted;
 use recommit::recommit;
-pub use time_text::{parse_time, utc};
-pub(crate) use unfinished::UnfinishedCopy;
 
 /// Pieces that a cluster can write to its archive while a restore wants to end it.
 const LATE_PIECES_MAX: usize = 100;

@@ -12,6 +12,7 @@ use ottla_control_api::remote::ControlPlaneService;
 use ottla_control_plane::controller::Controller;
 use ottla_env::disk::{Disk, LocalDisk};
 use ottla_env::{StoppableTask, net};
+use ottla_http::{Admin, Phase};
 use ottla_model::{BrokerProfile, ClusterId};
 use ottla_object_io::Store;
 use ottla_storage::cache::Cache;
@@ -19,17 +20,16 @@ use ottla_storage::merge::{MergeParts, start_merging};
 use ottla_storage::sweep::{SweepParts, start_sweeping};
 use ottla_telemetry::Metrics;
 
-use super::bucket;
-use super::controller::{
+use crate::bucket;
+use crate::controller::{
     StartedController, archive_options, start_controller, until_files_unlocked,
 };
-use super::environment::{NodeEnvironment, Wrapper};
-use super::find_cluster::find_cluster;
-use super::node_rpc::NodeRpc;
-use super::options::NodeOptions;
-use super::stale_copy::StaleCopyCheck;
-use super::start_context::StartContext;
-use crate::admin::{Admin, Phase};
+use crate::environment::{NodeEnvironment, Wrapper};
+use crate::find_cluster::find_cluster;
+use crate::node_rpc::NodeRpc;
+use crate::options::NodeOptions;
+use crate::stale_copy::StaleCopyCheck;
+use crate::start_context::StartContext;
 
 /// A running node. Dropping its runtime has the effect of a crash.
 pub struct Node {

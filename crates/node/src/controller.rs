@@ -15,12 +15,12 @@ use ottla_format::feature_level::FeatureLevel;
 use ottla_object_io::{Store, StoreUrl};
 use tokio::time::{Instant, timeout};
 
-use super::environment::Wrapper;
-use super::limits::LEADER_WAIT_MAX;
-use super::node_rpc::NodeRpc;
-use super::options::NodeOptions;
-use super::stale_copy::StaleCopyCheck;
-use super::start_context::StartContext;
+use crate::environment::Wrapper;
+use crate::limits::LEADER_WAIT_MAX;
+use crate::node_rpc::NodeRpc;
+use crate::options::NodeOptions;
+use crate::stale_copy::StaleCopyCheck;
+use crate::start_context::StartContext;
 
 /// A controller that has what the others have, and the store that it was compared with.
 pub struct StartedController {

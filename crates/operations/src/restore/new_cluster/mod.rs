@@ -26,13 +26,12 @@ use ottla_control_plane::archive::{
 use ottla_control_plane::state::State;
 use ottla_env::Random;
 use ottla_model::{ClusterId, TimestampMs};
+use ottla_node::{UnfinishedCopy, utc};
 use ottla_object_io::{ObjectCopier, Store, StoreAt, StoreOptions, bucket_owner, claim_bucket};
 
 use super::needed_objects::{
     CopyProgress, NeededObject, copy_objects, find_objects, needed_objects, records_in,
 };
-use super::time_text::utc;
-use super::unfinished::UnfinishedCopy;
 
 /// Missing records that an error names.
 const NAMED_MAX: usize = 20;

@@ -7,8 +7,8 @@ use ottla_env::{Clock, Random, spawn_blocking};
 use ottla_object_io::Store;
 use ottla_telemetry::Metrics;
 
-use super::environment::{ControllerObserver, Wrapper};
-use super::options::NodeOptions;
+use crate::environment::{ControllerObserver, Wrapper};
+use crate::options::NodeOptions;
 
 /// See the module.
 pub struct StartContext<'a> {

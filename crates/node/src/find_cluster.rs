@@ -10,7 +10,7 @@ use ottla_model::{BrokerId, ClusterId, HostPort};
 use ottla_rpc::Peers;
 use tokio::time::Instant;
 
-use super::limits::{FIND_CLUSTER_PAUSE, FIND_CLUSTER_REPORTED, IDENTIFY_DEADLINE};
+use crate::limits::{FIND_CLUSTER_PAUSE, FIND_CLUSTER_REPORTED, IDENTIFY_DEADLINE};
 
 /// Waits until one of the controllers belongs to a cluster, and returns it.
 pub async fn find_cluster(peers: &Peers, controllers: &[(BrokerId, HostPort)]) -> ClusterId {

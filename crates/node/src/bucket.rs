@@ -6,7 +6,8 @@ use ottla_env::Random;
 use ottla_model::ClusterId;
 use ottla_object_io::{Store, StoreErrorKind, claim_bucket, keys};
 
-use crate::restore::{UnfinishedCopy, utc};
+use crate::time_text::utc;
+use crate::unfinished_copy::UnfinishedCopy;
 
 /// Claims the store for the cluster, or checks that it is the cluster's.
 ///

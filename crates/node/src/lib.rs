@@ -1,4 +1,8 @@
-//! The start and the stop of a node's parts.
+//! A node: all parts of a server, built from settings.
+//!
+//! [`Node::start`] starts the parts in order, and [`Node::stop`] stops them. The binary adds
+//! command line, logs, signals and exit codes. Tests and simulations start nodes in their own
+//! process, with a [`NodeEnvironment`] that injects failures.
 //!
 //! # Order
 //!
@@ -22,18 +26,21 @@
 //! A part ends by itself when the node is fenced or has a defect. The node does not restart the
 //! part: [`Node::ended`] reports it, and the process ends. A restart is safe at any moment.
 
+mod advertised_address;
 mod bucket;
 mod cluster_options;
 mod controller;
 mod environment;
 mod find_cluster;
-pub(crate) mod limits;
+mod limits;
 mod listener_options;
 mod node;
 mod node_rpc;
 mod options;
 mod stale_copy;
 mod start_context;
+mod time_text;
+mod unfinished_copy;
 
 pub use cluster_options::ClusterOptions;
 pub use environment::NodeEnvironment;
@@ -41,3 +48,5 @@ pub use limits::DRAIN_MAX;
 pub use node::{Node, NodeEnd};
 pub use options::{NodeOptions, WriteSettings, object_store};
 pub use stale_copy::StaleCopyCheck;
+pub use time_text::{parse_time, utc};
+pub use unfinished_copy::UnfinishedCopy;

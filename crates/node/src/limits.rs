@@ -1,8 +1,9 @@
-//! The bounds of a node's start, its stop and its admin listener.
+//! The bounds of a node's start and stop.
 
 use std::time::Duration;
 
 use ottla_broker::limits::FILES_KEPT;
+use ottla_http::limits::ADMIN_CONNECTIONS_MAX;
 
 /// The time that a listed controller has to say which cluster it belongs to.
 pub const IDENTIFY_DEADLINE: Duration = Duration::from_secs(2);
@@ -27,17 +28,6 @@ pub const HEIGHT_PAUSE_FIRST: Duration = Duration::from_millis(100);
 /// A drain that takes longer has failed. Clients with undecided batches then see a closed
 /// connection, and the next start decides them. Container platforms kill a process after 30 s.
 pub const DRAIN_MAX: Duration = Duration::from_secs(20);
-
-/// Concurrent connections to the admin listener. A scraper and a few probes need one each. Beyond
-/// the limit the oldest connection is closed, so idle connections keep no probe out.
-pub const ADMIN_CONNECTIONS_MAX: usize = 64;
-
-/// The life of a connection to the admin listener, which carries one request. The default timeout
-/// of a Prometheus scrape is 10 s.
-pub const ADMIN_CONNECTION_TIME_MAX: Duration = Duration::from_secs(10);
-
-/// The pause after a failed accept on the admin listener.
-pub const ADMIN_ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 /// Open files of the process itself: standard streams, listeners, the runtime's, the signals', and
 /// files that metrics read.

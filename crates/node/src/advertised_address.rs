@@ -1,0 +1,24 @@
+//! The address that a listener advertises.
+
+use std::net::SocketAddr;
+
+use anyhow::{Result, ensure};
+use ottla_model::HostPort;
+
+/// The address that others connect to. A wildcard is refused: others would connect to themselves.
+pub fn advertise(
+    section: &str,
+    others: &str,
+    listen: SocketAddr,
+    advertise: Option<&HostPort>,
+) -> Result<HostPort> {
+    if let Some(advertise) = advertise {
+        return Ok(advertise.clone());
+    }
+    ensure!(
+        !listen.ip().is_unspecified(),
+        "{section}.listen is {listen}, a wildcard that {others} cannot connect to: set \
+         {section}.advertise (--{section}-advertise HOST:PORT) to the address they reach this node by"
+    );
+    Ok(HostPort::new(listen.ip().to_string(), listen.port()))
+}
