@@ -5,8 +5,7 @@ use std::process::ExitCode;
 
 use ottla_config::ConfigErrors;
 use ottla_object_io::{StoreError, StoreErrorKind};
-
-use crate::output;
+use ottla_telemetry::logs;
 
 /// All exit codes, for people.
 pub const EXIT_CODES: &str = "0 done, 1 failed, 2 wrong usage, 3 partly done, 4 not found, 5 access denied, 6 timed out, 10 unhealthy";
@@ -50,7 +49,7 @@ impl Failure {
     /// Writes the errors to standard error and returns the exit code.
     pub fn report(self) -> ExitCode {
         for line in self.text.lines() {
-            output::print_error(&format!("ottla: {line}"));
+            logs::write_last_line(&format!("ottla: {line}"));
         }
         ExitCode::from(self.code)
     }

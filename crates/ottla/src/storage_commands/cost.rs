@@ -13,10 +13,10 @@ use serde::Serialize;
 
 use super::access::ClusterAccess;
 use super::objects::with_access;
-use crate::cli::SettingArgs;
+use crate::cli::args::SettingArgs;
+use crate::client::address::address;
+use crate::client::admin::NodeClient;
 use crate::exit::Failure;
-use crate::node_address::address;
-use crate::node_client::NodeClient;
 use crate::output::{OutputFormat, human_bytes, print, print_json, print_rows};
 
 const MONTH_SECONDS: f64 = 30.0 * 86_400.0;

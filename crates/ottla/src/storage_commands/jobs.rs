@@ -13,9 +13,43 @@ use super::access::ClusterAccess;
 use super::foreign::{ForeignAction, sweep_foreign};
 use super::job_runs::{merge_all, set_paused, sweep_all};
 use super::objects::{StorageArgs, with_access};
-use crate::cli::SettingArgs;
+use crate::cli::args::SettingArgs;
+use crate::cli::examples::Examples;
 use crate::exit::{Failure, PARTLY_DONE};
 use crate::output::{OutputFormat, confirm, human_bytes, print, print_json, print_rows, table};
+
+/// The examples in the help of `ottla merge`.
+pub const MERGE_EXAMPLES: &[Examples] = &[
+    (
+        "ottla merge",
+        &["ottla merge status --config ottla.toml", "ottla merge pause --config ottla.toml"],
+    ),
+    ("ottla merge status", &["ottla merge status --config ottla.toml"]),
+    ("ottla merge plan", &["ottla merge plan --config ottla.toml"]),
+    ("ottla merge pause", &["ottla merge pause --config ottla.toml"]),
+    ("ottla merge resume", &["ottla merge resume --config ottla.toml"]),
+    ("ottla merge run", &["ottla merge run --config ottla.toml"]),
+];
+
+/// The examples in the help of `ottla sweep`.
+pub const SWEEP_EXAMPLES: &[Examples] = &[
+    (
+        "ottla sweep",
+        &["ottla sweep status --config ottla.toml", "ottla sweep pause --config ottla.toml"],
+    ),
+    ("ottla sweep status", &["ottla sweep status --config ottla.toml"]),
+    ("ottla sweep plan", &["ottla sweep plan --config ottla.toml"]),
+    ("ottla sweep pause", &["ottla sweep pause --config ottla.toml"]),
+    ("ottla sweep resume", &["ottla sweep resume --config ottla.toml"]),
+    (
+        "ottla sweep run",
+        &[
+            "ottla sweep run --config ottla.toml",
+            "ottla sweep run --force --config ottla.toml",
+            "ottla sweep run --foreign --dry-run --config ottla.toml",
+        ],
+    ),
+];
 
 /// The commands about the merge.
 #[derive(Debug, Subcommand)]

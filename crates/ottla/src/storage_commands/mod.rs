@@ -19,22 +19,8 @@ mod repair;
 mod topic_storage;
 mod whole_objects;
 
-use anyhow::Context as _;
-
-use crate::exit::Failure;
-pub use check::{CheckArgs, run_fsck};
+pub use check::{CheckArgs, FSCK_EXAMPLES, run_fsck};
 pub use cost::{CostArgs, run_cost};
-pub use jobs::{MergeCommand, SweepCommand, run_merge, run_sweep};
-pub use objects::{StoredObjectCommand, run_object};
+pub use jobs::{MERGE_EXAMPLES, MergeCommand, SWEEP_EXAMPLES, SweepCommand, run_merge, run_sweep};
+pub use objects::{OBJECT_EXAMPLES, StoredObjectCommand, run_object};
 pub use topic_storage::describe_storage;
-
-/// Waits for the result of a command.
-fn block_on<T>(command: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .build()
-        .context("cannot start the runtime")?;
-    let result = runtime.block_on(command);
-    runtime.shutdown_background();
-    result
-}

@@ -9,12 +9,38 @@ use ottla_object_io::{ListedObject, keys};
 use serde::Serialize;
 
 use super::access::{ClusterAccess, pages};
-use super::block_on;
 use super::inspect::inspect;
 use super::lost_extents::retain_lost;
-use crate::cli::SettingArgs;
+use crate::cli::args::SettingArgs;
+use crate::cli::examples::Examples;
 use crate::exit::{Failure, UNHEALTHY};
 use crate::output::{OutputFormat, human_bytes, print, print_json, print_rows};
+use crate::runtime::block_on_threads;
+
+/// The examples in the help of `ottla object`.
+pub const OBJECT_EXAMPLES: &[Examples] = &[
+    (
+        "ottla object",
+        &["ottla object usage --config ottla.toml", "ottla object ls --config ottla.toml"],
+    ),
+    ("ottla object ls", &["ottla object ls --config ottla.toml"]),
+    (
+        "ottla object inspect",
+        &[
+            "ottla object inspect 1-5-00000000deadbeef-42.0 --object-store s3://records/ottla",
+            "ottla object inspect ./downloaded-object -o json",
+        ],
+    ),
+    ("ottla object usage", &["ottla object usage --config ottla.toml"]),
+    ("ottla object orphans", &["ottla object orphans --config ottla.toml -o json"]),
+    (
+        "ottla object verify",
+        &[
+            "ottla object verify --sample 100 --config ottla.toml",
+            "ottla object verify --config ottla.toml",
+        ],
+    ),
+];
 
 /// The commands about objects.
 #[derive(Debug, Subcommand)]
@@ -59,7 +85,7 @@ pub fn run_object(command: StoredObjectCommand) -> Result<(), Failure> {
     match command {
         StoredObjectCommand::Inspect { object, args } => {
             let config = args.settings.load()?.config;
-            block_on(inspect(&config, &object, args.output))
+            block_on_threads(inspect(&config, &object, args.output))
         }
         StoredObjectCommand::Verify { sample, args } => {
             with_access(args.settings, async |access| verify(access, sample, args.output).await)
@@ -82,7 +108,7 @@ pub fn with_access(
     command: impl AsyncFnOnce(&ClusterAccess) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
     let config = settings.load()?.config;
-    block_on(async {
+    block_on_threads(async {
         let access = ClusterAccess::open(&config).await?;
         let done = command(&access).await;
         access.close().await;

@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use super::access::{ClusterAccess, pages};
 use super::objects::with_access;
-use crate::cli::SettingArgs;
+use crate::cli::args::SettingArgs;
 use crate::exit::{Failure, NOT_FOUND};
 use crate::output::{OutputFormat, human_bytes, print_json, print_rows};
 

@@ -27,15 +27,26 @@ use ottla_storage::merge::DamagedExtent;
 use serde::Serialize;
 
 use super::access::ClusterAccess;
-use super::block_on;
 use super::lost_extents::{LostExtents, find_lost_extents};
 use super::offset_gaps::{OffsetGap, SeenOffsets, find_gaps};
 use super::repair::repair;
 use super::whole_objects::{DamagedIndexes, find_damaged_indexes};
 use crate::bucket_settings::BucketSettings;
-use crate::cli::SettingArgs;
+use crate::cli::args::SettingArgs;
+use crate::cli::examples::Examples;
 use crate::exit::{Failure, UNHEALTHY};
 use crate::output::{OutputFormat, confirm, print, print_json};
+use crate::runtime::block_on_threads;
+
+/// The examples in the help of `ottla fsck`.
+pub const FSCK_EXAMPLES: &[Examples] = &[(
+    "ottla fsck",
+    &[
+        "ottla fsck --data-dir /var/lib/ottla",
+        "ottla fsck --deep --controllers 1@10.0.0.1:9093 --object-store s3://records/ottla",
+        "ottla fsck --repair --config ottla.toml",
+    ],
+)];
 
 /// Findings of a kind that are listed. Further ones are counted.
 const LISTED_MAX: usize = 20;
@@ -66,7 +77,7 @@ pub struct CheckArgs {
 /// Checks a cluster and prints the findings. Fails on damage that is not repaired.
 pub fn run_fsck(args: CheckArgs) -> Result<(), Failure> {
     let config = args.settings.clone().load()?.config;
-    block_on(async {
+    block_on_threads(async {
         let access = ClusterAccess::open(&config).await?;
         let (url, options) = object_store(&config, None)?;
         let settings = BucketSettings::read(&url, &options).await;

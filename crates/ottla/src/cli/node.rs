@@ -9,14 +9,29 @@ use ottla_env::delay;
 use ottla_model::HostPort;
 use tokio::time::timeout;
 
-use crate::change_report::ChangeReport;
-use crate::cluster_commands::block_on;
+use crate::cli::args::NodeArgs;
+use crate::cli::change_report::ChangeReport;
+use crate::cli::examples::Examples;
+use crate::client::admin::NodeClient;
+use crate::client::kafka::KafkaClient;
+use crate::client::topics::METADATA_VERSION;
 use crate::exit::{Failure, NOT_FOUND, TIMED_OUT};
-use crate::kafka_client::KafkaClient;
-use crate::node_address::NodeArgs;
-use crate::node_client::NodeClient;
 use crate::output::confirm;
-use crate::topic_requests::METADATA_VERSION;
+use crate::runtime::block_on;
+
+/// The examples in the help of `ottla node`.
+pub const EXAMPLES: &[Examples] = &[
+    ("ottla node", &["ottla node drain 11 --wait", "ottla node undrain 11"]),
+    (
+        "ottla node drain",
+        &[
+            "ottla node drain 11 --dry-run",
+            "ottla node drain 11 --wait --admin 10.0.0.1:9094 && ssh broker-11 systemctl stop ottla",
+        ],
+    ),
+    ("ottla node undrain", &["ottla node undrain 11"]),
+    ("ottla node forget", &["ottla node forget 11 --dry-run", "ottla node forget 11 --yes"]),
+];
 
 /// The pause between two looks at a broker that drains.
 const DRAIN_PAUSE: Duration = Duration::from_millis(50);

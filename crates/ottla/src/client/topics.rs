@@ -6,8 +6,8 @@ use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListO
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{BrokerId, ListOffsetsRequest, MetadataRequest};
 
+use crate::client::kafka::{KafkaClient, error_text, topic_name};
 use crate::exit::{Failure, NOT_FOUND};
-use crate::kafka_client::{KafkaClient, error_text, topic_name};
 
 /// The version of Metadata requests: the last that finds topics by name alone.
 pub const METADATA_VERSION: i16 = 12;

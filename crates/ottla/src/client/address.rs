@@ -15,11 +15,10 @@ use ottla::ClusterReport;
 use ottla_broker::ADMIN_LISTEN_CONFIG;
 use ottla_model::HostPort;
 
+use crate::client::admin::NodeClient;
+use crate::client::kafka::{KafkaClient, host_port};
+use crate::client::topics::METADATA_VERSION;
 use crate::exit::Failure;
-use crate::kafka_client::{KafkaClient, host_port};
-use crate::node_client::NodeClient;
-use crate::output::OutputFormat;
-use crate::topic_requests::METADATA_VERSION;
 
 const DESCRIBE_CONFIGS_VERSION: i16 = 4;
 /// Kafka's resource type of a broker.
@@ -27,16 +26,6 @@ const BROKER_RESOURCE: i8 = 4;
 
 /// Brokers whose admin listener is tried. Listeners that are closed to this machine are so on all brokers.
 const TRIED_BROKERS_MAX: usize = 3;
-
-/// The node that is asked, and the form of the answer.
-#[derive(Clone, Debug, Args)]
-pub struct NodeArgs {
-    #[command(flatten)]
-    pub address: NodeAddress,
-    /// The form of the output.
-    #[arg(short, long, value_enum, default_value_t = OutputFormat::Table)]
-    pub output: OutputFormat,
-}
 
 /// Both addresses, as the command line has them.
 #[derive(Clone, Debug, Args)]

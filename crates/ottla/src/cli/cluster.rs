@@ -1,22 +1,49 @@
-//! `ottla cluster` and `ottla quorum`: the cluster as a node reports it, and orders about the members of its
-//! control plane.
+//! `ottla cluster`: the cluster as a node reports it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use anyhow::Context as _;
-use clap::{Args, Subcommand};
-use ottla::{BrokerReport, ClusterReport, ControllerReport};
+use clap::Subcommand;
+use ottla::ClusterReport;
 use ottla_env::delay;
 use serde::Serialize;
 use tokio::time::Instant;
 
-use crate::change_report::ChangeReport;
-use crate::exit::{Failure, NOT_FOUND, TIMED_OUT, UNHEALTHY};
-use crate::learner_command::{AddLearnerArgs, run_add_learner};
-use crate::node_address::NodeArgs;
-use crate::output::{OutputFormat, confirm, print, print_json, table};
+use crate::cli::args::NodeArgs;
+use crate::cli::cluster_report::{brokers_table, controllers_table, report_of};
+use crate::cli::examples::Examples;
+use crate::exit::{Failure, TIMED_OUT, UNHEALTHY};
+use crate::output::{OutputFormat, print, print_json, table};
+use crate::runtime::block_on;
 use crate::storage_commands::{CostArgs, run_cost};
+
+/// The examples in the help of `ottla cluster`.
+pub const EXAMPLES: &[Examples] = &[
+    ("ottla cluster", &["ottla cluster status", "ottla cluster health --wait"]),
+    (
+        "ottla cluster status",
+        &["ottla cluster status", "ottla cluster status --admin 10.0.0.1:9094"],
+    ),
+    ("ottla cluster nodes", &["ottla cluster nodes", "ottla cluster nodes -o json"]),
+    (
+        "ottla cluster zones",
+        &["ottla cluster zones", "ottla cluster zones --bootstrap 10.0.0.11:9092"],
+    ),
+    (
+        "ottla cluster health",
+        &[
+            "ottla cluster health",
+            "ottla cluster health --wait=120 --admin 10.0.0.1:9094 && echo continue",
+        ],
+    ),
+    (
+        "ottla cluster cost",
+        &[
+            "ottla cluster cost --config ottla.toml",
+            "ottla cluster cost --config ottla.toml --admin 10.0.0.11:9094,10.0.0.12:9094 --price get=0.0005",
+        ],
+    ),
+];
 
 /// The pause between two looks at a cluster that is not healthy yet.
 const HEALTH_PAUSE: Duration = Duration::from_millis(250);
@@ -45,54 +72,6 @@ pub enum ClusterCommand {
     ///
     /// Takes the settings of any node. A listing counts as one request, however long it is.
     Cost(CostArgs),
-}
-
-/// The commands about the members of the control plane.
-#[derive(Debug, Subcommand)]
-pub enum QuorumCommand {
-    /// List the controllers, with the Raft id of each data directory.
-    Status(NodeArgs),
-    /// Wait until a new controller has joined as a learner, with nearly all entries.
-    ///
-    /// A controller with an empty directory joins by itself when it starts. While it has not joined, the command that
-    /// starts it is shown.
-    AddLearner(AddLearnerArgs),
-    /// Let a learner vote, once it has nearly all entries.
-    Promote(MemberArgs),
-    /// Remove a controller for good, such as one that lost its disk.
-    ///
-    /// It cannot come back with its files. Asks for the Raft id again.
-    Remove {
-        #[command(flatten)]
-        member: MemberArgs,
-        /// Only say how many controllers would vote.
-        #[arg(long)]
-        dry_run: bool,
-        /// Do not ask for the id again.
-        #[arg(long)]
-        yes: bool,
-    },
-    /// Let another controller lead.
-    TransferLeader(MemberArgs),
-}
-
-/// A controller, and the node that is asked.
-#[derive(Clone, Debug, Args)]
-pub struct MemberArgs {
-    /// The controller's Raft id, from `ottla quorum status`.
-    raft_id: u64,
-    #[command(flatten)]
-    node: NodeArgs,
-}
-
-/// Waits for the answer of a node.
-pub fn block_on<T>(answer: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime.context("cannot start the runtime")?.block_on(answer)
-}
-
-fn report_of(node: &NodeArgs) -> Result<ClusterReport, Failure> {
-    block_on(node.address.cluster())
 }
 
 /// Runs a command about the cluster.
@@ -127,53 +106,6 @@ pub fn run_cluster(command: &ClusterCommand) -> Result<(), Failure> {
         ClusterCommand::Cost(args) => run_cost(args.clone()),
         ClusterCommand::Health { node, wait } => check_health(node, wait.map(Duration::from_secs)),
     }
-}
-
-/// Runs a command about the members of the control plane.
-pub fn run_quorum(command: &QuorumCommand) -> Result<(), Failure> {
-    let (order, member) = match command {
-        QuorumCommand::Status(node) => {
-            let report = report_of(node)?;
-            return match node.output {
-                OutputFormat::Table => print(&controllers_table(&report.controllers)),
-                OutputFormat::Json => print_json("Controller", &report.controllers),
-            };
-        }
-        QuorumCommand::AddLearner(args) => return run_add_learner(args),
-        QuorumCommand::Promote(member) => ("promote", member),
-        QuorumCommand::Remove { member, dry_run: true, .. } => {
-            let message = without_controller(&report_of(&member.node)?, member.raft_id)?;
-            return ChangeReport::dry_run("remove", member.raft_id, message)
-                .print(member.node.output);
-        }
-        QuorumCommand::Remove { member, yes, .. } => {
-            if !yes {
-                let id = member.raft_id.to_string();
-                let question = format!("This removes controller {id} for good.");
-                confirm(&question, &id, "no controller was removed")?;
-            }
-            ("remove", member)
-        }
-        QuorumCommand::TransferLeader(member) => ("transfer-leader", member),
-    };
-    let MemberArgs { raft_id, node } = member;
-    block_on(async {
-        node.address.admin().await?.order(&format!("quorum/{order}/{raft_id}")).await
-    })?;
-    ChangeReport::done(order, raft_id).print(node.output)
-}
-
-/// Says how many controllers vote without one of them.
-fn without_controller(report: &ClusterReport, raft_id: u64) -> Result<String, Failure> {
-    let raft_id = raft_id.to_string();
-    let mut others = report.controllers.clone();
-    others.retain(|one| one.raft_id != raft_id);
-    if others.len() == report.controllers.len() {
-        return Err(Failure::new(format!("there is no controller {raft_id}")).with_code(NOT_FOUND));
-    }
-    let voters = others.iter().filter(|one| one.role != "learner").count();
-    let spare = voters.saturating_sub(1) / 2;
-    Ok(format!("{voters} controllers would vote, and {spare} could fail; nothing was changed"))
 }
 
 fn check_health(node: &NodeArgs, wait: Option<Duration>) -> Result<(), Failure> {
@@ -242,36 +174,6 @@ fn summary(report: &ClusterReport) -> String {
     .collect()
 }
 
-fn controllers_table(controllers: &[ControllerReport]) -> String {
-    let mut rows =
-        vec![["CONTROLLER", "ROLE", "ADDRESS", ">MISSING", "RAFT-ID"].map(str::to_owned)];
-    for one in controllers {
-        rows.push([
-            one.node.map_or("?".to_owned(), |node| node.to_string()),
-            one.role.clone(),
-            one.address.clone(),
-            one.missing_entries.map_or("silent".to_owned(), |missing| missing.to_string()),
-            one.raft_id.clone(),
-        ]);
-    }
-    table(&rows)
-}
-
-fn brokers_table(brokers: &[BrokerReport]) -> String {
-    let mut rows = vec![["BROKER", "STATE", "ZONE", "CLIENTS", "VERSION"].map(str::to_owned)];
-    for one in brokers {
-        let zone = if one.zone.is_empty() { "-" } else { &one.zone };
-        rows.push([
-            one.node.to_string(),
-            one.state.clone(),
-            zone.to_owned(),
-            one.endpoints.join(","),
-            one.version.clone(),
-        ]);
-    }
-    table(&rows)
-}
-
 /// A zone, with the node ids of its brokers.
 #[derive(Debug, PartialEq, Eq, Serialize)]
 struct Zone<'a> {
@@ -306,35 +208,10 @@ fn zones_table(zones: &[Zone<'_>]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use ottla::BrokerReport;
 
-    fn report() -> ClusterReport {
-        let controller = |node: i32, role: &str, missing| ControllerReport {
-            node: Some(node),
-            raft_id: format!("{}", 1_000 + node),
-            address: format!("10.0.0.{node}:9093"),
-            role: role.to_owned(),
-            missing_entries: missing,
-        };
-        let broker = |node, state: &str| BrokerReport {
-            node,
-            zone: "a".to_owned(),
-            endpoints: vec![format!("10.0.1.{node}:9092")],
-            address: format!("10.0.1.{node}:9093"),
-            version: "0.1.0".to_owned(),
-            state: state.to_owned(),
-        };
-        ClusterReport {
-            cluster: "AAAAAAAAAAAAAAAAAAAAAQ".to_owned(),
-            term: 3,
-            controllers: vec![
-                controller(1, "leader", Some(0)),
-                controller(2, "voter", Some(4)),
-                controller(3, "voter", None),
-            ],
-            brokers: vec![broker(11, "serving"), broker(12, "draining")],
-        }
-    }
+    use super::*;
+    use crate::cli::cluster_report::fixture::report;
 
     #[test]
     fn a_silent_voter_and_a_lack_of_brokers_are_problems() {
@@ -347,16 +224,6 @@ mod tests {
         assert_eq!(problems_of(&report), expected);
         report.controllers[2].role = "learner".to_owned();
         assert_eq!(problems_of(&report), expected[1..]);
-    }
-
-    #[test]
-    fn a_removal_leaves_the_other_voters() {
-        let mut report = report();
-        let text = "2 controllers would vote, and 0 could fail; nothing was changed";
-        assert_eq!(without_controller(&report, 1_001).unwrap(), text);
-        report.controllers[1].role = "learner".to_owned();
-        assert_eq!(without_controller(&report, 1_002).unwrap(), text);
-        assert!(without_controller(&report, 1).is_err());
     }
 
     #[test]

@@ -10,7 +10,7 @@ use ottla_env::{Clock, Random};
 use ottla_model::TimestampMs;
 use tokio::time::Instant;
 
-use crate::controller_commands::{new_directory, open_store};
+use super::places::{new_directory, open_store};
 use crate::output::{human_bytes, print_error, table};
 
 /// The time between two lines about the progress of a copy.

@@ -9,7 +9,6 @@ use std::path::Path;
 use clap::Command;
 use ottla_telemetry::Metrics;
 
-use crate::examples;
 use crate::exit::{EXIT_CODES, Failure};
 use crate::output::print;
 
@@ -19,14 +18,14 @@ const DIRECTORY: &str = "docs/reference";
 /// The command that renews stale pages.
 const RENEW: &str = "cargo run -p ottla -- docs --write";
 
-fn pages() -> [(&'static str, String); 6] {
+fn pages(root: Command) -> [(&'static str, String); 6] {
     [
         ("config.md", ottla_config::reference_markdown()),
         ("metrics.md", metrics_page()),
         ("kafka-api.md", ottla_wire::apis::reference_page()),
         ("topic-configs.md", ottla_control_api::topic_configs::reference_page()),
         ("broker-configs.md", ottla_broker::broker_configs_page()),
-        ("cli.md", cli_page()),
+        ("cli.md", cli_page(root)),
     ]
     .map(|(name, page)| (name, with_notice(&page)))
 }
@@ -38,8 +37,8 @@ fn with_notice(page: &str) -> String {
 }
 
 /// Writes all pages.
-pub fn write() -> Result<(), Failure> {
-    for (name, page) in pages() {
+pub fn write(root: Command) -> Result<(), Failure> {
+    for (name, page) in pages(root) {
         let path = Path::new(DIRECTORY).join(name);
         fs::write(&path, page)
             .map_err(|e| Failure::new(format!("cannot write {}: {e}", path.display())))?;
@@ -49,12 +48,15 @@ pub fn write() -> Result<(), Failure> {
 }
 
 /// Fails when a page is missing or stale.
-pub fn check() -> Result<(), Failure> {
+pub fn check(root: Command) -> Result<(), Failure> {
     let fresh = |name: &str, page: &String| {
         fs::read_to_string(Path::new(DIRECTORY).join(name)).is_ok_and(|found| found == *page)
     };
-    let stale: Vec<&str> =
-        pages().iter().filter(|(name, page)| !fresh(name, page)).map(|(name, _)| *name).collect();
+    let stale: Vec<&str> = pages(root)
+        .iter()
+        .filter(|(name, page)| !fresh(name, page))
+        .map(|(name, _)| *name)
+        .collect();
     if stale.is_empty() {
         return Ok(());
     }
@@ -91,12 +93,11 @@ fn metrics_page() -> String {
     page
 }
 
-fn cli_page() -> String {
+fn cli_page(mut root: Command) -> String {
     let mut page = format!(
         "# Command line\n\nExit codes: {EXIT_CODES}. Results go to standard output, logs and complaints to standard \
          error.\n",
     );
-    let mut root = examples::command();
     root.build();
     add_help(&mut page, &root);
     page

@@ -1,5 +1,7 @@
 //! `ottla topic`: the topics of a running cluster, over the Kafka protocol.
 
+mod records;
+
 use std::collections::BTreeMap;
 
 use clap::{Args, Subcommand};
@@ -8,16 +10,60 @@ use kafka_protocol::messages::{CreateTopicsRequest, DeleteTopicsRequest, Metadat
 use kafka_protocol::protocol::StrBytes;
 use serde::Serialize;
 
-use crate::change_report::ChangeReport;
-use crate::cli::SettingArgs;
-use crate::cluster_commands::block_on;
+use crate::cli::args::NodeArgs;
+use crate::cli::args::SettingArgs;
+use crate::cli::change_report::ChangeReport;
+use crate::cli::examples::Examples;
+use crate::client::address::NodeAddress;
+use crate::client::kafka::topic_name;
+use crate::client::topics::{EARLIEST, LATEST, METADATA_VERSION, check, leaders, offsets};
 use crate::exit::Failure;
-use crate::kafka_client::topic_name;
-use crate::node_address::{NodeAddress, NodeArgs};
 use crate::output::{OutputFormat, confirm, print_json, print_rows};
-use crate::record_commands::{ConsumeArgs, ProduceArgs, consume, produce};
+use crate::runtime::block_on;
 use crate::storage_commands::describe_storage;
-use crate::topic_requests::{EARLIEST, LATEST, METADATA_VERSION, check, leaders, offsets};
+use records::{ConsumeArgs, ProduceArgs, consume, produce};
+
+/// The examples in the help of `ottla topic`.
+pub const EXAMPLES: &[Examples] = &[
+    ("ottla topic", &["ottla topic list", "ottla topic create orders --partitions 12"]),
+    (
+        "ottla topic list",
+        &["ottla topic list", "ottla topic list -o json --bootstrap 10.0.0.1:9092"],
+    ),
+    (
+        "ottla topic create",
+        &[
+            "ottla topic create orders --partitions 12",
+            "ottla topic create events --config retention.ms=86400000 --bootstrap 10.0.0.1:9092",
+            "ottla topic create orders --partitions 12 --if-not-exists --dry-run",
+        ],
+    ),
+    (
+        "ottla topic describe",
+        &[
+            "ottla topic describe orders --bootstrap 10.0.0.1:9092",
+            "ottla topic describe orders --storage --config ottla.toml",
+        ],
+    ),
+    (
+        "ottla topic delete",
+        &["ottla topic delete orders --dry-run", "ottla topic delete orders --yes"],
+    ),
+    (
+        "ottla topic produce",
+        &[
+            "echo hello | ottla topic produce greetings",
+            "ottla topic produce orders --key-separator : < orders.txt",
+        ],
+    ),
+    (
+        "ottla topic consume",
+        &[
+            "ottla topic consume orders --exit",
+            "ottla topic consume orders --from end --count 10 -o json",
+        ],
+    ),
+];
 
 /// The versions of the requests, all with topics by name.
 mod version {

@@ -1,23 +1,48 @@
 //! The commands for a controller's files and their backups.
 
-use std::sync::Arc;
+mod new_cluster;
+mod places;
 
 use anyhow::{Context as _, Result};
 use clap::Subcommand;
-use ottla::{
-    BackupReport, NodeOptions, RestoreReport, RestoredDirectory, back_up, object_store, restore,
-    utc,
-};
+use ottla::{BackupReport, NodeOptions, RestoreReport, back_up, restore, utc};
 use ottla_config::Config;
 use ottla_env::Random;
-use ottla_env::disk::LocalDisk;
-use ottla_object_io::{StoreAt, StoreOptions, StoreUrl};
-use ottla_telemetry::Metrics;
+use ottla_object_io::StoreUrl;
 
-use crate::cli::SettingArgs;
+use crate::cli::args::SettingArgs;
+use crate::cli::examples::Examples;
 use crate::exit::Failure;
-use crate::new_cluster_command::{NewClusterArgs, restore_as_new};
 use crate::output::{human_bytes, print, table};
+use new_cluster::{NewClusterArgs, restore_as_new};
+use places::{new_directory, open_store};
+
+/// The examples in the help of `ottla controller`.
+pub const EXAMPLES: &[Examples] = &[
+    (
+        "ottla controller",
+        &[
+            "ottla controller backup /mnt/backups --config ottla.toml",
+            "ottla controller restore --config ottla.toml --dry-run",
+        ],
+    ),
+    (
+        "ottla controller backup",
+        &[
+            "ottla controller backup s3://backups/ottla --object-store s3://records/ottla",
+            "ottla controller backup /mnt/backups --config ottla.toml",
+        ],
+    ),
+    (
+        "ottla controller restore",
+        &[
+            "ottla controller restore --from s3://records/ottla --data-dir /var/lib/ottla --dry-run",
+            "ottla controller restore --config ottla.toml && ottla server --config ottla.toml",
+            "ottla controller restore --from s3://records/ottla --at 2026-12-23T14:00:00Z \
+             --object-store s3://records/copy --data-dir /var/lib/copy",
+        ],
+    ),
+];
 
 /// Objects, and partitions, that are listed by name. Further ones are counted.
 const LISTED_MAX: usize = 20;
@@ -81,28 +106,6 @@ pub fn run_controller(command: ControllerCommand) -> Result<(), Failure> {
     };
     runtime.shutdown_background();
     print(&text)
-}
-
-/// Opens the store at `url`, or that of the settings.
-pub fn open_store(
-    config: &Config,
-    url: Option<&str>,
-    random: &Random,
-    read_only: bool,
-) -> Result<(StoreAt, StoreOptions)> {
-    let (url, options) = object_store(config, url)?;
-    let options = StoreOptions { read_only, ..options };
-    let store = ottla_object_io::open(&url.to_string(), &options, random.clone(), Metrics::new())?;
-    Ok((StoreAt { url, store }, options))
-}
-
-/// The place for the new files of the controller in the settings.
-pub fn new_directory(options: &NodeOptions) -> RestoredDirectory {
-    RestoredDirectory {
-        node: options.cluster.node_id,
-        disk: Arc::new(LocalDisk::default()),
-        data_dir: options.data_dir.clone(),
-    }
 }
 
 async fn back_up_to(config: &Config, url: &str) -> Result<String> {

@@ -21,11 +21,11 @@ use serde::Serialize;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
+use crate::client::address::NodeAddress;
+use crate::client::kafka::{KafkaClient, topic_name};
+use crate::client::topics::{EARLIEST, LATEST, check, leaders, offsets};
 use crate::exit::Failure;
-use crate::kafka_client::{KafkaClient, topic_name};
-use crate::node_address::NodeAddress;
 use crate::output::{OutputFormat, print_bytes};
-use crate::topic_requests::{EARLIEST, LATEST, check, leaders, offsets};
 
 /// The versions of the requests, all with topics by name.
 mod version {

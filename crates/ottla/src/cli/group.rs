@@ -15,12 +15,28 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::{Decodable, StrBytes};
 use serde::Serialize;
 
-use crate::cluster_commands::block_on;
+use crate::cli::args::NodeArgs;
+use crate::cli::examples::Examples;
+use crate::client::address::NodeAddress;
+use crate::client::kafka::{KafkaClient, error_text, host_port};
+use crate::client::topics::{LATEST, METADATA_VERSION, offsets};
 use crate::exit::{Failure, NOT_FOUND};
-use crate::kafka_client::{KafkaClient, error_text, host_port};
-use crate::node_address::{NodeAddress, NodeArgs};
 use crate::output::{OutputFormat, print_json, print_rows};
-use crate::topic_requests::{LATEST, METADATA_VERSION, offsets};
+use crate::runtime::block_on;
+
+/// The examples in the help of `ottla group`.
+pub const EXAMPLES: &[Examples] = &[
+    ("ottla group", &["ottla group list", "ottla group lag billing"]),
+    ("ottla group list", &["ottla group list", "ottla group list -o json --admin 10.0.0.1:9094"]),
+    (
+        "ottla group describe",
+        &["ottla group describe billing", "ottla group describe billing -o json"],
+    ),
+    (
+        "ottla group lag",
+        &["ottla group lag billing", "ottla group lag billing -o json --bootstrap 10.0.0.1:9092"],
+    ),
+];
 
 /// The versions of the requests.
 mod version {

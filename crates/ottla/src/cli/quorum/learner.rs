@@ -13,10 +13,10 @@ use ottla_control_plane::limits::PROMOTED_LAG_MAX;
 use ottla_env::delay;
 use tokio::time::Instant;
 
-use crate::cluster_commands::block_on;
+use crate::cli::args::NodeArgs;
 use crate::exit::{Failure, TIMED_OUT};
-use crate::node_address::NodeArgs;
 use crate::output::{OutputFormat, print, print_error, print_json};
+use crate::runtime::block_on;
 
 /// The pause between two looks at a controller that joins.
 const JOIN_PAUSE: Duration = Duration::from_millis(250);
@@ -126,7 +126,10 @@ fn start_command(new: &ListedController, report: &ClusterReport) -> String {
 
 #[cfg(test)]
 mod tests {
+    use clap::Command;
+
     use super::*;
+    use crate::cli::args::SettingArgs;
 
     fn member(node: i32, role: &str, missing_entries: Option<u64>) -> ControllerReport {
         ControllerReport {
@@ -170,7 +173,9 @@ mod tests {
         let members = vec![member(1, "leader", Some(0)), member(1, "voter", None), same_address];
         let command = start_command(&new, &report(members));
         assert!(command.contains(" --controllers 1@10.0.0.1:9093,4@10.0.0.4:9093 "), "{command}");
-        let parsed = crate::examples::command().try_get_matches_from(command.split(' '));
+        let server = SettingArgs::augment_args(Command::new("server"));
+        let parsed =
+            Command::new("ottla").subcommand(server).try_get_matches_from(command.split(' '));
         assert!(parsed.is_ok(), "{parsed:?}");
     }
 

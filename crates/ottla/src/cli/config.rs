@@ -1,0 +1,52 @@
+//! `ottla config`: the settings of a node.
+
+use clap::Subcommand;
+
+use crate::cli::args::SettingArgs;
+use crate::cli::examples::Examples;
+use crate::exit::Failure;
+use crate::output::print;
+use crate::run;
+
+/// The examples in the help of `ottla config`.
+pub const EXAMPLES: &[Examples] = &[
+    ("ottla config", &["ottla config check --config ottla.toml", "ottla config reference"]),
+    (
+        "ottla config print",
+        &[
+            "ottla config print > ottla.toml",
+            "OTTLA__PRODUCE__LINGER=50ms ottla config print --origin --config ottla.toml",
+        ],
+    ),
+    ("ottla config check", &["ottla config check --config ottla.toml"]),
+    ("ottla config reference", &["ottla config reference | less"]),
+];
+
+/// The commands for settings.
+#[derive(Debug, Subcommand)]
+pub enum ConfigCommand {
+    /// Print the settings in force, as a TOML file.
+    Print {
+        /// Show the origin of each value: default, file, environment or flag.
+        #[arg(long)]
+        origin: bool,
+        #[command(flatten)]
+        settings: SettingArgs,
+    },
+    /// Check settings without starting anything.
+    Check(SettingArgs),
+    /// Print the reference of all settings, in Markdown.
+    Reference,
+}
+
+/// Runs a command about settings.
+pub fn run_config(command: ConfigCommand) -> Result<(), Failure> {
+    match command {
+        ConfigCommand::Print { origin, settings } => print(&settings.load()?.to_toml(origin)),
+        ConfigCommand::Check(settings) => {
+            run::check(&settings.load()?.config)?;
+            print("the settings are valid\n")
+        }
+        ConfigCommand::Reference => print(&ottla_config::reference_markdown()),
+    }
+}

@@ -1,0 +1,199 @@
+//! The command line. Each noun has a module with its arguments, its printing and its examples.
+
+pub mod args;
+mod change_report;
+mod cluster;
+mod cluster_report;
+mod config;
+mod controller;
+mod docs;
+pub mod examples;
+mod group;
+mod node;
+mod object_store;
+mod quorum;
+mod server;
+#[cfg(test)]
+mod tests;
+mod topic;
+
+use clap::{Command, CommandFactory, FromArgMatches, Parser, Subcommand};
+use clap_complete::Shell;
+
+use crate::exit::Failure;
+use crate::output::{print, print_bytes};
+use crate::program;
+use crate::storage_commands::{self, CheckArgs, MergeCommand, StoredObjectCommand, SweepCommand};
+use args::SettingArgs;
+use cluster::ClusterCommand;
+use config::ConfigCommand;
+use controller::ControllerCommand;
+use examples::{Examples, with_examples};
+use group::GroupCommand;
+use node::NodeCommand;
+use object_store::ObjectStoreCommand;
+use quorum::QuorumCommand;
+use topic::TopicCommand;
+
+/// The examples of the commands that have no module.
+const EXAMPLES: &[Examples] = &[
+    (
+        "ottla",
+        &["ottla server", "echo hello | ottla topic produce greetings", "ottla cluster status"],
+    ),
+    ("ottla api-versions", &["ottla api-versions"]),
+    (
+        "ottla completions",
+        &[
+            "ottla completions bash > ~/.local/share/bash-completion/completions/ottla",
+            "ottla completions zsh > \"${fpath[1]}/_ottla\"",
+        ],
+    ),
+    ("ottla version", &["ottla version"]),
+];
+
+/// A Kafka-compatible broker that keeps its records in an object store.
+#[derive(Debug, Parser)]
+#[command(name = "ottla", version, arg_required_else_help = true)]
+pub struct Cli {
+    #[command(subcommand)]
+    pub command: Subcommands,
+}
+
+/// The commands of `ottla`.
+#[derive(Debug, Subcommand)]
+pub enum Subcommands {
+    /// Run a node.
+    ///
+    /// Needs no arguments: all roles run in this process, on a local directory.
+    Server(SettingArgs),
+    /// List, create, describe and delete topics.
+    #[command(subcommand)]
+    Topic(TopicCommand),
+    /// List consumer groups, and show their members and their lag.
+    #[command(subcommand)]
+    Group(GroupCommand),
+    /// Show and check a running cluster.
+    #[command(subcommand)]
+    Cluster(ClusterCommand),
+    /// Drain a broker, or forget one that is gone.
+    #[command(subcommand)]
+    Node(NodeCommand),
+    /// Show and change the members of the control plane.
+    #[command(subcommand)]
+    Quorum(QuorumCommand),
+    /// Rebuild a lost control plane.
+    #[command(subcommand)]
+    Controller(ControllerCommand),
+    /// List, inspect and verify the objects of a cluster.
+    #[command(subcommand)]
+    Object(StoredObjectCommand),
+    /// Show, run or pause the merge of small objects into large ones.
+    #[command(subcommand)]
+    Merge(MergeCommand),
+    /// Show, run or pause the deletion of objects that are not needed any more.
+    #[command(subcommand)]
+    Sweep(SweepCommand),
+    /// Check the objects of a cluster: the metadata against the bucket.
+    ///
+    /// Takes the settings of any node. A node that is a cluster of its own can be stopped; its state is
+    /// checked then, too. Prints one count per line: objects with records (live) and their bytes, objects
+    /// that the sweep will delete (condemned, orphans), uploads that can still be committed (undecided),
+    /// objects of others (foreign). Fails when an object with records is missing or has another length, or
+    /// when records cannot be read, and names them.
+    Fsck(CheckArgs),
+    /// Check an object store before a cluster uses it, or while it does.
+    #[command(subcommand)]
+    ObjectStore(ObjectStoreCommand),
+    /// Show and check settings.
+    #[command(subcommand)]
+    Config(ConfigCommand),
+    /// Show the Kafka APIs and versions that are served.
+    ApiVersions,
+    /// Print the script that completes commands and flags in a shell.
+    Completions {
+        /// The shell.
+        #[arg(value_enum)]
+        shell: Shell,
+    },
+    /// Show the version.
+    Version,
+    /// Check or write the generated reference pages, in a checkout of the source.
+    #[command(hide = true)]
+    Docs {
+        /// Write the pages instead of checking them.
+        #[arg(long)]
+        write: bool,
+    },
+}
+
+fn all_examples() -> Vec<Examples> {
+    [
+        EXAMPLES,
+        server::EXAMPLES,
+        topic::EXAMPLES,
+        group::EXAMPLES,
+        cluster::EXAMPLES,
+        node::EXAMPLES,
+        quorum::EXAMPLES,
+        controller::EXAMPLES,
+        storage_commands::OBJECT_EXAMPLES,
+        storage_commands::MERGE_EXAMPLES,
+        storage_commands::SWEEP_EXAMPLES,
+        storage_commands::FSCK_EXAMPLES,
+        object_store::EXAMPLES,
+        config::EXAMPLES,
+    ]
+    .concat()
+}
+
+/// The command line with all examples.
+fn command() -> Command {
+    with_examples(Cli::command(), "ottla", &all_examples())
+}
+
+/// The command that the arguments of this process ask for. Ends the process after a wrong usage, or after help.
+pub fn parse() -> Cli {
+    Cli::from_arg_matches(&command().get_matches()).unwrap_or_else(|error| error.exit())
+}
+
+/// Runs a command to its end.
+pub fn run(subcommand: Subcommands) -> Result<(), Failure> {
+    match subcommand {
+        Subcommands::Server(settings) => server::run_server(settings),
+        Subcommands::Topic(command) => topic::run_topic(&command),
+        Subcommands::Group(command) => group::run_group(&command),
+        Subcommands::Cluster(command) => cluster::run_cluster(&command),
+        Subcommands::Node(command) => node::run_node(&command),
+        Subcommands::Quorum(command) => quorum::run_quorum(&command),
+        Subcommands::Controller(command) => controller::run_controller(command),
+        Subcommands::Object(command) => storage_commands::run_object(command),
+        Subcommands::Merge(command) => storage_commands::run_merge(command),
+        Subcommands::Sweep(command) => storage_commands::run_sweep(command),
+        Subcommands::Fsck(args) => storage_commands::run_fsck(args),
+        Subcommands::ObjectStore(command) => object_store::run_object_store(command),
+        Subcommands::Config(command) => config::run_config(command),
+        Subcommands::ApiVersions => print(&api_versions()),
+        Subcommands::Completions { shell } => {
+            let mut script: Vec<u8> = Vec::new();
+            clap_complete::generate(shell, &mut command(), "ottla", &mut script);
+            print_bytes(&script).map(drop)
+        }
+        Subcommands::Version => {
+            print(&format!("ottla {} ({})\n", env!("CARGO_PKG_VERSION"), program::THIS.commit))
+        }
+        Subcommands::Docs { write: true } => docs::write(command()),
+        Subcommands::Docs { write: false } => docs::check(command()),
+    }
+}
+
+/// The table of APIs as plain text.
+fn api_versions() -> String {
+    let mut table = format!("{:>4}  {:<22}  {:>3}  {:>3}\n", "KEY", "API", "MIN", "MAX");
+    for api in ottla_wire::apis::APIS {
+        let (key, name, versions) = (api.key as i16, api.name, api.advertised);
+        table
+            .push_str(&format!("{key:>4}  {name:<22}  {:>3}  {:>3}\n", versions.min, versions.max));
+    }
+    table
+}

@@ -1,0 +1,135 @@
+//! `ottla quorum`: the members of the control plane.
+
+mod learner;
+
+use clap::{Args, Subcommand};
+use ottla::ClusterReport;
+
+use crate::cli::args::NodeArgs;
+use crate::cli::change_report::ChangeReport;
+use crate::cli::cluster_report::{controllers_table, report_of};
+use crate::cli::examples::Examples;
+use crate::exit::{Failure, NOT_FOUND};
+use crate::output::{OutputFormat, confirm, print, print_json};
+use crate::runtime::block_on;
+use learner::{AddLearnerArgs, run_add_learner};
+
+/// The examples in the help of `ottla quorum`.
+pub const EXAMPLES: &[Examples] = &[
+    ("ottla quorum", &["ottla quorum status", "ottla quorum promote 4711"]),
+    ("ottla quorum status", &["ottla quorum status", "ottla quorum status --admin 10.0.0.1:9094"]),
+    (
+        "ottla quorum add-learner",
+        &[
+            "ottla quorum add-learner 4@10.0.0.4:9093",
+            "ottla quorum add-learner 4@10.0.0.4:9093 --wait 600 --admin 10.0.0.1:9094",
+        ],
+    ),
+    ("ottla quorum promote", &["ottla quorum promote 4711"]),
+    (
+        "ottla quorum remove",
+        &["ottla quorum remove 4711 --dry-run", "ottla quorum remove 4711 --yes"],
+    ),
+    ("ottla quorum transfer-leader", &["ottla quorum transfer-leader 4711"]),
+];
+
+/// The commands about the members of the control plane.
+#[derive(Debug, Subcommand)]
+pub enum QuorumCommand {
+    /// List the controllers, with the Raft id of each data directory.
+    Status(NodeArgs),
+    /// Wait until a new controller has joined as a learner, with nearly all entries.
+    ///
+    /// A controller with an empty directory joins by itself when it starts. While it has not joined, the command that
+    /// starts it is shown.
+    AddLearner(AddLearnerArgs),
+    /// Let a learner vote, once it has nearly all entries.
+    Promote(MemberArgs),
+    /// Remove a controller for good, such as one that lost its disk.
+    ///
+    /// It cannot come back with its files. Asks for the Raft id again.
+    Remove {
+        #[command(flatten)]
+        member: MemberArgs,
+        /// Only say how many controllers would vote.
+        #[arg(long)]
+        dry_run: bool,
+        /// Do not ask for the id again.
+        #[arg(long)]
+        yes: bool,
+    },
+    /// Let another controller lead.
+    TransferLeader(MemberArgs),
+}
+
+/// A controller, and the node that is asked.
+#[derive(Clone, Debug, Args)]
+pub struct MemberArgs {
+    /// The controller's Raft id, from `ottla quorum status`.
+    raft_id: u64,
+    #[command(flatten)]
+    node: NodeArgs,
+}
+
+/// Runs a command about the members of the control plane.
+pub fn run_quorum(command: &QuorumCommand) -> Result<(), Failure> {
+    let (order, member) = match command {
+        QuorumCommand::Status(node) => {
+            let report = report_of(node)?;
+            return match node.output {
+                OutputFormat::Table => print(&controllers_table(&report.controllers)),
+                OutputFormat::Json => print_json("Controller", &report.controllers),
+            };
+        }
+        QuorumCommand::AddLearner(args) => return run_add_learner(args),
+        QuorumCommand::Promote(member) => ("promote", member),
+        QuorumCommand::Remove { member, dry_run: true, .. } => {
+            let message = without_controller(&report_of(&member.node)?, member.raft_id)?;
+            return ChangeReport::dry_run("remove", member.raft_id, message)
+                .print(member.node.output);
+        }
+        QuorumCommand::Remove { member, yes, .. } => {
+            if !yes {
+                let id = member.raft_id.to_string();
+                let question = format!("This removes controller {id} for good.");
+                confirm(&question, &id, "no controller was removed")?;
+            }
+            ("remove", member)
+        }
+        QuorumCommand::TransferLeader(member) => ("transfer-leader", member),
+    };
+    let MemberArgs { raft_id, node } = member;
+    block_on(async {
+        node.address.admin().await?.order(&format!("quorum/{order}/{raft_id}")).await
+    })?;
+    ChangeReport::done(order, raft_id).print(node.output)
+}
+
+/// Says how many controllers vote without one of them.
+fn without_controller(report: &ClusterReport, raft_id: u64) -> Result<String, Failure> {
+    let raft_id = raft_id.to_string();
+    let mut others = report.controllers.clone();
+    others.retain(|one| one.raft_id != raft_id);
+    if others.len() == report.controllers.len() {
+        return Err(Failure::new(format!("there is no controller {raft_id}")).with_code(NOT_FOUND));
+    }
+    let voters = others.iter().filter(|one| one.role != "learner").count();
+    let spare = voters.saturating_sub(1) / 2;
+    Ok(format!("{voters} controllers would vote, and {spare} could fail; nothing was changed"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::cluster_report::fixture::report;
+
+    #[test]
+    fn a_removal_leaves_the_other_voters() {
+        let mut report = report();
+        let text = "2 controllers would vote, and 0 could fail; nothing was changed";
+        assert_eq!(without_controller(&report, 1_001).unwrap(), text);
+        report.controllers[1].role = "learner".to_owned();
+        assert_eq!(without_controller(&report, 1_002).unwrap(), text);
+        assert!(without_controller(&report, 1).is_err());
+    }
+}

@@ -1,0 +1,21 @@
+//! `ottla server`: runs a node.
+
+use crate::cli::args::SettingArgs;
+use crate::cli::examples::Examples;
+use crate::exit::Failure;
+use crate::run;
+
+/// The examples in the help of `ottla server`.
+pub const EXAMPLES: &[Examples] = &[(
+    "ottla server",
+    &[
+        "ottla server",
+        "ottla server --data-dir /var/lib/ottla --kafka-listen 0.0.0.0:9092 --kafka-advertise me:9092",
+        "ottla server --config ottla.toml --object-store s3://bucket/prefix",
+    ],
+)];
+
+/// Runs a node until a signal or a failure ends it.
+pub fn run_server(settings: SettingArgs) -> Result<(), Failure> {
+    run::run(settings.load()?.config)
+}

@@ -1,0 +1,65 @@
+//! The definition of the command line, and its examples.
+
+use std::path::PathBuf;
+
+use super::*;
+
+#[test]
+fn the_definition_is_consistent() {
+    Cli::command().debug_assert();
+}
+
+#[test]
+fn flags_reach_the_settings() {
+    let cli = Cli::try_parse_from(["ottla", "server", "--node-id", "7", "--config", "a.toml"]);
+    let Subcommands::Server(args) = cli.unwrap().command else { panic!("not the server") };
+    assert_eq!(args.file, Some(PathBuf::from("a.toml")));
+    assert_eq!(args.flags, [("node-id", "7".to_owned())]);
+}
+
+/// The names of a command and of those below it.
+fn names(command: &Command, name: &str) -> Vec<String> {
+    let shown = command.get_subcommands().filter(|below| !below.is_hide_set());
+    let below = shown.flat_map(|below| names(below, &format!("{name} {}", below.get_name())));
+    [name.to_owned()].into_iter().chain(below).collect()
+}
+
+#[test]
+fn every_command_has_examples() {
+    let mut with_examples: Vec<&str> = all_examples().iter().map(|(name, _)| *name).collect();
+    let mut names = names(&command(), "ottla");
+    with_examples.sort_unstable();
+    names.sort_unstable();
+    assert_eq!(names, with_examples);
+}
+
+#[test]
+fn examples_are_valid_and_of_their_command() {
+    for (name, examples) in all_examples() {
+        for example in examples {
+            let words = example.split(' ').skip_while(|word| *word != "ottla");
+            let words: Vec<&str> =
+                words.take_while(|word| !["|", "<", ">", "&&"].contains(word)).collect();
+            assert!(words.join(" ").starts_with(name), "{example}");
+            if let Err(error) = command().try_get_matches_from(words) {
+                panic!("{example}: {error}");
+            }
+        }
+    }
+}
+
+#[test]
+fn examples_come_before_the_arguments() {
+    let mut command = command();
+    let drain =
+        command.find_subcommand_mut("node").and_then(|node| node.find_subcommand_mut("drain"));
+    let help = drain.unwrap().render_long_help().to_string();
+    let places = [
+        "Send the clients",
+        "Examples:\n  ottla node drain 11 --dry-run\n",
+        "Usage:",
+        "Arguments:",
+    ];
+    let places = places.map(|part| help.find(part));
+    assert!(places.is_sorted() && places[0] == Some(0), "{places:?}: {help}");
+}
