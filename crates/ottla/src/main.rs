@@ -6,7 +6,6 @@
 //! Results go to standard output, logs and errors to standard error. A failed command prints one
 //! line and has an exit code ([`exit`]).
 
-mod bucket_settings;
 mod cli;
 mod client;
 mod exit;

@@ -20,10 +20,10 @@ use ottla_object_io::{BucketWarning, Store, StoreUrl, TemporaryObjects, advice};
 use ottla_telemetry::Metrics;
 use serde::Serialize;
 
-use crate::bucket_settings::BucketSettings;
 use crate::exit::Failure;
 use crate::output::{OutputFormat, print, print_json, table};
 use crate::run::signals::Signals;
+use ottla_operations::bucket_settings::BucketSettings;
 
 /// The folder of all checks in a store. No cluster has keys there.
 const FOLDER: &str = "ottla-check";

@@ -11,13 +11,13 @@ use ottla_env::Clock;
 use ottla_model::HostPort;
 use serde::Serialize;
 
-use super::access::ClusterAccess;
 use super::objects::with_access;
 use crate::cli::args::SettingArgs;
 use crate::client::address::address;
 use crate::client::admin::NodeClient;
 use crate::exit::Failure;
 use crate::output::{OutputFormat, human_bytes, print, print_json, print_rows};
+use ottla_operations::access::ClusterAccess;
 
 const MONTH_SECONDS: f64 = 30.0 * 86_400.0;
 const GIB: f64 = (1u64 << 30) as f64;

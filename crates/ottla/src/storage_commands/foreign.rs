@@ -14,10 +14,10 @@ use ottla_storage::limits::SWEEP_NAMES_AT_ONCE;
 use ottla_storage::sweep::SweepOptions;
 use serde::Serialize;
 
-use super::access::ClusterAccess;
 use super::job_runs::new_sweeper;
 use crate::exit::Failure;
 use crate::output::{confirm, human_bytes};
+use ottla_operations::access::ClusterAccess;
 
 /// The treatment of foreign objects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

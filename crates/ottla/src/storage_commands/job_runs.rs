@@ -14,9 +14,9 @@ use ottla_storage::merge::{MergeError, MergeLease, MergeResult};
 use ottla_storage::sweep::{CondemnedPass, SweepOptions, SweepParts, Sweeper};
 use serde::Serialize;
 
-use super::access::ClusterAccess;
-use super::lease::{as_compactor, end_lease, take_lease};
 use crate::output::human_bytes;
+use ottla_operations::access::ClusterAccess;
+use ottla_operations::lease::{as_compactor, end_lease, take_lease};
 
 /// Pauses a job on all compactors, or lets them go on.
 ///

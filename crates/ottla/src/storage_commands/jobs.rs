@@ -9,7 +9,6 @@ use ottla_model::{JobId, ObjectId, ObjectName};
 use ottla_telemetry::logs::{self, LogEncoding};
 use serde::Serialize;
 
-use super::access::ClusterAccess;
 use super::foreign::{ForeignAction, sweep_foreign};
 use super::job_runs::{merge_all, set_paused, sweep_all};
 use super::objects::{StorageArgs, with_access};
@@ -17,6 +16,7 @@ use crate::cli::args::SettingArgs;
 use crate::cli::examples::Examples;
 use crate::exit::{Failure, PARTLY_DONE};
 use crate::output::{OutputFormat, confirm, human_bytes, print, print_json, print_rows, table};
+use ottla_operations::access::ClusterAccess;
 
 /// The examples in the help of `ottla merge`.
 pub const MERGE_EXAMPLES: &[Examples] = &[

@@ -4,20 +4,14 @@
 //! They compare two things: the objects that the control plane knows, and those that are in the bucket. They
 //! need the settings of any node of the cluster, and work while it runs.
 
-mod access;
 mod check;
 mod cost;
 mod foreign;
 mod inspect;
 mod job_runs;
 mod jobs;
-mod lease;
-mod lost_extents;
 mod objects;
-mod offset_gaps;
-mod repair;
 mod topic_storage;
-mod whole_objects;
 
 pub use check::{CheckArgs, FSCK_EXAMPLES, run_fsck};
 pub use cost::{CostArgs, run_cost};

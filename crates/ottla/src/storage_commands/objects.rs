@@ -8,14 +8,14 @@ use ottla_model::ObjectName;
 use ottla_object_io::{ListedObject, keys};
 use serde::Serialize;
 
-use super::access::{ClusterAccess, pages};
 use super::inspect::inspect;
-use super::lost_extents::retain_lost;
 use crate::cli::args::SettingArgs;
 use crate::cli::examples::Examples;
 use crate::exit::{Failure, UNHEALTHY};
 use crate::output::{OutputFormat, human_bytes, print, print_json, print_rows};
 use crate::runtime::block_on_threads;
+use ottla_operations::access::{ClusterAccess, pages};
+use ottla_operations::lost_extents::retain_lost;
 
 /// The examples in the help of `ottla object`.
 pub const OBJECT_EXAMPLES: &[Examples] = &[

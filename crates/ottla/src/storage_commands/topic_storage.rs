@@ -6,11 +6,11 @@ use ottla_control_api::{ExtentTotals, KnownObject};
 use ottla_model::ObjectId;
 use serde::Serialize;
 
-use super::access::{ClusterAccess, pages};
 use super::objects::with_access;
 use crate::cli::args::SettingArgs;
 use crate::exit::{Failure, NOT_FOUND};
 use crate::output::{OutputFormat, human_bytes, print_json, print_rows};
+use ottla_operations::access::{ClusterAccess, pages};
 
 /// The records of a topic that have been through as many merges.
 #[derive(Debug, Default, PartialEq, Eq, Serialize)]

@@ -26,17 +26,17 @@ use ottla_object_io::{BucketRules, ListedObject, keys};
 use ottla_storage::merge::DamagedExtent;
 use serde::Serialize;
 
-use super::access::ClusterAccess;
-use super::lost_extents::{LostExtents, find_lost_extents};
-use super::offset_gaps::{OffsetGap, SeenOffsets, find_gaps};
-use super::repair::repair;
-use super::whole_objects::{DamagedIndexes, find_damaged_indexes};
-use crate::bucket_settings::BucketSettings;
 use crate::cli::args::SettingArgs;
 use crate::cli::examples::Examples;
 use crate::exit::{Failure, UNHEALTHY};
 use crate::output::{OutputFormat, confirm, print, print_json};
 use crate::runtime::block_on_threads;
+use ottla_operations::access::ClusterAccess;
+use ottla_operations::bucket_settings::BucketSettings;
+use ottla_operations::lost_extents::{LostExtents, find_lost_extents};
+use ottla_operations::offset_gaps::{OffsetGap, SeenOffsets, find_gaps};
+use ottla_operations::repair::repair;
+use ottla_operations::whole_objects::{DamagedIndexes, find_damaged_indexes};
 
 /// The examples in the help of `ottla fsck`.
 pub const FSCK_EXAMPLES: &[Examples] = &[(

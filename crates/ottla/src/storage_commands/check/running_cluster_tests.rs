@@ -22,7 +22,7 @@ use ottla_test_kit::batch::of_values;
 use tokio::sync::oneshot;
 
 use super::*;
-use crate::storage_commands::repair::Repaired;
+use ottla_operations::repair::Repaired;
 
 const CLUSTER: ClusterId = ClusterId(7);
 const NONCE: ProcessNonce = ProcessNonce(5);

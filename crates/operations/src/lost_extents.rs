@@ -10,8 +10,8 @@ use ottla_model::ObjectName;
 use ottla_object_io::bucket_owner;
 use ottla_storage::merge::DamagedExtent;
 
-use super::access::{ClusterAccess, pages};
-use super::offset_gaps::SeenOffsets;
+use crate::access::{ClusterAccess, pages};
+use crate::offset_gaps::SeenOffsets;
 
 /// Reads of records that look lost. Bytes can change on their way, and a repair gives up what is damaged.
 const READS_MAX: usize = 3;

@@ -9,7 +9,7 @@ use ottla_control_api::{CallError, Query, QueryResult};
 use ottla_format::command::ReleaseLease;
 use ottla_model::{BrokerAuthor, BrokerId, BrokerProfile, JobId};
 
-use super::access::ClusterAccess;
+use crate::access::ClusterAccess;
 
 /// The id under which a command registers, less the number of its job. No node has one of these.
 const COMMAND_ID: i32 = i32::MAX;

@@ -7,7 +7,7 @@ use ottla_control_api::KnownObject;
 use ottla_format::object::decode_object;
 use ottla_object_io::{ReadCause, StoreError, StoreErrorKind, keys};
 
-use super::access::ClusterAccess;
+use crate::access::ClusterAccess;
 
 /// Bytes of one read, which a slow connection returns in time, too.
 const PIECE_BYTES: u64 = 4 << 20;

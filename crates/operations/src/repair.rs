@@ -21,9 +21,9 @@ use ottla_control_api::{KnownObject, MergePlan, PlannedExtent, trims_behind};
 use ottla_model::{BrokerAuthor, JobId, Offset, PartitionId};
 use ottla_storage::merge::MergeLease;
 
-use super::access::{ClusterAccess, pages};
-use super::lease::{as_compactor, take_lease};
-use super::lost_extents::retain_lost;
+use crate::access::{ClusterAccess, pages};
+use crate::lease::{as_compactor, take_lease};
+use crate::lost_extents::retain_lost;
 
 /// The result of a repair.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

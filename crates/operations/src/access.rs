@@ -9,7 +9,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use ottla::{NodeOptions, StaleCopyCheck, object_store};
 use ottla_config::Config;
 use ottla_control_api::remote::{ClusterControlPlane, ControlPlaneClients, KnownControllers};
 use ottla_control_api::{
@@ -19,6 +18,7 @@ use ottla_control_api::{
 use ottla_control_plane::controller::{Controller, ControllerOptions, OpenedController};
 use ottla_env::{Clock, Random, VitalTasks};
 use ottla_model::{BrokerId, ClusterId, HostPort, ObjectId, ObjectName};
+use ottla_node::{NodeOptions, StaleCopyCheck, object_store};
 use ottla_object_io::{ListedObject, Store, StoreOptions, bucket_owner, keys};
 use ottla_rpc::{LocalNode, Peers};
 use ottla_storage::merge::{MergeParts, Merger};
