@@ -32,6 +32,9 @@ use tokio::time::timeout;
 use crate::cluster_report::{BrokerOrder, ClusterReporter};
 use crate::limits::{ADMIN_ACCEPT_PAUSE, ADMIN_CONNECTION_TIME_MAX, ADMIN_CONNECTIONS_MAX};
 
+/// The name by which `log.filter` selects these lines.
+const LOG_TARGET: &str = "ottla::admin";
+
 /// The phase of a node, as `/readyz` shows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Phase {
@@ -112,7 +115,7 @@ async fn serve(listener: Listener, router: Router) {
                 connections.start(stream, router.clone());
             }
             Err(error) => {
-                tracing::warn!(%error, "cannot accept a connection for HTTP");
+                tracing::warn!(target: LOG_TARGET, %error, "cannot accept a connection for HTTP");
                 delay(ADMIN_ACCEPT_PAUSE).await;
             }
         }
@@ -134,7 +137,7 @@ impl AdminConnections {
         self.by_age.retain(|connection| !connection.is_finished());
         while self.tasks.len() >= ADMIN_CONNECTIONS_MAX {
             if let Some(oldest) = self.by_age.pop_front() {
-                tracing::warn!(%client, "many connections for HTTP: the oldest one is closed");
+                tracing::warn!(target: LOG_TARGET, %client, "many connections for HTTP: the oldest one is closed");
                 oldest.abort();
             }
             // The aborted connection, or one that has just ended.
@@ -154,8 +157,8 @@ async fn answer(stream: Socket, router: Router) {
         http1::Builder::new().keep_alive(false).serve_connection(TokioIo::new(stream), service);
     match timeout(ADMIN_CONNECTION_TIME_MAX, connection).await {
         Ok(Ok(())) => {}
-        Ok(Err(error)) => tracing::debug!(%error, "an HTTP connection broke"),
-        Err(_) => tracing::debug!("an HTTP connection took too long"),
+        Ok(Err(error)) => tracing::debug!(target: LOG_TARGET, %error, "an HTTP connection broke"),
+        Err(_) => tracing::debug!(target: LOG_TARGET, "an HTTP connection took too long"),
     }
 }
 

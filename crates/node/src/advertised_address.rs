@@ -2,8 +2,9 @@
 
 use std::net::SocketAddr;
 
-use anyhow::{Result, ensure};
 use ottla_model::HostPort;
+
+use crate::options_error::{OptionsError, require};
 
 /// The address that others connect to. A wildcard is refused: others would connect to themselves.
 pub fn advertise(
@@ -11,11 +12,11 @@ pub fn advertise(
     others: &str,
     listen: SocketAddr,
     advertise: Option<&HostPort>,
-) -> Result<HostPort> {
+) -> Result<HostPort, OptionsError> {
     if let Some(advertise) = advertise {
         return Ok(advertise.clone());
     }
-    ensure!(
+    require!(
         !listen.ip().is_unspecified(),
         "{section}.listen is {listen}, a wildcard that {others} cannot connect to: set \
          {section}.advertise (--{section}-advertise HOST:PORT) to the address they reach this node by"

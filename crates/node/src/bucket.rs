@@ -1,12 +1,11 @@
 //! The claim of the object store for this cluster, before clients are served.
 
-use anyhow::{Context as _, Result, bail};
 use ottla_control_api::{CallError, ControlPlane, Query, QueryResult, retry};
 use ottla_env::Random;
 use ottla_model::ClusterId;
 use ottla_object_io::{Store, StoreErrorKind, claim_bucket, keys};
 
-use crate::time_text::utc;
+use crate::start_error::NodeStartError;
 use crate::unfinished_copy::UnfinishedCopy;
 
 /// Claims the store for the cluster, or checks that it is the cluster's.
@@ -20,35 +19,30 @@ pub async fn claim(
     control: &dyn ControlPlane,
     cluster: ClusterId,
     random: &Random,
-) -> Result<()> {
+) -> Result<(), NodeStartError> {
     if !has_marker(store).await? {
         refuse_unfinished((store, url)).await?;
         let partitions = partitions_with_records(control, random).await?;
         if partitions > 0 {
-            bail!(
-                "the object store {url} is new, but cluster {cluster} has records in {partitions} \
-                 partitions: set object_store.url (--object-store) to the store that holds them, or \
-                 choose an empty --data-dir"
-            );
+            return Err(NodeStartError::WrongStore { url: url.to_owned(), cluster, partitions });
         }
     }
-    claim_bucket(store, cluster, random).await.with_context(|| url.to_owned())
+    let claimed = claim_bucket(store, cluster, random).await;
+    claimed.map_err(|source| NodeStartError::Claim { url: url.to_owned(), source })
 }
 
 /// Refuses the store of a new cluster whose objects are not all there.
-async fn refuse_unfinished((store, url): (&dyn Store, &str)) -> Result<()> {
+async fn refuse_unfinished((store, url): (&dyn Store, &str)) -> Result<(), NodeStartError> {
     if let Some(UnfinishedCopy { of, at, .. }) = UnfinishedCopy::read(store).await? {
-        bail!(
-            "the object store {url} has an unfinished copy of cluster {of}: complete it with the same `ottla \
-             controller restore --at {}`, or choose another bucket or prefix. To give the copy up, delete all objects \
-             there",
-            utc(at)
-        );
+        return Err(NodeStartError::UnfinishedCopy { url: url.to_owned(), of, at });
     }
     Ok(())
 }
 
-async fn partitions_with_records(control: &dyn ControlPlane, random: &Random) -> Result<u64> {
+async fn partitions_with_records(
+    control: &dyn ControlPlane,
+    random: &Random,
+) -> Result<u64, NodeStartError> {
     let query = || async {
         match control.query(Query::PartitionsWithRecords).await? {
             QueryResult::PartitionsWithRecords(partitions) => Ok(partitions),
@@ -58,11 +52,11 @@ async fn partitions_with_records(control: &dyn ControlPlane, random: &Random) ->
     Ok(retry(random, None, query).await?)
 }
 
-async fn has_marker(store: &dyn Store) -> Result<bool> {
+async fn has_marker(store: &dyn Store) -> Result<bool, NodeStartError> {
     match store.get(keys::MARKER).await {
         Ok(_) => Ok(true),
         Err(error) if error.kind() == StoreErrorKind::NotFound => Ok(false),
-        Err(error) => Err(error).context("cannot read the object store's marker"),
+        Err(error) => Err(NodeStartError::ReadMarker(error)),
     }
 }
 

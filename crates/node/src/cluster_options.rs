@@ -2,7 +2,6 @@
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
-use anyhow::{Result, bail, ensure};
 use ottla_config::{Config, Role, Roles};
 use ottla_format::feature_level::{FeatureLevel, NEWEST};
 use ottla_format::limits::HOST_BYTES_MAX;
@@ -10,6 +9,7 @@ use ottla_model::{BrokerId, HostPort};
 use ottla_object_io::StoreUrl;
 
 use crate::advertised_address::advertise;
+use crate::options_error::{OptionsError, require};
 
 /// The address for other nodes when no setting has one.
 const LISTEN_DEFAULT: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 9093);
@@ -34,13 +34,13 @@ pub struct ClusterOptions {
 
 impl ClusterOptions {
     /// Converts the settings, and checks how they fit together.
-    pub(super) fn new(config: &Config) -> Result<Self> {
+    pub(super) fn new(config: &Config) -> Result<Self, OptionsError> {
         let (node, rpc) = (&config.node, &config.rpc);
         check_list(config)?;
         let listed = node.controllers.0.iter().find(|listed| listed.node_id == node.id);
         let listed = listed.map(|listed| &listed.address);
         if let (Some(listed), Some(advertised)) = (listed, &rpc.advertise) {
-            ensure!(
+            require!(
                 listed == advertised,
                 "rpc.advertise (--rpc-advertise) is {advertised}, but node.controllers \
                  (--controllers) has {listed} for node {}: other nodes connect to the address in \
@@ -52,11 +52,11 @@ impl ClusterOptions {
         let advertised = listed.or(rpc.advertise.as_ref());
         let advertise = advertise("rpc", "other nodes", listen, advertised)?;
         let host_bytes = advertise.host.len();
-        ensure!(
+        require!(
             host_bytes <= HOST_BYTES_MAX,
             "rpc.advertise has {host_bytes} bytes; at most {HOST_BYTES_MAX} are kept"
         );
-        ensure!(
+        require!(
             node.feature_level_max != Some(FeatureLevel::NONE.0),
             "node.feature_level_max is 0, and the lowest feature level is 1"
         );
@@ -64,7 +64,7 @@ impl ClusterOptions {
         let controllers: Vec<_> =
             controllers.map(|listed| (BrokerId(listed.node_id), listed.address.clone())).collect();
         let is_one_machine = controllers.iter().all(|(_, address)| is_this_machine(address));
-        ensure!(
+        require!(
             is_one_machine || !is_this_machine(&advertise),
             "other machines cannot reach {advertise}, the address of this node for other nodes: set \
              rpc.listen (--rpc-listen) and rpc.advertise (--rpc-advertise) to one that they reach"
@@ -87,34 +87,40 @@ impl ClusterOptions {
     }
 
     /// Checks that all nodes of the cluster reach the object store.
-    pub(super) fn check_store(&self, configured: Option<&str>, url: &StoreUrl) -> Result<()> {
+    pub(super) fn check_store(
+        &self,
+        configured: Option<&str>,
+        url: &StoreUrl,
+    ) -> Result<(), OptionsError> {
         const SHARED: &str = "set object_store.url (--object-store) to the same \
                               s3://bucket/prefix on all nodes";
         if self.controllers.is_empty() {
             return Ok(());
         }
-        ensure!(
+        require!(
             configured.is_some(),
             "the nodes of a cluster share one object store, and this node has none: {SHARED}"
         );
         let is_one_machine = self.controllers.iter().all(|(_, address)| is_this_machine(address));
         match url {
-            StoreUrl::Memory => bail!("other nodes cannot reach the memory of this one: {SHARED}"),
-            StoreUrl::File(_) if !is_one_machine => {
-                bail!("nodes on other machines cannot reach a directory of this one: {SHARED}")
-            }
+            StoreUrl::Memory => Err(OptionsError::Invalid(format!(
+                "other nodes cannot reach the memory of this one: {SHARED}"
+            ))),
+            StoreUrl::File(_) if !is_one_machine => Err(OptionsError::Invalid(format!(
+                "nodes on other machines cannot reach a directory of this one: {SHARED}"
+            ))),
             _ => Ok(()),
         }
     }
 }
 
 /// Checks the roles and the id of this node against the list of controllers.
-fn check_list(config: &Config) -> Result<()> {
+fn check_list(config: &Config) -> Result<(), OptionsError> {
     let (id, controllers) = (config.node.id, &config.node.controllers);
     let is_controller = config.node.roles.has(Role::Controller);
     let is_listed = controllers.0.iter().any(|listed| listed.node_id == id);
     if controllers.0.is_empty() {
-        ensure!(
+        require!(
             is_controller,
             "node.roles (--roles) is {}, and a node without the role controller needs others that \
              have it: set node.controllers (--controllers) to their ids and addresses, such as \
@@ -122,13 +128,13 @@ fn check_list(config: &Config) -> Result<()> {
             config.node.roles
         );
     } else if is_controller {
-        ensure!(
+        require!(
             is_listed,
             "node.controllers (--controllers) is {controllers}, without this controller, node {id}: \
              add {id}@HOST:PORT to the list, or set node.id (--node-id) to one of the listed ids"
         );
     } else {
-        ensure!(
+        require!(
             !is_listed,
             "node {id} is a controller in node.controllers (--controllers), and this node has \
              other roles (--roles {}): each node has its own id, so set node.id (--node-id) to a \
@@ -161,7 +167,7 @@ mod tests {
 
     const LIST: &str = "1@10.0.0.1:9093,2@10.0.0.2:9093,3@10.0.0.3:9093";
 
-    fn options(flags: &[(&'static str, &str)]) -> Result<ClusterOptions> {
+    fn options(flags: &[(&'static str, &str)]) -> Result<ClusterOptions, OptionsError> {
         let flags = flags.iter().map(|(flag, value)| (*flag, (*value).to_owned())).collect();
         let config = Sources { flags, ..Sources::default() }.load().unwrap().config;
         Ok(NodeOptions::new(&config)?.cluster)
@@ -169,7 +175,7 @@ mod tests {
 
     #[track_caller]
     fn assert_refused(flags: &[(&'static str, &str)], parts: &[&str]) {
-        let error = format!("{:#}", options(flags).unwrap_err());
+        let error = options(flags).unwrap_err().to_string();
         for part in parts {
             assert!(error.contains(part), "{part:?} is not in: {error}");
         }

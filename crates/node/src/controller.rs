@@ -3,7 +3,6 @@
 use std::future::pending;
 use std::sync::Arc;
 
-use anyhow::{Result, anyhow};
 use ottla_control_plane::controller::data_dir::DataDirectory;
 use ottla_control_plane::controller::{
     ArchiveOptions, CondemnedDelay, Controller, ControllerOptions, OpenedController, StartError,
@@ -21,6 +20,7 @@ use crate::node_rpc::NodeRpc;
 use crate::options::NodeOptions;
 use crate::stale_copy::StaleCopyCheck;
 use crate::start_context::StartContext;
+use crate::start_error::NodeStartError;
 
 /// A controller that has what the others have, and the store that it was compared with.
 pub struct StartedController {
@@ -35,12 +35,12 @@ pub async fn start_controller(
     disk: Arc<dyn Disk>,
     rpc: &NodeRpc,
     wrap_store: Wrapper<dyn Store>,
-) -> Result<StartedController> {
+) -> Result<StartedController, NodeStartError> {
     let options = controller_options(context, disk, rpc);
     rpc.services.offer_raft(Arc::new(options.raft_server.clone()));
     let metrics = Arc::clone(&context.metrics);
     let opened = OpenedController::open(options, &context.random, metrics).await;
-    let mut opened = opened.map_err(start_error)?;
+    let mut opened = opened?;
     rpc.join(opened.cluster_id());
     let compared = open_store(context, &mut opened, wrap_store).await;
     let ComparedStore { store, mut stale_copy, is_short } = match compared {
@@ -51,17 +51,17 @@ pub async fn start_controller(
         }
     };
     let last = opened.last_entry();
-    let controller = opened.start(context.clock.clone()).await.map_err(start_error)?;
+    let controller = opened.start(context.clock.clone()).await?;
     (context.observe_controller)(&controller);
     if !context.options.cluster.is_alone() {
         let caught_up = tokio::select! {
             biased;
             // Its disk, for example. It would never catch up.
-            reason = controller.failed() => Err(anyhow!(reason)),
+            reason = controller.failed() => Err(NodeStartError::CatchUp(reason)),
             () = controller.until_caught_up() => Ok(controller.digest().0),
             () = until_given_up(&controller), if is_short => Ok(last),
         };
-        let compared = caught_up.and_then(|last| stale_copy.compare(last).map_err(start_error));
+        let compared = caught_up.and_then(|last| Ok(stale_copy.compare(last)?));
         if let Err(error) = compared {
             // A log that is cut off in a write would report a failed disk.
             controller.stop().await;
@@ -85,14 +85,14 @@ async fn open_store(
     context: &StartContext<'_>,
     opened: &mut OpenedController,
     wrap_store: Wrapper<dyn Store>,
-) -> Result<ComparedStore> {
+) -> Result<ComparedStore, NodeStartError> {
     let store = context.open_store(wrap_store).await?;
     let accepted = context.options.accept_loss_up_to();
     let mut stale_copy = StaleCopyCheck::read(&*store, opened.cluster_id(), accepted).await?;
     if context.options.cluster.is_alone() {
-        stale_copy.compare(opened.last_entry()).map_err(start_error)?;
+        stale_copy.compare(opened.last_entry())?;
     }
-    let is_short = stale_copy.prepare(opened).await.map_err(start_error)?;
+    let is_short = stale_copy.prepare(opened).await?;
     Ok(ComparedStore { store, stale_copy, is_short })
 }
 
@@ -149,7 +149,10 @@ fn controller_options(
 ///
 /// # Errors
 /// When another process uses them for longer.
-pub async fn until_files_unlocked(context: &StartContext<'_>, disk: Arc<dyn Disk>) -> Result<()> {
+pub async fn until_files_unlocked(
+    context: &StartContext<'_>,
+    disk: Arc<dyn Disk>,
+) -> Result<(), NodeStartError> {
     let give_up_at = Instant::now() + LOCK_WAIT_MAX;
     loop {
         let (disk, data_dir) = (Arc::clone(&disk), context.options.data_dir.clone());
@@ -158,14 +161,7 @@ pub async fn until_files_unlocked(context: &StartContext<'_>, disk: Arc<dyn Disk
             Err(StartError::Locked { .. }) if Instant::now() < give_up_at => {
                 delay(LOCK_PAUSE).await;
             }
-            opened => return opened.map_err(start_error),
+            opened => return Ok(opened?),
         }
-    }
-}
-
-fn start_error(error: StartError) -> anyhow::Error {
-    match error {
-        StartError::Directory { .. } => anyhow!("{error} (choose another place with --data-dir)"),
-        other => anyhow!("{other}"),
     }
 }

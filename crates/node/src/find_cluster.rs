@@ -28,7 +28,7 @@ pub async fn find_cluster(peers: &Peers, controllers: &[(BrokerId, HostPort)]) -
             }
         }
         if reported.is_none_or(|reported| reported.elapsed() >= FIND_CLUSTER_REPORTED) {
-            tracing::info!(%reason, "waiting for the controllers");
+            tracing::info!(target: "ottla::server::find_cluster", %reason, "waiting for the controllers");
             reported = Some(Instant::now());
         }
         delay(FIND_CLUSTER_PAUSE).await;

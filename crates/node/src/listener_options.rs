@@ -2,21 +2,21 @@
 
 use std::net::SocketAddr;
 
-use anyhow::{Result, ensure};
 use ottla_broker::{LISTENER_DEFAULT, ListenerOptions};
 use ottla_config::Kafka;
 use ottla_format::limits::{ENDPOINTS_BYTES_MAX, HOST_BYTES_MAX};
 use ottla_model::HostPort;
 
 use crate::advertised_address::advertise;
+use crate::options_error::{OptionsError, require};
 
 /// The listeners, that of `kafka.listen` first.
-pub(super) fn listeners(kafka: &Kafka) -> Result<Vec<ListenerOptions>> {
+pub(super) fn listeners(kafka: &Kafka) -> Result<Vec<ListenerOptions>, OptionsError> {
     let advertised = advertise("kafka", "clients", kafka.listen, kafka.advertise.as_ref())?;
     let first = (LISTENER_DEFAULT.to_owned(), kafka.listen, advertised);
     let mut listeners = vec![listener(first, "kafka.advertise")?];
     for (name, listen) in &kafka.listeners.0 {
-        ensure!(
+        require!(
             name != LISTENER_DEFAULT,
             "kafka.listeners has {name}, which is the listener of kafka.listen: give it another name"
         );
@@ -29,17 +29,17 @@ pub(super) fn listeners(kafka: &Kafka) -> Result<Vec<ListenerOptions>> {
     }
     let exists = |name: &str| listeners.iter().any(|listener| listener.name == name);
     for name in kafka.advertised_listeners.0.keys() {
-        ensure!(
+        require!(
             name != LISTENER_DEFAULT && exists(name),
             "kafka.advertised_listeners has {name}, and kafka.listeners has no such listener"
         );
     }
     for name in kafka.client_zones.listeners() {
-        ensure!(exists(name), "kafka.client_zones has {name}, which is no listener of this node");
+        require!(exists(name), "kafka.client_zones has {name}, which is no listener of this node");
     }
     let endpoint_bytes = |l: &ListenerOptions| l.name.len() + l.advertise.host.len() + 2;
     let bytes: usize = listeners.iter().map(endpoint_bytes).sum();
-    ensure!(
+    require!(
         bytes <= ENDPOINTS_BYTES_MAX,
         "the names and hosts in kafka.listeners have {bytes} bytes; at most {ENDPOINTS_BYTES_MAX} \
          are kept"
@@ -51,17 +51,17 @@ pub(super) fn listeners(kafka: &Kafka) -> Result<Vec<ListenerOptions>> {
 fn listener(
     (name, listen, advertise): (String, SocketAddr, HostPort),
     setting: &str,
-) -> Result<ListenerOptions> {
+) -> Result<ListenerOptions, OptionsError> {
     let bytes = advertise.host.len();
-    ensure!(
+    require!(
         bytes <= HOST_BYTES_MAX,
         "{setting} has {bytes} bytes; at most {HOST_BYTES_MAX} are kept"
     );
     Ok(ListenerOptions { name, listen, advertise })
 }
 
-fn own_address(name: &str, listen: SocketAddr) -> Result<HostPort> {
-    ensure!(
+fn own_address(name: &str, listen: SocketAddr) -> Result<HostPort, OptionsError> {
+    require!(
         !listen.ip().is_unspecified(),
         "the listener {name} has the address {listen}, a wildcard that clients cannot connect to: \
          add {name}://HOST:PORT to kafka.advertised_listeners"
@@ -75,7 +75,7 @@ mod tests {
 
     use super::*;
 
-    fn of(settings: &[(&str, &str)]) -> Result<Vec<ListenerOptions>> {
+    fn of(settings: &[(&str, &str)]) -> Result<Vec<ListenerOptions>, OptionsError> {
         let variable = |(key, value): &(&str, &str)| {
             (format!("OTTLA__KAFKA__{}", key.to_uppercase()).into(), (*value).into())
         };

@@ -4,8 +4,7 @@ use std::future::pending;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use anyhow::{Context as _, Result, anyhow};
-use ottla_broker::{Broker, BrokerEnd, BrokerParts, BrokerStartError, JobSession};
+use ottla_broker::{Broker, BrokerParts, BrokerStartError, JobSession};
 use ottla_config::Role;
 use ottla_control_api::ControlPlane;
 use ottla_control_api::remote::ControlPlaneService;
@@ -26,10 +25,12 @@ use crate::controller::{
 };
 use crate::environment::{NodeEnvironment, Wrapper};
 use crate::find_cluster::find_cluster;
+use crate::node_end::NodeEnd;
 use crate::node_rpc::NodeRpc;
 use crate::options::NodeOptions;
 use crate::stale_copy::StaleCopyCheck;
 use crate::start_context::StartContext;
+use crate::start_error::NodeStartError;
 
 /// A running node. Dropping its runtime has the effect of a crash.
 pub struct Node {
@@ -46,26 +47,15 @@ pub struct Node {
     metrics: Arc<Metrics>,
 }
 
-/// The part of a node that ended by itself.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum NodeEnd {
-    /// The broker. [`Node::stop`] can still decide its pending batches.
-    #[error(transparent)]
-    Broker(BrokerEnd),
-    /// The controller. Its disk or its state is broken, and the process must end.
-    #[error("the control plane failed: {0}")]
-    Controller(String),
-    /// Another task, by a defect. [`Node::stop`] still works.
-    #[error("{0} failed; the lines before say how")]
-    Task(&'static str),
-}
-
 impl Node {
     /// Starts the parts. Returns when the node can serve.
     ///
     /// # Errors
-    /// One line for the operator. Nothing is left running.
-    pub async fn start(options: &NodeOptions, environment: NodeEnvironment) -> Result<Self> {
+    /// When a part cannot start. Nothing is left running.
+    pub async fn start(
+        options: &NodeOptions,
+        environment: NodeEnvironment,
+    ) -> Result<Self, NodeStartError> {
         let metrics = Metrics::new();
         let NodeEnvironment {
             wrap_disk,
@@ -125,7 +115,7 @@ impl Node {
         context: &StartContext<'_>,
         disk: Option<Arc<dyn Disk>>,
         (wrap_store, wrap_control): (Wrapper<dyn Store>, Wrapper<dyn ControlPlane>),
-    ) -> Result<()> {
+    ) -> Result<(), NodeStartError> {
         let Some(disk) = disk else {
             let listed = &context.options.cluster.controllers;
             self.rpc.join(find_cluster(&self.rpc.peers, listed).await);
@@ -138,7 +128,7 @@ impl Node {
             self.start_others(context, Some((&controller, stale_copy)), store, wrap_control);
         let started = tokio::select! {
             biased;
-            reason = controller.failed() => Err(NodeEnd::Controller(reason).into()),
+            reason = controller.failed() => Err(NodeStartError::Ended(NodeEnd::Controller(reason))),
             started = others => started,
         };
         self.controller = Some(controller);
@@ -152,7 +142,7 @@ impl Node {
         mut controller: Option<(&Controller, StaleCopyCheck)>,
         store: Arc<dyn Store>,
         wrap_control: Wrapper<dyn ControlPlane>,
-    ) -> Result<()> {
+    ) -> Result<(), NodeStartError> {
         let local = controller.as_ref().map(|(controller, _)| controller.api());
         let control = self.rpc.control_plane(local, &context.random);
         if let Some((controller, stale_copy)) = &mut controller {
@@ -179,7 +169,7 @@ impl Node {
         context: &StartContext<'_>,
         store: &Arc<dyn Store>,
         control: Arc<dyn ControlPlane>,
-    ) -> Result<()> {
+    ) -> Result<(), NodeStartError> {
         let options = context.options;
         if !options.cluster.roles.has(Role::Broker) {
             return Ok(());
@@ -198,7 +188,7 @@ impl Node {
         let mut broker = options.broker.clone();
         broker.internal = self.rpc.address.clone();
         broker.admin = Some(self.admin.address());
-        self.broker = Some(Broker::start(broker, parts).await.map_err(broker_error)?);
+        self.broker = Some(Broker::start(broker, parts).await?);
         Ok(())
     }
 
@@ -208,7 +198,7 @@ impl Node {
         context: &StartContext<'_>,
         store: Arc<dyn Store>,
         control: Arc<dyn ControlPlane>,
-    ) -> Result<()> {
+    ) -> Result<(), NodeStartError> {
         if !context.options.cluster.roles.has(Role::Compactor) {
             return Ok(());
         }
@@ -224,7 +214,7 @@ impl Node {
                 let sessions = Arc::clone(&control);
                 let session =
                     JobSession::start(sessions, options.node_id, profile, context.random.clone());
-                self.job_session.insert(session.await?).author()
+                self.job_session.insert(session.await.map_err(BrokerStartError::from)?).author()
             }
         };
         let merge = MergeParts {
@@ -295,7 +285,7 @@ impl Node {
     /// set one.
     pub async fn stop(self) {
         self.stop_parts().await;
-        tracing::info!("stopped");
+        tracing::info!(target: "ottla::server::node", "stopped");
     }
 
     async fn stop_parts(self) {
@@ -329,19 +319,11 @@ async fn if_some<T>(part: Option<impl Future<Output = T>>) -> T {
     }
 }
 
-fn open_listeners(context: &StartContext<'_>) -> Result<(Admin, NodeRpc)> {
+fn open_listeners(context: &StartContext<'_>) -> Result<(Admin, NodeRpc), NodeStartError> {
     let StartContext { options, random, metrics, .. } = context;
     let address = options.admin_listen;
-    let listener = net::listen(address).with_context(|| {
-        format!("cannot listen on {address} for HTTP (choose another with --admin-listen)")
-    })?;
-    let admin = Admin::start(listener, Arc::clone(metrics))?;
+    let admin = net::listen(address)
+        .and_then(|listener| Admin::start(listener, Arc::clone(metrics)))
+        .map_err(|source| NodeStartError::AdminListen { address, source })?;
     Ok((admin, NodeRpc::start(&options.cluster, random, metrics)?))
-}
-
-fn broker_error(error: BrokerStartError) -> anyhow::Error {
-    match error {
-        BrokerStartError::Listen { .. } => anyhow!("{error} (choose another with --kafka-listen)"),
-        other => anyhow!("{other}"),
-    }
 }

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use anyhow::{Context as _, Result};
 use ottla_control_api::ControlPlane;
 use ottla_control_api::remote::{
     ClusterControlPlane, ControlPlaneClients, KnownControllers, LocalController,
@@ -18,6 +17,7 @@ use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
 use crate::cluster_options::ClusterOptions;
+use crate::start_error::NodeStartError;
 
 /// The listener for other nodes, and the calls to them.
 #[derive(Debug)]
@@ -44,14 +44,13 @@ impl NodeRpc {
         options: &ClusterOptions,
         random: &Random,
         metrics: &Arc<Metrics>,
-    ) -> Result<Self> {
+    ) -> Result<Self, NodeStartError> {
         let listen = options.listen;
-        let listener = Bound::new(listen).and_then(Bound::listen).with_context(|| {
-            format!("cannot listen on {listen} for other nodes (choose another with --rpc-listen)")
-        })?;
+        let failed = |source| NodeStartError::RpcListen { address: listen, source };
+        let listener = Bound::new(listen).and_then(Bound::listen).map_err(failed)?;
         let mut address = options.advertise.clone();
         if address.port == 0 {
-            address.port = listener.local_addr()?.port();
+            address.port = listener.local_addr().map_err(failed)?.port();
         }
         let listed = options.controllers.iter().map(|(_, address)| address.clone());
         // A node without a list is its own controller.

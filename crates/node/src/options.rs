@@ -4,7 +4,6 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, bail, ensure};
 use ottla_broker::group::GroupOptions;
 use ottla_broker::{BrokerOptions, ConsumerGroupOptions, EdgeOptions};
 use ottla_config::Config;
@@ -18,6 +17,7 @@ use ottla_storage::write::WriteOptions;
 
 use crate::cluster_options::ClusterOptions;
 use crate::listener_options::listeners;
+use crate::options_error::{OptionsError, require};
 
 /// The directory of objects in the data directory, when no store is named.
 const OBJECTS: &str = "objects";
@@ -84,10 +84,13 @@ impl NodeOptions {
     }
 
     /// Converts the settings, and checks how they fit together.
-    pub fn new(config: &Config) -> Result<Self> {
-        let data_dir = std::path::absolute(&config.node.data_dir).context("node.data_dir")?;
+    ///
+    /// # Errors
+    /// When a setting is invalid, or contradicts another one.
+    pub fn new(config: &Config) -> Result<Self, OptionsError> {
+        let data_dir = std::path::absolute(&config.node.data_dir).map_err(OptionsError::DataDir)?;
         let store_url = store_url(config.object_store.url.as_deref(), &data_dir);
-        let parsed: StoreUrl = store_url.parse().context("object_store.url")?;
+        let parsed: StoreUrl = store_url.parse()?;
         let cluster = ClusterOptions::new(config)?;
         cluster.check_store(config.object_store.url.as_deref(), &parsed)?;
         Ok(Self {
@@ -118,10 +121,13 @@ impl NodeOptions {
 ///
 /// # Errors
 /// When the URL or the options are invalid.
-pub fn object_store(config: &Config, url: Option<&str>) -> Result<(StoreUrl, StoreOptions)> {
-    let data_dir = std::path::absolute(&config.node.data_dir).context("node.data_dir")?;
+pub fn object_store(
+    config: &Config,
+    url: Option<&str>,
+) -> Result<(StoreUrl, StoreOptions), OptionsError> {
+    let data_dir = std::path::absolute(&config.node.data_dir).map_err(OptionsError::DataDir)?;
     let url = store_url(url.or(config.object_store.url.as_deref()), &data_dir);
-    Ok((url.parse().context("object_store.url")?, store_options(config)?))
+    Ok((url.parse()?, store_options(config)?))
 }
 
 fn store_url(url: Option<&str>, data_dir: &Path) -> String {
@@ -131,7 +137,7 @@ fn store_url(url: Option<&str>, data_dir: &Path) -> String {
     }
 }
 
-fn store_options(config: &Config) -> Result<StoreOptions> {
+fn store_options(config: &Config) -> Result<StoreOptions, OptionsError> {
     let settings = &config.object_store;
     let credentials = match (&settings.access_key_id, &settings.secret_access_key) {
         (Some(key_id), Some(secret)) => Some(S3Credentials {
@@ -141,9 +147,10 @@ fn store_options(config: &Config) -> Result<StoreOptions> {
             secret_file: secret.file().map(Path::to_owned),
         }),
         (None, None) => None,
-        _ => bail!(
-            "object_store.access_key_id and object_store.secret_access_key must be set together"
-        ),
+        _ => {
+            let message = "object_store.access_key_id and object_store.secret_access_key must be set together";
+            return Err(OptionsError::Invalid(message.to_owned()));
+        }
     };
     let s3 = S3Options {
         endpoint: settings.endpoint.clone(),
@@ -172,10 +179,10 @@ fn broker_options(
     config: &Config,
     cluster: &ClusterOptions,
     store: &StoreUrl,
-) -> Result<BrokerOptions> {
+) -> Result<BrokerOptions, OptionsError> {
     let kafka = &config.kafka;
     let az_bytes = config.node.zone.len();
-    ensure!(
+    require!(
         az_bytes <= AZ_BYTES_MAX,
         "node.zone has {az_bytes} bytes; at most {AZ_BYTES_MAX} are kept"
     );
@@ -205,18 +212,18 @@ fn broker_options(
     })
 }
 
-fn group_options(config: &Config) -> Result<GroupOptions> {
+fn group_options(config: &Config) -> Result<GroupOptions, OptionsError> {
     let (kafka, groups) = (&config.kafka, &config.consumer_groups);
-    ensure!(
+    require!(
         groups.heartbeat_interval < groups.session_timeout,
         "consumer_groups.heartbeat_interval must be shorter than consumer_groups.session_timeout"
     );
-    ensure!(
+    require!(
         groups.session_timeout_min <= groups.session_timeout_max
             && groups.heartbeat_interval_min <= groups.heartbeat_interval_max,
         "consumer_groups: a bound that ends with _min must not be longer than the one with _max"
     );
-    ensure!(
+    require!(
         config.groups.session_timeout_min <= config.groups.session_timeout_max,
         "groups.session_timeout_min must not be longer than groups.session_timeout_max"
     );
@@ -245,7 +252,7 @@ mod tests {
 
     use super::*;
 
-    fn options(flags: &[(&'static str, &str)]) -> Result<NodeOptions> {
+    fn options(flags: &[(&'static str, &str)]) -> Result<NodeOptions, OptionsError> {
         let flags = flags.iter().map(|(flag, value)| (*flag, (*value).to_owned())).collect();
         NodeOptions::new(&Sources { flags, ..Sources::default() }.load().unwrap().config)
     }
@@ -270,7 +277,9 @@ mod tests {
         let named = options(&[("object-store", "s3://bucket/prefix")]).unwrap();
         assert_eq!(named.store_url, "s3://bucket/prefix");
         assert_eq!(named.broker.log_dir, "remote://bucket/prefix");
-        let refused = format!("{:#}", options(&[("object-store", "gcs://bucket")]).unwrap_err());
+        let refused = options(&[("object-store", "gcs://bucket")]).unwrap_err();
+        let OptionsError::StoreUrl(cause) = &refused else { panic!("{refused:?}") };
+        let refused = format!("{refused}: {cause}");
         assert!(refused.starts_with("object_store.url: 'gcs://bucket' is not"), "{refused}");
     }
 

@@ -25,15 +25,31 @@
 //! time. They see by it that the loss is accepted already. A second acceptance would end all brokers that have
 //! registered since the first.
 
-use anyhow::{Context as _, Result, anyhow};
 use ottla_control_api::{CallError, ControlPlane, retry};
 use ottla_control_plane::controller::{Controller, OpenedController, StartError};
 use ottla_env::{Random, delay};
 use ottla_format::command::{CommandBody, CommandReply};
 use ottla_model::{AppliedIndex, ClusterId};
-use ottla_object_io::{Store, read_heights, write_height};
+use ottla_object_io::{Store, StoreError, read_heights, write_height};
 
 use crate::limits::{HEIGHT_ATTEMPTS_MAX, HEIGHT_PAUSE_FIRST};
+
+/// The name by which `log.filter` selects these lines.
+const LOG_TARGET: &str = "ottla::server::stale_copy";
+
+/// A failed step of a [`StaleCopyCheck`]. The next start can repeat it.
+#[derive(Debug, thiserror::Error)]
+pub enum StaleCopyError {
+    /// The heights cannot be read.
+    #[error("cannot read the cluster's heights from the object store")]
+    Read(#[source] StoreError),
+    /// The new height cannot be written.
+    #[error("cannot write the cluster's height to the object store")]
+    Write(#[source] StoreError),
+    /// The control plane did not apply the accepted loss.
+    #[error("cannot give up the missing entries: {0}")]
+    AcceptLoss(CallError),
+}
 
 /// The comparison of a controller's log with the cluster's bucket.
 #[derive(Debug)]
@@ -58,10 +74,8 @@ impl StaleCopyCheck {
         store: &dyn Store,
         cluster: ClusterId,
         accepted: Option<AppliedIndex>,
-    ) -> Result<Self> {
-        let heights = read_heights(store, cluster)
-            .await
-            .context("cannot read the cluster's heights from the object store")?;
+    ) -> Result<Self, StaleCopyError> {
+        let heights = read_heights(store, cluster).await.map_err(StaleCopyError::Read)?;
         Ok(Self { heights, accepted, is_loss_accepted: false, losses_before: None })
     }
 
@@ -117,14 +131,15 @@ impl StaleCopyCheck {
         control: &dyn ControlPlane,
         store: &dyn Store,
         random: &Random,
-    ) -> Result<()> {
+    ) -> Result<(), StaleCopyError> {
         let Some(lost) = self.heights.last().copied().filter(|_| self.is_loss_accepted) else {
             return Ok(());
         };
         tracing::warn!(
-            up_to = lost.0,
-            "the entries after this copy of the data directory are given up"
-        );
+        target: LOG_TARGET,
+                    up_to = lost.0,
+                    "the entries after this copy of the data directory are given up"
+                );
         let cluster = controller.cluster_id();
         let losses_before = self.losses_before;
         let accepted = retry(random, None, || async {
@@ -136,7 +151,7 @@ impl StaleCopyCheck {
             }
             accept_loss(control).await
         });
-        accepted.await.map_err(|error| anyhow!("cannot give up the missing entries: {error}"))?;
+        accepted.await.map_err(StaleCopyError::AcceptLoss)?;
         let height = controller.digest().0;
         write_with_retries(store, cluster, height, &self.heights, random).await?;
         self.heights = vec![height];
@@ -153,7 +168,7 @@ impl StaleCopyCheck {
         controller: &Controller,
         store: &dyn Store,
         random: &Random,
-    ) -> Result<()> {
+    ) -> Result<(), StaleCopyError> {
         let (cluster, height) = (controller.cluster_id(), controller.digest().0);
         write_with_retries(store, cluster, height, &self.heights, random).await
     }
@@ -181,17 +196,17 @@ async fn write_with_retries(
     height: AppliedIndex,
     present: &[AppliedIndex],
     random: &Random,
-) -> Result<()> {
+) -> Result<(), StaleCopyError> {
     let mut written = write_height(store, cluster, height, present).await;
     let mut pause = HEIGHT_PAUSE_FIRST;
     for _ in 1..HEIGHT_ATTEMPTS_MAX {
         let Err(error) = &written else { break };
-        tracing::debug!(%error, "write height again");
+        tracing::debug!(target: LOG_TARGET, %error, "write height again");
         delay(random.jitter(pause)).await;
         pause *= 2;
         written = write_height(store, cluster, height, present).await;
     }
-    written.context("cannot write the cluster's height to the object store")
+    written.map_err(StaleCopyError::Write)
 }
 
 #[cfg(test)]

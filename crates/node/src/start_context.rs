@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use anyhow::{Context as _, Result};
 use ottla_env::{Clock, Random, spawn_blocking};
 use ottla_object_io::Store;
 use ottla_telemetry::Metrics;
 
 use crate::environment::{ControllerObserver, Wrapper};
 use crate::options::NodeOptions;
+use crate::start_error::NodeStartError;
 
 /// See the module.
 pub struct StartContext<'a> {
@@ -21,11 +21,14 @@ pub struct StartContext<'a> {
 
 impl StartContext<'_> {
     /// Opens the object store.
-    pub async fn open_store(&self, wrap: Wrapper<dyn Store>) -> Result<Arc<dyn Store>> {
+    pub async fn open_store(
+        &self,
+        wrap: Wrapper<dyn Store>,
+    ) -> Result<Arc<dyn Store>, NodeStartError> {
         let (url, options) = (self.options.store_url.clone(), self.options.store.clone());
         // A directory may be on a mount that hangs. This task still receives signals then.
         let opening = spawn_blocking(move || ottla_object_io::open_backend(&url, &options));
-        let backend = wrap(opening.await.context("opening the object store failed")??);
+        let backend = wrap(opening.await??);
         let (random, metrics) = (self.random.clone(), Arc::clone(&self.metrics));
         Ok(ottla_object_io::reliable(backend, &self.options.store, random, metrics))
     }

@@ -4,7 +4,6 @@
 //! repetition finds the objects that are there already. The marker of the cluster takes its place at the end:
 //! a server refuses a store with the note alone.
 
-use anyhow::{Context as _, Result, ensure};
 use bytes::Bytes;
 use ottla_model::{ClusterId, TimestampMs};
 use ottla_object_io::{Store, StoreError, StoreErrorKind, get_decoded};
@@ -14,6 +13,22 @@ const KEY: &str = "ottla-restore";
 
 /// Its first line.
 const HEADING: &str = "ottla unfinished restore 1";
+
+/// A failed read or write of an [`UnfinishedCopy`].
+#[derive(Debug, thiserror::Error)]
+pub enum UnfinishedCopyError {
+    /// The store failed.
+    #[error("cannot access the restore marker '{KEY}'")]
+    Store(#[from] StoreError),
+    /// The object under the note's key is something else.
+    #[error("the object '{KEY}' is no note of a restore")]
+    Damaged,
+    /// Another restore wrote its note first.
+    #[error(
+        "another process makes a new cluster in the same store: let it end, or choose another bucket or prefix"
+    )]
+    Conflict,
+}
 
 /// An unfinished copy of a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,15 +43,16 @@ pub struct UnfinishedCopy {
 
 impl UnfinishedCopy {
     /// Reads the note, if there is one.
-    pub async fn read(store: &dyn Store) -> Result<Option<Self>> {
+    pub async fn read(store: &dyn Store) -> Result<Option<Self>, UnfinishedCopyError> {
         let decode = |bytes: Bytes| {
             let text = std::str::from_utf8(&bytes).ok();
-            let note = text.and_then(Self::parse);
-            note.with_context(|| format!("the object '{KEY}' is no note of a restore"))
+            text.and_then(Self::parse).ok_or(UnfinishedCopyError::Damaged)
         };
         match get_decoded(store, KEY, decode).await {
             Ok(note) => Ok(Some(note)),
-            Err(error) if is_missing(&error) => Ok(None),
+            Err(UnfinishedCopyError::Store(error)) if error.kind() == StoreErrorKind::NotFound => {
+                Ok(None)
+            }
             Err(error) => Err(error),
         }
     }
@@ -45,19 +61,18 @@ impl UnfinishedCopy {
     ///
     /// # Errors
     /// When the store does not answer, or another process was faster: its copy is of another cluster.
-    pub async fn write(self, store: &dyn Store) -> Result<()> {
+    pub async fn write(self, store: &dyn Store) -> Result<(), UnfinishedCopyError> {
         let Self { cluster, of, at } = self;
         let text = format!("{HEADING}\ncluster {cluster}\nof {of}\nat {}\n", at.0);
         store.put_if_absent(KEY, Bytes::from(text)).await?;
-        ensure!(
-            Self::read(store).await? == Some(self),
-            "another process makes a new cluster in the same store: let it end, or choose another bucket or prefix"
-        );
+        if Self::read(store).await? != Some(self) {
+            return Err(UnfinishedCopyError::Conflict);
+        }
         Ok(())
     }
 
     /// Deletes the note. It can be repeated.
-    pub async fn delete(store: &dyn Store) -> Result<()> {
+    pub async fn delete(store: &dyn Store) -> Result<(), UnfinishedCopyError> {
         Ok(store.delete(KEY).await?)
     }
 
@@ -71,10 +86,6 @@ impl UnfinishedCopy {
         let at = TimestampMs(lines.next()?.strip_prefix("at ")?.parse().ok()?);
         Some(Self { cluster, of, at })
     }
-}
-
-fn is_missing(error: &anyhow::Error) -> bool {
-    error.downcast_ref().map(StoreError::kind) == Some(StoreErrorKind::NotFound)
 }
 
 #[cfg(test)]

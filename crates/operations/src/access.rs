@@ -236,7 +236,7 @@ async fn start_controller(
     let opened = OpenedController::open(controller, random, Arc::clone(metrics)).await?;
     let accepted = node.accept_loss_up_to();
     let compared = StaleCopyCheck::read(store, opened.cluster_id(), accepted).await;
-    let compared = compared.and_then(|mut copy| {
+    let compared = compared.map_err(anyhow::Error::from).and_then(|mut copy| {
         copy.compare(opened.last_entry())?;
         // Only a server gives up the lost time. This command would hide it.
         ensure!(

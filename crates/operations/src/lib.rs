@@ -10,6 +10,6 @@ mod restore;
 pub mod whole_objects;
 
 pub use restore::{
-    BackupReport, CopyProgress, OldCluster, OldState, Recommitted, RestoreReport,
+    BackupReport, CopyProgress, OldCluster, OldState, Recommitted, RestoreError, RestoreReport,
     RestoredDirectory, back_up, restore,
 };

@@ -1,15 +1,20 @@
-//! A node: all parts of a server, built from settings.
+//! The stable library interface: a node, backup and restore.
 //!
-//! [`Node::start`] starts the parts in order, and [`Node::stop`] stops them. The binary adds
-//! command line, logs, signals and exit codes. Tests and simulations start nodes in their own
-//! process, with an [`NodeEnvironment`] that injects failures.
+//! [`Node::start`] starts the parts of a node in order, and [`Node::stop`] stops them. A
+//! [`NodeEnvironment`] injects failures for tests.
+//!
+//! The code is in [`ottla_node`], [`ottla_http`] and [`ottla_operations`], whose errors are typed.
+//! This crate presents it with `anyhow` errors. Its names and signatures stay the same between
+//! releases; `tests/released_api.rs` holds them.
 
+mod facade;
+
+pub use facade::{
+    Node, NodeOptions, OldCluster, RestoredDirectory, StaleCopyCheck, back_up, object_store,
+    restore,
+};
 pub use ottla_http::{BrokerReport, COMMAND_HEADER, ClusterReport, ControllerReport};
 pub use ottla_node::{
-    ClusterOptions, DRAIN_MAX, Node, NodeEnd, NodeEnvironment, NodeOptions, StaleCopyCheck,
-    WriteSettings, object_store, parse_time, utc,
+    ClusterOptions, DRAIN_MAX, NodeEnd, NodeEnvironment, WriteSettings, parse_time, utc,
 };
-pub use ottla_operations::{
-    BackupReport, CopyProgress, OldCluster, OldState, Recommitted, RestoreReport,
-    RestoredDirectory, back_up, restore,
-};
+pub use ottla_operations::{BackupReport, CopyProgress, OldState, Recommitted, RestoreReport};

@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
-use anyhow::{Context as _, Result, ensure};
 use ottla_control_plane::archive::{ArchiveListing, LineWriter, read_archive};
 use ottla_env::Random;
 use ottla_model::{AppliedIndex, ClusterId, TimestampMs};
 use ottla_object_io::{Store, bucket_owner};
+
+use super::error::RestoreError;
 
 /// A backup that was written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,30 +25,30 @@ pub struct BackupReport {
 /// Writes the state at the end of a cluster's archive into another store, and reads it back.
 ///
 /// # Errors
-/// One line for the operator. A backup that was cut off does not count.
+/// When either store fails. A backup that was cut off does not count.
 pub async fn back_up(
     store: &dyn Store,
     to: &Arc<dyn Store>,
     random: &Random,
-) -> Result<BackupReport> {
-    let cluster = bucket_owner(store).await?.context("the store has no objects of a cluster")?;
-    ensure!(
-        bucket_owner(&**to).await? != Some(cluster),
-        "the backup would be in the cluster's own store: choose another place"
-    );
+) -> Result<BackupReport, RestoreError> {
+    let cluster = bucket_owner(store).await?.ok_or(RestoreError::NoCluster(None))?;
+    if bucket_owner(&**to).await? == Some(cluster) {
+        return Err(RestoreError::BackupInOwnStore);
+    }
     let archived = read_archive(store, cluster).await?;
     let applied = archived.state.applied();
     let report = BackupReport { cluster, applied, written: archived.written, bytes: None };
-    let earlier = ArchiveListing::read(&**to, cluster).await?;
+    let earlier = ArchiveListing::read(&**to, cluster).await;
+    let earlier =
+        earlier.map_err(|error| RestoreError::Store("list the earlier backups", error))?;
     if earlier.snapshots(archived.line).any(|snapshot| snapshot.applied == applied) {
         return Ok(report);
     }
     let writer = LineWriter { store: Arc::clone(to), cluster, line: archived.line };
     let bytes = writer.write_state(&archived.state, random.u64().max(1)).await?;
-    let read = read_archive(&**to, cluster).await.context("the backup cannot be read back")?;
-    ensure!(
-        (read.state.applied(), read.state.digest()) == (applied, archived.state.digest()),
-        "the backup is not the newest one in its place: somebody else writes backups there, too"
-    );
+    let read = read_archive(&**to, cluster).await.map_err(RestoreError::BackupUnreadable)?;
+    if (read.state.applied(), read.state.digest()) != (applied, archived.state.digest()) {
+        return Err(RestoreError::BackupOvertaken);
+    }
     Ok(BackupReport { bytes: Some(bytes), ..report })
 }

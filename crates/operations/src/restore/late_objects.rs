@@ -14,7 +14,6 @@
 
 use std::collections::BTreeMap;
 
-use anyhow::{Context as _, Result};
 use ottla_control_api::ObjectStanding;
 use ottla_control_plane::archive::ArchivedState;
 use ottla_control_plane::state::State;
@@ -22,6 +21,8 @@ use ottla_model::{
     Attempt, BrokerAuthor, BrokerEpoch, BrokerId, ObjectName, ObjectOrigin, ObjectSeq, ProcessNonce,
 };
 use ottla_object_io::{ListedObject, Store, keys};
+
+use super::error::RestoreError;
 
 /// How long before the last write to a new line a broker that the line lacks can have written records: the controllers
 /// accept commits while they write their first snapshot.
@@ -68,11 +69,14 @@ impl LateObject {
 pub async fn find_late_objects(
     store: &dyn Store,
     archived: &ArchivedState,
-) -> Result<Vec<LateObject>> {
+) -> Result<Vec<LateObject>, RestoreError> {
     let state = &archived.state;
     let mut found = Vec::new();
     for folder in keys::object_folders(state.cluster()) {
-        let listed = store.list(&folder).await.context("cannot list the objects")?;
+        let listed = store
+            .list(&folder)
+            .await
+            .map_err(|error| RestoreError::Store("list the objects", error))?;
         found.extend(listed.into_iter().filter_map(|object: ListedObject| {
             let name = keys::object_name(state.cluster(), &object.key)?;
             Some((name, object.modified_ms))

@@ -19,6 +19,7 @@
 //! Without a directory, steps 2, 4 and 5 run in memory, and nothing is written anywhere.
 
 mod backup;
+mod error;
 mod late_objects;
 mod needed_objects;
 mod new_cluster;
@@ -30,7 +31,6 @@ mod waiting_objects;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use anyhow::{Context as _, Result, bail, ensure};
 use ottla_control_plane::archive::{
     ArchiveError, ArchivedState, LineWriter, line_of, read_archive,
 };
@@ -43,6 +43,7 @@ use ottla_model::{AppliedIndex, BrokerId, ClusterId};
 use ottla_object_io::{Store, bucket_owner, read_heights, write_height};
 
 pub use backup::{BackupReport, back_up};
+pub use error::RestoreError;
 pub use needed_objects::CopyProgress;
 pub use new_cluster::{OldCluster, OldState};
 pub use recommit::Recommitted;
@@ -50,10 +51,6 @@ use recommit::recommit;
 
 /// Pieces that a cluster can write to its archive while a restore wants to end it.
 const LATE_PIECES_MAX: usize = 100;
-
-/// The advice for a store without an archive. An empty state in its place would pass for a restored cluster.
-const WITHOUT_ARCHIVE: &str = "Restore a backup if there is one (--backup URL --at TIME), or start a new cluster \
-    in another bucket or prefix";
 
 /// The place for a controller's new files.
 #[derive(Debug)]
@@ -71,7 +68,7 @@ impl RestoredDirectory {
     ///
     /// # Errors
     /// When it has such files already, or cannot be used.
-    pub async fn check(&self) -> Result<()> {
+    pub async fn check(&self) -> Result<(), RestoreError> {
         let Self { node, disk, data_dir } = self;
         let (node, disk, data_dir) = (*node, Arc::clone(disk), data_dir.clone());
         let opening = move || EmptyDirectory::open(&*disk, &data_dir, node).map(drop);
@@ -93,12 +90,13 @@ pub struct RestoreReport {
 /// Rebuilds a control plane from its store. `None` for the directory: nothing is written.
 ///
 /// # Errors
-/// One line for the operator. The restore can be repeated with an empty directory.
+/// When the archive or an object cannot be read, or the directory cannot be written. The restore
+/// can be repeated with an empty directory.
 pub async fn restore(
     store: &Arc<dyn Store>,
     directory: Option<RestoredDirectory>,
     random: &Random,
-) -> Result<RestoreReport> {
+) -> Result<RestoreReport, RestoreError> {
     let directory = match directory {
         None => None,
         Some(RestoredDirectory { node, disk, data_dir }) => {
@@ -106,16 +104,14 @@ pub async fn restore(
             Some((node, spawn_blocking(opening).await??))
         }
     };
-    let cluster = bucket_owner(&**store).await?.context("the store has no objects of a cluster")?;
+    let cluster = bucket_owner(&**store).await?.ok_or(RestoreError::NoCluster(None))?;
     let mut archived = match read_archive(&**store, cluster).await {
-        Err(error @ ArchiveError::Empty(_)) => bail!("{error}. {WITHOUT_ARCHIVE}"),
+        Err(error @ ArchiveError::Empty(_)) => return Err(RestoreError::NoArchive(error)),
         archived => archived?,
     };
-    ensure!(
-        !archived.is_outdated(),
-        "the newest state in the archive cannot be read: {}. Delete these objects to continue from the one before it",
-        archived.damaged.join("; ")
-    );
+    if archived.is_outdated() {
+        return Err(RestoreError::DamagedArchive(archived.damaged));
+    }
     if directory.is_some() {
         end_line(store, &mut archived).await?;
     }
@@ -140,7 +136,10 @@ pub async fn restore(
 /// A leader of the old cluster that still runs continues behind the last piece. When its log was purged, it continues
 /// behind the newest snapshot, which can be ahead. So there is an end in both places. The one behind the last piece is
 /// written first: after a crash between the two, a repetition finds it there and writes the other one.
-async fn end_line(store: &Arc<dyn Store>, archived: &mut ArchivedState) -> Result<()> {
+async fn end_line(
+    store: &Arc<dyn Store>,
+    archived: &mut ArchivedState,
+) -> Result<(), RestoreError> {
     let (cluster, line) = (archived.state.cluster(), archived.line);
     let writer = LineWriter { store: Arc::clone(store), cluster, line };
     for _ in 0..LATE_PIECES_MAX {
@@ -153,7 +152,7 @@ async fn end_line(store: &Arc<dyn Store>, archived: &mut ArchivedState) -> Resul
             return Ok(());
         }
     }
-    bail!("the cluster still writes to its archive: stop all its nodes first")
+    Err(RestoreError::StillRunning)
 }
 
 /// Makes the new files the cluster's own: in the bucket first, then in their directory.
@@ -161,12 +160,14 @@ async fn publish(
     store: &Arc<dyn Store>,
     archived: &ArchivedState,
     files: RestoredFiles,
-) -> Result<()> {
+) -> Result<(), RestoreError> {
     let cluster: ClusterId = archived.state.cluster();
     let line = archived.unused_line;
     let writer = LineWriter { store: Arc::clone(store), cluster, line };
     writer.write_snapshot(&files.snapshots, &files.snapshot, 0).await?;
-    let heights = read_heights(&**store, cluster).await?;
-    write_height(&**store, cluster, archived.state.applied(), &heights).await?;
+    let failed =
+        |error| RestoreError::Store("record the restored log index in the object store", error);
+    let heights = read_heights(&**store, cluster).await.map_err(failed)?;
+    write_height(&**store, cluster, archived.state.applied(), &heights).await.map_err(failed)?;
     Ok(spawn_blocking(move || files.finish()).await??)
 }

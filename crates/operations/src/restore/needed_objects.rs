@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use anyhow::{Context as _, Result};
 use futures_util::{StreamExt, stream};
 use ottla_control_plane::state::State;
 use ottla_format::state::ObjectStatus;
 use ottla_model::{ClusterId, ObjectId, ObjectName, TopicId, TopicName};
 use ottla_object_io::{ObjectCopier, Store, StoreErrorKind, keys};
+
+use super::error::RestoreError;
 
 /// Objects that are copied at the same time: 550 MiB with the largest ones, when they pass this process.
 const COPIES_AT_ONCE: usize = 8;
@@ -51,10 +52,13 @@ pub fn needed_objects(state: &State) -> Vec<NeededObject> {
 pub async fn find_objects(
     (store, cluster): (&dyn Store, ClusterId),
     needed: Vec<NeededObject>,
-) -> Result<(Vec<NeededObject>, Vec<NeededObject>)> {
+) -> Result<(Vec<NeededObject>, Vec<NeededObject>), RestoreError> {
     let mut listed: BTreeMap<ObjectName, u64> = BTreeMap::new();
     for folder in keys::object_folders(cluster) {
-        let entries = store.list(&folder).await.context("cannot list the objects")?;
+        let entries = store
+            .list(&folder)
+            .await
+            .map_err(|error| RestoreError::Store("list the objects", error))?;
         listed.extend(
             entries
                 .iter()
@@ -75,7 +79,7 @@ pub async fn copy_objects(
     (from, to): (ClusterId, ClusterId),
     objects: impl IntoIterator<Item = NeededObject>,
     mut copied: impl FnMut(&NeededObject, bool),
-) -> Result<Vec<NeededObject>> {
+) -> Result<Vec<NeededObject>, RestoreError> {
     let copies = objects.into_iter().map(|object| async move {
         let (old, new) = (keys::object(from, &object.name), keys::object(to, &object.name));
         (object, copier.copy(&old, &new, object.bytes).await)
@@ -86,7 +90,7 @@ pub async fn copy_objects(
         match done {
             Ok(by_service) => copied(&object, by_service),
             Err(error) if error.kind() == StoreErrorKind::NotFound => missing.push(object),
-            Err(error) => return Err(error).context("cannot copy an object"),
+            Err(error) => return Err(RestoreError::Store("copy an object", error)),
         }
     }
     Ok(missing)

@@ -1,11 +1,12 @@
 //! Commits objects again from their own contents.
 
 use std::collections::BTreeMap;
+use std::num::TryFromIntError;
 
-use anyhow::{Context as _, Result, anyhow, ensure};
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use ottla_control_plane::archive::ArchivedState;
+use ottla_format::codec::DecodeError;
 use ottla_format::command::{
     AbandonObject, BatchOutcome, BatchRefusal, CommandBody, CommandReply, CommitBatch,
     CommitObject, CommitObjects, ObjectOutcome, RegisterBroker,
@@ -17,9 +18,11 @@ use ottla_model::{
 };
 use ottla_object_io::{Store, StoreError, StoreErrorKind, get_decoded, keys};
 use ottla_wire::batch::walk;
+use ottla_wire::batch_error::BatchError;
 use ottla_wire::decompress::{OutputLimits, Scratch};
 use ottla_wire::verify::{ReceivedBatch, RecordRules};
 
+use super::error::RestoreError;
 use super::late_objects::{LateObject, find_late_objects};
 use super::waiting_objects::WaitingObjects;
 
@@ -47,11 +50,43 @@ pub struct Recommitted {
     pub shared_partitions: Vec<String>,
 }
 
+/// The reason why a restore leaves out an object.
+#[derive(Debug, thiserror::Error)]
+enum UnusableObject {
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    #[error(transparent)]
+    Decode(#[from] DecodeError),
+    #[error(transparent)]
+    Batch(#[from] BatchError),
+    #[error(transparent)]
+    BatchLength(#[from] TryFromIntError),
+    #[error("it has no upload")]
+    NoUpload,
+    #[error("its header names another object")]
+    OtherHeader,
+    #[error("a run does not end with a batch")]
+    PartialBatch,
+    #[error("another process has the same broker epoch")]
+    EpochInUse,
+    #[error("its broker cannot be registered: {0}")]
+    NotRegistered(String),
+    #[error("{0} objects before it are missing")]
+    PredecessorsMissing(u64),
+    #[error("it cannot be committed: {0:?}")]
+    NotCommitted(ObjectOutcome),
+    #[error("an unexpected reply: {0}")]
+    Reply(String),
+}
+
 /// Commits the objects that the archive lacks, with the time of its last entry.
 ///
 /// # Errors
 /// When the store does not answer.
-pub async fn recommit(store: &dyn Store, archived: &mut ArchivedState) -> Result<Recommitted> {
+pub async fn recommit(
+    store: &dyn Store,
+    archived: &mut ArchivedState,
+) -> Result<Recommitted, RestoreError> {
     let cluster = archived.state.cluster();
     let objects = find_late_objects(store, archived).await?;
     let mut committer = Recommitter::new(archived, &objects);
@@ -86,38 +121,36 @@ async fn read_object(
     store: &dyn Store,
     cluster: ClusterId,
     object: &LateObject,
-) -> Result<Result<CommitObject>> {
-    let mut failed = anyhow!("it has no upload");
+) -> Result<Result<CommitObject, UnusableObject>, RestoreError> {
+    let mut failed = UnusableObject::NoUpload;
     for attempt in &object.attempts {
         let name = object.name(*attempt);
         let decode = |bytes: Bytes| {
             let (header, runs) = decode_object(&bytes)?;
-            ensure!(header.belongs_to(cluster, &name), "its header names another object");
+            if !header.belongs_to(cluster, &name) {
+                return Err(UnusableObject::OtherHeader);
+            }
             let (seq, attempt, size) = (object.seq, *attempt, bytes.len() as u64);
             Ok(CommitObject { seq, attempt, size, batches: batches(&bytes, &runs)? })
         };
         match get_decoded(store, &keys::object(cluster, &name), decode).await {
             Ok(content) => return Ok(Ok(content)),
-            Err(error) if tells_of_the_object(&error) => failed = error,
-            Err(error) => {
-                return Err(error.context(format!(
-                    "cannot read object {name}, which may have acknowledged records; repeat the restore \
-                     when the store returns it, or delete it to go on without them"
-                )));
+            Err(UnusableObject::Store(error)) if !tells_of_the_object(&error) => {
+                return Err(RestoreError::LateObject(name, error));
             }
+            Err(error) => failed = error,
         }
     }
     Ok(Err(failed))
 }
 
 /// Whether a read has shown that an object is damaged or missing.
-fn tells_of_the_object(error: &anyhow::Error) -> bool {
-    let kind = error.downcast_ref::<StoreError>().map(StoreError::kind);
-    matches!(kind, None | Some(StoreErrorKind::NotFound | StoreErrorKind::Corrupt))
+fn tells_of_the_object(error: &StoreError) -> bool {
+    matches!(error.kind(), StoreErrorKind::NotFound | StoreErrorKind::Corrupt)
 }
 
 /// The batches of an object that is whole, as its commit had them.
-fn batches(object: &Bytes, runs: &[Run]) -> Result<Vec<CommitBatch>> {
+fn batches(object: &Bytes, runs: &[Run]) -> Result<Vec<CommitBatch>, UnusableObject> {
     let mut scratch = Scratch::default();
     let mut batches = Vec::new();
     for run in runs {
@@ -142,7 +175,9 @@ fn batches(object: &Bytes, runs: &[Run]) -> Result<Vec<CommitBatch>> {
             });
             at += batch.len();
         }
-        ensure!(at == bytes.len(), "a run does not end with a batch");
+        if at != bytes.len() {
+            return Err(UnusableObject::PartialBatch);
+        }
     }
     Ok(batches)
 }
@@ -170,7 +205,7 @@ impl<'a> Recommitter<'a> {
         }
     }
 
-    fn commit(&mut self, object: &LateObject, content: CommitObject) -> Result<()> {
+    fn commit(&mut self, object: &LateObject, content: CommitObject) -> Result<(), UnusableObject> {
         self.register(object)?;
         let author = object.author;
         let commit = CommitObjects { author, frontier: object.seq, objects: vec![content] };
@@ -180,7 +215,7 @@ impl<'a> Recommitter<'a> {
             outcome = self.decide(CommandBody::CommitObjects(commit.clone()))?;
         }
         let ObjectOutcome::Committed(outcomes) = outcome else {
-            return Err(anyhow!("it cannot be committed: {outcome:?}"));
+            return Err(UnusableObject::NotCommitted(outcome));
         };
         self.done.objects += 1;
         let batches = commit.objects.iter().flat_map(|object| &object.batches);
@@ -209,9 +244,9 @@ impl<'a> Recommitter<'a> {
         }
     }
 
-    fn leave_out(&mut self, object: &LateObject, error: &anyhow::Error) {
+    fn leave_out(&mut self, object: &LateObject, error: &UnusableObject) {
         let origin = object.name(object.attempts[0]).origin;
-        self.done.left_out.push(format!("{origin}: {error:#}"));
+        self.done.left_out.push(format!("{origin}: {error}"));
     }
 
     /// Completes the counts. A refused batch that another object has, too, is not missing.
@@ -243,12 +278,11 @@ impl<'a> Recommitter<'a> {
     }
 
     /// Registers the object's run, when the archive ends before its registration, and all runs before it.
-    fn register(&mut self, object: &LateObject) -> Result<()> {
+    fn register(&mut self, object: &LateObject) -> Result<(), UnusableObject> {
         let LateObject { author, nonce, .. } = *object;
-        ensure!(
-            self.runs.get(&author.epoch) == Some(&(author.broker, nonce)),
-            "another process has the same broker epoch"
-        );
+        if self.runs.get(&author.epoch) != Some(&(author.broker, nonce)) {
+            return Err(UnusableObject::EpochInUse);
+        }
         while self.archived.state.next_broker_epoch() <= author.epoch {
             let next = self.archived.state.next_broker_epoch();
             let without_objects = (UNUSED_BROKER, ProcessNonce(next.0));
@@ -264,29 +298,37 @@ impl<'a> Recommitter<'a> {
             let register = RegisterBroker { broker, nonce, profile: profile.into() };
             match self.apply(CommandBody::RegisterBroker(register)) {
                 CommandReply::Registered(Ok(epoch)) if epoch == next => {}
-                other => return Err(anyhow!("its broker cannot be registered: {other:?}")),
+                other => return Err(UnusableObject::NotRegistered(format!("{other:?}"))),
             }
         }
         Ok(())
     }
 
     /// Abandons the objects of a run that are not in the bucket: none of their records was acknowledged.
-    fn abandon(&mut self, author: BrokerAuthor, next: ObjectSeq, until: ObjectSeq) -> Result<()> {
+    fn abandon(
+        &mut self,
+        author: BrokerAuthor,
+        next: ObjectSeq,
+        until: ObjectSeq,
+    ) -> Result<(), UnusableObject> {
         const MISSING_MAX: u64 = 100_000;
         let missing = until.0.saturating_sub(next.0);
-        ensure!(missing <= MISSING_MAX, "{missing} objects before it are missing");
+        if missing > MISSING_MAX {
+            return Err(UnusableObject::PredecessorsMissing(missing));
+        }
         for seq in (next.0..until.0).map(ObjectSeq) {
             self.decide(CommandBody::AbandonObject(AbandonObject { author, frontier: seq, seq }))?;
         }
         Ok(())
     }
 
-    fn decide(&mut self, body: CommandBody) -> Result<ObjectOutcome> {
+    fn decide(&mut self, body: CommandBody) -> Result<ObjectOutcome, UnusableObject> {
         match self.apply(body) {
-            CommandReply::ObjectOutcomes(outcomes) => {
-                outcomes.into_iter().next().context("no outcome")
-            }
-            other => Err(anyhow!("an unexpected reply: {other:?}")),
+            CommandReply::ObjectOutcomes(outcomes) => outcomes
+                .into_iter()
+                .next()
+                .ok_or_else(|| UnusableObject::Reply("no outcome".to_owned())),
+            other => Err(UnusableObject::Reply(format!("{other:?}"))),
         }
     }
 

@@ -19,16 +19,16 @@
 
 use std::sync::Arc;
 
-use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use ottla_control_plane::archive::{
     ArchiveError, ArchivedState, LineWriter, line_of, read_archive, read_archive_at,
 };
 use ottla_control_plane::state::State;
 use ottla_env::Random;
 use ottla_model::{ClusterId, TimestampMs};
-use ottla_node::{UnfinishedCopy, utc};
+use ottla_node::UnfinishedCopy;
 use ottla_object_io::{ObjectCopier, Store, StoreAt, StoreOptions, bucket_owner, claim_bucket};
 
+use super::error::RestoreError;
 use super::needed_objects::{
     CopyProgress, NeededObject, copy_objects, find_objects, needed_objects, records_in,
 };
@@ -71,7 +71,7 @@ impl OldCluster {
     ///
     /// # Errors
     /// When the archive does not reach back so far, or objects are gone.
-    pub async fn examine(&self) -> Result<OldState> {
+    pub async fn examine(&self) -> Result<OldState, RestoreError> {
         let cluster = self.cluster().await?;
         let archived = self.read_state(cluster).await?;
         let needed = needed_objects(&archived.state);
@@ -86,20 +86,17 @@ impl OldCluster {
     /// Makes the new cluster in its store, but for its controllers. Returns its id.
     ///
     /// # Errors
-    /// One line for the operator. The copy can be repeated, and continues.
+    /// As for [`Self::examine`], and when a store fails. The copy can be repeated, and continues.
     pub async fn copy_to(
         &self,
         new: &StoreAt,
         options: &StoreOptions,
         random: &Random,
         mut progress: impl FnMut(CopyProgress),
-    ) -> Result<OldState> {
+    ) -> Result<OldState, RestoreError> {
         let of = self.cluster().await?;
         if let Some(owner) = bucket_owner(&*new.store).await? {
-            bail!(
-                "{} belongs to cluster {owner}: choose another bucket or prefix for the new cluster",
-                new.url
-            );
+            return Err(RestoreError::StoreInUse(new.url.clone(), owner));
         }
         let noted = UnfinishedCopy::read(&*new.store).await?;
         let found = match noted {
@@ -146,26 +143,22 @@ impl OldCluster {
         Ok(OldState { cluster: of, state, written, needed: done, missing, damaged })
     }
 
-    async fn cluster(&self) -> Result<ClusterId> {
+    async fn cluster(&self) -> Result<ClusterId, RestoreError> {
         let StoreAt { url, store } = &self.objects;
-        bucket_owner(&**store).await?.with_context(|| format!("{url} has no objects of a cluster"))
+        bucket_owner(&**store).await?.ok_or_else(|| RestoreError::NoCluster(Some(url.to_string())))
     }
 
-    async fn read_state(&self, cluster: ClusterId) -> Result<ArchivedState> {
+    async fn read_state(&self, cluster: ClusterId) -> Result<ArchivedState, RestoreError> {
         match read_archive_at(&*self.archive, cluster, self.at).await {
-            Err(ArchiveError::TooOld { begin }) => Err(anyhow!(
-                "the archive does not reach back to {}: its first state is that of {}",
-                utc(self.at),
-                utc(begin)
-            )),
+            Err(ArchiveError::TooOld { begin }) => Err(RestoreError::TooOld { at: self.at, begin }),
             read => {
                 let archived = read?;
-                ensure!(
-                    !archived.is_outdated(),
-                    "the last state before {} cannot be read: {}. For the one before it, choose an earlier time",
-                    utc(self.at),
-                    archived.damaged.join("; ")
-                );
+                if archived.is_outdated() {
+                    return Err(RestoreError::DamagedState {
+                        at: self.at,
+                        damaged: archived.damaged,
+                    });
+                }
                 Ok(archived)
             }
         }
@@ -177,15 +170,10 @@ impl OldCluster {
         new: &StoreAt,
         note: UnfinishedCopy,
         of: ClusterId,
-    ) -> Result<Option<ArchivedState>> {
-        ensure!(
-            (note.of, note.at) == (of, self.at),
-            "{} has an unfinished copy of cluster {}: continue it with --at {}, or choose another bucket or \
-             prefix",
-            new.url,
-            note.of,
-            utc(note.at)
-        );
+    ) -> Result<Option<ArchivedState>, RestoreError> {
+        if (note.of, note.at) != (of, self.at) {
+            return Err(RestoreError::OtherCopy { url: new.url.clone(), copy: note });
+        }
         match read_archive(&*new.store, note.cluster).await {
             Err(ArchiveError::Empty(_) | ArchiveError::Snapshot(_)) => Ok(None),
             // A state that cannot be read is written again.
@@ -194,19 +182,19 @@ impl OldCluster {
     }
 
     /// Names the records in objects that are gone. That is an error unless the operator accepts it.
-    fn accept_missing(&self, state: &State, gone: &[NeededObject]) -> Result<Vec<String>> {
+    fn accept_missing(
+        &self,
+        state: &State,
+        gone: &[NeededObject],
+    ) -> Result<Vec<String>, RestoreError> {
         if gone.is_empty() {
             return Ok(Vec::new());
         }
         let named = records_in(state, gone, NAMED_MAX);
-        ensure!(
-            self.without_missing,
-            "{} of the objects with records of that time are gone from {}: {}. Choose a later time, put \
-             them back, or go on without them (--without-missing)",
-            gone.len(),
-            self.objects.url,
-            named.join("; ")
-        );
+        if !self.without_missing {
+            let (url, objects) = (self.objects.url.clone(), gone.len());
+            return Err(RestoreError::MissingObjects { url, objects, records: named });
+        }
         Ok(named)
     }
 }

@@ -73,7 +73,7 @@ async fn copy(
     old: &OldCluster,
     new: &StoreAt,
     progress: impl FnMut(CopyProgress),
-) -> Result<OldState> {
+) -> Result<OldState, RestoreError> {
     old.copy_to(new, &StoreOptions::default(), &Random::seeded(3), progress).await
 }
 

@@ -1,0 +1,128 @@
+//! The error of a node's start.
+
+use std::io;
+use std::net::SocketAddr;
+
+use ottla_broker::BrokerStartError;
+use ottla_control_api::CallError;
+use ottla_control_plane::controller::StartError;
+use ottla_model::{ClusterId, TimestampMs};
+use ottla_object_io::{ClaimError, OpenError, StoreError};
+use tokio::task::JoinError;
+
+use crate::node_end::NodeEnd;
+use crate::stale_copy::StaleCopyError;
+use crate::time_text::utc;
+use crate::unfinished_copy::UnfinishedCopyError;
+
+/// A failed start. Nothing is left running, and the start can be repeated.
+#[derive(Debug, thiserror::Error)]
+pub enum NodeStartError {
+    /// The admin listener cannot bind its address.
+    #[error("cannot listen on {address} for HTTP (choose another with --admin-listen)")]
+    AdminListen {
+        /// The address.
+        address: SocketAddr,
+        /// The system's error.
+        source: io::Error,
+    },
+    /// The listener for other nodes cannot bind its address.
+    #[error("cannot listen on {address} for other nodes (choose another with --rpc-listen)")]
+    RpcListen {
+        /// The address.
+        address: SocketAddr,
+        /// The system's error.
+        source: io::Error,
+    },
+    /// A Kafka listener cannot bind its address.
+    #[error("{0} (choose another with --kafka-listen)")]
+    KafkaListen(BrokerStartError),
+    /// The data directory cannot be used.
+    #[error("{0} (choose another place with --data-dir)")]
+    DataDirectory(StartError),
+    /// The controller refuses its files or its settings.
+    #[error("{0}")]
+    Controller(StartError),
+    /// The controller failed before it had caught up with the others.
+    #[error("{0}")]
+    CatchUp(String),
+    /// A part that had started failed while the others were starting.
+    #[error(transparent)]
+    Ended(NodeEnd),
+    /// The object store cannot be opened.
+    #[error(transparent)]
+    OpenStore(#[from] OpenError),
+    /// The marker that names the owner of the object store cannot be read.
+    #[error("cannot read the object store's marker")]
+    ReadMarker(#[source] StoreError),
+    /// The object store cannot be claimed for this cluster.
+    #[error("{url}")]
+    Claim {
+        /// The store.
+        url: String,
+        /// The reason.
+        source: ClaimError,
+    },
+    /// The cluster has records, and they are in another object store.
+    #[error(
+        "the object store {url} is new, but cluster {cluster} has records in {partitions} \
+         partitions: set object_store.url (--object-store) to the store that holds them, or \
+         choose an empty --data-dir"
+    )]
+    WrongStore {
+        /// The store.
+        url: String,
+        /// This node's cluster.
+        cluster: ClusterId,
+        /// The number of partitions with records.
+        partitions: u64,
+    },
+    /// A restore has not finished copying objects into the store.
+    #[error(
+        "the object store {url} has an unfinished copy of cluster {of}: complete it with the same `ottla \
+         controller restore --at {}`, or choose another bucket or prefix. To give the copy up, delete all objects \
+         there",
+        utc(*at)
+    )]
+    UnfinishedCopy {
+        /// The store.
+        url: String,
+        /// The cluster that is being copied.
+        of: ClusterId,
+        /// The time of the copied state.
+        at: TimestampMs,
+    },
+    /// The note of an unfinished restore cannot be read.
+    #[error(transparent)]
+    RestoreNote(#[from] UnfinishedCopyError),
+    /// The controller's log cannot be compared with the object store.
+    #[error(transparent)]
+    StaleCopy(#[from] StaleCopyError),
+    /// A call to the control plane failed for good.
+    #[error(transparent)]
+    Control(#[from] CallError),
+    /// The broker or the compactor cannot join the cluster.
+    #[error("{0}")]
+    Broker(BrokerStartError),
+    /// A blocking task panicked, or the runtime is shutting down.
+    #[error("a task failed during startup")]
+    Task(#[from] JoinError),
+}
+
+impl From<StartError> for NodeStartError {
+    fn from(error: StartError) -> Self {
+        match error {
+            StartError::Directory { .. } => Self::DataDirectory(error),
+            other => Self::Controller(other),
+        }
+    }
+}
+
+impl From<BrokerStartError> for NodeStartError {
+    fn from(error: BrokerStartError) -> Self {
+        match error {
+            BrokerStartError::Listen { .. } => Self::KafkaListen(error),
+            other => Self::Broker(other),
+        }
+    }
+}

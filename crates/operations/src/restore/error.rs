@@ -1,0 +1,116 @@
+//! The error of a backup or a restore.
+
+use ottla_control_plane::archive::ArchiveError;
+use ottla_control_plane::controller::StartError;
+use ottla_model::{ClusterId, ObjectName, TimestampMs};
+use ottla_node::{UnfinishedCopy, UnfinishedCopyError, utc};
+use ottla_object_io::{ClaimError, StoreError, StoreUrl};
+use tokio::task::JoinError;
+
+/// A failed backup or restore. Both can be repeated once the cause is fixed.
+#[derive(Debug, thiserror::Error)]
+pub enum RestoreError {
+    /// The data directory is not empty, or cannot be written.
+    #[error(transparent)]
+    Directory(#[from] StartError),
+    /// The marker that names a store's cluster cannot be read or written.
+    #[error(transparent)]
+    Marker(#[from] ClaimError),
+    /// The archive cannot be read or written.
+    #[error(transparent)]
+    Archive(#[from] ArchiveError),
+    /// The note of an unfinished copy cannot be read or written.
+    #[error(transparent)]
+    RestoreNote(#[from] UnfinishedCopyError),
+    /// A blocking task panicked, or the runtime is shutting down.
+    #[error(transparent)]
+    Task(#[from] JoinError),
+    /// A request to a store failed.
+    #[error("cannot {0}")]
+    Store(&'static str, #[source] StoreError),
+    /// An object that is newer than the archive cannot be read.
+    #[error(
+        "cannot read object {0}, which may have acknowledged records; repeat the restore \
+         when the store returns it, or delete it to go on without them"
+    )]
+    LateObject(ObjectName, #[source] StoreError),
+    /// The store, by its URL if that is known, belongs to no cluster.
+    #[error("{} has no objects of a cluster", .0.as_deref().unwrap_or("the store"))]
+    NoCluster(Option<String>),
+    /// The store has no archive. An empty state in its place would pass for a restored cluster.
+    #[error(
+        "{0}. Restore a backup if there is one (--backup URL --at TIME), or start a new cluster \
+         in another bucket or prefix"
+    )]
+    NoArchive(ArchiveError),
+    /// The newest snapshots are damaged, each with its reason.
+    #[error(
+        "the newest state in the archive cannot be read: {}. Delete these objects to continue from the one before it",
+        .0.join("; ")
+    )]
+    DamagedArchive(Vec<String>),
+    /// A leader of the old cluster is still running.
+    #[error("the cluster still writes to its archive: stop all its nodes first")]
+    StillRunning,
+    /// The archive begins after the requested time.
+    #[error("the archive does not reach back to {}: its first state is that of {}", utc(*at), utc(*begin))]
+    TooOld {
+        /// The requested time.
+        at: TimestampMs,
+        /// The time of the first state.
+        begin: TimestampMs,
+    },
+    /// The last snapshots before the requested time are damaged.
+    #[error(
+        "the last state before {} cannot be read: {}. For the one before it, choose an earlier time",
+        utc(*at),
+        damaged.join("; ")
+    )]
+    DamagedState {
+        /// The requested time.
+        at: TimestampMs,
+        /// The snapshots, each with its reason.
+        damaged: Vec<String>,
+    },
+    /// Objects of the requested state are deleted.
+    #[error(
+        "{objects} of the objects with records of that time are gone from {url}: {}. Choose a later time, put \
+         them back, or go on without them (--without-missing)",
+        records.join("; ")
+    )]
+    MissingObjects {
+        /// The old cluster's store.
+        url: StoreUrl,
+        /// The number of missing objects.
+        objects: usize,
+        /// The first ranges of records in them.
+        records: Vec<String>,
+    },
+    /// The store for the new cluster belongs to a cluster.
+    #[error("{0} belongs to cluster {1}: choose another bucket or prefix for the new cluster")]
+    StoreInUse(StoreUrl, ClusterId),
+    /// The store for the new cluster has an unfinished copy of another state.
+    #[error(
+        "{url} has an unfinished copy of cluster {}: continue it with --at {}, or choose another bucket or \
+         prefix",
+        copy.of,
+        utc(copy.at)
+    )]
+    OtherCopy {
+        /// The store.
+        url: StoreUrl,
+        /// The copy in it.
+        copy: UnfinishedCopy,
+    },
+    /// The backup would be lost together with the cluster's store.
+    #[error("the backup would be in the cluster's own store: choose another place")]
+    BackupInOwnStore,
+    /// The backup was written, and cannot be read.
+    #[error("the backup cannot be read back")]
+    BackupUnreadable(#[source] ArchiveError),
+    /// Another process wrote a newer backup to the same place.
+    #[error(
+        "the backup is not the newest one in its place: somebody else writes backups there, too"
+    )]
+    BackupOvertaken,
+}

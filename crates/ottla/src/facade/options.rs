@@ -1,0 +1,107 @@
+//! The options of a node.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::Result;
+use ottla_broker::BrokerOptions;
+use ottla_config::Config;
+use ottla_model::AppliedIndex;
+use ottla_node::{ClusterOptions, WriteSettings};
+use ottla_object_io::{StoreOptions, StoreUrl};
+use ottla_storage::merge::MergeOptions;
+use ottla_storage::sweep::SweepOptions;
+
+use super::errors;
+
+/// The options of a node.
+#[derive(Clone, Debug)]
+pub struct NodeOptions {
+    /// Its place in the cluster.
+    pub cluster: ClusterOptions,
+    /// The absolute path of the node's files.
+    pub data_dir: PathBuf,
+    /// The address of the admin listener.
+    pub admin_listen: SocketAddr,
+    /// The URL of the object store.
+    pub store_url: String,
+    /// The options of the object store.
+    pub store: StoreOptions,
+    /// The write path.
+    pub write: WriteSettings,
+    /// Memory for cached object data.
+    pub cache_bytes: usize,
+    /// The merge.
+    pub merge: MergeOptions,
+    /// The sweep.
+    pub sweep: SweepOptions,
+    /// The control plane's files.
+    pub controller: ottla_config::Controller,
+    /// Pieces of the control plane's archived log between two archived snapshots. No setting; lower only in simulations.
+    pub archive_tail_pieces_max: u64,
+    /// The time that the control plane keeps the offsets of a group without members.
+    pub offsets_retention: Duration,
+    /// The time that the control plane keeps an object without a reference.
+    pub condemned_delay: Duration,
+    /// The broker.
+    pub broker: BrokerOptions,
+}
+
+impl NodeOptions {
+    /// Converts the settings, and checks how they fit together.
+    ///
+    /// # Errors
+    /// When a setting is invalid, or contradicts another one.
+    pub fn new(config: &Config) -> Result<Self> {
+        let options = ottla_node::NodeOptions::new(config).map_err(errors::of_options)?;
+        Ok(Self {
+            cluster: options.cluster,
+            data_dir: options.data_dir,
+            admin_listen: options.admin_listen,
+            store_url: options.store_url,
+            store: options.store,
+            write: options.write,
+            cache_bytes: options.cache_bytes,
+            merge: options.merge,
+            sweep: options.sweep,
+            controller: options.controller,
+            archive_tail_pieces_max: options.archive_tail_pieces_max,
+            offsets_retention: options.offsets_retention,
+            condemned_delay: options.condemned_delay,
+            broker: options.broker,
+        })
+    }
+
+    /// The log entry up to which a loss is accepted; see [`StaleCopyCheck`](crate::StaleCopyCheck).
+    pub fn accept_loss_up_to(&self) -> Option<AppliedIndex> {
+        self.controller.accept_loss_up_to.map(AppliedIndex)
+    }
+
+    pub(super) fn into_inner(self) -> ottla_node::NodeOptions {
+        ottla_node::NodeOptions {
+            cluster: self.cluster,
+            data_dir: self.data_dir,
+            admin_listen: self.admin_listen,
+            store_url: self.store_url,
+            store: self.store,
+            write: self.write,
+            cache_bytes: self.cache_bytes,
+            merge: self.merge,
+            sweep: self.sweep,
+            controller: self.controller,
+            archive_tail_pieces_max: self.archive_tail_pieces_max,
+            offsets_retention: self.offsets_retention,
+            condemned_delay: self.condemned_delay,
+            broker: self.broker,
+        }
+    }
+}
+
+/// The object store of the settings, or the one at `url` with their options.
+///
+/// # Errors
+/// When the URL or the options are invalid.
+pub fn object_store(config: &Config, url: Option<&str>) -> Result<(StoreUrl, StoreOptions)> {
+    ottla_node::object_store(config, url).map_err(errors::of_options)
+}
