@@ -5,24 +5,30 @@
 //! in a server. It locks the data directory, drops a torn end of the log, and elects itself. No broker
 //! registers, so the state stays as the last run left it.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, bail, ensure};
 use ottla_config::Config;
 use ottla_control_api::remote::{ClusterControlPlane, ControlPlaneClients, KnownControllers};
 use ottla_control_api::{
     CallError, ControlPlane, KnownObject, MergePlan, ObjectStanding, Query, QueryResult,
     TopicStorage,
 };
-use ottla_control_plane::controller::{Controller, ControllerOptions, OpenedController};
+use ottla_control_plane::controller::{
+    Controller, ControllerOptions, OpenedController, StartError,
+};
 use ottla_env::{Clock, Random, VitalTasks};
 use ottla_model::{BrokerId, ClusterId, HostPort, ObjectId, ObjectName};
-use ottla_node::{NodeOptions, StaleCopyCheck, object_store};
-use ottla_object_io::{ListedObject, Store, StoreOptions, bucket_owner, keys};
+use ottla_node::{NodeOptions, OptionsError, StaleCopyCheck, StaleCopyError, object_store};
+use ottla_object_io::{
+    ClaimError, ListedObject, OpenError, Store, StoreOptions, StoreUrl, bucket_owner, keys,
+};
 use ottla_rpc::{LocalNode, Peers};
 use ottla_storage::merge::{MergeParts, Merger};
 use ottla_telemetry::Metrics;
+
+use crate::error::OperationError;
 
 /// The time that a controller has to say which cluster it belongs to.
 const IDENTIFY_WITHIN: Duration = Duration::from_secs(2);
@@ -32,6 +38,55 @@ const OBJECT_PAGE: usize = 10_000;
 
 /// Extents in one answer of the control plane, unless a single object or topic has more.
 const EXTENT_PAGE: u64 = 100_000;
+
+/// The reason why a cluster cannot be opened.
+#[derive(Debug, thiserror::Error)]
+pub enum AccessError {
+    /// The settings are invalid.
+    #[error(transparent)]
+    Options(#[from] OptionsError),
+    /// The settings name neither controllers nor the data directory of a node.
+    #[error(
+        "there is no node's data in {} (choose the place with --data-dir, or a running cluster with \
+         --controllers)",
+        .0.display()
+    )]
+    NoData(PathBuf),
+    /// The object store cannot be opened.
+    #[error("there are no objects to look at (choose the place with --object-store)")]
+    OpenStore(#[source] OpenError),
+    /// The marker that names the store's cluster cannot be read.
+    #[error(transparent)]
+    Marker(#[from] ClaimError),
+    /// The object store belongs to no cluster.
+    #[error("{0} has no objects of a cluster")]
+    NoCluster(StoreUrl),
+    /// No controller is reachable, each with its reason.
+    #[error("no controller answers: {}", .0.join("; "))]
+    NoController(Vec<String>),
+    /// The object store and the controllers belong to different clusters.
+    #[error(
+        "{url} has the objects of cluster {cluster}, and the controllers belong to cluster \
+         {running}: choose the other place with --object-store or --controllers"
+    )]
+    OtherCluster {
+        /// The store.
+        url: StoreUrl,
+        /// The store's cluster.
+        cluster: ClusterId,
+        /// The controllers' cluster.
+        running: ClusterId,
+    },
+    /// The controller of a stopped node cannot start.
+    #[error(transparent)]
+    Controller(#[from] StartError),
+    /// Its log cannot be compared with the object store.
+    #[error(transparent)]
+    StaleCopy(#[from] StaleCopyError),
+    /// The settings accept a loss, which only a server applies.
+    #[error("start the node once first: it gives up the missing entries")]
+    LossNotApplied,
+}
 
 /// A cluster, as far as a command needs it.
 pub struct ClusterAccess {
@@ -53,18 +108,15 @@ impl ClusterAccess {
     /// Finds the cluster of these settings, which are those of any of its nodes.
     ///
     /// # Errors
-    /// One line for the operator.
-    pub async fn open(config: &Config) -> Result<Self> {
+    /// When the settings name no cluster, or its controllers or its store are unreachable.
+    pub async fn open(config: &Config) -> Result<Self, AccessError> {
         let listed = &config.node.controllers.0;
         let mut controllers: Vec<HostPort> = listed.iter().map(|one| one.address.clone()).collect();
         let data_dir = &config.node.data_dir;
         let has_data = data_dir.join("controller/identity").exists();
-        ensure!(
-            has_data || !listed.is_empty(),
-            "there is no node's data in {} (choose the place with --data-dir, or a running cluster with \
-             --controllers)",
-            data_dir.display()
-        );
+        if !has_data && listed.is_empty() {
+            return Err(AccessError::NoData(data_dir.clone()));
+        }
         let is_alone = listed.iter().all(|one| one.node_id == config.node.id);
         let lone_node = if has_data && is_alone { Some(NodeOptions::new(config)?) } else { None };
         if let Some(node) = lone_node.as_ref().filter(|_| listed.is_empty()) {
@@ -76,9 +128,9 @@ impl ClusterAccess {
         let options = StoreOptions { read_only: true, ..options };
         let draws = random.clone();
         let store = ottla_object_io::open(&url.to_string(), &options, draws, Arc::clone(&metrics))
-            .context("there are no objects to look at (choose the place with --object-store)")?;
+            .map_err(AccessError::OpenStore)?;
         let cluster = bucket_owner(&*store).await?;
-        let cluster = cluster.with_context(|| format!("{url} has no objects of a cluster"))?;
+        let cluster = cluster.ok_or_else(|| AccessError::NoCluster(url.clone()))?;
 
         let node = LocalNode::new(BrokerId(config.node.id), None);
         let tasks = VitalTasks::default();
@@ -99,10 +151,7 @@ impl ClusterAccess {
                 let controller = start_controller(&node, &*store, &random, &metrics).await?;
                 (controller.api(), Some(controller))
             }
-            (Ok(running), None) => bail!(
-                "{url} has the objects of cluster {cluster}, and the controllers belong to cluster \
-                 {running}: choose the other place with --object-store or --controllers"
-            ),
+            (Ok(running), None) => return Err(AccessError::OtherCluster { url, cluster, running }),
             (Err(error), None) => return Err(error),
         };
         Ok(Self { cluster, control, store, random, metrics, stopped })
@@ -119,7 +168,7 @@ impl ClusterAccess {
     ///
     /// # Errors
     /// When no leader answers.
-    pub async fn objects(&self) -> Result<Vec<KnownObject>> {
+    pub async fn objects(&self) -> Result<Vec<KnownObject>, OperationError> {
         let mut all: Vec<KnownObject> = Vec::new();
         loop {
             let after = all.last().map(|last| last.id);
@@ -135,7 +184,7 @@ impl ClusterAccess {
     ///
     /// # Errors
     /// When no leader answers.
-    pub async fn topics(&self) -> Result<Vec<TopicStorage>> {
+    pub async fn topics(&self) -> Result<Vec<TopicStorage>, OperationError> {
         let mut all: Vec<TopicStorage> = Vec::new();
         loop {
             let after = all.last().map(|last| last.topic);
@@ -152,7 +201,10 @@ impl ClusterAccess {
     ///
     /// # Errors
     /// When no leader answers.
-    pub async fn standings(&self, names: &[ObjectName]) -> Result<Vec<ObjectStanding>> {
+    pub async fn standings(
+        &self,
+        names: &[ObjectName],
+    ) -> Result<Vec<ObjectStanding>, OperationError> {
         let mut standings = Vec::with_capacity(names.len());
         for names in names.chunks(OBJECT_PAGE) {
             standings.extend(self.control.standings(names.to_vec()).await?);
@@ -164,7 +216,7 @@ impl ClusterAccess {
     ///
     /// # Errors
     /// When no leader answers.
-    pub async fn extents_in(&self, objects: &[KnownObject]) -> Result<MergePlan> {
+    pub async fn extents_in(&self, objects: &[KnownObject]) -> Result<MergePlan, OperationError> {
         let numbers: Vec<ObjectId> = objects.iter().map(|object| object.id).collect();
         match self.control.query(Query::ExtentsIn(numbers)).await? {
             QueryResult::MergePlan(plan) => Ok(plan),
@@ -176,11 +228,13 @@ impl ClusterAccess {
     ///
     /// # Errors
     /// When the store does not answer.
-    pub async fn list(&self) -> Result<Vec<ListedObject>> {
+    pub async fn list(&self) -> Result<Vec<ListedObject>, OperationError> {
         let mut listed = Vec::new();
         for folder in keys::object_folders(self.cluster) {
             let entries = self.store.list(&folder).await;
-            listed.extend(entries.with_context(|| format!("cannot list {folder}"))?);
+            listed.extend(
+                entries.map_err(|error| OperationError::Store(format!("list {folder}"), error))?,
+            );
         }
         Ok(listed)
     }
@@ -211,7 +265,10 @@ pub fn pages(objects: &[KnownObject]) -> impl Iterator<Item = &[KnownObject]> {
 }
 
 /// The cluster of the first controller that answers.
-async fn running_cluster(peers: &Peers, controllers: &[HostPort]) -> Result<ClusterId> {
+async fn running_cluster(
+    peers: &Peers,
+    controllers: &[HostPort],
+) -> Result<ClusterId, AccessError> {
     let mut reasons = Vec::new();
     for controller in controllers {
         match peers.identify(controller, IDENTIFY_WITHIN).await.map(|peer| peer.cluster) {
@@ -220,7 +277,7 @@ async fn running_cluster(peers: &Peers, controllers: &[HostPort]) -> Result<Clus
             Err(error) => reasons.push(error.to_string()),
         }
     }
-    bail!("no controller answers: {}", reasons.join("; "))
+    Err(AccessError::NoController(reasons))
 }
 
 /// Starts the controller of a stopped node.
@@ -229,20 +286,19 @@ async fn start_controller(
     store: &dyn Store,
     random: &Random,
     metrics: &Arc<Metrics>,
-) -> Result<Controller> {
+) -> Result<Controller, AccessError> {
     let mut controller = ControllerOptions::new(&node.data_dir, node.cluster.node_id);
     // This process writes no archive, so it only deletes what the last one has confirmed.
     controller.condemned_delay.after_archive = true;
     let opened = OpenedController::open(controller, random, Arc::clone(metrics)).await?;
     let accepted = node.accept_loss_up_to();
     let compared = StaleCopyCheck::read(store, opened.cluster_id(), accepted).await;
-    let compared = compared.map_err(anyhow::Error::from).and_then(|mut copy| {
+    let compared = compared.map_err(AccessError::from).and_then(|mut copy| {
         copy.compare(opened.last_entry())?;
         // Only a server gives up the lost time. This command would hide it.
-        ensure!(
-            !copy.is_loss_accepted(),
-            "start the node once first: it gives up the missing entries"
-        );
+        if copy.is_loss_accepted() {
+            return Err(AccessError::LossNotApplied);
+        }
         Ok(())
     });
     if let Err(error) = compared {

@@ -3,13 +3,13 @@
 //! A lease lets one process of the cluster do a job. The command registers for a moment, takes the lease from
 //! the compactor that holds it, and gives it back with its registration.
 
-use anyhow::{Result, bail};
 use ottla_broker::JobSession;
 use ottla_control_api::{CallError, Query, QueryResult};
 use ottla_format::command::ReleaseLease;
 use ottla_model::{BrokerAuthor, BrokerId, BrokerProfile, JobId};
 
 use crate::access::ClusterAccess;
+use crate::error::OperationError;
 
 /// The id under which a command registers, less the number of its job. No node has one of these.
 const COMMAND_ID: i32 = i32::MAX;
@@ -25,12 +25,13 @@ const LEASE_ATTEMPTS_MAX: u32 = 10;
 pub async fn as_compactor<T>(
     access: &ClusterAccess,
     job: JobId,
-    work: impl AsyncFnOnce(BrokerAuthor) -> Result<T>,
-) -> Result<T> {
+    work: impl AsyncFnOnce(BrokerAuthor) -> Result<T, OperationError>,
+) -> Result<T, OperationError> {
     let control = access.control.clone() as _;
     let profile = BrokerProfile::default();
     let id = BrokerId(COMMAND_ID - (job.0 % 1_000) as i32);
-    let session = JobSession::start(control, id, profile, access.random.clone()).await?;
+    let session = JobSession::start(control, id, profile, access.random.clone()).await;
+    let session = session.map_err(|error| OperationError::Register(error.into()))?;
     let author = *session.author().borrow();
     let done = work(author).await;
     session.leave().await;
@@ -45,22 +46,22 @@ pub async fn as_compactor<T>(
 pub async fn take_lease<L>(
     access: &ClusterAccess,
     job: JobId,
-    acquire: impl AsyncFn() -> Result<Option<L>>,
-) -> Result<L> {
+    acquire: impl AsyncFn() -> Result<Option<L>, OperationError>,
+) -> Result<L, OperationError> {
     for _ in 0..LEASE_ATTEMPTS_MAX {
         if let Some(lease) = acquire().await? {
             return Ok(lease);
         }
         end_lease(access, job).await?;
     }
-    bail!("the compactor does not let go of its work: try again")
+    Err(OperationError::LeaseHeld)
 }
 
 /// Ends the lease of a job, if a process holds it: its next command is refused.
 ///
 /// # Errors
 /// When the control plane does not answer.
-pub async fn end_lease(access: &ClusterAccess, job: JobId) -> Result<()> {
+pub async fn end_lease(access: &ClusterAccess, job: JobId) -> Result<(), OperationError> {
     match access.control.query(Query::Lease(job)).await? {
         QueryResult::Lease(Some(held)) => {
             let release = ReleaseLease { job, lease: held.epoch };

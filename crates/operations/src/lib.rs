@@ -1,14 +1,38 @@
 //! An operator's work on a cluster, as functions that return reports.
+//!
+//! | Work | Where |
+//! | --- | --- |
+//! | back up or rebuild the control plane | [`back_up`], [`restore()`], [`OldCluster`] |
+//! | check and repair objects | [`fsck`] |
+//! | list, inspect and verify objects | [`objects`] |
+//! | show, run and pause merge and sweep | [`jobs`] |
+//! | estimate the cost of a month | [`cost`] |
+//! | check an object store | [`store_check`] |
+//!
+//! Most of them work on a [`ClusterAccess`]: the control plane and the bucket of a running cluster, or
+//! of a stopped node. The serialized names of the reports are the JSON keys of the command line.
+//!
+//! # Absent knowledge
+//!
+//! This crate prints nothing, asks nothing, and knows no argument, signal or exit code. Work that needs
+//! a confirmation has two steps, and the caller asks between them.
 
-pub mod access;
-pub mod bucket_settings;
-pub mod lease;
-pub mod lost_extents;
-pub mod offset_gaps;
-pub mod repair;
+mod access;
+mod bucket_settings;
+pub mod cost;
+mod error;
+pub mod fsck;
+pub mod jobs;
+mod lease;
+mod lost_extents;
+pub mod objects;
+mod offset_gaps;
 mod restore;
-pub mod whole_objects;
+pub mod store_check;
 
+pub use access::{AccessError, ClusterAccess};
+pub use bucket_settings::BucketSettings;
+pub use error::OperationError;
 pub use restore::{
     BackupReport, CopyProgress, OldCluster, OldState, Recommitted, RestoreError, RestoreReport,
     RestoredDirectory, back_up, restore,

@@ -4,13 +4,13 @@
 //! objects, and the sweep deletes what nothing refers to any more. So a failed read alone says nothing. It counts when the
 //! leader, asked after the read, still has the extent in the same object.
 
-use anyhow::{Result, ensure};
 use ottla_control_api::{KnownObject, MergePlan, PlannedExtent, retain_unmoved};
 use ottla_model::ObjectName;
 use ottla_object_io::bucket_owner;
 use ottla_storage::merge::DamagedExtent;
 
 use crate::access::{ClusterAccess, pages};
+use crate::error::OperationError;
 use crate::offset_gaps::SeenOffsets;
 
 /// Reads of records that look lost. Bytes can change on their way, and a repair gives up what is damaged.
@@ -33,7 +33,7 @@ pub async fn find_lost_extents(
     access: &ClusterAccess,
     objects: &[KnownObject],
     seen: &mut SeenOffsets,
-) -> Result<LostExtents> {
+) -> Result<LostExtents, OperationError> {
     let mut found = LostExtents::default();
     for objects in pages(objects) {
         let mut plan = access.extents_in(objects).await?;
@@ -58,7 +58,7 @@ pub async fn find_lost_extents(
 pub async fn retain_lost(
     access: &ClusterAccess,
     plan: &mut MergePlan,
-) -> Result<Vec<DamagedExtent>> {
+) -> Result<Vec<DamagedExtent>, OperationError> {
     let merger = access.merger();
     let mut lost = Vec::new();
     for _ in 0..READS_MAX {
@@ -71,10 +71,9 @@ pub async fn retain_lost(
     }
     // A store that refuses everything, as with credentials that have expired, says nothing of an object.
     let owner = bucket_owner(&*access.store).await?;
-    ensure!(
-        owner == Some(access.cluster),
-        "the object store has lost its marker: look there first"
-    );
+    if owner != Some(access.cluster) {
+        return Err(OperationError::MarkerLost);
+    }
     // Plans are sorted by partition and offset.
     lost.retain(|DamagedExtent { extent: wanted, .. }| {
         let place = (wanted.partition, wanted.base_offset);

@@ -4,7 +4,12 @@ use std::fmt;
 use std::process::ExitCode;
 
 use ottla_config::ConfigErrors;
+use ottla_node::{NodeStartError, OptionsError};
 use ottla_object_io::{StoreError, StoreErrorKind};
+use ottla_operations::cost::CostError;
+use ottla_operations::objects::InspectError;
+use ottla_operations::store_check::StoreCheckError;
+use ottla_operations::{AccessError, OperationError};
 use ottla_telemetry::logs;
 
 /// All exit codes, for people.
@@ -79,3 +84,32 @@ impl From<ConfigErrors> for Failure {
         Self { text: errors.to_string(), code }
     }
 }
+
+impl From<InspectError> for Failure {
+    fn from(error: InspectError) -> Self {
+        match error {
+            InspectError::NotFound { .. } => Self::new(error).with_code(NOT_FOUND),
+            other => anyhow::Error::from(other).into(),
+        }
+    }
+}
+
+/// Converts each of these errors with its chain of causes.
+macro_rules! failure_from {
+    ($($error:ty),+) => {$(
+        impl From<$error> for Failure {
+            fn from(error: $error) -> Self {
+                anyhow::Error::from(error).into()
+            }
+        }
+    )+};
+}
+
+failure_from!(
+    AccessError,
+    CostError,
+    NodeStartError,
+    OperationError,
+    OptionsError,
+    StoreCheckError
+);

@@ -9,12 +9,10 @@
 mod cli;
 mod client;
 mod exit;
-mod object_store_check;
 mod output;
 mod program;
 mod run;
 mod runtime;
-mod storage_commands;
 
 use std::process::ExitCode;
 

@@ -1,18 +1,24 @@
 //! The command line. Each noun has a module with its arguments, its printing and its examples.
 
-pub mod args;
+mod args;
 mod change_report;
 mod cluster;
 mod cluster_report;
 mod config;
 mod controller;
 mod docs;
-pub mod examples;
+mod examples;
+mod fsck;
 mod group;
+mod job;
+mod merge;
 mod node;
+mod object;
 mod object_store;
 mod quorum;
 mod server;
+mod storage;
+mod sweep;
 #[cfg(test)]
 mod tests;
 mod topic;
@@ -23,16 +29,19 @@ use clap_complete::Shell;
 use crate::exit::Failure;
 use crate::output::{print, print_bytes};
 use crate::program;
-use crate::storage_commands::{self, CheckArgs, MergeCommand, StoredObjectCommand, SweepCommand};
 use args::SettingArgs;
 use cluster::ClusterCommand;
 use config::ConfigCommand;
 use controller::ControllerCommand;
 use examples::{Examples, with_examples};
+use fsck::CheckArgs;
 use group::GroupCommand;
+use merge::MergeCommand;
 use node::NodeCommand;
+use object::StoredObjectCommand;
 use object_store::ObjectStoreCommand;
 use quorum::QuorumCommand;
+use sweep::SweepCommand;
 use topic::TopicCommand;
 
 /// The examples of the commands that have no module.
@@ -137,10 +146,10 @@ fn all_examples() -> Vec<Examples> {
         node::EXAMPLES,
         quorum::EXAMPLES,
         controller::EXAMPLES,
-        storage_commands::OBJECT_EXAMPLES,
-        storage_commands::MERGE_EXAMPLES,
-        storage_commands::SWEEP_EXAMPLES,
-        storage_commands::FSCK_EXAMPLES,
+        object::EXAMPLES,
+        merge::EXAMPLES,
+        sweep::EXAMPLES,
+        fsck::EXAMPLES,
         object_store::EXAMPLES,
         config::EXAMPLES,
     ]
@@ -167,10 +176,10 @@ pub fn run(subcommand: Subcommands) -> Result<(), Failure> {
         Subcommands::Node(command) => node::run_node(&command),
         Subcommands::Quorum(command) => quorum::run_quorum(&command),
         Subcommands::Controller(command) => controller::run_controller(command),
-        Subcommands::Object(command) => storage_commands::run_object(command),
-        Subcommands::Merge(command) => storage_commands::run_merge(command),
-        Subcommands::Sweep(command) => storage_commands::run_sweep(command),
-        Subcommands::Fsck(args) => storage_commands::run_fsck(args),
+        Subcommands::Object(command) => object::run_object(command),
+        Subcommands::Merge(command) => merge::run_merge(command),
+        Subcommands::Sweep(command) => sweep::run_sweep(command),
+        Subcommands::Fsck(args) => fsck::run_fsck(args),
         Subcommands::ObjectStore(command) => object_store::run_object_store(command),
         Subcommands::Config(command) => config::run_config(command),
         Subcommands::ApiVersions => print(&api_versions()),

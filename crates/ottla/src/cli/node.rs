@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use kafka_protocol::messages::MetadataRequest;
-use ottla::{BrokerReport, ClusterReport};
 use ottla_env::delay;
+use ottla_http::{BrokerReport, ClusterReport};
 use ottla_model::HostPort;
 use tokio::time::timeout;
 

@@ -1,12 +1,15 @@
 //! `ottla object-store`: whether an object store has what Ottla needs.
 
+use anyhow::Context as _;
 use clap::Subcommand;
+use ottla_operations::store_check::{StoreProblem, StoreReport, check_store, clock_line};
 
 use crate::cli::args::SettingArgs;
 use crate::cli::examples::Examples;
 use crate::exit::Failure;
-use crate::object_store_check;
-use crate::output::OutputFormat;
+use crate::output::{OutputFormat, print, print_json, table};
+use crate::run::signals::Signals;
+use crate::runtime::block_on_threads;
 
 /// The examples in the help of `ottla object-store`.
 pub const EXAMPLES: &[Examples] = &[
@@ -48,5 +51,67 @@ pub enum ObjectStoreCommand {
 pub fn run_object_store(command: ObjectStoreCommand) -> Result<(), Failure> {
     let ObjectStoreCommand::Check { url, requests, output, settings } = command;
     let config = settings.load()?.config;
-    object_store_check::run(&config, url.as_deref(), usize::from(requests), output)
+    let report = block_on_threads(async {
+        let mut signals = Signals::watch().context("cannot watch for signals")?;
+        let next_signal = async || signals.next().await;
+        Ok(check_store(&config, url.as_deref(), usize::from(requests), next_signal).await?)
+    })?;
+    match output {
+        OutputFormat::Table => print(&tables(&report))?,
+        OutputFormat::Json => print_json("ObjectStore", std::slice::from_ref(&report))?,
+    }
+    if report.problems.is_empty() {
+        return Ok(());
+    }
+    let line =
+        |problem: &StoreProblem| format!("{}. To fix it: {}", problem.problem, problem.advice);
+    Err(Failure::new(report.problems.iter().map(line).collect::<Vec<_>>().join("\n")))
+}
+
+fn tables(report: &StoreReport) -> String {
+    let mut checks = vec![["CHECK", "RESULT"].map(str::to_owned)];
+    checks.extend(report.checks.iter().map(|one| [one.property, one.result].map(str::to_owned)));
+    let mut text = table(&checks);
+    if !report.latency.is_empty() {
+        let mut rows = vec![["REQUEST", ">SIZE", ">COUNT", ">P50", ">P99"].map(str::to_owned)];
+        rows.extend(report.latency.iter().map(|one| {
+            let size = format!("{} MiB", one.bytes >> 20);
+            let times = [one.p50_ms, one.p99_ms].map(|ms| format!("{ms} ms"));
+            let [p50, p99] = times;
+            [one.request.to_owned(), size, one.succeeded.to_string(), p50, p99]
+        }));
+        text.push_str(&format!("\n{}", table(&rows)));
+    }
+    if let Some(difference) = report.clock_difference_ms {
+        text.push_str(&format!("\n{}\n", clock_line(difference)));
+    }
+    text.extend(report.warnings.iter().map(|warning| format!("\nWarning: {warning}\n")));
+    text.extend(report.notes.iter().map(|note| format!("\nNote: {note}\n")));
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::pending;
+
+    use ottla_config::Sources;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn the_tables_show_checks_latency_clock_and_warnings() {
+        let config = Sources::default().load().unwrap().config;
+        let checked = check_store(&config, Some("memory:"), 3, async || pending().await).await;
+        let mut report = checked.unwrap();
+        let text = tables(&report);
+        assert!(text.lines().skip(1).take(10).all(|line| line.ends_with(" ok")), "{text}");
+        assert!(text.contains("put      1 MiB      3  0 ms  0 ms\n"), "{text}");
+        report.checks[1].result = "skipped";
+        assert!(tables(&report).contains("skipped"));
+        report.clock_difference_ms = Some(-2_000);
+        assert!(tables(&report).ends_with("the store's clock is 2 s behind this machine's\n"));
+        report.warnings.push("the lifecycle rules are hidden".to_owned());
+        let text = tables(&report);
+        assert!(text.contains("\nWarning: the lifecycle rules are hidden"), "{text}");
+    }
 }

@@ -11,8 +11,8 @@ use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::metadata_response::MetadataResponseBroker;
 use kafka_protocol::messages::{DescribeConfigsRequest, MetadataRequest};
 use kafka_protocol::protocol::StrBytes;
-use ottla::ClusterReport;
 use ottla_broker::ADMIN_LISTEN_CONFIG;
+use ottla_http::ClusterReport;
 use ottla_model::HostPort;
 
 use crate::client::admin::NodeClient;

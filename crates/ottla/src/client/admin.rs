@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use ottla::{COMMAND_HEADER, ClusterReport};
 use ottla_env::net;
+use ottla_http::{COMMAND_HEADER, ClusterReport};
 use ottla_model::HostPort;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;

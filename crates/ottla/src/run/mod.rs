@@ -8,8 +8,8 @@ mod banner;
 pub mod signals;
 
 use anyhow::Context as _;
-use ottla::{DRAIN_MAX, Node, NodeEnd, NodeEnvironment, NodeOptions};
 use ottla_config::{Config, Role};
+use ottla_node::{DRAIN_MAX, Node, NodeEnd, NodeEnvironment, NodeOptions};
 use ottla_telemetry::logs;
 use tokio::time::timeout;
 

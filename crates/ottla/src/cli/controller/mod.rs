@@ -5,10 +5,11 @@ mod places;
 
 use anyhow::{Context as _, Result};
 use clap::Subcommand;
-use ottla::{BackupReport, NodeOptions, RestoreReport, back_up, restore, utc};
 use ottla_config::Config;
 use ottla_env::Random;
+use ottla_node::{NodeOptions, utc};
 use ottla_object_io::StoreUrl;
+use ottla_operations::{BackupReport, RestoreReport, back_up, restore};
 
 use crate::cli::args::SettingArgs;
 use crate::cli::examples::Examples;

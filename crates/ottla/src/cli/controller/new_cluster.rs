@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use anyhow::Result;
 use clap::Args;
-use ottla::{CopyProgress, NodeOptions, OldCluster, OldState, parse_time, restore, utc};
 use ottla_config::Config;
 use ottla_env::{Clock, Random};
 use ottla_model::TimestampMs;
+use ottla_node::{NodeOptions, parse_time, utc};
+use ottla_operations::{CopyProgress, OldCluster, OldState, restore};
 use tokio::time::Instant;
 
 use super::places::{new_directory, open_store};

@@ -3,11 +3,12 @@
 use std::sync::Arc;
 
 use anyhow::Result;
-use ottla::{NodeOptions, RestoredDirectory, object_store};
 use ottla_config::Config;
 use ottla_env::Random;
 use ottla_env::disk::LocalDisk;
+use ottla_node::{NodeOptions, object_store};
 use ottla_object_io::{StoreAt, StoreOptions};
+use ottla_operations::RestoredDirectory;
 use ottla_telemetry::Metrics;
 
 /// Opens the store at `url`, or that of the settings.

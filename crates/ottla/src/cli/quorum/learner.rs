@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::Args;
-use ottla::{ClusterReport, ControllerReport};
 use ottla_config::ListedController;
 use ottla_control_plane::limits::PROMOTED_LAG_MAX;
 use ottla_env::delay;
+use ottla_http::{ClusterReport, ControllerReport};
 use tokio::time::Instant;
 
 use crate::cli::args::NodeArgs;

@@ -3,7 +3,7 @@
 mod learner;
 
 use clap::{Args, Subcommand};
-use ottla::ClusterReport;
+use ottla_http::ClusterReport;
 
 use crate::cli::args::NodeArgs;
 use crate::cli::change_report::ChangeReport;

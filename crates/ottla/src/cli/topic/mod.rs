@@ -1,6 +1,7 @@
 //! `ottla topic`: the topics of a running cluster, over the Kafka protocol.
 
 mod records;
+mod storage;
 
 use std::collections::BTreeMap;
 
@@ -20,8 +21,8 @@ use crate::client::topics::{EARLIEST, LATEST, METADATA_VERSION, check, leaders, 
 use crate::exit::Failure;
 use crate::output::{OutputFormat, confirm, print_json, print_rows};
 use crate::runtime::block_on;
-use crate::storage_commands::describe_storage;
 use records::{ConsumeArgs, ProduceArgs, consume, produce};
+use storage::describe_storage;
 
 /// The examples in the help of `ottla topic`.
 pub const EXAMPLES: &[Examples] = &[

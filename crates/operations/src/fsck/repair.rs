@@ -16,14 +16,19 @@
 
 use std::collections::BTreeMap;
 
-use anyhow::Result;
 use ottla_control_api::{KnownObject, MergePlan, PlannedExtent, trims_behind};
-use ottla_model::{BrokerAuthor, JobId, Offset, PartitionId};
+use ottla_env::Clock;
+use ottla_model::{BrokerAuthor, ClusterId, JobId, Offset, PartitionId, TimestampMs};
+use ottla_object_io::{BucketRules, HiddenRules, StoreOptions, StoreUrl};
 use ottla_storage::merge::MergeLease;
 
 use crate::access::{ClusterAccess, pages};
+use crate::error::OperationError;
 use crate::lease::{as_compactor, take_lease};
 use crate::lost_extents::retain_lost;
+
+/// An unfinished upload of this age is nobody's any more.
+const UPLOAD_AGE_MS: i64 = 86_400_000;
 
 /// The result of a repair.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -36,17 +41,6 @@ pub struct Repaired {
     pub rewritten: u64,
 }
 
-impl Repaired {
-    /// For people.
-    pub fn text(self) -> String {
-        let Self { trimmed, replaced, rewritten } = self;
-        format!(
-            "{trimmed} partitions begin behind their lost records; {replaced} runs of lost records were \
-             replaced by batches without records; {rewritten} objects were written anew\n"
-        )
-    }
-}
-
 /// Gives up the records in the damaged extents that are still lost, and writes unsound objects anew.
 ///
 /// # Errors
@@ -55,7 +49,7 @@ pub async fn repair(
     access: &ClusterAccess,
     mut damaged: Vec<MergePlan>,
     unsound: &[KnownObject],
-) -> Result<Repaired> {
+) -> Result<Repaired, OperationError> {
     for plan in &mut damaged {
         retain_lost(access, plan).await?;
     }
@@ -90,7 +84,7 @@ async fn replace(
     access: &ClusterAccess,
     author: BrokerAuthor,
     (damaged, unsound): (&[MergePlan], &[KnownObject]),
-) -> Result<(u64, u64)> {
+) -> Result<(u64, u64), OperationError> {
     let acquire = async || Ok(MergeLease::acquire(&*access.control, author, &access.random).await?);
     let mut lease = take_lease(access, JobId::MERGE, acquire).await?;
     let merger = access.merger();
@@ -104,4 +98,17 @@ async fn replace(
         rewritten += merger.merge(&plan, &mut lease).await?.inputs;
     }
     Ok((replaced, rewritten))
+}
+
+/// Aborts the cluster's multipart uploads that are older than a day, and returns their number.
+///
+/// # Errors
+/// When the bucket refuses to list or abort them.
+pub async fn abort_old_uploads(
+    url: &StoreUrl,
+    options: &StoreOptions,
+    cluster: ClusterId,
+) -> Result<usize, HiddenRules> {
+    let before = TimestampMs(Clock::system().now().0 - UPLOAD_AGE_MS);
+    BucketRules::abort_uploads(url, options, (&cluster.to_string(), before)).await
 }

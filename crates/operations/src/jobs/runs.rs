@@ -1,9 +1,7 @@
 //! `run`, `pause` and `resume` of `ottla merge` and `ottla sweep`.
 
-use std::fmt;
 use std::sync::Arc;
 
-use anyhow::{Context as _, Result, ensure};
 use ottla_control_api::{OpError, PlanMerge, pause_config};
 use ottla_env::Clock;
 use ottla_format::command::{
@@ -14,16 +12,20 @@ use ottla_storage::merge::{MergeError, MergeLease, MergeResult};
 use ottla_storage::sweep::{CondemnedPass, SweepOptions, SweepParts, Sweeper};
 use serde::Serialize;
 
-use crate::output::human_bytes;
-use ottla_operations::access::ClusterAccess;
-use ottla_operations::lease::{as_compactor, end_lease, take_lease};
+use crate::access::ClusterAccess;
+use crate::error::OperationError;
+use crate::lease::{as_compactor, end_lease, take_lease};
 
 /// Pauses a job on all compactors, or lets them go on.
 ///
 /// # Errors
 /// When the control plane does not answer, or keeps no configs yet.
-pub async fn set_paused(access: &ClusterAccess, job: JobId, is_paused: bool) -> Result<()> {
-    let config = pause_config(job).context("this job cannot be paused")?;
+pub async fn set_paused(
+    access: &ClusterAccess,
+    job: JobId,
+    is_paused: bool,
+) -> Result<(), OperationError> {
+    let config = pause_config(job).ok_or(OperationError::NotPausable)?;
     let entity: ConfigEntity = [(EntityKind::Broker, None)].into();
     let changes = [(config.to_owned(), is_paused.then(|| true.to_string()))].into();
     access.control.change_entity_configs(ChangeEntityConfigs { entity, changes }).await?;
@@ -38,44 +40,26 @@ pub async fn set_paused(access: &ClusterAccess, job: JobId, is_paused: bool) -> 
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct MergeRun {
-    merged_objects: u64,
-    new_objects: u64,
-    bytes: u64,
-}
-
-impl fmt::Display for MergeRun {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { merged_objects, new_objects, bytes } = self;
-        let bytes = human_bytes(*bytes);
-        writeln!(f, "{merged_objects} objects were merged into {new_objects}, {bytes}")
-    }
+    /// Objects that were merged.
+    pub merged_objects: u64,
+    /// Objects that replace them.
+    pub new_objects: u64,
+    /// The size of the new objects.
+    pub bytes: u64,
 }
 
 /// The result of a sweep.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct SweepRun {
-    condemned: u64,
-    orphans: u64,
+    /// Condemned objects that were deleted.
+    pub condemned: u64,
+    /// Orphans that were deleted.
+    pub orphans: u64,
     /// Objects that were not deleted.
-    failed: u64,
+    pub failed: u64,
     /// More objects are due, and wait: the bucket has shrunk enough for now.
-    is_held_back: bool,
-}
-
-impl fmt::Display for SweepRun {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { condemned, orphans, is_held_back, .. } = self;
-        writeln!(f, "{condemned} condemned objects and {orphans} orphans were deleted")?;
-        if *is_held_back {
-            writeln!(
-                f,
-                "More are due, and wait: the bucket would shrink by more than sweep.share_percent in an hour. --force \
-                 deletes them now"
-            )?;
-        }
-        Ok(())
-    }
+    pub is_held_back: bool,
 }
 
 /// Merges the objects that exist now until nothing is worth it, whatever their age. Returns what was done, and the
@@ -83,7 +67,7 @@ impl fmt::Display for SweepRun {
 ///
 /// # Errors
 /// When the control plane or the store does not answer. Merged objects stay.
-pub async fn merge_all(access: &ClusterAccess) -> Result<(MergeRun, Vec<String>)> {
+pub async fn merge_all(access: &ClusterAccess) -> Result<(MergeRun, Vec<String>), OperationError> {
     let mut failures = Vec::new();
     let done = as_compactor(access, JobId::MERGE, async |author| {
         let acquire =
@@ -138,7 +122,7 @@ pub fn new_sweeper(access: &ClusterAccess, options: SweepOptions) -> Sweeper {
 pub async fn sweep_all(
     access: &ClusterAccess,
     options: SweepOptions,
-) -> Result<(SweepRun, Vec<String>)> {
+) -> Result<(SweepRun, Vec<String>), OperationError> {
     let sweeper = new_sweeper(access, options);
     let (condemned, orphans) = as_compactor(access, JobId::SWEEP, async |author| {
         let acquire = async || {
@@ -160,17 +144,19 @@ pub async fn sweep_all(
             }
         };
         last.deleted = deleted;
-        sweeper.write_height(last.applied, None).await?;
+        let written = sweeper.write_height(last.applied, None).await;
+        written.map_err(|error| {
+            OperationError::Store("record the log index in the object store".to_owned(), error)
+        })?;
         Ok((last, sweeper.sweep_orphans().await?))
     })
     .await?;
-    ensure!(
-        !orphans.refused,
-        "{} of {} objects in the bucket are not part of this cluster's state, so none of them was deleted: \
-         look whether bucket and cluster belong together; if they do, --force deletes them",
-        orphans.orphans,
-        orphans.listed
-    );
+    if orphans.refused {
+        return Err(OperationError::TooManyOrphans {
+            orphans: orphans.orphans,
+            listed: orphans.listed,
+        });
+    }
     let CondemnedPass { deleted, failed, is_held_back, .. } = condemned;
     let failed = failed + orphans.failed;
     let failures =

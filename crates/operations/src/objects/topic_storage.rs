@@ -3,63 +3,51 @@
 use std::collections::BTreeMap;
 
 use ottla_control_api::{ExtentTotals, KnownObject};
-use ottla_model::ObjectId;
+use ottla_model::{ObjectId, TopicId};
 use serde::Serialize;
 
-use super::objects::with_access;
-use crate::cli::args::SettingArgs;
-use crate::exit::{Failure, NOT_FOUND};
-use crate::output::{OutputFormat, human_bytes, print_json, print_rows};
-use ottla_operations::access::{ClusterAccess, pages};
+use crate::access::{ClusterAccess, pages};
+use crate::error::OperationError;
 
 /// The records of a topic that have been through as many merges.
 #[derive(Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-struct TopicLevel {
-    level: u8,
-    objects: u64,
-    extents: u64,
-    live_bytes: u64,
+pub struct TopicLevel {
+    /// The number of merges.
+    pub level: u8,
+    /// The number of objects with these records.
+    pub objects: u64,
+    /// The number of the topic's extents in them.
+    pub extents: u64,
+    /// The size of these extents.
+    pub live_bytes: u64,
     /// The topic's part of the bytes in these objects that no record needs.
-    dead_bytes: u64,
+    pub dead_bytes: u64,
 }
 
-/// Prints where the records of a topic are.
-pub fn describe_storage(
+/// Sums a topic's records by level. `None`: no topic has this name.
+///
+/// # Errors
+/// When the control plane or the store does not answer.
+pub async fn topic_storage(
+    access: &ClusterAccess,
     name: &str,
-    output: OutputFormat,
-    settings: SettingArgs,
-) -> Result<(), Failure> {
-    with_access(settings, async |access| {
-        let mut objects = access.objects().await?;
-        objects.retain(|object| object.extents > 0);
-        let levels = levels(&objects, &extents_of(access, name, &objects).await?);
-        if output == OutputFormat::Json {
-            return print_json("TopicLevel", &levels);
-        }
-        let row = |level: &TopicLevel| {
-            [
-                level.level.to_string(),
-                level.objects.to_string(),
-                level.extents.to_string(),
-                human_bytes(level.live_bytes),
-                human_bytes(level.dead_bytes),
-            ]
-        };
-        print_rows([">LEVEL", ">OBJECTS", ">EXTENTS", ">LIVE", ">DEAD"], levels.iter().map(row))
-    })
+) -> Result<Option<Vec<TopicLevel>>, OperationError> {
+    let mut objects = access.objects().await?;
+    objects.retain(|object| object.extents > 0);
+    let topics = access.topics().await?;
+    let Some(topic) = topics.iter().find(|topic| topic.name.as_str() == name) else {
+        return Ok(None);
+    };
+    Ok(Some(levels(&objects, &extents_of(access, topic.topic, &objects).await?)))
 }
 
 /// The extents of a topic in each object that has some.
 async fn extents_of(
     access: &ClusterAccess,
-    name: &str,
+    topic: TopicId,
     objects: &[KnownObject],
-) -> Result<BTreeMap<ObjectId, ExtentTotals>, Failure> {
-    let topics = access.topics().await?;
-    let topic = topics.iter().find(|topic| topic.name.as_str() == name).map(|topic| topic.topic);
-    let missing = || Failure::new(format!("there is no topic {name}")).with_code(NOT_FOUND);
-    let topic = topic.ok_or_else(missing)?;
+) -> Result<BTreeMap<ObjectId, ExtentTotals>, OperationError> {
     let mut found: BTreeMap<ObjectId, ExtentTotals> = BTreeMap::new();
     for objects in pages(objects) {
         let plan = access.extents_in(objects).await?;

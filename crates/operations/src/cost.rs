@@ -6,21 +6,16 @@
 use std::collections::BTreeMap;
 use std::str::FromStr;
 
-use anyhow::{Context as _, Result, ensure};
 use ottla_env::Clock;
 use ottla_model::HostPort;
 use serde::Serialize;
 
-use super::objects::with_access;
-use crate::cli::args::SettingArgs;
-use crate::client::address::address;
-use crate::client::admin::NodeClient;
-use crate::exit::Failure;
-use crate::output::{OutputFormat, human_bytes, print, print_json, print_rows};
-use ottla_operations::access::ClusterAccess;
+use crate::access::ClusterAccess;
+use crate::error::OperationError;
 
 const MONTH_SECONDS: f64 = 30.0 * 86_400.0;
-const GIB: f64 = (1u64 << 30) as f64;
+/// The bytes of a GiB, the unit of all prices but those of requests.
+pub const GIB: f64 = (1u64 << 30) as f64;
 const THOUSAND: f64 = 1_000.0;
 
 /// The prices of S3 Standard and of traffic between zones in us-east-1, in US dollars. Transfer between a bucket and
@@ -35,33 +30,9 @@ const PRICES: [(&str, f64); 7] = [
     ("cross-zone", 0.02),
 ];
 
-/// The arguments of the command.
-#[derive(Clone, Debug, clap::Args)]
-pub struct CostArgs {
-    /// The admin listeners of all nodes, separated by commas: each node counts its own requests.
-    #[arg(
-        long,
-        value_name = "HOST:PORT",
-        default_value = "127.0.0.1:9094",
-        value_delimiter = ',',
-        value_parser = address
-    )]
-    admin: Vec<HostPort>,
-    /// A price in your currency, such as `get=0.0004`: put, list and get per thousand requests, storage per GiB and
-    /// month, upload (to the store), download (from it) and cross-zone per GiB. Not given: those of Amazon S3 in
-    /// us-east-1, where upload and download are free within the region.
-    #[arg(long, value_name = "NAME=PRICE")]
-    price: Vec<Price>,
-    /// The form of the output.
-    #[arg(short, long, value_enum, default_value_t = OutputFormat::Table)]
-    output: OutputFormat,
-    #[command(flatten)]
-    settings: SettingArgs,
-}
-
-/// A price that replaces one of [`PRICES`].
+/// A price that replaces a default. It is parsed from `NAME=PRICE`.
 #[derive(Clone, Debug, PartialEq)]
-struct Price(&'static str, f64);
+pub struct Price(&'static str, f64);
 
 impl FromStr for Price {
     type Err = String;
@@ -83,62 +54,80 @@ impl FromStr for Price {
 /// Something that is paid for.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
-struct CostLine {
+pub struct CostLine {
     /// The name of the price.
-    item: &'static str,
+    pub item: &'static str,
     /// Why, or for which topic.
-    cause: String,
+    pub cause: String,
     /// Requests, or GiB.
-    per_month: f64,
-    cost: f64,
+    pub per_month: f64,
+    /// The amount at its price.
+    pub cost: f64,
 }
 
-/// Shows the cost of a month.
-pub fn run_cost(args: CostArgs) -> Result<(), Failure> {
-    let CostArgs { admin, price, output, settings } = args;
-    with_access(settings, async |access| {
-        let mut lines = counted(&admin).await?;
-        lines.extend(stored(access).await?);
-        let mut prices: BTreeMap<&str, f64> = PRICES.into();
-        prices.extend(price.iter().map(|Price(name, price)| (*name, *price)));
-        for line in &mut lines {
-            line.cost = prices.get(line.item).copied().unwrap_or_default() * line.per_month;
-            if is_request(line.item) {
-                line.cost /= THOUSAND;
-            }
-        }
-        lines.sort_by(|one, other| other.cost.total_cmp(&one.cost));
-        if output == OutputFormat::Json {
-            return print_json("Cost", &lines);
-        }
-        let row = |line: &CostLine| {
-            let amount = match is_request(line.item) {
-                true => format!("{:.0} requests", line.per_month),
-                false => human_bytes((line.per_month * GIB) as u64),
-            };
-            [line.item.to_owned(), line.cause.clone(), amount, format!("{:.2}", line.cost)]
-        };
-        print_rows(["ITEM", "FOR", ">IN A MONTH", ">COST"], lines.iter().map(row))?;
-        let total: f64 = lines.iter().map(|line| line.cost).sum();
-        print(&format!("\n{total:.2} in a month at the rates since each node's start\n"))
-    })
+/// The metrics of one node.
+#[derive(Clone, Debug)]
+pub struct NodeMetrics {
+    /// The node's admin listener.
+    pub node: HostPort,
+    /// Its `/metrics`, read a moment ago.
+    pub text: String,
 }
 
-fn is_request(item: &str) -> bool {
+/// The reason why a cost cannot be estimated.
+#[derive(Debug, thiserror::Error)]
+pub enum CostError {
+    /// A node's metrics lack the time of its start.
+    #[error("{0} does not tell when it started")]
+    NoStartTime(HostPort),
+    /// A node has run for too short a time to have rates.
+    #[error("{0} has just started: ask again later")]
+    JustStarted(HostPort),
+    /// The stored bytes cannot be read from the control plane.
+    #[error(transparent)]
+    Storage(#[from] OperationError),
+}
+
+/// Estimates the cost of a month, the most expensive item first. `overrides` replace default prices.
+///
+/// # Errors
+/// When a node has no rates yet, or no leader answers.
+pub async fn estimate(
+    access: &ClusterAccess,
+    nodes: &[NodeMetrics],
+    overrides: &[Price],
+) -> Result<Vec<CostLine>, CostError> {
+    let mut lines = counted(nodes)?;
+    lines.extend(stored(access).await?);
+    let mut prices: BTreeMap<&str, f64> = PRICES.into();
+    prices.extend(overrides.iter().map(|Price(name, price)| (*name, *price)));
+    for line in &mut lines {
+        line.cost = prices.get(line.item).copied().unwrap_or_default() * line.per_month;
+        if is_request(line.item) {
+            line.cost /= THOUSAND;
+        }
+    }
+    lines.sort_by(|one, other| other.cost.total_cmp(&one.cost));
+    Ok(lines)
+}
+
+/// Whether an item counts requests. All others count GiB.
+pub fn is_request(item: &str) -> bool {
     matches!(item, "put" | "list" | "get")
 }
 
 /// The requests of all nodes, their traffic with the store and that between zones.
-async fn counted(nodes: &[HostPort]) -> Result<Vec<CostLine>> {
+fn counted(nodes: &[NodeMetrics]) -> Result<Vec<CostLine>, CostError> {
     let now = Clock::system().now().0 as f64 / THOUSAND;
     let mut monthly: BTreeMap<(&'static str, String), f64> = BTreeMap::new();
-    for node in nodes {
-        let text = NodeClient(node.clone()).metrics().await.map_err(anyhow::Error::msg)?;
+    for NodeMetrics { node, text } in nodes {
         let samples: Vec<Sample<'_>> = text.lines().filter_map(Sample::parse).collect();
         let started = samples.iter().find(|one| one.name == "process_start_time_seconds");
-        let started = started.with_context(|| format!("{node} does not tell when it started"))?;
+        let started = started.ok_or_else(|| CostError::NoStartTime(node.clone()))?;
         let seconds = now - started.value;
-        ensure!(seconds > 1.0, "{node} has just started: ask again later");
+        if seconds.is_nan() || seconds <= 1.0 {
+            return Err(CostError::JustStarted(node.clone()));
+        }
         for sample in &samples {
             if let Some((item, cause, amount)) = sample.cost() {
                 *monthly.entry((item, cause)).or_default() += amount * MONTH_SECONDS / seconds;
@@ -150,7 +139,7 @@ async fn counted(nodes: &[HostPort]) -> Result<Vec<CostLine>> {
 }
 
 /// The stored bytes of each topic, and what else is in the objects.
-async fn stored(access: &ClusterAccess) -> Result<Vec<CostLine>> {
+async fn stored(access: &ClusterAccess) -> Result<Vec<CostLine>, OperationError> {
     let in_objects: u64 = access.objects().await?.iter().map(|object| object.size).sum();
     let mut lines = Vec::new();
     let mut needed = 0;

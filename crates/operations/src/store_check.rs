@@ -3,27 +3,23 @@
 //! The checks are the conformance suite of the back ends, through the same layers as in a server. They
 //! run in a new folder, which is a store of its own: even the marker that they write is not the
 //! bucket's. At the end, also after an interruption, the command deletes every key that it has
-//! written. Only a killed command leaves objects, all below [`FOLDER`].
+//! written. Only a killed command leaves objects, all below `ottla-check/`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result};
-use ottla::object_store;
 use ottla_config::Config;
 use ottla_env::{Clock, Random};
+use ottla_node::{OptionsError, object_store};
 use ottla_object_io::conformance::{self, Deviation, PropertyCheck};
 use ottla_object_io::measure::{self, StoreLatency};
-use ottla_object_io::{BucketWarning, Store, StoreUrl, TemporaryObjects, advice};
+use ottla_object_io::{BucketWarning, OpenError, Store, StoreUrl, TemporaryObjects, advice};
 use ottla_telemetry::Metrics;
 use serde::Serialize;
 
-use crate::exit::Failure;
-use crate::output::{OutputFormat, print, print_json, table};
-use crate::run::signals::Signals;
-use ottla_operations::bucket_settings::BucketSettings;
+use crate::bucket_settings::BucketSettings;
 
 /// The folder of all checks in a store. No cluster has keys there.
 const FOLDER: &str = "ottla-check";
@@ -35,49 +31,52 @@ const OBJECT_BYTES: usize = 1 << 20;
 /// sweep compares the ages of objects.
 const CLOCK_DIFFERENCE_MAX_MS: u64 = 60_000;
 
-/// Checks a store and prints the findings. Fails when something is wrong.
-pub fn run(
+/// The reason why a check has no report.
+#[derive(Debug, thiserror::Error)]
+pub enum StoreCheckError {
+    /// The settings of the object store are invalid.
+    #[error(transparent)]
+    Options(#[from] OptionsError),
+    /// The object store cannot be opened.
+    #[error(transparent)]
+    OpenStore(#[from] OpenError),
+    /// A signal ended the check. Its objects are deleted.
+    #[error("ended by {0}")]
+    Interrupted(&'static str),
+    /// A signal ended the deletion of the check's objects, which remain in this folder.
+    #[error("ended by {0}: objects remain in {1}")]
+    CleanupInterrupted(&'static str, StoreUrl),
+}
+
+/// Checks the store at `url`, or that of the settings. It times `requests` writes and as many reads.
+///
+/// `next_signal` waits for an interruption and names it. The first one ends the check, and the second
+/// one the deletion of its objects.
+///
+/// # Errors
+/// When the store cannot be opened, or after an interruption. Failed requests are in the report.
+pub async fn check_store(
     config: &Config,
     url: Option<&str>,
     requests: usize,
-    output: OutputFormat,
-) -> Result<(), Failure> {
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .build()
-        .context("cannot start the runtime")?;
-    let report = runtime.block_on(check_store(config, url, requests))?;
-    runtime.shutdown_background();
-    match output {
-        OutputFormat::Table => print(&report.tables())?,
-        OutputFormat::Json => print_json("ObjectStore", std::slice::from_ref(&report))?,
-    }
-    if report.problems.is_empty() {
-        return Ok(());
-    }
-    let line =
-        |problem: &StoreProblem| format!("{}. To fix it: {}", problem.problem, problem.advice);
-    Err(Failure::new(report.problems.iter().map(line).collect::<Vec<_>>().join("\n")))
-}
-
-async fn check_store(config: &Config, url: Option<&str>, requests: usize) -> Result<StoreReport> {
+    mut next_signal: impl AsyncFnMut() -> &'static str,
+) -> Result<StoreReport, StoreCheckError> {
     let (url, options) = object_store(config, url)?;
     let random = Random::system();
     let folder = url.folder(&format!("{FOLDER}/{:016x}", random.u64()));
     let directories = missing_directories(&folder);
-    let mut signals = Signals::watch().context("cannot watch signals")?;
     let store =
         ottla_object_io::open(&folder.to_string(), &options, random.clone(), Metrics::new())?;
     let objects = Arc::new(TemporaryObjects::new(store));
     let mut report = StoreReport::new(&url);
     let interrupted = tokio::select! {
         biased;
-        signal = signals.next() => Some(signal),
+        signal = next_signal() => Some(signal),
         () = report.fill(Arc::clone(&objects) as _, requests, &random) => None,
     };
     let deleted = tokio::select! {
         biased;
-        signal = signals.next() => anyhow::bail!("ended by {signal}: objects remain in {folder}"),
+        signal = next_signal() => return Err(StoreCheckError::CleanupInterrupted(signal, folder)),
         deleted = objects.delete_all() => deleted,
     };
     if let Err(error) = deleted {
@@ -91,7 +90,7 @@ async fn check_store(config: &Config, url: Option<&str>, requests: usize) -> Res
         report.add_settings(BucketSettings::read(&url, &options).await);
     }
     match interrupted {
-        Some(signal) => anyhow::bail!("ended by {signal}"),
+        Some(signal) => Err(StoreCheckError::Interrupted(signal)),
         None => Ok(report),
     }
 }
@@ -117,44 +116,57 @@ fn remove_directories(directories: &[PathBuf]) {
 /// The findings about a store.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-struct StoreReport {
-    url: String,
-    checks: Vec<CheckLine>,
-    latency: Vec<LatencyLine>,
+pub struct StoreReport {
+    /// The store.
+    pub url: String,
+    /// The result for each property.
+    pub checks: Vec<CheckLine>,
+    /// The latency of writes and of reads.
+    pub latency: Vec<LatencyLine>,
     /// How far the store's clock is ahead of this machine's. Not set: not measured.
-    clock_difference_ms: Option<i64>,
-    problems: Vec<StoreProblem>,
+    pub clock_difference_ms: Option<i64>,
+    /// Everything that makes the store unfit.
+    pub problems: Vec<StoreProblem>,
     /// Settings of the bucket that could not be read. No reason to fail.
-    warnings: Vec<String>,
+    pub warnings: Vec<String>,
     /// Settings of the bucket that cost money. No reason to fail.
-    notes: Vec<String>,
+    pub notes: Vec<String>,
 }
 
 /// A property of the store.
 #[derive(Debug, Serialize)]
-struct CheckLine {
-    property: &'static str,
+pub struct CheckLine {
+    /// The property, as a sentence.
+    pub property: &'static str,
     /// `ok`, `failed` or `skipped`.
-    result: &'static str,
+    pub result: &'static str,
 }
 
 /// The latency of one kind of request.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-struct LatencyLine {
-    request: &'static str,
-    bytes: usize,
-    succeeded: usize,
-    failed: usize,
-    p50_ms: f64,
-    p99_ms: f64,
+pub struct LatencyLine {
+    /// `put` or `get`.
+    pub request: &'static str,
+    /// The size of each object.
+    pub bytes: usize,
+    /// The number of requests that succeeded.
+    pub succeeded: usize,
+    /// The number of requests that failed.
+    pub failed: usize,
+    /// The median, in milliseconds.
+    pub p50_ms: f64,
+    /// The 99th percentile, in milliseconds.
+    pub p99_ms: f64,
 }
 
 /// Something that is wrong, and what to do.
 #[derive(Debug, Serialize)]
-struct StoreProblem {
-    problem: String,
-    advice: String,
+pub struct StoreProblem {
+    /// The problem.
+    pub problem: String,
+    /// Its remedy.
+    pub advice: String,
 }
 
 impl StoreReport {
@@ -240,31 +252,10 @@ impl StoreReport {
             });
         }
     }
-
-    fn tables(&self) -> String {
-        let mut checks = vec![["CHECK", "RESULT"].map(str::to_owned)];
-        checks.extend(self.checks.iter().map(|one| [one.property, one.result].map(str::to_owned)));
-        let mut text = table(&checks);
-        if !self.latency.is_empty() {
-            let mut rows = vec![["REQUEST", ">SIZE", ">COUNT", ">P50", ">P99"].map(str::to_owned)];
-            rows.extend(self.latency.iter().map(|one| {
-                let size = format!("{} MiB", one.bytes >> 20);
-                let times = [one.p50_ms, one.p99_ms].map(|ms| format!("{ms} ms"));
-                let [p50, p99] = times;
-                [one.request.to_owned(), size, one.succeeded.to_string(), p50, p99]
-            }));
-            text.push_str(&format!("\n{}", table(&rows)));
-        }
-        if let Some(difference) = self.clock_difference_ms {
-            text.push_str(&format!("\n{}\n", clock_line(difference)));
-        }
-        text.extend(self.warnings.iter().map(|warning| format!("\nWarning: {warning}\n")));
-        text.extend(self.notes.iter().map(|note| format!("\nNote: {note}\n")));
-        text
-    }
 }
 
-fn clock_line(difference_ms: i64) -> String {
+/// The difference of the clocks as a sentence.
+pub fn clock_line(difference_ms: i64) -> String {
     let seconds = difference_ms.unsigned_abs().div_ceil(1_000);
     match difference_ms {
         0 => "the store's clock and this machine's agree".to_owned(),
@@ -301,9 +292,6 @@ mod tests {
         let report = report(|_| {}).await;
         assert!(report.problems.is_empty(), "{:?}", report.problems);
         assert_eq!(report.latency.iter().map(|one| one.succeeded).collect::<Vec<_>>(), [3, 3]);
-        let text = report.tables();
-        assert!(text.lines().skip(1).take(10).all(|line| line.ends_with(" ok")), "{text}");
-        assert!(text.contains("put      1 MiB      3  0 ms  0 ms\n"), "{text}");
     }
 
     #[tokio::test(start_paused = true)]
@@ -312,7 +300,7 @@ mod tests {
         assert_eq!(failed(&report), ["an object can be written"]);
         assert_eq!(report.problems.len(), 1);
         assert!(report.problems[0].advice.contains("s3:PutObject"), "{:?}", report.problems);
-        assert!(report.tables().contains("skipped"));
+        assert!(report.checks.iter().any(|check| check.result == "skipped"));
     }
 
     #[tokio::test(start_paused = true)]
@@ -337,8 +325,7 @@ mod tests {
         let warnings = vec!["the bucket does not tell its lifecycle rules".to_owned()];
         report.add_settings(BucketSettings { warnings, ..BucketSettings::default() });
         assert!(report.problems.is_empty());
-        let text = report.tables();
-        assert!(text.contains("\nWarning: the bucket does not tell its lifecycle rules"), "{text}");
+        assert_eq!(report.warnings, ["the bucket does not tell its lifecycle rules"]);
     }
 
     #[test]
@@ -346,7 +333,7 @@ mod tests {
         let mut report = StoreReport::new(&StoreUrl::Memory);
         report.add_clock(-2_000);
         assert!(report.problems.is_empty());
-        assert!(report.tables().ends_with("the store's clock is 2 s behind this machine's\n"));
+        assert_eq!(report.clock_difference_ms, Some(-2_000));
         report.add_clock(61_000);
         assert_eq!(report.problems[0].problem, "the store's clock is 61 s ahead of this machine's");
     }

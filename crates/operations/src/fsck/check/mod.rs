@@ -16,125 +16,30 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anyhow::Result;
-use clap::Args;
-use ottla::object_store;
 use ottla_control_api::{KnownObject, MergePlan, ObjectStanding};
-use ottla_env::Clock;
-use ottla_model::{ClusterId, ObjectName, Offset, PartitionId, TimestampMs, TopicId, TopicName};
-use ottla_object_io::{BucketRules, ListedObject, keys};
+use ottla_model::{ClusterId, ObjectName, Offset, PartitionId, TopicId, TopicName};
+use ottla_object_io::{ListedObject, keys};
 use ottla_storage::merge::DamagedExtent;
 use serde::Serialize;
 
-use crate::cli::args::SettingArgs;
-use crate::cli::examples::Examples;
-use crate::exit::{Failure, UNHEALTHY};
-use crate::output::{OutputFormat, confirm, print, print_json};
-use crate::runtime::block_on_threads;
-use ottla_operations::access::ClusterAccess;
-use ottla_operations::bucket_settings::BucketSettings;
-use ottla_operations::lost_extents::{LostExtents, find_lost_extents};
-use ottla_operations::offset_gaps::{OffsetGap, SeenOffsets, find_gaps};
-use ottla_operations::repair::repair;
-use ottla_operations::whole_objects::{DamagedIndexes, find_damaged_indexes};
-
-/// The examples in the help of `ottla fsck`.
-pub const FSCK_EXAMPLES: &[Examples] = &[(
-    "ottla fsck",
-    &[
-        "ottla fsck --data-dir /var/lib/ottla",
-        "ottla fsck --deep --controllers 1@10.0.0.1:9093 --object-store s3://records/ottla",
-        "ottla fsck --repair --config ottla.toml",
-    ],
-)];
+use super::whole_objects::{DamagedIndexes, find_damaged_indexes};
+use crate::access::ClusterAccess;
+use crate::bucket_settings::BucketSettings;
+use crate::error::OperationError;
+use crate::lost_extents::{LostExtents, find_lost_extents};
+use crate::offset_gaps::{OffsetGap, SeenOffsets, find_gaps};
 
 /// Findings of a kind that are listed. Further ones are counted.
 const LISTED_MAX: usize = 20;
 
-/// An unfinished upload of this age is nobody's any more.
-const UPLOAD_AGE_MS: i64 = 86_400_000;
-
-/// What to check, and what to do about it.
-#[derive(Clone, Debug, Args)]
-pub struct CheckArgs {
-    /// Also read all objects, and verify every record in them.
-    #[arg(long)]
-    deep: bool,
-    /// Give up the records that are lost, after a question: consumers continue behind them. Write objects anew whose
-    /// records are whole and whose length or index is not, and abort unfinished uploads.
-    #[arg(long)]
-    repair: bool,
-    /// Do not ask before a repair.
-    #[arg(long, requires = "repair")]
-    yes: bool,
-    /// The form of the output.
-    #[arg(short, long, value_enum, default_value_t = OutputFormat::Table)]
-    output: OutputFormat,
-    #[command(flatten)]
-    settings: SettingArgs,
-}
-
-/// Checks a cluster and prints the findings. Fails on damage that is not repaired.
-pub fn run_fsck(args: CheckArgs) -> Result<(), Failure> {
-    let config = args.settings.clone().load()?.config;
-    block_on_threads(async {
-        let access = ClusterAccess::open(&config).await?;
-        let (url, options) = object_store(&config, None)?;
-        let settings = BucketSettings::read(&url, &options).await;
-        let done = check_and_repair(&access, &args, settings).await;
-        let below = access.cluster.to_string();
-        access.close().await;
-        if args.repair && done.is_ok() {
-            let before = TimestampMs(Clock::system().now().0 - UPLOAD_AGE_MS);
-            let aborted = BucketRules::abort_uploads(&url, &options, (&below, before)).await;
-            match aborted {
-                Ok(0) => {}
-                Ok(aborted) => print(&format!("{aborted} unfinished uploads were aborted\n"))?,
-                Err(error) => print(&format!("note: {error}\n"))?,
-            }
-        }
-        done
-    })
-}
-
-async fn check_and_repair(
-    access: &ClusterAccess,
-    args: &CheckArgs,
-    settings: BucketSettings,
-) -> Result<(), Failure> {
-    let (mut findings, damaged) = check(access, args.deep).await?;
-    findings.settings = settings;
-    match args.output {
-        OutputFormat::Table => print(&findings.table())?,
-        OutputFormat::Json => print_json("StorageCheck", &[findings.report()])?,
-    }
-    let errors = findings.errors();
-    if errors.is_empty() {
-        return Ok(());
-    }
-    let failure = Failure::new(errors.join("\n")).with_code(UNHEALTHY);
-    if !args.repair || (damaged.is_empty() && findings.unsound.is_empty()) {
-        return Err(failure);
-    }
-    failure.report();
-    let lost = findings.lost.iter().map(LostRecords::count).sum::<i64>();
-    if lost > 0 && !args.yes {
-        let question = format!(
-            "This gives up {lost} records for ever. They are not lost if the object store only lacks \
-             them now: look there first."
-        );
-        confirm(&question, &access.cluster.to_string(), "nothing was changed")?;
-    }
-    print(&repair(access, damaged, &findings.unsound).await?.text())?;
-    // The repair mends neither a state that contradicts itself, nor the settings of the bucket.
-    let settings = findings.settings.problems.iter().map(ToString::to_string);
-    let left = findings.violations.into_iter().chain(findings.unchecked).chain(settings);
-    let left: Vec<String> = left.collect();
-    if left.is_empty() { Ok(()) } else { Err(Failure::new(left.join("\n")).with_code(UNHEALTHY)) }
-}
-
 /// Checks a cluster. Also returns the extents that cannot be read, for a repair.
-pub async fn check(access: &ClusterAccess, deep: bool) -> Result<(Findings, Vec<MergePlan>)> {
+///
+/// # Errors
+/// When the control plane or the store does not answer.
+pub async fn check(
+    access: &ClusterAccess,
+    deep: bool,
+) -> Result<(Findings, Vec<MergePlan>), OperationError> {
     let listed = access.list().await?;
     let known = access.objects().await?;
     let listing = Listing::new(access.cluster, &listed, &known);
@@ -179,7 +84,7 @@ async fn find_damage(
     suspects: &[KnownObject],
     deep: bool,
     findings: &mut Findings,
-) -> Result<Vec<MergePlan>> {
+) -> Result<Vec<MergePlan>, OperationError> {
     let mut seen = SeenOffsets::default();
     let LostExtents { plans, damage } = find_lost_extents(access, suspects, &mut seen).await?;
     findings.missing.retain(|name| damage.iter().any(|(damaged, _)| damaged == name));
@@ -241,13 +146,19 @@ impl Listing {
 /// Records that cannot be read: neighbours in one object.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-struct LostRecords {
-    topic: String,
-    partition: i32,
-    first_offset: i64,
-    last_offset: i64,
-    object: String,
-    reason: String,
+pub struct LostRecords {
+    /// The name of the topic, or its id if it is deleted.
+    pub topic: String,
+    /// The index of the partition.
+    pub partition: i32,
+    /// The offset of the first record.
+    pub first_offset: i64,
+    /// The offset of the last record.
+    pub last_offset: i64,
+    /// The name of the object.
+    pub object: String,
+    /// The error of the read.
+    pub reason: String,
 }
 
 impl LostRecords {
@@ -272,9 +183,9 @@ pub struct Findings {
     /// Objects that could not be read as a whole.
     unchecked: Vec<String>,
     /// Objects that a repair writes anew: their records can be read, and something else is wrong.
-    unsound: Vec<KnownObject>,
-    /// The bucket's own settings.
-    settings: BucketSettings,
+    pub unsound: Vec<KnownObject>,
+    /// The bucket's own settings. The caller of [`check`] reads them.
+    pub settings: BucketSettings,
     /// Records that cannot be read.
     lost: Vec<LostRecords>,
 }
@@ -282,14 +193,17 @@ pub struct Findings {
 /// The findings for programs.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-struct CheckReport<'a> {
-    counts: BTreeMap<&'static str, String>,
-    errors: Vec<String>,
-    lost_records: &'a [LostRecords],
+pub struct CheckReport<'a> {
+    /// The value of each count, by its name.
+    pub counts: BTreeMap<&'static str, String>,
+    /// A line for each problem.
+    pub errors: Vec<String>,
+    /// The records that cannot be read.
+    pub lost_records: &'a [LostRecords],
     /// Settings of the bucket that could not be read. No reason to fail.
-    warnings: &'a [String],
+    pub warnings: &'a [String],
     /// Settings of the bucket that cost money. No reason to fail.
-    notes: &'a [String],
+    pub notes: &'a [String],
 }
 
 impl Findings {
@@ -352,23 +266,16 @@ impl Findings {
     }
 
     /// All counts, in the printed order.
-    fn all_counts(&self) -> Vec<(&'static str, String)> {
+    pub fn all_counts(&self) -> Vec<(&'static str, String)> {
         let mut counts = self.counts.clone();
-        let lost: i64 = self.lost.iter().map(LostRecords::count).sum();
         counts.push(("missing", self.missing.len().to_string()));
         counts.push(("wrong-length", self.wrong_length.len().to_string()));
-        counts.push(("lost-records", lost.to_string()));
+        counts.push(("lost-records", self.lost_records().to_string()));
         counts
     }
 
-    fn table(&self) -> String {
-        let line = |(name, value): &(&str, String)| format!("{name:<13} {value}\n");
-        let warnings = self.settings.warnings.iter().map(|text| format!("warning: {text}\n"));
-        let notes = self.settings.notes.iter().map(|note| format!("note: {note}\n"));
-        self.all_counts().iter().map(line).chain(warnings).chain(notes).collect()
-    }
-
-    fn report(&self) -> CheckReport<'_> {
+    /// The findings for programs.
+    pub fn report(&self) -> CheckReport<'_> {
         CheckReport {
             counts: self.all_counts().into_iter().collect(),
             errors: self.errors(),
@@ -378,7 +285,20 @@ impl Findings {
         }
     }
 
-    fn errors(&self) -> Vec<String> {
+    /// The number of records that cannot be read.
+    pub fn lost_records(&self) -> i64 {
+        self.lost.iter().map(LostRecords::count).sum()
+    }
+
+    /// The problems that remain after a repair. It mends neither a state that contradicts itself, nor
+    /// the settings of the bucket.
+    pub fn unrepairable(self) -> Vec<String> {
+        let settings = self.settings.problems.iter().map(ToString::to_string);
+        self.violations.into_iter().chain(self.unchecked).chain(settings).collect()
+    }
+
+    /// A line for each problem. Beyond the first twenty of a kind, problems are only counted.
+    pub fn errors(&self) -> Vec<String> {
         let mut errors = Vec::new();
         list(self.violations.iter().cloned(), &mut errors);
         let damaged = [

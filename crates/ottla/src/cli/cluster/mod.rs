@@ -1,11 +1,13 @@
 //! `ottla cluster`: the cluster as a node reports it.
 
+mod cost;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::Subcommand;
-use ottla::ClusterReport;
 use ottla_env::delay;
+use ottla_http::ClusterReport;
 use serde::Serialize;
 use tokio::time::Instant;
 
@@ -15,7 +17,7 @@ use crate::cli::examples::Examples;
 use crate::exit::{Failure, TIMED_OUT, UNHEALTHY};
 use crate::output::{OutputFormat, print, print_json, table};
 use crate::runtime::block_on;
-use crate::storage_commands::{CostArgs, run_cost};
+use cost::{CostArgs, run_cost};
 
 /// The examples in the help of `ottla cluster`.
 pub const EXAMPLES: &[Examples] = &[
@@ -208,7 +210,7 @@ fn zones_table(zones: &[Zone<'_>]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use ottla::BrokerReport;
+    use ottla_http::BrokerReport;
 
     use super::*;
     use crate::cli::cluster_report::fixture::report;

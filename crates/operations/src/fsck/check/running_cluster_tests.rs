@@ -14,6 +14,7 @@ use ottla_format::command::{
 use ottla_format::object::{BatchSummary, ObjectEncoder, ObjectHeader};
 use ottla_model::{
     AppliedIndex, Attempt, BrokerAuthor, BrokerId, ObjectSeq, PartitionIndex, ProcessNonce,
+    TimestampMs,
 };
 use ottla_object_io::{Payload, claim_bucket, memory};
 use ottla_storage::merge::MergeLease;
@@ -22,7 +23,7 @@ use ottla_test_kit::batch::of_values;
 use tokio::sync::oneshot;
 
 use super::*;
-use ottla_operations::repair::Repaired;
+use crate::fsck::repair::{Repaired, repair};
 
 const CLUSTER: ClusterId = ClusterId(7);
 const NONCE: ProcessNonce = ProcessNonce(5);

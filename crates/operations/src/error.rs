@@ -1,0 +1,76 @@
+//! The error of an operation on an open cluster.
+
+use std::fmt::Debug;
+
+use ottla_broker::BrokerStartError;
+use ottla_control_api::{CallError, OpError};
+use ottla_model::AppliedIndex;
+use ottla_object_io::{ClaimError, StoreError};
+use ottla_storage::merge::MergeError;
+use ottla_storage::sweep::SweepError;
+
+/// A failed operation. Its finished steps stay, and it can be repeated.
+#[derive(Debug, thiserror::Error)]
+pub enum OperationError {
+    /// A call to the control plane failed.
+    #[error(transparent)]
+    Control(#[from] CallError),
+    /// The control plane refused a command.
+    #[error("{0}")]
+    Refused(String),
+    /// This process cannot register as a compactor.
+    #[error(transparent)]
+    Register(BrokerStartError),
+    /// A compactor acquired the job's lease again each time that it was released.
+    #[error("the compactor does not let go of its work: try again")]
+    LeaseHeld,
+    /// The job has no config that pauses it.
+    #[error("this job cannot be paused")]
+    NotPausable,
+    /// A request to the object store failed.
+    #[error("cannot {0}")]
+    Store(String, #[source] StoreError),
+    /// The marker that names the store's cluster cannot be read.
+    #[error(transparent)]
+    Marker(#[from] ClaimError),
+    /// The marker is gone, so a missing object proves nothing.
+    #[error("the object store has lost its marker: look there first")]
+    MarkerLost,
+    /// A merge failed.
+    #[error(transparent)]
+    Merge(#[from] MergeError),
+    /// A sweep failed.
+    #[error(transparent)]
+    Sweep(#[from] SweepError),
+    /// So many objects are orphans that the bucket may be the wrong one.
+    #[error(
+        "{orphans} of {listed} objects in the bucket are not part of this cluster's state, so none of them was deleted: \
+         look whether bucket and cluster belong together; if they do, --force deletes them"
+    )]
+    TooManyOrphans {
+        /// The number of orphans.
+        orphans: u64,
+        /// The number of objects in the bucket.
+        listed: u64,
+    },
+    /// A restore has replaced this control plane.
+    #[error(
+        "this control plane ends at entry {applied}, and the object store has seen entry {highest}: another one has \
+         replaced it. Choose that one with --controllers"
+    )]
+    Replaced {
+        /// The last entry of this control plane.
+        applied: AppliedIndex,
+        /// The highest height in the bucket.
+        highest: AppliedIndex,
+    },
+}
+
+impl<R: Debug> From<OpError<R>> for OperationError {
+    fn from(error: OpError<R>) -> Self {
+        match error {
+            OpError::Call(error) => Self::Control(error),
+            refused @ OpError::Refused(_) => Self::Refused(refused.to_string()),
+        }
+    }
+}

@@ -1,0 +1,151 @@
+//! `ottla object inspect`: what an object holds, by the object alone.
+
+use std::io;
+use std::path::Path;
+
+use bytes::Bytes;
+use ottla_config::Config;
+use ottla_env::Random;
+use ottla_format::codec::DecodeError;
+use ottla_format::object::{ObjectHeader, Run, decode_object};
+use ottla_model::{ObjectName, ObjectOrigin};
+use ottla_node::{OptionsError, object_store};
+use ottla_object_io::{
+    ClaimError, OpenError, ReadCause, Store, StoreError, StoreOptions, bucket_owner, keys,
+};
+use ottla_telemetry::Metrics;
+use serde::Serialize;
+
+/// The reason why an object cannot be inspected.
+#[derive(Debug, thiserror::Error)]
+pub enum InspectError {
+    /// The file cannot be read.
+    #[error("cannot read {0}: {1}")]
+    File(String, io::Error),
+    /// The settings of the object store are invalid.
+    #[error(transparent)]
+    Options(#[from] OptionsError),
+    /// No such file exists, and the object store cannot be opened.
+    #[error("there is no such file, and no object store (choose one with --object-store)")]
+    OpenStore(#[source] OpenError),
+    /// The marker that names the store's cluster cannot be read.
+    #[error(transparent)]
+    Marker(#[from] ClaimError),
+    /// A request to the object store failed.
+    #[error("cannot {0}")]
+    Store(&'static str, #[source] StoreError),
+    /// Neither a file nor an object has this name.
+    #[error("there is neither a file nor an object {object}, in {url}")]
+    NotFound {
+        /// The name.
+        object: String,
+        /// The store.
+        url: String,
+    },
+    /// The bytes do not begin with the header of an object.
+    #[error("{0} is no object of Ottla's: {1}")]
+    NotAnObject(String, DecodeError),
+}
+
+/// Decodes an object, given as a file, a key or a name. Also returns its damage, if it has any.
+///
+/// # Errors
+/// When the object cannot be read, or has no valid header.
+pub async fn inspect(
+    config: &Config,
+    object: &str,
+) -> Result<(ObjectReport, Option<DecodeError>), InspectError> {
+    let bytes = match std::fs::read(object) {
+        Ok(bytes) => Bytes::from(bytes),
+        Err(_) if !Path::new(object).exists() => read_from_store(config, object).await?,
+        Err(error) => return Err(InspectError::File(object.to_owned(), error)),
+    };
+    let header = ObjectHeader::decode(&bytes)
+        .map_err(|error| InspectError::NotAnObject(object.to_owned(), error))?;
+    let decoded = decode_object(&bytes);
+    let runs = decoded.as_ref().map_or(&[][..], |(_, runs)| runs);
+    let report = ObjectReport::new(&header, bytes.len(), runs);
+    Ok((report, decoded.err()))
+}
+
+async fn read_from_store(config: &Config, object: &str) -> Result<Bytes, InspectError> {
+    let (url, options) = object_store(config, None)?;
+    let options = StoreOptions { read_only: true, ..options };
+    let url = url.to_string();
+    let store = ottla_object_io::open(&url, &options, Random::system(), Metrics::new())
+        .map_err(InspectError::OpenStore)?;
+    let key = key_of(&*store, object).await?;
+    let folder = key.rsplit_once('/').map_or("", |(folder, _)| folder);
+    let listed = store.list(folder).await;
+    let listed = listed.map_err(|error| InspectError::Store("look for the object", error))?;
+    let Some(entry) = listed.into_iter().find(|entry| entry.key == key) else {
+        return Err(InspectError::NotFound { object: object.to_owned(), url });
+    };
+    let read = store.get_range(&key, 0..entry.size, ReadCause::Inspect).await;
+    read.map_err(|error| InspectError::Store("read the object", error))
+}
+
+/// The key of an object that is given by its key or its name.
+async fn key_of(store: &dyn Store, object: &str) -> Result<String, ClaimError> {
+    let Some(name) = ObjectName::parse(object) else { return Ok(object.to_owned()) };
+    let owner = bucket_owner(store).await?;
+    Ok(owner.map_or_else(|| object.to_owned(), |cluster| keys::object(cluster, &name)))
+}
+
+/// An object's content.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ObjectReport {
+    /// The cluster that wrote it.
+    pub cluster: String,
+    /// The broker or the merge that wrote it.
+    pub written_by: String,
+    /// Its size.
+    pub bytes: usize,
+    /// Its runs. A damaged object shows none.
+    pub runs: Vec<RunReport>,
+}
+
+/// The batches of a partition in the object.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RunReport {
+    /// The id of the topic.
+    pub topic_id: String,
+    /// The index of the partition.
+    pub partition: i32,
+    /// The position of the first byte in the object.
+    pub position: u64,
+    /// The size of the run.
+    pub bytes: u64,
+    /// The number of batches.
+    pub batches: u32,
+    /// The number of records.
+    pub records: u64,
+    /// The number of idempotent producers.
+    pub producers: usize,
+}
+
+impl ObjectReport {
+    fn new(header: &ObjectHeader, bytes: usize, runs: &[Run]) -> Self {
+        let written_by = match header.origin {
+            ObjectOrigin::Wal { author, seq, .. } => {
+                format!("broker {}, epoch {}, its object {seq}", author.broker, author.epoch)
+            }
+            ObjectOrigin::Merged { nonce, output, .. } => {
+                format!("a merge, lease {nonce}, its object {output}")
+            }
+        };
+        let run = |run: &Run| RunReport {
+            topic_id: run.partition.topic.to_string(),
+            partition: run.partition.index.0,
+            position: run.position.0,
+            bytes: run.length,
+            batches: run.batches,
+            records: run.records,
+            producers: run.producers.len(),
+        };
+        let runs = runs.iter().map(run).collect();
+        Self { cluster: header.cluster.to_string(), written_by, bytes, runs }
+    }
+}

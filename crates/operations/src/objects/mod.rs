@@ -1,0 +1,12 @@
+//! Reports about the objects of a cluster. Nothing here changes them.
+
+mod inspect;
+mod listing;
+mod topic_storage;
+
+pub use inspect::{InspectError, ObjectReport, RunReport, inspect};
+pub use listing::{
+    LevelLine, ObjectLine, OrphanLine, TopicLine, UsageReport, Verification, list, orphans, usage,
+    verify,
+};
+pub use topic_storage::{TopicLevel, topic_storage};

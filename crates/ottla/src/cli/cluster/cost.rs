@@ -1,0 +1,62 @@
+//! `ottla cluster cost`: what a cluster pays to its cloud.
+
+use ottla_model::HostPort;
+use ottla_operations::cost::{CostLine, GIB, NodeMetrics, Price, estimate, is_request};
+
+use crate::cli::args::SettingArgs;
+use crate::cli::storage::with_access;
+use crate::client::address::address;
+use crate::client::admin::NodeClient;
+use crate::exit::Failure;
+use crate::output::{OutputFormat, human_bytes, print, print_json, print_rows};
+
+/// The arguments of the command.
+#[derive(Clone, Debug, clap::Args)]
+pub struct CostArgs {
+    /// The admin listeners of all nodes, separated by commas: each node counts its own requests.
+    #[arg(
+        long,
+        value_name = "HOST:PORT",
+        default_value = "127.0.0.1:9094",
+        value_delimiter = ',',
+        value_parser = address
+    )]
+    admin: Vec<HostPort>,
+    /// A price in your currency, such as `get=0.0004`: put, list and get per thousand requests, storage per GiB and
+    /// month, upload (to the store), download (from it) and cross-zone per GiB. Not given: those of Amazon S3 in
+    /// us-east-1, where upload and download are free within the region.
+    #[arg(long, value_name = "NAME=PRICE")]
+    price: Vec<Price>,
+    /// The form of the output.
+    #[arg(short, long, value_enum, default_value_t = OutputFormat::Table)]
+    output: OutputFormat,
+    #[command(flatten)]
+    settings: SettingArgs,
+}
+
+/// Shows the cost of a month.
+pub fn run_cost(args: CostArgs) -> Result<(), Failure> {
+    let CostArgs { admin, price, output, settings } = args;
+    with_access(settings, async |access| {
+        let mut nodes = Vec::new();
+        for node in admin {
+            // The exit code is 1 whatever the reason.
+            let text = NodeClient(node.clone()).metrics().await.map_err(Failure::new)?;
+            nodes.push(NodeMetrics { node, text });
+        }
+        let lines = estimate(access, &nodes, &price).await?;
+        if output == OutputFormat::Json {
+            return print_json("Cost", &lines);
+        }
+        let row = |line: &CostLine| {
+            let amount = match is_request(line.item) {
+                true => format!("{:.0} requests", line.per_month),
+                false => human_bytes((line.per_month * GIB) as u64),
+            };
+            [line.item.to_owned(), line.cause.clone(), amount, format!("{:.2}", line.cost)]
+        };
+        print_rows(["ITEM", "FOR", ">IN A MONTH", ">COST"], lines.iter().map(row))?;
+        let total: f64 = lines.iter().map(|line| line.cost).sum();
+        print(&format!("\n{total:.2} in a month at the rates since each node's start\n"))
+    })
+}

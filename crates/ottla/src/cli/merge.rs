@@ -1,0 +1,72 @@
+//! `ottla merge`: the job that rewrites small objects into large ones.
+
+use clap::Subcommand;
+use ottla_model::JobId;
+use ottla_operations::ClusterAccess;
+use ottla_operations::jobs::{MergeRun, merge_all, merge_plan, merge_status};
+
+use crate::cli::examples::Examples;
+use crate::cli::job::{JobCommand, node_text, pause, print_objects, print_run, row};
+use crate::cli::storage::{StorageArgs, with_access};
+use crate::exit::Failure;
+use crate::output::{OutputFormat, human_bytes, print, print_json, table};
+
+/// The examples in the help of `ottla merge`.
+pub const EXAMPLES: &[Examples] = &[
+    (
+        "ottla merge",
+        &["ottla merge status --config ottla.toml", "ottla merge pause --config ottla.toml"],
+    ),
+    ("ottla merge status", &["ottla merge status --config ottla.toml"]),
+    ("ottla merge plan", &["ottla merge plan --config ottla.toml"]),
+    ("ottla merge pause", &["ottla merge pause --config ottla.toml"]),
+    ("ottla merge resume", &["ottla merge resume --config ottla.toml"]),
+    ("ottla merge run", &["ottla merge run --config ottla.toml"]),
+];
+
+/// The commands about the merge.
+#[derive(Debug, Subcommand)]
+pub enum MergeCommand {
+    #[command(flatten)]
+    Job(JobCommand),
+    /// Do now all that there is to do, in this process, also while the job is paused.
+    Run(StorageArgs),
+}
+
+/// Runs a command about the merge.
+pub fn run_merge(command: MergeCommand) -> Result<(), Failure> {
+    match command {
+        MergeCommand::Job(JobCommand::Status(args)) => {
+            with_access(args.settings, async |access| status(access, args.output).await)
+        }
+        MergeCommand::Job(JobCommand::Plan(args)) => with_access(args.settings, async |access| {
+            print_objects(&merge_plan(access).await?, args.output)
+        }),
+        MergeCommand::Job(JobCommand::Pause(settings)) => pause(settings, JobId::MERGE, true),
+        MergeCommand::Job(JobCommand::Resume(settings)) => pause(settings, JobId::MERGE, false),
+        MergeCommand::Run(args) => with_access(args.settings, async |access| {
+            print_run("MergeRun", merge_all(access).await?, run_text, args.output)
+        }),
+    }
+}
+
+fn run_text(MergeRun { merged_objects, new_objects, bytes }: &MergeRun) -> String {
+    format!("{merged_objects} objects were merged into {new_objects}, {}\n", human_bytes(*bytes))
+}
+
+async fn status(access: &ClusterAccess, output: OutputFormat) -> Result<(), Failure> {
+    let status = merge_status(access).await?;
+    if output == OutputFormat::Json {
+        return print_json("MergeStatus", &[status]);
+    }
+    let next = match status.next_objects {
+        0 => "nothing".to_owned(),
+        objects => format!(
+            "{objects} objects with {} extents, {}, to level {}",
+            status.next_extents,
+            human_bytes(status.next_bytes),
+            status.next_level
+        ),
+    };
+    print(&table(&[row("node", node_text(status.node, status.is_paused)), row("next", next)]))
+}

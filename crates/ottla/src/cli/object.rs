@@ -1,0 +1,209 @@
+//! `ottla object`: the objects of a cluster.
+
+use clap::Subcommand;
+use ottla_config::Config;
+use ottla_operations::ClusterAccess;
+use ottla_operations::objects::{
+    self, LevelLine, ObjectLine, ObjectReport, OrphanLine, TopicLine, Verification,
+};
+
+use crate::cli::examples::Examples;
+use crate::cli::storage::{StorageArgs, with_access};
+use crate::exit::{Failure, UNHEALTHY};
+use crate::output::{OutputFormat, human_bytes, print, print_json, print_rows, table};
+use crate::runtime::block_on_threads;
+
+/// The examples in the help of `ottla object`.
+pub const EXAMPLES: &[Examples] = &[
+    (
+        "ottla object",
+        &["ottla object usage --config ottla.toml", "ottla object ls --config ottla.toml"],
+    ),
+    ("ottla object ls", &["ottla object ls --config ottla.toml"]),
+    (
+        "ottla object inspect",
+        &[
+            "ottla object inspect 1-5-00000000deadbeef-42.0 --object-store s3://records/ottla",
+            "ottla object inspect ./downloaded-object -o json",
+        ],
+    ),
+    ("ottla object usage", &["ottla object usage --config ottla.toml"]),
+    ("ottla object orphans", &["ottla object orphans --config ottla.toml -o json"]),
+    (
+        "ottla object verify",
+        &[
+            "ottla object verify --sample 100 --config ottla.toml",
+            "ottla object verify --config ottla.toml",
+        ],
+    ),
+];
+
+/// The commands about objects.
+#[derive(Debug, Subcommand)]
+pub enum StoredObjectCommand {
+    /// List the objects that the control plane knows.
+    Ls(StorageArgs),
+    /// Show what an object holds, and verify every byte.
+    ///
+    /// Needs nothing but the object. Ends with 1 when it is damaged.
+    Inspect {
+        /// A file, or the name or the key of an object in the store.
+        object: String,
+        #[command(flatten)]
+        args: StorageArgs,
+    },
+    /// Show the number and the size of objects by level, and the place of each topic's records.
+    Usage(StorageArgs),
+    /// List what is in the bucket and not needed: what the sweep deletes, and what it leaves alone.
+    Orphans(StorageArgs),
+    /// Read objects, and verify every record in them. Ends with 10 when some are damaged.
+    Verify {
+        /// The number of objects, drawn at random. Not given: all.
+        #[arg(long, value_name = "NUMBER")]
+        sample: Option<usize>,
+        #[command(flatten)]
+        args: StorageArgs,
+    },
+}
+
+/// Runs a command about objects.
+pub fn run_object(command: StoredObjectCommand) -> Result<(), Failure> {
+    match command {
+        StoredObjectCommand::Inspect { object, args } => {
+            let config = args.settings.load()?.config;
+            block_on_threads(inspect(&config, &object, args.output))
+        }
+        StoredObjectCommand::Verify { sample, args } => {
+            with_access(args.settings, async |access| verify(access, sample, args.output).await)
+        }
+        StoredObjectCommand::Ls(args) => {
+            with_access(args.settings, async |access| list(access, args.output).await)
+        }
+        StoredObjectCommand::Usage(args) => {
+            with_access(args.settings, async |access| usage(access, args.output).await)
+        }
+        StoredObjectCommand::Orphans(args) => {
+            with_access(args.settings, async |access| orphans(access, args.output).await)
+        }
+    }
+}
+
+async fn list(access: &ClusterAccess, output: OutputFormat) -> Result<(), Failure> {
+    let lines = objects::list(access).await?;
+    if output == OutputFormat::Json {
+        return print_json("Object", &lines);
+    }
+    let row = |line: &ObjectLine| {
+        [
+            line.object.clone(),
+            line.level.to_string(),
+            human_bytes(line.bytes),
+            human_bytes(line.needed_bytes),
+            line.extents.to_string(),
+        ]
+    };
+    print_rows(["OBJECT", ">LEVEL", ">SIZE", ">NEEDED", ">EXTENTS"], lines.iter().map(row))
+}
+
+async fn usage(access: &ClusterAccess, output: OutputFormat) -> Result<(), Failure> {
+    let report = objects::usage(access).await?;
+    if output == OutputFormat::Json {
+        return print_json("StorageUsage", &[report]);
+    }
+    let row = |line: &LevelLine| {
+        [
+            line.level.clone(),
+            line.objects.to_string(),
+            human_bytes(line.bytes),
+            human_bytes(line.needed_bytes),
+            line.extents.to_string(),
+        ]
+    };
+    print_rows(
+        ["LEVEL", ">OBJECTS", ">SIZE", ">NEEDED", ">EXTENTS"],
+        report.levels.iter().map(row),
+    )?;
+    print("\n")?;
+    let row = |line: &TopicLine| {
+        [
+            line.topic.clone(),
+            line.partitions.to_string(),
+            line.extents.to_string(),
+            human_bytes(line.bytes),
+            human_bytes(line.merged_bytes),
+        ]
+    };
+    print_rows(
+        ["TOPIC", ">PARTITIONS", ">EXTENTS", ">SIZE", ">MERGED"],
+        report.topics.iter().map(row),
+    )
+}
+
+async fn orphans(access: &ClusterAccess, output: OutputFormat) -> Result<(), Failure> {
+    let lines = objects::orphans(access).await?;
+    if output == OutputFormat::Json {
+        return print_json("Orphan", &lines);
+    }
+    let row =
+        |line: &OrphanLine| [line.key.clone(), human_bytes(line.bytes), line.standing.to_owned()];
+    print_rows(["KEY", ">SIZE", "STANDING"], lines.iter().map(row))
+}
+
+async fn verify(
+    access: &ClusterAccess,
+    sample: Option<usize>,
+    output: OutputFormat,
+) -> Result<(), Failure> {
+    let (done, mut damaged) = objects::verify(access, sample).await?;
+    if output == OutputFormat::Json {
+        print_json("Verification", std::slice::from_ref(&done))?;
+    } else {
+        let Verification { objects, extents, bytes, .. } = done;
+        let bytes = human_bytes(bytes);
+        print(&format!("{objects} objects with {extents} extents were read, {bytes}\n"))?;
+    }
+    if damaged.is_empty() {
+        return Ok(());
+    }
+    let count = damaged.len();
+    damaged.dedup();
+    damaged.truncate(20);
+    damaged.push(format!("{count} extents are damaged: see ottla fsck --deep"));
+    Err(Failure::new(damaged.join("\n")).with_code(UNHEALTHY))
+}
+
+/// Prints the content of an object. Fails when it is damaged.
+async fn inspect(config: &Config, object: &str, output: OutputFormat) -> Result<(), Failure> {
+    let (report, damage) = objects::inspect(config, object).await?;
+    match output {
+        OutputFormat::Table => print(&inspection_text(&report))?,
+        OutputFormat::Json => print_json("Object", &[report])?,
+    }
+    match damage {
+        None => Ok(()),
+        Some(error) => Err(Failure::new(format!("{object} is damaged: {error}"))),
+    }
+}
+
+fn inspection_text(report: &ObjectReport) -> String {
+    let head = [
+        ["cluster".to_owned(), report.cluster.clone()],
+        ["written by".to_owned(), report.written_by.clone()],
+        ["size".to_owned(), human_bytes(report.bytes as u64)],
+    ];
+    let heads =
+        ["TOPIC-ID", ">PARTITION", ">POSITION", ">SIZE", ">BATCHES", ">RECORDS", ">PRODUCERS"];
+    let mut rows = vec![heads.map(str::to_owned)];
+    rows.extend(report.runs.iter().map(|run| {
+        [
+            run.topic_id.clone(),
+            run.partition.to_string(),
+            run.position.to_string(),
+            human_bytes(run.bytes),
+            run.batches.to_string(),
+            run.records.to_string(),
+            run.producers.to_string(),
+        ]
+    }));
+    format!("{}\n{}", table(&head), table(&rows))
+}

@@ -1,0 +1,190 @@
+//! `ottla sweep`: the job that deletes objects without live records.
+
+use clap::Subcommand;
+use ottla_model::JobId;
+use ottla_node::NodeOptions;
+use ottla_operations::ClusterAccess;
+use ottla_operations::jobs::{
+    ForeignRun, ForeignSweep, SweepRun, sweep_all, sweep_plan, sweep_status,
+};
+use ottla_telemetry::logs::{self, LogEncoding};
+
+use crate::cli::examples::Examples;
+use crate::cli::job::{JobCommand, node_text, pause, print_objects, print_run, row};
+use crate::cli::storage::{StorageArgs, with_access};
+use crate::exit::Failure;
+use crate::output::{OutputFormat, confirm, human_bytes, print, print_json, table};
+
+/// The examples in the help of `ottla sweep`.
+pub const EXAMPLES: &[Examples] = &[
+    (
+        "ottla sweep",
+        &["ottla sweep status --config ottla.toml", "ottla sweep pause --config ottla.toml"],
+    ),
+    ("ottla sweep status", &["ottla sweep status --config ottla.toml"]),
+    ("ottla sweep plan", &["ottla sweep plan --config ottla.toml"]),
+    ("ottla sweep pause", &["ottla sweep pause --config ottla.toml"]),
+    ("ottla sweep resume", &["ottla sweep resume --config ottla.toml"]),
+    (
+        "ottla sweep run",
+        &[
+            "ottla sweep run --config ottla.toml",
+            "ottla sweep run --force --config ottla.toml",
+            "ottla sweep run --foreign --dry-run --config ottla.toml",
+        ],
+    ),
+];
+
+/// The commands about the sweep.
+#[derive(Debug, Subcommand)]
+pub enum SweepCommand {
+    #[command(flatten)]
+    Job(JobCommand),
+    /// Do now all that there is to do, in this process, also while the job is paused.
+    ///
+    /// Names the deleted objects on standard error, with the reason. Of `log.filter`, the levels of single modules
+    /// count.
+    Run {
+        /// Also delete more than `sweep.share_percent` of the bucket, after a question. It cannot be had back.
+        #[arg(long, group = "asks")]
+        force: bool,
+        /// Delete foreign objects, and nothing else, after a question. An accepted loss or a restore has left them. No node
+        /// deletes them, because records that were given up can be in them.
+        #[arg(long, group = "asks")]
+        foreign: bool,
+        /// Only say how many foreign objects there are, and their size.
+        #[arg(long, requires = "foreign")]
+        dry_run: bool,
+        /// Do not ask.
+        #[arg(long, requires = "asks")]
+        yes: bool,
+        #[command(flatten)]
+        args: StorageArgs,
+    },
+}
+
+/// Runs a command about the sweep.
+pub fn run_sweep(command: SweepCommand) -> Result<(), Failure> {
+    match command {
+        SweepCommand::Job(JobCommand::Status(args)) => {
+            with_access(args.settings, async |access| status(access, args.output).await)
+        }
+        SweepCommand::Job(JobCommand::Plan(args)) => with_access(args.settings, async |access| {
+            print_objects(&sweep_plan(access).await?, args.output)
+        }),
+        SweepCommand::Job(JobCommand::Pause(settings)) => pause(settings, JobId::SWEEP, true),
+        SweepCommand::Job(JobCommand::Resume(settings)) => pause(settings, JobId::SWEEP, false),
+        SweepCommand::Run { force, foreign, dry_run, yes, args } => {
+            let StorageArgs { output, settings } = args;
+            let config = settings.clone().load()?.config;
+            let mut options = NodeOptions::new(&config)?.sweep;
+            if force {
+                options.share_percent = 100;
+            }
+            let filter = sweep_filter(&config.log.filter);
+            logs::init(LogEncoding::Text, &filter).map_err(Failure::new)?;
+            let done = with_access(settings, async |access| {
+                if !foreign {
+                    if force && !yes {
+                        confirm_sweep(access).await?;
+                    }
+                    return print_run(
+                        "SweepRun",
+                        sweep_all(access, options).await?,
+                        run_text,
+                        output,
+                    );
+                }
+                let sweep = ForeignSweep::find(access, options).await?;
+                let found = sweep.found();
+                if dry_run || found.foreign == 0 {
+                    return print_run("ForeignSweep", (found, Vec::new()), foreign_text, output);
+                }
+                if !yes {
+                    confirm_foreign(access, &found)?;
+                }
+                print_run("ForeignSweep", sweep.delete().await?, foreign_text, output)
+            });
+            logs::flush();
+            done
+        }
+    }
+}
+
+/// The log filter of a sweep in this process: deletions, and warnings of everything. The rest of a node's log tells an
+/// operator nothing here, so only the levels of single modules count in the node's filter.
+fn sweep_filter(of_node: &str) -> String {
+    let of_modules = of_node.split(',').filter(|level| level.contains('='));
+    let levels = ["warn", "ottla_storage::sweep=info"].into_iter().chain(of_modules);
+    levels.collect::<Vec<_>>().join(",")
+}
+
+/// Asks before objects are deleted at once that could be had back otherwise.
+async fn confirm_sweep(access: &ClusterAccess) -> Result<(), Failure> {
+    let due = sweep_plan(access).await?;
+    let bytes = human_bytes(due.iter().map(|object| object.bytes).sum());
+    let question = format!(
+        "This deletes {} objects, {bytes}, and all objects in the bucket that this cluster does not need, however \
+         many they are. No earlier state of the cluster can be had back then.",
+        due.len()
+    );
+    confirm(&question, &access.cluster.to_string(), "nothing was deleted")
+}
+
+fn confirm_foreign(access: &ClusterAccess, found: &ForeignRun) -> Result<(), Failure> {
+    let (foreign, bytes) = (found.foreign, human_bytes(found.bytes));
+    let question = format!(
+        "This deletes {foreign} objects, {bytes}, that this cluster knows nothing of. Records that were given up \
+         with an accepted loss or a restore cannot be had back then."
+    );
+    confirm(&question, &access.cluster.to_string(), "nothing was deleted")
+}
+
+fn run_text(SweepRun { condemned, orphans, is_held_back, .. }: &SweepRun) -> String {
+    let mut text = format!("{condemned} condemned objects and {orphans} orphans were deleted\n");
+    if *is_held_back {
+        text.push_str(
+            "More are due, and wait: the bucket would shrink by more than sweep.share_percent in an hour. --force \
+             deletes them now\n",
+        );
+    }
+    text
+}
+
+fn foreign_text(ForeignRun { foreign, bytes, deleted, waiting, .. }: &ForeignRun) -> String {
+    let bytes = human_bytes(*bytes);
+    let mut text = format!("{foreign} foreign objects, {bytes}; {deleted} were deleted\n");
+    if *waiting > 0 {
+        text.push_str(&format!(
+            "{waiting} more stay for now: they are younger than sweep.orphan_age, or a broker could still get \
+             their epoch\n"
+        ));
+    }
+    text
+}
+
+async fn status(access: &ClusterAccess, output: OutputFormat) -> Result<(), Failure> {
+    let status = sweep_status(access).await?;
+    if output == OutputFormat::Json {
+        return print_json("SweepStatus", &[status]);
+    }
+    let bytes = human_bytes(status.condemned_bytes);
+    print(&table(&[
+        row("node", node_text(status.node, status.is_paused)),
+        row("condemned", format!("{} objects, {bytes}", status.condemned)),
+        row("due", format!("{} objects", status.due)),
+    ]))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn deletions_are_logged_whatever_the_level_of_the_node() {
+        let deletions = "warn,ottla_storage::sweep=info";
+        assert_eq!(sweep_filter("error"), deletions);
+        let each = "ottla_storage::sweep=debug";
+        assert_eq!(sweep_filter(&format!("info,{each}")), format!("{deletions},{each}"));
+    }
+}

@@ -1,0 +1,33 @@
+//! `ottla topic describe --storage`: the places of a topic's records.
+
+use ottla_operations::objects::{TopicLevel, topic_storage};
+
+use crate::cli::args::SettingArgs;
+use crate::cli::storage::with_access;
+use crate::exit::{Failure, NOT_FOUND};
+use crate::output::{OutputFormat, human_bytes, print_json, print_rows};
+
+/// Prints where the records of a topic are.
+pub fn describe_storage(
+    name: &str,
+    output: OutputFormat,
+    settings: SettingArgs,
+) -> Result<(), Failure> {
+    with_access(settings, async |access| {
+        let missing = || Failure::new(format!("there is no topic {name}")).with_code(NOT_FOUND);
+        let levels = topic_storage(access, name).await?.ok_or_else(missing)?;
+        if output == OutputFormat::Json {
+            return print_json("TopicLevel", &levels);
+        }
+        let row = |level: &TopicLevel| {
+            [
+                level.level.to_string(),
+                level.objects.to_string(),
+                level.extents.to_string(),
+                human_bytes(level.live_bytes),
+                human_bytes(level.dead_bytes),
+            ]
+        };
+        print_rows([">LEVEL", ">OBJECTS", ">EXTENTS", ">LIVE", ">DEAD"], levels.iter().map(row))
+    })
+}
