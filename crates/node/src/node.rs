@@ -35,7 +35,8 @@ use crate::start_error::NodeStartError;
 /// A running node. Dropping its runtime has the effect of a crash.
 pub struct Node {
     // In the order of their start.
-    admin: Admin,
+    /// `None` without an address for it.
+    admin: Option<Admin>,
     rpc: NodeRpc,
     /// The parts of the roles; `None` without the role.
     controller: Option<Controller>,
@@ -97,7 +98,7 @@ impl Node {
         };
         match node.start_roles(&context, disk, (wrap_store, wrap_control)).await {
             Ok(()) => {
-                node.admin.set_phase(Phase::Ready);
+                node.set_phase(Phase::Ready);
                 Ok(node)
             }
             Err(error) => {
@@ -152,7 +153,9 @@ impl Node {
         }
         let (url, cluster) = (&context.options.store_url, self.cluster_id());
         bucket::claim((&*store, url), &*control, cluster, &context.random).await?;
-        self.admin.set_reporter(self.rpc.reporter(Arc::clone(&control)));
+        if let Some(admin) = &self.admin {
+            admin.set_reporter(self.rpc.reporter(Arc::clone(&control)));
+        }
         if let Some((controller, stale_copy)) = controller {
             stale_copy.write_height(controller, &*store, &context.random).await?;
             if let Some(archive) = archive_options(context, &store) {
@@ -187,7 +190,7 @@ impl Node {
         };
         let mut broker = options.broker.clone();
         broker.internal = self.rpc.address.clone();
-        broker.admin = Some(self.admin.address());
+        broker.admin = self.admin_address();
         self.broker = Some(Broker::start(broker, parts).await?);
         Ok(())
     }
@@ -236,14 +239,14 @@ impl Node {
         Ok(())
     }
 
-    /// The address for Kafka clients; `None` without the role of a broker.
+    /// The address for Kafka clients; `None` without the role of a broker, or without a listener.
     pub fn kafka_address(&self) -> Option<SocketAddr> {
-        self.broker.as_ref().map(Broker::local_address)
+        self.broker.as_ref()?.local_addresses().first().copied()
     }
 
-    /// The address of the admin listener.
-    pub fn admin_address(&self) -> SocketAddr {
-        self.admin.address()
+    /// The address of the admin listener; `None` without one.
+    pub fn admin_address(&self) -> Option<SocketAddr> {
+        self.admin.as_ref().map(Admin::address)
     }
 
     /// The node's cluster.
@@ -276,7 +279,7 @@ impl Node {
             task = if_some(self.sweep.as_ref().map(StoppableTask::failed)) => NodeEnd::Task(task),
             task = if_some(self.merge.as_ref().map(StoppableTask::failed)) => NodeEnd::Task(task),
             task = self.rpc.failed() => NodeEnd::Task(task),
-            task = self.admin.failed() => NodeEnd::Task(task),
+            task = if_some(self.admin.as_ref().map(Admin::failed)) => NodeEnd::Task(task),
         }
     }
 
@@ -289,7 +292,7 @@ impl Node {
     }
 
     async fn stop_parts(self) {
-        self.admin.set_phase(Phase::Draining);
+        self.set_phase(Phase::Draining);
         if let Some(broker) = self.broker {
             broker.drain().await;
         }
@@ -307,7 +310,15 @@ impl Node {
             controller.stop().await;
         }
         self.rpc.stop().await;
-        self.admin.stop().await;
+        if let Some(admin) = self.admin {
+            admin.stop().await;
+        }
+    }
+
+    fn set_phase(&self, phase: Phase) {
+        if let Some(admin) = &self.admin {
+            admin.set_phase(phase);
+        }
     }
 }
 
@@ -319,11 +330,13 @@ async fn if_some<T>(part: Option<impl Future<Output = T>>) -> T {
     }
 }
 
-fn open_listeners(context: &StartContext<'_>) -> Result<(Admin, NodeRpc), NodeStartError> {
+fn open_listeners(context: &StartContext<'_>) -> Result<(Option<Admin>, NodeRpc), NodeStartError> {
     let StartContext { options, random, metrics, .. } = context;
-    let address = options.admin_listen;
-    let admin = net::listen(address)
-        .and_then(|listener| Admin::start(listener, Arc::clone(metrics)))
-        .map_err(|source| NodeStartError::AdminListen { address, source })?;
+    let start_admin = |address| {
+        net::listen(address)
+            .and_then(|listener| Admin::start(listener, Arc::clone(metrics)))
+            .map_err(|source| NodeStartError::AdminListen { address, source })
+    };
+    let admin = options.admin_listen.map(start_admin).transpose()?;
     Ok((admin, NodeRpc::start(&options.cluster, random, metrics)?))
 }

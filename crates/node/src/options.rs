@@ -29,8 +29,8 @@ pub struct NodeOptions {
     pub cluster: ClusterOptions,
     /// The absolute path of the node's files.
     pub data_dir: PathBuf,
-    /// The address of the admin listener.
-    pub admin_listen: SocketAddr,
+    /// The address of the admin listener. `None`: the node serves no HTTP.
+    pub admin_listen: Option<SocketAddr>,
     /// The URL of the object store.
     pub store_url: String,
     /// The options of the object store.
@@ -51,7 +51,7 @@ pub struct NodeOptions {
     pub offsets_retention: Duration,
     /// The time that the control plane keeps an object without a reference.
     pub condemned_delay: Duration,
-    /// The broker.
+    /// The broker. Without listeners it opens no socket, and Kafka clients do not see it.
     pub broker: BrokerOptions,
 }
 
@@ -97,7 +97,7 @@ impl NodeOptions {
             broker: broker_options(config, &cluster, &parsed)?,
             cluster,
             data_dir,
-            admin_listen: config.admin.listen,
+            admin_listen: Some(config.admin.listen),
             store_url,
             store: store_options(config)?,
             write: WriteSettings(config.produce.clone()),

@@ -35,7 +35,7 @@ impl Node {
 
     /// The address of the admin listener.
     pub fn admin_address(&self) -> SocketAddr {
-        self.0.admin_address()
+        self.0.admin_address().expect("these options always have an admin listener")
     }
 
     /// The node's cluster.

@@ -58,7 +58,7 @@ impl NodeOptions {
         Ok(Self {
             cluster: options.cluster,
             data_dir: options.data_dir,
-            admin_listen: options.admin_listen,
+            admin_listen: config.admin.listen,
             store_url: options.store_url,
             store: options.store,
             write: options.write,
@@ -82,7 +82,7 @@ impl NodeOptions {
         ottla_node::NodeOptions {
             cluster: self.cluster,
             data_dir: self.data_dir,
-            admin_listen: self.admin_listen,
+            admin_listen: Some(self.admin_listen),
             store_url: self.store_url,
             store: self.store,
             write: self.write,

@@ -11,7 +11,7 @@ pub struct Banner<'a> {
     /// The address for clients, of a broker.
     pub kafka: Option<HostPort>,
     /// The address of the admin listener.
-    pub admin: SocketAddr,
+    pub admin: Option<SocketAddr>,
     /// The data directory, of a controller.
     pub data_dir: Option<&'a Path>,
     /// The URL of the object store.
@@ -35,7 +35,9 @@ impl Banner<'_> {
         if let Some(kafka) = &self.kafka {
             line("Kafka clients", kafka.to_string());
         }
-        line("Admin", format!("http://{admin}  (/livez /readyz /metrics)"));
+        if let Some(admin) = admin {
+            line("Admin", format!("http://{admin}  (/livez /readyz /metrics)"));
+        }
         if let Some(data_dir) = self.data_dir {
             line("Data directory", data_dir.display().to_string());
         }
