@@ -14,9 +14,9 @@ use crate::exit::Failure;
 /// The form of a command's output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum OutputFormat {
-    /// For people.
+    /// Human-readable text.
     Table,
-    /// For programs.
+    /// JSON, for scripts.
     Json,
 }
 

@@ -15,7 +15,7 @@ use crate::output::OutputFormat;
 pub struct NodeArgs {
     #[command(flatten)]
     pub address: NodeAddress,
-    /// The form of the output.
+    /// Output format.
     #[arg(short, long, value_enum, default_value_t = OutputFormat::Table)]
     pub output: OutputFormat,
 }
@@ -35,6 +35,9 @@ impl SettingArgs {
     }
 }
 
+/// The heading of the settings' flags in the help.
+pub const SETTINGS_HEADING: &str = "Node settings";
+
 const CONFIG_FLAG: &str = "config";
 
 fn setting_flags() -> impl Iterator<Item = (&'static str, &'static SettingInfo)> {
@@ -46,7 +49,11 @@ fn setting_arg(flag: &'static str, setting: &SettingInfo) -> Arg {
     if !setting.default.is_empty() {
         help.push_str(&format!(" [default: {}]", setting.default));
     }
-    Arg::new(flag).long(flag).value_name(setting.placeholder).help(help)
+    Arg::new(flag)
+        .long(flag)
+        .value_name(setting.placeholder)
+        .help(help)
+        .help_heading(SETTINGS_HEADING)
 }
 
 impl Args for SettingArgs {
@@ -54,8 +61,9 @@ impl Args for SettingArgs {
         let file = Arg::new(CONFIG_FLAG)
             .long(CONFIG_FLAG)
             .value_name("FILE")
+            .help_heading(SETTINGS_HEADING)
             .value_parser(clap::value_parser!(PathBuf))
-            .help("Settings file: TOML, YAML or JSON by its extension.");
+            .help("Settings file in TOML, YAML or JSON; the extension selects the format.");
         let flags = setting_flags().map(|(flag, setting)| setting_arg(flag, setting));
         command.arg(file).args(flags)
     }

@@ -25,17 +25,17 @@ pub const EXAMPLES: &[Examples] = &[
 /// The commands for settings.
 #[derive(Debug, Subcommand)]
 pub enum ConfigCommand {
-    /// Print the settings in force, as a TOML file.
+    /// Print the effective settings as TOML.
     Print {
-        /// Show the origin of each value: default, file, environment or flag.
+        /// Show the source of each value: default, file, environment or flag.
         #[arg(long)]
         origin: bool,
         #[command(flatten)]
         settings: SettingArgs,
     },
-    /// Check settings without starting anything.
+    /// Validate the settings without starting a node.
     Check(SettingArgs),
-    /// Print the reference of all settings, in Markdown.
+    /// Print the settings reference as Markdown.
     Reference,
 }
 

@@ -24,17 +24,19 @@ pub const EXAMPLES: &[Examples] = &[(
 /// What to check, and what to do about it.
 #[derive(Clone, Debug, Args)]
 pub struct CheckArgs {
-    /// Also read all objects, and verify every record in them.
+    /// Also read every object and verify every record.
     #[arg(long)]
     deep: bool,
-    /// Give up the records that are lost, after a question: consumers continue behind them. Write objects anew whose
-    /// records are whole and whose length or index is not, and abort unfinished uploads.
+    /// Skip lost records permanently, so that consumers can continue; asks for confirmation.
+    ///
+    /// Also rewrite objects with intact records but a wrong size or a damaged index, and abort
+    /// incomplete multipart uploads older than a day.
     #[arg(long)]
     repair: bool,
-    /// Do not ask before a repair.
+    /// Skip the confirmation prompt.
     #[arg(long, requires = "repair")]
     yes: bool,
-    /// The form of the output.
+    /// Output format.
     #[arg(short, long, value_enum, default_value_t = OutputFormat::Table)]
     output: OutputFormat,
     #[command(flatten)]

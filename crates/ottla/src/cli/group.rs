@@ -55,21 +55,21 @@ const DEAD: &str = "Dead";
 /// The commands about consumer groups.
 #[derive(Debug, Subcommand)]
 pub enum GroupCommand {
-    /// List all groups.
+    /// List all consumer groups.
     List {
         #[command(flatten)]
         node: NodeArgs,
     },
-    /// Show the members of a group with their partitions.
+    /// Show a group's members and their assigned partitions.
     Describe {
-        /// Its id.
+        /// Group id.
         group: String,
         #[command(flatten)]
         node: NodeArgs,
     },
-    /// Show how many records a group has not consumed yet, by partition.
+    /// Show a group's committed offset and lag for each partition.
     Lag {
-        /// Its id.
+        /// Group id.
         group: String,
         #[command(flatten)]
         node: NodeArgs,

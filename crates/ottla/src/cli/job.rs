@@ -13,13 +13,13 @@ use crate::output::{OutputFormat, human_bytes, print, print_json, print_rows};
 /// The commands about any job.
 #[derive(Debug, Subcommand)]
 pub enum JobCommand {
-    /// Show which node does it, and what is next.
+    /// Show which node runs the job, and its pending work.
     Status(StorageArgs),
-    /// List the objects that are next.
+    /// List the objects that the job processes next.
     Plan(StorageArgs),
-    /// Stop the job on all nodes, until it is resumed. Work in progress ends within moments.
+    /// Pause the job on all nodes, including work in progress.
     Pause(SettingArgs),
-    /// Let the nodes go on with the job.
+    /// Resume the paused job.
     Resume(SettingArgs),
 }
 

@@ -29,7 +29,9 @@ pub const EXAMPLES: &[Examples] = &[
 pub enum MergeCommand {
     #[command(flatten)]
     Job(JobCommand),
-    /// Do now all that there is to do, in this process, also while the job is paused.
+    /// Run all pending merges now in this process, even if the job is paused.
+    ///
+    /// Exit 3 if some objects could not be read.
     Run(StorageArgs),
 }
 

@@ -48,7 +48,12 @@ use topic::TopicCommand;
 const EXAMPLES: &[Examples] = &[
     (
         "ottla",
-        &["ottla server", "echo hello | ottla topic produce greetings", "ottla cluster status"],
+        &[
+            "ottla server",
+            "ottla topic create greetings",
+            "echo hello | ottla topic produce greetings",
+            "ottla cluster status",
+        ],
     ),
     ("ottla api-versions", &["ottla api-versions"]),
     (
@@ -61,7 +66,7 @@ const EXAMPLES: &[Examples] = &[
     ("ottla version", &["ottla version"]),
 ];
 
-/// A Kafka-compatible broker that keeps its records in an object store.
+/// A Kafka-compatible broker that stores its records in an object store.
 #[derive(Debug, Parser)]
 #[command(name = "ottla", version, arg_required_else_help = true)]
 pub struct Cli {
@@ -74,63 +79,67 @@ pub struct Cli {
 pub enum Subcommands {
     /// Run a node.
     ///
-    /// Needs no arguments: all roles run in this process, on a local directory.
+    /// Without arguments, one process runs all roles and stores its data in a local directory.
+    /// SIGTERM or Ctrl-C starts a graceful shutdown; a second signal exits immediately.
     Server(SettingArgs),
-    /// List, create, describe and delete topics.
+    /// Manage topics, and produce or consume records.
     #[command(subcommand)]
     Topic(TopicCommand),
-    /// List consumer groups, and show their members and their lag.
+    /// Show consumer groups, their members and their lag.
     #[command(subcommand)]
     Group(GroupCommand),
-    /// Show and check a running cluster.
+    /// Show a running cluster's status, health and cost.
     #[command(subcommand)]
     Cluster(ClusterCommand),
-    /// Drain a broker, or forget one that is gone.
+    /// Drain, undrain or forget a broker.
     #[command(subcommand)]
     Node(NodeCommand),
-    /// Show and change the members of the control plane.
+    /// Show and change the controllers' Raft quorum.
     #[command(subcommand)]
     Quorum(QuorumCommand),
-    /// Rebuild a lost control plane.
+    /// Back up or restore the cluster metadata.
     #[command(subcommand)]
     Controller(ControllerCommand),
-    /// List, inspect and verify the objects of a cluster.
+    /// List, inspect and verify the cluster's objects.
     #[command(subcommand)]
     Object(StoredObjectCommand),
-    /// Show, run or pause the merge of small objects into large ones.
+    /// Manage the job that merges small objects into large ones.
     #[command(subcommand)]
     Merge(MergeCommand),
-    /// Show, run or pause the deletion of objects that are not needed any more.
+    /// Manage the job that deletes unreferenced objects (garbage collection).
     #[command(subcommand)]
     Sweep(SweepCommand),
-    /// Check the objects of a cluster: the metadata against the bucket.
+    /// Check the cluster metadata against the objects in the bucket.
     ///
-    /// Takes the settings of any node. A node that is a cluster of its own can be stopped; its state is
-    /// checked then, too. Prints one count per line: objects with records (live) and their bytes, objects
-    /// that the sweep will delete (condemned, orphans), uploads that can still be committed (undecided),
-    /// objects of others (foreign). Fails when an object with records is missing or has another length, or
-    /// when records cannot be read, and names them.
+    /// Pass the settings of any node. A single-node cluster may be stopped; its metadata is then
+    /// checked for consistency too. Exit 10 if objects are missing or damaged, or if the bucket's
+    /// lifecycle rules would lose records.
+    ///
+    /// The report counts objects as `live` (holding records), `condemned` (unreferenced, awaiting
+    /// deletion), `orphans` (uploaded but never committed), `undecided` (uploaded, commit still
+    /// possible) and `foreign` (from a writer unknown to this cluster). An extent is a contiguous
+    /// range of one partition's records inside an object.
     Fsck(CheckArgs),
-    /// Check an object store before a cluster uses it, or while it does.
+    /// Test whether an object store is suitable for Ottla.
     #[command(subcommand)]
     ObjectStore(ObjectStoreCommand),
-    /// Show and check settings.
+    /// Print and validate settings.
     #[command(subcommand)]
     Config(ConfigCommand),
-    /// Show the Kafka APIs and versions that are served.
+    /// List the supported Kafka APIs and versions.
     ApiVersions,
-    /// Print the script that completes commands and flags in a shell.
+    /// Print a shell completion script.
     Completions {
-        /// The shell.
+        /// Shell to generate the script for.
         #[arg(value_enum)]
         shell: Shell,
     },
-    /// Show the version.
+    /// Print the version and commit.
     Version,
-    /// Check or write the generated reference pages, in a checkout of the source.
+    /// Check the generated reference pages in a source checkout.
     #[command(hide = true)]
     Docs {
-        /// Write the pages instead of checking them.
+        /// Regenerate the pages instead of checking them.
         #[arg(long)]
         write: bool,
     },

@@ -39,33 +39,33 @@ const DRAIN_PAUSE: Duration = Duration::from_millis(50);
 /// The commands about a broker.
 #[derive(Debug, Subcommand)]
 pub enum NodeCommand {
-    /// Send the clients of a broker to the others, for instance before its machine is replaced.
+    /// Move a broker's clients to other brokers, for example before maintenance.
     ///
-    /// The broker goes on running and commits what it has received. It serves clients again after
-    /// `ottla node undrain`, and also after a restart.
+    /// The broker keeps running and commits the records that it has received. It serves clients
+    /// again after `ottla node undrain` or a restart.
     Drain {
         #[command(flatten)]
         broker: BrokerArgs,
-        /// Wait until the broker sends its clients away, at most this number of seconds. Then end
-        /// with 6.
+        /// Wait up to SECONDS (30 if omitted) until the broker redirects clients; exit 6 on
+        /// timeout.
         #[arg(long, value_name = "SECONDS", num_args = 0..=1, default_missing_value = "30")]
         wait: Option<u64>,
-        /// Only say how many others serve clients.
+        /// Show how many brokers would still serve clients, without draining.
         #[arg(long)]
         dry_run: bool,
     },
-    /// Let a drained broker serve clients again.
+    /// Return a drained broker to service.
     Undrain(BrokerArgs),
-    /// End the session of a broker that is gone for good, instead of waiting for its end.
+    /// Remove a dead broker without waiting for its session to expire; asks for confirmation.
     ///
-    /// A broker that still runs registers again at once. Asks for the node id again.
+    /// A broker that is still running registers again immediately.
     Forget {
         #[command(flatten)]
         broker: BrokerArgs,
-        /// Only say how many others serve clients.
+        /// Show how many brokers would still serve clients, without removing it.
         #[arg(long)]
         dry_run: bool,
-        /// Do not ask for the id again.
+        /// Skip the confirmation prompt.
         #[arg(long)]
         yes: bool,
     },
@@ -74,7 +74,7 @@ pub enum NodeCommand {
 /// A broker, and the node that is asked.
 #[derive(Clone, Debug, Args)]
 pub struct BrokerArgs {
-    /// The broker's node id, from `ottla cluster nodes`.
+    /// Node id of the broker, as shown by `ottla cluster nodes`.
     node: i32,
     #[command(flatten)]
     asked: NodeArgs,

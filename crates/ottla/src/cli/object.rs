@@ -41,24 +41,38 @@ pub const EXAMPLES: &[Examples] = &[
 /// The commands about objects.
 #[derive(Debug, Subcommand)]
 pub enum StoredObjectCommand {
-    /// List the objects that the control plane knows.
-    Ls(StorageArgs),
-    /// Show what an object holds, and verify every byte.
+    /// List the objects in the cluster metadata.
     ///
-    /// Needs nothing but the object. Ends with 1 when it is damaged.
+    /// NEEDED is the size of the live records. The level is the number of merges that the records
+    /// have been through. An extent is a contiguous range of one partition's records inside an
+    /// object.
+    Ls(StorageArgs),
+    /// Show an object's contents and verify its checksums; exit 1 if it is damaged.
+    ///
+    /// The cluster does not have to be running.
     Inspect {
-        /// A file, or the name or the key of an object in the store.
+        /// Local file, object name or object key.
         object: String,
         #[command(flatten)]
         args: StorageArgs,
     },
-    /// Show the number and the size of objects by level, and the place of each topic's records.
+    /// Show storage use by merge level and by topic.
+    ///
+    /// The level is the number of merges that the records have been through. `condemned` objects
+    /// are unreferenced and await deletion. NEEDED is the size of the live records. An extent is a
+    /// contiguous range of one partition's records inside an object.
     Usage(StorageArgs),
-    /// List what is in the bucket and not needed: what the sweep deletes, and what it leaves alone.
+    /// List objects that are in the bucket but not in the cluster metadata.
+    ///
+    /// STANDING says what happens to each. An upload in flight may still be committed. An orphan
+    /// can never be committed, and the sweep deletes it. A foreign object, from a writer unknown to
+    /// this cluster, stays.
     Orphans(StorageArgs),
-    /// Read objects, and verify every record in them. Ends with 10 when some are damaged.
+    /// Read objects and verify their records; exit 10 if any are damaged.
+    ///
+    /// An extent is a contiguous range of one partition's records inside an object.
     Verify {
-        /// The number of objects, drawn at random. Not given: all.
+        /// Verify a random sample of NUMBER objects [default: all]
         #[arg(long, value_name = "NUMBER")]
         sample: Option<usize>,
         #[command(flatten)]

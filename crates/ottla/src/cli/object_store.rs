@@ -27,19 +27,18 @@ pub const EXAMPLES: &[Examples] = &[
 /// The commands for object stores.
 #[derive(Debug, Subcommand)]
 pub enum ObjectStoreCommand {
-    /// Check everything that Ottla needs from an object store, and measure its latency.
+    /// Test the operations that Ottla needs and measure latency; exit 1 on any problem.
     ///
-    /// Credentials, region and endpoint are those of the server: from the settings file, the
-    /// environment, or the machine's role. All requests stay in a new folder below `ottla-check/`,
-    /// which is deleted at the end; no object of a cluster is touched. Says what is wrong and what to
-    /// do, and ends with 1 then.
+    /// Credentials, region and endpoint come from the same sources as for a server: settings file,
+    /// environment or instance role. The test writes only below a new prefix in `ottla-check/` and
+    /// deletes it afterwards, so it is safe on a bucket in use.
     Check {
-        /// The store, as in `object_store.url`. Not given: the store in the settings.
+        /// Object store to test [default: `object_store.url`]
         url: Option<String>,
-        /// The number of writes, and of reads, whose latency is measured.
+        /// Number of writes, and of reads, to time.
         #[arg(long, value_name = "NUMBER", default_value_t = 100)]
         requests: u16,
-        /// The form of the output.
+        /// Output format.
         #[arg(short, long, value_enum, default_value_t = OutputFormat::Table)]
         output: OutputFormat,
         #[command(flatten)]

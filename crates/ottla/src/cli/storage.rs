@@ -12,7 +12,7 @@ use crate::runtime::block_on_threads;
 /// The settings of the cluster, and the form of the output.
 #[derive(Clone, Debug, clap::Args)]
 pub struct StorageArgs {
-    /// The form of the output.
+    /// Output format.
     #[arg(short, long, value_enum, default_value_t = OutputFormat::Table)]
     pub output: OutputFormat,
     #[command(flatten)]

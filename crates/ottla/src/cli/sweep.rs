@@ -40,22 +40,25 @@ pub const EXAMPLES: &[Examples] = &[
 pub enum SweepCommand {
     #[command(flatten)]
     Job(JobCommand),
-    /// Do now all that there is to do, in this process, also while the job is paused.
+    /// Run all pending deletions now in this process, even if the job is paused.
     ///
-    /// Names the deleted objects on standard error, with the reason. Of `log.filter`, the levels of single modules
-    /// count.
+    /// The sweep deletes condemned objects (unreferenced for `sweep.condemned_delay`) and orphans
+    /// (uploaded but never committed). Exit 3 if some deletions failed. Each deletion is logged to
+    /// standard error; only the per-module levels of `log.filter` apply.
     Run {
-        /// Also delete more than `sweep.share_percent` of the bucket, after a question. It cannot be had back.
+        /// Ignore the deletion limit `sweep.share_percent`; irreversible, asks for confirmation.
         #[arg(long, group = "asks")]
         force: bool,
-        /// Delete foreign objects, and nothing else, after a question. An accepted loss or a restore has left them. No node
-        /// deletes them, because records that were given up can be in them.
+        /// Delete only foreign objects; irreversible, asks for confirmation.
+        ///
+        /// A restore or an accepted data loss leaves these objects behind. Nodes never delete them,
+        /// because they may hold the only copy of the lost records.
         #[arg(long, group = "asks")]
         foreign: bool,
-        /// Only say how many foreign objects there are, and their size.
+        /// With --foreign: show their number and size, without deleting them.
         #[arg(long, requires = "foreign")]
         dry_run: bool,
-        /// Do not ask.
+        /// Skip the confirmation prompt.
         #[arg(long, requires = "asks")]
         yes: bool,
         #[command(flatten)]

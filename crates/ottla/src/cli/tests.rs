@@ -55,7 +55,7 @@ fn examples_come_before_the_arguments() {
         command.find_subcommand_mut("node").and_then(|node| node.find_subcommand_mut("drain"));
     let help = drain.unwrap().render_long_help().to_string();
     let places = [
-        "Send the clients",
+        "Move a broker's clients",
         "Examples:\n  ottla node drain 11 --dry-run\n",
         "Usage:",
         "Arguments:",

@@ -20,6 +20,9 @@ use crate::client::kafka::{KafkaClient, host_port};
 use crate::client::topics::METADATA_VERSION;
 use crate::exit::Failure;
 
+/// The heading of the address flags in the help.
+pub const CONNECTION_HEADING: &str = "Connection";
+
 const DESCRIBE_CONFIGS_VERSION: i16 = 4;
 /// Kafka's resource type of a broker.
 const BROKER_RESOURCE: i8 = 4;
@@ -30,24 +33,26 @@ const TRIED_BROKERS_MAX: usize = 3;
 /// Both addresses, as the command line has them.
 #[derive(Clone, Debug, Args)]
 struct AddressFlags {
-    /// Brokers of the cluster, as for any Kafka client.
+    /// Kafka bootstrap brokers.
     #[arg(
         short,
         long,
         value_name = "HOST:PORT,…",
         env = "OTTLA_BOOTSTRAP",
         hide_env_values = true,
+        help_heading = CONNECTION_HEADING,
         default_value = "127.0.0.1:9092",
         value_delimiter = ',',
         value_parser = address
     )]
     bootstrap: Vec<HostPort>,
-    /// The admin listener of any node of the cluster. One of the two addresses is enough.
+    /// Admin HTTP address of any node. Either this or --bootstrap is enough.
     #[arg(
         long,
         value_name = "HOST:PORT",
         env = "OTTLA_ADMIN",
         hide_env_values = true,
+        help_heading = CONNECTION_HEADING,
         default_value = "127.0.0.1:9094",
         value_parser = address
     )]

@@ -13,7 +13,7 @@ use crate::output::{OutputFormat, human_bytes, print, print_json, print_rows};
 /// The arguments of the command.
 #[derive(Clone, Debug, clap::Args)]
 pub struct CostArgs {
-    /// The admin listeners of all nodes, separated by commas: each node counts its own requests.
+    /// Admin HTTP addresses of all nodes, comma-separated; each reports its own requests.
     #[arg(
         long,
         value_name = "HOST:PORT",
@@ -22,12 +22,13 @@ pub struct CostArgs {
         value_parser = address
     )]
     admin: Vec<HostPort>,
-    /// A price in your currency, such as `get=0.0004`: put, list and get per thousand requests, storage per GiB and
-    /// month, upload (to the store), download (from it) and cross-zone per GiB. Not given: those of Amazon S3 in
-    /// us-east-1, where upload and download are free within the region.
+    /// Override a price, such as `get=0.0004`; repeatable [default: Amazon S3 in us-east-1, in USD]
+    ///
+    /// `put`, `list` and `get` are per 1,000 requests, and `storage` is per GiB-month. `upload`,
+    /// `download` (both 0 by default) and `cross-zone` are per GiB.
     #[arg(long, value_name = "NAME=PRICE")]
     price: Vec<Price>,
-    /// The form of the output.
+    /// Output format.
     #[arg(short, long, value_enum, default_value_t = OutputFormat::Table)]
     output: OutputFormat,
     #[command(flatten)]

@@ -56,23 +56,30 @@ const MISSING_ENTRIES_MAX: u64 = 10_000;
 /// The commands about the cluster.
 #[derive(Debug, Subcommand)]
 pub enum ClusterCommand {
-    /// Show the cluster in a few lines.
+    /// Summarize the cluster's health, leader and size.
     Status(NodeArgs),
-    /// List all nodes.
+    /// List controllers and brokers.
+    ///
+    /// MISSING is the number of Raft log entries by which a controller lags the leader; `silent`
+    /// means that it does not respond.
     Nodes(NodeArgs),
-    /// List the zones with their brokers.
+    /// List availability zones and their brokers.
     Zones(NodeArgs),
-    /// Check the cluster. Ends with 10 when something is wrong, and says what.
+    /// Check cluster health; list the problems and exit 10 if unhealthy.
+    ///
+    /// A cluster is healthy when every voting controller responds and keeps up with the leader, and
+    /// at least one broker serves clients.
     Health {
         #[command(flatten)]
         node: NodeArgs,
-        /// Wait until nothing is wrong, at most this number of seconds. Then end with 6.
+        /// Wait up to SECONDS (60 if omitted) for a healthy cluster; exit 6 on timeout.
         #[arg(long, value_name = "SECONDS", num_args = 0..=1, default_missing_value = "60")]
         wait: Option<u64>,
     },
-    /// Estimate the cost of a month: requests to the object store, storage, traffic between zones.
+    /// Estimate the monthly cost of object store requests, storage and cross-zone traffic.
     ///
-    /// Takes the settings of any node. A listing counts as one request, however long it is.
+    /// Pass the settings of any node. Rates are averages since each node started. A listing counts
+    /// as one request, however many pages it has.
     Cost(CostArgs),
 }
 

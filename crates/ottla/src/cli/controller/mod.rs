@@ -51,30 +51,31 @@ const LISTED_MAX: usize = 20;
 /// The commands for a controller's files.
 #[derive(Debug, Subcommand)]
 pub enum ControllerCommand {
-    /// Copy the control plane's state to another store.
+    /// Back up the cluster metadata to another object store.
     ///
-    /// Reads the archive in the cluster's object store, so it works with a running cluster and without one.
-    /// The backup has topics, offsets, groups, and where the records are; not the records.
+    /// The backup holds topics, offsets, groups and the locations of records, but not the records.
+    /// It is read from the metadata archive in the cluster's bucket, so the cluster may be running
+    /// or stopped.
     Backup {
-        /// The place of the backups, as in `object_store.url`. Earlier ones stay there.
+        /// Destination, in the form of `object_store.url`. Earlier backups there are kept.
         url: String,
         #[command(flatten)]
         settings: SettingArgs,
     },
-    /// Rebuild a lost control plane from the object store, or make a new cluster of an earlier state.
+    /// Rebuild lost controllers from the bucket, or restore a point in time as a new cluster.
     ///
-    /// Writes the files of a controller into an empty data directory. `ottla server` continues the cluster
-    /// from there, with all its topics, records and groups. Stop the old cluster first: what is left of it is
-    /// fenced for ever. Prints how far the archive reached and what can be lost.
+    /// Without `--at`, stop the old cluster first: any node still running is fenced permanently.
+    /// The command writes a controller's files into an empty data directory and reports what may be
+    /// lost. `ottla server` then resumes the cluster with its topics, records and groups.
     ///
-    /// With `--at` the old cluster is only read, and may run. Its state at that time becomes a new cluster, which
-    /// has an id of its own. The objects are copied into the store of the settings (`--object-store`).
-    /// A copy that was cut off continues with the same command.
+    /// With `--at`, the old cluster is only read and may keep running. Its state at that time
+    /// becomes a new cluster with a new id, and its objects are copied to `--object-store`. Rerun
+    /// the same command to resume an interrupted copy.
     Restore {
-        /// The cluster's object store, as in `object_store.url`. Not given: the store in the settings.
+        /// Object store of the old cluster [default: `object_store.url`]
         #[arg(long, value_name = "URL")]
         from: Option<String>,
-        /// Only show what a restore would find.
+        /// Report what would be restored, without writing anything.
         #[arg(long)]
         dry_run: bool,
         #[command(flatten)]

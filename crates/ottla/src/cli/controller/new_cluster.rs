@@ -20,13 +20,13 @@ const PROGRESS_EVERY: Duration = Duration::from_secs(5);
 /// The flags that make a new cluster.
 #[derive(Debug, Args)]
 pub struct NewClusterArgs {
-    /// Make a new cluster of the state at this time: `2026-12-23T14:00:00Z`, or how long ago it was (`10m`).
+    /// Restore the state at TIME as a new cluster: `2026-12-23T14:00:00Z`, or an age such as `10m`.
     #[arg(long, value_name = "TIME", requires = "from", value_parser = time)]
     pub at: Option<TimestampMs>,
-    /// Take the state from the backups in this place: from the last one before the time.
+    /// Read the metadata from the last backup before TIME at this URL.
     #[arg(long, value_name = "URL", requires = "at")]
     backup: Option<String>,
-    /// Go on when objects with records are gone, without these records.
+    /// Continue if objects have since been deleted; their records are lost.
     #[arg(long, requires = "at")]
     without_missing: bool,
 }

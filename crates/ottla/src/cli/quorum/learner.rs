@@ -24,10 +24,10 @@ const JOIN_PAUSE: Duration = Duration::from_millis(250);
 /// The new controller, and the node that is asked.
 #[derive(Clone, Debug, Args)]
 pub struct AddLearnerArgs {
-    /// The node id of the new controller, and its address for other nodes.
+    /// Node id and RPC address of the new controller.
     #[arg(value_name = "ID@HOST:PORT")]
     controller: ListedController,
-    /// Wait for it at most this number of seconds. Then end with 6.
+    /// Wait up to SECONDS for it to catch up; exit 6 on timeout.
     #[arg(long, value_name = "SECONDS", default_value_t = 60)]
     wait: u64,
     #[command(flatten)]

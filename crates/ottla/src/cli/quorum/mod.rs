@@ -36,36 +36,41 @@ pub const EXAMPLES: &[Examples] = &[
 /// The commands about the members of the control plane.
 #[derive(Debug, Subcommand)]
 pub enum QuorumCommand {
-    /// List the controllers, with the Raft id of each data directory.
+    /// List the controllers with their role, lag and Raft id.
+    ///
+    /// MISSING is the number of Raft log entries by which a controller lags the leader; `silent`
+    /// means that it does not respond. A Raft id identifies a data directory, so a new disk gets a
+    /// new one.
     Status(NodeArgs),
-    /// Wait until a new controller has joined as a learner, with nearly all entries.
+    /// Wait for a new controller to join as a learner (a non-voting member) and catch up.
     ///
-    /// A controller with an empty directory joins by itself when it starts. While it has not joined, the command that
-    /// starts it is shown.
+    /// A controller that starts with an empty data directory joins automatically. If it has not
+    /// joined yet, this command prints how to start it.
     AddLearner(AddLearnerArgs),
-    /// Let a learner vote, once it has nearly all entries.
+    /// Promote a learner that has caught up to a voter.
     Promote(MemberArgs),
-    /// Remove a controller for good, such as one that lost its disk.
+    /// Permanently remove a controller from the quorum; asks for confirmation.
     ///
-    /// It cannot come back with its files. Asks for the Raft id again.
+    /// Use this after a disk loss, for example. The controller cannot rejoin with its old data
+    /// directory.
     Remove {
         #[command(flatten)]
         member: MemberArgs,
-        /// Only say how many controllers would vote.
+        /// Show how many voters would remain, without removing it.
         #[arg(long)]
         dry_run: bool,
-        /// Do not ask for the id again.
+        /// Skip the confirmation prompt.
         #[arg(long)]
         yes: bool,
     },
-    /// Let another controller lead.
+    /// Transfer Raft leadership to another controller.
     TransferLeader(MemberArgs),
 }
 
 /// A controller, and the node that is asked.
 #[derive(Clone, Debug, Args)]
 pub struct MemberArgs {
-    /// The controller's Raft id, from `ottla quorum status`.
+    /// Raft id of the controller, as shown by `ottla quorum status`.
     raft_id: u64,
     #[command(flatten)]
     node: NodeArgs,

@@ -88,13 +88,15 @@ pub enum TopicCommand {
     },
     /// Create a topic.
     Create(CreateTopicArgs),
-    /// Show the partitions of a topic with their offsets, or the places of its records.
+    /// Show each partition's leader and offsets, or the topic's storage use.
     Describe {
-        /// Its name.
+        /// Topic name.
         name: String,
-        /// Show bytes and extents in objects by level (how many merges are behind them). Dead bytes are those of
-        /// deleted records, which stay until the rest of their object goes. Asks the cluster of the settings,
-        /// no broker.
+        /// Show storage use by merge level instead. Uses the node settings, not --bootstrap.
+        ///
+        /// The level is the number of merges that the records have been through. An extent is a
+        /// contiguous range of one partition's records inside an object. Dead bytes belong to
+        /// deleted records whose object still holds live ones.
         #[arg(long)]
         storage: bool,
         #[command(flatten)]
@@ -102,40 +104,40 @@ pub enum TopicCommand {
         #[command(flatten)]
         node: NodeArgs,
     },
-    /// Delete a topic with its records, for ever.
+    /// Permanently delete a topic and its records; asks for confirmation.
     Delete {
-        /// Its name.
+        /// Topic name.
         name: String,
-        /// Only say what would be deleted.
+        /// Show what would be deleted, without deleting it.
         #[arg(long)]
         dry_run: bool,
-        /// Do not ask for the name again.
+        /// Skip the confirmation prompt.
         #[arg(long)]
         yes: bool,
         #[command(flatten)]
         node: NodeArgs,
     },
-    /// Write the lines of standard input, each as a record.
+    /// Produce each line of standard input as one record to an existing topic.
     Produce(ProduceArgs),
-    /// Print the records of a topic, and wait for more.
+    /// Print a topic's records and wait for new ones.
     Consume(ConsumeArgs),
 }
 
 /// The topic that `ottla topic create` makes.
 #[derive(Clone, Debug, Args)]
 pub struct CreateTopicArgs {
-    /// Its name.
+    /// Topic name.
     name: String,
-    /// Its number of partitions; without it the brokers' `num.partitions`.
+    /// Number of partitions [default: the broker's `num.partitions`]
     #[arg(short, long, default_value_t = -1, hide_default_value = true)]
     partitions: i32,
-    /// A config such as `retention.ms=86400000`; may be repeated.
+    /// Topic config, such as `retention.ms=86400000`; repeatable.
     #[arg(short, long, value_name = "NAME=VALUE", value_parser = config)]
     config: Vec<(String, String)>,
-    /// Succeed when the topic exists already.
+    /// Succeed if the topic already exists.
     #[arg(long)]
     if_not_exists: bool,
-    /// Only check whether it could be created.
+    /// Validate the request without creating the topic.
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]

@@ -50,12 +50,12 @@ const FETCH_BYTES: i32 = 8 << 20;
 /// What `ottla topic produce` writes.
 #[derive(Clone, Debug, Args)]
 pub struct ProduceArgs {
-    /// The topic.
+    /// Topic name.
     name: String,
-    /// The partition; without it all of them take turns, or the key decides as in Java clients.
+    /// Partition to write to [default: key hash as in the Java client, or round-robin]
     #[arg(short, long)]
     partition: Option<i32>,
-    /// The text between key and value in each line; without it records have no key.
+    /// Split each line into key and value at the first TEXT [default: no key]
     #[arg(short, long, value_name = "TEXT")]
     key_separator: Option<String>,
     #[command(flatten)]
@@ -65,23 +65,23 @@ pub struct ProduceArgs {
 /// What `ottla topic consume` reads.
 #[derive(Clone, Debug, Args)]
 pub struct ConsumeArgs {
-    /// The topic.
+    /// Topic name.
     name: String,
-    /// The partition; without it all of them.
+    /// Partition to read [default: all]
     #[arg(short, long)]
     partition: Option<i32>,
-    /// Where to begin: `start`, `end`, or an offset.
+    /// Start position: `start`, `end` or an offset.
     #[arg(long, default_value = "start", value_parser = position)]
     from: Position,
-    /// End after this number of records.
+    /// Exit after this many records.
     #[arg(short = 'n', long, value_name = "RECORDS")]
     count: Option<u64>,
-    /// End at the log end, instead of waiting for more records.
+    /// Exit at the log end instead of waiting for new records.
     #[arg(short, long)]
     exit: bool,
     #[command(flatten)]
     address: NodeAddress,
-    /// The form of the output: the values as they are, or an object for each record.
+    /// Output format: `table` prints raw values, `json` one object per record.
     #[arg(short, long, value_enum, default_value_t = OutputFormat::Table)]
     output: OutputFormat,
 }
