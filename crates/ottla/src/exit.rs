@@ -12,8 +12,17 @@ use ottla_operations::store_check::StoreCheckError;
 use ottla_operations::{AccessError, OperationError};
 use ottla_telemetry::logs;
 
-/// All exit codes, for people.
-pub const EXIT_CODES: &str = "0 done, 1 failed, 2 wrong usage, 3 partly done, 4 not found, 5 access denied, 6 timed out, 10 unhealthy";
+/// All exit codes with their meanings.
+pub const EXIT_CODES: [(u8, &str); 8] = [
+    (0, "Success"),
+    (FAILED, "Failure"),
+    (WRONG_USAGE, "Invalid usage"),
+    (PARTLY_DONE, "Partial success"),
+    (NOT_FOUND, "Not found"),
+    (DENIED, "Access denied by the object store"),
+    (TIMED_OUT, "Timeout"),
+    (UNHEALTHY, "Unhealthy cluster or damaged data"),
+];
 
 const FAILED: u8 = 1;
 const WRONG_USAGE: u8 = 2;

@@ -63,3 +63,16 @@ fn examples_come_before_the_arguments() {
     let places = places.map(|part| help.find(part));
     assert!(places.is_sorted() && places[0] == Some(0), "{places:?}: {help}");
 }
+
+#[test]
+fn the_reference_has_every_command_and_each_shared_flag_once() {
+    let page = docs::cli_page::cli_page(command());
+    for name in names(&command(), "ottla").iter().skip(1) {
+        assert_eq!(page.matches(&format!("# {name}\n")).count(), 1, "{name}");
+    }
+    for flag in
+        ["| `--data-dir ", "| `-b, --bootstrap ", "| Output format. ", "| `--if-not-exists`"]
+    {
+        assert_eq!(page.matches(flag).count(), 1, "{flag}");
+    }
+}

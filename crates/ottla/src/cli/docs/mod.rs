@@ -3,14 +3,17 @@
 //! Each page comes from the definitions that the program uses. `ottla docs` fails when a page is
 //! stale, and `make test` runs it.
 
+pub mod cli_page;
+
 use std::fs;
 use std::path::Path;
 
 use clap::Command;
 use ottla_telemetry::Metrics;
 
-use crate::exit::{EXIT_CODES, Failure};
+use crate::exit::Failure;
 use crate::output::print;
+use cli_page::cli_page;
 
 /// The directory of the pages in a checkout.
 const DIRECTORY: &str = "docs/reference";
@@ -91,26 +94,4 @@ fn metrics_page() -> String {
         page.push_str(&format!("| `{}` | {} |\n", metric.name, bounds.join(" ")));
     }
     page
-}
-
-fn cli_page(mut root: Command) -> String {
-    let mut page = format!(
-        "# Command line\n\nExit codes: {EXIT_CODES}. Results go to standard output, logs and complaints to standard \
-         error.\n",
-    );
-    root.build();
-    add_help(&mut page, &root);
-    page
-}
-
-/// Adds the help text of a command and of those below it.
-fn add_help(page: &mut String, command: &Command) {
-    let help = command.clone().render_long_help().to_string();
-    let lines: Vec<&str> = help.lines().map(str::trim_end).collect();
-    let name = command.get_bin_name().unwrap_or_else(|| command.get_name());
-    page.push_str(&format!("\n## {name}\n\n```text\n{}\n```\n", lines.join("\n").trim_end()));
-    let shown = |command: &&Command| !command.is_hide_set() && command.get_name() != "help";
-    for below in command.get_subcommands().filter(shown) {
-        add_help(page, below);
-    }
 }

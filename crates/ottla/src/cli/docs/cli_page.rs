@@ -1,0 +1,143 @@
+//! The reference page of the command line. Shared flags stand once, and commands link to them.
+
+use clap::{Arg, Command};
+
+use crate::cli::args::SETTINGS_HEADING;
+use crate::cli::examples::EXAMPLES_HEADING;
+use crate::client::address::CONNECTION_HEADING;
+use crate::exit::EXIT_CODES;
+
+const OUTPUT_HEADING: &str = "Output";
+
+/// The help of the shared `--output`. A command with another text lists the flag itself.
+const OUTPUT_HELP: &str = "Output format";
+
+/// The groups of shared flags: the heading of each, and its introduction.
+const SHARED: [(&str, &str); 3] = [
+    (
+        CONNECTION_HEADING,
+        "These flags select a running cluster. A command discovers the address that it needs from the \
+         other one. A flag overrides both environment variables.",
+    ),
+    (OUTPUT_HEADING, "JSON output is one object with the keys `kind`, `apiVersion` and `items`."),
+    (
+        SETTINGS_HEADING,
+        "These flags override the settings file and the environment; [Settings](config.md) lists all \
+         settings. Commands that work on stored data use them to find the controllers and the bucket, so \
+         pass them the settings of any node.",
+    ),
+];
+
+const TABLE_HEAD: &str = "\n| Argument | Description |\n| --- | --- |\n";
+
+/// The page for `root`, which has its examples.
+pub fn cli_page(mut root: Command) -> String {
+    root.build();
+    let mut page = String::from(
+        "# Command line\n\nResults go to standard output; logs and errors go to standard error. \
+         `ottla COMMAND --help` prints the help of one command.\n\n\
+         | Command | Purpose |\n| --- | --- |\n",
+    );
+    for noun in subcommands(&root) {
+        let (name, about) = (full_name(noun), noun.get_about().unwrap_or_default());
+        page.push_str(&format!("| [`{name}`](#{}) | {about} |\n", anchor(name)));
+    }
+    page.push_str("\n## Exit codes\n\n| Code | Meaning |\n| --- | --- |\n");
+    page.extend(EXIT_CODES.map(|(code, meaning)| format!("| {code} | {meaning} |\n")));
+    page.push_str("\n## Shared flags\n");
+    for (heading, introduction) in SHARED {
+        page.push_str(&format!("\n### {heading}\n\n{introduction}\n{TABLE_HEAD}"));
+        page.extend(shared_rows(&root, heading));
+    }
+    for noun in subcommands(&root) {
+        add_command(&mut page, noun, "##");
+    }
+    page
+}
+
+fn add_command(page: &mut String, command: &Command, level: &str) {
+    page.push_str(&format!("\n{level} {}\n", full_name(command)));
+    if command.has_subcommands() {
+        subcommands(command).for_each(|below| add_command(page, below, &format!("{level}#")));
+        return;
+    }
+    let about = command.get_long_about().or(command.get_about()).unwrap_or_default();
+    let has = |heading: &str| arguments(command).any(|arg| group_of(arg) == Some(heading));
+    let groups = SHARED.iter().map(|(heading, _)| heading).filter(|heading| has(heading));
+    let links: Vec<String> = groups
+        .map(|heading| format!("[{}](#{})", heading.to_lowercase(), anchor(heading)))
+        .collect();
+    page.push_str(&format!("\n{}", sentence(&about.to_string())));
+    if !links.is_empty() {
+        page.push_str(&format!(" Shared flags: {}.", links.join(", ")));
+    }
+    page.push_str("\n\n```sh\n");
+    let examples = command.get_before_help().unwrap_or_default().to_string();
+    let examples = examples.lines().filter(|line| *line != EXAMPLES_HEADING);
+    page.extend(examples.map(|line| format!("{}\n", line.trim())));
+    page.push_str("```\n");
+    let own: String = arguments(command).filter(|arg| group_of(arg).is_none()).map(row).collect();
+    if !own.is_empty() {
+        page.push_str(TABLE_HEAD);
+        page.push_str(&own);
+    }
+}
+
+/// The rows of a group, from the first command that has it.
+fn shared_rows(command: &Command, heading: &str) -> Option<String> {
+    let rows: String =
+        arguments(command).filter(|arg| group_of(arg) == Some(heading)).map(row).collect();
+    if rows.is_empty() {
+        return subcommands(command).find_map(|below| shared_rows(below, heading));
+    }
+    Some(rows)
+}
+
+/// The heading of a shared flag; `None` for a command's own argument.
+fn group_of(arg: &Arg) -> Option<&str> {
+    let is_output = arg.get_help().is_some_and(|help| help.to_string() == OUTPUT_HELP);
+    if is_output { Some(OUTPUT_HEADING) } else { arg.get_help_heading() }
+}
+
+fn row(arg: &Arg) -> String {
+    let short = arg.get_short().map(|short| format!("-{short}, ")).unwrap_or_default();
+    let help = arg.get_long_help().or(arg.get_help()).unwrap_or_default().to_string();
+    let mut text = sentence(&help.replace("\n\n", " "));
+    if arg.get_action().takes_values() {
+        let values = arg.get_possible_values();
+        let values: Vec<&str> = values.iter().map(|value| value.get_name()).collect();
+        if !values.is_empty() {
+            text.push_str(&format!(" [values: {}]", values.join(", ")));
+        }
+        let default = arg.get_default_values().first();
+        if let Some(default) = default.filter(|_| !arg.is_hide_default_value_set()) {
+            text.push_str(&format!(" [default: {}]", default.display()));
+        }
+    }
+    if let Some(variable) = arg.get_env() {
+        text.push_str(&format!(" [env: `{}`]", variable.display()));
+    }
+    let cells = [format!("`{short}{arg}`"), text].map(|cell| cell.replace('|', "\\|"));
+    format!("| {} |\n", cells.join(" | "))
+}
+
+/// Restores the full stop that clap removes from a short help.
+fn sentence(text: &str) -> String {
+    if text.ends_with(['.', ']']) { text.to_owned() } else { format!("{text}.") }
+}
+
+fn subcommands(command: &Command) -> impl Iterator<Item = &Command> {
+    command.get_subcommands().filter(|below| !below.is_hide_set() && below.get_name() != "help")
+}
+
+fn arguments(command: &Command) -> impl Iterator<Item = &Arg> {
+    command.get_arguments().filter(|arg| arg.get_id() != "help")
+}
+
+fn full_name(command: &Command) -> &str {
+    command.get_bin_name().unwrap_or_else(|| command.get_name())
+}
+
+fn anchor(heading: &str) -> String {
+    heading.to_lowercase().replace(' ', "-")
+}
