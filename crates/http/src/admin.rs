@@ -115,7 +115,7 @@ async fn serve(listener: Listener, router: Router) {
                 connections.start(stream, router.clone());
             }
             Err(error) => {
-                tracing::warn!(target: LOG_TARGET, %error, "cannot accept a connection for HTTP");
+                tracing::warn!(target: LOG_TARGET, %error, "cannot accept an admin connection");
                 delay(ADMIN_ACCEPT_PAUSE).await;
             }
         }
@@ -137,7 +137,7 @@ impl AdminConnections {
         self.by_age.retain(|connection| !connection.is_finished());
         while self.tasks.len() >= ADMIN_CONNECTIONS_MAX {
             if let Some(oldest) = self.by_age.pop_front() {
-                tracing::warn!(target: LOG_TARGET, %client, "many connections for HTTP: the oldest one is closed");
+                tracing::warn!(target: LOG_TARGET, %client, "too many admin connections: closing the oldest");
                 oldest.abort();
             }
             // The aborted connection, or one that has just ended.
@@ -157,8 +157,8 @@ async fn answer(stream: Socket, router: Router) {
         http1::Builder::new().keep_alive(false).serve_connection(TokioIo::new(stream), service);
     match timeout(ADMIN_CONNECTION_TIME_MAX, connection).await {
         Ok(Ok(())) => {}
-        Ok(Err(error)) => tracing::debug!(target: LOG_TARGET, %error, "an HTTP connection broke"),
-        Err(_) => tracing::debug!(target: LOG_TARGET, "an HTTP connection took too long"),
+        Ok(Err(error)) => tracing::debug!(target: LOG_TARGET, %error, "an admin connection failed"),
+        Err(_) => tracing::debug!(target: LOG_TARGET, "an admin connection timed out"),
     }
 }
 
@@ -171,7 +171,7 @@ fn router(shared: Shared) -> Router {
         .route("/quorum/{order}/{raft_id}", post(quorum))
         .route("/nodes/{order}/{node}", post(node))
         .fallback(async || {
-            (StatusCode::NOT_FOUND, "not found; there are /livez, /readyz, /metrics and /cluster\n")
+            (StatusCode::NOT_FOUND, "not found; try /livez, /readyz, /metrics or /cluster\n")
         })
         .with_state(shared)
 }
@@ -189,7 +189,8 @@ async fn readyz(State(shared): State<Shared>) -> (StatusCode, &'static str) {
 type HttpRefusal = (StatusCode, String);
 
 fn reporter(shared: &Shared) -> Result<&ClusterReporter, HttpRefusal> {
-    let starting = || (StatusCode::SERVICE_UNAVAILABLE, "this node is starting\n".to_owned());
+    let starting =
+        || (StatusCode::SERVICE_UNAVAILABLE, "this node is starting; retry shortly\n".to_owned());
     shared.reporter.get().ok_or_else(starting)
 }
 
@@ -202,8 +203,17 @@ async fn cluster(State(shared): State<Shared>) -> Result<impl IntoResponse, Http
 }
 
 fn check_command(headers: &HeaderMap) -> Result<(), HttpRefusal> {
-    let missing = || (StatusCode::FORBIDDEN, format!("the header {COMMAND_HEADER} is missing\n"));
+    let missing = || {
+        (
+            StatusCode::FORBIDDEN,
+            format!("this request needs the header {COMMAND_HEADER}, with any value\n"),
+        )
+    };
     if headers.contains_key(COMMAND_HEADER) { Ok(()) } else { Err(missing()) }
+}
+
+fn unknown_action(action: &str, expected: &str) -> HttpRefusal {
+    (StatusCode::NOT_FOUND, format!("unknown action {action}; expected {expected}\n"))
 }
 
 async fn node(
@@ -216,11 +226,14 @@ async fn node(
         "drain" => BrokerOrder::Drain,
         "undrain" => BrokerOrder::Undrain,
         "forget" => BrokerOrder::Forget,
-        _ => return Err((StatusCode::NOT_FOUND, format!("there is no order {order}\n"))),
+        _ => return Err(unknown_action(&order, "drain, undrain or forget")),
     };
     match reporter(&shared)?.order_broker(BrokerId(node), order).await {
         Ok(true) => Ok("done\n"),
-        Ok(false) => Err((StatusCode::NOT_FOUND, format!("there is no broker {node}\n"))),
+        Ok(false) => Err((
+            StatusCode::NOT_FOUND,
+            format!("broker {node} is not registered; see `ottla cluster nodes`\n"),
+        )),
         Err(reason) => Err((StatusCode::SERVICE_UNAVAILABLE, reason + "\n")),
     }
 }
@@ -235,7 +248,7 @@ async fn quorum(
         "promote" => QuorumRequest::Promote(raft_id),
         "remove" => QuorumRequest::Remove(raft_id),
         "transfer-leader" => QuorumRequest::TransferLeadership(raft_id),
-        _ => return Err((StatusCode::NOT_FOUND, format!("there is no order {order}\n"))),
+        _ => return Err(unknown_action(&order, "promote, remove or transfer-leader")),
     };
     let reporter = reporter(&shared)?;
     match reporter.ask_leader(request).await {

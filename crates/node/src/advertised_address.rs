@@ -18,8 +18,8 @@ pub fn advertise(
     }
     require!(
         !listen.ip().is_unspecified(),
-        "{section}.listen is {listen}, a wildcard that {others} cannot connect to: set \
-         {section}.advertise (--{section}-advertise HOST:PORT) to the address they reach this node by"
+        "{section}.listen is {listen}, a wildcard address that {others} cannot connect to: set \
+         {section}.advertise (--{section}-advertise HOST:PORT) to an address that they can reach"
     );
     Ok(HostPort::new(listen.ip().to_string(), listen.port()))
 }

@@ -43,8 +43,8 @@ impl ClusterOptions {
             require!(
                 listed == advertised,
                 "rpc.advertise (--rpc-advertise) is {advertised}, but node.controllers \
-                 (--controllers) has {listed} for node {}: other nodes connect to the address in \
-                 the list, so make them equal, or leave rpc.advertise out",
+                 (--controllers) has {listed} for node {}: make them equal, or unset \
+                 rpc.advertise",
                 node.id
             );
         }
@@ -54,11 +54,11 @@ impl ClusterOptions {
         let host_bytes = advertise.host.len();
         require!(
             host_bytes <= HOST_BYTES_MAX,
-            "rpc.advertise has {host_bytes} bytes; at most {HOST_BYTES_MAX} are kept"
+            "the host in rpc.advertise is {host_bytes} bytes long; use at most {HOST_BYTES_MAX}"
         );
         require!(
             node.feature_level_max != Some(FeatureLevel::NONE.0),
-            "node.feature_level_max is 0, and the lowest feature level is 1"
+            "node.feature_level_max is 0; set it to 1 or higher"
         );
         let controllers = node.controllers.0.iter();
         let controllers: Vec<_> =
@@ -66,8 +66,8 @@ impl ClusterOptions {
         let is_one_machine = controllers.iter().all(|(_, address)| is_this_machine(address));
         require!(
             is_one_machine || !is_this_machine(&advertise),
-            "other machines cannot reach {advertise}, the address of this node for other nodes: set \
-             rpc.listen (--rpc-listen) and rpc.advertise (--rpc-advertise) to one that they reach"
+            "other machines cannot reach this node's RPC address {advertise}: set rpc.listen \
+             (--rpc-listen) and rpc.advertise (--rpc-advertise) to an address that they can reach"
         );
         Ok(Self {
             roles: node.roles.clone(),
@@ -99,15 +99,15 @@ impl ClusterOptions {
         }
         require!(
             configured.is_some(),
-            "the nodes of a cluster share one object store, and this node has none: {SHARED}"
+            "the nodes of a cluster must share one object store, but none is configured: {SHARED}"
         );
         let is_one_machine = self.controllers.iter().all(|(_, address)| is_this_machine(address));
         match url {
             StoreUrl::Memory => Err(OptionsError::Invalid(format!(
-                "other nodes cannot reach the memory of this one: {SHARED}"
+                "other nodes cannot reach an in-memory object store: {SHARED}"
             ))),
             StoreUrl::File(_) if !is_one_machine => Err(OptionsError::Invalid(format!(
-                "nodes on other machines cannot reach a directory of this one: {SHARED}"
+                "nodes on other machines cannot reach a local directory: {SHARED}"
             ))),
             _ => Ok(()),
         }
@@ -122,23 +122,22 @@ fn check_list(config: &Config) -> Result<(), OptionsError> {
     if controllers.0.is_empty() {
         require!(
             is_controller,
-            "node.roles (--roles) is {}, and a node without the role controller needs others that \
-             have it: set node.controllers (--controllers) to their ids and addresses, such as \
-             1@10.0.0.1:9093",
+            "node.roles (--roles) is {}, so this node needs separate controllers: set \
+             node.controllers (--controllers) to their ids and addresses, such as 1@10.0.0.1:9093",
             config.node.roles
         );
     } else if is_controller {
         require!(
             is_listed,
-            "node.controllers (--controllers) is {controllers}, without this controller, node {id}: \
-             add {id}@HOST:PORT to the list, or set node.id (--node-id) to one of the listed ids"
+            "node.controllers (--controllers) is {controllers} and does not include this \
+             controller, node {id}: add {id}@HOST:PORT to the list, or set node.id (--node-id) \
+             to one of the listed ids"
         );
     } else {
         require!(
             !is_listed,
-            "node {id} is a controller in node.controllers (--controllers), and this node has \
-             other roles (--roles {}): each node has its own id, so set node.id (--node-id) to a \
-             free one",
+            "node {id} is a controller in node.controllers (--controllers), but this node has \
+             --roles {}: set node.id (--node-id) to an unused id",
             config.node.roles
         );
     }
@@ -205,7 +204,10 @@ mod tests {
     fn a_node_that_does_not_fit_the_list_is_refused() {
         let (list, store) = (("controllers", LIST), ("object-store", "s3://bucket"));
         let fourth = [("node-id", "4"), list, store];
-        assert_refused(&fourth, &["without this controller, node 4", "4@HOST:PORT", "--node-id"]);
+        assert_refused(
+            &fourth,
+            &["not include this controller, node 4", "4@HOST:PORT", "--node-id"],
+        );
         let broker = [("roles", "broker"), ("rpc-listen", "10.0.0.9:9093"), list, store];
         assert_refused(&broker, &["node 1 is a controller", "--node-id"]);
         let moved = [("rpc-advertise", "10.0.0.9:9093"), list, store];
@@ -218,8 +220,8 @@ mod tests {
     fn the_nodes_of_a_cluster_share_a_store() {
         let list = ("controllers", LIST);
         assert_refused(&[list], &["share one object store", "--object-store"]);
-        assert_refused(&[list, ("object-store", "memory:")], &["the memory of this one"]);
-        assert_refused(&[list, ("object-store", "file:///o")], &["a directory of this one"]);
+        assert_refused(&[list, ("object-store", "memory:")], &["an in-memory object store"]);
+        assert_refused(&[list, ("object-store", "file:///o")], &["a local directory"]);
         let one_machine = ("controllers", "1@127.0.0.1:9093,2@localhost:9193");
         assert!(options(&[one_machine, ("object-store", "file:///o")]).is_ok());
     }

@@ -19,7 +19,7 @@ pub async fn find_cluster(peers: &Peers, controllers: &[(BrokerId, HostPort)]) -
         let asked =
             controllers.iter().map(|(_, address)| peers.identify(address, IDENTIFY_DEADLINE));
         let mut answers: FuturesUnordered<_> = asked.collect();
-        let mut reason = "they have formed no cluster yet".to_owned();
+        let mut reason = "the controllers have not formed a cluster yet".to_owned();
         while let Some(answer) = answers.next().await {
             match answer.map(|peer| peer.cluster) {
                 Ok(Some(cluster)) => return cluster,

@@ -18,7 +18,8 @@ pub(super) fn listeners(kafka: &Kafka) -> Result<Vec<ListenerOptions>, OptionsEr
     for (name, listen) in &kafka.listeners.0 {
         require!(
             name != LISTENER_DEFAULT,
-            "kafka.listeners has {name}, which is the listener of kafka.listen: give it another name"
+            "kafka.listeners uses the name {name}, which is reserved for kafka.listen: choose \
+             another name"
         );
         let advertised = match kafka.advertised_listeners.0.get(name) {
             Some(advertised) => advertised.clone(),
@@ -31,18 +32,21 @@ pub(super) fn listeners(kafka: &Kafka) -> Result<Vec<ListenerOptions>, OptionsEr
     for name in kafka.advertised_listeners.0.keys() {
         require!(
             name != LISTENER_DEFAULT && exists(name),
-            "kafka.advertised_listeners has {name}, and kafka.listeners has no such listener"
+            "kafka.advertised_listeners names {name}, but kafka.listeners has no such listener"
         );
     }
     for name in kafka.client_zones.listeners() {
-        require!(exists(name), "kafka.client_zones has {name}, which is no listener of this node");
+        require!(
+            exists(name),
+            "kafka.client_zones names {name}, but this node has no such listener"
+        );
     }
     let endpoint_bytes = |l: &ListenerOptions| l.name.len() + l.advertise.host.len() + 2;
     let bytes: usize = listeners.iter().map(endpoint_bytes).sum();
     require!(
         bytes <= ENDPOINTS_BYTES_MAX,
-        "the names and hosts in kafka.listeners have {bytes} bytes; at most {ENDPOINTS_BYTES_MAX} \
-         are kept"
+        "the names and hosts in kafka.listeners total {bytes} bytes; use at most \
+         {ENDPOINTS_BYTES_MAX}"
     );
     Ok(listeners)
 }
@@ -55,7 +59,7 @@ fn listener(
     let bytes = advertise.host.len();
     require!(
         bytes <= HOST_BYTES_MAX,
-        "{setting} has {bytes} bytes; at most {HOST_BYTES_MAX} are kept"
+        "the host in {setting} is {bytes} bytes long; use at most {HOST_BYTES_MAX}"
     );
     Ok(ListenerOptions { name, listen, advertise })
 }
@@ -63,8 +67,8 @@ fn listener(
 fn own_address(name: &str, listen: SocketAddr) -> Result<HostPort, OptionsError> {
     require!(
         !listen.ip().is_unspecified(),
-        "the listener {name} has the address {listen}, a wildcard that clients cannot connect to: \
-         add {name}://HOST:PORT to kafka.advertised_listeners"
+        "listener {name} binds {listen}, a wildcard address that clients cannot connect to: add \
+         {name}://HOST:PORT to kafka.advertised_listeners"
     );
     Ok(HostPort::new(listen.ip().to_string(), listen.port()))
 }
@@ -109,6 +113,6 @@ mod tests {
         assert_refused(&[("listeners", "A://0.0.0.0:1")], "add A://HOST:PORT");
         assert_refused(&[("listeners", "PLAINTEXT://10.0.0.1:1")], "another name");
         assert_refused(&[("advertised_listeners", "A://a:1")], "no such listener");
-        assert_refused(&[("client_zones", "A=a")], "no listener of this node");
+        assert_refused(&[("client_zones", "A=a")], "this node has no such listener");
     }
 }

@@ -184,7 +184,7 @@ fn broker_options(
     let az_bytes = config.node.zone.len();
     require!(
         az_bytes <= AZ_BYTES_MAX,
-        "node.zone has {az_bytes} bytes; at most {AZ_BYTES_MAX} are kept"
+        "node.zone is {az_bytes} bytes long; use at most {AZ_BYTES_MAX}"
     );
     Ok(BrokerOptions {
         listeners: listeners(kafka)?,
@@ -221,7 +221,8 @@ fn group_options(config: &Config) -> Result<GroupOptions, OptionsError> {
     require!(
         groups.session_timeout_min <= groups.session_timeout_max
             && groups.heartbeat_interval_min <= groups.heartbeat_interval_max,
-        "consumer_groups: a bound that ends with _min must not be longer than the one with _max"
+        "consumer_groups.session_timeout_min and heartbeat_interval_min must not be longer than \
+         their _max settings"
     );
     require!(
         config.groups.session_timeout_min <= config.groups.session_timeout_max,

@@ -41,13 +41,13 @@ const LOG_TARGET: &str = "ottla::server::stale_copy";
 #[derive(Debug, thiserror::Error)]
 pub enum StaleCopyError {
     /// The heights cannot be read.
-    #[error("cannot read the cluster's heights from the object store")]
+    #[error("cannot read the cluster's last Raft log index from the object store")]
     Read(#[source] StoreError),
     /// The new height cannot be written.
-    #[error("cannot write the cluster's height to the object store")]
+    #[error("cannot write the cluster's last Raft log index to the object store")]
     Write(#[source] StoreError),
     /// The control plane did not apply the accepted loss.
-    #[error("cannot give up the missing entries: {0}")]
+    #[error("cannot apply controller.accept_loss_up_to: {0}")]
     AcceptLoss(CallError),
 }
 
@@ -138,7 +138,8 @@ impl StaleCopyCheck {
         tracing::warn!(
         target: LOG_TARGET,
                     up_to = lost.0,
-                    "the entries after this copy of the data directory are given up"
+                    "accepting data loss: discarding the Raft log entries that this data \
+                     directory lacks"
                 );
         let cluster = controller.cluster_id();
         let losses_before = self.losses_before;
@@ -201,7 +202,7 @@ async fn write_with_retries(
     let mut pause = HEIGHT_PAUSE_FIRST;
     for _ in 1..HEIGHT_ATTEMPTS_MAX {
         let Err(error) = &written else { break };
-        tracing::debug!(target: LOG_TARGET, %error, "write height again");
+        tracing::debug!(target: LOG_TARGET, %error, "retrying the write of the last Raft log index");
         delay(random.jitter(pause)).await;
         pause *= 2;
         written = write_height(store, cluster, height, present).await;

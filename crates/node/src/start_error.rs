@@ -19,7 +19,9 @@ use crate::unfinished_copy::UnfinishedCopyError;
 #[derive(Debug, thiserror::Error)]
 pub enum NodeStartError {
     /// The admin listener cannot bind its address.
-    #[error("cannot listen on {address} for HTTP (choose another with --admin-listen)")]
+    #[error(
+        "cannot listen on {address} for admin HTTP (choose another address with --admin-listen)"
+    )]
     AdminListen {
         /// The address.
         address: SocketAddr,
@@ -27,7 +29,9 @@ pub enum NodeStartError {
         source: io::Error,
     },
     /// The listener for other nodes cannot bind its address.
-    #[error("cannot listen on {address} for other nodes (choose another with --rpc-listen)")]
+    #[error(
+        "cannot listen on {address} for other nodes (choose another address with --rpc-listen)"
+    )]
     RpcListen {
         /// The address.
         address: SocketAddr,
@@ -35,10 +39,10 @@ pub enum NodeStartError {
         source: io::Error,
     },
     /// A Kafka listener cannot bind its address.
-    #[error("{0} (choose another with --kafka-listen)")]
+    #[error("{0} (choose another address with --kafka-listen)")]
     KafkaListen(BrokerStartError),
     /// The data directory cannot be used.
-    #[error("{0} (choose another place with --data-dir)")]
+    #[error("{0} (choose another directory with --data-dir)")]
     DataDirectory(StartError),
     /// The controller refuses its files or its settings.
     #[error("{0}")]
@@ -53,7 +57,7 @@ pub enum NodeStartError {
     #[error(transparent)]
     OpenStore(#[from] OpenError),
     /// The marker that names the owner of the object store cannot be read.
-    #[error("cannot read the object store's marker")]
+    #[error("cannot read the object store's cluster marker")]
     ReadMarker(#[source] StoreError),
     /// The object store cannot be claimed for this cluster.
     #[error("{url}")]
@@ -79,9 +83,9 @@ pub enum NodeStartError {
     },
     /// A restore has not finished copying objects into the store.
     #[error(
-        "the object store {url} has an unfinished copy of cluster {of}: complete it with the same `ottla \
-         controller restore --at {}`, or choose another bucket or prefix. To give the copy up, delete all objects \
-         there",
+        "the object store {url} holds an unfinished copy of cluster {of}: rerun `ottla \
+         controller restore --at {}` to complete it, or choose another bucket or prefix. To \
+         abandon the copy, delete all objects there",
         utc(*at)
     )]
     UnfinishedCopy {

@@ -24,7 +24,10 @@ pub fn parse_time(text: &str, now: TimestampMs) -> Result<TimestampMs, String> {
     let ago = humantime::parse_duration(text).ok().and_then(ms);
     let time = at.or_else(|| now.0.checked_sub(ago?)).map(TimestampMs);
     time.ok_or_else(|| {
-        format!("'{text}' is no time: use 2026-12-23T14:00:00Z (UTC), or how long ago: 10m")
+        format!(
+            "invalid time '{text}': expected UTC such as 2026-12-23T14:00:00Z, or an age such as \
+             10m"
+        )
     })
 }
 

@@ -21,11 +21,12 @@ pub enum UnfinishedCopyError {
     #[error("cannot access the restore marker '{KEY}'")]
     Store(#[from] StoreError),
     /// The object under the note's key is something else.
-    #[error("the object '{KEY}' is no note of a restore")]
+    #[error("the object '{KEY}' is not a valid restore marker: choose another bucket or prefix")]
     Damaged,
     /// Another restore wrote its note first.
     #[error(
-        "another process makes a new cluster in the same store: let it end, or choose another bucket or prefix"
+        "another process is restoring a cluster into the same object store: wait for it to \
+         finish, or choose another bucket or prefix"
     )]
     Conflict,
 }

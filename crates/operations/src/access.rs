@@ -47,27 +47,27 @@ pub enum AccessError {
     Options(#[from] OptionsError),
     /// The settings name neither controllers nor the data directory of a node.
     #[error(
-        "there is no node's data in {} (choose the place with --data-dir, or a running cluster with \
-         --controllers)",
+        "no node data found in {}: pass a node's --data-dir, or --controllers for a running \
+         cluster",
         .0.display()
     )]
     NoData(PathBuf),
     /// The object store cannot be opened.
-    #[error("there are no objects to look at (choose the place with --object-store)")]
+    #[error("cannot open the object store (set it with --object-store)")]
     OpenStore(#[source] OpenError),
     /// The marker that names the store's cluster cannot be read.
     #[error(transparent)]
     Marker(#[from] ClaimError),
     /// The object store belongs to no cluster.
-    #[error("{0} has no objects of a cluster")]
+    #[error("{0} holds no Ottla cluster: check --object-store")]
     NoCluster(StoreUrl),
     /// No controller is reachable, each with its reason.
-    #[error("no controller answers: {}", .0.join("; "))]
+    #[error("no controller is reachable (check --controllers): {}", .0.join("; "))]
     NoController(Vec<String>),
     /// The object store and the controllers belong to different clusters.
     #[error(
-        "{url} has the objects of cluster {cluster}, and the controllers belong to cluster \
-         {running}: choose the other place with --object-store or --controllers"
+        "{url} belongs to cluster {cluster}, but the controllers belong to cluster {running}: \
+         correct --object-store or --controllers"
     )]
     OtherCluster {
         /// The store.
@@ -84,7 +84,7 @@ pub enum AccessError {
     #[error(transparent)]
     StaleCopy(#[from] StaleCopyError),
     /// The settings accept a loss, which only a server applies.
-    #[error("start the node once first: it gives up the missing entries")]
+    #[error("start the node once first, so that it applies controller.accept_loss_up_to")]
     LossNotApplied,
 }
 

@@ -43,10 +43,10 @@ impl FromStr for Price {
         let (name, _) = PRICES
             .into_iter()
             .find(|(known, _)| *known == name)
-            .ok_or_else(|| format!("there is no price '{name}' (there are {})", known()))?;
+            .ok_or_else(|| format!("unknown price '{name}'; expected one of {}", known()))?;
         match price.parse() {
             Ok(price) if price >= 0.0 && f64::is_finite(price) => Ok(Self(name, price)),
-            _ => Err(format!("'{price}' is not a price")),
+            _ => Err(format!("invalid price '{price}'; expected a number of 0 or more")),
         }
     }
 }
@@ -78,10 +78,10 @@ pub struct NodeMetrics {
 #[derive(Debug, thiserror::Error)]
 pub enum CostError {
     /// A node's metrics lack the time of its start.
-    #[error("{0} does not tell when it started")]
+    #[error("{0} does not export process_start_time_seconds, so its rates are unknown")]
     NoStartTime(HostPort),
     /// A node has run for too short a time to have rates.
-    #[error("{0} has just started: ask again later")]
+    #[error("{0} has just started and has no rates yet: retry later")]
     JustStarted(HostPort),
     /// The stored bytes cannot be read from the control plane.
     #[error(transparent)]

@@ -22,7 +22,7 @@ pub enum OperationError {
     #[error(transparent)]
     Register(BrokerStartError),
     /// A compactor acquired the job's lease again each time that it was released.
-    #[error("the compactor does not let go of its work: try again")]
+    #[error("cannot acquire the job's lease from the compactor: try again")]
     LeaseHeld,
     /// The job has no config that pauses it.
     #[error("this job cannot be paused")]
@@ -34,7 +34,10 @@ pub enum OperationError {
     #[error(transparent)]
     Marker(#[from] ClaimError),
     /// The marker is gone, so a missing object proves nothing.
-    #[error("the object store has lost its marker: look there first")]
+    #[error(
+        "the object store's cluster marker is missing or names another cluster, so the records \
+         may not be lost: check the bucket and the credentials"
+    )]
     MarkerLost,
     /// A merge failed.
     #[error(transparent)]
@@ -44,8 +47,8 @@ pub enum OperationError {
     Sweep(#[from] SweepError),
     /// So many objects are orphans that the bucket may be the wrong one.
     #[error(
-        "{orphans} of {listed} objects in the bucket are not part of this cluster's state, so none of them was deleted: \
-         look whether bucket and cluster belong together; if they do, --force deletes them"
+        "{orphans} of {listed} objects in the bucket are not in the cluster metadata, so none \
+         was deleted: check that this is the right bucket, then pass --force to delete them"
     )]
     TooManyOrphans {
         /// The number of orphans.
@@ -55,8 +58,9 @@ pub enum OperationError {
     },
     /// A restore has replaced this control plane.
     #[error(
-        "this control plane ends at entry {applied}, and the object store has seen entry {highest}: another one has \
-         replaced it. Choose that one with --controllers"
+        "this control plane's Raft log ends at entry {applied}, but the object store has seen \
+         entry {highest}: a restored control plane has replaced it. Select that one with \
+         --controllers"
     )]
     Replaced {
         /// The last entry of this control plane.

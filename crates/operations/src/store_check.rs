@@ -41,10 +41,10 @@ pub enum StoreCheckError {
     #[error(transparent)]
     OpenStore(#[from] OpenError),
     /// A signal ended the check. Its objects are deleted.
-    #[error("ended by {0}")]
+    #[error("interrupted by {0}")]
     Interrupted(&'static str),
     /// A signal ended the deletion of the check's objects, which remain in this folder.
-    #[error("ended by {0}: objects remain in {1}")]
+    #[error("interrupted by {0}: delete the test objects that remain in {1}")]
     CleanupInterrupted(&'static str, StoreUrl),
 }
 

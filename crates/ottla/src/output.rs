@@ -39,11 +39,11 @@ pub fn print_bytes(bytes: &[u8]) -> Result<bool, Failure> {
 pub fn print_in_background(text: String) {
     let printing = thread::Builder::new().name("banner".to_owned()).spawn(move || {
         if let Err(failure) = print(&text) {
-            tracing::warn!(%failure, "the banner is not printed");
+            tracing::warn!(%failure, "cannot print the banner");
         }
     });
     if let Err(error) = printing {
-        tracing::warn!(%error, "the banner is not printed");
+        tracing::warn!(%error, "cannot print the banner");
     }
 }
 
@@ -66,11 +66,11 @@ pub fn human_bytes(bytes: u64) -> String {
 /// # Errors
 /// With `refused`, what a refusal means, when it is not the name.
 pub fn confirm(question: &str, name: &str, refused: &str) -> Result<(), Failure> {
-    print_error(&format!("{question} Type {name} to go on:"));
+    print_error(&format!("{question} Type {name} to confirm:"));
     let mut line = String::new();
     let read = io::stdin().lock().read_line(&mut line);
     if read.is_err() || line.trim() != name {
-        return Err(Failure::new(format!("{refused} (--yes does not ask)")));
+        return Err(Failure::new(format!("not confirmed: {refused} (--yes skips the prompt)")));
     }
     Ok(())
 }
@@ -125,6 +125,6 @@ struct JsonOutput<'a, T> {
 /// Writes the result of a command for programs.
 pub fn print_json<T: Serialize>(kind: &'static str, items: &[T]) -> Result<(), Failure> {
     let output = JsonOutput { kind, api_version: "ottla/v1", items };
-    let text = serde_json::to_string_pretty(&output).context("the output cannot be written")?;
+    let text = serde_json::to_string_pretty(&output).context("cannot encode the output as JSON")?;
     print(&format!("{text}\n"))
 }

@@ -157,6 +157,6 @@ fn fsck_refuses_a_directory_without_a_node_and_changes_nothing() {
     let empty = TempDir::new().unwrap();
     let path = empty.path().to_str().unwrap();
     let output = ottla(&["fsck", "--data-dir", path]).output().unwrap();
-    assert_one_line(&output, 1, &["no node's data", path, "--data-dir"]);
+    assert_one_line(&output, 1, &["no node data", path, "--data-dir"]);
     assert_eq!(fs::read_dir(path).unwrap().count(), 0);
 }

@@ -348,7 +348,7 @@ async fn a_backup_makes_a_new_cluster_and_lost_records_are_named() -> Result<()>
     delay(Duration::from_secs(3)).await;
     let backups = scratch.path().join("backups");
     let command = format!("controller backup {}", backups.display());
-    for said in [" were written to ", " has this state already"] {
+    for said in [" were written to ", " already has a backup of this state"] {
         let (status, printed, complaints) = old.run_beside(&command).await?;
         ensure!(status.success() && printed.contains(said), "{printed}{complaints}");
     }

@@ -299,10 +299,7 @@ async fn fsck_names_every_kind_of_damage() -> Result<()> {
     ensure!(unnoticed.is_empty(), "not found: {unnoticed:?} in\n{complaints}");
     // Some records are lost; the other objects are written anew.
     let (status, table, complaints) = server.run("fsck --deep --repair --yes").await?;
-    ensure!(
-        status.success() && table.contains(" 3 objects were written anew"),
-        "{table}{complaints}"
-    );
+    ensure!(status.success() && table.contains(" 3 objects were rewritten"), "{table}{complaints}");
     let (status, table, complaints) = server.run("fsck --deep").await?;
     ensure!(status.success() && complaints.is_empty(), "{table}{complaints}");
     scratch.done();

@@ -64,10 +64,12 @@ async fn operators_see_the_objects_and_which_one_is_damaged() -> Result<()> {
     bytes[OBJECT_HEADER_BYTES + 70] ^= 1;
     fs::write(&objects[0], bytes)?;
     fail(&server, &format!("object inspect {}", names[0]), 1, "is damaged: ").await?;
-    fail(&server, "object verify", 10, "1 extents are damaged: see ottla fsck --deep").await?;
+    let damaged = "1 record ranges (extents) are damaged: run `ottla fsck --deep`";
+    fail(&server, "object verify", 10, damaged).await?;
     // Another attempt is another object.
     let missing = names[0].replace(".0", ".9");
-    fail(&server, &format!("object inspect {missing}"), 4, "neither a file nor an object").await?;
+    let absent = "neither a local file nor an object";
+    fail(&server, &format!("object inspect {missing}"), 4, absent).await?;
     scratch.done();
     Ok(())
 }

@@ -78,8 +78,9 @@ impl<'a> ForeignSweep<'a> {
             run.failed += pass.failed;
         }
         let failed = run.failed;
-        let failures =
-            (failed > 0).then(|| format!("the object store did not delete {failed} objects"));
+        let failures = (failed > 0).then(|| {
+            format!("the object store failed to delete {failed} objects; run the sweep again")
+        });
         Ok((run, failures.into_iter().collect()))
     }
 }
@@ -89,7 +90,7 @@ async fn ensure_not_replaced(access: &ClusterAccess) -> Result<(), OperationErro
     // The heights come first: the cluster's own one grows with the log.
     let heights = read_heights(&*access.store, access.cluster).await;
     let heights = heights.map_err(|error| {
-        OperationError::Store("read the log index from the object store".to_owned(), error)
+        OperationError::Store("read the cluster's last Raft log index".to_owned(), error)
     })?;
     let applied = access.control.applied().await?;
     let highest = heights.last().copied().unwrap_or_default();

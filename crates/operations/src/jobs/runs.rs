@@ -146,7 +146,7 @@ pub async fn sweep_all(
         last.deleted = deleted;
         let written = sweeper.write_height(last.applied, None).await;
         written.map_err(|error| {
-            OperationError::Store("record the log index in the object store".to_owned(), error)
+            OperationError::Store("write the cluster's last Raft log index".to_owned(), error)
         })?;
         Ok((last, sweeper.sweep_orphans().await?))
     })
@@ -159,8 +159,9 @@ pub async fn sweep_all(
     }
     let CondemnedPass { deleted, failed, is_held_back, .. } = condemned;
     let failed = failed + orphans.failed;
-    let failures =
-        (failed > 0).then(|| format!("the object store did not delete {failed} objects"));
+    let failures = (failed > 0).then(|| {
+        format!("the object store failed to delete {failed} objects; run the sweep again")
+    });
     let done = SweepRun { condemned: deleted, orphans: orphans.deleted, failed, is_held_back };
     Ok((done, failures.into_iter().collect()))
 }

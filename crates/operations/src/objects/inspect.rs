@@ -26,7 +26,7 @@ pub enum InspectError {
     #[error(transparent)]
     Options(#[from] OptionsError),
     /// No such file exists, and the object store cannot be opened.
-    #[error("there is no such file, and no object store (choose one with --object-store)")]
+    #[error("no such file, and the object store cannot be opened (set it with --object-store)")]
     OpenStore(#[source] OpenError),
     /// The marker that names the store's cluster cannot be read.
     #[error(transparent)]
@@ -35,7 +35,7 @@ pub enum InspectError {
     #[error("cannot {0}")]
     Store(&'static str, #[source] StoreError),
     /// Neither a file nor an object has this name.
-    #[error("there is neither a file nor an object {object}, in {url}")]
+    #[error("{object} is neither a local file nor an object in {url}")]
     NotFound {
         /// The name.
         object: String,
@@ -43,7 +43,7 @@ pub enum InspectError {
         url: String,
     },
     /// The bytes do not begin with the header of an object.
-    #[error("{0} is no object of Ottla's: {1}")]
+    #[error("{0} is not an Ottla object: {1}")]
     NotAnObject(String, DecodeError),
 }
 
@@ -77,7 +77,7 @@ async fn read_from_store(config: &Config, object: &str) -> Result<Bytes, Inspect
     let key = key_of(&*store, object).await?;
     let folder = key.rsplit_once('/').map_or("", |(folder, _)| folder);
     let listed = store.list(folder).await;
-    let listed = listed.map_err(|error| InspectError::Store("look for the object", error))?;
+    let listed = listed.map_err(|error| InspectError::Store("list the object store", error))?;
     let Some(entry) = listed.into_iter().find(|entry| entry.key == key) else {
         return Err(InspectError::NotFound { object: object.to_owned(), url });
     };

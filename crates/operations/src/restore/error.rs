@@ -30,12 +30,12 @@ pub enum RestoreError {
     Store(&'static str, #[source] StoreError),
     /// An object that is newer than the archive cannot be read.
     #[error(
-        "cannot read object {0}, which may have acknowledged records; repeat the restore \
-         when the store returns it, or delete it to go on without them"
+        "cannot read object {0}, which may hold acknowledged records; rerun the restore when it \
+         is readable, or delete it to continue without them"
     )]
     LateObject(ObjectName, #[source] StoreError),
     /// The store, by its URL if that is known, belongs to no cluster.
-    #[error("{} has no objects of a cluster", .0.as_deref().unwrap_or("the store"))]
+    #[error("{} holds no Ottla cluster: check the URL", .0.as_deref().unwrap_or("the object store"))]
     NoCluster(Option<String>),
     /// The store has no archive. An empty state in its place would pass for a restored cluster.
     #[error(
@@ -45,15 +45,17 @@ pub enum RestoreError {
     NoArchive(ArchiveError),
     /// The newest snapshots are damaged, each with its reason.
     #[error(
-        "the newest state in the archive cannot be read: {}. Delete these objects to continue from the one before it",
+        "the newest state in the metadata archive cannot be read: {}. Delete these objects to \
+         restore the previous state",
         .0.join("; ")
     )]
     DamagedArchive(Vec<String>),
     /// A leader of the old cluster is still running.
-    #[error("the cluster still writes to its archive: stop all its nodes first")]
+    #[error("the cluster is still writing to its metadata archive: stop all its nodes first")]
     StillRunning,
     /// The archive begins after the requested time.
-    #[error("the archive does not reach back to {}: its first state is that of {}", utc(*at), utc(*begin))]
+    #[error("the metadata archive does not reach back to {}: its first state is from {}; choose a \
+         later time", utc(*at), utc(*begin))]
     TooOld {
         /// The requested time.
         at: TimestampMs,
@@ -62,7 +64,8 @@ pub enum RestoreError {
     },
     /// The last snapshots before the requested time are damaged.
     #[error(
-        "the last state before {} cannot be read: {}. For the one before it, choose an earlier time",
+        "the last state before {} cannot be read: {}. Choose an earlier time to restore the \
+         previous state",
         utc(*at),
         damaged.join("; ")
     )]
@@ -74,8 +77,8 @@ pub enum RestoreError {
     },
     /// Objects of the requested state are deleted.
     #[error(
-        "{objects} of the objects with records of that time are gone from {url}: {}. Choose a later time, put \
-         them back, or go on without them (--without-missing)",
+        "{objects} objects with records from that time are missing from {url}: {}. Choose a \
+         later time, restore the objects, or pass --without-missing to continue without them",
         records.join("; ")
     )]
     MissingObjects {
@@ -91,8 +94,8 @@ pub enum RestoreError {
     StoreInUse(StoreUrl, ClusterId),
     /// The store for the new cluster has an unfinished copy of another state.
     #[error(
-        "{url} has an unfinished copy of cluster {}: continue it with --at {}, or choose another bucket or \
-         prefix",
+        "{url} holds an unfinished copy of cluster {}: continue it with --at {}, or choose \
+         another bucket or prefix",
         copy.of,
         utc(copy.at)
     )]
@@ -103,14 +106,17 @@ pub enum RestoreError {
         copy: UnfinishedCopy,
     },
     /// The backup would be lost together with the cluster's store.
-    #[error("the backup would be in the cluster's own store: choose another place")]
+    #[error(
+        "the backup destination is the cluster's own object store: choose another bucket or prefix"
+    )]
     BackupInOwnStore,
     /// The backup was written, and cannot be read.
-    #[error("the backup cannot be read back")]
+    #[error("the backup was written but cannot be read back")]
     BackupUnreadable(#[source] ArchiveError),
     /// Another process wrote a newer backup to the same place.
     #[error(
-        "the backup is not the newest one in its place: somebody else writes backups there, too"
+        "another process wrote a newer backup to the same destination: use one destination for \
+         each backup job"
     )]
     BackupOvertaken,
 }

@@ -165,8 +165,9 @@ async fn publish(
     let line = archived.unused_line;
     let writer = LineWriter { store: Arc::clone(store), cluster, line };
     writer.write_snapshot(&files.snapshots, &files.snapshot, 0).await?;
-    let failed =
-        |error| RestoreError::Store("record the restored log index in the object store", error);
+    let failed = |error| {
+        RestoreError::Store("write the cluster's last Raft log index to the object store", error)
+    };
     let heights = read_heights(&**store, cluster).await.map_err(failed)?;
     write_height(&**store, cluster, archived.state.applied(), &heights).await.map_err(failed)?;
     Ok(spawn_blocking(move || files.finish()).await??)

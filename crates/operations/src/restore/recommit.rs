@@ -61,11 +61,11 @@ enum UnusableObject {
     Batch(#[from] BatchError),
     #[error(transparent)]
     BatchLength(#[from] TryFromIntError),
-    #[error("it has no upload")]
+    #[error("no upload of it exists")]
     NoUpload,
     #[error("its header names another object")]
     OtherHeader,
-    #[error("a run does not end with a batch")]
+    #[error("a partition's data ends inside a record batch")]
     PartialBatch,
     #[error("another process has the same broker epoch")]
     EpochInUse,
@@ -75,7 +75,7 @@ enum UnusableObject {
     PredecessorsMissing(u64),
     #[error("it cannot be committed: {0:?}")]
     NotCommitted(ObjectOutcome),
-    #[error("an unexpected reply: {0}")]
+    #[error("unexpected reply from the state machine: {0}")]
     Reply(String),
 }
 

@@ -56,7 +56,9 @@ pub fn run_fsck(args: CheckArgs) -> Result<(), Failure> {
         if args.repair && done.is_ok() {
             match abort_old_uploads(&url, &options, cluster).await {
                 Ok(0) => {}
-                Ok(aborted) => print(&format!("{aborted} unfinished uploads were aborted\n"))?,
+                Ok(aborted) => {
+                    print(&format!("{aborted} incomplete multipart uploads were aborted\n"))?
+                }
                 Err(error) => print(&format!("note: {error}\n"))?,
             }
         }
@@ -87,8 +89,8 @@ async fn check_and_repair(
     let lost = findings.lost_records();
     if lost > 0 && !args.yes {
         let question = format!(
-            "This gives up {lost} records for ever. They are not lost if the object store only lacks \
-             them now: look there first."
+            "This permanently skips {lost} records. If their objects can be recovered, for \
+             example from bucket versioning, recover them instead."
         );
         confirm(&question, &access.cluster.to_string(), "nothing was changed")?;
     }
@@ -106,7 +108,7 @@ fn counts_text(findings: &Findings) -> String {
 
 fn repair_text(Repaired { trimmed, replaced, rewritten }: Repaired) -> String {
     format!(
-        "{trimmed} partitions begin behind their lost records; {replaced} runs of lost records were \
-             replaced by batches without records; {rewritten} objects were written anew\n"
+        "{trimmed} partitions now start after their lost records; {replaced} ranges of lost \
+         records were replaced by empty batches; {rewritten} objects were rewritten\n"
     )
 }

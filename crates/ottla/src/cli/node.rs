@@ -90,8 +90,8 @@ pub fn run_node(command: &NodeCommand) -> Result<(), Failure> {
         NodeCommand::Forget { broker, yes, .. } => {
             if !yes {
                 let id = broker.node.to_string();
-                let question = format!("This ends the session of broker {id}.");
-                confirm(&question, &id, "its session was not ended")?;
+                let question = format!("This removes broker {id} from the cluster.");
+                confirm(&question, &id, "no broker was removed")?;
             }
             ("forget", broker, None)
         }
@@ -102,7 +102,8 @@ pub fn run_node(command: &NodeCommand) -> Result<(), Failure> {
         let Some(wait) = wait.map(Duration::from_secs) else { return Ok(()) };
         let sent_away = timeout(wait, until_drained(&node, broker.node)).await;
         sent_away.unwrap_or_else(|_| {
-            let reason = "it still serves clients; does another broker?";
+            let reason =
+                "timed out waiting for the drain; check that another broker serves clients";
             Err(Failure::new(format!("broker {}: {reason}", broker.node)).with_code(TIMED_OUT))
         })
     })?;
@@ -116,7 +117,10 @@ fn dry_run(order: &'static str, BrokerArgs { node, asked }: &BrokerArgs) -> Resu
 
 /// Says how many brokers serve clients without one of them.
 fn without_broker(report: &ClusterReport, node: i32) -> Result<String, Failure> {
-    let missing = || Failure::new(format!("there is no broker {node}")).with_code(NOT_FOUND);
+    let missing = || {
+        Failure::new(format!("broker {node} is not registered; see `ottla cluster nodes`"))
+            .with_code(NOT_FOUND)
+    };
     let broker = report.brokers.iter().find(|one| one.node == node).ok_or_else(missing)?;
     let serves = |one: &&BrokerReport| one.state == "serving" && !one.endpoints.is_empty();
     let others = report.brokers.iter().filter(|one| one.node != node).filter(serves);

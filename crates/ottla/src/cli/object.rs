@@ -182,7 +182,9 @@ async fn verify(
     let count = damaged.len();
     damaged.dedup();
     damaged.truncate(20);
-    damaged.push(format!("{count} extents are damaged: see ottla fsck --deep"));
+    damaged.push(format!(
+        "{count} record ranges (extents) are damaged: run `ottla fsck --deep` for their offsets"
+    ));
     Err(Failure::new(damaged.join("\n")).with_code(UNHEALTHY))
 }
 

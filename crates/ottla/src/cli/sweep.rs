@@ -127,8 +127,8 @@ async fn confirm_sweep(access: &ClusterAccess) -> Result<(), Failure> {
     let due = sweep_plan(access).await?;
     let bytes = human_bytes(due.iter().map(|object| object.bytes).sum());
     let question = format!(
-        "This deletes {} objects, {bytes}, and all objects in the bucket that this cluster does not need, however \
-         many they are. No earlier state of the cluster can be had back then.",
+        "This deletes {} unreferenced objects ({bytes}) and all orphans, without a limit. \
+         Earlier states of the cluster can then no longer be restored.",
         due.len()
     );
     confirm(&question, &access.cluster.to_string(), "nothing was deleted")
@@ -137,8 +137,8 @@ async fn confirm_sweep(access: &ClusterAccess) -> Result<(), Failure> {
 fn confirm_foreign(access: &ClusterAccess, found: &ForeignRun) -> Result<(), Failure> {
     let (foreign, bytes) = (found.foreign, human_bytes(found.bytes));
     let question = format!(
-        "This deletes {foreign} objects, {bytes}, that this cluster knows nothing of. Records that were given up \
-         with an accepted loss or a restore cannot be had back then."
+        "This deletes {foreign} foreign objects ({bytes}). They may hold the only copy of \
+         records lost in a restore or an accepted data loss."
     );
     confirm(&question, &access.cluster.to_string(), "nothing was deleted")
 }
@@ -147,8 +147,8 @@ fn run_text(SweepRun { condemned, orphans, is_held_back, .. }: &SweepRun) -> Str
     let mut text = format!("{condemned} condemned objects and {orphans} orphans were deleted\n");
     if *is_held_back {
         text.push_str(
-            "More are due, and wait: the bucket would shrink by more than sweep.share_percent in an hour. --force \
-             deletes them now\n",
+            "More deletions are due, but would exceed sweep.share_percent of the bucket per \
+             hour. Pass --force to run them now\n",
         );
     }
     text
@@ -159,8 +159,8 @@ fn foreign_text(ForeignRun { foreign, bytes, deleted, waiting, .. }: &ForeignRun
     let mut text = format!("{foreign} foreign objects, {bytes}; {deleted} were deleted\n");
     if *waiting > 0 {
         text.push_str(&format!(
-            "{waiting} more stay for now: they are younger than sweep.orphan_age, or a broker could still get \
-             their epoch\n"
+            "{waiting} more are kept for now: they are younger than sweep.orphan_age, or their \
+             broker epoch may still be assigned\n"
         ));
     }
     text

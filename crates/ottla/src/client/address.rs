@@ -110,7 +110,7 @@ impl NodeAddress {
 
 /// Parses the address of a listener.
 pub fn address(text: &str) -> Result<HostPort, &'static str> {
-    text.parse().map_err(|_| "expected a host and a port such as 10.0.0.1:9094")
+    text.parse().map_err(|_| "expected HOST:PORT, such as 10.0.0.1:9094")
 }
 
 /// The addresses of the brokers for clients. Those that drain come last.
@@ -131,7 +131,7 @@ async fn find_admin_listener(brokers: &[HostPort]) -> Result<NodeClient, Failure
             Err(reason) => failure = reason,
         }
     }
-    Err(failure.with_advice("name the admin listener of a node with --admin"))
+    Err(failure.with_advice("pass a node's admin address with --admin"))
 }
 
 async fn admin_listener_of(
@@ -148,8 +148,8 @@ async fn admin_listener_of(
     let described = client.call(DESCRIBE_CONFIGS_VERSION, &request).await?;
     let mut configs = described.results.into_iter().flat_map(|result| result.configs);
     let listen = configs.find_map(|config| config.value?.parse().ok());
-    let listen =
-        listen.ok_or_else(|| Failure::new(format!("broker {id} names no admin listener")))?;
+    let listen = listen
+        .ok_or_else(|| Failure::new(format!("broker {id} does not report an admin listener")))?;
     let node = NodeClient(reached_at(listen, address));
     // An address such as 127.0.0.1:9094 can be that of another cluster here, which must get no order.
     if node.cluster().await?.cluster != cluster {

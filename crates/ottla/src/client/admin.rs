@@ -52,10 +52,12 @@ impl NodeClient {
         let answer = match exchange {
             Ok(Ok(answer)) => answer,
             Ok(Err(error)) => {
-                return Err(failure(&format!("{error} (is it a node's admin listener?)")));
+                return Err(failure(&format!(
+                    "{error} (is this a node's admin listener? Set it with --admin)"
+                )));
             }
             Err(_) => {
-                let reason = format!("no answer in {ANSWER_TIMEOUT:?}");
+                let reason = format!("request timed out after {ANSWER_TIMEOUT:?}");
                 return Err(failure(&reason).with_code(TIMED_OUT));
             }
         };

@@ -38,12 +38,15 @@ impl KafkaClient {
     /// # Errors
     /// One line with the reason of the last one.
     pub async fn connect(brokers: &[HostPort]) -> Result<Self, Failure> {
-        let mut reason = "there is no broker".to_owned();
+        let mut reason = "the cluster has no broker to connect to".to_owned();
         for broker in brokers {
             match timeout(CONNECT_TIMEOUT, net::connect_host(&broker.host, broker.port)).await {
                 Ok(Ok(socket)) => return Ok(Self { broker: broker.clone(), socket, last: 0 }),
                 Ok(Err(error)) => reason = format!("cannot connect to {broker}: {error}"),
-                Err(_) => reason = format!("cannot connect to {broker} in {CONNECT_TIMEOUT:?}"),
+                Err(_) => {
+                    reason =
+                        format!("cannot connect to {broker}: timed out after {CONNECT_TIMEOUT:?}")
+                }
             }
         }
         Err(Failure::new(reason))
@@ -63,7 +66,7 @@ impl KafkaClient {
         match exchange {
             Ok(response) => response.map_err(|error| Failure::new(format!("{broker}: {error:#}"))),
             Err(_) => {
-                let reason = format!("{broker}: no response in {RESPONSE_TIMEOUT:?}");
+                let reason = format!("{broker}: request timed out after {RESPONSE_TIMEOUT:?}");
                 Err(Failure::new(reason).with_code(TIMED_OUT))
             }
         }
@@ -89,14 +92,21 @@ impl KafkaClient {
         self.socket.write_all(&frame).await?;
 
         let length = self.socket.read_u32().await?;
-        anyhow::ensure!(length <= RESPONSE_BYTES_MAX, "a response of {length} bytes");
+        anyhow::ensure!(
+            length <= RESPONSE_BYTES_MAX,
+            "response of {length} bytes is too large (is this a Kafka listener?)"
+        );
         let mut frame = Vec::new();
         (&mut self.socket).take(length.into()).read_to_end(&mut frame).await?;
         let mut frame = Bytes::from(frame);
-        let api = ApiKey::try_from(R::KEY).map_err(|()| anyhow::anyhow!("an unknown API"))?;
+        let api = ApiKey::try_from(R::KEY).map_err(|()| anyhow::anyhow!("unknown API key"))?;
         ResponseHeader::decode(&mut frame, api.response_header_version(version))?;
         let response = R::Response::decode(&mut frame, version)?;
-        anyhow::ensure!(!frame.has_remaining(), "{} bytes follow a response", frame.remaining());
+        anyhow::ensure!(
+            !frame.has_remaining(),
+            "{} unexpected bytes after the response",
+            frame.remaining()
+        );
         Ok(response)
     }
 }
@@ -116,7 +126,8 @@ pub fn error_text(code: i16, message: Option<&str>) -> Option<String> {
 /// # Errors
 /// When the number is no port.
 pub fn host_port(host: &str, port: i32) -> Result<HostPort, Failure> {
-    let port = u16::try_from(port).map_err(|_| Failure::new(format!("{host} has port {port}")))?;
+    let port = u16::try_from(port)
+        .map_err(|_| Failure::new(format!("broker {host} advertises the invalid port {port}")))?;
     Ok(HostPort::new(host, port))
 }
 

@@ -49,7 +49,7 @@ impl Banner<'_> {
                  kcat -C -b {kafka} -t greetings -o beginning -e\n"
             ));
         }
-        text.push_str("\nCtrl-C stops it; every acknowledged record is there at the next start.\n");
+        text.push_str("\nCtrl-C stops the node; acknowledged records survive a restart.\n");
         text
     }
 }

@@ -54,7 +54,7 @@ async fn until_stopped(options: NodeOptions) -> Result<(), Failure> {
         started = Node::start(&options, NodeEnvironment::default()) => started?,
         // No client has connected yet, so the start can be cut off.
         name = signals.next() => {
-            tracing::info!("{name} during the start: ending");
+            tracing::info!("{name} during startup: exiting");
             return Ok(());
         }
     };
@@ -62,7 +62,7 @@ async fn until_stopped(options: NodeOptions) -> Result<(), Failure> {
     let failed = tokio::select! {
         biased;
         name = signals.next() => {
-            tracing::info!("{name}: draining; a second signal ends the process at once");
+            tracing::info!("{name}: draining; a second signal exits immediately");
             None
         }
         end = node.ended() => Some(end),
@@ -76,7 +76,9 @@ async fn until_stopped(options: NodeOptions) -> Result<(), Failure> {
     match (failed, stopped) {
         (Some(end), _) => Err(Failure::new(end)),
         (None, Ok(())) => Ok(()),
-        (None, Err(_)) => Err(Failure::new(format!("the drain took more than {DRAIN_MAX:?}"))),
+        (None, Err(_)) => Err(Failure::new(format!(
+            "graceful shutdown timed out after {DRAIN_MAX:?}; acknowledged records are safe"
+        ))),
     }
 }
 

@@ -32,7 +32,7 @@ impl Signals {
     /// Waits for one of them and ends the process with code 1. Acknowledged records are safe.
     pub async fn exit_on_next(mut self) {
         let name = self.next().await;
-        tracing::warn!("{name} again: ending at once");
+        tracing::warn!("{name} again: exiting immediately");
         logs::flush();
         process::exit(1);
     }

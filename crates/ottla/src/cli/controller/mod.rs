@@ -127,7 +127,7 @@ fn backup_text(report: &BackupReport, url: &StoreUrl) -> String {
     ]);
     text.push_str(&match bytes {
         Some(bytes) => format!("\n{} were written to {url}.\n", human_bytes(*bytes)),
-        None => format!("\n{url} has this state already.\n"),
+        None => format!("\n{url} already has a backup of this state.\n"),
     });
     text
 }
@@ -170,12 +170,14 @@ fn text(report: &RestoreReport, written: Option<String>) -> String {
     }
     text.push_str(&other_order_text(&recommitted.shared_partitions));
     text.push_str(&format!(
-        "\nAll other records of complete objects are there. Lost is whatever else the cluster did \
-         after entry {archived_up_to}, usually\nin its last second: offsets that consumer groups \
-         committed, topics that were created, changed or deleted.\n"
+        "\nAll other records of complete objects are there. Metadata changes after Raft log \
+         entry {archived_up_to}, usually\nthose of the last second, are lost: committed group \
+         offsets, and created, changed or deleted topics.\n"
     ));
     text.push_str(&match written {
-        Some(path) => format!("The files are in {path}: start the node with it.\n"),
+        Some(path) => {
+            format!("The controller's files are in {path}: start the node with this --data-dir.\n")
+        }
         None => "Nothing was written.\n".to_owned(),
     });
     text
@@ -191,7 +193,7 @@ fn other_order_text(partitions: &[String]) -> String {
         0 => String::new(),
         more => format!(" and {more} more"),
     };
-    format!("The last records may be in another order than before in {named}{more}\n")
+    format!("The last records may have different offsets than clients saw in {named}{more}\n")
 }
 
 #[cfg(test)]

@@ -67,7 +67,7 @@ pub async fn restore_as_new(
     let cluster = made.state.cluster();
     restore(&new.store, Some(directory), &random).await?;
     Ok(format!(
-        "{}\nCluster {cluster} is in {}, and its files are in {}: start the node with both.\n",
+        "{}\nCluster {cluster} is restored. Start its node with --object-store {} --data-dir {}\n",
         text(&made),
         new.url,
         node.data_dir.display()
@@ -77,7 +77,7 @@ pub async fn restore_as_new(
 fn progress_text(progress: &CopyProgress) -> String {
     let CopyProgress { objects, bytes, objects_needed, bytes_needed, .. } = progress;
     let (bytes, all) = (human_bytes(*bytes), human_bytes(*bytes_needed));
-    format!("{objects} of {objects_needed} objects are copied, {bytes} of {all}")
+    format!("copied {objects} of {objects_needed} objects, {bytes} of {all}")
 }
 
 fn text(found: &OldState) -> String {
@@ -93,13 +93,13 @@ fn text(found: &OldState) -> String {
     ];
     let mut text = table(&rows.map(|(name, value)| [name.to_owned(), value]));
     if !damaged.is_empty() {
-        text.push_str("\nDamaged in the archive, and not needed:\n");
+        text.push_str("\nDamaged snapshots that the restore did not need:\n");
         damaged.iter().for_each(|line| text.push_str(&format!("{line}\n")));
     }
     if !missing.is_empty() {
-        text.push_str("\nGone, among others:\n");
+        text.push_str("\nMissing records (the list may be incomplete):\n");
         missing.iter().for_each(|line| text.push_str(&format!("{line}\n")));
-        text.push_str("`ottla fsck --repair` lets consumers continue behind these records.\n");
+        text.push_str("Run `ottla fsck --repair` so that consumers skip these records.\n");
     }
     text
 }

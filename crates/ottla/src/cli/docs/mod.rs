@@ -64,7 +64,9 @@ pub fn check(root: Command) -> Result<(), Failure> {
         return Ok(());
     }
     let names = stale.join(", ");
-    Err(Failure::new(format!("stale in {DIRECTORY}: {names}; renew them with `{RENEW}`")))
+    Err(Failure::new(format!(
+        "stale pages in {DIRECTORY}: {names}; regenerate them with `{RENEW}`"
+    )))
 }
 
 fn metrics_page() -> String {

@@ -41,11 +41,12 @@ pub fn run_add_learner(args: &AddLearnerArgs) -> Result<(), Failure> {
     match args.node.output {
         OutputFormat::Json => print_json("Controller", &[joined]),
         OutputFormat::Table if joined.role == "learner" => print(&format!(
-            "controller {controller} is a learner. It votes after:\n  ottla quorum promote {raft_id}\n"
+            "controller {controller} is a learner and has caught up. Promote it with:\n  ottla \
+             quorum promote {raft_id}\n"
         )),
         OutputFormat::Table => print(&format!(
-            "controller {controller} votes already, as {raft_id}. With a new disk it has another Raft id: start \
-             it, and ask again\n"
+            "controller {controller} is already a voter, with Raft id {raft_id}. If its disk was \
+             replaced, start it and rerun this command: it gets a new Raft id\n"
         )),
     }
 }
@@ -63,7 +64,7 @@ async fn until_joined(args: &AddLearnerArgs) -> Result<ControllerReport, Failure
     loop {
         let problem = match progress {
             LearnerProgress::Joined(member) => return Ok(member),
-            LearnerProgress::Behind => "has joined, and lacks entries",
+            LearnerProgress::Behind => "has joined but is still catching up",
             LearnerProgress::Absent => "has not joined",
         };
         if began.elapsed() >= Duration::from_secs(*wait) {

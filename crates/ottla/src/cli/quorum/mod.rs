@@ -96,7 +96,7 @@ pub fn run_quorum(command: &QuorumCommand) -> Result<(), Failure> {
         QuorumCommand::Remove { member, yes, .. } => {
             if !yes {
                 let id = member.raft_id.to_string();
-                let question = format!("This removes controller {id} for good.");
+                let question = format!("This permanently removes controller {id} from the quorum.");
                 confirm(&question, &id, "no controller was removed")?;
             }
             ("remove", member)
@@ -116,7 +116,10 @@ fn without_controller(report: &ClusterReport, raft_id: u64) -> Result<String, Fa
     let mut others = report.controllers.clone();
     others.retain(|one| one.raft_id != raft_id);
     if others.len() == report.controllers.len() {
-        return Err(Failure::new(format!("there is no controller {raft_id}")).with_code(NOT_FOUND));
+        return Err(Failure::new(format!(
+            "no controller has the Raft id {raft_id}; see `ottla quorum status`"
+        ))
+        .with_code(NOT_FOUND));
     }
     let voters = others.iter().filter(|one| one.role != "learner").count();
     let spare = voters.saturating_sub(1) / 2;

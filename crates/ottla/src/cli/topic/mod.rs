@@ -216,7 +216,7 @@ pub fn run_topic(command: &TopicCommand) -> Result<(), Failure> {
                     let message = format!("{content}; nothing was deleted");
                     return ChangeReport::dry_run("delete", name, message).print(*output);
                 }
-                let question = format!("{content}. This deletes them for ever.");
+                let question = format!("{content}. This deletes them permanently.");
                 confirm(&question, name, "nothing was deleted")?;
             }
             block_on(delete(address, name))?;

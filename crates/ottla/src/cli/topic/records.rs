@@ -140,7 +140,9 @@ pub async fn produce(args: &ProduceArgs) -> Result<(), Failure> {
         }
         turn += 1;
         store(&mut client, &args.name, &records).await.map_err(|failure| {
-            Failure::new(format!("{failure}\n{stored} lines are stored, the next ones perhaps"))
+            Failure::new(format!(
+                "{failure}\nthe first {stored} lines are stored; later lines may or may not be"
+            ))
         })?;
         stored += waiting.len();
     }
@@ -158,7 +160,10 @@ fn lines_of_stdin() -> Result<mpsc::Receiver<Vec<u8>>, Failure> {
             }
         }
     };
-    thread::Builder::new().name("stdin".to_owned()).spawn(read).context("cannot read lines")?;
+    thread::Builder::new()
+        .name("stdin".to_owned())
+        .spawn(read)
+        .context("cannot read standard input")?;
     Ok(lines)
 }
 
@@ -250,7 +255,10 @@ pub async fn consume(args: &ConsumeArgs) -> Result<(), Failure> {
     let mut partitions = leaders(&mut client, &args.name).await?;
     partitions.retain(|partition, _| args.partition.is_none_or(|wanted| wanted == *partition));
     if partitions.is_empty() {
-        return Err(Failure::new(format!("topic {}: there is no such partition", args.name)));
+        return Err(Failure::new(format!(
+            "topic {}: no such partition; see `ottla topic describe`",
+            args.name
+        )));
     }
     let mut positions = match args.from {
         Position::At(time) => offsets(&mut client, &args.name, partitions.keys(), time).await?,
@@ -268,7 +276,7 @@ pub async fn consume(args: &ConsumeArgs) -> Result<(), Failure> {
             let partition = data.partition_index;
             let Some(position) = positions.get_mut(&partition) else { continue };
             for batch in batch::walk(&data.records.unwrap_or_default()) {
-                let (header, bytes) = batch.context("a batch of records is damaged")?;
+                let (header, bytes) = batch.context("a record batch is corrupt")?;
                 let mut text = Vec::new();
                 for record in read(bytes, header.is_control())? {
                     if record.offset >= *position && left > 0 {
@@ -316,7 +324,7 @@ fn read(batch: &[u8], is_control: bool) -> Result<Vec<Record>, Failure> {
     // The decoder trusts the counts of a batch. The broker has checked them before it stored it.
     let mut batch = Bytes::copy_from_slice(batch);
     let set = RecordBatchDecoder::decode_with_custom_compression(&mut batch, Some(decompressed));
-    Ok(set.context("a batch of records is damaged")?.records)
+    Ok(set.context("a record batch is corrupt")?.records)
 }
 
 fn decompressed(body: &mut Bytes, codec: Compression) -> anyhow::Result<Bytes> {
@@ -356,7 +364,8 @@ fn write_record(
                 value: text(&record.value),
                 headers: headers.collect(),
             };
-            serde_json::to_writer(&mut *out, &record).context("the record cannot be written")?;
+            serde_json::to_writer(&mut *out, &record)
+                .context("cannot encode the record as JSON")?;
         }
     }
     out.push(b'\n');

@@ -14,7 +14,7 @@ pub fn describe_storage(
     settings: SettingArgs,
 ) -> Result<(), Failure> {
     with_access(settings, async |access| {
-        let missing = || Failure::new(format!("there is no topic {name}")).with_code(NOT_FOUND);
+        let missing = || Failure::new(format!("topic {name} does not exist")).with_code(NOT_FOUND);
         let levels = topic_storage(access, name).await?.ok_or_else(missing)?;
         if output == OutputFormat::Json {
             return print_json("TopicLevel", &levels);
