@@ -1,3 +1,5 @@
+mod golden;
+
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -175,6 +177,8 @@ fn group_results() -> Vec<QueryResult> {
             last: Some((GroupId::from("a"), PARTITION)),
         }),
         QueryResult::FeatureLevel(FeatureLevel(6)),
+        QueryResult::Applied(AppliedIndex(77)),
+        QueryResult::Group(Some(GroupState { kind: GroupKind::Consumer, ..group() })),
         QueryResult::OffsetsTopic(OffsetsTopicPage {
             records: vec![Vec::new(), vec![offset_record()]],
             ..OffsetsTopicPage::default()
