@@ -28,7 +28,7 @@ use crate::limits::CALL_DEADLINE;
 use crate::raft::messages::quorum::{QuorumReply, QuorumRequest};
 use crate::raft::{MemberAddress, Raft, StateMachine, ask_leader, member_addresses, quorum_status};
 use crate::state::State;
-use crate::state::answers::is_scan;
+use crate::state::queries::is_scan;
 
 /// See the module.
 #[derive(Debug)]

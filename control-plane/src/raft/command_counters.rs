@@ -1,6 +1,6 @@
 //! Counts applied commands by type. The handles are looked up once: apply is a hot path.
 
-use ottla_format::command_kind::CommandKind;
+use ottla_format::command::CommandKind;
 use ottla_telemetry::Metrics;
 use ottla_telemetry::metrics::Counter;
 

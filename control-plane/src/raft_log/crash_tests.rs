@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ottla_env::disk::{DiskFault, MemoryDisk, PowerLoss};
-use ottla_format::command_kind::CommandKind;
+use ottla_format::command::CommandKind;
 use ottla_format::raft_entry::{Entry, EntryContent, LogId};
 use ottla_format::vote::VoteRecord;
 use ottla_model::ClusterId;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ottla_env::disk::MemoryDisk;
-use ottla_format::command_kind::CommandKind;
+use ottla_format::command::CommandKind;
 use ottla_format::raft_entry::{Entry, EntryContent, LogId};
 use ottla_format::raft_log::{FRAME_HEADER_BYTES, LogFrame, SEGMENT_HEADER_BYTES, SegmentHeader};
 use ottla_format::software_version::SoftwareVersion;

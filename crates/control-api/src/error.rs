@@ -1,5 +1,6 @@
 //! Errors of calls, each with what its caller must do.
 
+use ottla_format::wire_value::wire_enum;
 use thiserror::Error;
 
 /// What the caller must do about a [`CallError`].
@@ -55,6 +56,15 @@ pub enum CallError {
     #[error("the control plane failed inside: {0}")]
     Internal(String),
 }
+
+wire_enum!(CallError, "call error", {
+    1 Unavailable(reason),
+    2 NotLeader { leader },
+    3 OutcomeUnknown(reason),
+    4 ShuttingDown,
+    5 FeatureLevel { needed, level },
+    6 Internal(reason),
+});
 
 impl CallError {
     /// A command or query was answered as another one: a defect.

@@ -3,6 +3,8 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use ottla_format::codec::{ByteReader, DecodeError};
+use ottla_format::wire_value::{WireValue, wire_struct};
 use ottla_model::{AppliedIndex, ObjectId, Offset, PartitionId, TimestampMs};
 
 use crate::view::Extent;
@@ -18,6 +20,8 @@ pub struct FindExtents {
     /// Stop after the extent that reaches this many bytes.
     pub max_bytes: u64,
 }
+
+wire_struct!(FindExtents { partition, from, max_bytes });
 
 /// Some extents of a partition, in offset order.
 #[derive(Clone, Debug, PartialEq)]
@@ -39,6 +43,8 @@ pub struct PartitionBounds {
     pub last_stable: Offset,
 }
 
+wire_struct!(PartitionBounds { log_start, high_watermark, last_stable });
+
 /// Which record to find by its timestamp.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TimestampQuery {
@@ -48,6 +54,20 @@ pub enum TimestampQuery {
     /// The record with the largest timestamp. The page has at most one extent: the first with
     /// the largest maximum.
     Max,
+}
+
+impl WireValue for TimestampQuery {
+    fn put(&self, out: &mut Vec<u8>) {
+        let time = match self {
+            Self::Max => None,
+            Self::AtOrAfter(time) => Some(*time),
+        };
+        time.put(out);
+    }
+
+    fn read(r: &mut ByteReader<'_>, what: &'static str) -> Result<Self, DecodeError> {
+        Ok(Option::read(r, what)?.map_or(Self::Max, Self::AtOrAfter))
+    }
 }
 
 /// Offsets and extents, current. Clients are shown offsets only through the broker's view, which

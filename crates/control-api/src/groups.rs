@@ -9,6 +9,7 @@ use ottla_format::command::{
     GroupKind, GroupMetadata, PutGroup, TakeGroup,
 };
 use ottla_format::limits::OFFSET_METADATA_BYTES_MAX;
+use ottla_format::wire_value::wire_struct;
 use ottla_model::{GroupEpoch, GroupId, PartitionId, TimestampMs};
 
 use crate::{AppliedCommand, CallError, ControlPlane, OpError, Query, QueryResult};
@@ -30,6 +31,8 @@ pub struct GroupState {
     pub offsets: BTreeMap<PartitionId, CommittedOffset>,
 }
 
+wire_struct!(GroupState { kind, metadata, offsets });
+
 /// A group in a list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupSummary {
@@ -43,6 +46,8 @@ pub struct GroupSummary {
     pub has_members: bool,
 }
 
+wire_struct!(GroupSummary { id, kind, protocol_type, has_members });
+
 /// Offsets that were committed long ago.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OldOffsets {
@@ -53,6 +58,8 @@ pub struct OldOffsets {
     /// The last one, when there may be more behind it.
     pub last: Option<(GroupId, PartitionId)>,
 }
+
+wire_struct!(OldOffsets { until, partitions, last });
 
 /// Stores groups and their offsets for the coordinator.
 #[async_trait]

@@ -5,6 +5,7 @@ use async_trait::async_trait;
 use ottla_format::command::{
     ChangeEntityConfigs, CommandBody, CommandReply, EntityConfigs, TextTooLong,
 };
+use ottla_format::wire_value::{wire_enum, wire_struct};
 use ottla_model::{
     BrokerId, FeatureLevel, HostPort, PartitionId, ProducerEpoch, ProducerId, Sequence,
     TimestampMs, TopicId,
@@ -25,6 +26,8 @@ pub struct QuorumStatus {
     pub members: Vec<MemberStatus>,
 }
 
+wire_struct!(QuorumStatus { term, committed, last_entry, members });
+
 /// A member, as the leader sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberStatus {
@@ -42,6 +45,8 @@ pub struct MemberStatus {
     pub silent_ms: Option<u64>,
 }
 
+wire_struct!(MemberStatus { raft_id, node, address, role, last_entry, silent_ms });
+
 /// The part of a member in the control plane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MemberRole {
@@ -52,6 +57,12 @@ pub enum MemberRole {
     /// It gets all entries and does not vote.
     Learner,
 }
+
+wire_enum!(MemberRole, "role", {
+    0 Leader,
+    1 Voter,
+    2 Learner,
+});
 
 /// An idempotent producer in a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,6 +76,8 @@ pub struct ProducerStatus {
     /// The time of its last batch, by the wall clock.
     pub last_use: TimestampMs,
 }
+
+wire_struct!(ProducerStatus { id, epoch, last_sequence, last_use });
 
 /// Queries and changes for operators.
 #[async_trait]

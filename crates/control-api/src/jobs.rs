@@ -4,6 +4,7 @@ use async_trait::async_trait;
 use ottla_format::command::{
     AcquireLease, CommandBody, CommandReply, ConfigEntity, EntityKind, LeaseRefusal, ReleaseLease,
 };
+use ottla_format::wire_value::wire_struct;
 use ottla_model::{BrokerAuthor, JobId, LeaseEpoch};
 
 use crate::{CallError, ControlPlane, OpError, Query, QueryResult};
@@ -16,6 +17,8 @@ pub struct HeldLease {
     /// The process that runs the job.
     pub holder: BrokerAuthor,
 }
+
+wire_struct!(HeldLease { epoch, holder });
 
 /// The config of all brokers that pauses a job while it is `true`.
 pub fn pause_config(job: JobId) -> Option<&'static str> {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use ottla_format::command::{CommandBody, CommandReply, CommitMerge, Fenced, MergeOutcome};
+use ottla_format::wire_value::wire_struct;
 use ottla_model::{BytePosition, ExtentFlags, ObjectId, Offset, PartitionId, TimestampMs};
 
 use crate::view::ObjectRef;
@@ -29,6 +30,8 @@ pub struct PlanMerge {
     pub except: Vec<ObjectId>,
 }
 
+wire_struct!(PlanMerge { before, except });
+
 /// Objects that are worth a merge, with all their live extents.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MergePlan {
@@ -41,6 +44,8 @@ pub struct MergePlan {
     /// The number of the next object that is committed.
     pub next_object: ObjectId,
 }
+
+wire_struct!(MergePlan { level, inputs, extents, next_object });
 
 /// An extent that a merge replaces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,6 +67,17 @@ pub struct PlannedExtent {
     /// Length in bytes.
     pub length: u32,
 }
+
+wire_struct!(PlannedExtent {
+    partition,
+    base_offset,
+    last_offset,
+    max_timestamp,
+    flags,
+    input,
+    position,
+    length
+});
 
 /// The control plane as the merge sees it.
 #[async_trait]

@@ -20,6 +20,7 @@
 
 use async_trait::async_trait;
 use ottla_format::command::CommittedOffset;
+use ottla_format::wire_value::wire_struct;
 use ottla_model::{GroupId, Offset, PartitionIndex, TimestampMs, TopicName};
 
 use crate::{CallError, ControlPlane, Query, QueryResult};
@@ -42,6 +43,8 @@ pub struct OffsetsTopicRead {
     pub from: Offset,
 }
 
+wire_struct!(OffsetsTopicRead { partition, from });
+
 /// The topic at one moment, with some of its records.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OffsetsTopicPage {
@@ -58,6 +61,8 @@ pub struct OffsetsTopicPage {
     pub records: Vec<Vec<OffsetRecord>>,
 }
 
+wire_struct!(OffsetsTopicPage { ends, next, wall_offset_ms, is_behind, records });
+
 /// A committed offset as a record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OffsetRecord {
@@ -72,6 +77,8 @@ pub struct OffsetRecord {
     /// The offset that it committed.
     pub committed: CommittedOffset,
 }
+
+wire_struct!(OffsetRecord { offset, group, topic, partition, committed });
 
 impl Default for OffsetsTopicPage {
     /// A topic without records, in which any offset may follow.

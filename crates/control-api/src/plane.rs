@@ -3,6 +3,7 @@
 use async_trait::async_trait;
 use futures_util::future::BoxFuture;
 use ottla_format::command::{CommandBody, CommandReply};
+use ottla_format::wire_value::wire_struct;
 use ottla_model::AppliedIndex;
 
 use crate::watch::{Watch, WatchStart};
@@ -23,6 +24,8 @@ pub struct AppliedCommand {
     /// The reply of the state machine.
     pub reply: CommandReply,
 }
+
+wire_struct!(AppliedCommand { index, reply });
 
 /// The control plane as three messages. The traits by use are implemented over them, once.
 #[async_trait]

@@ -1,8 +1,13 @@
 //! Queries: read-only questions to the leader. They write no log.
+//!
+//! One row declares a query: its number between nodes, its fields in the order of their bytes, and
+//! its result. A released row never changes. A query needs no feature level: a leader of an earlier
+//! version answers an unknown one with [`CallError::Internal`](crate::CallError::Internal).
 
 use std::collections::BTreeMap;
 
 use ottla_format::command::{CommittedOffset, EntityConfigs, Fenced, PartitionTrim};
+use ottla_format::wire_value::wire_messages;
 use ottla_model::{
     AppliedIndex, BrokerAuthor, FeatureLevel, GroupId, JobId, ObjectId, ObjectName, PartitionId,
     ProducerId, TopicId,
@@ -15,177 +20,230 @@ use crate::{
     TopicStorage,
 };
 
-/// A question to the leader. The methods of the traits by use say what each one means.
-#[derive(Clone, Debug, PartialEq)]
-pub enum Query {
+/// Defines [`Query`] with its encoding.
+macro_rules! queries {
+    ($(
+        $(#[$doc:meta])*
+        $number:literal $variant:ident $(($($items:tt)*))? $({ $($fields:tt)* })? -> $result:ident;
+    )*) => {
+        wire_messages! {
+            /// A question to the leader. The methods of the traits by use say what each one means.
+            pub enum Query as "query";
+            $($(#[$doc])* $number $variant $(($($items)*))? $({ $($fields)* })?;)*
+        }
+
+        impl Query {
+            /// Whether `result` is of the kind that answers this query.
+            pub fn is_answered_by(&self, result: &QueryResult) -> bool {
+                match self {
+                    $(Self::$variant { .. } => matches!(result, QueryResult::$result(_)),)*
+                }
+            }
+        }
+    };
+}
+
+queries! {
     /// [`BrokerSessions::renew_session`](crate::BrokerSessions::renew_session). Changes only the
     /// leader's own list of sessions.
-    RenewSession(BrokerAuthor),
-    /// [`ExtentQueries::applied`](crate::ExtentQueries::applied).
-    Applied,
+    1 RenewSession(author: BrokerAuthor) -> Session;
+
     /// [`ExtentQueries::partition_bounds`](crate::ExtentQueries::partition_bounds).
-    PartitionBounds(PartitionId),
+    2 PartitionBounds(partition: PartitionId) -> PartitionBounds;
+
     /// [`ExtentQueries::find_extents`](crate::ExtentQueries::find_extents).
-    FindExtents(FindExtents),
+    3 FindExtents(find: FindExtents) -> Extents;
+
     /// [`ExtentQueries::find_timestamp`](crate::ExtentQueries::find_timestamp).
-    FindTimestamp(PartitionId, TimestampQuery),
+    4 FindTimestamp(partition: PartitionId, timestamp: TimestampQuery) -> Extents;
+
     /// A group with all its offsets, for brokers of an earlier version.
-    Group(GroupId),
-    /// [`GroupStore::group`](crate::GroupStore::group).
-    GroupMetadata(GroupId),
-    /// All offsets of a group, in the order of their partitions.
-    GroupOffsetPage {
-        /// The group.
-        group: GroupId,
-        /// Only partitions behind this one.
-        after: Option<PartitionId>,
-        /// The most offsets of the result.
+    5 Group(group: GroupId) -> Group;
+
+    /// [`GroupStore::groups_with_members`](crate::GroupStore::groups_with_members).
+    6 GroupsWithMembers {
+        /// Only groups behind this one.
+        after: Option<GroupId>,
+        /// The most groups of the result.
         max: usize,
-    },
+    } -> Groups;
+
+    /// [`SweepControl::condemned`](crate::SweepControl::condemned).
+    7 Condemned {
+        /// The most objects of the result.
+        max: usize,
+    } -> Condemned;
+
+    /// [`SweepControl::standings`](crate::SweepControl::standings).
+    8 Standings(names: Vec<ObjectName>) -> Standings;
+
+    /// [`ExtentQueries::applied`](crate::ExtentQueries::applied).
+    9 Applied -> Applied;
+
+    /// The brokers that are registered and not fenced.
+    10 Brokers -> Brokers;
+
+    /// The lease of a job that a process holds now.
+    11 Lease(job: JobId) -> Lease;
+
+    /// The number of partitions with records.
+    12 PartitionsWithRecords -> PartitionsWithRecords;
+
+    /// [`GroupStore::groups`](crate::GroupStore::groups).
+    13 Groups {
+        /// Only groups behind this one.
+        after: Option<GroupId>,
+        /// The most groups of the result.
+        max: usize,
+    } -> GroupSummaries;
+
+    /// [`MergeControl::plan_merge`](crate::MergeControl::plan_merge).
+    14 PlanMerge(request: PlanMerge) -> MergePlan;
+
+    /// The objects of the cluster, in the order of their numbers.
+    15 Objects {
+        /// Only objects behind this one.
+        after: Option<ObjectId>,
+        /// The most objects of the result.
+        max: usize,
+    } -> Objects;
+
+    /// The live extents in these objects, as a merge of them would have them. Objects without any are
+    /// left out.
+    16 ExtentsIn(objects: Vec<ObjectId>) -> MergePlan;
+
+    /// Where the records of topics are stored, in the order of the topics' ids.
+    17 TopicStorage {
+        /// Only topics behind this one.
+        after: Option<TopicId>,
+        /// The result ends with the topic that reaches this number of extents.
+        extents_max: u64,
+    } -> TopicStorage;
+
+    /// [`Inspection::quorum`](crate::Inspection::quorum).
+    18 Quorum -> Quorum;
+
+    /// [`Inspection::topic_sizes`](crate::Inspection::topic_sizes).
+    19 TopicSizes(topics: Vec<TopicId>) -> TopicSizes;
+
+    /// [`Inspection::partition_producers`](crate::Inspection::partition_producers).
+    20 PartitionProducers {
+        /// The partition.
+        partition: PartitionId,
+        /// The most producers of the result.
+        max: usize,
+    } -> PartitionProducers;
+
+    /// [`Inspection::entity_configs`](crate::Inspection::entity_configs).
+    21 EntityConfigs -> EntityConfigs;
+
+    /// [`ObjectCommits::find_producers`](crate::ObjectCommits::find_producers).
+    22 FindProducers(producers: Vec<(PartitionId, ProducerId)>) -> Producers;
+
+    /// [`SweepControl::bucket_hour`](crate::SweepControl::bucket_hour).
+    23 BucketHour -> BucketHour;
+
+    /// [`ExtentQueries::report_missing`](crate::ExtentQueries::report_missing). Changes only the leader's own list.
+    24 ReportMissing(object: ObjectId) -> Applied;
+
+    /// [`SweepControl::take_missing_objects`](crate::SweepControl::take_missing_objects).
+    25 TakeMissingObjects -> Objects;
+
     /// [`GroupStore::group_offsets`](crate::GroupStore::group_offsets).
-    GroupOffsets {
+    26 GroupOffsets {
         /// The group.
         group: GroupId,
         /// `None`: all that have an offset, for brokers of an earlier version.
         partitions: Option<Vec<PartitionId>>,
-    },
+    } -> GroupOffsets;
+
     /// [`GroupStore::old_offsets`](crate::GroupStore::old_offsets).
-    OldOffsets {
+    27 OldOffsets {
         /// The groups.
         groups: Vec<GroupId>,
         /// The offsets of the first group begin behind this partition.
         after: Option<PartitionId>,
         /// The least age.
         age_ms: i64,
-    },
+    } -> OldOffsets;
+
     /// [`Inspection::feature_level`](crate::Inspection::feature_level).
-    FeatureLevel,
-    /// [`GroupStore::groups_with_members`](crate::GroupStore::groups_with_members).
-    GroupsWithMembers {
-        /// Only groups behind this one.
-        after: Option<GroupId>,
-        /// The most groups of the result.
-        max: usize,
-    },
-    /// [`GroupStore::groups`](crate::GroupStore::groups).
-    Groups {
-        /// Only groups behind this one.
-        after: Option<GroupId>,
-        /// The most groups of the result.
-        max: usize,
-    },
-    /// [`SweepControl::condemned`](crate::SweepControl::condemned).
-    Condemned {
-        /// The most objects of the result.
-        max: usize,
-    },
-    /// [`SweepControl::standings`](crate::SweepControl::standings).
-    Standings(Vec<ObjectName>),
-    /// The brokers that are registered and not fenced.
-    Brokers,
-    /// The number of partitions with records.
-    PartitionsWithRecords,
-    /// The lease of a job that a process holds now.
-    Lease(JobId),
-    /// [`MergeControl::plan_merge`](crate::MergeControl::plan_merge).
-    PlanMerge(PlanMerge),
-    /// The objects of the cluster, in the order of their numbers.
-    Objects {
-        /// Only objects behind this one.
-        after: Option<ObjectId>,
-        /// The most objects of the result.
-        max: usize,
-    },
-    /// The live extents in these objects, as a merge of them would have them. Objects without any are
-    /// left out.
-    ExtentsIn(Vec<ObjectId>),
-    /// Where the records of topics are stored, in the order of the topics' ids.
-    TopicStorage {
-        /// Only topics behind this one.
-        after: Option<TopicId>,
-        /// The result ends with the topic that reaches this number of extents.
-        extents_max: u64,
-    },
-    /// [`Inspection::quorum`](crate::Inspection::quorum).
-    Quorum,
-    /// [`Inspection::topic_sizes`](crate::Inspection::topic_sizes).
-    TopicSizes(Vec<TopicId>),
-    /// [`Inspection::partition_producers`](crate::Inspection::partition_producers).
-    PartitionProducers {
-        /// The partition.
-        partition: PartitionId,
-        /// The most producers of the result.
-        max: usize,
-    },
-    /// [`Inspection::entity_configs`](crate::Inspection::entity_configs).
-    EntityConfigs,
-    /// [`ObjectCommits::find_producers`](crate::ObjectCommits::find_producers).
-    FindProducers(Vec<(PartitionId, ProducerId)>),
-    /// [`SweepControl::bucket_hour`](crate::SweepControl::bucket_hour).
-    BucketHour,
-    /// [`ExtentQueries::report_missing`](crate::ExtentQueries::report_missing). Changes only the leader's own list.
-    ReportMissing(ObjectId),
-    /// [`SweepControl::take_missing_objects`](crate::SweepControl::take_missing_objects).
-    TakeMissingObjects,
-    /// [`OffsetsTopicQueries::read_offsets_topic`](crate::OffsetsTopicQueries::read_offsets_topic).
-    OffsetsTopic(Vec<OffsetsTopicRead>),
+    28 FeatureLevel -> FeatureLevel;
+
     /// Trims of partitions that begin with records in these objects: some at a time, until all are applied.
-    TrimsBehindLost(Vec<ObjectId>),
+    29 TrimsBehindLost(objects: Vec<ObjectId>) -> Trims;
+
+    /// [`GroupStore::group`](crate::GroupStore::group).
+    30 GroupMetadata(group: GroupId) -> Group;
+
+    /// All offsets of a group, in the order of their partitions.
+    31 GroupOffsetPage {
+        /// The group.
+        group: GroupId,
+        /// Only partitions behind this one.
+        after: Option<PartitionId>,
+        /// The most offsets of the result.
+        max: usize,
+    } -> GroupOffsets;
+
+    /// [`OffsetsTopicQueries::read_offsets_topic`](crate::OffsetsTopicQueries::read_offsets_topic).
+    32 OffsetsTopic(reads: Vec<OffsetsTopicRead>) -> OffsetsTopic;
 }
 
-/// The leader's result for a [`Query`].
-#[derive(Clone, Debug, PartialEq)]
-pub enum QueryResult {
+wire_messages! {
+    /// The leader's result for a [`Query`].
+    pub enum QueryResult as "query result";
+
     /// To [`Query::RenewSession`].
-    Session(Result<Session, Fenced>),
-    /// To [`Query::Applied`] and [`Query::ReportMissing`].
-    Applied(AppliedIndex),
+    1 Session(session: Result<Session, Fenced>);
     /// To [`Query::PartitionBounds`]; `None`: no such partition.
-    PartitionBounds(Option<PartitionBounds>),
+    2 PartitionBounds(bounds: Option<PartitionBounds>);
     /// To [`Query::FindExtents`] and [`Query::FindTimestamp`].
-    Extents(ExtentPage),
+    3 Extents(extents: ExtentPage);
     /// To [`Query::Group`] and [`Query::GroupMetadata`].
-    Group(Option<GroupState>),
-    /// To [`Query::GroupOffsets`] and [`Query::GroupOffsetPage`].
-    GroupOffsets(BTreeMap<PartitionId, CommittedOffset>),
-    /// To [`Query::OldOffsets`].
-    OldOffsets(OldOffsets),
-    /// To [`Query::FeatureLevel`].
-    FeatureLevel(FeatureLevel),
+    4 Group(group: Option<GroupState>);
     /// To [`Query::GroupsWithMembers`].
-    Groups(Vec<GroupId>),
-    /// To [`Query::Groups`].
-    GroupSummaries(Vec<GroupSummary>),
+    5 Groups(groups: Vec<GroupId>);
     /// To [`Query::Condemned`].
-    Condemned(CondemnedPage),
+    6 Condemned(page: CondemnedPage);
     /// To [`Query::Standings`].
-    Standings(Vec<ObjectStanding>),
+    7 Standings(standings: Vec<ObjectStanding>);
+    /// To [`Query::Applied`] and [`Query::ReportMissing`].
+    8 Applied(applied: AppliedIndex);
     /// To [`Query::Brokers`], in the order of their ids.
-    Brokers(Vec<BrokerInfo>),
-    /// To [`Query::PartitionsWithRecords`].
-    PartitionsWithRecords(u64),
+    9 Brokers(brokers: Vec<BrokerInfo>);
     /// To [`Query::Lease`]; `None`: no process holds it.
-    Lease(Option<HeldLease>),
+    10 Lease(lease: Option<HeldLease>);
+    /// To [`Query::PartitionsWithRecords`].
+    11 PartitionsWithRecords(partitions: u64);
+    /// To [`Query::Groups`].
+    12 GroupSummaries(groups: Vec<GroupSummary>);
     /// To [`Query::PlanMerge`] and [`Query::ExtentsIn`].
-    MergePlan(MergePlan),
+    13 MergePlan(plan: MergePlan);
     /// To [`Query::Objects`] and [`Query::TakeMissingObjects`].
-    Objects(Vec<KnownObject>),
+    14 Objects(objects: Vec<KnownObject>);
     /// To [`Query::TopicStorage`].
-    TopicStorage(Vec<TopicStorage>),
+    15 TopicStorage(topics: Vec<TopicStorage>);
     /// To [`Query::Quorum`].
-    Quorum(QuorumStatus),
+    16 Quorum(status: QuorumStatus);
     /// To [`Query::TopicSizes`].
-    TopicSizes(Vec<Vec<u64>>),
+    17 TopicSizes(sizes: Vec<Vec<u64>>);
     /// To [`Query::PartitionProducers`]; `None`: no such partition.
-    PartitionProducers(Option<Vec<ProducerStatus>>),
+    18 PartitionProducers(producers: Option<Vec<ProducerStatus>>);
     /// To [`Query::EntityConfigs`].
-    EntityConfigs(EntityConfigs),
+    19 EntityConfigs(configs: EntityConfigs);
     /// To [`Query::FindProducers`], in its order; `None`: unknown there.
-    Producers(Vec<Option<ProducerStatus>>),
+    20 Producers(producers: Vec<Option<ProducerStatus>>);
     /// To [`Query::BucketHour`].
-    BucketHour(Option<BucketHour>),
-    /// To [`Query::OffsetsTopic`].
-    OffsetsTopic(OffsetsTopicPage),
+    21 BucketHour(hour: Option<BucketHour>);
+    /// To [`Query::GroupOffsets`] and [`Query::GroupOffsetPage`].
+    22 GroupOffsets(offsets: BTreeMap<PartitionId, CommittedOffset>);
+    /// To [`Query::OldOffsets`].
+    23 OldOffsets(offsets: OldOffsets);
+    /// To [`Query::FeatureLevel`].
+    24 FeatureLevel(level: FeatureLevel);
     /// To [`Query::TrimsBehindLost`].
-    Trims(Vec<PartitionTrim>),
+    25 Trims(trims: Vec<PartitionTrim>);
+    /// To [`Query::OffsetsTopic`].
+    26 OffsetsTopic(page: OffsetsTopicPage);
 }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use ottla_format::command::{CommandBody, CommandReply, Fenced, RegisterBroker, RegisterRefusal};
+use ottla_format::wire_value::wire_struct;
 use ottla_model::{AppliedIndex, BrokerAuthor, BrokerProfile, ClusterId, FeatureLevel, HostPort};
 
 use crate::{CallError, ControlPlane, OpError, Query, QueryResult};
@@ -32,6 +33,8 @@ pub struct Session {
     pub controllers: Vec<HostPort>,
 }
 
+wire_struct!(Session { cluster, session_ms, controllers });
+
 /// A registered, living process: a broker, or a compactor without endpoints for clients.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BrokerInfo {
@@ -42,6 +45,8 @@ pub struct BrokerInfo {
     /// It is leaving: not shown to clients.
     pub draining: bool,
 }
+
+wire_struct!(BrokerInfo { author, profile, draining });
 
 /// The life of a broker epoch.
 #[async_trait]

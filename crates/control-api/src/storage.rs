@@ -1,5 +1,6 @@
 //! What the control plane knows of a cluster's storage, for the tools that show and check it.
 
+use ottla_format::wire_value::wire_struct;
 use ottla_model::{ObjectId, ObjectName, TimestampMs, TopicId, TopicName};
 
 /// An object of the cluster.
@@ -21,6 +22,8 @@ pub struct KnownObject {
     pub condemned_at: Option<TimestampMs>,
 }
 
+wire_struct!(KnownObject { id, name, size, live_bytes, extents, level, condemned_at });
+
 /// The records of a topic, where they are stored.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicStorage {
@@ -35,6 +38,8 @@ pub struct TopicStorage {
     pub levels: Vec<ExtentTotals>,
 }
 
+wire_struct!(TopicStorage { topic, name, partitions, levels });
+
 /// Extents, counted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ExtentTotals {
@@ -43,3 +48,5 @@ pub struct ExtentTotals {
     /// Their bytes.
     pub bytes: u64,
 }
+
+wire_struct!(ExtentTotals { extents, bytes });

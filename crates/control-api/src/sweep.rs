@@ -9,7 +9,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use ottla_format::codec::{ByteReader, DecodeError};
 use ottla_format::command::{CommandBody, CommandReply, Fenced, ForgetObjects, PartitionTrim};
+use ottla_format::wire_value::{WireValue, wire_struct};
 use ottla_model::{AppliedIndex, ObjectId, ObjectName};
 
 use crate::{CallError, ControlPlane, JobLeases, KnownObject, OpError, Query, QueryResult};
@@ -36,6 +38,8 @@ pub struct CondemnedObject {
     pub size: u64,
 }
 
+wire_struct!(CondemnedObject { id, name, size });
+
 /// Condemned objects, and how far the state is that names them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CondemnedPage {
@@ -51,6 +55,8 @@ pub struct CondemnedPage {
     pub mark: SweepMark,
 }
 
+wire_struct!(CondemnedPage { due, condemned, objects, applied, mark });
+
 /// An hour in which objects were deleted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BucketHour {
@@ -59,6 +65,8 @@ pub struct BucketHour {
     /// The bytes of all objects when it began.
     pub bytes: u64,
 }
+
+wire_struct!(BucketHour { elapsed_ms, bytes });
 
 /// Changes whenever an object that is in the bucket can have become an orphan.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -70,6 +78,8 @@ pub struct SweepMark {
     /// How many objects of the newest broker epochs are decided.
     pub decided: u64,
 }
+
+wire_struct!(SweepMark { epochs, fenced, decided });
 
 /// The control plane's record of an object in the bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -85,6 +95,26 @@ pub enum ObjectStanding {
     /// future of a control plane that was restored, of a forgotten broker epoch, or of a merge job that
     /// this state never gave out.
     Foreign,
+}
+
+const STANDINGS: [ObjectStanding; 4] = [
+    ObjectStanding::Committed,
+    ObjectStanding::Undecided,
+    ObjectStanding::Orphan,
+    ObjectStanding::Foreign,
+];
+
+/// Its place in the list above, from 0.
+impl WireValue for ObjectStanding {
+    fn put(&self, out: &mut Vec<u8>) {
+        out.push(*self as u8);
+    }
+
+    fn read(r: &mut ByteReader<'_>, what: &'static str) -> Result<Self, DecodeError> {
+        let number = r.u8(what)?;
+        let standing = STANDINGS.get(usize::from(number)).copied();
+        standing.ok_or(DecodeError::Invalid { what, value: number.into() })
+    }
 }
 
 /// The control plane as the sweep sees it.

@@ -12,15 +12,15 @@
 //! Every version reads the files of all released versions before it: golden files under `golden/`
 //! are never changed or removed. Integers are little-endian. Variable-length integers are LEB128,
 //! signed ones in zigzag form. Nothing here does I/O.
+//!
+//! A reply is declared beside its command. Therefore the encoding of values between nodes,
+//! [`wire_value`], is here too.
 
 pub mod archive;
 pub mod checkpoint;
 pub mod checksum;
 pub mod codec;
 pub mod command;
-pub mod command_codec;
-pub mod command_kind;
-pub mod command_texts;
 pub mod feature_level;
 #[cfg(test)]
 mod golden;
@@ -32,5 +32,6 @@ pub mod raft_log;
 pub mod snapshot;
 pub mod software_version;
 pub mod state;
-pub mod state_key_kind;
+mod stored_value;
 pub mod vote;
+pub mod wire_value;

@@ -3,7 +3,7 @@
 //! Clients choose most of these texts. Every controller holds them in memory, and every snapshot
 //! has them. Brokers refuse longer ones with Kafka's errors. The state machine enforces the limits
 //! again: they decide what `apply` does, so none changes without a feature level (see
-//! `control-plane/src/state/semantics.rs`, which lists them).
+//! `crates/state/src/semantics.rs`, which lists them).
 
 /// The longest id of a group: as long as a topic's name.
 pub const GROUP_ID_BYTES_MAX: usize = 249;

@@ -18,10 +18,9 @@
 //! | Layer | Holds |
 //! | --- | --- |
 //! | [`commands`] | [`State::apply`], and what each command does |
-//! | [`answers`] | [`State::answer`], the result of each query |
-//! | `queries`, [`retention`], [`merge_plan`], `offsets_topic`, `sweep`, `storage`, [`records`], [`changed_records`], [`load`], [`size`], [`invariants`] | what others read of a state |
-//! | [`State`] | the tables and their tracker |
-//! | [`tables`] | topics with their partitions, extents and producers; objects; brokers; groups; leases; configs |
+//! | [`queries`] | [`State::answer`], the result of each query |
+//! | [`retention`], [`merge_plan`], `offsets_topic`, `sweep`, `storage`, [`records`], [`changed_records`], [`load`], [`size`], [`invariants`] | what others read of a state |
+//! | [`tables`] | [`State`] and its tables: topics with their partitions, extents and producers; objects; brokers; groups; leases; configs |
 //! | [`change_tracker`] | counters, digest, keys of changed records, entry counts |
 //! | [`semantics`] | the numbers and names that decide what `apply` does |
 //!
@@ -46,7 +45,6 @@
 //! too, scans all producers of the partitions in which one may be due. The numbers of producers and
 //! of groups that expire with one command are bounded.
 
-pub mod answers;
 mod assertions;
 pub mod change_tracker;
 pub mod changed_records;
@@ -56,7 +54,7 @@ pub mod limits;
 pub mod load;
 pub mod merge_plan;
 mod offsets_topic;
-mod queries;
+pub mod queries;
 pub mod records;
 pub mod retention;
 pub mod semantics;
@@ -71,50 +69,13 @@ mod view_changes;
 use ottla_format::feature_level::FeatureLevel;
 use ottla_model::{AppliedIndex, ClusterId, TimestampMs};
 
-use change_tracker::{ChangeTracker, DirtyKeys};
-use tables::brokers::Brokers;
-use tables::entity_configs::ConfiguredEntities;
-use tables::groups::Groups;
+use change_tracker::DirtyKeys;
+pub use tables::State;
 use tables::leases::Leases;
 use tables::objects::Objects;
-use tables::producer_ids::ProducerIdTimes;
 use tables::sweep_times::SweepTimes;
-use tables::topics::Topics;
-
-/// The whole replicated state at one applied index. See the module's essay.
-#[derive(Clone, Debug)]
-pub struct State {
-    cluster: ClusterId,
-    applied: AppliedIndex,
-    tracker: ChangeTracker,
-    topics: Topics,
-    objects: Objects,
-    brokers: Brokers,
-    groups: Groups,
-    leases: Leases,
-    producer_ids: ProducerIdTimes,
-    entity_configs: ConfiguredEntities,
-    sweep_times: SweepTimes,
-}
 
 impl State {
-    /// The state of a cluster in which nothing has happened.
-    pub fn new(cluster: ClusterId) -> Self {
-        Self {
-            cluster,
-            applied: AppliedIndex(0),
-            tracker: ChangeTracker::new(),
-            topics: Topics::default(),
-            objects: Objects::default(),
-            brokers: Brokers::default(),
-            groups: Groups::default(),
-            leases: Leases::default(),
-            producer_ids: ProducerIdTimes::default(),
-            entity_configs: ConfiguredEntities::default(),
-            sweep_times: SweepTimes::default(),
-        }
-    }
-
     /// The same state as that of another cluster, which continues from it on its own.
     pub fn in_cluster(self, cluster: ClusterId) -> Self {
         Self { cluster, ..self }

@@ -1,13 +1,11 @@
 //! Loading a state from its records: the reverse of [`super::records`].
 
 use ottla_format::codec::DecodeError;
-use ottla_format::state::{ExtentEntry, StateKey, StateRecord};
-use ottla_model::{AppliedIndex, ClusterId, Offset, PartitionId};
+use ottla_format::state::{StateKey, StateRecord};
+use ottla_model::{AppliedIndex, ClusterId};
 use thiserror::Error;
 
 use super::State;
-use super::tables::extents::inline_bytes;
-use super::tables::partition::Partition;
 
 /// Why a state cannot be loaded. Every error means that the file or tree with the records is
 /// unusable.
@@ -62,12 +60,19 @@ impl StateLoader {
 
     /// Adds the next record.
     pub fn load(&mut self, record: StateRecord) -> Result<(), LoadError> {
-        self.state.load(record)
+        if let StateRecord::Counters(counters) = record {
+            self.state.tracker.counters = counters;
+            return Ok(());
+        }
+        let key = record.key();
+        self.state.load_into_table(record).map_err(|what| LoadError::Inconsistent { what, key })
     }
 
     /// Verifies that the records are complete and make the state of the identity.
     pub fn finish(mut self) -> Result<State, LoadError> {
-        self.state.finish_load()?;
+        let finished = self.state.finish_load_of_tables();
+        finished.map_err(|(what, key)| LoadError::Inconsistent { what, key })?;
+        self.state.tracker.counts.text_bytes = self.state.text_bytes_of_tables();
         let (stored, computed) = (self.identity.digest, self.state.digest_after_load());
         if computed != stored {
             return Err(LoadError::Digest { stored, computed });
@@ -93,93 +98,5 @@ impl State {
             loader.load(StateRecord::decode(key.as_ref(), value.as_ref())?)?;
         }
         loader.finish()
-    }
-
-    fn load(&mut self, record: StateRecord) -> Result<(), LoadError> {
-        let key = record.key();
-        let inconsistent = |what| LoadError::Inconsistent { what, key };
-        match record {
-            StateRecord::Counters(counters) => self.tracker.counters = counters,
-            StateRecord::Topic(id, entry) => self.topics.load(id, entry, &mut self.tracker),
-            StateRecord::Partition(id, entry) => self
-                .topics
-                .load_partition(id, Partition::load(entry))
-                .ok_or(inconsistent("a partition out of place"))?,
-            StateRecord::Extents(id, first, extents) => {
-                self.tracker.counts.extents += extents.len() as u64;
-                self.tracker.counts.inline_bytes += inline_bytes(&extents);
-                self.load_extents(id, first, extents).ok_or(inconsistent("extents out of place"))?
-            }
-            StateRecord::Producer(id, producer, entry) => {
-                self.tracker.counts.producers += 1;
-                self.topics
-                    .partition_mut(id)
-                    .ok_or(inconsistent("a producer without its partition"))?
-                    .producers
-                    .load(producer, entry);
-            }
-            StateRecord::Objects(chunk, objects) => {
-                self.tracker.counts.objects += objects.len() as u64;
-                self.objects.load_chunk(chunk, objects);
-            }
-            StateRecord::Broker(id, entry) => self.brokers.load(id, entry),
-            StateRecord::Outcome(id, seq, outcome) => {
-                self.brokers
-                    .broker_mut(id)
-                    .ok_or(inconsistent("an outcome without its broker"))?
-                    .outcomes
-                    .insert(seq, outcome);
-            }
-            StateRecord::DeletedTopics(topics) => self.topics.load_deleted(topics),
-            StateRecord::Group(number, entry) => {
-                self.groups.load(number, entry).ok_or(inconsistent("a group out of place"))?;
-            }
-            StateRecord::GroupOffset(number, partition, offset) => {
-                self.groups
-                    .insert_offset(number, partition, offset)
-                    .ok_or(inconsistent("an offset without its group"))?;
-                self.tracker.counts.group_offsets += 1;
-            }
-            StateRecord::Lease(job, lease) => self.leases.load(job, lease),
-            StateRecord::ProducerIds(entry) => self.producer_ids.load(entry),
-            StateRecord::EntityConfigs(configs) => self.entity_configs.load(configs),
-            StateRecord::Sweep(entry) => self.sweep_times.load(entry),
-            StateRecord::GroupFence(number, fence) => {
-                let loaded = self.groups.load_fence(number, fence);
-                loaded.ok_or(inconsistent("a fence without its group"))?;
-            }
-        }
-        Ok(())
-    }
-
-    fn load_extents(
-        &mut self,
-        id: PartitionId,
-        first: Offset,
-        extents: Vec<ExtentEntry>,
-    ) -> Option<()> {
-        let Self { topics, tracker, .. } = self;
-        if extents.first()?.base_offset != first {
-            return None;
-        }
-        topics.partition_mut(id)?.extents.push_chunk(extents, |extent| {
-            let key = StateKey::Extents(id, extent.base_offset);
-            tracker.digest.add(&key, |out| extent.put(out))
-        })
-    }
-
-    /// Checks that no partition is missing, and builds the indexes that no record holds.
-    fn finish_load(&mut self) -> Result<(), LoadError> {
-        for topic in self.topics.iter() {
-            if !topic.is_complete() {
-                let key = StateKey::Topic(topic.info().id);
-                return Err(LoadError::Inconsistent { what: "partitions are missing", key });
-            }
-        }
-        self.topics.index_producers();
-        let groups = self.groups.by_number.values();
-        let of_groups = groups.map(|group| group.text_bytes()).sum::<u64>();
-        self.tracker.counts.text_bytes += of_groups + self.entity_configs.text_bytes();
-        Ok(())
     }
 }

@@ -83,7 +83,7 @@ impl State {
     /// The size of the state, counted from scratch.
     pub(super) fn recount(&self) -> StateSize {
         let partitions = || self.topics.partitions().map(|(_, partition)| partition);
-        let (topics, groups) = (self.topics.iter(), || self.groups.by_number.values());
+        let groups = || self.groups.by_number.values();
         StateSize {
             topics: self.topics.iter().count() as u64,
             partitions: partitions().count() as u64,
@@ -93,9 +93,7 @@ impl State {
             groups: self.groups.numbers.len() as u64,
             group_offsets: groups().map(|group| group.offsets.len() as u64).sum(),
             inline_bytes: partitions().map(|p| inline_bytes(p.extents.iter())).sum(),
-            text_bytes: topics.map(|topic| topic.text_bytes()).sum::<u64>()
-                + groups().map(|group| group.text_bytes()).sum::<u64>()
-                + self.entity_configs.text_bytes(),
+            text_bytes: self.text_bytes_of_tables(),
         }
     }
 }

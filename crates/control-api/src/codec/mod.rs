@@ -11,18 +11,9 @@
 //! result     0 · the message of a result above, or 1 · the message of a CallError
 //! ```
 //!
-//! Values are made of the primitives of [`ottla_format::codec`]: unsigned numbers as varint, signed ones
-//! as zigzag, 128-bit ids in 16 bytes, texts and lists with their length before them. A struct is its
-//! fields in order; an enum is a number and its fields. These encodings are independent of those on disk:
-//! the two change for different reasons.
-//!
-//! Decoding never panics and reserves no memory for a claimed length (I-BYTES). A value has one encoding;
-//! another one is an error. There is no checksum: the connection has its own.
+//! A value is a [`WireValue`], and its type lists its fields or variants beside its definition. Only
+//! the events of a watch have their bytes in this module. There is no checksum: the connection has its own.
 
-#[macro_use]
-mod values;
-mod commands;
-mod queries;
 mod view;
 
 #[cfg(test)]
@@ -30,12 +21,11 @@ mod tests;
 
 use bytes::Bytes;
 use ottla_format::codec::{ByteReader, DecodeError};
+use ottla_format::wire_value::WireValue;
 
 use crate::view::WatchEvent;
 use crate::watch::{InterestChange, WatchStart};
 use crate::{AppliedCommand, CallError, Query, QueryResult};
-
-use values::WireValue;
 
 /// The version of all messages.
 const VERSION: u8 = 1;

@@ -22,17 +22,15 @@
 use std::sync::Arc;
 
 use ottla_format::codec::{ByteReader, DecodeError, Result, put_varint};
+use ottla_format::wire_value::{WireValue, put_variant, unknown, wire_struct};
 
-use super::commands::put;
-use super::values::{WireValue, unknown};
-use crate::BrokerInfo;
+use crate::ExtentPage;
 use crate::view::{
     Change, ClusterView, Extent, ExtentBytes, ObjectRange, ObjectRef, PartitionSnapshot, TopicInfo,
     WatchEvent,
 };
 use crate::watch::{InterestChange, WatchStart};
 
-wire_struct!(BrokerInfo { author, profile, draining });
 wire_struct!(PartitionSnapshot { partition, bounds });
 wire_struct!(ClusterView { applied, brokers, topics, partitions });
 wire_struct!(ObjectRef { id, name, size });
@@ -81,10 +79,10 @@ impl WireValue for TopicInfo {
 impl WireValue for WatchEvent {
     fn put(&self, out: &mut Vec<u8>) {
         match self {
-            Self::Reset(view) => put(out, 1, view),
-            Self::Offsets(partitions) => put(out, 3, partitions),
+            Self::Reset(view) => put_variant(out, 1, view),
+            Self::Offsets(partitions) => put_variant(out, 3, partitions),
             Self::Changes { applied, changes } => {
-                put(out, 2, applied);
+                put_variant(out, 2, applied);
                 put_varint(out, changes.len() as u64);
                 let mut extents = ExtentCodec::default();
                 changes.iter().for_each(|change| put_change(out, change, &mut extents));
@@ -111,15 +109,15 @@ impl WireValue for WatchEvent {
 
 fn put_change(out: &mut Vec<u8>, change: &Change, codec: &mut ExtentCodec) {
     match change {
-        Change::Topic(topic) => put(out, 1, topic),
-        Change::TopicDeleted(topic) => put(out, 2, topic),
+        Change::Topic(topic) => put_variant(out, 1, topic),
+        Change::TopicDeleted(topic) => put_variant(out, 2, topic),
         Change::Partition { partition, bounds, extents } => {
-            put(out, 3, partition);
+            put_variant(out, 3, partition);
             bounds.put(out);
             codec.put(out, extents);
         }
-        Change::Broker(broker) => put(out, 4, broker),
-        Change::BrokerGone(broker) => put(out, 5, broker),
+        Change::Broker(broker) => put_variant(out, 4, broker),
+        Change::BrokerGone(broker) => put_variant(out, 5, broker),
     }
 }
 
@@ -138,19 +136,31 @@ fn read_change(r: &mut ByteReader<'_>, codec: &mut ExtentCodec) -> Result<Change
     })
 }
 
+impl WireValue for ExtentPage {
+    fn put(&self, out: &mut Vec<u8>) {
+        self.bounds.put(out);
+        ExtentCodec::default().put(out, &self.extents);
+    }
+
+    fn read(r: &mut ByteReader<'_>, _: &'static str) -> Result<Self> {
+        let bounds = WireValue::read(r, "bounds")?;
+        Ok(Self { bounds, extents: ExtentCodec::default().read(r)? })
+    }
+}
+
 const IN_OBJECT: u8 = 0;
 const IN_SAME_OBJECT: u8 = 1;
 const INLINE: u8 = 2;
 
 /// Writes or reads the extents of one message.
 #[derive(Default)]
-pub(super) struct ExtentCodec {
+struct ExtentCodec {
     /// The object of the extent before.
     last: Option<Arc<ObjectRef>>,
 }
 
 impl ExtentCodec {
-    pub fn put(&mut self, out: &mut Vec<u8>, extents: &[Arc<Extent>]) {
+    fn put(&mut self, out: &mut Vec<u8>, extents: &[Arc<Extent>]) {
         put_varint(out, extents.len() as u64);
         for extent in extents {
             let Extent { base_offset, last_offset, max_timestamp, flags, bytes } = &**extent;
@@ -168,17 +178,17 @@ impl ExtentCodec {
                 if self.last.as_ref() == Some(object) {
                     out.push(IN_SAME_OBJECT);
                 } else {
-                    put(out, IN_OBJECT, object);
+                    put_variant(out, IN_OBJECT, object);
                     self.last = Some(Arc::clone(object));
                 }
                 position.put(out);
                 length.put(out);
             }
-            ExtentBytes::Inline(bytes) => put(out, INLINE, bytes),
+            ExtentBytes::Inline(bytes) => put_variant(out, INLINE, bytes),
         }
     }
 
-    pub fn read(&mut self, r: &mut ByteReader<'_>) -> Result<Vec<Arc<Extent>>> {
+    fn read(&mut self, r: &mut ByteReader<'_>) -> Result<Vec<Arc<Extent>>> {
         let mut extents = Vec::new();
         for _ in 0..r.count(1, "extent")? {
             extents.push(Arc::new(Extent {

@@ -2,6 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use super::field::CommandField;
+use super::texts::{TextCheck, TextTooLong, check_text};
+use super::topics::{put_changes, read_changes};
+use crate::codec::{ByteReader, DecodeError, Result, put_flag, put_text, put_varint};
+use crate::limits::{CONFIG_VALUE_BYTES_MAX, ENTITY_CONFIGS_BYTES_MAX, ENTITY_TEXT_BYTES_MAX};
+use crate::stored_value::check_lowest;
+use crate::wire_value::{WireValue, unknown};
+
 /// Names the brokers, group or clients that configs are for: one part, or a user with a client id. A part
 /// without a name stands for all that have no configs of their own.
 pub type ConfigEntity = BTreeMap<EntityKind, Option<String>>;
@@ -38,12 +46,108 @@ impl EntityKind {
     pub const ALL: [Self; 5] = [Self::Broker, Self::User, Self::ClientId, Self::Ip, Self::Group];
 }
 
-/// See [`CommandBody::ChangeEntityConfigs`](super::CommandBody::ChangeEntityConfigs). The reply is
-/// [`CommandReply::Done`](super::CommandReply::Done).
+/// Its number in the log.
+impl WireValue for EntityKind {
+    fn put(&self, out: &mut Vec<u8>) {
+        out.push(*self as u8);
+    }
+
+    fn read(r: &mut ByteReader<'_>, what: &'static str) -> Result<Self> {
+        let number = r.u8(what)?;
+        let kind = Self::ALL.into_iter().find(|kind| *kind as u8 == number);
+        kind.ok_or_else(|| unknown(what, number))
+    }
+}
+
+/// See [`CommandBody::ChangeEntityConfigs`](super::CommandBody::ChangeEntityConfigs).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ChangeEntityConfigs {
     /// The entity.
     pub entity: ConfigEntity,
     /// The new values, already validated. `None` removes a config.
     pub changes: BTreeMap<String, Option<String>>,
+}
+
+/// `entity · changes`; version 2 has a group in the entity
+impl CommandField for ChangeEntityConfigs {
+    fn version(&self) -> u8 {
+        entity_version(&self.entity)
+    }
+
+    fn encode(&self, out: &mut Vec<u8>) {
+        put_entity(out, &self.entity);
+        put_changes(out, &self.changes);
+    }
+
+    fn decode(r: &mut ByteReader<'_>, version: u8) -> Result<Self> {
+        let entity = read_entity(r)?;
+        check_lowest(version, entity_version(&entity))?;
+        Ok(Self { entity, changes: read_changes(r)? })
+    }
+
+    fn check_texts(&self) -> TextCheck {
+        for name in self.entity.values().flatten() {
+            check_text("the name of a broker or client", name.len(), ENTITY_TEXT_BYTES_MAX)?;
+        }
+        for (name, value) in &self.changes {
+            check_text("the name of a config", name.len(), ENTITY_TEXT_BYTES_MAX)?;
+            let value = value.as_deref().unwrap_or_default();
+            check_text("the value of a config", value.len(), CONFIG_VALUE_BYTES_MAX)?;
+        }
+        Ok(())
+    }
+}
+
+/// Checks the configs of all brokers and clients together: the result of a change.
+///
+/// # Errors
+/// Too many bytes in all.
+pub fn check_entity_configs(configs: &EntityConfigs) -> std::result::Result<(), TextTooLong> {
+    let bytes = entity_configs_bytes(configs);
+    check_text("the configs of all brokers and clients", bytes, ENTITY_CONFIGS_BYTES_MAX)
+}
+
+/// The bytes of the texts in configs of brokers and clients.
+pub fn entity_configs_bytes(configs: &EntityConfigs) -> usize {
+    let of_entity = |(entity, configs): (&ConfigEntity, &BTreeMap<String, String>)| {
+        let names = entity.values().flatten().map(String::len);
+        names.sum::<usize>() + configs.iter().map(|(name, v)| name.len() + v.len()).sum::<usize>()
+    };
+    configs.iter().map(of_entity).sum()
+}
+
+/// The fewest bytes of an item in a list, for [`ByteReader::count`].
+const PART_BYTES_MIN: usize = 2;
+
+/// Appends an entity: `list of (kind u8 · is named u8 · [name text]), ascending by kind`.
+pub(crate) fn put_entity(out: &mut Vec<u8>, entity: &ConfigEntity) {
+    put_varint(out, entity.len() as u64);
+    for (kind, name) in entity {
+        out.push(*kind as u8);
+        put_flag(out, name.is_some());
+        if let Some(name) = name {
+            put_text(out, name);
+        }
+    }
+}
+
+/// Reads an entity.
+///
+/// # Errors
+/// When the bytes are not a valid one.
+pub(crate) fn read_entity(r: &mut ByteReader<'_>) -> Result<ConfigEntity> {
+    let mut entity = ConfigEntity::new();
+    for at in 0..r.count(PART_BYTES_MIN, "parts of an entity")? {
+        let number = r.u8("kind of an entity")?;
+        let kind = EntityKind::ALL.into_iter().find(|kind| *kind as u8 == number);
+        let value = number.into();
+        let kind = kind.ok_or(DecodeError::Unknown { what: "kind of an entity", value })?;
+        if entity.last_key_value().is_some_and(|(last, _)| *last >= kind) {
+            return Err(DecodeError::Invalid { what: "order of an entity", value: at as i128 });
+        }
+        let is_named = r.flag("named entity")?;
+        let name = if is_named { Some(r.text("name of an entity")?.to_owned()) } else { None };
+        entity.insert(kind, name);
+    }
+    Ok(entity)
 }

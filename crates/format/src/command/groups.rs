@@ -3,10 +3,26 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use ottla_model::{BrokerAuthor, GroupEpoch, GroupId, Offset, PartitionId, TimestampMs};
 
-/// See [`CommandBody::CommitOffsets`](super::CommandBody::CommitOffsets). The reply is [`CommandReply::OffsetsCommitted`](super::CommandReply::OffsetsCommitted).
+use super::field::{CommandField, ListedField};
+use super::group_metadata::{
+    GroupKind, GroupMetadata, check_group_metadata, put_group_kind, put_group_metadata,
+    read_group_kind, read_group_metadata,
+};
+use super::texts::{TextCheck, check_text};
+use crate::codec::{ByteReader, Result, put_text, put_varint, put_zigzag};
+use crate::limits::OFFSET_METADATA_BYTES_MAX;
+use crate::stored_value::{StoredValue, check_lowest};
+use crate::wire_value::wire_struct;
+
+/// The version of the stored values inside commands.
+const VALUES_VERSION: u8 = 1;
+
+/// The version of PutGroup with consumer groups.
+const CONSUMERS_VERSION: u8 = 3;
+
+/// See [`CommandBody::CommitOffsets`](super::CommandBody::CommitOffsets).
 #[derive(Clone, Debug, PartialEq)]
 pub struct CommitOffsets {
     /// The coordinator.
@@ -17,6 +33,56 @@ pub struct CommitOffsets {
     pub offsets: Vec<(PartitionId, CommittedOffset)>,
     /// As in [`PutGroup`].
     pub fence: Option<GroupFence>,
+}
+
+/// `author · group text · list of (partition · committed offset) · [fence]`, the last only in version 2
+impl CommandField for CommitOffsets {
+    fn version(&self) -> u8 {
+        1 + u8::from(self.fence.is_some())
+    }
+
+    fn encode(&self, out: &mut Vec<u8>) {
+        self.author.encode(out);
+        self.group.encode(out);
+        self.offsets.encode(out);
+        put_fence(out, self.fence);
+    }
+
+    fn decode(r: &mut ByteReader<'_>, version: u8) -> Result<Self> {
+        let (author, group) = (BrokerAuthor::decode(r, version)?, GroupId::decode(r, version)?);
+        Ok(Self {
+            author,
+            group,
+            offsets: Vec::decode(r, version)?,
+            fence: read_fence(r, version)?,
+        })
+    }
+
+    fn check_texts(&self) -> TextCheck {
+        self.group.check_texts()?;
+        self.offsets.check_texts()
+    }
+}
+
+/// `partition · committed offset`
+impl CommandField for (PartitionId, CommittedOffset) {
+    fn encode(&self, out: &mut Vec<u8>) {
+        self.0.encode(out);
+        self.1.put_body(VALUES_VERSION, out);
+    }
+
+    fn decode(r: &mut ByteReader<'_>, version: u8) -> Result<Self> {
+        Ok((PartitionId::decode(r, version)?, CommittedOffset::read_body(VALUES_VERSION, r)?))
+    }
+
+    fn check_texts(&self) -> TextCheck {
+        check_text("offset metadata", self.1.metadata.len(), OFFSET_METADATA_BYTES_MAX)
+    }
+}
+
+impl ListedField for (PartitionId, CommittedOffset) {
+    const BYTES_MIN: usize = 20;
+    const COUNT: &'static str = "offset count";
 }
 
 /// A group's committed offset in one partition.
@@ -30,7 +96,26 @@ pub struct CommittedOffset {
     pub metadata: Arc<str>,
 }
 
-/// See [`CommandBody::PutGroup`](super::CommandBody::PutGroup). The reply is [`CommandReply::GroupStored`](super::CommandReply::GroupStored).
+wire_struct!(CommittedOffset { offset, leader_epoch, metadata });
+
+/// `offset zigzag · leader epoch zigzag · metadata text`
+impl StoredValue for CommittedOffset {
+    fn put_body(&self, _version: u8, out: &mut Vec<u8>) {
+        put_zigzag(out, self.offset.0);
+        put_zigzag(out, i64::from(self.leader_epoch));
+        put_text(out, &self.metadata);
+    }
+
+    fn read_body(_version: u8, r: &mut ByteReader<'_>) -> Result<Self> {
+        Ok(Self {
+            offset: Offset(r.zigzag("committed offset")?),
+            leader_epoch: r.narrow_zigzag("leader epoch")?,
+            metadata: r.text("offset metadata")?.into(),
+        })
+    }
+}
+
+/// See [`CommandBody::PutGroup`](super::CommandBody::PutGroup).
 #[derive(Clone, Debug, PartialEq)]
 pub struct PutGroup {
     /// The coordinator.
@@ -46,16 +131,40 @@ pub struct PutGroup {
     pub fence: Option<GroupFence>,
 }
 
-/// See [`CommandBody::TakeGroup`](super::CommandBody::TakeGroup). The reply is [`CommandReply::GroupTaken`](super::CommandReply::GroupTaken).
-#[derive(Clone, Debug, PartialEq)]
-pub struct TakeGroup {
-    /// The coordinator.
-    pub author: BrokerAuthor,
-    /// The group. It need not exist.
-    pub group: GroupId,
+/// `author · group text · group kind u8 · group metadata · [fence]`, the last from version 2 on
+impl CommandField for PutGroup {
+    fn version(&self) -> u8 {
+        match self.kind {
+            GroupKind::Classic => 1 + u8::from(self.fence.is_some()),
+            GroupKind::Consumer => CONSUMERS_VERSION,
+        }
+    }
+
+    fn encode(&self, out: &mut Vec<u8>) {
+        self.author.encode(out);
+        self.group.encode(out);
+        put_group_kind(out, self.kind);
+        put_group_metadata(out, &self.metadata);
+        put_fence(out, self.fence);
+    }
+
+    fn decode(r: &mut ByteReader<'_>, version: u8) -> Result<Self> {
+        let (author, group) = (BrokerAuthor::decode(r, version)?, GroupId::decode(r, version)?);
+        let kind = read_group_kind(r)?;
+        // Version 3 has consumer groups, and nothing else.
+        let lowest = if kind == GroupKind::Consumer { CONSUMERS_VERSION } else { version.min(2) };
+        check_lowest(version, lowest)?;
+        let metadata = read_group_metadata(r)?;
+        Ok(Self { author, group, kind, metadata, fence: read_fence(r, version)? })
+    }
+
+    fn check_texts(&self) -> TextCheck {
+        self.group.check_texts()?;
+        check_group_metadata(&self.metadata)
+    }
 }
 
-/// See [`CommandBody::DeleteOffsets`](super::CommandBody::DeleteOffsets). The reply is [`CommandReply::GroupStored`](super::CommandReply::GroupStored).
+/// See [`CommandBody::DeleteOffsets`](super::CommandBody::DeleteOffsets).
 #[derive(Clone, Debug, PartialEq)]
 pub struct DeleteOffsets {
     /// The coordinator.
@@ -71,7 +180,36 @@ pub struct DeleteOffsets {
     pub committed_until: Option<TimestampMs>,
 }
 
-/// See [`CommandBody::DeleteGroup`](super::CommandBody::DeleteGroup). The reply is [`CommandReply::GroupStored`](super::CommandReply::GroupStored).
+/// `author · group text · list of partition · fence · [committed until zigzag]`, the last only in
+/// version 2
+///
+/// It stores no text, and no group has an id that is too long.
+impl CommandField for DeleteOffsets {
+    fn version(&self) -> u8 {
+        1 + u8::from(self.committed_until.is_some())
+    }
+
+    fn encode(&self, out: &mut Vec<u8>) {
+        self.author.encode(out);
+        self.group.encode(out);
+        self.partitions.encode(out);
+        put_fence(out, Some(self.fence));
+        if let Some(until) = self.committed_until {
+            until.encode(out);
+        }
+    }
+
+    fn decode(r: &mut ByteReader<'_>, version: u8) -> Result<Self> {
+        let (author, group) = (BrokerAuthor::decode(r, version)?, GroupId::decode(r, version)?);
+        let partitions = Vec::decode(r, version)?;
+        let fence = GroupFence::read_body(VALUES_VERSION, r)?;
+        let committed_until =
+            if version < 2 { None } else { Some(TimestampMs(r.zigzag("last commit")?)) };
+        Ok(Self { author, group, partitions, fence, committed_until })
+    }
+}
+
+/// See [`CommandBody::DeleteGroup`](super::CommandBody::DeleteGroup).
 #[derive(Clone, Debug, PartialEq)]
 pub struct DeleteGroup {
     /// The coordinator, which knows that the group has no members.
@@ -80,6 +218,22 @@ pub struct DeleteGroup {
     pub group: GroupId,
     /// The place of this write. The state keeps it until the group expires.
     pub fence: GroupFence,
+}
+
+/// `author · group text · fence`
+///
+/// It stores no text, and no group has an id that is too long.
+impl CommandField for DeleteGroup {
+    fn encode(&self, out: &mut Vec<u8>) {
+        self.author.encode(out);
+        self.group.encode(out);
+        put_fence(out, Some(self.fence));
+    }
+
+    fn decode(r: &mut ByteReader<'_>, version: u8) -> Result<Self> {
+        let (author, group) = (BrokerAuthor::decode(r, version)?, GroupId::decode(r, version)?);
+        Ok(Self { author, group, fence: GroupFence::read_body(VALUES_VERSION, r)? })
+    }
 }
 
 /// The place of a write to a group. The state keeps that of a group's last write, and refuses a
@@ -105,49 +259,28 @@ impl GroupFence {
     }
 }
 
-/// The protocol of a group. A group that only commits offsets is a classic one, as in Kafka.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum GroupKind {
-    /// JoinGroup and SyncGroup: a member of the group computes the assignment.
-    #[default]
-    Classic,
-    /// ConsumerGroupHeartbeat: the coordinator computes the assignment (KIP-848). See
-    /// [`ConsumerAssignment`](super::ConsumerAssignment) for the parts of its members.
-    Consumer,
+/// `group epoch varint · sequence varint`
+impl StoredValue for GroupFence {
+    fn put_body(&self, _version: u8, out: &mut Vec<u8>) {
+        put_varint(out, self.epoch.0);
+        put_varint(out, self.sequence);
+    }
+
+    fn read_body(_version: u8, r: &mut ByteReader<'_>) -> Result<Self> {
+        Ok(Self {
+            epoch: GroupEpoch(r.varint("group epoch")?),
+            sequence: r.varint("sequence of a write")?,
+        })
+    }
 }
 
-/// The metadata with which a new coordinator continues a group without a rebalance.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct GroupMetadata {
-    /// The number of completed rebalances; the epoch of a consumer group.
-    pub generation: i32,
-    /// The protocol type (`consumer`, `connect`, …); opaque.
-    pub protocol_type: Arc<str>,
-    /// The chosen assignor's name; `None` in an empty group.
-    pub protocol: Option<Arc<str>>,
-    /// The member id of the leader; `None` in an empty group and in a consumer group.
-    pub leader: Option<Arc<str>>,
-    /// In order of member id.
-    pub members: Vec<GroupMember>,
+fn put_fence(out: &mut Vec<u8>, fence: Option<GroupFence>) {
+    if let Some(fence) = fence {
+        fence.put_body(VALUES_VERSION, out);
+    }
 }
 
-/// One member of a group.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct GroupMember {
-    /// The id that the coordinator assigned.
-    pub member_id: Arc<str>,
-    /// The client's id for static membership (KIP-345).
-    pub instance_id: Option<Arc<str>>,
-    /// The client's name for itself.
-    pub client_id: Arc<str>,
-    /// The client's address.
-    pub client_host: Arc<str>,
-    /// The time without a heartbeat after which it is removed, in milliseconds.
-    pub session_timeout_ms: i32,
-    /// The time that a rebalance waits for it, in milliseconds.
-    pub rebalance_timeout_ms: i32,
-    /// Its assignors in order of preference, each with opaque metadata.
-    pub protocols: Vec<(Arc<str>, Bytes)>,
-    /// Its part of the assignment; opaque.
-    pub assignment: Bytes,
+/// The fence of a write to a group, which version 2 has and version 1 lacks.
+fn read_fence(r: &mut ByteReader<'_>, version: u8) -> Result<Option<GroupFence>> {
+    if version < 2 { Ok(None) } else { GroupFence::read_body(VALUES_VERSION, r).map(Some) }
 }

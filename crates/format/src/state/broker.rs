@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use ottla_model::{BrokerEpoch, BrokerProfile, ObjectSeq, Offset, ProcessNonce, TimestampMs};
 
-use super::version::{StoredValue, put_value};
-use super::{profile_version, put_profile, read_profile};
 use crate::codec::{ByteReader, DecodeError, Result, put_flag, put_varint, put_zigzag};
-use crate::command::{BatchOutcome, BatchRefusal, ObjectOutcome};
+use crate::command::{
+    BatchOutcome, BatchRefusal, ObjectOutcome, profile_version, put_profile, read_profile,
+};
+use crate::stored_value::{StoredValue, put_value};
 
 /// The status of a broker epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -155,7 +156,7 @@ const OUT_OF_ORDER_SEQUENCE: u8 = 3;
 const STALE_PRODUCER_EPOCH: u8 = 4;
 const DUPLICATE_SEQUENCE: u8 = 5;
 
-/// Appends a kept outcome.
+/// A kept outcome.
 ///
 /// ```text
 /// outcome   00 · list of batch  (committed)    01  (abandoned)
@@ -165,10 +166,6 @@ const DUPLICATE_SEQUENCE: u8 = 5;
 ///
 /// Only the outcomes of committed and abandoned objects are kept. The other outcomes say that
 /// nothing changed, and no caller writes them.
-pub fn put_outcome(out: &mut Vec<u8>, outcome: &ObjectOutcome) {
-    put_value(out, outcome);
-}
-
 impl StoredValue for ObjectOutcome {
     fn version(&self) -> u8 {
         const NEW: BatchOutcome = BatchOutcome::Refused(BatchRefusal::DuplicateSequence);

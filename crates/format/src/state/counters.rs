@@ -2,9 +2,9 @@
 
 use ottla_model::{BrokerEpoch, GroupNumber, ObjectId, ProducerId, TimestampMs};
 
-use super::version::{StoredValue, put_value};
 use crate::codec::{ByteReader, Result, put_varint, put_zigzag};
 use crate::feature_level::FeatureLevel;
+use crate::stored_value::{StoredValue, put_value};
 
 /// The next numbers to assign, the replicated time, and the feature level.
 ///

@@ -1,51 +1,13 @@
 //! The configs of brokers, groups and clients.
 
-use super::topic::{put_configs, read_configs};
-use super::version::{StoredValue, put_value};
-use crate::codec::{ByteReader, DecodeError, Result, put_flag, put_text, put_varint};
-use crate::command::{ConfigEntity, EntityConfigs, EntityKind, entity_version};
+use crate::codec::{ByteReader, DecodeError, Result, put_varint};
+use crate::command::{
+    EntityConfigs, entity_version, put_configs, put_entity, read_configs, read_entity,
+};
+use crate::stored_value::StoredValue;
 
 /// The fewest bytes of an item in a list, for [`ByteReader::count`].
-const PART_BYTES_MIN: usize = 2;
 const ENTITY_BYTES_MIN: usize = 3;
-
-/// Appends an entity: `list of (kind u8 · is named u8 · [name text]), ascending by kind`.
-pub fn put_entity(out: &mut Vec<u8>, entity: &ConfigEntity) {
-    put_varint(out, entity.len() as u64);
-    for (kind, name) in entity {
-        out.push(*kind as u8);
-        put_flag(out, name.is_some());
-        if let Some(name) = name {
-            put_text(out, name);
-        }
-    }
-}
-
-/// Reads an entity.
-///
-/// # Errors
-/// When the bytes are not a valid one.
-pub fn read_entity(r: &mut ByteReader<'_>) -> Result<ConfigEntity> {
-    let mut entity = ConfigEntity::new();
-    for at in 0..r.count(PART_BYTES_MIN, "parts of an entity")? {
-        let number = r.u8("kind of an entity")?;
-        let kind = EntityKind::ALL.into_iter().find(|kind| *kind as u8 == number);
-        let value = number.into();
-        let kind = kind.ok_or(DecodeError::Unknown { what: "kind of an entity", value })?;
-        if entity.last_key_value().is_some_and(|(last, _)| *last >= kind) {
-            return Err(DecodeError::Invalid { what: "order of an entity", value: at as i128 });
-        }
-        let is_named = r.flag("named entity")?;
-        let name = if is_named { Some(r.text("name of an entity")?.to_owned()) } else { None };
-        entity.insert(kind, name);
-    }
-    Ok(entity)
-}
-
-/// Appends the value of the configs of all entities.
-pub fn put_entity_configs(out: &mut Vec<u8>, configs: &EntityConfigs) {
-    put_value(out, configs);
-}
 
 /// `list of (entity · list of (name text · value text)), ascending by entity`
 ///

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use ottla_model::{BytePosition, ExtentFlags, ObjectId, Offset, TimestampMs};
 
 use super::CHUNK_LENGTH;
-use super::version::{StoredValue, put_value};
 use crate::codec::{ByteReader, DecodeError, Result, put_bytes, put_varint, put_zigzag};
+use crate::stored_value::{StoredValue, put_value};
 
 /// The most bytes of an extent by value: a batch of a partition with little traffic. Larger ones
 /// are worth an object, because every controller keeps these bytes in memory and in its log, and

@@ -1,18 +1,15 @@
-//! A consumer group and its offsets. Records and the commands that set them have the same bytes.
+//! A consumer group and its offsets.
 
 use std::sync::Arc;
 
-use ottla_model::{GroupEpoch, GroupId, Offset, TimestampMs};
+use ottla_model::{GroupId, TimestampMs};
 
-use super::version::{StoredValue, put_value};
-use crate::codec::{
-    ByteReader, DecodeError, Result, put_bytes, put_flag, put_text, put_varint, put_zigzag,
+use crate::codec::{ByteReader, Result, put_flag, put_text, put_zigzag};
+use crate::command::{
+    CommittedOffset, GroupKind, GroupMetadata, put_group_kind, put_group_metadata, read_group_kind,
+    read_group_metadata,
 };
-use crate::command::{CommittedOffset, GroupFence, GroupKind, GroupMember, GroupMetadata};
-
-/// The fewest bytes of a list item, for [`ByteReader::count`].
-const MEMBER_BYTES_MIN: usize = 8;
-const PROTOCOL_BYTES_MIN: usize = 2;
+use crate::stored_value::{StoredValue, put_value};
 
 /// A group's offset in a partition, as the state keeps it.
 ///
@@ -54,43 +51,6 @@ impl StoredValue for StoredOffset {
         let committed_at =
             if version < 2 { None } else { Some(TimestampMs(r.zigzag("time of a commit")?)) };
         Ok(Self { committed, committed_at })
-    }
-}
-
-/// `offset zigzag · leader epoch zigzag · metadata text`
-impl StoredValue for CommittedOffset {
-    fn put_body(&self, _version: u8, out: &mut Vec<u8>) {
-        put_zigzag(out, self.offset.0);
-        put_zigzag(out, i64::from(self.leader_epoch));
-        put_text(out, &self.metadata);
-    }
-
-    fn read_body(_version: u8, r: &mut ByteReader<'_>) -> Result<Self> {
-        Ok(Self {
-            offset: Offset(r.zigzag("committed offset")?),
-            leader_epoch: r.narrow_zigzag("leader epoch")?,
-            metadata: r.text("offset metadata")?.into(),
-        })
-    }
-}
-
-/// Appends the value of a group's fence.
-pub fn put_group_fence(out: &mut Vec<u8>, fence: GroupFence) {
-    put_value(out, &fence);
-}
-
-/// `group epoch varint · sequence varint`
-impl StoredValue for GroupFence {
-    fn put_body(&self, _version: u8, out: &mut Vec<u8>) {
-        put_varint(out, self.epoch.0);
-        put_varint(out, self.sequence);
-    }
-
-    fn read_body(_version: u8, r: &mut ByteReader<'_>) -> Result<Self> {
-        Ok(Self {
-            epoch: GroupEpoch(r.varint("group epoch")?),
-            sequence: r.varint("sequence of a write")?,
-        })
     }
 }
 
@@ -151,105 +111,4 @@ impl StoredValue for GroupEntry {
         let metadata = if has_metadata { Some(Arc::new(read_group_metadata(r)?)) } else { None };
         Ok(Self { id, kind, idle_since, metadata })
     }
-}
-
-const CLASSIC: u8 = 1;
-const CONSUMER: u8 = 2;
-
-/// Appends a group's kind: 1 for a classic one, 2 for a consumer group.
-pub(crate) fn put_group_kind(out: &mut Vec<u8>, kind: GroupKind) {
-    out.push(match kind {
-        GroupKind::Classic => CLASSIC,
-        GroupKind::Consumer => CONSUMER,
-    });
-}
-
-pub(crate) fn read_group_kind(r: &mut ByteReader<'_>) -> Result<GroupKind> {
-    match r.u8("group kind")? {
-        CLASSIC => Ok(GroupKind::Classic),
-        CONSUMER => Ok(GroupKind::Consumer),
-        other => Err(DecodeError::Invalid { what: "group kind", value: i128::from(other) }),
-    }
-}
-
-/// Appends the metadata of a group.
-///
-/// ```text
-/// generation zigzag · protocol type text · option protocol text · option leader text
-/// · list of member
-/// member    id text · option instance text · client id text · client host text
-///           · session timeout zigzag · rebalance timeout zigzag
-///           · list of (protocol text · metadata bytes) · assignment bytes
-/// ```
-pub fn put_group_metadata(out: &mut Vec<u8>, group: &GroupMetadata) {
-    put_zigzag(out, i64::from(group.generation));
-    put_text(out, &group.protocol_type);
-    put_optional_text(out, group.protocol.as_deref());
-    put_optional_text(out, group.leader.as_deref());
-    put_varint(out, group.members.len() as u64);
-    for member in &group.members {
-        put_text(out, &member.member_id);
-        put_optional_text(out, member.instance_id.as_deref());
-        put_text(out, &member.client_id);
-        put_text(out, &member.client_host);
-        put_zigzag(out, i64::from(member.session_timeout_ms));
-        put_zigzag(out, i64::from(member.rebalance_timeout_ms));
-        put_varint(out, member.protocols.len() as u64);
-        for (name, metadata) in &member.protocols {
-            put_text(out, name);
-            put_bytes(out, metadata);
-        }
-        put_bytes(out, &member.assignment);
-    }
-}
-
-pub(crate) fn read_group_metadata(r: &mut ByteReader<'_>) -> Result<GroupMetadata> {
-    let generation = r.narrow_zigzag("generation")?;
-    let protocol_type = r.text("protocol type")?.into();
-    let protocol = read_optional_text(r, "protocol")?;
-    let leader = read_optional_text(r, "group leader")?;
-    let count = r.count(MEMBER_BYTES_MIN, "member count")?;
-    // A member is much larger in memory than its fewest bytes: a claimed count must not reserve
-    // memory.
-    let mut members = Vec::new();
-    for _ in 0..count {
-        members.push(read_group_member(r)?);
-    }
-    Ok(GroupMetadata { generation, protocol_type, protocol, leader, members })
-}
-
-fn read_group_member(r: &mut ByteReader<'_>) -> Result<GroupMember> {
-    let member_id = r.text("member id")?.into();
-    let instance_id = read_optional_text(r, "instance id")?;
-    let client_id = r.text("client id")?.into();
-    let client_host = r.text("client host")?.into();
-    let session_timeout_ms = r.narrow_zigzag("session timeout")?;
-    let rebalance_timeout_ms = r.narrow_zigzag("rebalance timeout")?;
-    let protocol_count = r.count(PROTOCOL_BYTES_MIN, "protocol count")?;
-    let mut protocols = Vec::new();
-    for _ in 0..protocol_count {
-        let name = r.text("protocol name")?.into();
-        protocols.push((name, r.bytes("protocol metadata")?.to_vec().into()));
-    }
-    Ok(GroupMember {
-        member_id,
-        instance_id,
-        client_id,
-        client_host,
-        session_timeout_ms,
-        rebalance_timeout_ms,
-        protocols,
-        assignment: r.bytes("assignment")?.to_vec().into(),
-    })
-}
-
-fn put_optional_text(out: &mut Vec<u8>, text: Option<&str>) {
-    put_flag(out, text.is_some());
-    if let Some(text) = text {
-        put_text(out, text);
-    }
-}
-
-fn read_optional_text(r: &mut ByteReader<'_>, what: &'static str) -> Result<Option<Arc<str>>> {
-    Ok(if r.flag(what)? { Some(r.text(what)?.into()) } else { None })
 }

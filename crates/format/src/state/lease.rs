@@ -2,8 +2,8 @@
 
 use ottla_model::{BrokerAuthor, BrokerEpoch, BrokerId, JobOutput, LeaseEpoch, LeaseNonce};
 
-use super::version::{StoredValue, put_value};
 use crate::codec::{ByteReader, Result, put_varint, put_zigzag};
+use crate::stored_value::{StoredValue, put_value};
 
 /// The last lease of a job. It is over when its holder's broker epoch is.
 ///

@@ -1,26 +1,17 @@
 //! The records of the replicated state, which snapshots and the checkpoint hold.
 //!
+//! The table in this file declares every kind of record in one row:
+//!
 //! ```text
-//! key                                                     value
-//! 01                                                      counters
-//! 02 topic u128                                           topic
-//! 03 topic u128 · partition u32                           partition
-//! 04 topic u128 · partition u32 · chunk u64               list of extent (at most 256)
-//! 05 topic u128 · partition u32 · producer u64            producer
-//! 06 chunk u64                                            list of (slot u8 · object) (at most 256)
-//! 07 broker u32                                           broker
-//! 08 broker u32 · sequence u64                            outcome
-//! 09 group u64                                            group
-//! 0a group u64 · topic u128 · partition u32               committed offset
-//! 0b                                                      list of (topic u128): deleted ones
-//! 0c group u64                                            fence of the group
-//! 0d job u64                                              lease of the job
-//! 0e                                                      times of producer ids
-//! 0f                                                      configs of brokers and clients
-//! 10                                                      times of the sweep
+//! number Variant(part: Type, …) => Value, "name in errors", levels [first, second];
+//!
+//! key     number u8 · its parts, in order
+//! value   version u8 · body
 //! ```
 //!
-//! Every value begins with the version of its encoding: see [`StoredValue`].
+//! Each part is a [`KeyPart`], and the value a [`StoredValue`]. `levels` has the
+//! [feature level](crate::feature_level) that each version of the value needs, from version 1 on. A
+//! released row never changes, except that a new version adds a level.
 //!
 //! The records of a group have its number in their keys. The id, which a client chose, is only in
 //! the group's own record, so that a long one is stored once and not once per offset.
@@ -32,12 +23,12 @@
 //! is an error. A newer version wrote it, and a state without it would be another state.
 //!
 //! One record holds 256 extents or objects: the same chunk that the state has in memory (see
-//! `ottla-control-plane`). Therefore a checkpoint rewrites one chunk per changed partition, not one
+//! `ottla-state`). Therefore a checkpoint rewrites one chunk per changed partition, not one
 //! record per extent. The state digest covers single entries, in the same encoding, each in its own
 //! version.
 
 mod broker;
-mod broker_profile;
+mod chunk;
 mod counters;
 mod entity_configs;
 mod extent;
@@ -50,32 +41,86 @@ mod producer;
 mod producer_ids;
 mod record;
 mod sweep;
+#[cfg(test)]
+mod tests;
 mod topic;
-mod version;
 
-pub use broker::{BrokerEntry, BrokerStatus, ReplacedProcess, put_outcome};
-pub(crate) use broker_profile::{profile_version, put_profile, read_profile};
+use ottla_model::{
+    BrokerId, FeatureLevel, GroupNumber, JobId, ObjectSeq, Offset, PartitionId, ProducerId, TopicId,
+};
+
+use crate::codec::{ByteReader, DecodeError, Result};
+use crate::command::{EntityConfigs, GroupFence, ObjectOutcome};
+pub use crate::stored_value::{StoredValue, check_lowest, chunk_version, put_chunk, put_value};
+pub use broker::{BrokerEntry, BrokerStatus, ReplacedProcess};
+pub use chunk::{CHUNK_LENGTH, put_extent_chunk, put_object_chunk};
 pub use counters::Counters;
-pub use entity_configs::put_entity_configs;
-pub(crate) use entity_configs::{put_entity, read_entity};
 pub use extent::{EXTENT_INLINE_BYTES_MAX, ExtentEntry, ExtentLocation};
-pub(crate) use group::read_group_metadata;
-pub use group::{GroupEntry, StoredOffset, put_group_fence, put_group_metadata};
-pub(crate) use group::{put_group_kind, read_group_kind};
-pub use key::StateKey;
+pub use group::{GroupEntry, StoredOffset};
+pub use key::KeyPart;
 pub use lease::{LeaseEntry, LeaseOutputs};
 pub use object::{ObjectEntry, ObjectStatus, object_chunk_and_slot, object_in_slot};
 pub use partition::PartitionEntry;
 pub use producer::{ProducerEntry, RECENT_BATCHES, RecentBatch};
 pub use producer_ids::ProducerIdsEntry;
-pub use record::{StateRecord, put_deleted_topics, put_extent_chunk, put_object_chunk};
+use record::records;
 pub use sweep::{Confirmation, SweepEntry, SweepHour};
 pub use topic::TopicEntry;
-pub(crate) use topic::{put_configs, read_configs, read_topic_name};
-pub use version::{StoredValue, check_lowest, chunk_version, put_chunk, put_value};
 
-/// The most extents or object slots of one chunk, in memory and in a record.
-pub const CHUNK_LENGTH: usize = 256;
+records! {
+    /// The cluster's counters. A cluster without a feature level has them, too.
+    1 Counters => Counters, "the value of the counters", levels [0];
 
-#[cfg(test)]
-mod tests;
+    /// A topic.
+    2 Topic(topic: TopicId) => TopicEntry, "the value of a topic", levels [1, 2];
+
+    /// A partition.
+    3 Partition(partition: PartitionId) => PartitionEntry, "the value of a partition", levels [1];
+
+    /// A chunk of a partition's extents, by the base offset of the first; never negative. In the
+    /// state digest: one extent.
+    4 Extents(partition: PartitionId, first: Offset)
+        => Vec<ExtentEntry>, "a chunk of extents", levels [1];
+
+    /// A producer in a partition.
+    5 Producer(partition: PartitionId, producer: ProducerId)
+        => ProducerEntry, "the value of a producer", levels [1, 7];
+
+    /// A chunk of the objects, by their numbers divided by 256: slot (number modulo 256) and entry,
+    /// ascending. Forgotten objects leave gaps. In the state digest: one object, by its number.
+    6 Objects(chunk: u64) => Vec<(u8, ObjectEntry)>, "a chunk of objects", levels [1, 3];
+
+    /// A broker id.
+    7 Broker(broker: BrokerId) => BrokerEntry, "the value of a broker", levels [1, 2, 6];
+
+    /// The outcome of an object of a broker id's newest epoch.
+    8 Outcome(broker: BrokerId, seq: ObjectSeq)
+        => ObjectOutcome, "the outcome of an object", levels [1, 7];
+
+    /// A group.
+    9 Group(group: GroupNumber) => GroupEntry, "the value of a group", levels [1, 5];
+
+    /// A group's offset in a partition.
+    10 GroupOffset(group: GroupNumber, partition: PartitionId)
+        => StoredOffset, "the value of a committed offset", levels [1, 6];
+
+    /// The topics that were deleted last, oldest deletion first. Without any, the record does not
+    /// exist.
+    11 DeletedTopics => Vec<TopicId>, "the list of deleted topics", levels [1];
+
+    /// The fence of a group, if it has one. It changes with every write, and has a record of its own
+    /// because that of the group may be large.
+    12 GroupFence(group: GroupNumber) => GroupFence, "the fence of a group", levels [2];
+
+    /// The last lease of a background job.
+    13 Lease(job: JobId) => LeaseEntry, "the lease of a job", levels [2, 3];
+
+    /// The times at which producer ids were assigned.
+    14 ProducerIds => ProducerIdsEntry, "the times of producer ids", levels [2];
+
+    /// The configs of brokers and clients. Without any, the record does not exist.
+    15 EntityConfigs => EntityConfigs, "the configs of brokers and clients", levels [4, 5];
+
+    /// The times of the sweep. Without a confirmation yet, the record does not exist.
+    16 Sweep => SweepEntry, "the times of the sweep", levels [6];
+}

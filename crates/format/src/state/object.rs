@@ -6,8 +6,8 @@ use ottla_model::{
 };
 
 use super::CHUNK_LENGTH;
-use super::version::{StoredValue, put_value};
 use crate::codec::{ByteReader, DecodeError, Result, put_varint, put_zigzag};
+use crate::stored_value::{StoredValue, put_value};
 
 /// Whether extents refer to an object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

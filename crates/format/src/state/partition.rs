@@ -2,8 +2,8 @@
 
 use ottla_model::Offset;
 
-use super::version::{StoredValue, put_value};
 use crate::codec::{ByteReader, Result, put_varint, put_zigzag};
+use crate::stored_value::{StoredValue, put_value};
 
 /// A partition's offsets.
 ///

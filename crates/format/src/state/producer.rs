@@ -2,8 +2,8 @@
 
 use ottla_model::{Offset, ProducerEpoch, Sequence, TimestampMs};
 
-use super::version::{StoredValue, put_value};
 use crate::codec::{ByteReader, DecodeError, Result, put_varint, put_zigzag};
+use crate::stored_value::{StoredValue, put_value};
 
 /// The number of remembered batches of a producer: as many as it may have in flight (KIP-98,
 /// `ProducerStateEntry.NUM_BATCHES_TO_RETAIN`).

@@ -2,8 +2,8 @@
 
 use ottla_model::{ProducerId, TimestampMs};
 
-use super::version::{StoredValue, put_value};
 use crate::codec::{ByteReader, Result, put_varint, put_zigzag};
+use crate::stored_value::{StoredValue, put_value};
 
 /// The times at which producer ids were assigned, as far as they matter, and the last deletion of a
 /// topic. They say which producers can have no state that was forgotten.

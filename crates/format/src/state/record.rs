@@ -1,228 +1,154 @@
-//! Records: a key with its value.
+//! Keys and records: the code that follows from the rows of `mod.rs`, which explains a row.
 
-use ottla_model::{
-    BrokerId, GroupNumber, JobId, ObjectSeq, Offset, PartitionId, ProducerId, TopicId,
-};
+use super::{KeyPart, StateKey, StateKeyKind, StateRecord};
+use crate::codec::{ByteReader, Result};
+use crate::stored_value::{check_known, check_lowest};
 
-use super::extent::EXTENT_BYTES_MIN;
-use super::object::OBJECT_BYTES_MIN;
-use super::version::{StoredValue, check_lowest, chunk_version, put_chunk};
-use super::{
-    BrokerEntry, CHUNK_LENGTH, Counters, ExtentEntry, GroupEntry, LeaseEntry, ObjectEntry,
-    PartitionEntry, ProducerEntry, ProducerIdsEntry, StateKey, StoredOffset, SweepEntry,
-    TopicEntry, put_entity_configs, put_group_fence, put_outcome,
-};
-use crate::codec::{ByteReader, DecodeError, Result, put_varint};
-use crate::command::{EntityConfigs, GroupFence, ObjectOutcome};
-use crate::feature_level;
-use crate::state_key_kind::StateKeyKind;
+/// Defines `StateKeyKind`, `StateKey` and `StateRecord`.
+macro_rules! records {
+    ($(
+        $(#[$doc:meta])*
+        $number:literal $variant:ident $(($($part:ident: $part_type:ty),*))?
+        => $value:ty, $name:literal, levels [$($level:literal),+];
+    )*) => {
+        /// The kind of a record: the first byte of its key.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        #[repr(u8)]
+        pub enum StateKeyKind {
+            $($(#[$doc])* $variant = $number,)*
+        }
 
-/// One record of the state.
-#[derive(Clone, Debug, PartialEq)]
-pub enum StateRecord {
-    /// The cluster's counters.
-    Counters(Counters),
-    /// A topic.
-    Topic(TopicId, TopicEntry),
-    /// A partition.
-    Partition(PartitionId, PartitionEntry),
-    /// A chunk of a partition's extents, with the base offset of the first.
-    Extents(PartitionId, Offset, Vec<ExtentEntry>),
-    /// A producer in a partition.
-    Producer(PartitionId, ProducerId, ProducerEntry),
-    /// A chunk of the objects: slot (number modulo 256) and entry, ascending. Forgotten objects
-    /// leave gaps.
-    Objects(u64, Vec<(u8, ObjectEntry)>),
-    /// A broker id.
-    Broker(BrokerId, BrokerEntry),
-    /// The outcome of an object.
-    Outcome(BrokerId, ObjectSeq, ObjectOutcome),
-    /// A group.
-    Group(GroupNumber, GroupEntry),
-    /// A group's offset in a partition.
-    GroupOffset(GroupNumber, PartitionId, StoredOffset),
-    /// The topics that were deleted last, oldest deletion first. Without any, the record does not
-    /// exist.
-    DeletedTopics(Vec<TopicId>),
-    /// The fence of a group. Without one, the record does not exist.
-    GroupFence(GroupNumber, GroupFence),
-    /// The last lease of a background job.
-    Lease(JobId, LeaseEntry),
-    /// The times at which producer ids were assigned.
-    ProducerIds(ProducerIdsEntry),
-    /// The configs of brokers and clients. Without any, the record does not exist.
-    EntityConfigs(EntityConfigs),
-    /// The times of the sweep. Without a confirmation yet, the record does not exist.
-    Sweep(SweepEntry),
+        impl StateKeyKind {
+            /// All of them, in the order of their numbers, which begin at 1.
+            pub const ALL: [Self; [$($number),*].len()] = [$(Self::$variant),*];
+
+            /// The name of a value of this kind in errors.
+            pub fn name(self) -> &'static str {
+                match self {
+                    $(Self::$variant => $name,)*
+                }
+            }
+
+            /// The feature level that each version of its value needs, from version 1 on.
+            pub fn levels(self) -> &'static [FeatureLevel] {
+                match self {
+                    $(Self::$variant => &[$(FeatureLevel($level)),+],)*
+                }
+            }
+        }
+
+        /// The key of a record.
+        #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        pub enum StateKey {
+            $($(#[$doc])* $variant $(($($part_type),*))?,)*
+        }
+
+        impl StateKey {
+            /// The kind of the record.
+            #[inline]
+            pub fn kind(&self) -> StateKeyKind {
+                match self {
+                    $(Self::$variant { .. } => StateKeyKind::$variant,)*
+                }
+            }
+
+            /// Appends the key's bytes.
+            pub fn put(&self, out: &mut Vec<u8>) {
+                match self {
+                    $(Self::$variant $(($($part),*))? => {
+                        out.push($number);
+                        $($($part.put_key(out);)*)?
+                    })*
+                }
+            }
+
+            fn read(r: &mut ByteReader<'_>) -> Result<Self> {
+                match r.u8("state key kind")? {
+                    $($number => {
+                        Ok(Self::$variant $(($(<$part_type>::read_key(r)?),*))?)
+                    })*
+                    other => Err(DecodeError::Unknown { what: "state key kind", value: other.into() }),
+                }
+            }
+        }
+
+        /// One record of the state: the parts of its key, and its value.
+        #[derive(Clone, Debug, PartialEq)]
+        pub enum StateRecord {
+            $($(#[$doc])* $variant($($($part_type,)*)? $value),)*
+        }
+
+        impl StateRecord {
+            /// The record's key.
+            pub fn key(&self) -> StateKey {
+                match self {
+                    $(Self::$variant($($($part,)*)? _) => StateKey::$variant $(($(*$part),*))?,)*
+                }
+            }
+
+            /// The version of the value: the lowest one that can express it.
+            pub fn version(&self) -> u8 {
+                match self {
+                    $(Self::$variant(.., value) => value.version(),)*
+                }
+            }
+
+            /// Appends the value's bytes.
+            pub fn put_value(&self, out: &mut Vec<u8>) {
+                match self {
+                    $(Self::$variant(.., value) => put_value(out, value),)*
+                }
+            }
+
+            fn read(key: StateKey, version: u8, r: &mut ByteReader<'_>) -> Result<Self> {
+                match key {
+                    $(StateKey::$variant $(($($part),*))? => {
+                        Ok(Self::$variant($($($part,)*)? <$value>::read_body(version, r)?))
+                    })*
+                }
+            }
+        }
+    };
 }
 
-/// Appends the value of an extent chunk.
-pub fn put_extent_chunk(out: &mut Vec<u8>, extents: &[ExtentEntry]) {
-    put_chunk(out, extents, |extent| extent, |_, _| {});
+pub(super) use records;
+
+impl StateKeyKind {
+    /// The bytes with which all keys of this kind begin whose first part is `owner`, or lies in it.
+    pub fn prefix(self, owner: impl KeyPart) -> Vec<u8> {
+        let mut out = vec![self as u8];
+        owner.put_key(&mut out);
+        out
+    }
 }
 
-/// Appends the value of an object chunk.
-pub fn put_object_chunk(out: &mut Vec<u8>, objects: &[(u8, ObjectEntry)]) {
-    put_chunk(out, objects, |(_, object)| object, |(slot, _), out| out.push(*slot));
+impl StateKey {
+    /// The key's bytes.
+    pub fn to_bytes(&self) -> Vec<u8> {
+        let mut out = Vec::with_capacity(32);
+        self.put(&mut out);
+        out
+    }
+
+    /// Decodes a key that fills `bytes` exactly.
+    pub fn decode(bytes: &[u8]) -> Result<Self> {
+        let mut r = ByteReader::new(bytes);
+        let key = Self::read(&mut r)?;
+        r.finish("state key")?;
+        Ok(key)
+    }
 }
 
 impl StateRecord {
-    /// The record's key.
-    pub fn key(&self) -> StateKey {
-        match self {
-            Self::Counters(_) => StateKey::Counters,
-            Self::Topic(topic, _) => StateKey::Topic(*topic),
-            Self::Partition(partition, _) => StateKey::Partition(*partition),
-            Self::Extents(partition, chunk, _) => StateKey::Extents(*partition, *chunk),
-            Self::Producer(partition, producer, _) => StateKey::Producer(*partition, *producer),
-            Self::Objects(chunk, _) => StateKey::Objects(*chunk),
-            Self::Broker(broker, _) => StateKey::Broker(*broker),
-            Self::Outcome(broker, seq, _) => StateKey::Outcome(*broker, *seq),
-            Self::Group(group, _) => StateKey::Group(*group),
-            Self::GroupOffset(group, partition, _) => StateKey::GroupOffset(*group, *partition),
-            Self::DeletedTopics(_) => StateKey::DeletedTopics,
-            Self::GroupFence(group, _) => StateKey::GroupFence(*group),
-            Self::Lease(job, _) => StateKey::Lease(*job),
-            Self::ProducerIds(_) => StateKey::ProducerIds,
-            Self::EntityConfigs(_) => StateKey::EntityConfigs,
-            Self::Sweep(_) => StateKey::Sweep,
-        }
-    }
-
-    /// The version of the value: the lowest one that can express it.
-    pub fn version(&self) -> u8 {
-        match self {
-            Self::Counters(counters) => counters.version(),
-            Self::Topic(_, topic) => topic.version(),
-            Self::Partition(_, partition) => partition.version(),
-            Self::Extents(_, _, extents) => chunk_version(extents.iter()),
-            Self::Producer(_, _, producer) => producer.version(),
-            Self::Objects(_, objects) => chunk_version(objects.iter().map(|(_, object)| object)),
-            Self::Broker(_, broker) => broker.version(),
-            Self::Outcome(_, _, outcome) => outcome.version(),
-            Self::Group(_, group) => group.version(),
-            Self::GroupOffset(_, _, offset) => offset.version(),
-            Self::DeletedTopics(_) => DELETED_TOPICS_VERSION,
-            Self::GroupFence(_, fence) => fence.version(),
-            Self::Lease(_, lease) => lease.version(),
-            Self::ProducerIds(ids) => ids.version(),
-            Self::EntityConfigs(configs) => configs.version(),
-            Self::Sweep(sweep) => sweep.version(),
-        }
-    }
-
-    /// Appends the value's bytes.
-    pub fn put_value(&self, out: &mut Vec<u8>) {
-        match self {
-            Self::Counters(counters) => counters.put(out),
-            Self::Topic(_, topic) => topic.put(out),
-            Self::Partition(_, partition) => partition.put(out),
-            Self::Extents(_, _, extents) => put_extent_chunk(out, extents),
-            Self::Producer(_, _, producer) => producer.put(out),
-            Self::Objects(_, objects) => put_object_chunk(out, objects),
-            Self::Broker(_, broker) => broker.put(out),
-            Self::Outcome(_, _, outcome) => put_outcome(out, outcome),
-            Self::Group(_, group) => group.put(out),
-            Self::GroupOffset(_, _, offset) => offset.put(out),
-            Self::DeletedTopics(topics) => put_deleted_topics(out, topics.iter().copied()),
-            Self::GroupFence(_, fence) => put_group_fence(out, *fence),
-            Self::Lease(_, lease) => lease.put(out),
-            Self::ProducerIds(ids) => ids.put(out),
-            Self::EntityConfigs(configs) => put_entity_configs(out, configs),
-            Self::Sweep(sweep) => sweep.put(out),
-        }
-    }
-
     /// Decodes a record whose key and value fill their bytes exactly.
     pub fn decode(key: &[u8], value: &[u8]) -> Result<Self> {
         let key = StateKey::decode(key)?;
-        let mut reader = ByteReader::new(value);
-        let r = &mut reader;
-        let v = read_version(r, key.kind())?;
-        let record = match key {
-            StateKey::Counters => Self::Counters(Counters::read_body(v, r)?),
-            StateKey::Topic(topic) => Self::Topic(topic, TopicEntry::read_body(v, r)?),
-            StateKey::Partition(id) => Self::Partition(id, PartitionEntry::read_body(v, r)?),
-            StateKey::Extents(partition, chunk) => {
-                let count = chunk_count(r, EXTENT_BYTES_MIN, "extent chunk length")?;
-                let extents = (0..count).map(|_| ExtentEntry::read_body(v, r));
-                Self::Extents(partition, chunk, extents.collect::<Result<_>>()?)
-            }
-            StateKey::Producer(partition, producer) => {
-                Self::Producer(partition, producer, ProducerEntry::read_body(v, r)?)
-            }
-            StateKey::Objects(chunk) => Self::Objects(chunk, read_object_chunk(v, r)?),
-            StateKey::Broker(broker) => Self::Broker(broker, BrokerEntry::read_body(v, r)?),
-            StateKey::Outcome(broker, seq) => {
-                Self::Outcome(broker, seq, ObjectOutcome::read_body(v, r)?)
-            }
-            StateKey::Group(group) => Self::Group(group, GroupEntry::read_body(v, r)?),
-            StateKey::GroupOffset(group, partition) => {
-                Self::GroupOffset(group, partition, StoredOffset::read_body(v, r)?)
-            }
-            StateKey::DeletedTopics => Self::DeletedTopics(read_deleted_topics(r)?),
-            StateKey::GroupFence(group) => Self::GroupFence(group, GroupFence::read_body(v, r)?),
-            StateKey::Lease(job) => Self::Lease(job, LeaseEntry::read_body(v, r)?),
-            StateKey::ProducerIds => Self::ProducerIds(ProducerIdsEntry::read_body(v, r)?),
-            StateKey::EntityConfigs => Self::EntityConfigs(EntityConfigs::read_body(v, r)?),
-            StateKey::Sweep => Self::Sweep(SweepEntry::read_body(v, r)?),
-        };
-        reader.finish("state record")?;
-        check_lowest(v, record.version())?;
+        let mut r = ByteReader::new(value);
+        let version = r.u8("version of a value")?;
+        check_known(version, key.kind().levels(), key.kind().name(), "version of a value")?;
+        let record = Self::read(key, version, &mut r)?;
+        r.finish("state record")?;
+        check_lowest(version, record.version())?;
         Ok(record)
     }
-}
-
-/// Reads the version, with which every value begins.
-///
-/// # Errors
-/// When this version of Ottla does not know it.
-fn read_version(r: &mut ByteReader<'_>, kind: StateKeyKind) -> Result<u8> {
-    let version = r.u8("version of a value")?;
-    match feature_level::of_value(kind, version) {
-        Some(_) => Ok(version),
-        None if version == 0 => Err(DecodeError::Invalid { what: "version of a value", value: 0 }),
-        None => {
-            let supported = feature_level::newest_of_value(kind).into();
-            let found = version.into();
-            Err(DecodeError::UnsupportedVersion { what: kind.name(), found, supported })
-        }
-    }
-}
-
-const DELETED_TOPICS_VERSION: u8 = 1;
-
-/// Appends the value of the deleted topics.
-pub fn put_deleted_topics(out: &mut Vec<u8>, topics: impl ExactSizeIterator<Item = TopicId>) {
-    out.push(DELETED_TOPICS_VERSION);
-    put_varint(out, topics.len() as u64);
-    for topic in topics {
-        out.extend_from_slice(&topic.0.to_le_bytes());
-    }
-}
-
-fn read_deleted_topics(r: &mut ByteReader<'_>) -> Result<Vec<TopicId>> {
-    let count = r.count(size_of::<u128>(), "deleted topic count")?;
-    (0..count).map(|_| r.u128("deleted topic").map(TopicId)).collect()
-}
-
-fn chunk_count(r: &mut ByteReader<'_>, item_bytes_min: usize, what: &'static str) -> Result<usize> {
-    let count = r.count(item_bytes_min, what)?;
-    if count == 0 || count > CHUNK_LENGTH {
-        return Err(DecodeError::Invalid { what, value: count as i128 });
-    }
-    Ok(count)
-}
-
-fn read_object_chunk(version: u8, r: &mut ByteReader<'_>) -> Result<Vec<(u8, ObjectEntry)>> {
-    let count = chunk_count(r, OBJECT_BYTES_MIN, "object chunk length")?;
-    let mut objects: Vec<(u8, ObjectEntry)> = Vec::with_capacity(count);
-    for _ in 0..count {
-        let slot = r.u8("object slot")?;
-        if objects.last().is_some_and(|(last, _)| *last >= slot) {
-            return Err(DecodeError::Invalid { what: "object slot", value: i128::from(slot) });
-        }
-        objects.push((slot, ObjectEntry::read_body(version, r)?));
-    }
-    Ok(objects)
 }

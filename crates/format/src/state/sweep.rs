@@ -2,8 +2,8 @@
 
 use ottla_model::TimestampMs;
 
-use super::version::{StoredValue, put_value};
 use crate::codec::{ByteReader, Result, put_flag, put_varint, put_zigzag};
+use crate::stored_value::{StoredValue, put_value};
 
 /// Since when condemned objects wait for their deletion, and how large the bucket was when the hour
 /// began.

@@ -18,7 +18,6 @@ use crate::command::{
 use crate::feature_level::{self, FeatureLevel};
 use crate::golden;
 use crate::software_version::SoftwareVersion;
-use crate::state_key_kind::StateKeyKind;
 
 fn extent(at: i64) -> ExtentEntry {
     let flags = if at % 2 == 1 { ExtentFlags::LOG_APPEND_TIME } else { ExtentFlags::NONE };
@@ -305,7 +304,7 @@ fn golden_records_are_read_and_written_byte_for_byte() {
         ("state_v4_level_7.bin", 7..=7),
     ] {
         let is_in_file = |record: &StateRecord| {
-            let level = feature_level::of_value(record.key().kind(), record.version());
+            let level = feature_level::of_version(record.key().kind().levels(), record.version());
             levels.contains(&level.unwrap().0)
         };
         let samples: Vec<StateRecord> = samples().into_iter().filter(is_in_file).collect();
@@ -394,7 +393,7 @@ fn an_unknown_version_is_named() {
         value[0] = 9;
         let error = StateRecord::decode(&key, &value).unwrap_err();
         let kind = record.key().kind();
-        let (what, supported) = (kind.name(), feature_level::newest_of_value(kind).into());
+        let (what, supported) = (kind.name(), kind.levels().len() as u16);
         assert_eq!(error, DecodeError::UnsupportedVersion { what, found: 9, supported });
         value[0] = 0;
         let error = StateRecord::decode(&key, &value).unwrap_err();

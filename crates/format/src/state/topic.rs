@@ -2,13 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use ottla_model::{ProducerId, TopicName};
+use ottla_model::{ProducerId, TopicId, TopicName};
 
-use super::version::{StoredValue, put_value};
-use crate::codec::{ByteReader, DecodeError, Result, put_text, put_varint, put_zigzag};
-
-/// The fewest bytes of a config in a list, for [`ByteReader::count`].
-const CONFIG_BYTES_MIN: usize = 2;
+use crate::codec::{ByteReader, Result, put_text, put_varint, put_zigzag};
+use crate::command::{put_configs, read_configs, read_topic_name};
+use crate::stored_value::{StoredValue, put_value};
 
 /// A topic.
 ///
@@ -65,30 +63,15 @@ impl StoredValue for TopicEntry {
     }
 }
 
-pub(crate) fn read_topic_name(r: &mut ByteReader<'_>) -> Result<TopicName> {
-    let name = r.text("topic name")?;
-    TopicName::new(name)
-        .map_err(|_| DecodeError::Invalid { what: "topic name", value: name.len() as i128 })
-}
-
-pub(crate) fn put_configs(out: &mut Vec<u8>, configs: &BTreeMap<String, String>) {
-    put_varint(out, configs.len() as u64);
-    for (name, value) in configs {
-        put_text(out, name);
-        put_text(out, value);
+/// The topics that were deleted last: `list of (topic u128)`.
+impl StoredValue for Vec<TopicId> {
+    fn put_body(&self, _version: u8, out: &mut Vec<u8>) {
+        put_varint(out, self.len() as u64);
+        self.iter().for_each(|topic| out.extend_from_slice(&topic.0.to_le_bytes()));
     }
-}
 
-pub(crate) fn read_configs(r: &mut ByteReader<'_>) -> Result<BTreeMap<String, String>> {
-    let count = r.count(CONFIG_BYTES_MIN, "config count")?;
-    let mut configs = BTreeMap::new();
-    for at in 0..count {
-        let name = r.text("config name")?;
-        let ascends = configs.last_key_value().is_none_or(|(last, _): (&String, _)| **last < *name);
-        if !ascends {
-            return Err(DecodeError::Invalid { what: "config order", value: at as i128 });
-        }
-        configs.insert(name.to_owned(), r.text("config value")?.to_owned());
+    fn read_body(_version: u8, r: &mut ByteReader<'_>) -> Result<Self> {
+        let count = r.count(size_of::<u128>(), "deleted topic count")?;
+        (0..count).map(|_| r.u128("deleted topic").map(TopicId)).collect()
     }
-    Ok(configs)
 }

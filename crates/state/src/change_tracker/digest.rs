@@ -43,6 +43,14 @@ impl StateDigest {
         hash
     }
 
+    /// Adds an entry by the bytes of its key and its value.
+    pub(crate) fn add_bytes(&mut self, key: &[u8], value: &[u8]) {
+        self.scratch.clear();
+        self.scratch.extend_from_slice(key);
+        let hash = self.hash_behind_key(|out| out.extend_from_slice(value));
+        self.add_hashes(hash);
+    }
+
     /// Removes an entry, given as it was when it was added.
     pub(crate) fn remove(&mut self, key: &StateKey, put_value: impl FnOnce(&mut Vec<u8>)) {
         let hash = self.hash(key, put_value);
@@ -63,6 +71,10 @@ impl StateDigest {
     pub(crate) fn hash(&mut self, key: &StateKey, put_value: impl FnOnce(&mut Vec<u8>)) -> u128 {
         self.scratch.clear();
         key.put(&mut self.scratch);
+        self.hash_behind_key(put_value)
+    }
+
+    fn hash_behind_key(&mut self, put_value: impl FnOnce(&mut Vec<u8>)) -> u128 {
         // Marks the end of the key, so that no two pairs of key and value are the same bytes.
         let key_length = self.scratch.len() as u32;
         put_value(&mut self.scratch);

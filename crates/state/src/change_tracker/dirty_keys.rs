@@ -8,31 +8,23 @@
 
 use std::collections::BTreeSet;
 
-use ottla_model::{BrokerId, GroupNumber, JobId, Offset, PartitionId, ProducerId, TopicId};
+use ottla_format::state::{StateKey, StateKeyKind};
 
 use crate::limits::DIRTY_KEYS_MAX;
 
+// The set holds up to `DIRTY_KEYS_MAX` keys, and a kind with a longer key would enlarge all of them.
+const _: () = assert!(size_of::<StateKey>() <= 48);
+
 /// Keys that changed. Their present values, or their absence, are in the copy of the state that was
-/// cut with them. The counters, the times of producer ids and those of the sweep always count as
-/// changed.
+/// cut with them. The counters always count as changed.
 #[derive(Clone, Debug, Default)]
 pub struct DirtyKeys {
     /// Every record of the state changed; the other fields are empty.
     pub(crate) everything: bool,
-    pub(crate) topics: BTreeSet<TopicId>,
-    pub(crate) partitions: Vec<PartitionId>,
-    /// Chunks of extents, by their first base offset.
-    pub(crate) extent_chunks: Vec<(PartitionId, Offset)>,
-    pub(crate) producers: Vec<(PartitionId, ProducerId)>,
-    pub(crate) object_chunks: BTreeSet<u64>,
-    /// With their outcomes.
-    pub(crate) brokers: BTreeSet<BrokerId>,
-    pub(crate) groups: BTreeSet<GroupNumber>,
-    pub(crate) group_offsets: BTreeSet<(GroupNumber, PartitionId)>,
-    pub(crate) group_fences: BTreeSet<GroupNumber>,
-    pub(crate) leases: BTreeSet<JobId>,
-    /// The configs of brokers and clients.
-    pub(crate) entity_configs: bool,
+    /// One set per kind, so that many keys of one kind do not slow the marks of another.
+    by_kind: [BTreeSet<StateKey>; StateKeyKind::ALL.len()],
+    /// Keys whose owners mark them once per period.
+    unique: Vec<StateKey>,
 }
 
 impl DirtyKeys {
@@ -42,22 +34,16 @@ impl DirtyKeys {
 
     /// How many keys are in the set.
     pub fn len(&self) -> usize {
-        self.topics.len()
-            + self.partitions.len()
-            + self.extent_chunks.len()
-            + self.producers.len()
-            + self.object_chunks.len()
-            + self.brokers.len()
-            + self.groups.len()
-            + self.group_offsets.len()
-            + self.group_fences.len()
-            + self.leases.len()
-            + usize::from(self.entity_configs)
+        self.by_kind.iter().map(BTreeSet::len).sum::<usize>() + self.unique.len()
     }
 
     /// Whether nothing changed but the counters.
     pub fn is_empty(&self) -> bool {
         !self.everything && self.len() == 0
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &StateKey> {
+        self.by_kind.iter().flatten().chain(&self.unique)
     }
 }
 
@@ -114,70 +100,17 @@ impl DirtyTracker {
         self.period
     }
 
-    /// The caller marks a partition once per period.
-    pub(crate) fn mark_partition(&mut self, partition: PartitionId) {
+    /// Marks a record as changed, or as removed.
+    pub(crate) fn mark(&mut self, key: StateKey) {
         if !self.keys.everything {
-            self.keys.partitions.push(partition);
+            self.keys.by_kind[key.kind() as usize - 1].insert(key);
         }
     }
 
-    /// The caller does not mark the same chunk twice in succession.
-    pub(crate) fn mark_extent_chunk(&mut self, partition: PartitionId, chunk: Offset) {
+    /// The same without a search, for a caller that marks a key about once per period.
+    pub(crate) fn mark_once(&mut self, key: StateKey) {
         if !self.keys.everything {
-            self.keys.extent_chunks.push((partition, chunk));
-        }
-    }
-
-    /// The caller marks a producer once per period.
-    pub(crate) fn mark_producer(&mut self, partition: PartitionId, producer: ProducerId) {
-        if !self.keys.everything {
-            self.keys.producers.push((partition, producer));
-        }
-    }
-
-    pub(crate) fn mark_topic(&mut self, topic: TopicId) {
-        if !self.keys.everything {
-            self.keys.topics.insert(topic);
-        }
-    }
-
-    pub(crate) fn mark_object_chunk(&mut self, chunk: u64) {
-        if !self.keys.everything {
-            self.keys.object_chunks.insert(chunk);
-        }
-    }
-
-    pub(crate) fn mark_broker(&mut self, broker: BrokerId) {
-        if !self.keys.everything {
-            self.keys.brokers.insert(broker);
-        }
-    }
-
-    pub(crate) fn mark_group(&mut self, group: GroupNumber) {
-        if !self.keys.everything {
-            self.keys.groups.insert(group);
-        }
-    }
-
-    pub(crate) fn mark_group_offset(&mut self, group: GroupNumber, partition: PartitionId) {
-        if !self.keys.everything {
-            self.keys.group_offsets.insert((group, partition));
-        }
-    }
-
-    pub(crate) fn mark_lease(&mut self, job: JobId) {
-        if !self.keys.everything {
-            self.keys.leases.insert(job);
-        }
-    }
-
-    pub(crate) fn mark_entity_configs(&mut self) {
-        self.keys.entity_configs |= !self.keys.everything;
-    }
-
-    pub(crate) fn mark_group_fence(&mut self, group: GroupNumber) {
-        if !self.keys.everything {
-            self.keys.group_fences.insert(group);
+            self.keys.unique.push(key);
         }
     }
 }

@@ -10,7 +10,7 @@ mod dirty_keys;
 pub use dirty_keys::DirtyKeys;
 pub(crate) use dirty_keys::{CheckpointPeriod, DirtyTracker};
 
-use ottla_format::state::{Counters, StateKey};
+use ottla_format::state::{Counters, StateKey, StoredValue, put_value};
 use ottla_model::TimestampMs;
 
 use super::assertions::assert_invariant;
@@ -46,6 +46,18 @@ impl ChangeTracker {
         let mut digest = StateDigest::default();
         digest.add(&StateKey::Counters, |out| counters.put(out));
         Self { counters, digest, dirty: DirtyTracker::default(), counts: EntryCounts::default() }
+    }
+
+    /// Records that a key has this value. A changed value is removed first.
+    pub(crate) fn added(&mut self, key: StateKey, value: &impl StoredValue) {
+        self.digest.add(&key, |out| put_value(out, value));
+        self.dirty.mark(key);
+    }
+
+    /// Records that a key loses this value.
+    pub(crate) fn removed(&mut self, key: StateKey, value: &impl StoredValue) {
+        self.digest.remove(&key, |out| put_value(out, value));
+        self.dirty.mark(key);
     }
 
     /// Moves replicated time forward to `time`; never back.

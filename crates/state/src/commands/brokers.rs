@@ -70,7 +70,7 @@ impl State {
 
     pub(super) fn fence_broker(
         &mut self,
-        author: BrokerAuthor,
+        &author: &BrokerAuthor,
         changes: &mut ViewChanges,
     ) -> CommandReply {
         if self.brokers.fence(author, &mut self.tracker) {
@@ -82,16 +82,32 @@ impl State {
     /// Fences a broker epoch, unless the decision of its leader is too old.
     pub(super) fn end_session(
         &mut self,
-        end: EndSession,
+        end: &EndSession,
         changes: &mut ViewChanges,
     ) -> CommandReply {
         if self.time() > end.until {
             return CommandReply::Done;
         }
-        self.fence_broker(end.author, changes)
+        self.fence_broker(&end.author, changes)
     }
 
-    pub(super) fn set_broker_status(
+    pub(super) fn drain_broker(
+        &mut self,
+        &author: &BrokerAuthor,
+        changes: &mut ViewChanges,
+    ) -> CommandReply {
+        self.set_broker_status(author, BrokerStatus::Draining, changes)
+    }
+
+    pub(super) fn undrain_broker(
+        &mut self,
+        &author: &BrokerAuthor,
+        changes: &mut ViewChanges,
+    ) -> CommandReply {
+        self.set_broker_status(author, BrokerStatus::Live, changes)
+    }
+
+    fn set_broker_status(
         &mut self,
         author: BrokerAuthor,
         status: BrokerStatus,

@@ -47,7 +47,7 @@ use crate::view_changes::ViewChanges;
 
 impl State {
     /// Returns whether the step was taken.
-    pub(super) fn step_time(&mut self, step: StepTime) -> bool {
+    pub(super) fn step_time(&mut self, step: &StepTime, _: &mut ViewChanges) -> bool {
         let is_taken = step.is_accepted || self.is_without_times();
         if is_taken {
             let counters = &mut self.tracker.counters;
@@ -71,7 +71,11 @@ impl State {
     }
 
     /// Changes configs of a broker or of clients, unless there would be too many bytes of them.
-    pub(super) fn change_entity_configs(&mut self, change: &ChangeEntityConfigs) -> CommandReply {
+    pub(super) fn change_entity_configs(
+        &mut self,
+        change: &ChangeEntityConfigs,
+        _: &mut ViewChanges,
+    ) -> CommandReply {
         match self.entity_configs.change(change, &mut self.tracker) {
             Ok(()) => CommandReply::Done,
             Err(too_long) => CommandReply::TextTooLong(too_long),
@@ -80,7 +84,11 @@ impl State {
 
     /// Sets the feature level, unless that would lower it, or a registered process does not know it.
     /// A repeated command changes nothing.
-    pub(super) fn raise_feature_level(&mut self, to: FeatureLevel) -> Result<(), LevelRefusal> {
+    pub(super) fn raise_feature_level(
+        &mut self,
+        &to: &FeatureLevel,
+        _: &mut ViewChanges,
+    ) -> Result<(), LevelRefusal> {
         let current = self.tracker.counters.feature_level;
         if to < current {
             return Err(LevelRefusal::Lower { current });

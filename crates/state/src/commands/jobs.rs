@@ -5,17 +5,18 @@
 //! when the holder releases it.
 
 use ottla_format::command::{AcquireLease, CommandReply, Fenced, LeaseRefusal, ReleaseLease};
-use ottla_model::{AppliedIndex, JobId, LeaseEpoch};
+use ottla_model::{JobId, LeaseEpoch};
 
 use crate::State;
+use crate::view_changes::ViewChanges;
 
 impl State {
     /// Grants a lease, whose epoch is the index of the command. The holder of a lease gets it again:
     /// the first reply was lost.
     pub(super) fn acquire_lease(
         &mut self,
-        index: AppliedIndex,
-        acquire: AcquireLease,
+        &acquire: &AcquireLease,
+        _: &mut ViewChanges,
     ) -> Result<LeaseEpoch, LeaseRefusal> {
         let AcquireLease { author, job, nonce } = acquire;
         self.check_not_fenced(author).map_err(|Fenced| LeaseRefusal::Fenced)?;
@@ -28,12 +29,16 @@ impl State {
                 return Ok(lease.epoch);
             }
         }
-        let epoch = LeaseEpoch(index.0);
+        let epoch = LeaseEpoch(self.applied.0);
         self.leases.grant(job, (epoch, author), nonce, &mut self.tracker);
         Ok(epoch)
     }
 
-    pub(super) fn release_lease(&mut self, release: ReleaseLease) -> CommandReply {
+    pub(super) fn release_lease(
+        &mut self,
+        release: &ReleaseLease,
+        _: &mut ViewChanges,
+    ) -> CommandReply {
         if self.check_lease(release.job, release.lease).is_ok() {
             self.leases.release(release.job, &mut self.tracker);
         }

@@ -1,5 +1,8 @@
 //! Applying commands to the state, with one file per family.
 //!
+//! The row of a command in `ottla_format::command` names the method that applies it. The method gets
+//! the command's fields and the changes for watchers. `State::applied` is the command's own index.
+//!
 //! | File | Commands |
 //! | --- | --- |
 //! | `brokers` | register, fence, drain and undrain a broker |
@@ -21,8 +24,8 @@ mod producers;
 mod topics;
 
 use ottla_control_api::view::Change;
-use ottla_format::command::{Command, CommandBody, CommandReply, Fenced};
-use ottla_format::state::BrokerStatus;
+use ottla_format::apply_command;
+use ottla_format::command::{Command, CommandReply, Fenced};
 use ottla_model::{AppliedIndex, BrokerAuthor};
 
 use super::State;
@@ -45,13 +48,16 @@ impl State {
     /// When an invariant of the state is broken; see `assertions.rs`.
     pub fn apply(&mut self, index: AppliedIndex, command: &Command) -> Applied {
         self.assert_in_order(index);
+        self.applied = index;
         let counters_before = self.tracker.counters;
         self.tracker.advance_time(command.time);
         let mut changes = ViewChanges::default();
-        let reply = self.apply_body(index, &command.body, &mut changes);
+        let reply = match command.body.check_texts() {
+            Ok(()) => apply_command!(self, &command.body, &mut changes),
+            Err(too_long) => CommandReply::TextTooLong(too_long),
+        };
         self.tracker.record_counters(counters_before);
         self.tracker.dirty.enforce_bound();
-        self.applied = index;
         Applied { reply, changes: changes.finish() }
     }
 
@@ -68,83 +74,6 @@ impl State {
         assert_invariant("The order of the log", is_next, || {
             format!("entry {} comes behind entry {}", index.0, self.applied.0)
         });
-    }
-
-    fn apply_body(
-        &mut self,
-        index: AppliedIndex,
-        body: &CommandBody,
-        changes: &mut ViewChanges,
-    ) -> CommandReply {
-        if let Err(too_long) = body.check_texts() {
-            return CommandReply::TextTooLong(too_long);
-        }
-        match body {
-            CommandBody::RegisterBroker(register) => {
-                CommandReply::Registered(self.register_broker(register, changes))
-            }
-            CommandBody::FenceBroker(author) => self.fence_broker(*author, changes),
-            CommandBody::EndSession(end) => self.end_session(*end, changes),
-            CommandBody::DrainBroker(author) => {
-                self.set_broker_status(*author, BrokerStatus::Draining, changes)
-            }
-            CommandBody::UndrainBroker(author) => {
-                self.set_broker_status(*author, BrokerStatus::Live, changes)
-            }
-            CommandBody::CommitObjects(commit) => {
-                CommandReply::ObjectOutcomes(self.commit_objects(commit, changes))
-            }
-            CommandBody::AbandonObject(abandon) => {
-                CommandReply::ObjectOutcomes(vec![self.abandon_object(abandon)])
-            }
-            CommandBody::ForgetObjects(forget) => {
-                CommandReply::ObjectsForgotten(self.forget_objects(forget))
-            }
-            CommandBody::CreateTopic(create) => {
-                CommandReply::TopicCreated(self.create_topic(create, changes))
-            }
-            CommandBody::CreatePartitions(create) => {
-                CommandReply::PartitionsCreated(self.create_partitions(create, changes))
-            }
-            CommandBody::DeleteTopic(topic) => {
-                CommandReply::TopicDeleted(self.delete_topic(*topic, changes))
-            }
-            CommandBody::AllocateProducerIds(allocate) => {
-                CommandReply::ProducerIds(self.allocate_producer_ids(allocate))
-            }
-            CommandBody::Tick => self.tick(),
-            CommandBody::ConfirmCondemned { before } => self.confirm_condemned(*before),
-            CommandBody::ExpireProducers { until } => self.expire_producers(*until),
-            CommandBody::CommitOffsets(commit) => {
-                CommandReply::OffsetsCommitted(self.commit_offsets(commit))
-            }
-            CommandBody::PutGroup(put) => CommandReply::GroupStored(self.put_group(put)),
-            CommandBody::TakeGroup(take) => CommandReply::GroupTaken(self.take_group(index, take)),
-            CommandBody::AcquireLease(acquire) => {
-                CommandReply::LeaseGranted(self.acquire_lease(index, *acquire))
-            }
-            CommandBody::ReleaseLease(release) => self.release_lease(*release),
-            CommandBody::TrimPartitions(trims) => {
-                CommandReply::PartitionsTrimmed(self.trim_partitions(trims, changes))
-            }
-            CommandBody::CommitMerge(commit) => {
-                CommandReply::MergeCommitted(self.commit_merge(commit))
-            }
-            CommandBody::ChangeTopicConfigs(change) => self.change_topic_configs(change, changes),
-            CommandBody::DeleteOffsets(delete) => {
-                CommandReply::GroupStored(self.delete_offsets(delete))
-            }
-            CommandBody::DeleteGroup(delete) => {
-                CommandReply::GroupStored(self.delete_group(delete))
-            }
-            CommandBody::ChangeEntityConfigs(change) => self.change_entity_configs(change),
-            CommandBody::ExpireGroups { until } => self.expire_groups(*until),
-            CommandBody::AcceptLoss => self.accept_loss(changes),
-            CommandBody::StepTime(step) => CommandReply::TimeStepped(self.step_time(*step)),
-            CommandBody::RaiseFeatureLevel { to } => {
-                CommandReply::FeatureLevel(self.raise_feature_level(*to))
-            }
-        }
     }
 
     /// I-FENCE: the first check of every command that carries its author.

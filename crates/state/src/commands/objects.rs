@@ -61,11 +61,15 @@ impl State {
         outcomes
     }
 
-    pub(super) fn abandon_object(&mut self, abandon: &AbandonObject) -> ObjectOutcome {
+    pub(super) fn abandon_object(
+        &mut self,
+        abandon: &AbandonObject,
+        _: &mut ViewChanges,
+    ) -> Vec<ObjectOutcome> {
         let Self { tracker, brokers, .. } = self;
         let AbandonObject { author, frontier, seq } = *abandon;
         let Some(broker) = brokers.begin_change(author, tracker) else {
-            return ObjectOutcome::Fenced;
+            return vec![ObjectOutcome::Fenced];
         };
         broker.advance_frontier(author.broker, frontier, tracker);
         let outcome = broker.known_outcome(seq).unwrap_or_else(|| {
@@ -73,15 +77,23 @@ impl State {
             ObjectOutcome::Abandoned
         });
         broker.finish_change(author.broker, tracker);
-        outcome
+        vec![outcome]
     }
 
-    pub(super) fn confirm_condemned(&mut self, before: TimestampMs) -> CommandReply {
+    pub(super) fn confirm_condemned(
+        &mut self,
+        &before: &TimestampMs,
+        _: &mut ViewChanges,
+    ) -> CommandReply {
         self.sweep_times.confirm(before, &mut self.tracker);
         CommandReply::Done
     }
 
-    pub(super) fn forget_objects(&mut self, forget: &ForgetObjects) -> Result<(), Fenced> {
+    pub(super) fn forget_objects(
+        &mut self,
+        forget: &ForgetObjects,
+        _: &mut ViewChanges,
+    ) -> Result<(), Fenced> {
         forget.lease.map_or(Ok(()), |lease| self.check_lease(JobId::SWEEP, lease))?;
         let Self { tracker, objects, sweep_times, .. } = self;
         let bytes = || objects.iter().map(|(_, object)| object.size).sum();

@@ -63,7 +63,11 @@ impl State {
     }
 
     /// Replaces extents by those of a merged object. See the module's essay.
-    pub(super) fn commit_merge(&mut self, commit: &CommitMerge) -> Result<MergeOutcome, Fenced> {
+    pub(super) fn commit_merge(
+        &mut self,
+        commit: &CommitMerge,
+        _: &mut ViewChanges,
+    ) -> Result<MergeOutcome, Fenced> {
         self.check_lease(JobId::MERGE, commit.lease)?;
         let Self { tracker, topics, objects, leases, .. } = self;
         let Some(nonce) = leases.decide_output(JobId::MERGE, commit.output, tracker) else {

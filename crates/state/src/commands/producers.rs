@@ -5,12 +5,14 @@ use ottla_model::{ProducerId, TimestampMs};
 
 use crate::State;
 use crate::semantics::PRODUCER_EXPIRY_MS;
+use crate::view_changes::ViewChanges;
 
 impl State {
     /// Assigns a block of producer ids to a broker and returns the first one.
     pub(super) fn allocate_producer_ids(
         &mut self,
         allocate: &AllocateProducerIds,
+        _: &mut ViewChanges,
     ) -> Result<ProducerId, Fenced> {
         self.check_not_fenced(allocate.author)?;
         let first = self.tracker.counters.next_producer_id;
@@ -23,12 +25,16 @@ impl State {
     }
 
     /// Expires the producers without a batch for [`PRODUCER_EXPIRY_MS`].
-    pub(super) fn tick(&mut self) -> CommandReply {
+    pub(super) fn tick(&mut self, changes: &mut ViewChanges) -> CommandReply {
         let until = self.tracker.counters.time.0.saturating_sub(PRODUCER_EXPIRY_MS);
-        self.expire_producers(TimestampMs(until))
+        self.expire_producers(&TimestampMs(until), changes)
     }
 
-    pub(super) fn expire_producers(&mut self, until: TimestampMs) -> CommandReply {
+    pub(super) fn expire_producers(
+        &mut self,
+        &until: &TimestampMs,
+        _: &mut ViewChanges,
+    ) -> CommandReply {
         self.topics.expire_producers(until, &mut self.tracker);
         self.producer_ids.producers_expired(until, &mut self.tracker);
         CommandReply::Done

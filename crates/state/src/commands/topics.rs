@@ -3,9 +3,8 @@
 use ottla_control_api::view::{Change, TopicInfo};
 use ottla_format::command::{
     ChangeTopicConfigs, CommandReply, CreatePartitions, CreatePartitionsRefusal, CreateTopic,
-    CreateTopicRefusal,
+    CreateTopicRefusal, check_topic_configs,
 };
-use ottla_format::command_texts::check_topic_configs;
 use ottla_model::TopicId;
 
 use crate::State;
@@ -96,7 +95,7 @@ impl State {
 
     /// Deletes a topic with everything that belongs to it: each extent releases its object, and
     /// groups lose their offsets. Returns whether it existed.
-    pub(super) fn delete_topic(&mut self, topic: TopicId, changes: &mut ViewChanges) -> bool {
+    pub(super) fn delete_topic(&mut self, &topic: &TopicId, changes: &mut ViewChanges) -> bool {
         let Some(released) = self.topics.delete(topic, &mut self.tracker) else { return false };
         self.objects.release(&released, &mut self.tracker);
         self.groups.topic_deleted(topic, &mut self.tracker);

@@ -9,11 +9,17 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use ottla_control_api::BrokerInfo;
 use ottla_format::command::ObjectOutcome;
-use ottla_format::state::{BrokerEntry, BrokerStatus, StateKey, put_outcome};
+use ottla_format::state::{
+    BrokerEntry, BrokerStatus, StateKey, StateKeyKind, StateRecord, put_value,
+};
 use ottla_model::{BrokerAuthor, BrokerId, ObjectSeq};
 
+use super::table::{
+    Contradiction, FOREIGN_RECORD, RecordBytes, RecordChange, Table, put_or_remove, record,
+};
 use crate::assertions::assert_invariant;
 use crate::change_tracker::ChangeTracker;
+use crate::change_tracker::digest::StateDigest;
 use crate::semantics::{DRAINING_KEPT, OUTCOMES_KEPT_MAX};
 
 /// A broker id with its newest broker epoch. Cheap to clone.
@@ -33,6 +39,11 @@ impl RegisteredBroker {
     /// The outcomes that are kept.
     pub fn outcomes(&self) -> &OrdMap<ObjectSeq, ObjectOutcome> {
         &self.outcomes
+    }
+
+    fn outcome_records(&self, id: BrokerId) -> impl Iterator<Item = RecordBytes> {
+        let outcomes = self.outcomes.iter();
+        outcomes.map(move |(seq, outcome)| record(&StateKey::Outcome(id, *seq), outcome))
     }
 
     fn is_fenced(&self) -> bool {
@@ -72,7 +83,7 @@ impl RegisteredBroker {
         assert_invariant("I-ORDER", seq == self.entry.next, || {
             format!("broker {broker} had object {seq} decided and {} is next", self.entry.next)
         });
-        tracker.digest.add(&StateKey::Outcome(broker, seq), |out| put_outcome(out, &outcome));
+        tracker.digest.add(&StateKey::Outcome(broker, seq), |out| put_value(out, &outcome));
         self.outcomes.insert(seq, outcome);
         self.entry.next = seq.next();
     }
@@ -91,7 +102,7 @@ impl RegisteredBroker {
                 break;
             }
             tracker.digest.remove(&StateKey::Outcome(broker, seq), |out| {
-                put_outcome(out, &outcome);
+                put_value(out, &outcome);
             });
             self.outcomes.remove(&seq);
         }
@@ -100,7 +111,7 @@ impl RegisteredBroker {
     fn forget_outcomes(&mut self, broker: BrokerId, tracker: &mut ChangeTracker) {
         for (seq, outcome) in std::mem::take(&mut self.outcomes) {
             tracker.digest.remove(&StateKey::Outcome(broker, seq), |out| {
-                put_outcome(out, &outcome);
+                put_value(out, &outcome);
             });
         }
     }
@@ -123,7 +134,7 @@ impl RegisteredBroker {
             format!("broker {broker} keeps {} outcomes: {:?}", self.outcomes.len(), self.entry)
         });
         tracker.digest.add(&StateKey::Broker(broker), |out| self.entry.put(out));
-        tracker.dirty.mark_broker(broker);
+        tracker.dirty.mark(StateKey::Broker(broker));
     }
 }
 
@@ -220,7 +231,7 @@ impl Brokers {
             let broker = Arc::make_mut(&mut broker);
             broker.begin_change(id, tracker);
             broker.forget_outcomes(id, tracker);
-            tracker.dirty.mark_broker(id);
+            tracker.dirty.mark(StateKey::Broker(id));
             if !broker.is_fenced() {
                 unfenced.push(id);
             }
@@ -228,12 +239,51 @@ impl Brokers {
         unfenced
     }
 
-    /// Inserts a broker from its record; its outcomes follow.
-    pub(crate) fn load(&mut self, broker: BrokerId, entry: BrokerEntry) {
-        self.0.insert(broker, Arc::new(RegisteredBroker { entry, outcomes: OrdMap::new() }));
-    }
-
     pub(crate) fn broker_mut(&mut self, broker: BrokerId) -> Option<&mut RegisteredBroker> {
         self.0.get_mut(&broker).map(Arc::make_mut)
+    }
+}
+
+impl Table for Brokers {
+    const KINDS: &[StateKeyKind] = &[StateKeyKind::Broker, StateKeyKind::Outcome];
+
+    fn load(&mut self, record: StateRecord, _: &mut ChangeTracker) -> Result<(), Contradiction> {
+        match record {
+            StateRecord::Broker(id, entry) => {
+                self.0.insert(id, Arc::new(RegisteredBroker { entry, outcomes: OrdMap::new() }));
+            }
+            StateRecord::Outcome(id, seq, outcome) => {
+                let broker = self.broker_mut(id).ok_or("an outcome without its broker")?;
+                broker.outcomes.insert(seq, outcome);
+            }
+            _ => return Err(FOREIGN_RECORD),
+        }
+        Ok(())
+    }
+
+    fn records(&self) -> impl Iterator<Item = RecordBytes> {
+        let brokers = self.iter().map(|(id, broker)| record(&StateKey::Broker(id), &broker.entry));
+        brokers.chain(self.iter().flat_map(|(id, broker)| broker.outcome_records(id)))
+    }
+
+    /// A broker's key stands for all of its kept outcomes, too. They are few, and most of those in the
+    /// last checkpoint are below the frontier by now.
+    fn changed(&self, key: &StateKey, write: &mut dyn FnMut(RecordChange)) {
+        let StateKey::Broker(id) = *key else { return };
+        write(RecordChange::RemovePrefix(StateKeyKind::Outcome.prefix(id)));
+        let broker = self.get(id);
+        write(put_or_remove(key, broker.map(RegisteredBroker::entry)));
+        if let Some(broker) = broker {
+            broker.outcome_records(id).map(RecordChange::Put).for_each(write);
+        }
+    }
+
+    fn digest(&self, digest: &mut StateDigest) {
+        for (id, broker) in self.iter() {
+            digest.add(&StateKey::Broker(id), |out| broker.entry.put(out));
+            for (seq, outcome) in &broker.outcomes {
+                digest.add(&StateKey::Outcome(id, *seq), |out| put_value(out, outcome));
+            }
+        }
     }
 }

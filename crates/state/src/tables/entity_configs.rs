@@ -4,10 +4,13 @@ use std::sync::Arc;
 
 use ottla_format::command::{
     ChangeEntityConfigs, ConfigEntity, EntityConfigs, EntityKind, TextTooLong,
+    check_entity_configs, entity_configs_bytes,
 };
-use ottla_format::command_texts::{check_entity_configs, entity_configs_bytes};
-use ottla_format::state::{StateKey, put_entity_configs};
+use ottla_format::state::{StateKey, StateKeyKind, StateRecord};
 
+use super::table::{
+    Contradiction, FOREIGN_RECORD, RecordBytes, RecordChange, Table, put_or_remove, record,
+};
 use crate::change_tracker::ChangeTracker;
 use crate::semantics::{LOG_APPEND_TIME, TIMESTAMP_TYPE_DEFAULT};
 
@@ -29,11 +32,6 @@ impl ConfiguredEntities {
         value.is_some_and(|value| value == LOG_APPEND_TIME)
     }
 
-    /// The bytes of their texts.
-    pub(crate) fn text_bytes(&self) -> u64 {
-        entity_configs_bytes(&self.0) as u64
-    }
-
     /// Sets and removes configs, unless there would be too many bytes of them.
     pub(crate) fn change(
         &mut self,
@@ -53,20 +51,36 @@ impl ConfiguredEntities {
         }
         check_entity_configs(&changed)?;
         if let Some(before) = self.entry() {
-            tracker.digest.remove(&StateKey::EntityConfigs, |out| put_entity_configs(out, before));
+            tracker.removed(StateKey::EntityConfigs, before);
         }
         tracker.counts.text_bytes -= self.text_bytes();
         self.0 = Arc::new(changed);
         tracker.counts.text_bytes += self.text_bytes();
         if let Some(now) = self.entry() {
-            tracker.digest.add(&StateKey::EntityConfigs, |out| put_entity_configs(out, now));
+            tracker.added(StateKey::EntityConfigs, now);
         }
-        tracker.dirty.mark_entity_configs();
+        Ok(())
+    }
+}
+
+impl Table for ConfiguredEntities {
+    const KINDS: &[StateKeyKind] = &[StateKeyKind::EntityConfigs];
+
+    fn load(&mut self, record: StateRecord, _: &mut ChangeTracker) -> Result<(), Contradiction> {
+        let StateRecord::EntityConfigs(entry) = record else { return Err(FOREIGN_RECORD) };
+        self.0 = Arc::new(entry);
         Ok(())
     }
 
-    /// Sets the value from its record.
-    pub(crate) fn load(&mut self, configs: EntityConfigs) {
-        self.0 = Arc::new(configs);
+    fn records(&self) -> impl Iterator<Item = RecordBytes> {
+        self.entry().map(|entry| record(&StateKey::EntityConfigs, entry)).into_iter()
+    }
+
+    fn changed(&self, key: &StateKey, write: &mut dyn FnMut(RecordChange)) {
+        write(put_or_remove(key, self.entry()));
+    }
+
+    fn text_bytes(&self) -> u64 {
+        entity_configs_bytes(&self.0) as u64
     }
 }

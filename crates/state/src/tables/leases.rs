@@ -7,9 +7,12 @@
 //! leases, so that the sweep can tell what no commit can name any more.
 
 use imbl::OrdMap;
-use ottla_format::state::{LeaseEntry, LeaseOutputs, StateKey};
+use ottla_format::state::{LeaseEntry, LeaseOutputs, StateKey, StateKeyKind, StateRecord};
 use ottla_model::{BrokerAuthor, BrokerEpoch, BrokerId, JobId, JobOutput, LeaseEpoch, LeaseNonce};
 
+use super::table::{
+    Contradiction, FOREIGN_RECORD, RecordBytes, RecordChange, Table, put_or_remove, record,
+};
 use crate::change_tracker::ChangeTracker;
 use crate::semantics::LEASE_NONCES_MAX;
 
@@ -84,22 +87,32 @@ impl Leases {
 
     /// Replaces the lease of a job. `None` removes it.
     fn set(&mut self, job: JobId, lease: Option<LeaseEntry>, tracker: &mut ChangeTracker) {
-        let key = StateKey::Lease(job);
-        let before = match lease {
-            Some(lease) => {
-                tracker.digest.add(&key, |out| lease.put(out));
-                self.0.insert(job, lease)
-            }
-            None => self.0.remove(&job),
-        };
-        if let Some(before) = before {
-            tracker.digest.remove(&key, |out| before.put(out));
+        if let Some(before) = self.0.remove(&job) {
+            tracker.removed(StateKey::Lease(job), &before);
         }
-        tracker.dirty.mark_lease(job);
+        if let Some(lease) = lease {
+            tracker.added(StateKey::Lease(job), &lease);
+            self.0.insert(job, lease);
+        }
+    }
+}
+
+impl Table for Leases {
+    const KINDS: &[StateKeyKind] = &[StateKeyKind::Lease];
+
+    fn load(&mut self, record: StateRecord, _: &mut ChangeTracker) -> Result<(), Contradiction> {
+        let StateRecord::Lease(job, lease) = record else { return Err(FOREIGN_RECORD) };
+        self.0.insert(job, lease);
+        Ok(())
     }
 
-    /// Inserts a lease from its record.
-    pub(crate) fn load(&mut self, job: JobId, lease: LeaseEntry) {
-        self.0.insert(job, lease);
+    fn records(&self) -> impl Iterator<Item = RecordBytes> {
+        self.iter().map(|(job, lease)| record(&StateKey::Lease(job), lease))
+    }
+
+    fn changed(&self, key: &StateKey, write: &mut dyn FnMut(RecordChange)) {
+        if let StateKey::Lease(job) = key {
+            write(put_or_remove(key, self.get(*job)));
+        }
     }
 }

@@ -1,18 +1,8 @@
-//! The tables of the state.
-//!
-//! | Table | Holds |
-//! | --- | --- |
-//! | [`Topics`](topics::Topics) | topics; each [`Partition`](partition::Partition) with its extents and producers |
-//! | [`Objects`](objects::Objects) | committed objects with their reference counts |
-//! | [`Brokers`](brokers::Brokers) | broker ids with their newest broker epoch and its kept outcomes |
-//! | [`Groups`](groups::Groups) | committed offsets and metadata of consumer groups |
-//! | [`Leases`](leases::Leases) | the last lease of each background job |
-//! | [`ConfiguredEntities`](entity_configs::ConfiguredEntities) | the configs of brokers and clients |
-//! | [`ProducerIdTimes`](producer_ids::ProducerIdTimes) | the times at which producer ids were assigned |
-//! | [`SweepTimes`](sweep_times::SweepTimes) | since when condemned objects wait, and the hour in which the bucket shrinks |
+//! The tables of the state, listed once at the end of this file.
 //!
 //! A table keeps its own entries and indexes consistent and records their changes in the
-//! `ChangeTracker`. It knows no other table and no command.
+//! `ChangeTracker`. It knows no other table and no command. Loads, snapshots, the checkpoint and the
+//! digest reach it through the trait `Table`.
 
 pub mod brokers;
 pub mod entity_configs;
@@ -27,4 +17,98 @@ pub mod producers;
 pub(super) mod released_extents;
 mod shared_chunk;
 pub mod sweep_times;
+pub(crate) mod table;
 pub mod topics;
+
+use ottla_format::state::{StateKey, StateRecord};
+use ottla_model::{AppliedIndex, ClusterId};
+
+use crate::change_tracker::ChangeTracker;
+use crate::change_tracker::digest::StateDigest;
+use table::{Contradiction, RecordBytes, RecordChange, Table, merge_by_kind};
+
+/// Defines [`State`], and the calls of each method of `Table` on all of its tables.
+macro_rules! tables {
+    ($($(#[$doc:meta])* $field:ident: $table:ty,)*) => {
+        /// The whole replicated state at one applied index. See the crate's essay.
+        #[derive(Clone, Debug)]
+        pub struct State {
+            pub(crate) cluster: ClusterId,
+            pub(crate) applied: AppliedIndex,
+            pub(crate) tracker: ChangeTracker,
+            $($(#[$doc])* pub(crate) $field: $table,)*
+        }
+
+        impl State {
+            /// The state of a cluster in which nothing has happened.
+            pub fn new(cluster: ClusterId) -> Self {
+                let (applied, tracker) = (AppliedIndex(0), ChangeTracker::new());
+                Self { cluster, applied, tracker, $($field: <$table>::default(),)* }
+            }
+
+            pub(crate) fn load_into_table(&mut self, record: StateRecord) -> Result<(), Contradiction> {
+                let kind = record.key().kind();
+                $(if <$table>::KINDS.contains(&kind) {
+                    return self.$field.load(record, &mut self.tracker);
+                })*
+                Err("a record without a table")
+            }
+
+            pub(crate) fn finish_load_of_tables(&mut self) -> Result<(), (Contradiction, StateKey)> {
+                $(self.$field.finish_load()?;)*
+                Ok(())
+            }
+
+            pub(crate) fn records_of_tables(&self) -> impl Iterator<Item = RecordBytes> {
+                let records = std::iter::empty();
+                $(let records = merge_by_kind(records, self.$field.records());)*
+                records
+            }
+
+            pub(crate) fn changed_in_table(&self, key: &StateKey, write: &mut dyn FnMut(RecordChange)) {
+                $(if <$table>::KINDS.contains(&key.kind()) {
+                    return self.$field.changed(key, write);
+                })*
+                unreachable!("{key:?} is dirty, and no table has its kind");
+            }
+
+            pub(crate) fn digest_of_tables(&self, digest: &mut StateDigest) {
+                $(self.$field.digest(digest);)*
+            }
+
+            pub(crate) fn digest_of_loaded_tables(&self, digest: &mut StateDigest) {
+                $(self.$field.digest_after_load(digest);)*
+            }
+
+            pub(crate) fn text_bytes_of_tables(&self) -> u64 {
+                [$(self.$field.text_bytes()),*].iter().sum()
+            }
+        }
+
+        #[test]
+        fn every_kind_of_record_but_the_counters_has_one_table() {
+            let mut kinds = [$(<$table>::KINDS),*].concat();
+            kinds.sort();
+            assert_eq!(kinds, ottla_format::state::StateKeyKind::ALL[1..]);
+        }
+    };
+}
+
+tables! {
+    /// Topics; each partition with its extents and producers.
+    topics: topics::Topics,
+    /// Committed objects with their reference counts.
+    objects: objects::Objects,
+    /// Broker ids with their newest broker epoch and its kept outcomes.
+    brokers: brokers::Brokers,
+    /// Committed offsets and metadata of consumer groups.
+    groups: groups::Groups,
+    /// The last lease of each background job.
+    leases: leases::Leases,
+    /// The times at which producer ids were assigned.
+    producer_ids: producer_ids::ProducerIdTimes,
+    /// The configs of brokers and clients.
+    entity_configs: entity_configs::ConfiguredEntities,
+    /// Since when condemned objects wait, and the hour in which the bucket shrinks.
+    sweep_times: sweep_times::SweepTimes,
+}

@@ -10,14 +10,19 @@ use std::sync::Arc;
 use imbl::{OrdMap, OrdSet};
 use ottla_control_api::view::ObjectRef;
 use ottla_format::state::{
-    ObjectEntry, ObjectStatus, StateKey, object_chunk_and_slot, object_in_slot,
+    ObjectEntry, ObjectStatus, StateKey, StateKeyKind, StateRecord, object_chunk_and_slot,
+    object_in_slot,
 };
 use ottla_model::{ObjectId, TimestampMs};
 
 use super::released_extents::ReleasedExtents;
 use super::shared_chunk::writable_chunk;
+use super::table::{
+    Contradiction, FOREIGN_RECORD, RecordBytes, RecordChange, Table, put_or_remove, record,
+};
 use crate::assertions::assert_invariant;
 use crate::change_tracker::ChangeTracker;
+use crate::change_tracker::digest::StateDigest;
 
 /// Objects with their slots (number modulo 256), ascending.
 type ObjectChunk = Vec<(u8, ObjectEntry)>;
@@ -76,22 +81,6 @@ impl Objects {
         &self.condemned
     }
 
-    pub(crate) fn chunks(&self) -> impl Iterator<Item = (u64, &[(u8, ObjectEntry)])> {
-        self.by_chunk.iter().map(|(number, chunk)| (*number, chunk.as_slice()))
-    }
-
-    pub(crate) fn chunk(&self, number: u64) -> Option<&[(u8, ObjectEntry)]> {
-        self.by_chunk.get(&number).map(|chunk| chunk.as_slice())
-    }
-
-    /// Inserts a chunk from its record.
-    pub(crate) fn load_chunk(&mut self, number: u64, chunk: ObjectChunk) {
-        for (slot, entry) in &chunk {
-            index_if_condemned(&mut self.condemned, object_in_slot(number, *slot), entry);
-        }
-        self.by_chunk.insert(number, Arc::new(chunk));
-    }
-
     /// Inserts a new object, whose number is the highest so far.
     pub(crate) fn insert(
         &mut self,
@@ -111,7 +100,7 @@ impl Objects {
         writable_chunk(self.by_chunk.entry(number).or_default()).push((slot, entry));
         tracker.counts.objects += 1;
         tracker.digest.add(&StateKey::Objects(object.0), |out| entry.put(out));
-        tracker.dirty.mark_object_chunk(number);
+        tracker.dirty.mark(StateKey::Objects(number));
     }
 
     /// Subtracts released extents from their objects. An object is condemned with its last extent. A deep
@@ -121,7 +110,7 @@ impl Objects {
         tracker.counts.inline_bytes -= released.inline_bytes();
         for (number, by_slot) in released.by_chunk() {
             let Some(chunk) = self.by_chunk.get_mut(&number) else { continue };
-            tracker.dirty.mark_object_chunk(number);
+            tracker.dirty.mark(StateKey::Objects(number));
             for (slot, entry) in Arc::make_mut(chunk) {
                 let (extents, bytes) = by_slot[usize::from(*slot)];
                 if extents == 0 {
@@ -157,7 +146,7 @@ impl Objects {
             let (number, slot) = object_chunk_and_slot(*object);
             self.condemned.remove(&(at, *object));
             tracker.digest.remove(&StateKey::Objects(object.0), |out| entry.put(out));
-            tracker.dirty.mark_object_chunk(number);
+            tracker.dirty.mark(StateKey::Objects(number));
             tracker.counts.objects -= 1;
             if let Some(chunk) = self.by_chunk.get_mut(&number) {
                 let chunk = Arc::make_mut(chunk);
@@ -166,6 +155,40 @@ impl Objects {
                     self.by_chunk.remove(&number);
                 }
             }
+        }
+    }
+}
+
+impl Table for Objects {
+    const KINDS: &[StateKeyKind] = &[StateKeyKind::Objects];
+
+    fn load(
+        &mut self,
+        record: StateRecord,
+        tracker: &mut ChangeTracker,
+    ) -> Result<(), Contradiction> {
+        let StateRecord::Objects(number, chunk) = record else { return Err(FOREIGN_RECORD) };
+        tracker.counts.objects += chunk.len() as u64;
+        for (slot, entry) in &chunk {
+            index_if_condemned(&mut self.condemned, object_in_slot(number, *slot), entry);
+        }
+        self.by_chunk.insert(number, Arc::new(chunk));
+        Ok(())
+    }
+
+    fn records(&self) -> impl Iterator<Item = RecordBytes> {
+        self.by_chunk.iter().map(|(number, chunk)| record(&StateKey::Objects(*number), &**chunk))
+    }
+
+    fn changed(&self, key: &StateKey, write: &mut dyn FnMut(RecordChange)) {
+        if let StateKey::Objects(number) = key {
+            write(put_or_remove(key, self.by_chunk.get(number).map(|chunk| &**chunk)));
+        }
+    }
+
+    fn digest(&self, digest: &mut StateDigest) {
+        for (object, entry) in self.iter() {
+            digest.add(&StateKey::Objects(object.0), |out| entry.put(out));
         }
     }
 }

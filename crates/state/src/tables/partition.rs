@@ -95,7 +95,7 @@ impl Partition {
         if self.marked_in != period {
             self.marked_in = period;
             self.marked_chunk = None;
-            tracker.dirty.mark_partition(id);
+            tracker.dirty.mark_once(StateKey::Partition(id));
         }
     }
 
@@ -265,7 +265,7 @@ impl Partition {
         self.assert_trimmed(id);
         self.mark_changed(id, tracker);
         for chunk in &spliced.changed_chunks {
-            tracker.dirty.mark_extent_chunk(id, *chunk);
+            tracker.dirty.mark_once(StateKey::Extents(id, *chunk));
         }
         tracker.digest.remove_hashes(hashes);
         tracker.digest.add_hashes(self.extents.digest());
@@ -326,7 +326,7 @@ impl Partition {
         let chunk = self.extents.push(extent, hash);
         if self.marked_chunk != Some(chunk) {
             self.marked_chunk = Some(chunk);
-            tracker.dirty.mark_extent_chunk(id, chunk);
+            tracker.dirty.mark_once(StateKey::Extents(id, chunk));
         }
     }
 }

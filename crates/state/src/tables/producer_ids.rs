@@ -17,9 +17,12 @@
 //! The table does not know each id. It has one time per [`PRODUCER_IDS_STEP_MS`], so some new
 //! producers count as old. These, and all ids from before feature level 2, may begin anywhere.
 
-use ottla_format::state::{ProducerIdsEntry, StateKey};
+use ottla_format::state::{ProducerIdsEntry, StateKey, StateKeyKind, StateRecord};
 use ottla_model::{ProducerId, TimestampMs};
 
+use super::table::{
+    Contradiction, FOREIGN_RECORD, RecordBytes, RecordChange, Table, put_or_remove, record,
+};
 use crate::change_tracker::ChangeTracker;
 use crate::semantics::{PRODUCER_IDS_STEP_MS, PRODUCER_IDS_TIMES_MAX};
 
@@ -77,7 +80,7 @@ impl ProducerIdTimes {
         }
         self.0.get_or_insert_with(|| {
             let entry = ProducerIdsEntry { assigned: Vec::new(), next_at_deletion: ProducerId(0) };
-            tracker.digest.add(&StateKey::ProducerIds, |out| entry.put(out));
+            tracker.added(StateKey::ProducerIds, &entry);
             entry
         });
         self.change(tracker, |entry| {
@@ -110,13 +113,26 @@ impl ProducerIdTimes {
 
     fn change(&mut self, tracker: &mut ChangeTracker, change: impl FnOnce(&mut ProducerIdsEntry)) {
         let Some(entry) = &mut self.0 else { return };
-        tracker.digest.remove(&StateKey::ProducerIds, |out| entry.put(out));
+        tracker.removed(StateKey::ProducerIds, entry);
         change(entry);
-        tracker.digest.add(&StateKey::ProducerIds, |out| entry.put(out));
+        tracker.added(StateKey::ProducerIds, entry);
+    }
+}
+
+impl Table for ProducerIdTimes {
+    const KINDS: &[StateKeyKind] = &[StateKeyKind::ProducerIds];
+
+    fn load(&mut self, record: StateRecord, _: &mut ChangeTracker) -> Result<(), Contradiction> {
+        let StateRecord::ProducerIds(entry) = record else { return Err(FOREIGN_RECORD) };
+        self.0 = Some(entry);
+        Ok(())
     }
 
-    /// Sets the value from its record.
-    pub(crate) fn load(&mut self, entry: ProducerIdsEntry) {
-        self.0 = Some(entry);
+    fn records(&self) -> impl Iterator<Item = RecordBytes> {
+        self.entry().map(|entry| record(&StateKey::ProducerIds, entry)).into_iter()
+    }
+
+    fn changed(&self, key: &StateKey, write: &mut dyn FnMut(RecordChange)) {
+        write(put_or_remove(key, self.entry()));
     }
 }

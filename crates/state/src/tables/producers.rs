@@ -160,7 +160,7 @@ impl Producers {
         tracker.digest.add(&key, |out| producer.entry.put(out));
         if producer.marked_in != period {
             producer.marked_in = period;
-            tracker.dirty.mark_producer(partition, sender.id);
+            tracker.dirty.mark_once(StateKey::Producer(partition, sender.id));
         }
         if !is_known {
             let producer = producer.clone();
@@ -196,7 +196,7 @@ impl Producers {
                 let key = StateKey::Producer(partition, *id);
                 tracker.digest.remove(&key, |out| producer.entry.put(out));
                 tracker.counts.producers -= 1;
-                tracker.dirty.mark_producer(partition, *id);
+                tracker.dirty.mark_once(StateKey::Producer(partition, *id));
             }
         }
         due.len()

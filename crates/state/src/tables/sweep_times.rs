@@ -7,9 +7,14 @@
 //! The record exists from the first confirmation on, which needs feature level 6. Without it a delete
 //! leaves no trace here, as in earlier versions.
 
-use ottla_format::state::{Confirmation, StateKey, SweepEntry, SweepHour};
+use ottla_format::state::{
+    Confirmation, StateKey, StateKeyKind, StateRecord, SweepEntry, SweepHour,
+};
 use ottla_model::TimestampMs;
 
+use super::table::{
+    Contradiction, FOREIGN_RECORD, RecordBytes, RecordChange, Table, put_or_remove, record,
+};
 use crate::change_tracker::ChangeTracker;
 use crate::semantics::{CONFIRMATIONS_MAX, SWEEP_HOUR_MS};
 
@@ -58,15 +63,28 @@ impl SweepTimes {
 
     fn change(&mut self, tracker: &mut ChangeTracker, change: impl FnOnce(&mut SweepEntry)) {
         if let Some(before) = &self.0 {
-            tracker.digest.remove(&StateKey::Sweep, |out| before.put(out));
+            tracker.removed(StateKey::Sweep, before);
         }
         let entry = self.0.get_or_insert_default();
         change(entry);
-        tracker.digest.add(&StateKey::Sweep, |out| entry.put(out));
+        tracker.added(StateKey::Sweep, entry);
+    }
+}
+
+impl Table for SweepTimes {
+    const KINDS: &[StateKeyKind] = &[StateKeyKind::Sweep];
+
+    fn load(&mut self, record: StateRecord, _: &mut ChangeTracker) -> Result<(), Contradiction> {
+        let StateRecord::Sweep(entry) = record else { return Err(FOREIGN_RECORD) };
+        self.0 = Some(entry);
+        Ok(())
     }
 
-    /// Sets the value from its record.
-    pub(crate) fn load(&mut self, entry: SweepEntry) {
-        self.0 = Some(entry);
+    fn records(&self) -> impl Iterator<Item = RecordBytes> {
+        self.entry().map(|entry| record(&StateKey::Sweep, entry)).into_iter()
+    }
+
+    fn changed(&self, key: &StateKey, write: &mut dyn FnMut(RecordChange)) {
+        write(put_or_remove(key, self.entry()));
     }
 }

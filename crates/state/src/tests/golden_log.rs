@@ -15,8 +15,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use ottla_format::codec::{ByteReader, put_bytes};
-use ottla_format::command::Command;
-use ottla_format::command_kind::CommandKind;
+use ottla_format::command::{Command, CommandKind};
 use ottla_model::AppliedIndex;
 use proptest::strategy::{Strategy, ValueTree};
 use proptest::test_runner::TestRunner;
@@ -79,6 +78,11 @@ fn replay(name: &str, file: &[u8]) -> BTreeSet<CommandKind> {
         assert_eq!(digest, recorded, "{name}: entry {at} leaves another state: {command:?}");
         kinds.insert(command.body.kind());
         if at % RELOAD_EVERY == 0 {
+            let is_by_kind = state.records().map(|(key, _)| key[0]).is_sorted();
+            assert!(
+                is_by_kind,
+                "{name}: a snapshot at entry {at} has its records in another order"
+            );
             state = State::from_records(state.identity(), state.records()).unwrap();
         }
     }

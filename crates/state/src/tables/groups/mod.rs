@@ -26,6 +26,7 @@
 //! when it is deleted. Otherwise a late command could create it again.
 
 mod reads;
+mod records;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -35,7 +36,7 @@ use ottla_format::command::{
     CommitOffsets, CommittedOffset, DeleteGroup, DeleteOffsets, Fenced, GroupFence, GroupKind,
     GroupMember, GroupMetadata, PutGroup,
 };
-use ottla_format::state::{GroupEntry, StateKey, StoredOffset, put_group_fence};
+use ottla_format::state::{GroupEntry, StateKey, StoredOffset};
 use ottla_model::{
     GroupEpoch, GroupId, GroupNumber, PartitionId, PartitionIndex, TimestampMs, TopicId,
 };
@@ -120,8 +121,7 @@ impl Groups {
         }
         let before = Arc::make_mut(group).fence.replace(fence);
         fence_removed(number, before, tracker);
-        tracker.digest.add(&StateKey::GroupFence(number), |out| put_group_fence(out, fence));
-        tracker.dirty.mark_group_fence(number);
+        tracker.added(StateKey::GroupFence(number), &fence);
     }
 
     /// Stores some of a command's offsets. The group is created if it does not exist.
@@ -158,7 +158,7 @@ impl Groups {
         } else {
             tracker.counts.group_offsets += 1;
         }
-        tracker.dirty.mark_group_offset(number, partition);
+        tracker.dirty.mark(StateKey::GroupOffset(number, partition));
     }
 
     /// Replaces a group's metadata. A group without members is kept while it has offsets or a fence.
@@ -256,8 +256,7 @@ impl Groups {
         entry: &GroupEntry,
         tracker: &mut ChangeTracker,
     ) {
-        tracker.digest.add(&StateKey::Group(number), |out| entry.put(out));
-        tracker.dirty.mark_group(number);
+        tracker.added(StateKey::Group(number), entry);
         tracker.counts.text_bytes += entry_text_bytes(entry);
         self.index(number, entry);
     }
@@ -269,8 +268,7 @@ impl Groups {
         entry: &GroupEntry,
         tracker: &mut ChangeTracker,
     ) {
-        tracker.digest.remove(&StateKey::Group(number), |out| entry.put(out));
-        tracker.dirty.mark_group(number);
+        tracker.removed(StateKey::Group(number), entry);
         tracker.counts.text_bytes -= entry_text_bytes(entry);
         if let Some(since) = entry.idle_since {
             self.idle.remove(&(since, number));
@@ -312,7 +310,7 @@ impl Groups {
         tracker.counts.text_bytes -= offset.committed.metadata.len() as u64;
         // The checkpoint removes all offsets of a forgotten group as one range.
         if self.by_number.contains_key(&number) {
-            tracker.dirty.mark_group_offset(number, partition);
+            tracker.dirty.mark(StateKey::GroupOffset(number, partition));
         }
     }
 
@@ -374,7 +372,7 @@ impl Groups {
 
     /// Inserts an offset. Returns the previous one; the outer `None` means that there is no such
     /// group.
-    pub(crate) fn insert_offset(
+    fn insert_offset(
         &mut self,
         number: GroupNumber,
         partition: PartitionId,
@@ -387,30 +385,12 @@ impl Groups {
         }
         Some(before)
     }
-
-    /// Inserts a group from its record; `None` when it contradicts earlier records or itself.
-    pub(crate) fn load(&mut self, number: GroupNumber, entry: GroupEntry) -> Option<()> {
-        let is_new = !self.by_number.contains_key(&number) && !self.numbers.contains_key(&entry.id);
-        if !is_new || entry.idle_since.is_some() == entry.has_members() {
-            return None;
-        }
-        self.index(number, &entry);
-        self.insert(number, entry);
-        Some(())
-    }
-
-    /// Adds the fence of a group from its record; `None` without the group.
-    pub(crate) fn load_fence(&mut self, number: GroupNumber, fence: GroupFence) -> Option<()> {
-        Arc::make_mut(self.by_number.get_mut(&number)?).fence = Some(fence);
-        Some(())
-    }
 }
 
 /// Records that a group no longer has this fence.
 fn fence_removed(number: GroupNumber, fence: Option<GroupFence>, tracker: &mut ChangeTracker) {
     if let Some(fence) = fence {
-        tracker.digest.remove(&StateKey::GroupFence(number), |out| put_group_fence(out, fence));
-        tracker.dirty.mark_group_fence(number);
+        tracker.removed(StateKey::GroupFence(number), &fence);
     }
 }
 

@@ -1,19 +1,16 @@
+mod texts;
+
 use bytes::Bytes;
 use ottla_model::{
-    Attempt, Az, BatchProducer, BrokerProfile, BytePosition, Endpoint, ExtentFlags, GroupEpoch,
-    HostPort, JobId, JobOutput, LeaseEpoch, LeaseNonce, ObjectId, Offset, PartitionId,
-    PartitionIndex, ProducerEpoch, ProducerId, Sequence, TopicName,
+    Attempt, Az, BatchProducer, BrokerAuthor, BrokerEpoch, BrokerId, BrokerProfile, BytePosition,
+    Endpoint, ExtentFlags, GroupEpoch, GroupId, HostPort, JobId, JobOutput, LeaseEpoch, LeaseNonce,
+    ObjectId, ObjectSeq, Offset, PartitionId, PartitionIndex, ProcessNonce, ProducerEpoch,
+    ProducerId, Sequence, TopicId, TopicName,
 };
 use proptest::prelude::*;
 
 use super::*;
-use crate::codec::put_bytes;
-use crate::command::{
-    AcquireLease, ChangeEntityConfigs, ChangeTopicConfigs, CommitBatch, CommitMerge, CommitObject,
-    CommitObjects, CommittedOffset, DeleteGroup, DeleteOffsets, EntityKind, ForgetObjects,
-    GroupFence, GroupKind, GroupMember, GroupMetadata, MergedExtent, PartitionTrim, ReleaseLease,
-    StepTime, TakeGroup,
-};
+use crate::codec::{put_bytes, put_varint};
 
 fn author(broker: i32, epoch: u64) -> BrokerAuthor {
     BrokerAuthor { broker: BrokerId(broker), epoch: BrokerEpoch(epoch) }

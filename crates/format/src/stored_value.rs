@@ -1,7 +1,7 @@
 //! Versions of stored values.
 //!
 //! Every value of a record begins with one byte, the version of its encoding. Each kind of value
-//! has its own versions, and [`crate::feature_level`] lists the level that each of them needs.
+//! has its own versions, and its row in [`crate::state`] lists the feature level that each of them needs.
 //!
 //! ```text
 //! value   version u8 · body
@@ -17,6 +17,7 @@
 //! version that wrote it.
 
 use crate::codec::{ByteReader, DecodeError, Result, put_varint};
+use crate::feature_level::FeatureLevel;
 
 /// A stored value with a versioned encoding.
 pub trait StoredValue: Sized {
@@ -62,6 +63,22 @@ pub fn put_chunk<'a, V: StoredValue + 'a, T>(
 /// The lowest version that can express all of these values; 1 without any.
 pub fn chunk_version<'a, V: StoredValue + 'a>(values: impl Iterator<Item = &'a V>) -> u8 {
     values.map(StoredValue::version).max().unwrap_or(1)
+}
+
+/// Checks that this version of Ottla knows a version of a command or value. `levels` has one entry
+/// per known version of the `kind`; `field` names the version's byte.
+pub(crate) fn check_known(
+    version: u8,
+    levels: &[FeatureLevel],
+    kind: &'static str,
+    field: &'static str,
+) -> Result<()> {
+    let (found, supported) = (u16::from(version), levels.len() as u16);
+    match found {
+        0 => Err(DecodeError::Invalid { what: field, value: 0 }),
+        _ if found <= supported => Ok(()),
+        _ => Err(DecodeError::UnsupportedVersion { what: kind, found, supported }),
+    }
 }
 
 /// Checks that a value was read in the lowest version that can express it.

@@ -1,19 +1,31 @@
-//! Values that messages are made of.
+//! The values that messages between nodes are made of: replies, queries, results and watch events.
+//!
+//! Unsigned numbers are varints, signed ones zigzag, 128-bit ids 16 bytes. Texts and lists have their
+//! length before them. A struct is its fields in order; an enum is a number and the fields of that
+//! variant. A type lists its fields or variants beside its definition, with a macro of this module.
+//!
+//! Nodes of two versions exchange these bytes during an upgrade, so no encoding ever changes. Decoding
+//! never panics and reserves no memory for a claimed length (I-BYTES). A value has one encoding;
+//! another one is an error.
+
+mod macros;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use ottla_format::codec::{
-    ByteReader, DecodeError, Result, put_bytes, put_flag, put_text, put_varint, put_zigzag,
-};
-use ottla_format::feature_level::FeatureLevel;
 use ottla_model::{
     AppliedIndex, Attempt, Az, BrokerAuthor, BrokerEpoch, BrokerId, BrokerProfile, BytePosition,
-    ClusterId, Endpoint, ExtentFlags, GroupEpoch, GroupId, HostPort, JobId, JobOutput, LeaseEpoch,
-    LeaseNonce, ObjectId, ObjectName, ObjectOrigin, ObjectSeq, Offset, PartitionId, PartitionIndex,
-    ProcessNonce, ProducerEpoch, ProducerId, Sequence, TimestampMs, TopicId, TopicName,
+    ClusterId, Endpoint, ExtentFlags, FeatureLevel, GroupEpoch, GroupId, HostPort, JobId,
+    JobOutput, LeaseEpoch, LeaseNonce, ObjectId, ObjectName, ObjectOrigin, ObjectSeq, Offset,
+    PartitionId, PartitionIndex, ProcessNonce, ProducerEpoch, ProducerId, Sequence, TimestampMs,
+    TopicId, TopicName,
 };
+
+use crate::codec::{
+    ByteReader, DecodeError, Result, put_bytes, put_flag, put_text, put_varint, put_zigzag,
+};
+pub use macros::{wire_enum, wire_messages, wire_struct};
 
 /// A value with one encoding.
 pub trait WireValue: Sized {
@@ -25,26 +37,6 @@ pub trait WireValue: Sized {
     /// # Errors
     /// When the bytes are no such value.
     fn read(r: &mut ByteReader<'_>, what: &'static str) -> Result<Self>;
-}
-
-/// A struct as its fields in order.
-macro_rules! wire_struct {
-    ($type:ident { $($field:ident),* }) => {
-        impl $crate::codec::values::WireValue for $type {
-            fn put(&self, out: &mut Vec<u8>) {
-                let Self { $($field),* } = self;
-                $($field.put(out);)*
-            }
-
-            fn read(
-                r: &mut ottla_format::codec::ByteReader<'_>,
-                _: &'static str,
-            ) -> ottla_format::codec::Result<Self> {
-                $(let $field = $crate::codec::values::WireValue::read(r, stringify!($field))?;)*
-                Ok(Self { $($field),* })
-            }
-        }
-    };
 }
 
 /// Newtypes as the values in them.
@@ -124,6 +116,10 @@ wire_struct!(HostPort { host, port });
 wire_struct!(Endpoint { listener, address });
 wire_struct!(BrokerProfile { az, endpoints, internal, software, feature_level });
 wire_struct!(ObjectName { origin, attempt });
+wire_enum!(ObjectOrigin, "origin", {
+    0 Wal { author, nonce, seq },
+    1 Merged { job, nonce, output },
+});
 
 impl WireValue for () {
     fn put(&self, _: &mut Vec<u8>) {}
@@ -319,42 +315,13 @@ impl<A: WireValue, B: WireValue> WireValue for (A, B) {
     }
 }
 
-impl WireValue for ObjectOrigin {
-    fn put(&self, out: &mut Vec<u8>) {
-        match self {
-            Self::Wal { author, nonce, seq } => {
-                out.push(0);
-                author.put(out);
-                nonce.put(out);
-                seq.put(out);
-            }
-            Self::Merged { job, nonce, output } => {
-                out.push(1);
-                job.put(out);
-                nonce.put(out);
-                output.put(out);
-            }
-        }
-    }
-
-    fn read(r: &mut ByteReader<'_>, what: &'static str) -> Result<Self> {
-        Ok(match r.u8(what)? {
-            0 => Self::Wal {
-                author: WireValue::read(r, "author")?,
-                nonce: WireValue::read(r, "process nonce")?,
-                seq: WireValue::read(r, "object sequence")?,
-            },
-            1 => Self::Merged {
-                job: WireValue::read(r, "job")?,
-                nonce: WireValue::read(r, "lease nonce")?,
-                output: WireValue::read(r, "job output")?,
-            },
-            kind => return Err(unknown(what, kind)),
-        })
-    }
-}
-
 /// Another version wrote a variant that this one does not know, or the bytes are damaged.
 pub fn unknown(what: &'static str, kind: u8) -> DecodeError {
     DecodeError::Unknown { what, value: kind.into() }
+}
+
+/// Appends a variant: its number and its fields.
+pub fn put_variant(out: &mut Vec<u8>, kind: u8, fields: &impl WireValue) {
+    out.push(kind);
+    fields.put(out);
 }

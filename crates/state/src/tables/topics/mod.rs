@@ -1,11 +1,13 @@
 //! Topics and their partitions.
 
+mod records;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use imbl::{OrdMap, Vector};
 use ottla_control_api::view::TopicInfo;
-use ottla_format::state::{StateKey, TopicEntry, put_deleted_topics};
+use ottla_format::state::{StateKey, TopicEntry};
 use ottla_model::{PartitionId, PartitionIndex, ProducerId, TimestampMs, TopicId, TopicName};
 
 use super::partition::Partition;
@@ -74,11 +76,6 @@ impl Topic {
         self.partitions.get_mut(index).map(Arc::make_mut)
     }
 
-    /// Whether it has the partitions that its record claims.
-    pub(crate) fn is_complete(&self) -> bool {
-        self.partitions.len() as i64 == i64::from(self.info.partitions)
-    }
-
     /// The bytes of its name and configs.
     pub(crate) fn text_bytes(&self) -> u64 {
         let configs = self.info.configs.iter().map(|(name, value)| name.len() + value.len());
@@ -111,7 +108,7 @@ pub struct Topics {
     partition_count: usize,
     producer_expiry: ProducerExpiryIndex,
     /// The topics that were deleted last, oldest first. An id never comes back (I-ONE).
-    deleted: Vector<TopicId>,
+    deleted: Arc<Vec<TopicId>>,
 }
 
 fn folded(name: &TopicName) -> String {
@@ -194,7 +191,7 @@ impl Topics {
         let info = Arc::clone(&topic.info);
         topic.create_missing_partitions(tracker);
         tracker.digest.add(&StateKey::Topic(info.id), |out| topic.entry().put(out));
-        tracker.dirty.mark_topic(info.id);
+        tracker.dirty.mark(StateKey::Topic(info.id));
         tracker.counts.text_bytes += topic.text_bytes();
         self.insert(topic);
         info
@@ -213,7 +210,7 @@ impl Topics {
         topic.info = Arc::new(TopicInfo { partitions: total, ..(*topic.info).clone() });
         topic.create_missing_partitions(tracker);
         tracker.digest.add(&StateKey::Topic(id), |out| topic.entry().put(out));
-        tracker.dirty.mark_topic(id);
+        tracker.dirty.mark(StateKey::Topic(id));
         self.partition_count += topic.partitions.len() - before;
         Some(Arc::clone(&topic.info))
     }
@@ -234,7 +231,7 @@ impl Topics {
         topic.info = Arc::new(info);
         tracker.counts.text_bytes += topic.text_bytes();
         tracker.digest.add(&StateKey::Topic(id), |out| topic.entry().put(out));
-        tracker.dirty.mark_topic(id);
+        tracker.dirty.mark(StateKey::Topic(id));
         Some(Arc::clone(&topic.info))
     }
 
@@ -262,27 +259,24 @@ impl Topics {
             }
         }
         tracker.digest.remove(&StateKey::Topic(id), |out| topic.entry().put(out));
-        tracker.dirty.mark_topic(id);
+        tracker.dirty.mark(StateKey::Topic(id));
         self.remember_deleted(id, tracker);
         Some(released)
     }
 
     fn remember_deleted(&mut self, id: TopicId, tracker: &mut ChangeTracker) {
-        if let Some(deleted) = self.deleted() {
-            tracker.digest.remove(&StateKey::DeletedTopics, |out| put_deleted_topics(out, deleted));
+        if let Some(before) = self.deleted() {
+            tracker.removed(StateKey::DeletedTopics, before);
         }
-        self.deleted.push_back(id);
-        if self.deleted.len() > DELETED_TOPICS_KEPT_MAX {
-            self.deleted.pop_front();
-        }
-        if let Some(deleted) = self.deleted() {
-            tracker.digest.add(&StateKey::DeletedTopics, |out| put_deleted_topics(out, deleted));
-        }
+        let deleted = Arc::make_mut(&mut self.deleted);
+        deleted.push(id);
+        deleted.drain(..deleted.len().saturating_sub(DELETED_TOPICS_KEPT_MAX));
+        tracker.added(StateKey::DeletedTopics, deleted);
     }
 
     /// The topics that were deleted last, oldest deletion first; `None` without any.
-    pub(crate) fn deleted(&self) -> Option<impl ExactSizeIterator<Item = TopicId> + '_> {
-        (!self.deleted.is_empty()).then(|| self.deleted.iter().copied())
+    pub(crate) fn deleted(&self) -> Option<&Vec<TopicId>> {
+        Some(&*self.deleted).filter(|deleted| !deleted.is_empty())
     }
 
     /// Forgets producers that were last used at `until` or earlier, at most
@@ -315,41 +309,5 @@ impl Topics {
         self.partition_count += topic.partitions.len();
         self.by_folded_name.insert(folded(&topic.info.name), topic.info.id);
         self.by_id.insert(topic.info.id, Arc::new(topic));
-    }
-
-    /// Inserts a topic from its record; its partitions follow.
-    pub(crate) fn load(&mut self, id: TopicId, entry: TopicEntry, tracker: &mut ChangeTracker) {
-        let TopicEntry { name, partitions, replication_factor, configs, first_new_producer } =
-            entry;
-        let info = TopicInfo::new(id, name, partitions, replication_factor, configs);
-        let topic = Topic::new(info, first_new_producer);
-        tracker.counts.text_bytes += topic.text_bytes();
-        self.insert(topic);
-    }
-
-    /// Inserts the next partition of a topic from its record; `None` when it is not the next one.
-    pub(crate) fn load_partition(&mut self, id: PartitionId, partition: Partition) -> Option<()> {
-        let topic = Arc::make_mut(self.by_id.get_mut(&id.topic)?);
-        if usize::try_from(id.index.0) != Ok(topic.partitions.len()) {
-            return None;
-        }
-        topic.partitions.push_back(Arc::new(partition));
-        self.partition_count += 1;
-        Some(())
-    }
-
-    pub(crate) fn load_deleted(&mut self, topics: Vec<TopicId>) {
-        self.deleted = topics.into();
-    }
-
-    /// Builds the index of producer expiry after all records were loaded.
-    pub(crate) fn index_producers(&mut self) {
-        let ids: Vec<TopicId> = self.by_id.keys().copied().collect();
-        for id in ids {
-            let Some((topic, expiry)) = self.topic_mut(id) else { continue };
-            for (index, partition) in (0..).map(PartitionIndex).zip(topic.partitions.iter_mut()) {
-                expiry.insert_if_new(PartitionId { topic: id, index }, Arc::make_mut(partition));
-            }
-        }
     }
 }

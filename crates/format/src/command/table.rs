@@ -1,0 +1,203 @@
+//! Every command and every reply, declared once.
+//!
+//! ```text
+//! number Variant(name: Variant { field: Type, … }) as method -> Reply, levels [first];
+//! number Variant(name: Type) as method -> Reply, levels [first, second];
+//! number Variant { field: Type } as method -> Reply, levels [first];
+//! ```
+//!
+//! | Part | Says |
+//! | --- | --- |
+//! | number | the kind in the log; never assigned to another one |
+//! | fields | the body, in order. Each type is a `CommandField`, which has its bytes and the limits of its texts |
+//! | method | the name in metrics, and the method of the state machine that applies the command |
+//! | `-> Reply` | the reply that holds the method's result. Without one the method returns the whole reply: `Done`, unless the row names others |
+//! | levels | the [feature level](crate::feature_level) that each version needs, from version 1 on |
+//!
+//! The first form defines the command's struct, too. A struct with bytes or versions of its own is in the
+//! file of its family, and its row has the second form.
+//!
+//! A released row never changes, except that a new version adds a level.
+
+use ottla_model::{
+    BrokerAuthor, BrokerEpoch, FeatureLevel, GroupEpoch, GroupId, LeaseEpoch, Offset, PartitionId,
+    ProducerId, TimestampMs, TopicId,
+};
+
+use super::declare::{command_struct, commands};
+use super::field::CommandField;
+use super::{
+    AbandonObject, AcquireLease, AllocateProducerIds, ChangeEntityConfigs, ChangeTopicConfigs,
+    CommitMerge, CommitObjects, CommitOffsets, CreatePartitions, CreatePartitionsRefusal,
+    CreateTopic, CreateTopicRefusal, DeleteGroup, DeleteOffsets, EndSession, Fenced, ForgetObjects,
+    LeaseRefusal, LevelRefusal, MergeOutcome, ObjectOutcome, PartitionTrim, PutGroup,
+    RegisterBroker, RegisterRefusal, ReleaseLease, StepTime, TextTooLong, TrimRefusal,
+};
+use crate::codec::{ByteReader, DecodeError};
+use crate::wire_value::wire_messages;
+
+commands! {
+    /// Assigns a broker epoch, and fences the older epochs of the same broker id.
+    1 RegisterBroker(register: RegisterBroker) as register_broker -> Registered, levels [1, 2];
+
+    /// Fences a broker epoch whose session ended or whose broker left: its later commands are
+    /// refused.
+    2 FenceBroker(author: BrokerAuthor) as fence_broker, levels [1];
+
+    /// Removes a broker from the metadata view of clients. It still commits its buffered batches.
+    3 DrainBroker(author: BrokerAuthor) as drain_broker, levels [1];
+
+    /// Adds the batches of objects to their partitions.
+    4 CommitObjects(commit: CommitObjects) as commit_objects -> ObjectOutcomes, levels [1];
+
+    /// Decides that an object is never committed.
+    5 AbandonObject(abandon: AbandonObject) as abandon_object -> ObjectOutcomes, levels [1];
+
+    /// Creates a topic.
+    6 CreateTopic(create: CreateTopic) as create_topic -> TopicCreated, levels [1];
+
+    /// Deletes a topic with its data, immediately and for ever.
+    7 DeleteTopic(topic: TopicId) as delete_topic -> TopicDeleted, levels [1];
+
+    /// Adds partitions to a topic.
+    8 CreatePartitions(create: CreatePartitions)
+        as create_partitions -> PartitionsCreated, levels [1];
+
+    /// Assigns a block of producer ids to a broker.
+    9 AllocateProducerIds(allocate: AllocateProducerIds)
+        as allocate_producer_ids -> ProducerIds, levels [1];
+
+    /// Stores offsets of a consumer group.
+    10 CommitOffsets(commit: CommitOffsets) as commit_offsets -> OffsetsCommitted, levels [1, 2];
+
+    /// Replaces a group's durable metadata.
+    11 PutGroup(put: PutGroup) as put_group -> GroupStored, levels [1, 2, 5];
+
+    /// Advances replicated time and expires producers without a batch for a day. Their number is
+    /// bounded, as with [`CommandBody::ExpireProducers`].
+    12 Tick as tick, levels [1];
+
+    /// Forgets condemned objects, which were deleted from the bucket.
+    13 ForgetObjects(forget: ForgetObjects) as forget_objects -> ObjectsForgotten, levels [1, 2];
+
+    /// Continues from an older copy of the state; the operator gives up everything after the copy.
+    /// Broker epochs and producer ids of the lost time are never confused with new ones.
+    14 AcceptLoss as accept_loss, levels [1];
+
+    /// Forgets groups without members and without a commit since `until` or longer, with their
+    /// offsets. Their number is bounded; the longest idle go first.
+    15 ExpireGroups {
+        /// In replicated time.
+        until: TimestampMs,
+    } as expire_groups, levels [1];
+
+    /// Expires producers that were last used at `until` or earlier: earlier than a tick does, when
+    /// there are too many. Their number is bounded; the partition with the oldest one comes first.
+    16 ExpireProducers {
+        /// In replicated time.
+        until: TimestampMs,
+    } as expire_producers, levels [1];
+
+    /// Corrects the time that records are stamped with, after the clock was wrong.
+    17 StepTime(step: StepTime) as step_time -> TimeStepped, levels [1];
+
+    /// Raises the cluster's feature level; see [`crate::feature_level`]. This command sets the first
+    /// level, so it cannot need one.
+    18 RaiseFeatureLevel {
+        /// The level; refused when it is lower than the present one.
+        to: FeatureLevel,
+    } as raise_feature_level -> FeatureLevel, levels [0];
+
+    /// Assigns a group epoch to a coordinator that loads a group, and fences the earlier ones.
+    19 TakeGroup(take: TakeGroup {
+        /// The coordinator.
+        author: BrokerAuthor,
+        /// The group. It need not exist.
+        group: GroupId,
+    }) as take_group -> GroupTaken, levels [2];
+
+    /// Returns a draining broker to the metadata view of clients.
+    20 UndrainBroker(author: BrokerAuthor) as undrain_broker, levels [2];
+
+    /// Fences a broker epoch whose session ended, unless the command comes too late.
+    21 EndSession(end: EndSession) as end_session, levels [2];
+
+    /// Grants the lease of a background job, if no other process holds it.
+    22 AcquireLease(acquire: AcquireLease) as acquire_lease -> LeaseGranted, levels [2, 3];
+
+    /// Ends a lease before its holder's broker epoch ends. A lease that is over is left alone.
+    23 ReleaseLease(release: ReleaseLease) as release_lease, levels [2];
+
+    /// Moves the log starts of partitions forward: the records before them are gone.
+    24 TrimPartitions(trims: Vec<PartitionTrim>)
+        as trim_partitions -> PartitionsTrimmed, levels [3];
+
+    /// Replaces extents by those of a merged object, which hold the same records.
+    25 CommitMerge(commit: CommitMerge) as commit_merge -> MergeCommitted, levels [3];
+
+    /// Sets and removes configs of a topic. The reply is [`CommandReply::TopicConfigsChanged`],
+    /// [`CommandReply::TopicConfigsDiffer`] or [`CommandReply::TextTooLong`].
+    26 ChangeTopicConfigs(change: ChangeTopicConfigs) as change_topic_configs, levels [3, 6];
+
+    /// Deletes offsets of a consumer group.
+    27 DeleteOffsets(delete: DeleteOffsets) as delete_offsets -> GroupStored, levels [4, 6];
+
+    /// Deletes a consumer group without members: its offsets and its metadata.
+    28 DeleteGroup(delete: DeleteGroup) as delete_group -> GroupStored, levels [4];
+
+    /// Sets and removes configs of brokers or clients. The reply is [`CommandReply::Done`] or
+    /// [`CommandReply::TextTooLong`].
+    29 ChangeEntityConfigs(change: ChangeEntityConfigs) as change_entity_configs, levels [4, 5];
+
+    /// Begins the delay of condemned objects: every command of an earlier time than `before` was
+    /// applied, and archived if the cluster has an archive, when this one was proposed. The next
+    /// leader counts the delay from here, too.
+    30 ConfirmCondemned {
+        /// In replicated time.
+        before: TimestampMs,
+    } as confirm_condemned, levels [6];
+}
+
+wire_messages! {
+    /// The state machine's reply to a command. It travels between nodes, and no log holds it.
+    pub enum CommandReply as "reply";
+
+    /// The new broker epoch.
+    1 Registered(registration: Result<BrokerEpoch, RegisterRefusal>);
+    /// One outcome per object, in order.
+    2 ObjectOutcomes(outcomes: Vec<ObjectOutcome>);
+    /// The topic exists.
+    3 TopicCreated(creation: Result<(), CreateTopicRefusal>);
+    /// Whether the topic existed.
+    4 TopicDeleted(existed: bool);
+    /// The topic has the new total.
+    5 PartitionsCreated(creation: Result<(), CreatePartitionsRefusal>);
+    /// The first id of the block.
+    6 ProducerIds(first: Result<ProducerId, Fenced>);
+    /// The partitions that do not exist.
+    7 OffsetsCommitted(partitions: Result<Vec<PartitionId>, Fenced>);
+    /// The write to the group is stored.
+    8 GroupStored(write: Result<(), Fenced>);
+    /// Whether the step was taken.
+    9 TimeStepped(was_taken: bool);
+    /// The cluster has the level.
+    10 FeatureLevel(raise: Result<(), LevelRefusal>);
+    /// To commands that cannot fail.
+    11 Done;
+    /// To a command with a text above its limit. Nothing was changed.
+    12 TextTooLong(length: TextTooLong);
+    /// The new group epoch.
+    13 GroupTaken(epoch: Result<GroupEpoch, Fenced>);
+    /// The objects are forgotten.
+    14 ObjectsForgotten(forgotten: Result<(), Fenced>);
+    /// The epoch of the lease.
+    15 LeaseGranted(lease: Result<LeaseEpoch, LeaseRefusal>);
+    /// The log start of each partition, in order.
+    16 PartitionsTrimmed(log_starts: Vec<Result<Offset, TrimRefusal>>);
+    /// The outcome of the merged object.
+    17 MergeCommitted(outcome: Result<MergeOutcome, Fenced>);
+    /// Whether the topic exists.
+    18 TopicConfigsChanged(exists: bool);
+    /// The topic has other values than expected. Nothing was changed.
+    19 TopicConfigsDiffer;
+}

@@ -1,0 +1,88 @@
+//! Macros that implement [`WireValue`](super::WireValue) from a list of fields or variants.
+
+/// Encodes a struct as its fields, in the order of the list.
+#[macro_export]
+macro_rules! wire_struct {
+    ($type:ident { $($field:ident),* }) => {
+        impl $crate::wire_value::WireValue for $type {
+            fn put(&self, out: &mut Vec<u8>) {
+                let Self { $($field),* } = self;
+                $($crate::wire_value::WireValue::put($field, out);)*
+            }
+
+            fn read(
+                r: &mut $crate::codec::ByteReader<'_>,
+                _: &'static str,
+            ) -> $crate::codec::Result<Self> {
+                $(let $field = $crate::wire_value::WireValue::read(r, stringify!($field))?;)*
+                Ok(Self { $($field),* })
+            }
+        }
+    };
+}
+
+/// Encodes an enum as the number of its variant and the variant's fields. The text names the enum
+/// in the error for an unknown number.
+#[macro_export]
+macro_rules! wire_enum {
+    ($type:ident, $name:literal, {
+        $($number:literal $variant:ident $(($($item:ident),*))? $({ $($field:ident),* })?,)*
+    }) => {
+        impl $crate::wire_value::WireValue for $type {
+            fn put(&self, out: &mut Vec<u8>) {
+                match self {
+                    $(Self::$variant $(($($item),*))? $({ $($field),* })? => {
+                        out.push($number);
+                        $($($crate::wire_value::WireValue::put($item, out);)*)?
+                        $($($crate::wire_value::WireValue::put($field, out);)*)?
+                    })*
+                }
+            }
+
+            fn read(
+                r: &mut $crate::codec::ByteReader<'_>,
+                what: &'static str,
+            ) -> $crate::codec::Result<Self> {
+                match r.u8(what)? {
+                    $($number => {
+                        $($(let $item = $crate::wire_value::WireValue::read(r, stringify!($item))?;)*)?
+                        $($(let $field = $crate::wire_value::WireValue::read(r, stringify!($field))?;)*)?
+                        Ok(Self::$variant $(($($item),*))? $({ $($field),* })?)
+                    })*
+                    number => Err($crate::wire_value::unknown($name, number)),
+                }
+            }
+        }
+    };
+}
+
+/// Defines an enum of messages with its encoding. A row is a number and a variant; the items of a
+/// tuple variant have names for errors. No number is ever assigned to another message.
+#[macro_export]
+macro_rules! wire_messages {
+    (
+        $(#[$type_doc:meta])*
+        pub enum $type:ident as $name:literal;
+        $(
+            $(#[$doc:meta])*
+            $number:literal $variant:ident
+            $(($($item:ident: $item_type:ty),*))?
+            $({ $($(#[$field_doc:meta])* $field:ident: $field_type:ty,)* })?;
+        )*
+    ) => {
+        $(#[$type_doc])*
+        #[derive(Clone, Debug, PartialEq)]
+        pub enum $type {
+            $(
+                $(#[$doc])*
+                $variant $(($($item_type),*))? $({ $($(#[$field_doc])* $field: $field_type,)* })?,
+            )*
+        }
+
+        $crate::wire_value::wire_enum!($type, $name, {
+            $($number $variant $(($($item),*))? $({ $($field),* })?,)*
+        });
+    };
+}
+
+pub use {wire_enum, wire_messages, wire_struct};
