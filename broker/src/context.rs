@@ -1,11 +1,11 @@
 //! The services of a broker, and the client of a connection: what every handler gets.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::{Arc, PoisonError, RwLock};
 
 use ottla_control_api::{BrokerInfo, CallError, ControlPlane};
 use ottla_env::{Clock, Random, delay};
-use ottla_model::BrokerId;
+use ottla_model::{BrokerId, ClientKey};
 use ottla_storage::view::View;
 use ottla_storage::write::BatchWriter;
 use ottla_telemetry::Metrics;
@@ -13,7 +13,6 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
 use crate::budgets::Budgets;
-use crate::client_share::share_key;
 use crate::cluster_settings::ClusterSettings;
 use crate::group::GroupCoordinator;
 use crate::limits;
@@ -194,8 +193,8 @@ impl ConnectionInfo {
     }
 
     /// The key of the client's shares: of budgets, turns and groups' memory.
-    pub fn share(&self) -> IpAddr {
-        share_key(self.address.ip())
+    pub fn share(&self) -> ClientKey {
+        ClientKey::of_address(self.address.ip())
     }
 
     /// The client's host as Kafka shows it: an address after a slash.

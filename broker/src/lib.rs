@@ -24,12 +24,11 @@
 //! | `offsets_topic` | `__consumer_offsets`, made from the committed offsets |
 //! | `placement`, `cut_off` | the brokers of a partition that a client sees; a broker that is cut off |
 //! | `producer_ids`, `record_check`, [`registration`] | services with one task each |
-//! | `client_share`, [`options`], [`limits`] | |
+//! | [`options`], [`limits`] | |
 
 mod api;
 pub mod broker;
 mod budgets;
-mod client_share;
 mod client_zone;
 mod cluster_settings;
 mod connection;

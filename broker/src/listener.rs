@@ -14,10 +14,10 @@ use std::time::Duration;
 
 use futures_util::future::select_all;
 use ottla_env::net::{Bound, Listener, Socket};
+use ottla_model::ClientKey;
 use tokio::task::{Id, JoinError, JoinSet};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-use crate::client_share::share_key;
 use crate::connection;
 use crate::context::{ConnectionInfo, Context};
 use crate::limits;
@@ -59,9 +59,9 @@ struct Connections {
     context: Arc<Context>,
     tasks: JoinSet<()>,
     /// The share key of each task: a task that panicked cannot return it.
-    shares: BTreeMap<Id, IpAddr>,
+    shares: BTreeMap<Id, ClientKey>,
     /// The number of connections, by share key.
-    per_share: BTreeMap<IpAddr, usize>,
+    per_share: BTreeMap<ClientKey, usize>,
     accepted: u64,
     connections_max: usize,
     /// The time of the last line in the log about a refused one.
@@ -184,7 +184,7 @@ impl Connections {
     /// Serves a connection, or closes it when there is no room. Returns whether it is served.
     fn accept(&mut self, listener: Arc<str>, socket: Socket, address: SocketAddr) -> bool {
         let ip = address.ip().to_canonical();
-        let share = share_key(ip);
+        let share = ClientKey::of_address(ip);
         let of_address = self.per_share.get(&share).copied().unwrap_or(0);
         let all = self.tasks.len();
         let of_address_max = self.context.options.edge.connections_per_address_max as usize;

@@ -1,12 +1,11 @@
 //! The reads of handlers, over all topics. Stored records come from [`Reader`], those of `__consumer_offsets` from
 //! [`OffsetsTopicReader`]. A fetch of both kinds gets one response.
 
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_control_api::{OffsetsTopicQueries, PartitionBounds, TimestampQuery};
-use ottla_model::{Offset, PartitionId, TimestampMs};
+use ottla_model::{ClientKey, Offset, PartitionId, TimestampMs};
 use ottla_storage::read::{
     FetchParams, FetchPartition, FetchPartitions, FetchedPartition, IsolationLevel, ReadError,
     Reader,
@@ -59,7 +58,7 @@ impl PartitionReader {
     /// The offset and the timestamp of the record in question. See [`Reader::offset_at`].
     pub async fn offset_at(
         &self,
-        client: IpAddr,
+        client: ClientKey,
         partition: PartitionId,
         query: TimestampQuery,
         isolation: IsolationLevel,

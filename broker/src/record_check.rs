@@ -20,11 +20,11 @@
 //!
 //! [`CHECK_TURN_MAX`]: limits::CHECK_TURN_MAX
 
-use std::net::IpAddr;
 use std::num::NonZero;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use ottla_env::spawn_blocking;
+use ottla_model::ClientKey;
 use ottla_storage::fair_semaphore::FairSemaphore;
 use ottla_wire::batch::Compression;
 use ottla_wire::batch_error::BatchError;
@@ -80,7 +80,7 @@ impl RecordCheck {
 
     /// Checks the batches of a client's request; one result for each, in order. Waits only where
     /// records are compressed.
-    pub async fn check(&self, client: IpAddr, batches: Vec<UncheckedBatch>) -> Vec<CheckResult> {
+    pub async fn check(&self, client: ClientKey, batches: Vec<UncheckedBatch>) -> Vec<CheckResult> {
         let with_stage = |batch: UncheckedBatch| {
             let stage = self.first_stage(&batch);
             (batch, stage)
@@ -187,7 +187,7 @@ async fn off_the_serving_threads<T: Send + 'static>(
 
 #[cfg(test)]
 mod tests {
-    use std::net::Ipv4Addr;
+    use std::net::{IpAddr, Ipv4Addr};
     use std::pin::pin;
 
     use bytes::Bytes;
@@ -197,7 +197,7 @@ mod tests {
 
     use super::*;
 
-    const CLIENT: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
+    const CLIENT: ClientKey = ClientKey::of_address(IpAddr::V4(Ipv4Addr::LOCALHOST));
     const TIME: i64 = 1_700_000_000_000;
 
     fn unchecked(bytes: &Bytes) -> UncheckedBatch {

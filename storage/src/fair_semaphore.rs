@@ -1,15 +1,15 @@
-//! A semaphore whose permits go round robin over client addresses.
+//! A semaphore whose permits go round robin over clients.
 //!
-//! Waiters of one address are served in their order of arrival. An address that waits on many
+//! Waiters of one client are served in their order of arrival. A client that waits on many
 //! connections gets no more than one that waits on a single connection.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use ottla_model::ClientKey;
 use tokio::sync::oneshot;
 
-/// A semaphore that is fair between client addresses.
+/// A semaphore that is fair between clients.
 #[derive(Debug)]
 pub struct FairSemaphore(Arc<Mutex<FairSemaphoreState>>);
 
@@ -17,10 +17,10 @@ pub struct FairSemaphore(Arc<Mutex<FairSemaphoreState>>);
 struct FairSemaphoreState {
     free: usize,
     /// Addresses that wait, each once; the next one first.
-    order: VecDeque<IpAddr>,
+    order: VecDeque<ClientKey>,
     /// Bounded by the requests in flight. A connection checks the records of one Produce at a time, and
     /// looks up a few timestamps of one ListOffsets at a time.
-    waiting: BTreeMap<IpAddr, VecDeque<oneshot::Sender<FairPermit>>>,
+    waiting: BTreeMap<ClientKey, VecDeque<oneshot::Sender<FairPermit>>>,
 }
 
 /// A permit. Dropping it passes it to the next waiter.
@@ -34,15 +34,15 @@ impl FairSemaphore {
         Self(Arc::new(Mutex::new(FairSemaphoreState { free: permits, order, waiting })))
     }
 
-    /// Waits for a permit on behalf of an address. Safe to cancel.
-    pub async fn acquire(&self, address: IpAddr) -> FairPermit {
+    /// Waits for a permit on behalf of a client. Safe to cancel.
+    pub async fn acquire(&self, client: ClientKey) -> FairPermit {
         let queued = {
             let mut state = lock(&self.0);
             if state.free > 0 {
                 state.free -= 1;
                 None
             } else {
-                Some(state.enqueue(address))
+                Some(state.enqueue(client))
             }
         };
         match queued {
@@ -61,28 +61,28 @@ impl FairSemaphore {
 }
 
 impl FairSemaphoreState {
-    fn enqueue(&mut self, address: IpAddr) -> oneshot::Receiver<FairPermit> {
+    fn enqueue(&mut self, client: ClientKey) -> oneshot::Receiver<FairPermit> {
         let (sender, permit) = oneshot::channel();
-        let of_address = self.waiting.entry(address).or_default();
-        if of_address.is_empty() {
-            self.order.push_back(address);
+        let of_client = self.waiting.entry(client).or_default();
+        if of_client.is_empty() {
+            self.order.push_back(client);
         }
-        of_address.push_back(sender);
+        of_client.push_back(sender);
         permit
     }
 
     /// The next waiter. Without one, the permit becomes free.
     fn next_waiter(&mut self) -> Option<oneshot::Sender<FairPermit>> {
-        let Some(address) = self.order.pop_front() else {
+        let Some(client) = self.order.pop_front() else {
             self.free += 1;
             return None;
         };
-        let of_address = self.waiting.get_mut(&address)?;
-        let next = of_address.pop_front();
-        if of_address.is_empty() {
-            self.waiting.remove(&address);
+        let of_client = self.waiting.get_mut(&client)?;
+        let next = of_client.pop_front();
+        if of_client.is_empty() {
+            self.waiting.remove(&client);
         } else {
-            self.order.push_back(address);
+            self.order.push_back(client);
         }
         next
     }
@@ -116,8 +116,8 @@ mod tests {
 
     use super::*;
 
-    fn address(last: u8) -> IpAddr {
-        IpAddr::from([192, 0, 2, last])
+    fn address(last: u8) -> ClientKey {
+        ClientKey::of_address([192, 0, 2, last].into())
     }
 
     /// Drops the only permit until no waiter is left; returns the waiters in the order of service.

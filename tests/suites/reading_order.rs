@@ -36,7 +36,6 @@ const READING_ORDER: &[(&str, &[&str])] = &[
             "producer_ids",
             "record_check",
             "registration",
-            "client_share",
             "options",
             "limits",
         ],

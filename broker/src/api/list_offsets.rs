@@ -16,7 +16,6 @@
 //! Sources: Kafka's `ListOffsetsRequest.json`, `ReplicaManager.fetchOffset`,
 //! `UnifiedLog.fetchOffsetByTimestamp`.
 
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -30,7 +29,7 @@ use kafka_protocol::messages::list_offsets_response::{
 };
 use ottla_control_api::TimestampQuery;
 use ottla_control_api::view::TopicInfo;
-use ottla_model::{LEADER_EPOCH, TimestampMs};
+use ottla_model::{ClientKey, LEADER_EPOCH, TimestampMs};
 use ottla_storage::read::IsolationLevel;
 use tokio::time::{Instant, timeout_at};
 
@@ -135,7 +134,7 @@ const NO_OFFSET: FoundOffset = (-1, -1);
 
 async fn find(
     context: &Context,
-    client: IpAddr,
+    client: ClientKey,
     topic: &Arc<TopicInfo>,
     requested: &ListOffsetsPartition,
     version: i16,

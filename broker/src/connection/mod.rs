@@ -49,7 +49,7 @@
 //! | bytes of `look_ups` | a look-up, from its read until its extent was searched | its deadline, [`limits::REQUEST_WAIT_MAX`], and the turn that it is in; an address has a quarter |
 //! | the block of producer ids | the InitProducerId that fetches the next | [`limits::CHANGE_WAIT_MAX`]; others wait as long for it |
 //!
-//! An address (of IPv6, a /64: see `client_share`) has a share of each budget, so one cannot hold
+//! An address (of IPv6, a /64: see `ClientKey`) has a share of each budget, so one cannot hold
 //! all. A client beyond its share waits for itself: it does not press others who read slowly
 //! (`Budget::has_waiters_for`). No request that waits for another client holds what that client may
 //! need.

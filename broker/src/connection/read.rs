@@ -1,10 +1,10 @@
 //! The reading half: receives requests, and starts each when the order of the connection allows it.
 
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
 
 use ottla_env::net::SocketReader;
+use ottla_model::ClientKey;
 use ottla_wire::apis::{Api, ApiKind};
 use ottla_wire::frame::{FrameHead, FrameReader};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
@@ -71,7 +71,7 @@ pub(super) async fn read_requests(
 struct ReadingHalf<'a> {
     context: &'a Arc<Context>,
     frames: FrameReader<SocketReader>,
-    client: IpAddr,
+    client: ClientKey,
     info: &'a mut ConnectionInfo,
     outgoing: mpsc::Sender<Outgoing>,
     responses: ResponseMemory,

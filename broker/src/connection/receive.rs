@@ -27,11 +27,11 @@
 //! the whole frame must not take long. The time that the sender waits for our memory is not
 //! counted. A client that leaves while it waits for memory is noticed.
 
-use std::net::IpAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
 use ottla_env::net::SocketReader;
+use ottla_model::ClientKey;
 use ottla_storage::budget::{Budget, BudgetError, Reservation};
 use ottla_wire::apis::ApiKind;
 use ottla_wire::frame::{FrameError, FrameHead, FrameReader};
@@ -47,7 +47,7 @@ use crate::request::{CloseConnection, ReceivedRequest, RequestMemory};
 pub(super) async fn frame(
     context: &Context,
     frames: &mut FrameReader<SocketReader>,
-    client: IpAddr,
+    client: ClientKey,
     kind: ApiKind,
     head: FrameHead,
 ) -> Result<(Bytes, Option<Reservation>), ConnectionEnd> {
@@ -77,7 +77,7 @@ pub(super) async fn frame(
 pub(super) async fn memory(
     context: &Context,
     frames: &FrameReader<SocketReader>,
-    client: IpAddr,
+    client: ClientKey,
     frame: Option<Reservation>,
     request: &ReceivedRequest,
 ) -> Result<RequestMemory, ConnectionEnd> {
@@ -108,7 +108,7 @@ fn frame_budget(context: &Context, kind: ApiKind) -> Budget {
 async fn reserve(
     budget: &Budget,
     input: &SocketReader,
-    client: IpAddr,
+    client: ClientKey,
     bytes: usize,
 ) -> Result<Reservation, ConnectionEnd> {
     while_connected(input, budget.reserve(client, bytes)).await?.map_err(too_long)
@@ -117,7 +117,7 @@ async fn reserve(
 async fn large_frame(
     budget: &Budget,
     frames: &mut FrameReader<SocketReader>,
-    client: IpAddr,
+    client: ClientKey,
     head: FrameHead,
     idle_max: Duration,
 ) -> Result<(Bytes, Option<Reservation>), ConnectionEnd> {
@@ -238,7 +238,7 @@ mod tests {
         let received = async move {
             let mut frames = FrameReader::new(input);
             let head = frames.head().await.unwrap().unwrap();
-            let client = IpAddr::V4(Ipv4Addr::new(127, 0, 0, client));
+            let client = ClientKey::of_address(IpAddr::V4(Ipv4Addr::new(127, 0, 0, client)));
             large_frame(&budget, &mut frames, client, head, limits::IDLE_MAX_DEFAULT).await
         };
         let received = tokio::spawn(received);

@@ -1,8 +1,8 @@
 //! The responses of one connection that are ready and not written yet.
 
-use std::net::IpAddr;
 use std::sync::Arc;
 
+use ottla_model::ClientKey;
 use ottla_storage::budget::{Budget, Reservation};
 use ottla_wire::response::Frame;
 use tokio::sync::watch;
@@ -19,7 +19,7 @@ struct UnwrittenInner {
     count: watch::Sender<UnwrittenCount>,
     /// The budget of responses.
     budget: Budget,
-    client: IpAddr,
+    client: ClientKey,
 }
 
 #[derive(Debug, Default)]
@@ -41,7 +41,7 @@ pub(super) struct UnwrittenResponse {
 
 impl UnwrittenResponses {
     /// Responses to `client`, which hold bytes of `budget`.
-    pub fn new(budget: Budget, client: IpAddr) -> Self {
+    pub fn new(budget: Budget, client: ClientKey) -> Self {
         let count = watch::Sender::new(UnwrittenCount::default());
         Self(Arc::new(UnwrittenInner { count, budget, client }))
     }

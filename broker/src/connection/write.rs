@@ -145,6 +145,7 @@ mod tests {
     use std::time::Duration;
 
     use bytes::Bytes;
+    use ottla_model::ClientKey;
     use ottla_storage::budget::Budget;
     use ottla_telemetry::Metrics;
     use ottla_wire::response::Frame;
@@ -157,7 +158,7 @@ mod tests {
     use crate::options::EdgeOptions;
     use crate::request::EncodedResponse;
 
-    const CLIENT: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
+    const CLIENT: ClientKey = ClientKey::of_address(IpAddr::V4(Ipv4Addr::LOCALHOST));
     const SMALL: usize = 100;
 
     /// A connection whose client reads a few bytes and no more.

@@ -24,10 +24,10 @@ mod partitions;
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use ottla_env::Random;
+use ottla_model::ClientKey;
 use ottla_storage::budget::{Budget, Reservation};
 use ottla_telemetry::metrics::{Counter, Gauge};
 use tokio::time::Instant;
@@ -65,12 +65,12 @@ struct SessionTable {
     by_last_use: BTreeSet<(Instant, i32)>,
     /// Sessions that a larger one may replace, by their number of partitions.
     by_size: BTreeSet<(usize, i32)>,
-    of_clients: BTreeMap<IpAddr, usize>,
+    of_clients: BTreeMap<ClientKey, usize>,
 }
 
 #[derive(Debug)]
 struct SessionEntry {
-    client: IpAddr,
+    client: ClientKey,
     began: Instant,
     last_use: Instant,
     /// Their number at the last use.
@@ -100,7 +100,7 @@ impl FetchSessions {
     /// [update](SessionPartitions::update). `None` without room for it.
     pub fn begin(
         &self,
-        client: IpAddr,
+        client: ClientKey,
         size: usize,
         bytes: usize,
         random: &Random,
@@ -137,7 +137,7 @@ impl FetchSessions {
         &self,
         table: &mut SessionTable,
         now: Instant,
-        client: IpAddr,
+        client: ClientKey,
         bytes: usize,
     ) -> Option<Reservation> {
         loop {

@@ -19,8 +19,8 @@ struct World {
     random: Random,
 }
 
-fn client(number: u8) -> IpAddr {
-    Ipv4Addr::new(10, 0, 0, number).into()
+fn client(number: u8) -> ClientKey {
+    ClientKey::of_address(Ipv4Addr::new(10, 0, 0, number).into())
 }
 
 fn partitions(count: usize) -> impl Iterator<Item = (TopicReference<'static>, WantedPartition)> {

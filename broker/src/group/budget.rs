@@ -18,9 +18,9 @@
 //! A stored group with members is loaded also without free memory, because its members are present.
 
 use std::collections::BTreeMap;
-use std::net::{IpAddr, Ipv4Addr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use ottla_model::ClientKey;
 use ottla_storage::budget::{Budget, BudgetMetrics};
 use ottla_telemetry::Metrics;
 use ottla_telemetry::metrics::Gauge;
@@ -28,7 +28,7 @@ use ottla_telemetry::metrics::Gauge;
 use super::limits::{CLIENT_SHARE, GROUPS_BYTES_MAX, REQUESTS_BYTES_MAX};
 
 /// The address that is charged for memory that no client caused.
-pub(super) const NO_CLIENT: IpAddr = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
+pub(super) const NO_CLIENT: ClientKey = ClientKey::NONE;
 
 /// The two budgets of a broker's groups.
 #[derive(Clone, Debug)]
@@ -103,14 +103,14 @@ struct GroupBudgetInner {
 struct UsedBytes {
     total: usize,
     /// Without clients that use nothing.
-    by_client: BTreeMap<IpAddr, usize>,
+    by_client: BTreeMap<ClientKey, usize>,
 }
 
 /// Charged bytes, released when dropped.
 #[derive(Debug)]
 pub struct Charge {
     budget: GroupBudget,
-    client: IpAddr,
+    client: ClientKey,
     bytes: usize,
 }
 
@@ -123,18 +123,17 @@ impl GroupBudget {
     /// Charges `bytes` to a client if both limits allow it.
     pub fn try_charge(
         &self,
-        client: IpAddr,
+        client: ClientKey,
         bytes: usize,
         priority: MemoryPriority,
     ) -> Result<Charge, MemoryLimit> {
-        let mut charge = Charge { budget: self.clone(), client: client.to_canonical(), bytes: 0 };
+        let mut charge = Charge { budget: self.clone(), client, bytes: 0 };
         charge.try_resize(bytes, priority)?;
         Ok(charge)
     }
 
     /// Charges `bytes` without regard to the limits.
-    pub fn charge(&self, client: IpAddr, bytes: usize) -> Charge {
-        let client = client.to_canonical();
+    pub fn charge(&self, client: ClientKey, bytes: usize) -> Charge {
         self.grow(&mut self.lock(), client, bytes);
         Charge { budget: self.clone(), client, bytes }
     }
@@ -148,7 +147,7 @@ impl GroupBudget {
         self.0.used.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn grow(&self, used: &mut UsedBytes, client: IpAddr, bytes: usize) {
+    fn grow(&self, used: &mut UsedBytes, client: ClientKey, bytes: usize) {
         if bytes > 0 {
             used.total += bytes;
             *used.by_client.entry(client).or_default() += bytes;
@@ -156,7 +155,7 @@ impl GroupBudget {
         }
     }
 
-    fn shrink(&self, used: &mut UsedBytes, client: IpAddr, bytes: usize) {
+    fn shrink(&self, used: &mut UsedBytes, client: ClientKey, bytes: usize) {
         used.total -= bytes;
         if let Some(of_client) = used.by_client.get_mut(&client) {
             *of_client -= bytes;
@@ -195,7 +194,7 @@ impl Charge {
     }
 
     /// The charged client address.
-    pub fn client(&self) -> IpAddr {
+    pub fn client(&self) -> ClientKey {
         self.client
     }
 

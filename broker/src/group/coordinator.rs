@@ -1,14 +1,13 @@
 //! The group coordinator of a broker, as the API handlers use it.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_control_api::{BrokerInfo, GroupStore, OFFSET_PAGE};
 use ottla_env::Random;
 use ottla_format::command::{CommittedOffset, EntityConfigs};
-use ottla_model::{GroupId, PartitionId, TopicName};
+use ottla_model::{ClientKey, GroupId, PartitionId, TopicName};
 use ottla_storage::budget::Reservation;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::Instant;
@@ -262,7 +261,7 @@ impl GroupCoordinator {
 
     /// Reserves memory for a waiting request. `None` when the requests of its client, or of all
     /// clients, use too much.
-    pub fn reserve(&self, client: IpAddr, bytes: usize) -> Option<Reservation> {
+    pub fn reserve(&self, client: ClientKey, bytes: usize) -> Option<Reservation> {
         self.memory.requests.try_reserve(client, bytes)
     }
 

@@ -6,11 +6,10 @@
 //! stay out of memory.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 use std::sync::Arc;
 
 use ottla_control_api::{GroupSummary, retry};
-use ottla_model::GroupId;
+use ottla_model::{ClientKey, GroupId};
 use ottla_storage::budget::Reservation;
 use tokio::time::{Instant, timeout_at};
 use tracing::warn;
@@ -66,7 +65,7 @@ impl GroupCoordinator {
     /// `client`.
     pub async fn list(
         &self,
-        client: IpAddr,
+        client: ClientKey,
         deadline: Instant,
     ) -> Result<(Vec<ListedGroup>, Reservation), GroupError> {
         let author = self.author.author();

@@ -20,10 +20,9 @@
 //! The lock is held for a lookup or a removal, never across an await.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use ottla_model::{BrokerAuthor, GroupId};
+use ottla_model::{BrokerAuthor, ClientKey, GroupId};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -160,7 +159,7 @@ impl Inner {
     fn charge_group(
         &mut self,
         group: &GroupId,
-        client: IpAddr,
+        client: ClientKey,
         priority: MemoryPriority,
         budget: &GroupBudget,
     ) -> Option<Charge> {
@@ -177,7 +176,7 @@ impl Inner {
         }
         match budget.try_charge(client, bytes, priority) {
             Ok(charge) => return Some(charge),
-            Err(MemoryLimit::Client) => self.unload_longest_idle_of(client.to_canonical()),
+            Err(MemoryLimit::Client) => self.unload_longest_idle_of(client),
             Err(MemoryLimit::Broker) => self.unload_longest_idle(),
         }
         budget.try_charge(client, bytes, priority).ok()
@@ -190,7 +189,7 @@ impl Inner {
         }
     }
 
-    fn unload_longest_idle_of(&mut self, client: IpAddr) {
+    fn unload_longest_idle_of(&mut self, client: ClientKey) {
         let mut groups = self.idle.longest_idle_of(client);
         let group = groups.find(|group| !self.has_requests(group)).cloned();
         drop(groups);
@@ -230,7 +229,7 @@ impl LoadedGroups {
         &self,
         group: &GroupId,
         author: BrokerAuthor,
-        client: IpAddr,
+        client: ClientKey,
         priority: MemoryPriority,
         start: impl FnOnce(Option<PreviousTask>) -> (GroupHandle, T),
     ) -> Result<GroupHandle, GroupError>

@@ -18,12 +18,10 @@
 //! ([`limits::RELOAD_PAUSE`]). Otherwise two brokers with different views of the cluster would take
 //! the group from each other as fast as they can.
 
-use std::net::IpAddr;
-
 use ottla_control_api::{CallError, CallErrorKind, GroupState, GroupStore, OpError, retry};
 use ottla_env::Random;
 use ottla_format::command::{Fenced, TakeGroup};
-use ottla_model::{BrokerAuthor, GroupEpoch, GroupId};
+use ottla_model::{BrokerAuthor, ClientKey, GroupEpoch, GroupId};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, timeout, timeout_at};
 use tracing::{debug, warn};
@@ -156,7 +154,7 @@ impl GroupCoordinator {
         &self,
         group: &GroupId,
         author: BrokerAuthor,
-        client: IpAddr,
+        client: ClientKey,
         priority: MemoryPriority,
     ) -> Result<GroupHandle, GroupError> {
         let start = |previous| {

@@ -1,13 +1,12 @@
 //! Requests to a group, as the coordinator receives them from the API handlers.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use ottla_format::command::CommittedOffset;
-use ottla_model::{PartitionId, TimestampMs, TopicName};
+use ottla_model::{ClientKey, PartitionId, TimestampMs, TopicName};
 
 use super::consumer::Assignor;
 
@@ -54,7 +53,7 @@ pub struct JoinGroup {
     /// The client's address in Kafka's notation.
     pub client_host: Arc<str>,
     /// The client address that is charged for the memory.
-    pub client: IpAddr,
+    pub client: ClientKey,
     /// The session timeout in milliseconds, as received.
     pub session_timeout_ms: i32,
     /// The time that a rebalance waits for the member, in milliseconds; negative: the session
@@ -90,7 +89,7 @@ pub struct SyncGroup {
     /// The leader's assignment by member id.
     pub assignments: BTreeMap<Arc<str>, Bytes>,
     /// The client address that is charged for the memory.
-    pub client: IpAddr,
+    pub client: ClientKey,
 }
 
 /// A member is alive.
@@ -110,7 +109,7 @@ pub struct LeaveGroup {
     /// The members. Each has a result of its own.
     pub members: Vec<LeavingMember>,
     /// The client address that is charged for the memory.
-    pub client: IpAddr,
+    pub client: ClientKey,
 }
 
 /// A member of a [`LeaveGroup`].
@@ -137,7 +136,7 @@ pub struct ConsumerHeartbeat {
     /// The client's address in Kafka's notation.
     pub client_host: Arc<str>,
     /// The client address that is charged for the memory.
-    pub client: IpAddr,
+    pub client: ClientKey,
     /// The client's rack.
     pub rack: Option<Arc<str>>,
     /// The time that the member may take to give up partitions, in milliseconds.
@@ -199,7 +198,7 @@ pub struct OffsetCommit {
     /// Memory that the handler keeps for the response until the offsets are stored.
     pub response_bytes: usize,
     /// The client address that is charged for the memory.
-    pub client: IpAddr,
+    pub client: ClientKey,
 }
 
 /// Offsets of a group are deleted, or the group.
@@ -245,7 +244,7 @@ impl GroupRequest {
 
     /// The client address that is charged for the memory. The others need little, or hold the memory
     /// of their frame.
-    pub(super) fn client(&self) -> Option<IpAddr> {
+    pub(super) fn client(&self) -> Option<ClientKey> {
         match self {
             Self::JoinGroup(join) => Some(join.client),
             Self::SyncGroup(sync) => Some(sync.client),

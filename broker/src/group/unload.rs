@@ -1,9 +1,8 @@
 //! The loaded groups that can leave memory, the longest idle first.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 
-use ottla_model::GroupId;
+use ottla_model::{ClientKey, GroupId};
 use tokio::time::Instant;
 
 use super::limits::UNLOAD_TRIES_MAX;
@@ -13,16 +12,16 @@ use super::limits::UNLOAD_TRIES_MAX;
 #[derive(Debug, Default)]
 pub(super) struct IdleGroups {
     all: BTreeSet<(Instant, GroupId)>,
-    by_client: BTreeSet<(IpAddr, Instant, GroupId)>,
+    by_client: BTreeSet<(ClientKey, Instant, GroupId)>,
 }
 
 impl IdleGroups {
-    pub fn insert(&mut self, since: Instant, client: IpAddr, group: &GroupId) {
+    pub fn insert(&mut self, since: Instant, client: ClientKey, group: &GroupId) {
         self.all.insert((since, group.clone()));
         self.by_client.insert((client, since, group.clone()));
     }
 
-    pub fn remove(&mut self, since: Instant, client: IpAddr, group: &GroupId) {
+    pub fn remove(&mut self, since: Instant, client: ClientKey, group: &GroupId) {
         self.all.remove(&(since, group.clone()));
         self.by_client.remove(&(client, since, group.clone()));
     }
@@ -33,7 +32,7 @@ impl IdleGroups {
     }
 
     /// The first candidates of one client.
-    pub fn longest_idle_of(&self, client: IpAddr) -> impl Iterator<Item = &GroupId> {
+    pub fn longest_idle_of(&self, client: ClientKey) -> impl Iterator<Item = &GroupId> {
         // No group is idle for longer than the first of all, and no id is less than the empty one.
         let earliest = self.all.first().map(|(since, _)| (client, *since, GroupId::from("")));
         let from = earliest.map(|earliest| self.by_client.range(earliest..));

@@ -25,7 +25,6 @@ use subscription::{SubscriptionConfigs, subscription_configs};
 
 use std::collections::BTreeMap;
 use std::io::{self, Read};
-use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -33,7 +32,7 @@ use bytes::Bytes;
 use kafka_protocol::ResponseError as Kafka;
 use ottla_control_api::ControlPlane;
 use ottla_env::spawn_blocking;
-use ottla_model::ClusterId;
+use ottla_model::{ClientKey, ClusterId};
 use ottla_storage::fair_semaphore::FairSemaphore;
 use ottla_telemetry::Metrics;
 use ottla_telemetry::metrics::{ClientReport, ClientSeries};
@@ -114,7 +113,7 @@ impl PushedMetrics {
             // The same text as in the client's own log.
             instance: ClusterId(client.instance).to_string(),
             client_id: client.client_id.to_string(),
-            address: client.share,
+            key: client.share,
             expires_at: Instant::now()
                 + if push.is_last { limits::METRICS_LIFE_MIN } else { life(subscribed.interval) },
             values,
@@ -124,7 +123,7 @@ impl PushedMetrics {
     }
 
     /// The subscriptions, at most [`limits::SUBSCRIPTIONS_AGE_MAX`] old while the control plane answers.
-    async fn subscriptions(&self, client: IpAddr) -> Arc<Vec<MetricsSubscription>> {
+    async fn subscriptions(&self, client: ClientKey) -> Arc<Vec<MetricsSubscription>> {
         if let Some(fresh) = self.fresh_subscriptions() {
             return fresh;
         }

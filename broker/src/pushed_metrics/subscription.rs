@@ -1,12 +1,12 @@
 //! Subscriptions to metrics of clients: the resources `client-metrics` of Kafka's tools.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_format::command::{ConfigEntity, EntityConfigs, EntityKind};
-use ottla_model::ClusterId;
+use ottla_model::{ClientKey, ClusterId};
 use regex::bytes::{Regex, RegexBuilder};
 use thiserror::Error;
 
@@ -102,7 +102,7 @@ pub struct ClientTraits {
     pub software_version: Arc<str>,
     pub address: SocketAddr,
     /// The key of its shares.
-    pub share: IpAddr,
+    pub share: ClientKey,
 }
 
 impl ClientTraits {
@@ -226,7 +226,7 @@ mod tests {
             software_name: "apache-kafka-java".into(),
             software_version: "4.3.1".into(),
             address: ([10, 0, 0, 1], 5_000).into(),
-            share: [10, 0, 0, 1].into(),
+            share: ClientKey::of_address([10, 0, 0, 1].into()),
         }
     }
 

@@ -9,10 +9,9 @@
 //! share, and nothing else.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use ottla_model::{Offset, PartitionId};
+use ottla_model::{ClientKey, Offset, PartitionId};
 use ottla_storage::budget::{Budget, Reservation};
 use ottla_storage::read::{FetchPartitions, FetchedPartition};
 
@@ -25,14 +24,14 @@ pub(crate) struct FetchPositions(Arc<Mutex<ReachedOffsets>>);
 #[derive(Debug)]
 struct ReachedOffsets {
     budget: Budget,
-    client: IpAddr,
+    client: ClientKey,
     /// The offset behind the last record that the client received.
     offsets: BTreeMap<PartitionId, Offset>,
     memory: Option<Reservation>,
 }
 
 impl FetchPositions {
-    pub fn new(budget: Budget, client: IpAddr) -> Self {
+    pub fn new(budget: Budget, client: ClientKey) -> Self {
         let offsets = BTreeMap::new();
         Self(Arc::new(Mutex::new(ReachedOffsets { budget, client, offsets, memory: None })))
     }

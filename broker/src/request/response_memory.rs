@@ -1,8 +1,7 @@
 //! The memory of responses: reserved before a response is encoded, and held until its client has
 //! read it.
 
-use std::net::IpAddr;
-
+use ottla_model::ClientKey;
 use ottla_storage::budget::{Budget, Reservation};
 use tokio::time::timeout;
 
@@ -13,14 +12,14 @@ use crate::limits;
 #[derive(Clone, Debug)]
 pub(crate) struct ResponseMemory {
     budget: Budget,
-    client: IpAddr,
+    client: ClientKey,
     /// The connection's long polls, which end when a response behind them needs memory.
     long_polls: LongPolls,
 }
 
 impl ResponseMemory {
     /// Memory of `budget`, in the share of `client`.
-    pub fn new(budget: Budget, client: IpAddr, long_polls: LongPolls) -> Self {
+    pub fn new(budget: Budget, client: ClientKey, long_polls: LongPolls) -> Self {
         Self { budget, client, long_polls }
     }
 
@@ -68,7 +67,7 @@ impl ResponseMemory {
 
 #[cfg(test)]
 mod tests {
-    use std::net::Ipv4Addr;
+    use std::net::{IpAddr, Ipv4Addr};
 
     use ottla_telemetry::Metrics;
     use tokio::time::Instant;
@@ -77,7 +76,7 @@ mod tests {
     use crate::budgets::Budgets;
     use crate::options::EdgeOptions;
 
-    const CLIENT: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
+    const CLIENT: ClientKey = ClientKey::of_address(IpAddr::V4(Ipv4Addr::LOCALHOST));
     const LARGE: usize = limits::SMALL_RESPONSE_BYTES + 1;
 
     fn memory(total: usize) -> (Budget, ResponseMemory) {

@@ -13,6 +13,7 @@ use kafka_protocol::messages::{
     CreateTopicsRequest, GroupId, JoinGroupRequest, ListOffsetsRequest, OffsetCommitRequest,
     OffsetFetchRequest, create_topics_request::CreatableTopic,
 };
+use ottla_model::ClientKey;
 use ottla_wire::response::Frame;
 use tokio::time::{Instant, timeout};
 
@@ -97,7 +98,7 @@ async fn a_fetch_without_room_to_wait_is_answered_at_once_and_asked_to_pause() {
     let mut client = world.client().await;
     create_large(&mut client).await;
     assert_eq!(produced(&mut client, "large", crate::testing::batch(&["v"])).await.error_code, 0);
-    let other = std::net::Ipv4Addr::new(127, 0, 0, 9).into();
+    let other = ClientKey::of_address(std::net::Ipv4Addr::new(127, 0, 0, 9).into());
     let all = context.budgets.fetch_plans.charge(other, limits::FETCH_PLANS_BYTES_MAX);
     let began = Instant::now();
     let mut at_end = fetch_large(7_000);
@@ -166,7 +167,8 @@ async fn a_look_up_that_hangs_is_answered_when_its_time_is_over() {
 }
 
 /// An address that holds memory for responses as long as a test needs.
-const OTHER: std::net::IpAddr = std::net::IpAddr::V4(std::net::Ipv4Addr::new(127, 0, 0, 9));
+const OTHER: ClientKey =
+    ClientKey::of_address(std::net::IpAddr::V4(std::net::Ipv4Addr::new(127, 0, 0, 9)));
 const A_MOMENT: Duration = Duration::from_millis(100);
 
 /// A request with 20 names of a thousand bytes, which its response repeats.

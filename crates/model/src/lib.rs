@@ -7,6 +7,7 @@
 
 mod archive;
 mod broker;
+mod client_key;
 mod client_zones;
 mod endpoint;
 mod extent;
@@ -23,6 +24,7 @@ mod time;
 
 pub use archive::ArchiveLine;
 pub use broker::{Az, BrokerAuthor, BrokerEpoch, BrokerId, ClusterId, ProcessNonce};
+pub use client_key::ClientKey;
 pub use client_zones::{AddressBlock, ClientZones, NotClientZones};
 pub use endpoint::{
     BrokerProfile, Endpoint, HostPort, NotHostPort, SOFTWARE_VERSION, is_listener_name,

@@ -1,6 +1,6 @@
 //! The reservation of a frame that is still being received.
 
-use std::net::IpAddr;
+use ottla_model::ClientKey;
 
 use super::state::Demand;
 use super::{Budget, Reservation};
@@ -16,12 +16,12 @@ pub struct FrameReservation {
 #[derive(Debug)]
 struct UnfinishedFrame {
     budget: Budget,
-    client: IpAddr,
+    client: ClientKey,
     number: u64,
 }
 
 impl FrameReservation {
-    pub(super) fn new(budget: Budget, client: IpAddr, number: u64) -> Self {
+    pub(super) fn new(budget: Budget, client: ClientKey, number: u64) -> Self {
         let held = Reservation { budget: budget.clone(), client, bytes: 0, is_unfinished: true };
         Self { frame: UnfinishedFrame { budget, client, number }, held }
     }

@@ -47,10 +47,10 @@ mod state;
 mod tests;
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
 use std::ops::Bound;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use ottla_model::ClientKey;
 use ottla_telemetry::metrics::{Gauge, SecondsCounter};
 use ottla_wire::limits::FRAME_BYTES_MAX;
 use thiserror::Error;
@@ -116,26 +116,30 @@ impl Budget {
     }
 
     /// Waits until `bytes` are free and it is the turn of `client`. Safe to cancel.
-    pub async fn reserve(&self, client: IpAddr, bytes: usize) -> Result<Reservation, BudgetError> {
+    pub async fn reserve(
+        &self,
+        client: ClientKey,
+        bytes: usize,
+    ) -> Result<Reservation, BudgetError> {
         check_length(bytes, self.0.limits.total)?;
         Ok(self.wait(Demand { client, bytes, frame: None }).await)
     }
 
     /// Reserves without waiting; `None` when the bytes are not free, or waiters come first
     /// ([`Budget::has_waiters_for`]).
-    pub fn try_reserve(&self, client: IpAddr, bytes: usize) -> Option<Reservation> {
+    pub fn try_reserve(&self, client: ClientKey, bytes: usize) -> Option<Reservation> {
         self.try_grant(&mut self.lock(), Demand { client, bytes, frame: None })
     }
 
     /// Counts bytes that the client holds already, beyond the budget if need be.
-    pub fn charge(&self, client: IpAddr, bytes: usize) -> Reservation {
+    pub fn charge(&self, client: ClientKey, bytes: usize) -> Reservation {
         self.grant(&mut self.lock(), Demand { client, bytes, frame: None })
     }
 
     /// Begins to receive a frame of `length` bytes. It holds none of them yet.
     pub fn begin_frame(
         &self,
-        client: IpAddr,
+        client: ClientKey,
         length: usize,
     ) -> Result<FrameReservation, BudgetError> {
         check_length(length, self.0.limits.frame_max)?;
@@ -149,7 +153,7 @@ impl Budget {
     }
 
     /// Whether this client waits for bytes, or another one that is within its share.
-    pub fn has_waiters_for(&self, client: IpAddr) -> bool {
+    pub fn has_waiters_for(&self, client: ClientKey) -> bool {
         self.lock().has_waiters_for(&self.0.limits, client)
     }
 

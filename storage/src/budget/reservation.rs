@@ -1,6 +1,6 @@
 //! Granted bytes.
 
-use std::net::IpAddr;
+use ottla_model::ClientKey;
 
 use super::Budget;
 use super::state::Demand;
@@ -9,7 +9,7 @@ use super::state::Demand;
 #[derive(Debug)]
 pub struct Reservation {
     pub(super) budget: Budget,
-    pub(super) client: IpAddr,
+    pub(super) client: ClientKey,
     pub(super) bytes: usize,
     /// Whether they belong to a frame that is still being received.
     pub(super) is_unfinished: bool,

@@ -2,9 +2,9 @@
 //! data under the budget's lock.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
 use std::ops::Bound;
 
+use ottla_model::ClientKey;
 use tokio::sync::oneshot;
 
 use super::Reservation;
@@ -25,7 +25,7 @@ pub(super) struct BudgetState {
     /// The part of `used` that belongs to unfinished frames.
     unfinished: usize,
     /// Clients that hold bytes, send a frame, or wait.
-    pub clients: BTreeMap<IpAddr, ClientUsage>,
+    pub clients: BTreeMap<ClientKey, ClientUsage>,
     /// Unfinished frames, oldest first.
     frames: BTreeSet<u64>,
     /// In the order in which waiters are served.
@@ -58,7 +58,7 @@ pub(super) struct Waiter {
 /// Bytes that a client needs.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Demand {
-    pub client: IpAddr,
+    pub client: ClientKey,
     pub bytes: usize,
     /// The unfinished frame that the bytes are for.
     pub frame: Option<u64>,
@@ -110,7 +110,7 @@ impl BudgetState {
     /// # Panics
     /// When more is released than was granted: the bound on memory would be wrong from then on
     /// (I-BOUND).
-    pub(super) fn release(&mut self, client: IpAddr, bytes: usize, of_frames: usize) {
+    pub(super) fn release(&mut self, client: ClientKey, bytes: usize, of_frames: usize) {
         let usage = self.clients.get_mut(&client).expect("I-BOUND: a holder is known");
         for (sum, less) in
             [(&mut self.used, bytes), (&mut usage.held, bytes), (&mut self.unfinished, of_frames)]
@@ -121,14 +121,14 @@ impl BudgetState {
     }
 
     /// Numbers a new unfinished frame.
-    pub(super) fn add_frame(&mut self, client: IpAddr) -> u64 {
+    pub(super) fn add_frame(&mut self, client: ClientKey) -> u64 {
         let frame = self.next_number();
         self.frames.insert(frame);
         self.clients.entry(client).or_default().frames.insert(frame);
         frame
     }
 
-    pub(super) fn remove_frame(&mut self, client: IpAddr, frame: u64) {
+    pub(super) fn remove_frame(&mut self, client: ClientKey, frame: u64) {
         self.frames.remove(&frame);
         if let Some(usage) = self.clients.get_mut(&client) {
             usage.frames.remove(&frame);
@@ -183,7 +183,7 @@ impl BudgetState {
 
     /// Whether a client has to wait behind the queue: it has waiters itself, or another client that is within its
     /// share has. A waiter beyond the share of its client holds up that client alone, with all its later waiters.
-    pub(super) fn has_waiters_for(&self, limits: &BudgetLimits, client: IpAddr) -> bool {
+    pub(super) fn has_waiters_for(&self, limits: &BudgetLimits, client: ClientKey) -> bool {
         let mut deferred_clients = BTreeSet::new();
         self.queue.values().any(|Waiter { demand, .. }| {
             if demand.client == client || self.is_oldest(demand.frame) {
@@ -210,7 +210,7 @@ impl BudgetState {
         self.last_number
     }
 
-    fn forget_if_idle(&mut self, client: IpAddr) {
+    fn forget_if_idle(&mut self, client: ClientKey) {
         if self.clients.get(&client).is_some_and(ClientUsage::is_idle) {
             self.clients.remove(&client);
         }

@@ -2,16 +2,17 @@
 
 use std::collections::VecDeque;
 use std::future::Future;
+use std::net::IpAddr;
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll, Waker};
 
 use super::*;
 
-const A: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(10, 0, 0, 1));
-const B: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(10, 0, 0, 2));
+const A: ClientKey = ClientKey::of_address(IpAddr::V4(std::net::Ipv4Addr::new(10, 0, 0, 1)));
+const B: ClientKey = ClientKey::of_address(IpAddr::V4(std::net::Ipv4Addr::new(10, 0, 0, 2)));
 
-fn client(n: u8) -> IpAddr {
-    IpAddr::from([10, 1, 0, n])
+fn client(n: u8) -> ClientKey {
+    ClientKey::of_address([10, 1, 0, n].into())
 }
 
 fn budget(total: usize) -> Budget {
@@ -30,7 +31,7 @@ fn poll<F: Future>(future: &mut Pin<&mut F>) -> Poll<F::Output> {
     future.as_mut().poll(&mut Context::from_waker(Waker::noop()))
 }
 
-fn reserve_now(budget: &Budget, client: IpAddr, bytes: usize) -> Reservation {
+fn reserve_now(budget: &Budget, client: ClientKey, bytes: usize) -> Reservation {
     match poll(&mut pin!(budget.reserve(client, bytes))) {
         Poll::Ready(granted) => granted.unwrap(),
         Poll::Pending => panic!("not granted at once"),
@@ -376,7 +377,7 @@ fn waiters_beyond_their_share_refuse_nothing_to_other_clients() {
 }
 
 /// Reserves while others wait that are beyond their share.
-fn reserve_past_waiters(budget: &Budget, client: IpAddr, bytes: usize) -> Reservation {
+fn reserve_past_waiters(budget: &Budget, client: ClientKey, bytes: usize) -> Reservation {
     match poll(&mut pin!(budget.reserve(client, bytes))) {
         Poll::Ready(granted) => granted.unwrap(),
         Poll::Pending => panic!("held up by a client beyond its share"),

@@ -4,13 +4,12 @@
 //! blocks of one part replace the read of a whole extent. Short extents are read whole, and so are those
 //! whose object has no index, as objects of earlier versions, or a damaged one.
 
-use std::net::IpAddr;
 use std::ops::Range;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use ottla_control_api::view::{Extent, ObjectRef};
 use ottla_format::object::TimeIndex;
-use ottla_model::{ExtentFlags, ObjectName, TimestampMs};
+use ottla_model::{ClientKey, ExtentFlags, ObjectName, TimestampMs};
 use ottla_object_io::{ReadCause, StoreError, StoreErrorKind};
 use tokio::sync::OnceCell;
 
@@ -74,7 +73,7 @@ impl Reader {
     /// extent has to be read whole.
     pub(super) async fn find_part(
         &self,
-        client: IpAddr,
+        client: ClientKey,
         extent: &Extent,
         time: TimestampMs,
     ) -> Result<Option<Range<u64>>, StoreError> {

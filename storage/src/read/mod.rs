@@ -57,13 +57,12 @@ mod stored_batch;
 mod tests;
 mod timestamp;
 
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use ottla_control_api::{CallError, ExtentQueries, PartitionBounds};
-use ottla_model::{ClusterId, Offset, PartitionId};
+use ottla_model::{ClientKey, ClusterId, Offset, PartitionId};
 use ottla_object_io::{Store, StoreError};
 use ottla_telemetry::Metrics;
 use thiserror::Error;
@@ -168,8 +167,8 @@ impl FetchParams {
 pub struct PassMemory {
     /// Shared by all fetches.
     pub budget: Budget,
-    /// The client's address.
-    pub client: IpAddr,
+    /// The client.
+    pub client: ClientKey,
     /// Whether a pass waits for memory. Otherwise its fetch returns no records when there is none.
     pub may_wait: bool,
 }

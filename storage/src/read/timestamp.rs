@@ -25,14 +25,13 @@
 //! that fetches need. The reservation of a cancelled look-up is released when its present scan ends.
 
 use std::collections::VecDeque;
-use std::net::IpAddr;
 use std::ops::Range;
 use std::sync::Arc;
 
 use ottla_control_api::view::Extent;
 use ottla_control_api::{CallError, TimestampQuery};
 use ottla_env::spawn_blocking;
-use ottla_model::{Offset, PartitionId, TimestampMs};
+use ottla_model::{ClientKey, Offset, PartitionId, TimestampMs};
 use ottla_object_io::ReadCause;
 use ottla_wire::batch::BATCH_HEADER_BYTES;
 use ottla_wire::decompress::{self, OutputLimits, Scratch};
@@ -66,7 +65,7 @@ impl Reader {
     /// `client`. It has no time-out: the caller drops it at its own deadline.
     pub async fn offset_at(
         &self,
-        client: IpAddr,
+        client: ClientKey,
         partition: PartitionId,
         query: TimestampQuery,
         isolation: IsolationLevel,
@@ -103,7 +102,7 @@ impl Reader {
 
     async fn search_extent(
         &self,
-        client: IpAddr,
+        client: ClientKey,
         extent: &Arc<Extent>,
         query: TimestampQuery,
         readable: Range<Offset>,
@@ -127,7 +126,7 @@ impl Reader {
     /// Searches the batches of a part of an extent, or of all of it.
     async fn search_batches(
         &self,
-        client: IpAddr,
+        client: ClientKey,
         extent: &Arc<Extent>,
         part: Range<u64>,
         query: TimestampQuery,
@@ -164,7 +163,7 @@ impl Reader {
     }
 
     /// Waits for the memory of blocks, in the share of a client.
-    pub(super) async fn reserve_blocks(&self, client: IpAddr, blocks: usize) -> Reservation {
+    pub(super) async fn reserve_blocks(&self, client: ClientKey, blocks: usize) -> Reservation {
         let bytes = blocks * BLOCK_BYTES as usize;
         // Only an enormous batch makes an extent longer than the budget. It is read alone.
         let bytes = bytes.min(self.timestamp_memory.total());

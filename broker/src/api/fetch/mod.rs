@@ -34,13 +34,13 @@ mod preferred_replica;
 mod response_topics;
 mod session;
 
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use kafka_protocol::ResponseError as Kafka;
 use kafka_protocol::messages::{ApiKey, FetchRequest};
 use ottla_control_api::PartitionBounds;
+use ottla_model::ClientKey;
 use ottla_storage::budget::Reservation;
 use ottla_storage::read::{
     FetchParams, FetchPartitions, FetchedPartition, FetchedRecords, IsolationLevel, PassMemory,
@@ -103,7 +103,7 @@ fn named_by(version: i16) -> NamedBy {
 
 /// A request that was decoded and is not answered.
 struct PendingFetch {
-    client: IpAddr,
+    client: ClientKey,
     named_by: NamedBy,
     /// The session that it belongs to, or the error for the whole request.
     session: Result<Option<SessionFetch>, Kafka>,
@@ -247,7 +247,7 @@ fn fetch_params(
 struct RecordReader<'a> {
     context: &'a Context,
     long_poll: &'a LongPoll,
-    client: IpAddr,
+    client: ClientKey,
     may_wait: bool,
     /// Bytes of the response besides its records. Most responses have few, those that repeat very
     /// many names have megabytes.

@@ -6,19 +6,17 @@
 //! rebalance. Its members receive "illegal generation" or "unknown member" there, and join again.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use ottla_control_api::GroupState;
 use ottla_format::command::{GroupMember, GroupMetadata};
-use ottla_model::GroupId;
+use ottla_model::{ClientKey, GroupId};
 use tokio::time::Instant;
 
 use super::group::{ClassicGroup, ClassicGroupState, Existence};
 use super::members::Member;
-use crate::client_share::share_key;
 use crate::group::action::{GroupAction, StoreReason};
 use crate::group::budget::{GroupBudget, NO_CLIENT};
 use crate::group::error::GroupError;
@@ -37,8 +35,8 @@ pub(in crate::group) fn ms_of(duration: Duration) -> i32 {
 }
 
 /// The client address that a stored member is charged to.
-pub(in crate::group) fn client_of(host: &str) -> IpAddr {
-    host.trim_start_matches('/').parse().map_or(NO_CLIENT, share_key)
+pub(in crate::group) fn client_of(host: &str) -> ClientKey {
+    host.trim_start_matches('/').parse().map_or(NO_CLIENT, ClientKey::of_address)
 }
 
 impl ClassicGroup {

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use ottla_model::GroupId;
+use ottla_model::{ClientKey, GroupId};
 
 use super::{TestCoordinator, group, offset_commit};
 use crate::group::classic::tests::harness::{CLIENT, member, new_member, static_member, sync};
@@ -169,7 +169,7 @@ async fn stored_groups_have_room_when_new_ones_have_none() {
     let next = TestCoordinator::on(coordinator.control.clone(), 2);
     let mut others = Vec::new();
     for client in 1..=9 {
-        let client = [10, 0, 0, client].into();
+        let client = ClientKey::of_address([10, 0, 0, client].into());
         while let Ok(charge) =
             next.memory.groups.try_charge(client, 1 << 16, MemoryPriority::NewGroup)
         {

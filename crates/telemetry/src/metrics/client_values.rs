@@ -4,9 +4,9 @@
 //! room is left out. All values of a client go together, when it has not renewed them in time.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use ottla_model::ClientKey;
 use prometheus::Registry;
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::{Gauge, LabelPair, Metric as Sample, MetricFamily, MetricType};
@@ -30,8 +30,8 @@ pub struct ClientReport {
     pub instance: String,
     /// Its client id, which many may have.
     pub client_id: String,
-    /// Clients with the same address share their bytes.
-    pub address: IpAddr,
+    /// Clients with the same key share their bytes.
+    pub key: ClientKey,
     /// The time when the values go.
     pub expires_at: Instant,
     /// The values.
@@ -86,7 +86,7 @@ impl ClientValues {
         let (mut of_all, mut of_address, mut same_address) = (0, 0, 0);
         for known in clients.values() {
             of_all += known.bytes;
-            if known.report.address == report.address {
+            if known.report.key == report.key {
                 of_address += known.bytes;
                 same_address += 1;
             }
@@ -190,7 +190,7 @@ mod tests {
         ClientReport {
             instance: instance.to_owned(),
             client_id: "orders".to_owned(),
-            address: [10, 0, 0, address].into(),
+            key: ClientKey::of_address([10, 0, 0, address].into()),
             expires_at: Instant::now() + LIFE,
             values: (0..values).map(|at| (series(at), at as f64)).collect(),
         }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::{FutureExt as _, poll};
 use ottla_control_api::{PartitionBounds, TimestampQuery};
-use ottla_model::{ExtentFlags, Offset, TimestampMs};
+use ottla_model::{ClientKey, ExtentFlags, Offset, TimestampMs};
 use ottla_object_io::faults::{FaultRates, Latency};
 use tokio::time::Instant;
 
@@ -23,7 +23,7 @@ use crate::read::ReadError;
 use ottla_test_kit::batch;
 use ottla_test_kit::values::bounds;
 
-const OTHER: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 2));
+const OTHER: ClientKey = ClientKey::of_address(IpAddr::V4(Ipv4Addr::new(127, 0, 0, 2)));
 
 #[tokio::test]
 async fn timestamps_are_found_exact_to_the_record() {

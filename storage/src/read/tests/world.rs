@@ -11,7 +11,7 @@ use ottla_control_api::{ControlPlane as _, PartitionBounds, TimestampQuery};
 use ottla_env::Random;
 use ottla_format::object::{BatchSummary, ObjectEncoder, ObjectHeader, TimeIndex, TimeIndexEntry};
 use ottla_model::{
-    BytePosition, ClusterId, ExtentFlags, ObjectId, ObjectName, Offset, PartitionId,
+    BytePosition, ClientKey, ClusterId, ExtentFlags, ObjectId, ObjectName, Offset, PartitionId,
     PartitionIndex, TimestampMs, TopicId,
 };
 use ottla_object_io::faults::FaultStore;
@@ -29,7 +29,7 @@ use crate::view::{View, ViewTask};
 use crate::zone::ZoneMember;
 
 pub(super) const CLUSTER: ClusterId = ClusterId(5);
-pub(super) const CLIENT: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
+pub(super) const CLIENT: ClientKey = ClientKey::of_address(IpAddr::V4(Ipv4Addr::LOCALHOST));
 
 pub(super) fn partition(index: i32) -> PartitionId {
     PartitionId { topic: TopicId(1), index: PartitionIndex(index) }

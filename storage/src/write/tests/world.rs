@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use ottla_env::{Random, StoppableTask};
 use ottla_format::object::{ObjectHeader, decode_object};
-use ottla_model::{BatchProducer, ClusterId, ObjectName, ProcessNonce};
+use ottla_model::{BatchProducer, ClientKey, ClusterId, ObjectName, ProcessNonce};
 use ottla_object_io::faults::FaultStore;
 use ottla_object_io::{Store as _, keys, memory};
 use ottla_telemetry::Metrics;
@@ -27,7 +27,7 @@ use crate::write::{
 
 pub(super) const CLUSTER: ClusterId = ClusterId(9);
 const NONCE: ProcessNonce = ProcessNonce(0xabc);
-pub(super) const CLIENT: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
+pub(super) const CLIENT: ClientKey = ClientKey::of_address(IpAddr::V4(Ipv4Addr::LOCALHOST));
 
 pub(super) const fn ms(n: u64) -> Duration {
     Duration::from_millis(n)

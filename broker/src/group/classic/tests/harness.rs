@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use ottla_control_api::GroupState;
 use ottla_format::command::GroupMetadata;
-use ottla_model::GroupId;
+use ottla_model::{ClientKey, GroupId};
 use ottla_telemetry::Metrics;
 use tokio::time::Instant;
 
@@ -24,7 +24,7 @@ pub const SESSION: Duration = Duration::from_secs(10);
 pub const REBALANCE: Duration = Duration::from_secs(60);
 
 /// The address of all clients.
-pub const CLIENT: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
+pub const CLIENT: ClientKey = ClientKey::of_address(IpAddr::V4(Ipv4Addr::LOCALHOST));
 
 /// A budget of its own.
 pub fn budget(bytes: usize) -> GroupBudget {

@@ -1,6 +1,7 @@
 //! The memory of a group is charged, and refused without free memory.
 
 use bytes::Bytes;
+use ottla_model::ClientKey;
 
 use super::harness::{CLIENT, SESSION, TestGroup, budget, member, new_member, protocols};
 use crate::group::classic::{ClassicGroup, ClassicGroupState};
@@ -118,7 +119,7 @@ fn an_unchanged_member_joins_again_without_free_memory() {
     let (mut group, ids) = TestGroup::stable(&["a", "b"]);
     let mut others = Vec::new();
     for client in 1..=9 {
-        let client = [10, 0, 0, client].into();
+        let client = ClientKey::of_address([10, 0, 0, client].into());
         while let Ok(charge) = group.budget.try_charge(client, 1 << 20, MemoryPriority::Member) {
             others.push(charge);
         }
@@ -178,14 +179,21 @@ fn limits_reserve_memory_for_higher_priorities() {
     let refused = budget.try_charge(CLIENT, 1, MemoryPriority::Member);
     assert_eq!(refused.map(|charge| charge.bytes()), Err(MemoryLimit::Client));
     // The same client by another spelling of its address; and others, until all is used.
-    let mapped = "::ffff:127.0.0.1".parse().unwrap();
+    let mapped = ClientKey::of_address("::ffff:127.0.0.1".parse().unwrap());
     assert!(budget.try_charge(mapped, 1, MemoryPriority::Member).is_err());
     for client in 1..=3 {
         held.push(
-            budget.try_charge([10, 0, 0, client].into(), BOUND, MemoryPriority::Member).unwrap(),
+            budget
+                .try_charge(
+                    ClientKey::of_address([10, 0, 0, client].into()),
+                    BOUND,
+                    MemoryPriority::Member,
+                )
+                .unwrap(),
         );
     }
-    let refused = budget.try_charge([10, 0, 0, 9].into(), 1, MemoryPriority::Member);
+    let refused =
+        budget.try_charge(ClientKey::of_address([10, 0, 0, 9].into()), 1, MemoryPriority::Member);
     assert_eq!(refused.map(|charge| charge.bytes()), Err(MemoryLimit::Broker));
     held.clear();
     assert_eq!(budget.used(), 0);

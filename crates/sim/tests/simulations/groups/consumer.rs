@@ -13,7 +13,7 @@ use ottla_broker::group::{
 };
 use ottla_env::{Random, delay};
 use ottla_format::command::CommittedOffset;
-use ottla_model::{GroupId, Offset, PartitionId, PartitionIndex, TopicId};
+use ottla_model::{ClientKey, GroupId, Offset, PartitionId, PartitionIndex, TopicId};
 use tokio::time::{Instant, timeout};
 
 use super::brokers::SimBroker;
@@ -32,7 +32,8 @@ const SESSION_MS: i32 = 6_000;
 /// for half that time gives up its partitions.
 const LONG_SESSION_MS: i32 = 45_000;
 const SILENCE_MAX: Duration = Duration::from_secs(15);
-pub const CLIENT: std::net::IpAddr = std::net::IpAddr::V4(std::net::Ipv4Addr::LOCALHOST);
+pub const CLIENT: ClientKey =
+    ClientKey::of_address(std::net::IpAddr::V4(std::net::Ipv4Addr::LOCALHOST));
 
 /// A consumer. See the module.
 pub struct Consumer {

@@ -7,16 +7,34 @@
 //!
 //! Logs and responses have the full address.
 
-use std::net::{IpAddr, Ipv6Addr};
+use std::fmt;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 /// The network part of an IPv6 address.
 const NETWORK_BITS: u128 = u128::MAX << 64;
 
-/// The key under which an address has its shares.
-pub(crate) fn share_key(address: IpAddr) -> IpAddr {
-    match address.to_canonical() {
-        IpAddr::V4(address) => IpAddr::V4(address),
-        IpAddr::V6(address) => IpAddr::V6(Ipv6Addr::from_bits(address.to_bits() & NETWORK_BITS)),
+/// The owner of a share. Budgets and turns are fair between keys, and only compare them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ClientKey(IpAddr);
+
+impl ClientKey {
+    /// The key of work that no client causes.
+    pub const NONE: Self = Self(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
+
+    /// The key of the clients at an address.
+    pub const fn of_address(address: IpAddr) -> Self {
+        Self(match address.to_canonical() {
+            IpAddr::V4(address) => IpAddr::V4(address),
+            IpAddr::V6(address) => {
+                IpAddr::V6(Ipv6Addr::from_bits(address.to_bits() & NETWORK_BITS))
+            }
+        })
+    }
+}
+
+impl fmt::Display for ClientKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
     }
 }
 
@@ -25,7 +43,7 @@ mod tests {
     use super::*;
 
     fn key(address: &str) -> String {
-        share_key(address.parse().unwrap()).to_string()
+        ClientKey::of_address(address.parse().unwrap()).to_string()
     }
 
     #[test]
