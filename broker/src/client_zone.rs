@@ -11,9 +11,8 @@
 //! whose zone has no broker now. Its metadata names a broker of its own zone again with the first
 //! refresh after one is back.
 
-use ottla_wire::apis::ApiKind;
-
-use crate::context::{ConnectionInfo, Context};
+use crate::caller::ConnectionInfo;
+use crate::options::BrokerOptions;
 use crate::placement::Placement;
 
 /// Tags that name the client's zone in its client id.
@@ -22,11 +21,11 @@ const AZ_TAGS: [&str; 6] =
 
 /// The zone of a client, if anything names one. It may have no broker.
 pub(crate) fn client_zone<'a>(
-    context: &'a Context,
+    options: &'a BrokerOptions,
     connection: &'a ConnectionInfo,
     placement: &'a Placement,
 ) -> Option<&'a str> {
-    let zones = &context.options.client_zones;
+    let zones = &options.client_zones;
     let by_listener = zones.of_listener(&connection.listener);
     let by_address = zones.of_address(connection.address.ip().to_canonical());
     let tagged = tagged_zones(&connection.client_id, placement);
@@ -51,34 +50,12 @@ fn tagged_zones<'a>(
 
 /// The zone whose brokers serve a client.
 pub(crate) fn serving_zone<'a>(
-    context: &'a Context,
+    options: &'a BrokerOptions,
     connection: &'a ConnectionInfo,
     placement: &'a Placement,
 ) -> &'a str {
-    let zone = client_zone(context, connection, placement);
-    zone.filter(|zone| placement.serves(zone)).unwrap_or(&context.options.az.0)
-}
-
-/// Counts a request of a client that its own zone could have served. Returns the locality of the
-/// traffic with the client, as the metrics have it.
-pub(crate) fn count_locality(
-    context: &Context,
-    connection: &ConnectionInfo,
-    kind: ApiKind,
-) -> &'static str {
-    let own = context.options.az.0.as_str();
-    let placement = context.placement(&connection.listener);
-    match client_zone(context, connection, &placement) {
-        Some(zone) if zone == own => "same",
-        Some(zone) if !own.is_empty() => {
-            let has_records = matches!(kind, ApiKind::Produce | ApiKind::Fetch);
-            if has_records && placement.serves(zone) {
-                context.metrics.kafka.misplaced_requests.inc();
-            }
-            "cross"
-        }
-        _ => "unknown",
-    }
+    let zone = client_zone(options, connection, placement);
+    zone.filter(|zone| placement.serves(zone)).unwrap_or(&options.az.0)
 }
 
 #[cfg(test)]
@@ -113,8 +90,8 @@ mod tests {
     #[tokio::test]
     async fn a_client_id_tells_the_zone_in_the_tags_of_many_systems() {
         let (world, placement) = world().await;
-        let context = world.broker.context();
-        let az = |id: &str| serving_zone(context, &client(id), &placement).to_owned();
+        let options = &world.broker.context().options;
+        let az = |id: &str| serving_zone(options, &client(id), &placement).to_owned();
         assert_eq!(az("ottla_az=eu-1"), "eu-1");
         assert_eq!(az("app,zone=eu-1a,x"), "eu-1a");
         assert_eq!(az("ws_az=eu-1-configs"), "eu-1");
@@ -127,9 +104,9 @@ mod tests {
     #[tokio::test]
     async fn the_first_source_that_names_a_served_zone_decides() {
         let (world, placement) = world().await;
-        let context = world.broker.context();
+        let options = &world.broker.context().options;
         let zone = |client: &ConnectionInfo| {
-            client_zone(context, client, &placement).map(ToOwned::to_owned)
+            client_zone(options, client, &placement).map(ToOwned::to_owned)
         };
         let mut client = client("app");
         assert_eq!(zone(&client), None);

@@ -1,19 +1,20 @@
-//! The services of a broker, and the client of a connection: what every handler gets.
+//! The services of a broker.
 
-use std::net::SocketAddr;
 use std::sync::{Arc, PoisonError, RwLock};
 
 use ottla_control_api::{BrokerInfo, CallError, ControlPlane};
 use ottla_env::{Clock, Random, delay};
-use ottla_model::{BrokerId, ClientKey};
+use ottla_model::BrokerId;
 use ottla_storage::view::View;
 use ottla_storage::write::BatchWriter;
 use ottla_telemetry::Metrics;
 use tokio::sync::watch;
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
 use crate::budgets::Budgets;
+use crate::caller::ConnectionInfo;
 use crate::cluster_settings::ClusterSettings;
+use crate::departures::Departures;
 use crate::group::GroupCoordinator;
 use crate::limits;
 use crate::options::BrokerOptions;
@@ -64,6 +65,12 @@ impl Context {
     /// The placement of partitions for the clients of a listener.
     pub fn placement(&self, listener: &str) -> Arc<Placement> {
         self.placements.current(self.view.brokers(), listener)
+    }
+
+    /// The partitions that a client should use at another broker.
+    pub fn departures(&self, connection: &ConnectionInfo) -> Departures {
+        let placement = self.placement(&connection.listener);
+        Departures::of(&self.options, connection, placement, self.view.brokers_since())
     }
 
     /// Waits until no client is connected, at most [`limits::HAND_OVER_MAX`]. Returns at once when no
@@ -133,81 +140,4 @@ impl CurrentWriter {
     pub fn replace(&self, writer: BatchWriter) {
         *self.0.write().unwrap_or_else(PoisonError::into_inner) = writer;
     }
-}
-
-/// The client of a connection, as far as it is known.
-#[derive(Clone, Debug)]
-pub struct ConnectionInfo {
-    /// Number of the connection in this process, from 0.
-    pub id: u64,
-    /// When it began.
-    pub accepted: Instant,
-    /// The name of the listener that it came by.
-    pub listener: Arc<str>,
-    /// The client id of the last request, at most [`limits::CLIENT_ID_BYTES_MAX`] of it; empty when
-    /// it has none.
-    pub client_id: Arc<str>,
-    /// The consumer's `client.rack`, from its last Fetch; empty when it has none.
-    pub rack: Arc<str>,
-    /// The time of its last Fetch that was redirected to the client's zone.
-    pub redirected: Option<Instant>,
-    /// The client's address.
-    pub address: SocketAddr,
-    /// The client's library, from its ApiVersions request.
-    pub software: Software,
-    /// API key and version of the last request, as sent.
-    pub last_request: Option<(i16, i16)>,
-}
-
-impl ConnectionInfo {
-    /// A connection without a request yet.
-    pub fn new(id: u64, listener: Arc<str>, address: SocketAddr) -> Self {
-        Self {
-            id,
-            accepted: Instant::now(),
-            listener,
-            client_id: "".into(),
-            rack: "".into(),
-            redirected: None,
-            address,
-            software: Software::default(),
-            last_request: None,
-        }
-    }
-
-    /// Keeps the beginning of a client id, as Kafka reads it: the bytes need not be UTF-8.
-    pub fn note_client_id(&mut self, sent: &[u8]) {
-        let client_id = String::from_utf8_lossy(sent);
-        let client_id = &client_id[..client_id.floor_char_boundary(limits::CLIENT_ID_BYTES_MAX)];
-        if *self.client_id != *client_id {
-            self.client_id = client_id.into();
-        }
-    }
-
-    /// Keeps the beginning of a consumer's `client.rack`.
-    pub fn note_rack(&mut self, sent: &str) {
-        let rack = &sent[..sent.floor_char_boundary(limits::CLIENT_ID_BYTES_MAX)];
-        if *self.rack != *rack {
-            self.rack = rack.into();
-        }
-    }
-
-    /// The key of the client's shares: of budgets, turns and groups' memory.
-    pub fn share(&self) -> ClientKey {
-        ClientKey::of_address(self.address.ip())
-    }
-
-    /// The client's host as Kafka shows it: an address after a slash.
-    pub fn client_host(&self) -> String {
-        format!("/{}", self.address.ip())
-    }
-}
-
-/// Name and version of a client library (KIP-511); empty when the client sent none.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Software {
-    /// For example `apache-kafka-java`.
-    pub name: Arc<str>,
-    /// For example `4.3.1`.
-    pub version: Arc<str>,
 }

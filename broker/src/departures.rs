@@ -24,9 +24,10 @@ use std::sync::Arc;
 use ottla_control_api::view::TopicInfo;
 use tokio::time::Instant;
 
+use crate::caller::ConnectionInfo;
 use crate::client_zone::serving_zone;
-use crate::context::{ConnectionInfo, Context};
 use crate::limits;
+use crate::options::BrokerOptions;
 use crate::placement::Placement;
 
 /// The partitions that a connection's client should use elsewhere.
@@ -38,17 +39,20 @@ pub(crate) enum Departures {
 }
 
 impl Departures {
-    /// The departures of a connection's client at this moment.
-    pub fn of(context: &Context, connection: &ConnectionInfo) -> Self {
-        let placement = context.placement(&connection.listener);
+    /// The departures of a connection's client at this moment. The brokers last changed at `since`.
+    pub fn of(
+        options: &BrokerOptions,
+        connection: &ConnectionInfo,
+        placement: Arc<Placement>,
+        since: Instant,
+    ) -> Self {
         if placement.is_drained() {
             return Self::All;
         }
-        let since = context.view.brokers_since();
         if connection.accepted < since && Instant::now() < since + limits::DEPARTURE_WINDOW {
-            let zone = serving_zone(context, connection, &placement).to_owned();
+            let zone = serving_zone(options, connection, &placement).to_owned();
             // Brokers know a consumer's rack only from its Fetches: its metadata may name another zone.
-            if connection.rack.is_empty() || zone == context.options.az.0 {
+            if connection.rack.is_empty() || zone == options.az.0 {
                 return Self::Moved(placement, zone);
             }
         }

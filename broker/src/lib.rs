@@ -29,6 +29,7 @@
 mod api;
 pub mod broker;
 mod budgets;
+mod caller;
 mod client_zone;
 mod cluster_settings;
 mod connection;

@@ -18,8 +18,9 @@ use ottla_model::ClientKey;
 use tokio::task::{Id, JoinError, JoinSet};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
+use crate::caller::ConnectionInfo;
 use crate::connection;
-use crate::context::{ConnectionInfo, Context};
+use crate::context::Context;
 use crate::limits;
 use crate::options::ListenerOptions;
 

@@ -20,7 +20,8 @@ use super::change_turns::ChangeTurns;
 use super::configs::ConfigChanges;
 use super::repeated::repeated;
 use super::{Handler, broker_configs, quotas};
-use crate::context::{ConnectionInfo, Context};
+use crate::caller::ConnectionInfo;
+use crate::context::Context;
 use crate::errors::ApiError;
 use crate::request::ErrorCodes;
 

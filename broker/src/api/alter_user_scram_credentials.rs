@@ -18,7 +18,8 @@ use ottla_format::command::{ChangeEntityConfigs, EntityConfigs};
 use super::change_turns::ChangeTurns;
 use super::configs::ConfigChanges;
 use super::{Handler, broker_configs, scram};
-use crate::context::{ConnectionInfo, Context};
+use crate::caller::ConnectionInfo;
+use crate::context::Context;
 use crate::errors::ApiError;
 use crate::request::ErrorCodes;
 

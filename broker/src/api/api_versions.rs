@@ -23,7 +23,7 @@ use ottla_model::FeatureLevel;
 use ottla_wire::apis::APIS;
 
 use super::Handler;
-use crate::context::{ConnectionInfo, Software};
+use crate::caller::{ConnectionInfo, Software};
 use crate::limits::CLIENT_ID_BYTES_MAX;
 use crate::request::{CloseConnection, ErrorCodes, PendingResponse, RequestContext};
 

@@ -23,7 +23,8 @@ use uuid::Uuid;
 
 use super::Handler;
 use super::text::{kafka_text, optional_text, text};
-use crate::context::{ConnectionInfo, Context};
+use crate::caller::ConnectionInfo;
+use crate::context::Context;
 use crate::errors::{self, ApiError};
 use crate::group::consumer::Assignor;
 use crate::group::{

@@ -10,7 +10,8 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::Handler;
 use super::create_acls::NO_AUTHORIZER;
-use crate::context::{ConnectionInfo, Context};
+use crate::caller::ConnectionInfo;
+use crate::context::Context;
 use crate::request::ErrorCodes;
 
 pub(super) const HANDLER: Handler =

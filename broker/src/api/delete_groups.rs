@@ -17,7 +17,8 @@ use ottla_model::GroupId;
 
 use super::Handler;
 use super::text::text;
-use crate::context::{ConnectionInfo, Context};
+use crate::caller::ConnectionInfo;
+use crate::context::Context;
 use crate::group::{GroupCoordinator, GroupDeletion};
 use crate::request::ErrorCodes;
 use crate::{errors, limits};

@@ -24,7 +24,8 @@ use ottla_format::command::{PartitionTrim, TrimRefusal};
 use ottla_model::{Offset, PartitionId};
 
 use super::Handler;
-use crate::context::{ConnectionInfo, Context};
+use crate::caller::ConnectionInfo;
+use crate::context::Context;
 use crate::errors::{self, NamedBy};
 use crate::request::ErrorCodes;
 use crate::{limits, topics};

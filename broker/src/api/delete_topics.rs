@@ -26,7 +26,8 @@ use uuid::Uuid;
 
 use super::Handler;
 use super::repeated::repeated;
-use crate::context::{ConnectionInfo, Context};
+use crate::caller::ConnectionInfo;
+use crate::context::Context;
 use crate::errors::{self, ApiError, NamedBy};
 use crate::request::ErrorCodes;
 use crate::{limits, topics};

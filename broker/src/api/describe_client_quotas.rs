@@ -14,7 +14,8 @@ use ottla_format::command::{ConfigEntity, EntityKind};
 
 use super::text::kafka_text;
 use super::{Handler, broker_configs, quotas};
-use crate::context::{ConnectionInfo, Context};
+use crate::caller::ConnectionInfo;
+use crate::context::Context;
 use crate::errors::ApiError;
 use crate::request::ErrorCodes;
 

@@ -19,7 +19,8 @@ use kafka_protocol::protocol::StrBytes;
 use super::Handler;
 use super::authorized_operations::{ON_CLUSTER, if_asked};
 use super::metadata::controller;
-use crate::context::{ConnectionInfo, Context};
+use crate::caller::ConnectionInfo;
+use crate::context::Context;
 use crate::request::ErrorCodes;
 
 pub(super) const HANDLER: Handler =

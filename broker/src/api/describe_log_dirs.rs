@@ -27,7 +27,8 @@ use tokio::time::Instant;
 
 use super::Handler;
 use super::text::kafka_text;
-use crate::context::{ConnectionInfo, Context};
+use crate::caller::ConnectionInfo;
+use crate::context::Context;
 use crate::request::{
     CloseConnection, EncodedResponse, ErrorCodes, PendingResponse, RequestContext,
 };
@@ -128,7 +129,7 @@ fn led_topics(
     sizes: &[Vec<u64>],
 ) -> Vec<DescribeLogDirsTopic> {
     let placement = context.placement(&connection.listener);
-    let zone = client_zone::serving_zone(context, connection, &placement);
+    let zone = client_zone::serving_zone(&context.options, connection, &placement);
     let topics = wanted.iter().zip(sizes).map(|((topic, partitions), sizes)| {
         let ranked = placement.topic(topic);
         let is_wanted = |index: i32| partitions.as_ref().is_none_or(|all| all.contains(&index));

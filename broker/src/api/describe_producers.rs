@@ -19,7 +19,8 @@ use ottla_model::TopicName;
 use tokio::time::Instant;
 
 use super::Handler;
-use crate::context::{ConnectionInfo, Context};
+use crate::caller::ConnectionInfo;
+use crate::context::Context;
 use crate::errors::{self, ApiError, NamedBy};
 use crate::request::ErrorCodes;
 use crate::{limits, topics};

@@ -22,7 +22,8 @@ use uuid::Uuid;
 
 use super::Handler;
 use super::text::kafka_text;
-use crate::context::{ConnectionInfo, Context};
+use crate::caller::ConnectionInfo;
+use crate::context::Context;
 use crate::request::ErrorCodes;
 use crate::{errors, limits};
 

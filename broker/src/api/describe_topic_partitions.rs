@@ -24,7 +24,8 @@ use uuid::Uuid;
 use super::Handler;
 use super::authorized_operations::ON_TOPIC;
 use super::text::kafka_text;
-use crate::context::{ConnectionInfo, Context};
+use crate::caller::ConnectionInfo;
+use crate::context::Context;
 use crate::placement::Placement;
 use crate::request::ErrorCodes;
 use crate::{client_zone, errors, limits, topics};
@@ -62,7 +63,7 @@ async fn handle(
     let page = Page {
         context,
         placement: &placement,
-        zone: client_zone::serving_zone(context, connection, &placement),
+        zone: client_zone::serving_zone(&context.options, connection, &placement),
         left: request.response_partition_limit.clamp(1, limits::DESCRIBED_PARTITIONS_MAX),
     };
     page.response(names, start, is_for_all)

@@ -17,7 +17,8 @@ use ottla_format::command::{EntityConfigs, EntityKind};
 
 use super::text::kafka_text;
 use super::{Handler, broker_configs, scram};
-use crate::context::{ConnectionInfo, Context};
+use crate::caller::ConnectionInfo;
+use crate::context::Context;
 use crate::request::ErrorCodes;
 
 pub(super) const HANDLER: Handler = Handler {

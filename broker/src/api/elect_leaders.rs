@@ -14,7 +14,8 @@ use kafka_protocol::messages::{ApiKey, ElectLeadersRequest, ElectLeadersResponse
 use kafka_protocol::protocol::StrBytes;
 
 use super::Handler;
-use crate::context::{ConnectionInfo, Context};
+use crate::caller::ConnectionInfo;
+use crate::context::Context;
 use crate::request::ErrorCodes;
 use crate::topics;
 

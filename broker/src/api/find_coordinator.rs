@@ -27,7 +27,8 @@ use ottla_model::GroupId;
 
 use super::Handler;
 use super::text::{kafka_text, text};
-use crate::context::{ConnectionInfo, Context};
+use crate::caller::ConnectionInfo;
+use crate::context::Context;
 use crate::group::{Coordinators, GroupCoordinator, GroupError};
 use crate::request::ErrorCodes;
 use crate::{errors, limits};

@@ -12,7 +12,8 @@ use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
 use super::Handler;
-use crate::context::{ConnectionInfo, Context};
+use crate::caller::ConnectionInfo;
+use crate::context::Context;
 use crate::pushed_metrics::ClientTraits;
 use crate::request::ErrorCodes;
 use crate::{limits, topics};

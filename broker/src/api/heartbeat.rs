@@ -14,7 +14,8 @@ use ottla_model::GroupId;
 
 use super::Handler;
 use super::text::{optional_text, text};
-use crate::context::{ConnectionInfo, Context};
+use crate::caller::ConnectionInfo;
+use crate::context::Context;
 use crate::errors;
 use crate::group::{GroupCoordinator, Heartbeat};
 use crate::request::ErrorCodes;

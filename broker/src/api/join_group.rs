@@ -23,7 +23,8 @@ use ottla_model::GroupId;
 
 use super::Handler;
 use super::text::{kafka_text, optional_kafka_text, optional_text, text};
-use crate::context::{ConnectionInfo, Context};
+use crate::caller::ConnectionInfo;
+use crate::context::Context;
 use crate::errors;
 use crate::group::limits::PROTOCOLS_PER_MEMBER_MAX;
 use crate::group::{GroupCoordinator, JoinGroup, JoinGroupError, JoinedGroup, JoinedMember};

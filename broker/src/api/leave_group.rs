@@ -16,7 +16,8 @@ use ottla_model::GroupId;
 
 use super::Handler;
 use super::text::{kafka_text, optional_kafka_text, optional_text, text};
-use crate::context::{ConnectionInfo, Context};
+use crate::caller::ConnectionInfo;
+use crate::context::Context;
 use crate::errors;
 use crate::group::limits::MEMBERS_PER_GROUP_MAX;
 use crate::group::{GroupCoordinator, GroupError, LeaveGroup, LeavingMember};

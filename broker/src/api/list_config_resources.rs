@@ -12,7 +12,8 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::configs::{RESOURCE_BROKER, RESOURCE_CLIENT_METRICS, RESOURCE_GROUP, RESOURCE_TOPIC};
 use super::{Handler, broker_configs, client_metrics_configs, group_configs};
-use crate::context::{ConnectionInfo, Context};
+use crate::caller::ConnectionInfo;
+use crate::context::Context;
 use crate::request::ErrorCodes;
 use crate::topics;
 

@@ -19,7 +19,8 @@ use tokio::time::Instant;
 
 use super::Handler;
 use super::text::kafka_text;
-use crate::context::{ConnectionInfo, Context};
+use crate::caller::ConnectionInfo;
+use crate::context::Context;
 use crate::errors;
 use crate::group::limits::LOAD_WAIT;
 use crate::group::{GroupCoordinator, ListedGroup};

@@ -35,7 +35,8 @@ use tokio::time::{Instant, timeout_at};
 
 use super::Handler;
 use super::repeated::RepeatedPartitions;
-use crate::context::{ConnectionInfo, Context};
+use crate::caller::ConnectionInfo;
+use crate::context::Context;
 use crate::errors::{self, NamedBy};
 use crate::request::ErrorCodes;
 use crate::{limits, topics};

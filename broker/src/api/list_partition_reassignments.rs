@@ -8,7 +8,8 @@ use kafka_protocol::messages::{
 };
 
 use super::Handler;
-use crate::context::{ConnectionInfo, Context};
+use crate::caller::ConnectionInfo;
+use crate::context::Context;
 use crate::request::ErrorCodes;
 
 pub(super) const HANDLER: Handler = Handler {

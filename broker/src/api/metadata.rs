@@ -36,7 +36,8 @@ use uuid::Uuid;
 
 use super::Handler;
 use super::authorized_operations::{NOT_ASKED, ON_CLUSTER, ON_TOPIC, if_asked};
-use crate::context::{ConnectionInfo, Context};
+use crate::caller::ConnectionInfo;
+use crate::context::Context;
 use crate::placement::{Placement, RankedTopic};
 use crate::request::{
     CloseConnection, EncodedResponse, ErrorCodes, PendingResponse, RequestContext,
@@ -159,7 +160,7 @@ impl FoundTopics {
         // Read after the topics: a topic that was just created must not miss the broker that serves
         // it.
         let placement = context.placement(&connection.listener);
-        let zone = client_zone::serving_zone(context, connection, &placement);
+        let zone = client_zone::serving_zone(&context.options, connection, &placement);
         let topics = topics.into_iter().map(|found| {
             let is_unknown_id = matches!(found, FoundTopic::Missing { name: None, .. });
             topic_response(found, version, &placement, zone)

@@ -33,7 +33,8 @@ use ottla_model::{GroupId, Offset, PartitionId, PartitionIndex, TopicName};
 
 use super::Handler;
 use super::text::{kafka_text, optional_text, text};
-use crate::context::{ConnectionInfo, Context};
+use crate::caller::ConnectionInfo;
+use crate::context::Context;
 use crate::errors::{self, NamedBy};
 use crate::group::limits::{OFFSET_COMMIT_BYTES_MAX, OFFSET_METADATA_LENGTH_MAX};
 use crate::group::{GroupCoordinator, GroupError, OffsetCommit};

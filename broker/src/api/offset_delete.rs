@@ -21,7 +21,8 @@ use ottla_model::{GroupId, PartitionId, TopicName};
 
 use super::Handler;
 use super::text::text;
-use crate::context::{ConnectionInfo, Context};
+use crate::caller::ConnectionInfo;
+use crate::context::Context;
 use crate::errors::{self, NamedBy};
 use crate::group::{GroupCoordinator, GroupDeletion};
 use crate::request::ErrorCodes;

@@ -44,7 +44,8 @@ use tokio::time::Instant;
 
 use super::Handler;
 use super::text::{kafka_text, text};
-use crate::context::{ConnectionInfo, Context};
+use crate::caller::ConnectionInfo;
+use crate::context::Context;
 use crate::errors;
 use crate::group::limits::LOAD_WAIT;
 use crate::group::{ConsumerEpoch, GroupCoordinator, GroupError};

@@ -27,7 +27,8 @@ use ottla_model::LEADER_EPOCH;
 use tokio::time::{Instant, timeout_at};
 
 use super::Handler;
-use crate::context::{ConnectionInfo, Context};
+use crate::caller::ConnectionInfo;
+use crate::context::Context;
 use crate::errors::{self, NamedBy};
 use crate::request::ErrorCodes;
 use crate::{limits, topics};

@@ -10,7 +10,8 @@ use kafka_protocol::messages::{ApiKey, PushTelemetryRequest, PushTelemetryRespon
 
 use super::Handler;
 use super::get_telemetry_subscriptions::traits;
-use crate::context::{ConnectionInfo, Context};
+use crate::caller::ConnectionInfo;
+use crate::context::Context;
 use crate::pushed_metrics::MetricsPush;
 use crate::request::ErrorCodes;
 

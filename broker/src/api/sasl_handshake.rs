@@ -12,7 +12,8 @@ use kafka_protocol::ResponseError as Kafka;
 use kafka_protocol::messages::{ApiKey, SaslHandshakeRequest, SaslHandshakeResponse};
 
 use super::Handler;
-use crate::context::{ConnectionInfo, Context};
+use crate::caller::ConnectionInfo;
+use crate::context::Context;
 use crate::request::ErrorCodes;
 
 pub(super) const HANDLER: Handler =

@@ -17,7 +17,8 @@ use ottla_storage::budget::Reservation;
 
 use super::Handler;
 use super::text::{optional_kafka_text, optional_text, text};
-use crate::context::{ConnectionInfo, Context};
+use crate::caller::ConnectionInfo;
+use crate::context::Context;
 use crate::errors;
 use crate::group::limits::MEMBERS_PER_GROUP_MAX;
 use crate::group::{GroupCoordinator, GroupError, SyncGroup};

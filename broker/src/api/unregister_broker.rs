@@ -11,7 +11,8 @@ use ottla_control_api::retry;
 use tokio::time::Instant;
 
 use super::Handler;
-use crate::context::{ConnectionInfo, Context};
+use crate::caller::ConnectionInfo;
+use crate::context::Context;
 use crate::errors::{self, ApiError};
 use crate::limits;
 use crate::request::ErrorCodes;

@@ -20,7 +20,8 @@ use ottla_model::FeatureLevel;
 
 use super::Handler;
 use super::api_versions::FEATURES;
-use crate::context::{ConnectionInfo, Context};
+use crate::caller::ConnectionInfo;
+use crate::context::Context;
 use crate::errors::ApiError;
 use crate::request::ErrorCodes;
 

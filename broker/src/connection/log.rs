@@ -3,7 +3,7 @@
 //! the others.
 
 use super::ConnectionEnd;
-use crate::context::ConnectionInfo;
+use crate::caller::ConnectionInfo;
 use crate::request::CloseConnection;
 
 /// Writes the line, if the end deserves one.

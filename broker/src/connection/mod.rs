@@ -119,7 +119,8 @@ use ottla_wire::limits::READ_AHEAD_BYTES;
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::time::Instant;
 
-use crate::context::{ConnectionInfo, Context};
+use crate::caller::ConnectionInfo;
+use crate::context::Context;
 use crate::limits;
 use crate::request::{CloseConnection, LongPolls};
 use unwritten::UnwrittenResponse;

@@ -13,8 +13,9 @@ use tokio::time::{Instant, timeout};
 use super::receive::{self, closed_for_long};
 use super::unwritten::UnwrittenResponses;
 use super::{ConnectionEnd, Outgoing, ReadyResponse};
-use crate::client_zone::count_locality;
-use crate::context::{ConnectionInfo, Context};
+use crate::caller::ConnectionInfo;
+use crate::client_zone::client_zone;
+use crate::context::Context;
 use crate::fetch_sessions::FetchSession;
 use crate::request::{
     FetchPositions, LongPolls, PendingResponse, ReceivedRequest, RequestContext, ResponseMemory,
@@ -210,5 +211,23 @@ impl WatchedProduce {
 impl Drop for WatchedProduce {
     fn drop(&mut self) {
         self.0.send_modify(|count| *count = count.saturating_sub(1));
+    }
+}
+
+/// Counts a request of a client that its own zone could have served. Returns the locality of the
+/// traffic with the client, as the metrics have it.
+fn count_locality(context: &Context, connection: &ConnectionInfo, kind: ApiKind) -> &'static str {
+    let own = context.options.az.0.as_str();
+    let placement = context.placement(&connection.listener);
+    match client_zone(&context.options, connection, &placement) {
+        Some(zone) if zone == own => "same",
+        Some(zone) if !own.is_empty() => {
+            let has_records = matches!(kind, ApiKind::Produce | ApiKind::Fetch);
+            if has_records && placement.serves(zone) {
+                context.metrics.kafka.misplaced_requests.inc();
+            }
+            "cross"
+        }
+        _ => "unknown",
     }
 }

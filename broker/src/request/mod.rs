@@ -29,7 +29,8 @@ use kafka_protocol::protocol::{Decodable, Encodable};
 use ottla_storage::budget::Reservation;
 use ottla_wire::apis::ApiKind;
 
-use crate::context::{ConnectionInfo, Context};
+use crate::caller::ConnectionInfo;
+use crate::context::Context;
 use crate::fetch_sessions::FetchSession;
 
 /// A request with all that its handler may use.

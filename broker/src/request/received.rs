@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use super::CloseConnection;
 use super::response::ResponseEncoder;
-use crate::context::ConnectionInfo;
+use crate::caller::ConnectionInfo;
 use crate::limits;
 
 /// A request of an API and a version that are served. One exception: see `is_unknown_version`.

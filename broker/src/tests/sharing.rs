@@ -19,7 +19,7 @@ use tokio::time::{Instant, timeout};
 
 use super::*;
 use crate::LISTENER_DEFAULT;
-use crate::context::ConnectionInfo;
+use crate::caller::ConnectionInfo;
 use crate::limits;
 use crate::testing::World;
 

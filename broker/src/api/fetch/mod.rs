@@ -54,8 +54,8 @@ use self::preferred_replica::PreferredReplicas;
 use self::response_topics::ResponseTopics;
 use self::session::SessionFetch;
 use super::Handler;
-use crate::context::{ConnectionInfo, Context};
-use crate::departures::Departures;
+use crate::caller::ConnectionInfo;
+use crate::context::Context;
 use crate::errors::NamedBy;
 use crate::limits;
 use crate::request::{
@@ -134,7 +134,7 @@ impl PendingFetch {
         session: Result<Option<SessionFetch>, Kafka>,
         memory: RequestMemory,
     ) -> Self {
-        let (named_by, departures) = (named_by(version), Departures::of(context, connection));
+        let (named_by, departures) = (named_by(version), context.departures(connection));
         let (topics, partitions) = match &session {
             Ok(Some(session)) => session.response_topics(context, named_by, &departures),
             Ok(None) => {

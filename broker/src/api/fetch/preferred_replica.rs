@@ -25,8 +25,9 @@ use ottla_wire::fetch_response::FetchTopic;
 use tokio::time::Instant;
 use uuid::Uuid;
 
+use crate::caller::ConnectionInfo;
 use crate::client_zone::client_zone;
-use crate::context::{ConnectionInfo, Context};
+use crate::context::Context;
 use crate::placement::Placement;
 use crate::{limits, topics};
 
@@ -48,7 +49,7 @@ impl PreferredReplicas {
             return None;
         }
         let placement = context.placement(&connection.listener);
-        let zone = client_zone(context, connection, &placement)?;
+        let zone = client_zone(&context.options, connection, &placement)?;
         if zone == context.options.az.0 || !placement.serves(zone) {
             return None;
         }

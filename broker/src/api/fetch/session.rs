@@ -23,7 +23,8 @@ use ottla_storage::read::FetchPartitions;
 use ottla_wire::fetch_response::FetchResponse;
 
 use super::response_topics::ResponseTopics;
-use crate::context::{ConnectionInfo, Context};
+use crate::caller::ConnectionInfo;
+use crate::context::Context;
 use crate::departures::Departures;
 use crate::errors::NamedBy;
 use crate::fetch_sessions::{

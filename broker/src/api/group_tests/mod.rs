@@ -28,7 +28,7 @@ use super::{
     describe_groups, find_coordinator, heartbeat, join_group, leave_group, list_groups,
     offset_commit, offset_fetch, sync_group,
 };
-use crate::context::ConnectionInfo;
+use crate::caller::ConnectionInfo;
 use crate::group::GroupCoordinator;
 use crate::group::tests::coordinator_over;
 

@@ -14,7 +14,8 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::super::repeated::RepeatedPartitions;
-use crate::context::{ConnectionInfo, Context};
+use crate::caller::ConnectionInfo;
+use crate::context::Context;
 use crate::departures::Departures;
 use crate::errors::{self, ApiError, NamedBy};
 use crate::record_check::UncheckedBatch;
@@ -82,7 +83,7 @@ pub(super) async fn check_batches(
     named_by: NamedBy,
     request: ProduceRequest,
 ) -> Vec<CheckedTopic> {
-    let departures = match Departures::of(context, connection) {
+    let departures = match context.departures(connection) {
         // A refusal would end the connection, and lose the records behind it.
         Departures::Moved(..) if request.acks == 0 => Departures::None,
         departures => departures,
