@@ -18,7 +18,7 @@
 //! | listener, which owns the tasks of the connections | `listener` |
 //! | writer | `session` |
 //! | session | `session` |
-//! | watch for a cut network, for a member of a zone's cache; it ends when the session's task has ended | `cut_off` |
+//! | watch for a cut network, for a member of a zone's cache; it ends when the session's task has ended | `routing::cut_off` |
 //! | view | `ottla_storage::view` |
 //!
 //! Read-ahead of the read path ends after the listener, when nobody fetches any more.
@@ -54,17 +54,17 @@ use tokio::time::timeout;
 use crate::budgets::Budgets;
 use crate::cluster_settings::ClusterSettings;
 use crate::context::{Context, CurrentWriter, ProducerServices};
-use crate::cut_off::CutOffWatch;
 use crate::group::{GroupCoordinator, GroupMemory, GroupSurroundings};
 use crate::limits;
 use crate::listener::{self, BoundListener, NamedListener};
 use crate::options::{BrokerOptions, ListenerOptions};
 use crate::partition_reader::PartitionReader;
-use crate::placement::{self, Placements};
 use crate::producer_ids::ProducerIds;
 use crate::pushed_metrics::PushedMetrics;
 use crate::record_check::RecordCheck;
 use crate::registration::{self, AuthorSource, RegisterError};
+use crate::routing::cut_off::CutOffWatch;
+use crate::routing::placement::{self, Placements};
 use crate::session::{BrokerEnd, HeldSession, SessionHolder, SessionWriter};
 
 /// The parts of a broker.

@@ -11,6 +11,14 @@ use ottla_model::{ClusterId, FeatureLevel};
 /// The feature level of a cluster whose leader has not told one. Leaders tell it from the next level on.
 const LEVEL_UNTOLD: FeatureLevel = FeatureLevel(5);
 
+/// The feature level from which on a cluster has consumer groups (KIP-848).
+pub(crate) const CONSUMER_GROUPS_FROM: FeatureLevel = FeatureLevel(5);
+
+/// Kafka's name for the level of `metadata.version` in a cluster.
+pub(crate) fn metadata_version_name(of_cluster: FeatureLevel) -> &'static str {
+    if of_cluster < CONSUMER_GROUPS_FROM { "3.9-IV0" } else { "4.1-IV1" }
+}
+
 /// See the module.
 #[derive(Debug)]
 pub(crate) struct ClusterSettings {

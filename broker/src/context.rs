@@ -14,15 +14,15 @@ use tokio::time::timeout;
 use crate::budgets::Budgets;
 use crate::caller::ConnectionInfo;
 use crate::cluster_settings::ClusterSettings;
-use crate::departures::Departures;
 use crate::group::GroupCoordinator;
 use crate::limits;
 use crate::options::BrokerOptions;
 use crate::partition_reader::PartitionReader;
-use crate::placement::{Placement, Placements};
 use crate::producer_ids::ProducerIds;
 use crate::pushed_metrics::PushedMetrics;
 use crate::record_check::RecordCheck;
+use crate::routing::departures::Departures;
+use crate::routing::placement::{Placement, Placements};
 
 /// The services of one broker, shared by all its connections.
 pub(crate) struct Context {

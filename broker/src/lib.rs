@@ -14,28 +14,26 @@
 //! | `connection` | frames, the order of requests, responses |
 //! | `api` | the handlers, one file per API |
 //! | `request` | a request on its way from a connection to a handler, and its response on the way back |
+//! | `service`, `security`, `configs` | rules that several APIs share; credentials and quotas; configs |
 //! | `topics`, `errors` | topics by name and id; Kafka's error codes |
-//! | `departures`, `client_zone` | partitions whose clients should use another broker; where a client is |
 //! | `context`, `cluster_settings`, `budgets` | the services of a broker; defaults of topic configs; the memory of requests and responses |
 //! | `fetch_sessions` | the partitions that clients fetch, so that requests name only changes |
 //! | `pushed_metrics` | metrics of clients |
 //! | [`group`] | the group coordinator |
 //! | `partition_reader` | the reads of handlers, over all topics |
 //! | `offsets_topic` | `__consumer_offsets`, made from the committed offsets |
-//! | `placement`, `cut_off` | the brokers of a partition that a client sees; a broker that is cut off |
+//! | `routing` | the broker that a client should use |
 //! | `producer_ids`, `record_check`, [`registration`] | services with one task each |
-//! | [`options`], [`limits`] | |
+//! | `caller`, [`options`], [`limits`] | |
 
 mod api;
 pub mod broker;
 mod budgets;
 mod caller;
-mod client_zone;
 mod cluster_settings;
+mod configs;
 mod connection;
 mod context;
-mod cut_off;
-mod departures;
 mod errors;
 mod fetch_sessions;
 pub mod group;
@@ -44,12 +42,14 @@ mod listener;
 mod offsets_topic;
 pub mod options;
 mod partition_reader;
-mod placement;
 mod producer_ids;
 mod pushed_metrics;
 mod record_check;
 pub mod registration;
 mod request;
+mod routing;
+mod security;
+mod service;
 mod session;
 mod topics;
 
@@ -58,8 +58,8 @@ mod testing;
 #[cfg(test)]
 mod tests;
 
-pub use api::broker_configs_page;
 pub use broker::{Broker, BrokerParts, BrokerStartError};
+pub use configs::broker::reference_page as broker_configs_page;
 pub use options::{
     ADMIN_LISTEN_CONFIG, BrokerOptions, ConsumerGroupOptions, EdgeOptions, LISTENER_DEFAULT,
     ListenerOptions,

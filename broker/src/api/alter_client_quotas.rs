@@ -16,14 +16,16 @@ use kafka_protocol::messages::{AlterClientQuotasRequest, AlterClientQuotasRespon
 use kafka_protocol::protocol::StrBytes;
 use ottla_format::command::ChangeEntityConfigs;
 
-use super::change_turns::ChangeTurns;
-use super::configs::ConfigChanges;
-use super::repeated::repeated;
-use super::{Handler, broker_configs, quotas};
+use super::Handler;
 use crate::caller::ConnectionInfo;
+use crate::configs::entity;
+use crate::configs::values::ConfigChanges;
 use crate::context::Context;
 use crate::errors::ApiError;
 use crate::request::ErrorCodes;
+use crate::security::quotas;
+use crate::service::change_turns::ChangeTurns;
+use crate::service::repeated::repeated;
 
 pub(super) const HANDLER: Handler =
     Handler { key: ApiKey::AlterClientQuotas, start: |request| Box::pin(request.respond(handle)) };
@@ -46,9 +48,7 @@ async fn handle(
     let mut turns = ChangeTurns::new();
     for entry in request.entries {
         let altered = match turns.next().await.and_then(|()| change(&entry)) {
-            Ok(change) if !request.validate_only => {
-                broker_configs::change_entity(context, change).await
-            }
+            Ok(change) if !request.validate_only => entity::change_entity(context, change).await,
             checked => checked.map(drop),
         };
         results.push(result(clients(&entry), altered));

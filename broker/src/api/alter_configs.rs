@@ -19,12 +19,13 @@ use ottla_control_api::topic_configs::REPLICAS;
 use ottla_control_api::view::TopicInfo;
 
 use super::Handler;
-use super::change_turns::ChangeTurns;
-use super::configs::{ConfigChanges, RESOURCE_TOPIC, TopicChange, change_resource, set_names};
 use crate::caller::ConnectionInfo;
+use crate::configs::values::ConfigChanges;
 use crate::context::Context;
 use crate::errors::ApiError;
 use crate::request::ErrorCodes;
+use crate::service::change_turns::ChangeTurns;
+use crate::service::configs::{RESOURCE_TOPIC, TopicChange, change_resource, set_names};
 use crate::topics;
 
 pub(super) const HANDLER: Handler =

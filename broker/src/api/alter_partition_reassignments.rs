@@ -1,7 +1,7 @@
 //! AlterPartitionReassignments (key 45), versions 0–1.
 //!
 //! Every broker serves every partition, so a reassignment moves nothing: from now on clients see the named
-//! brokers as the partition's replicas, and one of them as its leader ([`crate::placement`]). Nothing is
+//! brokers as the partition's replicas, and one of them as its leader ([`crate::routing::placement`]). Nothing is
 //! ever in progress, so nothing can be cancelled.
 //!
 //! - v1: another number of replicas can be ruled out (KIP-860).
@@ -24,13 +24,13 @@ use kafka_protocol::messages::{
 use ottla_control_api::view::TopicInfo;
 
 use super::Handler;
-use super::assignments::{assign, check_replicas};
-use super::change_turns::ChangeTurns;
 use crate::caller::ConnectionInfo;
 use crate::context::Context;
 use crate::errors::ApiError;
-use crate::placement::Placement;
 use crate::request::ErrorCodes;
+use crate::routing::placement::Placement;
+use crate::service::assignments::{assign, check_replicas};
+use crate::service::change_turns::ChangeTurns;
 use crate::topics;
 
 pub(super) const HANDLER: Handler = Handler {

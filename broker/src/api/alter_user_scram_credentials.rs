@@ -15,13 +15,15 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 use ottla_format::command::{ChangeEntityConfigs, EntityConfigs};
 
-use super::change_turns::ChangeTurns;
-use super::configs::ConfigChanges;
-use super::{Handler, broker_configs, scram};
+use super::Handler;
 use crate::caller::ConnectionInfo;
+use crate::configs::entity;
+use crate::configs::values::ConfigChanges;
 use crate::context::Context;
 use crate::errors::ApiError;
 use crate::request::ErrorCodes;
+use crate::security::scram;
+use crate::service::change_turns::ChangeTurns;
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::AlterUserScramCredentials,
@@ -38,7 +40,7 @@ async fn handle(
     _version: i16,
     request: AlterUserScramCredentialsRequest,
 ) -> AlterUserScramCredentialsResponse {
-    let set = broker_configs::set_configs(context).await;
+    let set = entity::set_configs(context).await;
     let mut changes: BTreeMap<StrBytes, CredentialChange> = BTreeMap::new();
     let deletions = request.deletions.into_iter().map(|deletion| {
         let change = set.as_ref().map_err(|error| ApiError::from(*error));
@@ -58,7 +60,7 @@ async fn handle(
         let changed = match turns.next().await.and(change) {
             Ok(changes) => {
                 let change = ChangeEntityConfigs { entity: scram::entity(&user), changes };
-                broker_configs::change_entity(context, change).await
+                entity::change_entity(context, change).await
             }
             Err(refused) => Err(refused),
         };

@@ -24,6 +24,7 @@ use ottla_wire::apis::APIS;
 
 use super::Handler;
 use crate::caller::{ConnectionInfo, Software};
+use crate::cluster_settings::CONSUMER_GROUPS_FROM;
 use crate::limits::CLIENT_ID_BYTES_MAX;
 use crate::request::{CloseConnection, ErrorCodes, PendingResponse, RequestContext};
 
@@ -52,9 +53,6 @@ impl Feature {
     }
 }
 
-/// The feature level from which on a cluster has consumer groups (KIP-848).
-pub(super) const CONSUMER_GROUPS_FROM: FeatureLevel = FeatureLevel(5);
-
 /// The features, with Kafka's names.
 pub(super) const FEATURES: &[Feature] = &[
     // Tools derive a cluster's version from it: level 21 is Kafka 3.9, 27 is Kafka 4.1, and 7 is Kafka 4's
@@ -66,11 +64,6 @@ pub(super) const FEATURES: &[Feature] = &[
     },
     Feature { name: "group.version", min: 1, levels: &[(CONSUMER_GROUPS_FROM, 1)] },
 ];
-
-/// Kafka's name for the level of `metadata.version` in a cluster.
-pub(super) fn metadata_version_name(of_cluster: FeatureLevel) -> &'static str {
-    if of_cluster < CONSUMER_GROUPS_FROM { "3.9-IV0" } else { "4.1-IV1" }
-}
 
 /// The APIs of consumer groups.
 const OF_CONSUMER_GROUPS: [ApiKey; 2] =
@@ -183,6 +176,7 @@ fn api_keys(level: FeatureLevel) -> Vec<ApiVersion> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cluster_settings::metadata_version_name;
 
     #[test]
     fn the_name_of_the_metadata_version_belongs_to_its_level() {

@@ -21,16 +21,16 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::Handler;
-use super::authorized_operations::{ON_GROUP, if_asked};
 use super::consumer_group_heartbeat::by_topic;
 use super::offset_fetch::TopicLookup;
-use super::text::{kafka_text, optional_kafka_text, text};
 use crate::caller::ConnectionInfo;
 use crate::context::Context;
 use crate::errors;
 use crate::group::limits::LOAD_WAIT;
 use crate::group::{ConsumerGroupDescription, DescribedConsumer, GroupCoordinator, GroupError};
 use crate::request::ErrorCodes;
+use crate::request::text::{kafka_text, optional_kafka_text, text};
+use crate::security::authorized_operations::{ON_GROUP, if_asked};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::ConsumerGroupDescribe,
@@ -59,7 +59,7 @@ impl ErrorCodes for ConsumerGroupDescribeResponse {
     }
 }
 
-pub(super) async fn respond(
+pub(crate) async fn respond(
     groups: &GroupCoordinator,
     connection: &ConnectionInfo,
     topics: &impl TopicLookup,

@@ -22,7 +22,6 @@ use ottla_storage::budget::Reservation;
 use uuid::Uuid;
 
 use super::Handler;
-use super::text::{kafka_text, optional_text, text};
 use crate::caller::ConnectionInfo;
 use crate::context::Context;
 use crate::errors::{self, ApiError};
@@ -32,6 +31,7 @@ use crate::group::{
 };
 use crate::limits::SMALL_RESPONSE_BYTES;
 use crate::request::ErrorCodes;
+use crate::request::text::{kafka_text, optional_text, text};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::ConsumerGroupHeartbeat,
@@ -66,7 +66,7 @@ impl ErrorCodes for ConsumerGroupHeartbeatResponse {
     }
 }
 
-pub(super) async fn respond(
+pub(crate) async fn respond(
     groups: &GroupCoordinator,
     connection: &ConnectionInfo,
     version: i16,

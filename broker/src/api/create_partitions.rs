@@ -24,12 +24,12 @@ use ottla_format::command::CreatePartitions;
 use tokio::time::Instant;
 
 use super::Handler;
-use super::assignments::{assign, check_replicas};
-use super::repeated::repeated;
 use crate::caller::ConnectionInfo;
 use crate::context::Context;
 use crate::errors::{self, ApiError};
 use crate::request::ErrorCodes;
+use crate::service::assignments::{assign, check_replicas};
+use crate::service::repeated::repeated;
 use crate::{limits, topics};
 
 pub(super) const HANDLER: Handler =

@@ -28,14 +28,14 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::Handler;
-use super::assignments::{assignment_config, check_replicas};
-use super::configs::InheritedConfigs;
-use super::repeated::repeated;
 use crate::caller::ConnectionInfo;
 use crate::context::Context;
 use crate::errors::{self, ApiError};
-use crate::placement::Placement;
 use crate::request::ErrorCodes;
+use crate::routing::placement::Placement;
+use crate::service::assignments::{assignment_config, check_replicas};
+use crate::service::configs::InheritedConfigs;
+use crate::service::repeated::repeated;
 use crate::{limits, topics};
 
 pub(super) const HANDLER: Handler =

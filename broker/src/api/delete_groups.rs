@@ -16,11 +16,11 @@ use kafka_protocol::messages::{
 use ottla_model::GroupId;
 
 use super::Handler;
-use super::text::text;
 use crate::caller::ConnectionInfo;
 use crate::context::Context;
 use crate::group::{GroupCoordinator, GroupDeletion};
 use crate::request::ErrorCodes;
+use crate::request::text::text;
 use crate::{errors, limits};
 
 pub(super) const HANDLER: Handler =
@@ -42,7 +42,7 @@ impl ErrorCodes for DeleteGroupsResponse {
     }
 }
 
-pub(super) async fn respond(
+pub(crate) async fn respond(
     groups: &GroupCoordinator,
     request: DeleteGroupsRequest,
 ) -> DeleteGroupsResponse {

@@ -25,11 +25,11 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::Handler;
-use super::repeated::repeated;
 use crate::caller::ConnectionInfo;
 use crate::context::Context;
 use crate::errors::{self, ApiError, NamedBy};
 use crate::request::ErrorCodes;
+use crate::service::repeated::repeated;
 use crate::{limits, topics};
 
 pub(super) const HANDLER: Handler =

@@ -12,12 +12,14 @@ use kafka_protocol::messages::{ApiKey, DescribeClientQuotasRequest, DescribeClie
 use kafka_protocol::protocol::StrBytes;
 use ottla_format::command::{ConfigEntity, EntityKind};
 
-use super::text::kafka_text;
-use super::{Handler, broker_configs, quotas};
+use super::Handler;
 use crate::caller::ConnectionInfo;
+use crate::configs::entity;
 use crate::context::Context;
 use crate::errors::ApiError;
 use crate::request::ErrorCodes;
+use crate::request::text::kafka_text;
+use crate::security::quotas;
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::DescribeClientQuotas,
@@ -56,7 +58,7 @@ async fn describe(
     request: DescribeClientQuotasRequest,
 ) -> Result<Vec<EntryData>, ApiError> {
     let filter = Filter::new(&request)?;
-    let set = broker_configs::set_configs(context).await?;
+    let set = entity::set_configs(context).await?;
     let matching = set.into_iter().filter(|(entity, _)| filter.matches(entity));
     let entries = matching.map(|(entity, quotas)| entry(&entity, &quotas));
     // A user may have credentials only.

@@ -17,11 +17,11 @@ use kafka_protocol::messages::{ApiKey, BrokerId, DescribeClusterRequest};
 use kafka_protocol::protocol::StrBytes;
 
 use super::Handler;
-use super::authorized_operations::{ON_CLUSTER, if_asked};
 use super::metadata::controller;
 use crate::caller::ConnectionInfo;
 use crate::context::Context;
 use crate::request::ErrorCodes;
+use crate::security::authorized_operations::{ON_CLUSTER, if_asked};
 
 pub(super) const HANDLER: Handler =
     Handler { key: ApiKey::DescribeCluster, start: |request| Box::pin(request.respond(handle)) };

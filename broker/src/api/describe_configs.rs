@@ -2,8 +2,8 @@
 //!
 //! Lists the configs of topics, brokers and groups with their values, sources, types and meanings. All configs
 //! are in the list, also those that were never set. A topic's come from one table
-//! ([`TOPIC_CONFIGS`]), the others from [`super::broker_configs`], [`super::group_configs`] and, for subscriptions to
-//! metrics of clients, [`super::client_metrics_configs`].
+//! ([`TOPIC_CONFIGS`]), the others from `configs::broker`, `configs::group` and, for subscriptions to
+//! metrics of clients, `configs::client_metrics`.
 //!
 //! - v1: the source of a value, and synonyms. v2: throttled clients are answered at once.
 //! - v3: type and documentation. v4: flexible versions.
@@ -20,35 +20,26 @@ use kafka_protocol::messages::describe_configs_response::{
     DescribeConfigsSynonym,
 };
 use kafka_protocol::protocol::StrBytes;
-use ottla_control_api::topic_configs::{ConfigType, TOPIC_CONFIGS, TopicDefaults};
+use ottla_control_api::topic_configs::{TOPIC_CONFIGS, TopicDefaults};
 use ottla_format::command::EntityConfigs;
 use ottla_model::TopicName;
 
-use super::configs::{
-    InheritedConfigs, RESOURCE_BROKER, RESOURCE_CLIENT_METRICS, RESOURCE_GROUP, RESOURCE_TOPIC,
-    unknown_resource,
-};
-use super::{Handler, broker_configs, client_metrics_configs, group_configs};
+use super::Handler;
+use crate::configs::values::{DescribedConfig, LIST, PASSWORD, STRING, number_of};
+use crate::configs::{broker, client_metrics, entity, group};
 use crate::context::Context;
 use crate::errors::ApiError;
 use crate::request::{
     CloseConnection, EncodedResponse, ErrorCodes, PendingResponse, RequestContext,
 };
+use crate::service::configs::{
+    InheritedConfigs, RESOURCE_BROKER, RESOURCE_CLIENT_METRICS, RESOURCE_GROUP, RESOURCE_TOPIC,
+    unknown_resource,
+};
 use crate::{limits, topics};
 
 pub(super) const HANDLER: Handler =
     Handler { key: ApiKey::DescribeConfigs, start: |request| Box::pin(respond(request)) };
-
-/// Kafka's numbers for the types of values.
-pub(super) const BOOLEAN: i8 = 1;
-pub(super) const STRING: i8 = 2;
-pub(super) const INT: i8 = 3;
-pub(super) const SHORT: i8 = 4;
-pub(super) const LONG: i8 = 5;
-pub(super) const DOUBLE: i8 = 6;
-pub(super) const LIST: i8 = 7;
-/// Its value is never shown.
-pub(super) const PASSWORD: i8 = 9;
 
 /// The memory of one config: the structure, and its encoding with all texts.
 const CONFIG_BYTES: usize = 512;
@@ -64,7 +55,7 @@ async fn respond(scope: RequestContext<'_>) -> Result<PendingResponse, CloseConn
         [RESOURCE_BROKER, RESOURCE_CLIENT_METRICS, RESOURCE_GROUP].contains(&resource.resource_type)
     };
     let set = match body.resources.iter().any(is_entity) {
-        true => broker_configs::set_configs(context).await,
+        true => entity::set_configs(context).await,
         false => Ok(EntityConfigs::new()),
     };
     let is_missing = body.resources.iter().any(|one| {
@@ -87,7 +78,7 @@ async fn respond(scope: RequestContext<'_>) -> Result<PendingResponse, CloseConn
 /// The number of configs of a resource. Groups and clients have fewer than topics.
 fn configs_max(resource_type: i8) -> usize {
     match resource_type {
-        RESOURCE_BROKER => broker_configs::BROKER_CONFIGS.len(),
+        RESOURCE_BROKER => broker::BROKER_CONFIGS.len(),
         _ => TOPIC_CONFIGS.len(),
     }
 }
@@ -128,19 +119,6 @@ impl ErrorCodes for DescribeConfigsResponse {
     fn for_each_code(&self, count: &mut dyn FnMut(i16)) {
         self.results.iter().for_each(|element| count(element.error_code));
     }
-}
-
-/// A config with its value.
-pub(super) struct DescribedConfig {
-    pub name: &'static str,
-    pub value: String,
-    pub source: i8,
-    /// The value without the own one, with its source. `None`: no request changes it.
-    pub inherited: Option<(String, i8)>,
-    /// The name under which brokers have that value. `None`: in Kafka they have none.
-    pub name_of_brokers: Option<&'static str>,
-    pub value_type: i8,
-    pub documentation: &'static str,
 }
 
 impl DescribedConfig {
@@ -195,15 +173,15 @@ fn describe(
         RESOURCE_TOPIC => topic_configs(context, &resource.resource_name)?,
         RESOURCE_BROKER => {
             let set = set.as_ref().map_err(|error| *error)?;
-            broker_configs::describe(context, set, &resource.resource_name)?
+            broker::describe(context, set, &resource.resource_name)?
         }
         RESOURCE_CLIENT_METRICS => {
             let set = set.as_ref().map_err(|error| *error)?;
-            client_metrics_configs::describe(set, &resource.resource_name)?
+            client_metrics::describe(set, &resource.resource_name)?
         }
         RESOURCE_GROUP => {
             let set = set.as_ref().map_err(|error| *error)?;
-            group_configs::describe(context, set, &resource.resource_name)?
+            group::describe(context, set, &resource.resource_name)?
         }
         other => return Err(unknown_resource(other)),
     };
@@ -236,22 +214,10 @@ fn topic_configs(context: &Context, name: &str) -> Result<Vec<DescribedConfig>, 
     Ok(configs.collect())
 }
 
-/// Kafka's number for the type of a topic config.
-pub(super) fn number_of(value_type: ConfigType) -> i8 {
-    match value_type {
-        ConfigType::Boolean => BOOLEAN,
-        ConfigType::Integer { max, .. } if max <= i64::from(i32::MAX) => INT,
-        ConfigType::Integer { .. } => LONG,
-        ConfigType::Ratio => DOUBLE,
-        ConfigType::ListOf(_) => LIST,
-        ConfigType::OneOf(_) | ConfigType::Text => STRING,
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use super::super::configs::{SOURCE_DEFAULT, SOURCE_TOPIC};
     use super::*;
+    use crate::configs::values::{LONG, SOURCE_DEFAULT, SOURCE_TOPIC};
 
     #[test]
     fn defaults_of_topics_have_the_names_that_brokers_have_for_them() {

@@ -22,8 +22,6 @@ use ottla_storage::budget::Reservation;
 use tokio::time::Instant;
 
 use super::Handler;
-use super::authorized_operations::{ON_GROUP, if_asked};
-use super::text::{kafka_text, optional_kafka_text, text};
 use crate::caller::ConnectionInfo;
 use crate::context::Context;
 use crate::errors;
@@ -31,6 +29,8 @@ use crate::group::classic::ClassicGroupState;
 use crate::group::limits::LOAD_WAIT;
 use crate::group::{GroupCoordinator, GroupDescription, GroupError};
 use crate::request::ErrorCodes;
+use crate::request::text::{kafka_text, optional_kafka_text, text};
+use crate::security::authorized_operations::{ON_GROUP, if_asked};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::DescribeGroups,
@@ -61,7 +61,7 @@ impl ErrorCodes for DescribeGroupsResponse {
     }
 }
 
-pub(super) async fn respond(
+pub(crate) async fn respond(
     groups: &GroupCoordinator,
     connection: &ConnectionInfo,
     version: i16,

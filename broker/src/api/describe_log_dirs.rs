@@ -26,13 +26,14 @@ use ottla_model::{TopicId, TopicName};
 use tokio::time::Instant;
 
 use super::Handler;
-use super::text::kafka_text;
 use crate::caller::ConnectionInfo;
 use crate::context::Context;
+use crate::request::text::kafka_text;
 use crate::request::{
     CloseConnection, EncodedResponse, ErrorCodes, PendingResponse, RequestContext,
 };
-use crate::{client_zone, errors, limits, topics};
+use crate::routing::client_zone;
+use crate::{errors, limits, topics};
 
 pub(super) const HANDLER: Handler =
     Handler { key: ApiKey::DescribeLogDirs, start: |request| Box::pin(respond(request)) };

@@ -21,10 +21,10 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::Handler;
-use super::text::kafka_text;
 use crate::caller::ConnectionInfo;
 use crate::context::Context;
 use crate::request::ErrorCodes;
+use crate::request::text::kafka_text;
 use crate::{errors, limits};
 
 pub(super) const HANDLER: Handler =

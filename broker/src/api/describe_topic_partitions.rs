@@ -22,13 +22,14 @@ use ottla_model::{LEADER_EPOCH, TopicName};
 use uuid::Uuid;
 
 use super::Handler;
-use super::authorized_operations::ON_TOPIC;
-use super::text::kafka_text;
 use crate::caller::ConnectionInfo;
 use crate::context::Context;
-use crate::placement::Placement;
 use crate::request::ErrorCodes;
-use crate::{client_zone, errors, limits, topics};
+use crate::request::text::kafka_text;
+use crate::routing::client_zone;
+use crate::routing::placement::Placement;
+use crate::security::authorized_operations::ON_TOPIC;
+use crate::{errors, limits, topics};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::DescribeTopicPartitions,

@@ -15,11 +15,13 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 use ottla_format::command::{EntityConfigs, EntityKind};
 
-use super::text::kafka_text;
-use super::{Handler, broker_configs, scram};
+use super::Handler;
 use crate::caller::ConnectionInfo;
+use crate::configs::entity;
 use crate::context::Context;
 use crate::request::ErrorCodes;
+use crate::request::text::kafka_text;
+use crate::security::scram;
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::DescribeUserScramCredentials,
@@ -33,7 +35,7 @@ async fn handle(
     _version: i16,
     request: DescribeUserScramCredentialsRequest,
 ) -> DescribeUserScramCredentialsResponse {
-    let set = match broker_configs::set_configs(context).await {
+    let set = match entity::set_configs(context).await {
         Ok(set) => set,
         Err(error) => {
             return DescribeUserScramCredentialsResponse::default().with_error_code(error.code());

@@ -26,11 +26,11 @@ use kafka_protocol::protocol::StrBytes;
 use ottla_model::GroupId;
 
 use super::Handler;
-use super::text::{kafka_text, text};
 use crate::caller::ConnectionInfo;
 use crate::context::Context;
 use crate::group::{Coordinators, GroupCoordinator, GroupError};
 use crate::request::ErrorCodes;
+use crate::request::text::{kafka_text, text};
 use crate::{errors, limits};
 
 pub(super) const HANDLER: Handler =
@@ -61,7 +61,7 @@ impl ErrorCodes for FindCoordinatorResponse {
     }
 }
 
-pub(super) async fn respond(
+pub(crate) async fn respond(
     groups: &GroupCoordinator,
     listener: &str,
     version: i16,

@@ -13,12 +13,12 @@ use kafka_protocol::messages::{ApiKey, HeartbeatRequest, HeartbeatResponse};
 use ottla_model::GroupId;
 
 use super::Handler;
-use super::text::{optional_text, text};
 use crate::caller::ConnectionInfo;
 use crate::context::Context;
 use crate::errors;
 use crate::group::{GroupCoordinator, Heartbeat};
 use crate::request::ErrorCodes;
+use crate::request::text::{optional_text, text};
 
 pub(super) const HANDLER: Handler =
     Handler { key: ApiKey::Heartbeat, start: |request| Box::pin(request.respond(handle)) };
@@ -39,7 +39,7 @@ impl ErrorCodes for HeartbeatResponse {
     }
 }
 
-pub(super) async fn respond(
+pub(crate) async fn respond(
     groups: &GroupCoordinator,
     request: HeartbeatRequest,
 ) -> HeartbeatResponse {

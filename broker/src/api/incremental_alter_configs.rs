@@ -23,13 +23,14 @@ use ottla_control_api::view::TopicInfo;
 use ottla_format::limits::CONFIG_VALUE_BYTES_MAX;
 
 use super::Handler;
-use super::change_turns::ChangeTurns;
-use super::configs::{ConfigChanges, RESOURCE_TOPIC, TopicChange, change_resource};
-use super::repeated::repeated;
 use crate::caller::ConnectionInfo;
+use crate::configs::values::ConfigChanges;
 use crate::context::Context;
 use crate::errors::ApiError;
 use crate::request::ErrorCodes;
+use crate::service::change_turns::ChangeTurns;
+use crate::service::configs::{RESOURCE_TOPIC, TopicChange, change_resource};
+use crate::service::repeated::repeated;
 use crate::topics;
 
 pub(super) const HANDLER: Handler = Handler {

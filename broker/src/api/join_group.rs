@@ -22,13 +22,13 @@ use kafka_protocol::protocol::StrBytes;
 use ottla_model::GroupId;
 
 use super::Handler;
-use super::text::{kafka_text, optional_kafka_text, optional_text, text};
 use crate::caller::ConnectionInfo;
 use crate::context::Context;
 use crate::errors;
 use crate::group::limits::PROTOCOLS_PER_MEMBER_MAX;
 use crate::group::{GroupCoordinator, JoinGroup, JoinGroupError, JoinedGroup, JoinedMember};
 use crate::request::ErrorCodes;
+use crate::request::text::{kafka_text, optional_kafka_text, optional_text, text};
 
 pub(super) const HANDLER: Handler =
     Handler { key: ApiKey::JoinGroup, start: |request| Box::pin(request.respond(handle)) };
@@ -58,7 +58,7 @@ impl ErrorCodes for JoinGroupResponse {
     }
 }
 
-pub(super) async fn respond(
+pub(crate) async fn respond(
     groups: &GroupCoordinator,
     connection: &ConnectionInfo,
     version: i16,

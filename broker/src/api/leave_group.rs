@@ -15,13 +15,13 @@ use kafka_protocol::messages::{ApiKey, LeaveGroupRequest, LeaveGroupResponse};
 use ottla_model::GroupId;
 
 use super::Handler;
-use super::text::{kafka_text, optional_kafka_text, optional_text, text};
 use crate::caller::ConnectionInfo;
 use crate::context::Context;
 use crate::errors;
 use crate::group::limits::MEMBERS_PER_GROUP_MAX;
 use crate::group::{GroupCoordinator, GroupError, LeaveGroup, LeavingMember};
 use crate::request::ErrorCodes;
+use crate::request::text::{kafka_text, optional_kafka_text, optional_text, text};
 
 pub(super) const HANDLER: Handler =
     Handler { key: ApiKey::LeaveGroup, start: |request| Box::pin(request.respond(handle)) };
@@ -46,7 +46,7 @@ impl ErrorCodes for LeaveGroupResponse {
     }
 }
 
-pub(super) async fn respond(
+pub(crate) async fn respond(
     groups: &GroupCoordinator,
     connection: &ConnectionInfo,
     version: i16,

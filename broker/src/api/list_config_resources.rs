@@ -10,11 +10,14 @@ use kafka_protocol::messages::list_config_resources_response::ConfigResource;
 use kafka_protocol::messages::{ApiKey, ListConfigResourcesRequest, ListConfigResourcesResponse};
 use kafka_protocol::protocol::StrBytes;
 
-use super::configs::{RESOURCE_BROKER, RESOURCE_CLIENT_METRICS, RESOURCE_GROUP, RESOURCE_TOPIC};
-use super::{Handler, broker_configs, client_metrics_configs, group_configs};
+use super::Handler;
 use crate::caller::ConnectionInfo;
+use crate::configs::{client_metrics, entity, group};
 use crate::context::Context;
 use crate::request::ErrorCodes;
+use crate::service::configs::{
+    RESOURCE_BROKER, RESOURCE_CLIENT_METRICS, RESOURCE_GROUP, RESOURCE_TOPIC,
+};
 use crate::topics;
 
 pub(super) const HANDLER: Handler = Handler {
@@ -51,18 +54,18 @@ async fn handle(
     };
     let mut resources = Vec::new();
     if is_wanted(RESOURCE_CLIENT_METRICS) || is_wanted(RESOURCE_GROUP) {
-        let set = match broker_configs::set_configs(context).await {
+        let set = match entity::set_configs(context).await {
             Ok(set) => set,
             Err(error) => {
                 return ListConfigResourcesResponse::default().with_error_code(error.code());
             }
         };
         if is_wanted(RESOURCE_GROUP) {
-            let names = group_configs::names(&set);
+            let names = group::names(&set);
             resources.extend(names.map(|name| resource(RESOURCE_GROUP, name.to_owned())));
         }
         if is_wanted(RESOURCE_CLIENT_METRICS) {
-            let names = client_metrics_configs::names(&set);
+            let names = client_metrics::names(&set);
             resources.extend(names.map(|name| resource(RESOURCE_CLIENT_METRICS, name.to_owned())));
         }
     }

@@ -18,13 +18,13 @@ use ottla_storage::budget::Reservation;
 use tokio::time::Instant;
 
 use super::Handler;
-use super::text::kafka_text;
 use crate::caller::ConnectionInfo;
 use crate::context::Context;
 use crate::errors;
 use crate::group::limits::LOAD_WAIT;
 use crate::group::{GroupCoordinator, ListedGroup};
 use crate::request::ErrorCodes;
+use crate::request::text::kafka_text;
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::ListGroups,
@@ -52,7 +52,7 @@ impl ErrorCodes for ListGroupsResponse {
     }
 }
 
-pub(super) async fn respond(
+pub(crate) async fn respond(
     groups: &GroupCoordinator,
     connection: &ConnectionInfo,
     version: i16,

@@ -34,11 +34,11 @@ use ottla_storage::read::IsolationLevel;
 use tokio::time::{Instant, timeout_at};
 
 use super::Handler;
-use super::repeated::RepeatedPartitions;
 use crate::caller::ConnectionInfo;
 use crate::context::Context;
 use crate::errors::{self, NamedBy};
 use crate::request::ErrorCodes;
+use crate::service::repeated::RepeatedPartitions;
 use crate::{limits, topics};
 
 pub(super) const HANDLER: Handler =

@@ -1,7 +1,7 @@
 //! Metadata (key 3), versions 0–13.
 //!
 //! Lists the brokers, and for each partition the broker that this client should use (see
-//! [`crate::placement`]). Every existing topic has a leader: LEADER_NOT_AVAILABLE, which makes some
+//! [`crate::routing::placement`]). Every existing topic has a leader: LEADER_NOT_AVAILABLE, which makes some
 //! clients repeat the request without a pause, is never sent. A missing topic is created when the
 //! broker and the request allow it, and the response waits until it exists. One request creates a
 //! bounded number of topics, and the next one the rest.
@@ -35,14 +35,15 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::Handler;
-use super::authorized_operations::{NOT_ASKED, ON_CLUSTER, ON_TOPIC, if_asked};
 use crate::caller::ConnectionInfo;
 use crate::context::Context;
-use crate::placement::{Placement, RankedTopic};
 use crate::request::{
     CloseConnection, EncodedResponse, ErrorCodes, PendingResponse, RequestContext,
 };
-use crate::{client_zone, errors, limits, topics};
+use crate::routing::client_zone;
+use crate::routing::placement::{Placement, RankedTopic};
+use crate::security::authorized_operations::{NOT_ASKED, ON_CLUSTER, ON_TOPIC, if_asked};
+use crate::{errors, limits, topics};
 
 pub(super) const HANDLER: Handler =
     Handler { key: ApiKey::Metadata, start: |request| Box::pin(respond(request)) };

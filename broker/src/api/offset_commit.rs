@@ -32,13 +32,13 @@ use ottla_format::command::CommittedOffset;
 use ottla_model::{GroupId, Offset, PartitionId, PartitionIndex, TopicName};
 
 use super::Handler;
-use super::text::{kafka_text, optional_text, text};
 use crate::caller::ConnectionInfo;
 use crate::context::Context;
 use crate::errors::{self, NamedBy};
 use crate::group::limits::{OFFSET_COMMIT_BYTES_MAX, OFFSET_METADATA_LENGTH_MAX};
 use crate::group::{GroupCoordinator, GroupError, OffsetCommit};
 use crate::request::ErrorCodes;
+use crate::request::text::{kafka_text, optional_text, text};
 use crate::topics;
 
 pub(super) const HANDLER: Handler =
@@ -70,7 +70,7 @@ impl ErrorCodes for OffsetCommitResponse {
     }
 }
 
-pub(super) async fn respond(
+pub(crate) async fn respond(
     groups: &GroupCoordinator,
     connection: &ConnectionInfo,
     topic: impl Fn(&TopicName) -> Option<Arc<TopicInfo>>,

@@ -20,12 +20,12 @@ use ottla_control_api::view::TopicInfo;
 use ottla_model::{GroupId, PartitionId, TopicName};
 
 use super::Handler;
-use super::text::text;
 use crate::caller::ConnectionInfo;
 use crate::context::Context;
 use crate::errors::{self, NamedBy};
 use crate::group::{GroupCoordinator, GroupDeletion};
 use crate::request::ErrorCodes;
+use crate::request::text::text;
 use crate::topics;
 
 pub(super) const HANDLER: Handler =
@@ -55,7 +55,7 @@ impl ErrorCodes for OffsetDeleteResponse {
     }
 }
 
-pub(super) async fn respond(
+pub(crate) async fn respond(
     groups: &GroupCoordinator,
     topic: impl Fn(&TopicName) -> Option<Arc<TopicInfo>>,
     request: OffsetDeleteRequest,

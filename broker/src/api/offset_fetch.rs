@@ -43,13 +43,13 @@ use ottla_storage::budget::Reservation;
 use tokio::time::Instant;
 
 use super::Handler;
-use super::text::{kafka_text, text};
 use crate::caller::ConnectionInfo;
 use crate::context::Context;
 use crate::errors;
 use crate::group::limits::LOAD_WAIT;
 use crate::group::{ConsumerEpoch, GroupCoordinator, GroupError};
 use crate::request::ErrorCodes;
+use crate::request::text::{kafka_text, text};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::OffsetFetch,
@@ -102,7 +102,7 @@ impl TopicLookup for ottla_storage::view::View {
     }
 }
 
-pub(super) async fn respond(
+pub(crate) async fn respond(
     groups: &GroupCoordinator,
     connection: &ConnectionInfo,
     topics: &impl TopicLookup,

@@ -16,7 +16,6 @@ use ottla_model::GroupId;
 use ottla_storage::budget::Reservation;
 
 use super::Handler;
-use super::text::{optional_kafka_text, optional_text, text};
 use crate::caller::ConnectionInfo;
 use crate::context::Context;
 use crate::errors;
@@ -24,6 +23,7 @@ use crate::group::limits::MEMBERS_PER_GROUP_MAX;
 use crate::group::{GroupCoordinator, GroupError, SyncGroup};
 use crate::limits;
 use crate::request::ErrorCodes;
+use crate::request::text::{optional_kafka_text, optional_text, text};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::SyncGroup,
@@ -62,7 +62,7 @@ impl ErrorCodes for SyncGroupResponse {
     }
 }
 
-pub(super) async fn respond(
+pub(crate) async fn respond(
     groups: &GroupCoordinator,
     connection: &ConnectionInfo,
     version: i16,

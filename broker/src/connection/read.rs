@@ -14,12 +14,12 @@ use super::receive::{self, closed_for_long};
 use super::unwritten::UnwrittenResponses;
 use super::{ConnectionEnd, Outgoing, ReadyResponse};
 use crate::caller::ConnectionInfo;
-use crate::client_zone::client_zone;
 use crate::context::Context;
 use crate::fetch_sessions::FetchSession;
 use crate::request::{
     FetchPositions, LongPolls, PendingResponse, ReceivedRequest, RequestContext, ResponseMemory,
 };
+use crate::routing::client_zone::client_zone;
 use crate::{api, limits};
 
 /// Reads and starts requests until the connection ends; returns why. The writing half then has the

@@ -12,6 +12,7 @@ mod memory;
 mod received;
 mod response;
 mod response_memory;
+pub(crate) mod text;
 
 pub(crate) use close::CloseConnection;
 pub(crate) use fetch_positions::FetchPositions;

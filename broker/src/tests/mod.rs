@@ -6,6 +6,7 @@ mod credentials;
 mod dear_requests;
 mod edges;
 mod fetch_sessions;
+mod groups;
 mod half_closed;
 mod life;
 mod moving;

@@ -26,9 +26,9 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use crate::caller::ConnectionInfo;
-use crate::client_zone::client_zone;
 use crate::context::Context;
-use crate::placement::Placement;
+use crate::routing::client_zone::client_zone;
+use crate::routing::placement::Placement;
 use crate::{limits, topics};
 
 /// The first version with a preferred replica.

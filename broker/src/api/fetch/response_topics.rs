@@ -11,9 +11,9 @@ use ottla_storage::read::{FetchPartition, FetchPartitions, FetchedPartition, Iso
 use ottla_wire::fetch_response::{FetchTopic as TopicResponse, PartitionResponse};
 
 use crate::context::Context;
-use crate::departures::Departures;
 use crate::errors::{self, NamedBy};
 use crate::fetch_sessions::{TopicReference, WantedPartition};
+use crate::routing::departures::Departures;
 use crate::{limits, topics};
 
 /// The frame's header and the fields of the response itself.

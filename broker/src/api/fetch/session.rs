@@ -25,12 +25,12 @@ use ottla_wire::fetch_response::FetchResponse;
 use super::response_topics::ResponseTopics;
 use crate::caller::ConnectionInfo;
 use crate::context::Context;
-use crate::departures::Departures;
 use crate::errors::NamedBy;
 use crate::fetch_sessions::{
     FetchSession, SessionPartitions, SharedPartitions, TopicReference, WantedPartition,
 };
 use crate::limits;
+use crate::routing::departures::Departures;
 
 /// The epoch of a request that begins a session.
 const FIRST_EPOCH: i32 = 0;

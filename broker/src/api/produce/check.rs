@@ -13,12 +13,12 @@ use ottla_wire::verify::{ReceivedBatch, RecordRules, TimestampLimits};
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use super::super::repeated::RepeatedPartitions;
 use crate::caller::ConnectionInfo;
 use crate::context::Context;
-use crate::departures::Departures;
 use crate::errors::{self, ApiError, NamedBy};
 use crate::record_check::UncheckedBatch;
+use crate::routing::departures::Departures;
+use crate::service::repeated::RepeatedPartitions;
 use crate::{limits, topics};
 
 /// The first version whose clients know zstd.

@@ -46,10 +46,10 @@ use uuid::Uuid;
 use self::check::{CheckedTopic, Refusal};
 use super::Handler;
 use crate::context::Context;
-use crate::cut_off::CutOffBrokers;
 use crate::errors::{self, ApiError, NamedBy};
 use crate::limits;
 use crate::request::{CloseConnection, ErrorCodes, PendingResponse, RequestContext};
+use crate::routing::cut_off::CutOffBrokers;
 
 mod check;
 

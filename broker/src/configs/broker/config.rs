@@ -3,7 +3,7 @@
 use ottla_control_api::topic_configs::{ConfigEffect, TopicConfig};
 use ottla_model::FeatureLevel;
 
-use super::super::describe_configs::number_of;
+use crate::configs::values::number_of;
 use crate::options::BrokerOptions;
 
 /// A config of Kafka's brokers, or one of Ottla's own.

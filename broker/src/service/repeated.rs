@@ -4,13 +4,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The names that are there more than once.
-pub(super) fn repeated<K: Ord + Clone>(names: impl IntoIterator<Item = K>) -> BTreeSet<K> {
+pub(crate) fn repeated<K: Ord + Clone>(names: impl IntoIterator<Item = K>) -> BTreeSet<K> {
     let mut seen = BTreeSet::new();
     names.into_iter().filter(|name| !seen.insert(name.clone())).collect()
 }
 
 /// The partitions that a request has more than once.
-pub(super) struct RepeatedPartitions {
+pub(crate) struct RepeatedPartitions {
     /// A number for each topic of the request, in order. Topics with the same name have the same one.
     topics: Vec<usize>,
     /// By the number of their topic.

@@ -24,11 +24,11 @@ use std::sync::Arc;
 use ottla_control_api::view::TopicInfo;
 use tokio::time::Instant;
 
+use super::client_zone::serving_zone;
+use super::placement::Placement;
 use crate::caller::ConnectionInfo;
-use crate::client_zone::serving_zone;
 use crate::limits;
 use crate::options::BrokerOptions;
-use crate::placement::Placement;
 
 /// The partitions that a connection's client should use elsewhere.
 pub(crate) enum Departures {

@@ -28,22 +28,22 @@ const OF_CLIENTS: &[(&str, bool)] = &[
 const OF_ADDRESSES: &[(&str, bool)] = &[("connection_creation_rate", true)];
 
 /// An error with a text, as all of these requests have it.
-pub(super) fn invalid(message: impl Into<StrBytes>) -> ApiError {
+pub(crate) fn invalid(message: impl Into<StrBytes>) -> ApiError {
     ApiError::new(Kafka::InvalidRequest, message)
 }
 
 /// The kind of clients with this name.
-pub(super) fn kind_of(name: &str) -> Option<EntityKind> {
+pub(crate) fn kind_of(name: &str) -> Option<EntityKind> {
     KINDS.iter().find(|(known, _)| *known == name).map(|(_, kind)| *kind)
 }
 
 /// Kafka's name for a kind of clients; `None` for a broker.
-pub(super) fn name_of(kind: EntityKind) -> Option<&'static str> {
+pub(crate) fn name_of(kind: EntityKind) -> Option<&'static str> {
     KINDS.iter().find(|(_, known)| *known == kind).map(|(name, _)| *name)
 }
 
 /// The clients that a quota is for.
-pub(super) fn entity<'a>(
+pub(crate) fn entity<'a>(
     parts: impl Iterator<Item = (&'a str, Option<&'a str>)>,
 ) -> Result<ConfigEntity, ApiError> {
     let mut entity = ConfigEntity::new();
@@ -74,7 +74,7 @@ pub(super) fn entity<'a>(
 }
 
 /// Checks a quota for these clients, and returns its value as it is kept.
-pub(super) fn value(entity: &ConfigEntity, name: &str, value: f64) -> Result<String, ApiError> {
+pub(crate) fn value(entity: &ConfigEntity, name: &str, value: f64) -> Result<String, ApiError> {
     let is_address = entity.contains_key(&EntityKind::Ip);
     let known = if is_address { OF_ADDRESSES } else { OF_CLIENTS };
     let Some((_, is_whole)) = known.iter().find(|(known, _)| *known == name) else {

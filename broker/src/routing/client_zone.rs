@@ -11,9 +11,9 @@
 //! whose zone has no broker now. Its metadata names a broker of its own zone again with the first
 //! refresh after one is back.
 
+use super::placement::Placement;
 use crate::caller::ConnectionInfo;
 use crate::options::BrokerOptions;
-use crate::placement::Placement;
 
 /// Tags that name the client's zone in its client id.
 const AZ_TAGS: [&str; 6] =
@@ -66,7 +66,7 @@ mod tests {
     use ottla_test_kit::values::{LISTENER, broker};
 
     use super::*;
-    use crate::placement::Placements;
+    use crate::routing::placement::Placements;
     use crate::testing::World;
 
     /// A broker in zone eu-2, which sees brokers in three zones.

@@ -15,18 +15,17 @@ pub use page::reference_page;
 
 use kafka_protocol::ResponseError as Kafka;
 use ottla_control_api::topic_configs::TopicDefaults;
-use ottla_control_api::{OpError, retry};
 use ottla_format::command::{ChangeEntityConfigs, ConfigEntity, EntityConfigs, EntityKind};
 use ottla_model::FeatureLevel;
-use tokio::time::Instant;
 
 use self::config::{BrokerConfig, ConfigOrigin};
-pub(super) use self::table::BROKER_CONFIGS;
-use super::configs::{ConfigChanges, SOURCE_ALL_BROKERS, SOURCE_BROKER, SOURCE_DEFAULT};
-use super::describe_configs::{DescribedConfig, INT, LONG};
+pub(crate) use self::table::BROKER_CONFIGS;
+use super::entity::{change_entity, set_configs};
+use super::values::{
+    ConfigChanges, DescribedConfig, INT, LONG, SOURCE_ALL_BROKERS, SOURCE_BROKER, SOURCE_DEFAULT,
+};
 use crate::context::Context;
-use crate::errors::{self, ApiError};
-use crate::limits;
+use crate::errors::ApiError;
 use crate::options::BrokerOptions;
 
 /// The first feature level whose controllers heed the defaults of topic configs.
@@ -42,7 +41,7 @@ fn entity(name: &str) -> ConfigEntity {
 
 /// The configs of a broker; with an empty name those that are set for all brokers. `set` has the configs
 /// that were set.
-pub(super) fn describe(
+pub(crate) fn describe(
     context: &Context,
     set: &EntityConfigs,
     name: &str,
@@ -81,7 +80,7 @@ pub(super) fn describe(
 }
 
 /// Changes configs of one broker, or of all with an empty name.
-pub(super) async fn change(
+pub(crate) async fn change(
     context: &Context,
     name: &str,
     mut changes: ConfigChanges,
@@ -131,17 +130,9 @@ async fn check_level(context: &Context) -> Result<(), ApiError> {
 }
 
 /// The names of the configs that are set for one broker, or for all with an empty name.
-pub(super) async fn set_names(context: &Context, name: &str) -> Result<Vec<String>, ApiError> {
+pub(crate) async fn set_names(context: &Context, name: &str) -> Result<Vec<String>, ApiError> {
     let mut set = set_configs(context).await?;
     Ok(set.remove(&entity(name)).unwrap_or_default().into_keys().collect())
-}
-
-/// The configs of all brokers and clients.
-pub(super) async fn set_configs(context: &Context) -> Result<EntityConfigs, Kafka> {
-    let deadline = Instant::now() + limits::CHANGE_WAIT_MAX;
-    let ask = || context.control.entity_configs();
-    let found = retry(&context.random, Some(deadline), ask).await;
-    found.map_err(|error| errors::call(&error))
 }
 
 /// Checks a config of one broker, or of all with an empty name.
@@ -188,22 +179,6 @@ fn check(name: &str, value: &str, broker: &str) -> Result<(), ApiError> {
         Ok(())
     } else {
         refuse(format!("Invalid value {value} for configuration {name}"))
-    }
-}
-
-/// Changes configs of a broker or of clients, and waits until they are stored.
-pub(super) async fn change_entity(
-    context: &Context,
-    command: ChangeEntityConfigs,
-) -> Result<(), ApiError> {
-    let deadline = Instant::now() + limits::CHANGE_WAIT_MAX;
-    let call = || context.control.change_entity_configs(command.clone());
-    match retry(&context.random, Some(deadline), call).await {
-        Ok(()) => Ok(()),
-        Err(OpError::Refused(too_long)) => {
-            Err(ApiError::new(Kafka::PolicyViolation, too_long.to_string()))
-        }
-        Err(OpError::Call(error)) => Err(ApiError::new(errors::call(&error), error.to_string())),
     }
 }
 

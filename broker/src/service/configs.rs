@@ -13,28 +13,22 @@ use ottla_format::command::ChangeTopicConfigs;
 use ottla_model::TopicName;
 use tokio::time::Instant;
 
-use super::{broker_configs, client_metrics_configs, group_configs};
+use crate::configs::values::{
+    ConfigChanges, SOURCE_ALL_BROKERS, SOURCE_BROKER, SOURCE_DEFAULT, SOURCE_TOPIC,
+};
+use crate::configs::{broker, client_metrics, group};
 use crate::context::Context;
 use crate::errors::{self, ApiError, NamedBy};
 use crate::{limits, topics};
 
 /// Kafka's numbers for the kinds of things that have configs.
-pub(super) const RESOURCE_TOPIC: i8 = 2;
-pub(super) const RESOURCE_BROKER: i8 = 4;
-pub(super) const RESOURCE_CLIENT_METRICS: i8 = 16;
-pub(super) const RESOURCE_GROUP: i8 = 32;
-
-/// Kafka's number for a value that is set on the topic.
-pub(super) const SOURCE_TOPIC: i8 = 1;
-/// Kafka's number for a value that is set for all brokers.
-pub(super) const SOURCE_ALL_BROKERS: i8 = 3;
-/// Kafka's number for a value from the broker's settings.
-pub(super) const SOURCE_BROKER: i8 = 4;
-/// Kafka's number for a default.
-pub(super) const SOURCE_DEFAULT: i8 = 5;
+pub(crate) const RESOURCE_TOPIC: i8 = 2;
+pub(crate) const RESOURCE_BROKER: i8 = 4;
+pub(crate) const RESOURCE_CLIENT_METRICS: i8 = 16;
+pub(crate) const RESOURCE_GROUP: i8 = 32;
 
 /// The values that topics have without configs of their own.
-pub(super) struct InheritedConfigs {
+pub(crate) struct InheritedConfigs {
     /// The broker's.
     linger: Duration,
     of_all_brokers: Arc<TopicDefaults>,
@@ -66,12 +60,9 @@ impl InheritedConfigs {
     }
 }
 
-/// The values of a request that replace others, by name; `None` returns one to its default.
-pub(super) type ConfigChanges = BTreeMap<String, Option<String>>;
-
 /// New values of a topic's configs.
 #[derive(Debug, Default)]
-pub(super) struct TopicChange {
+pub(crate) struct TopicChange {
     pub changes: ConfigChanges,
     /// The present values from which they were computed.
     pub expected: ConfigChanges,
@@ -79,7 +70,7 @@ pub(super) struct TopicChange {
 
 /// Changes the configs of a resource, which a request names by `kind` and `name`. `topic_change` computes the change of
 /// a topic: see [`change_topic`]. `other_changes` runs only for a resource of another kind.
-pub(super) async fn change_resource(
+pub(crate) async fn change_resource(
     context: &Context,
     (kind, name): (i8, &str),
     validate_only: bool,
@@ -88,35 +79,31 @@ pub(super) async fn change_resource(
 ) -> Result<(), ApiError> {
     match kind {
         RESOURCE_TOPIC => change_topic(context, name, validate_only, topic_change).await,
-        RESOURCE_BROKER => {
-            broker_configs::change(context, name, other_changes.await?, validate_only).await
-        }
+        RESOURCE_BROKER => broker::change(context, name, other_changes.await?, validate_only).await,
         RESOURCE_CLIENT_METRICS => {
-            client_metrics_configs::change(context, name, other_changes.await?, validate_only).await
+            client_metrics::change(context, name, other_changes.await?, validate_only).await
         }
-        RESOURCE_GROUP => {
-            group_configs::change(context, name, other_changes.await?, validate_only).await
-        }
+        RESOURCE_GROUP => group::change(context, name, other_changes.await?, validate_only).await,
         other => Err(unknown_resource(other)),
     }
 }
 
 /// The names of the configs that are set for a resource other than a topic.
-pub(super) async fn set_names(
+pub(crate) async fn set_names(
     context: &Context,
     (kind, name): (i8, &str),
 ) -> Result<Vec<String>, ApiError> {
     match kind {
-        RESOURCE_BROKER => broker_configs::set_names(context, name).await,
-        RESOURCE_CLIENT_METRICS => client_metrics_configs::set_names(context, name).await,
-        RESOURCE_GROUP => group_configs::set_names(context, name).await,
+        RESOURCE_BROKER => broker::set_names(context, name).await,
+        RESOURCE_CLIENT_METRICS => client_metrics::set_names(context, name).await,
+        RESOURCE_GROUP => group::set_names(context, name).await,
         other => Err(unknown_resource(other)),
     }
 }
 
 /// Changes the configs of a topic, and waits until this broker shows them. `compute` makes the change
 /// from the present configs, and does so again when another broker has changed them meanwhile.
-pub(super) async fn change_topic(
+pub(crate) async fn change_topic(
     context: &Context,
     name: &str,
     validate_only: bool,
@@ -188,7 +175,7 @@ fn is_changed(topic: &TopicInfo, changes: &ConfigChanges) -> bool {
 }
 
 /// A request names something that has no configs here.
-pub(super) fn unknown_resource(kind: i8) -> ApiError {
+pub(crate) fn unknown_resource(kind: i8) -> ApiError {
     let message = format!(
         "resource type {kind}: only topics (2), brokers (4), client metrics (16) and groups (32) have configs"
     );

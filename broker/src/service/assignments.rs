@@ -1,6 +1,6 @@
 //! Manual assignments of partitions to brokers. Every broker serves every partition, so an assignment
 //! decides what clients see: which broker they use, and which ones tools show as replicas. The topic keeps it
-//! as its config `ottla.replicas` (see [`crate::placement`]). It is checked as Kafka checks it: a tool that
+//! as its config `ottla.replicas` (see [`crate::routing::placement`]). It is checked as Kafka checks it: a tool that
 //! names brokers of another cluster learns of that. Shared by CreateTopics, CreatePartitions and
 //! AlterPartitionReassignments.
 //!
@@ -17,10 +17,10 @@ use ottla_format::limits::CONFIG_VALUE_BYTES_MAX;
 use super::configs::{TopicChange, change_topic};
 use crate::context::Context;
 use crate::errors::ApiError;
-use crate::placement::{Placement, assigned_replicas};
+use crate::routing::placement::{Placement, assigned_replicas};
 
 /// Checks the brokers of one partition. `factor` is their number in the partitions before it.
-pub(super) fn check_replicas(
+pub(crate) fn check_replicas(
     placement: &Placement,
     replicas: &[BrokerId],
     factor: Option<usize>,
@@ -60,7 +60,7 @@ pub(super) fn check_replicas(
 ///
 /// # Errors
 /// When it would be longer than a config can be.
-pub(super) fn assignment_config(
+pub(crate) fn assignment_config(
     present: Option<&str>,
     assigned: impl IntoIterator<Item = (i32, Vec<BrokerId>)>,
 ) -> Result<String, ApiError> {
@@ -87,7 +87,7 @@ pub(super) fn assignment_config(
 }
 
 /// Assigns partitions of a topic to brokers. Its other partitions stay as they are.
-pub(super) async fn assign(
+pub(crate) async fn assign(
     context: &Context,
     topic: &str,
     partitions: BTreeMap<i32, Vec<BrokerId>>,

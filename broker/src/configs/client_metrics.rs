@@ -6,9 +6,8 @@ use std::collections::BTreeMap;
 use kafka_protocol::ResponseError as Kafka;
 use ottla_format::command::{ChangeEntityConfigs, EntityConfigs};
 
-use super::broker_configs::{change_entity, set_configs};
-use super::configs::{ConfigChanges, SOURCE_DEFAULT};
-use super::describe_configs::{DescribedConfig, INT, LIST};
+use super::entity::{change_entity, set_configs};
+use super::values::{ConfigChanges, DescribedConfig, INT, LIST, SOURCE_DEFAULT};
 use crate::context::Context;
 use crate::errors::ApiError;
 use crate::limits;
@@ -21,7 +20,7 @@ use crate::pushed_metrics::{
 const SOURCE_SUBSCRIPTION: i8 = 7;
 
 /// The configs of a subscription. One that does not exist has the defaults.
-pub(super) fn describe(set: &EntityConfigs, name: &str) -> Result<Vec<DescribedConfig>, ApiError> {
+pub(crate) fn describe(set: &EntityConfigs, name: &str) -> Result<Vec<DescribedConfig>, ApiError> {
     check_name(name)?;
     let nothing = BTreeMap::new();
     let set = set.get(&entity(name)).unwrap_or(&nothing);
@@ -47,18 +46,18 @@ pub(super) fn describe(set: &EntityConfigs, name: &str) -> Result<Vec<DescribedC
 }
 
 /// The names of all subscriptions.
-pub(super) fn names(set: &EntityConfigs) -> impl Iterator<Item = &str> {
+pub(crate) fn names(set: &EntityConfigs) -> impl Iterator<Item = &str> {
     set.keys().filter_map(subscription_name)
 }
 
 /// The names of the configs that a subscription has.
-pub(super) async fn set_names(context: &Context, name: &str) -> Result<Vec<String>, ApiError> {
+pub(crate) async fn set_names(context: &Context, name: &str) -> Result<Vec<String>, ApiError> {
     let mut set = set_configs(context).await?;
     Ok(set.remove(&entity(name)).unwrap_or_default().into_keys().collect())
 }
 
 /// Changes a subscription.
-pub(super) async fn change(
+pub(crate) async fn change(
     context: &Context,
     name: &str,
     mut changes: ConfigChanges,

@@ -7,7 +7,7 @@ use crate::errors::ApiError;
 use crate::limits;
 
 /// Bounds how long a request with many changes takes, and with it how long it holds the memory that requests share.
-pub(super) struct ChangeTurns {
+pub(crate) struct ChangeTurns {
     begun: Instant,
     count: usize,
 }

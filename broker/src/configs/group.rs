@@ -11,9 +11,8 @@ use std::time::Duration;
 use kafka_protocol::ResponseError as Kafka;
 use ottla_format::command::{ChangeEntityConfigs, ConfigEntity, EntityConfigs, EntityKind};
 
-use super::broker_configs::{change_entity, set_configs};
-use super::configs::{ConfigChanges, SOURCE_BROKER, SOURCE_DEFAULT};
-use super::describe_configs::{DescribedConfig, INT};
+use super::entity::{change_entity, set_configs};
+use super::values::{ConfigChanges, DescribedConfig, INT, SOURCE_BROKER, SOURCE_DEFAULT};
 use crate::context::Context;
 use crate::errors::ApiError;
 use crate::group::configs::{HEARTBEAT_INTERVAL, SESSION_TIMEOUT};
@@ -76,7 +75,7 @@ fn entity(name: &str) -> Result<ConfigEntity, ApiError> {
 }
 
 /// The configs of a group, which need not exist. `set` has the configs that were set.
-pub(super) fn describe(
+pub(crate) fn describe(
     context: &Context,
     set: &EntityConfigs,
     name: &str,
@@ -103,18 +102,18 @@ pub(super) fn describe(
 }
 
 /// The names of the configs that are set for a group.
-pub(super) async fn set_names(context: &Context, name: &str) -> Result<Vec<String>, ApiError> {
+pub(crate) async fn set_names(context: &Context, name: &str) -> Result<Vec<String>, ApiError> {
     let mut set = set_configs(context).await?;
     Ok(set.remove(&entity(name)?).unwrap_or_default().into_keys().collect())
 }
 
 /// The groups with configs.
-pub(super) fn names(set: &EntityConfigs) -> impl Iterator<Item = &str> {
+pub(crate) fn names(set: &EntityConfigs) -> impl Iterator<Item = &str> {
     set.keys().filter_map(|entity| entity.get(&EntityKind::Group)?.as_deref())
 }
 
 /// Changes configs of a group. This broker uses them at once, others within seconds.
-pub(super) async fn change(
+pub(crate) async fn change(
     context: &Context,
     name: &str,
     mut changes: ConfigChanges,

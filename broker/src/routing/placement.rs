@@ -21,7 +21,7 @@ use ottla_control_api::topic_configs::REPLICAS;
 use ottla_control_api::view::TopicInfo;
 use ottla_model::{Az, BrokerId, RendezvousKey, TopicId};
 
-use crate::cut_off::CutOffBrokers;
+use super::cut_off::CutOffBrokers;
 use crate::limits::PLACED_REPLICAS_MAX;
 
 /// The placements for the present membership, by listener.

@@ -23,8 +23,8 @@ use ottla_model::TopicName;
 use ottla_test_kit::{FakeControl, values::LISTENER};
 
 use self::offsets::{ALL_TOPICS, committed};
-use super::offset_fetch::TopicLookup;
-use super::{
+use crate::api::offset_fetch::TopicLookup;
+use crate::api::{
     describe_groups, find_coordinator, heartbeat, join_group, leave_group, list_groups,
     offset_commit, offset_fetch, sync_group,
 };

@@ -4,9 +4,9 @@ use std::sync::LazyLock;
 
 use ottla_control_api::topic_configs::TopicDefaults;
 
-use super::super::api_versions::{CONSUMER_GROUPS_FROM, metadata_version_name};
-use super::super::describe_configs::{BOOLEAN, DOUBLE, INT, LIST, LONG, PASSWORD, SHORT, STRING};
 use super::config::{BrokerConfig, accepted, fixed, live, of_level, of_tls, of_topics, setting};
+use crate::cluster_settings::{CONSUMER_GROUPS_FROM, metadata_version_name};
+use crate::configs::values::{BOOLEAN, DOUBLE, INT, LIST, LONG, PASSWORD, SHORT, STRING};
 use crate::options::{ADMIN_LISTEN_CONFIG, BrokerOptions, ListenerOptions};
 
 /// All configs, by name.

@@ -15,19 +15,19 @@ use sha2::{Digest, Sha256, Sha512};
 use crate::errors::ApiError;
 
 /// Kafka's numbers of the mechanisms, and their names, which are those of the configs.
-pub(super) const MECHANISMS: [(i8, &str); 2] = [(1, "SCRAM-SHA-256"), (2, "SCRAM-SHA-512")];
+pub(crate) const MECHANISMS: [(i8, &str); 2] = [(1, "SCRAM-SHA-256"), (2, "SCRAM-SHA-512")];
 
 /// Kafka's bounds, for both mechanisms.
 const ITERATIONS_MIN: i32 = 4_096;
 const ITERATIONS_MAX: i32 = 16_384;
 
 /// The user whose configs have the credentials.
-pub(super) fn entity(user: &str) -> ConfigEntity {
+pub(crate) fn entity(user: &str) -> ConfigEntity {
     [(EntityKind::User, Some(user.to_owned()))].into()
 }
 
 /// Checks the name of a user, and returns the name of the mechanism.
-pub(super) fn mechanism(user: &str, number: i8) -> Result<&'static str, ApiError> {
+pub(crate) fn mechanism(user: &str, number: i8) -> Result<&'static str, ApiError> {
     if user.is_empty() {
         return Err(ApiError::new(Kafka::UnacceptableCredential, "Username must not be empty"));
     }
@@ -37,7 +37,7 @@ pub(super) fn mechanism(user: &str, number: i8) -> Result<&'static str, ApiError
 }
 
 /// A credential as it is stored.
-pub(super) fn credential(
+pub(crate) fn credential(
     mechanism: &str,
     iterations: i32,
     salt: &[u8],
@@ -70,7 +70,7 @@ pub(super) fn credential(
 }
 
 /// The number of iterations of a stored credential.
-pub(super) fn iterations(credential: &str) -> Option<i32> {
+pub(crate) fn iterations(credential: &str) -> Option<i32> {
     credential.strip_prefix("iterations=")?.split(',').next()?.parse().ok()
 }
 

@@ -1,0 +1,7 @@
+//! The configs that tools describe and alter, one module for each kind of resource.
+
+pub(crate) mod broker;
+pub(crate) mod client_metrics;
+pub(crate) mod entity;
+pub(crate) mod group;
+pub(crate) mod values;

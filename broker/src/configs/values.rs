@@ -1,0 +1,53 @@
+//! The values of configs as Kafka's tools see them: their types and their sources.
+
+use std::collections::BTreeMap;
+
+use ottla_control_api::topic_configs::ConfigType;
+
+/// Kafka's numbers for the types of values.
+pub(crate) const BOOLEAN: i8 = 1;
+pub(crate) const STRING: i8 = 2;
+pub(crate) const INT: i8 = 3;
+pub(crate) const SHORT: i8 = 4;
+pub(crate) const LONG: i8 = 5;
+pub(crate) const DOUBLE: i8 = 6;
+pub(crate) const LIST: i8 = 7;
+/// Its value is never shown.
+pub(crate) const PASSWORD: i8 = 9;
+
+/// Kafka's number for a value that is set on the topic.
+pub(crate) const SOURCE_TOPIC: i8 = 1;
+/// Kafka's number for a value that is set for all brokers.
+pub(crate) const SOURCE_ALL_BROKERS: i8 = 3;
+/// Kafka's number for a value from the broker's settings.
+pub(crate) const SOURCE_BROKER: i8 = 4;
+/// Kafka's number for a default.
+pub(crate) const SOURCE_DEFAULT: i8 = 5;
+
+/// The values of a request that replace others, by name; `None` returns one to its default.
+pub(crate) type ConfigChanges = BTreeMap<String, Option<String>>;
+
+/// A config with its value.
+pub(crate) struct DescribedConfig {
+    pub name: &'static str,
+    pub value: String,
+    pub source: i8,
+    /// The value without the own one, with its source. `None`: no request changes it.
+    pub inherited: Option<(String, i8)>,
+    /// The name under which brokers have that value. `None`: in Kafka they have none.
+    pub name_of_brokers: Option<&'static str>,
+    pub value_type: i8,
+    pub documentation: &'static str,
+}
+
+/// Kafka's number for the type of a topic config.
+pub(crate) fn number_of(value_type: ConfigType) -> i8 {
+    match value_type {
+        ConfigType::Boolean => BOOLEAN,
+        ConfigType::Integer { max, .. } if max <= i64::from(i32::MAX) => INT,
+        ConfigType::Integer { .. } => LONG,
+        ConfigType::Ratio => DOUBLE,
+        ConfigType::ListOf(_) => LIST,
+        ConfigType::OneOf(_) | ConfigType::Text => STRING,
+    }
+}

@@ -1,0 +1,16 @@
+//! The broker that a client should use.
+//!
+//! Any broker serves any partition, so routing saves traffic between zones and spreads load. It never decides
+//! whether a result is correct.
+//!
+//! | Module | Task |
+//! | --- | --- |
+//! | `departures` | partitions whose clients should use another broker |
+//! | `client_zone` | the zone of a client |
+//! | `placement` | the leader and the replicas of a partition, as clients see them |
+//! | `cut_off` | a broker that is cut off from the cluster |
+
+pub(crate) mod client_zone;
+pub(crate) mod cut_off;
+pub(crate) mod departures;
+pub(crate) mod placement;
