@@ -65,6 +65,7 @@ use crate::record_check::RecordCheck;
 use crate::registration::{self, AuthorSource, RegisterError};
 use crate::routing::cut_off::CutOffWatch;
 use crate::routing::placement::{self, Placements};
+use crate::service::{AdmissionPolicy, AdmitAll, Service};
 use crate::session::{BrokerEnd, HeldSession, SessionHolder, SessionWriter};
 
 /// The parts of a broker.
@@ -118,7 +119,7 @@ pub enum BrokerStartError {
 
 /// A running broker. Dropping it ends its tasks at once; [`Broker::drain`] is the orderly way.
 pub struct Broker {
-    context: Arc<Context>,
+    service: Service,
     /// In the order of the listeners.
     local_addresses: Vec<SocketAddr>,
     draining: watch::Sender<bool>,
@@ -132,10 +133,19 @@ pub struct Broker {
 }
 
 impl Broker {
-    /// Starts a broker. Returns when clients can connect.
+    /// Starts a broker that admits every request. Returns when clients can connect.
     pub async fn start(
+        options: BrokerOptions,
+        parts: BrokerParts,
+    ) -> Result<Self, BrokerStartError> {
+        Self::start_with_policy(options, parts, Arc::new(AdmitAll)).await
+    }
+
+    /// Starts a broker whose requests `policy` admits, throttles or refuses.
+    pub async fn start_with_policy(
         mut options: BrokerOptions,
         parts: BrokerParts,
+        policy: Arc<dyn AdmissionPolicy>,
     ) -> Result<Self, BrokerStartError> {
         let bound = bind(&mut options.listeners)?;
         let local_addresses: Vec<_> = bound.iter().map(|bound| bound.local_address).collect();
@@ -177,11 +187,12 @@ impl Broker {
         let group_loading = vital.spawn("the loading of groups", load_groups(context.clone()));
         let refresh = refresh_settings(context.clone());
         let settings_refresh = vital.spawn("the refresh of the cluster's settings", refresh);
-        let listener = listener::serve(listening, context.clone());
+        let service = Service::new(context, policy);
+        let listener = listener::serve(listening, service.clone());
         let listener = vital.spawn("the listener", listener);
         tracing::info!(addresses = ?local_addresses, "serving Kafka clients");
         Ok(Self {
-            context,
+            service,
             local_addresses,
             draining,
             group_loading,
@@ -195,7 +206,12 @@ impl Broker {
 
     #[cfg(test)]
     pub(crate) fn context(&self) -> &Arc<Context> {
-        &self.context
+        self.service.context()
+    }
+
+    /// Its operations, for callers in this process. The drain does not wait for these callers.
+    pub fn service(&self) -> &Service {
+        &self.service
     }
 
     /// Its present registration.
@@ -225,7 +241,7 @@ impl Broker {
 
     /// Stops in order; see the module. Takes seconds, at most [`limits::DRAIN_MAX`] and a little.
     pub async fn drain(self) {
-        let context = &self.context;
+        let context = self.service.context();
         let author = self.session.author.author();
         // Clients look for another broker before this one stops answering.
         match timeout(limits::LEAVE_MAX, context.control.drain_broker(author)).await {

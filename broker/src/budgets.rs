@@ -25,7 +25,7 @@ pub(crate) struct Budgets {
     /// Fetches that wait for records. Nobody waits for this budget: a Fetch without room in it is
     /// answered at once.
     pub fetch_plans: Budget,
-    /// The positions of consumers that read on ([`crate::request::FetchPositions`]). Nobody waits for
+    /// The positions of consumers that read on (`service::fetch::positions`). Nobody waits for
     /// this budget: without room they are forgotten.
     pub fetch_positions: Budget,
     /// Fetches of many partitions, while they look for records.

@@ -1,4 +1,4 @@
-//! The client of a connection.
+//! The identity of a client, which every operation of the service layer takes.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -8,48 +8,48 @@ use tokio::time::Instant;
 
 use crate::limits;
 
-/// The client of a connection, as far as it is known.
+/// The client on whose behalf an operation runs.
 #[derive(Clone, Debug)]
-pub struct ConnectionInfo {
-    /// Number of the connection in this process, from 0.
-    pub id: u64,
-    /// When it began.
-    pub accepted: Instant,
-    /// The name of the listener that it came by.
-    pub listener: Arc<str>,
+pub struct Caller {
+    /// The authenticated identity.
+    pub principal: Principal,
     /// The client id of the last request, at most [`limits::CLIENT_ID_BYTES_MAX`] of it; empty when
     /// it has none.
     pub client_id: Arc<str>,
-    /// The consumer's `client.rack`, from its last Fetch; empty when it has none.
-    pub rack: Arc<str>,
-    /// The time of its last Fetch that was redirected to the client's zone.
-    pub redirected: Option<Instant>,
     /// The client's address.
     pub address: SocketAddr,
-    /// The client's library, from its ApiVersions request.
+    /// The zone that the client names as its own (a consumer's `client.rack`); empty when it names none. A tag in
+    /// the client id overrides it. The listener and the address decide without either.
+    pub zone: Arc<str>,
+    /// The name of the listener that it came by. The client sees the brokers' endpoints of this listener.
+    pub listener: Arc<str>,
+    /// The client's library.
     pub software: Software,
-    /// API key and version of the last request, as sent.
-    pub last_request: Option<(i16, i16)>,
+    /// The time when it connected. A client may not know of later changes of the brokers.
+    pub connected: Instant,
 }
 
-impl ConnectionInfo {
-    /// A connection without a request yet.
-    pub fn new(id: u64, listener: Arc<str>, address: SocketAddr) -> Self {
+impl Caller {
+    /// An anonymous client that connects now.
+    pub fn new(listener: Arc<str>, address: SocketAddr) -> Self {
         Self {
-            id,
-            accepted: Instant::now(),
-            listener,
+            principal: Principal::Anonymous,
             client_id: "".into(),
-            rack: "".into(),
-            redirected: None,
             address,
+            zone: "".into(),
+            listener,
             software: Software::default(),
-            last_request: None,
+            connected: Instant::now(),
         }
     }
 
+    /// The key of the client's shares: of budgets, turns and groups' memory.
+    pub fn key(&self) -> ClientKey {
+        ClientKey::of_address(self.address.ip())
+    }
+
     /// Keeps the beginning of a client id, as Kafka reads it: the bytes need not be UTF-8.
-    pub fn note_client_id(&mut self, sent: &[u8]) {
+    pub(crate) fn note_client_id(&mut self, sent: &[u8]) {
         let client_id = String::from_utf8_lossy(sent);
         let client_id = &client_id[..client_id.floor_char_boundary(limits::CLIENT_ID_BYTES_MAX)];
         if *self.client_id != *client_id {
@@ -58,22 +58,25 @@ impl ConnectionInfo {
     }
 
     /// Keeps the beginning of a consumer's `client.rack`.
-    pub fn note_rack(&mut self, sent: &str) {
+    pub(crate) fn note_rack(&mut self, sent: &str) {
         let rack = &sent[..sent.floor_char_boundary(limits::CLIENT_ID_BYTES_MAX)];
-        if *self.rack != *rack {
-            self.rack = rack.into();
+        if *self.zone != *rack {
+            self.zone = rack.into();
         }
     }
 
-    /// The key of the client's shares: of budgets, turns and groups' memory.
-    pub fn share(&self) -> ClientKey {
-        ClientKey::of_address(self.address.ip())
-    }
-
     /// The client's host as Kafka shows it: an address after a slash.
-    pub fn client_host(&self) -> String {
+    pub(crate) fn client_host(&self) -> String {
         format!("/{}", self.address.ip())
     }
+}
+
+/// The authenticated identity of a client.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Principal {
+    /// A client of a listener without authentication.
+    Anonymous,
 }
 
 /// Name and version of a client library (KIP-511); empty when the client sent none.

@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use crate::budgets::Budgets;
-use crate::caller::ConnectionInfo;
+use crate::caller::Caller;
 use crate::cluster_settings::ClusterSettings;
 use crate::group::GroupCoordinator;
 use crate::limits;
@@ -68,9 +68,9 @@ impl Context {
     }
 
     /// The partitions that a client should use at another broker.
-    pub fn departures(&self, connection: &ConnectionInfo) -> Departures {
-        let placement = self.placement(&connection.listener);
-        Departures::of(&self.options, connection, placement, self.view.brokers_since())
+    pub fn departures(&self, caller: &Caller) -> Departures {
+        let placement = self.placement(&caller.listener);
+        Departures::of(&self.options, caller, placement, self.view.brokers_since())
     }
 
     /// Waits until no client is connected, at most [`limits::HAND_OVER_MAX`]. Returns at once when no

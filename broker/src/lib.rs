@@ -2,7 +2,8 @@
 //!
 //! A broker owns no durable state. Records go through `ottla-storage`, and everything else that
 //! must outlive a process through the control plane. Kafka's own words and numbers (error codes,
-//! node ids, the all-zero topic id) stop at the handlers: the rest has our types.
+//! node ids, the all-zero topic id) stop at the handlers, which translate between Kafka's messages and the
+//! operations of [`service`].
 //!
 //! The modules in reading order. Each uses those below it and none above:
 //!
@@ -14,17 +15,19 @@
 //! | `connection` | frames, the order of requests, responses |
 //! | `api` | the handlers, one file per API |
 //! | `request` | a request on its way from a connection to a handler, and its response on the way back |
-//! | `service`, `security`, `configs` | rules that several APIs share; credentials and quotas; configs |
-//! | `topics`, `errors` | topics by name and id; Kafka's error codes |
-//! | `context`, `cluster_settings`, `budgets` | the services of a broker; defaults of topic configs; the memory of requests and responses |
+//! | `errors` | Kafka's error codes |
+//! | [`service`] | admission, and the operations on records, offsets, topics, configs and groups |
+//! | `security`, `configs` | stored credentials and quotas; the configs of each kind of resource |
+//! | `service_error` | the errors of operations |
+//! | `context`, `cluster_settings`, `budgets` | the parts of a broker; defaults of topic configs; the memory of requests and responses |
 //! | `fetch_sessions` | the partitions that clients fetch, so that requests name only changes |
 //! | `pushed_metrics` | metrics of clients |
 //! | [`group`] | the group coordinator |
-//! | `partition_reader` | the reads of handlers, over all topics |
+//! | `partition_reader` | the reads of operations, over all topics |
 //! | `offsets_topic` | `__consumer_offsets`, made from the committed offsets |
 //! | `routing` | the broker that a client should use |
 //! | `producer_ids`, `record_check`, [`registration`] | services with one task each |
-//! | `caller`, [`options`], [`limits`] | |
+//! | `caller`, [`options`], [`limits`] | the identity of a client; settings; bounds |
 
 mod api;
 pub mod broker;
@@ -49,9 +52,9 @@ pub mod registration;
 mod request;
 mod routing;
 mod security;
-mod service;
+pub mod service;
+mod service_error;
 mod session;
-mod topics;
 
 #[cfg(test)]
 mod testing;

@@ -17,6 +17,10 @@ pub const CLUSTER_SETTINGS_INTERVAL: Duration = Duration::from_secs(5);
 /// Open client connections, unless set otherwise. Each costs a task and a read-ahead, about 30 KiB.
 pub const CONNECTIONS_MAX_DEFAULT: u32 = 50_000;
 
+/// The longest pause of a throttled client. Its connection is not read meanwhile, so a client that left holds it as
+/// long. Kafka's clients give up a request after this time by default.
+pub const THROTTLE_MAX: Duration = Duration::from_secs(30);
+
 /// Open connections from one address, unless set otherwise: a client that leaks them cannot use up
 /// all.
 pub const CONNECTIONS_PER_ADDRESS_MAX_DEFAULT: u32 = 1_000;

@@ -18,11 +18,10 @@ use ottla_model::ClientKey;
 use tokio::task::{Id, JoinError, JoinSet};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-use crate::caller::ConnectionInfo;
 use crate::connection;
-use crate::context::Context;
 use crate::limits;
 use crate::options::ListenerOptions;
+use crate::service::{Caller, Service};
 
 /// A listener whose address is reserved: nobody can connect yet.
 pub(crate) struct BoundListener {
@@ -57,13 +56,12 @@ pub(crate) struct NamedListener {
 
 /// The connections of all listeners.
 struct Connections {
-    context: Arc<Context>,
+    service: Service,
     tasks: JoinSet<()>,
     /// The share key of each task: a task that panicked cannot return it.
     shares: BTreeMap<Id, ClientKey>,
     /// The number of connections, by share key.
     per_share: BTreeMap<ClientKey, usize>,
-    accepted: u64,
     connections_max: usize,
     /// The time of the last line in the log about a refused one.
     refusal_logged: Option<Instant>,
@@ -71,8 +69,9 @@ struct Connections {
 
 /// Accepts connections until the broker drains, then waits for the open ones to end. Those that
 /// have not ended after [`limits::DRAIN_MAX`] are cut.
-pub(crate) async fn serve(listeners: Vec<NamedListener>, context: Arc<Context>) {
-    let mut connections = Connections::new(context.clone());
+pub(crate) async fn serve(listeners: Vec<NamedListener>, service: Service) {
+    let context = service.context();
+    let mut connections = Connections::new(service.clone());
     let mut rate = AcceptRate::new(context.options.edge.connections_rate);
     let mut turn = 0;
     loop {
@@ -159,7 +158,8 @@ impl AcceptRate {
 }
 
 impl Connections {
-    fn new(context: Arc<Context>) -> Self {
+    fn new(service: Service) -> Self {
+        let context = service.context();
         let wanted = context.options.edge.connections_max as usize;
         let files = ottla_env::raise_open_files_limit().unwrap_or(u64::MAX);
         let possible = usize::try_from(files.saturating_sub(limits::FILES_KEPT).max(1));
@@ -172,11 +172,10 @@ impl Connections {
         let read_ahead = connections_max.saturating_mul(ottla_wire::limits::READ_AHEAD_BYTES);
         context.metrics.memory.bytes_max.with(["connections"]).set_bytes(read_ahead);
         Self {
-            context,
+            service,
             tasks: JoinSet::new(),
             shares: BTreeMap::new(),
             per_share: BTreeMap::new(),
-            accepted: 0,
             connections_max,
             refusal_logged: None,
         }
@@ -188,14 +187,15 @@ impl Connections {
         let share = ClientKey::of_address(ip);
         let of_address = self.per_share.get(&share).copied().unwrap_or(0);
         let all = self.tasks.len();
-        let of_address_max = self.context.options.edge.connections_per_address_max as usize;
+        let of_address_max =
+            self.service.context().options.edge.connections_per_address_max as usize;
         let no_room = if all >= self.connections_max {
             Some("kafka.connections_max")
         } else {
             (!has_room(ip, of_address, of_address_max)).then_some("kafka.connections_per_address")
         };
         if let Some(setting) = no_room {
-            self.context.metrics.kafka.connections_closed.with(["too_many"]).inc();
+            self.service.context().metrics.kafka.connections_closed.with(["too_many"]).inc();
             let is_log_due =
                 |logged: Instant| logged.elapsed() >= limits::CONNECTION_REFUSAL_LOG_INTERVAL;
             if self.refusal_logged.is_none_or(is_log_due) {
@@ -204,10 +204,9 @@ impl Connections {
             }
             return false;
         }
-        let info = ConnectionInfo::new(self.accepted, listener, address);
-        self.accepted += 1;
-        self.context.metrics.kafka.connections_accepted.inc();
-        let task = self.tasks.spawn(connection::serve(self.context.clone(), socket, info));
+        let caller = Caller::new(listener, address);
+        self.service.context().metrics.kafka.connections_accepted.inc();
+        let task = self.tasks.spawn(connection::serve(self.service.clone(), socket, caller));
         self.shares.insert(task.id(), share);
         *self.per_share.entry(share).or_default() += 1;
         true
@@ -218,7 +217,7 @@ impl Connections {
             Ok((id, ())) => id,
             Err(error) => {
                 if error.is_panic() {
-                    self.context.metrics.kafka.connections_closed.with(["defect"]).inc();
+                    self.service.context().metrics.kafka.connections_closed.with(["defect"]).inc();
                     // The process's panic hook has logged the panic with its place.
                     tracing::debug!(%error, "a connection's task panicked; others continue");
                 }
@@ -290,7 +289,7 @@ mod tests {
             net::listen(address).unwrap()
         };
         let listeners = vec![NamedListener { name: LISTENER_DEFAULT.into(), listener }];
-        let serving = tokio::spawn(serve(listeners, world.broker.context().clone()));
+        let serving = tokio::spawn(serve(listeners, world.broker.service().clone()));
         let connect = |client: [u8; 4]| network.connect_from(client.into(), address);
         let mut refused = Vec::new();
         for _ in 0..=100 {

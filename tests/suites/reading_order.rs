@@ -1,7 +1,7 @@
 //! The modules of a crate can be read from the first to the last: none needs one before it.
 
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 use ottla_tests::root;
@@ -19,11 +19,11 @@ const READING_ORDER: &[(&str, &[&str])] = &[
             "connection",
             "api",
             "request",
+            "errors",
             "service",
             "security",
             "configs",
-            "topics",
-            "errors",
+            "service_error",
             "context",
             "cluster_settings",
             "budgets",
@@ -83,6 +83,53 @@ fn modules_use_only_those_behind_them() -> Result<()> {
                 let is_behind = rank(used).is_some_and(|rank| rank >= own);
                 ensure!(is_behind, "{}: {module} must not use {used}", path.display());
             }
+        }
+    }
+    Ok(())
+}
+
+/// The lines of code of the broker's sources outside of its tests, by the path below `broker/src`.
+fn broker_code() -> Result<Vec<(PathBuf, String)>> {
+    let mut code = Vec::new();
+    for path in sources()? {
+        let Ok(place) = path.strip_prefix("broker/src") else { continue };
+        if !place.to_string_lossy().contains("test") {
+            let source = std::fs::read_to_string(root().join(&path))?;
+            let product = source.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
+            let lines = product.lines().map(str::trim).filter(|line| !line.starts_with("//"));
+            code.push((place.to_owned(), lines.collect()));
+        }
+    }
+    ensure!(code.iter().any(|(place, _)| place.starts_with("service")), "no service layer");
+    Ok(code)
+}
+
+/// The reading order keeps `errors`, which has Kafka's codes, out of these modules as well.
+#[test]
+fn the_service_layer_knows_no_kafka_message() -> Result<()> {
+    let layer = ["service", "service_error.rs", "caller.rs", "configs", "security", "routing"];
+    for (place, code) in broker_code()? {
+        if layer.iter().any(|module| place.starts_with(module)) {
+            for kafka in ["kafka_protocol", "fetch_response", ".kafka()", ".code()"] {
+                ensure!(!code.contains(kafka), "{} uses {kafka}", place.display());
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Authorization needs one place. A group's coordinator has no caller: it matches stored subscriptions.
+#[test]
+fn only_the_resolver_finds_topics_by_name_or_lists_them() -> Result<()> {
+    for (place, code) in broker_code()? {
+        if place == Path::new("service/resolver.rs") || place.starts_with("group") {
+            continue;
+        }
+        let by_name = [".topic_by_name(", ".by_name(", "view.topics()", "offsets_topic::named("];
+        // An operation may wait until the view shows its change of a topic that it has resolved.
+        let by_id = place.starts_with("api").then_some("view.topic(");
+        for lookup in by_name.into_iter().chain(by_id) {
+            ensure!(!code.contains(lookup), "{} uses {lookup}", place.display());
         }
     }
     Ok(())

@@ -17,26 +17,26 @@ use kafka_protocol::protocol::StrBytes;
 use ottla_format::command::ChangeEntityConfigs;
 
 use super::Handler;
-use crate::caller::ConnectionInfo;
-use crate::configs::entity;
 use crate::configs::values::ConfigChanges;
-use crate::context::Context;
-use crate::errors::ApiError;
-use crate::request::ErrorCodes;
+use crate::request::{self, ApiResponse, ErrorCodes};
 use crate::security::quotas;
 use crate::service::change_turns::ChangeTurns;
 use crate::service::repeated::repeated;
+use crate::service::{Caller, Service, ServiceError};
 
-pub(super) const HANDLER: Handler =
-    Handler { key: ApiKey::AlterClientQuotas, start: |request| Box::pin(request.respond(handle)) };
+pub(super) const HANDLER: Handler = Handler {
+    key: ApiKey::AlterClientQuotas,
+    start: |request| Box::pin(request.respond(handle)),
+    refuse: request::refuse::<AlterClientQuotasResponse>,
+};
 
 /// The clients of an entry: their kinds and names.
 type NamedClients = BTreeMap<StrBytes, Option<StrBytes>>;
 
 /// Answers a request.
 async fn handle(
-    context: &Context,
-    _connection: &ConnectionInfo,
+    service: &Service,
+    caller: &Caller,
     _version: i16,
     mut request: AlterClientQuotasRequest,
 ) -> AlterClientQuotasResponse {
@@ -48,12 +48,26 @@ async fn handle(
     let mut turns = ChangeTurns::new();
     for entry in request.entries {
         let altered = match turns.next().await.and_then(|()| change(&entry)) {
-            Ok(change) if !request.validate_only => entity::change_entity(context, change).await,
+            Ok(change) if !request.validate_only => service.change_entity(caller, change).await,
             checked => checked.map(drop),
         };
         results.push(result(clients(&entry), altered));
     }
     AlterClientQuotasResponse::default().with_entries(results)
+}
+
+impl ApiResponse for AlterClientQuotasResponse {
+    type Request = AlterClientQuotasRequest;
+
+    fn refusal(request: Self::Request, _version: i16, error: &ServiceError) -> Self {
+        let results =
+            request.entries.iter().map(|entry| result(clients(entry), Err(error.clone())));
+        Self::default().with_entries(results.collect())
+    }
+
+    fn throttle_time_ms(&mut self) -> Option<&mut i32> {
+        Some(&mut self.throttle_time_ms)
+    }
 }
 
 impl ErrorCodes for AlterClientQuotasResponse {
@@ -67,7 +81,7 @@ fn clients(entry: &EntryData) -> NamedClients {
     parts.map(|part| (part.entity_type.clone(), part.entity_name.clone())).collect()
 }
 
-fn result(clients: NamedClients, altered: Result<(), ApiError>) -> EntryResult {
+fn result(clients: NamedClients, altered: Result<(), ServiceError>) -> EntryResult {
     let part = |(kind, name)| EntityData::default().with_entity_type(kind).with_entity_name(name);
     let entity = clients.into_iter().map(part).collect();
     let result = EntryResult::default().with_entity(entity);
@@ -77,7 +91,7 @@ fn result(clients: NamedClients, altered: Result<(), ApiError>) -> EntryResult {
     }
 }
 
-fn change(entry: &EntryData) -> Result<ChangeEntityConfigs, ApiError> {
+fn change(entry: &EntryData) -> Result<ChangeEntityConfigs, ServiceError> {
     let parts = entry.entity.iter().map(|part| (&*part.entity_type, part.entity_name.as_deref()));
     let entity = quotas::entity(parts)?;
     let mut changes = ConfigChanges::new();

@@ -7,57 +7,57 @@
 //!
 //! Sources: Kafka's `AlterConfigsRequest.json`, `ConfigurationControlManager.legacyAlterConfigs`.
 
-use kafka_protocol::ResponseError as Kafka;
+use std::iter::repeat;
+
 use kafka_protocol::messages::ApiKey;
-use kafka_protocol::messages::alter_configs_request::{
-    AlterConfigsRequest, AlterConfigsResource, AlterableConfig,
-};
+use kafka_protocol::messages::alter_configs_request::AlterConfigsRequest;
 use kafka_protocol::messages::alter_configs_response::{
     AlterConfigsResourceResponse, AlterConfigsResponse,
 };
-use ottla_control_api::topic_configs::REPLICAS;
-use ottla_control_api::view::TopicInfo;
 
 use super::Handler;
-use crate::caller::ConnectionInfo;
-use crate::configs::values::ConfigChanges;
-use crate::context::Context;
-use crate::errors::ApiError;
-use crate::request::ErrorCodes;
-use crate::service::change_turns::ChangeTurns;
-use crate::service::configs::{RESOURCE_TOPIC, TopicChange, change_resource, set_names};
-use crate::topics;
+use crate::request::{self, ApiResponse, ErrorCodes};
+use crate::service::{Caller, ConfigResource, ResourceKind, Service, ServiceError};
 
-pub(super) const HANDLER: Handler =
-    Handler { key: ApiKey::AlterConfigs, start: |request| Box::pin(request.respond(handle)) };
+pub(super) const HANDLER: Handler = Handler {
+    key: ApiKey::AlterConfigs,
+    start: |request| Box::pin(request.respond(handle)),
+    refuse: request::refuse::<AlterConfigsResponse>,
+};
 
 /// Answers a request.
 async fn handle(
-    context: &Context,
-    _connection: &ConnectionInfo,
+    service: &Service,
+    caller: &Caller,
     _version: i16,
     request: AlterConfigsRequest,
 ) -> AlterConfigsResponse {
-    let is_missing = request.resources.iter().any(|one| {
-        one.resource_type == RESOURCE_TOPIC && topics::lacks(&context.view, &one.resource_name, [])
+    let requested = request.resources.iter().map(|named| {
+        let resource =
+            ConfigResource { kind: ResourceKind(named.resource_type), name: &named.resource_name };
+        (
+            resource,
+            named
+                .configs
+                .iter()
+                .map(|config| (config.name.as_str(), config.value.as_deref()))
+                .collect(),
+        )
     });
-    topics::catch_up(context, is_missing).await;
-    let mut responses = Vec::with_capacity(request.resources.len());
-    let mut turns = ChangeTurns::new();
-    for resource in request.resources {
-        let altered = match turns.next().await {
-            Ok(()) => alter(context, &resource, request.validate_only).await,
-            refused => refused,
-        };
-        let response = AlterConfigsResourceResponse::default()
-            .with_resource_type(resource.resource_type)
-            .with_resource_name(resource.resource_name);
-        responses.push(match altered {
-            Ok(()) => response.with_error_message(None),
-            Err(error) => response.with_error_code(error.code()).with_error_message(error.text()),
-        });
+    let results = service.replace_configs(caller, requested.collect(), request.validate_only).await;
+    response(request, results)
+}
+
+impl ApiResponse for AlterConfigsResponse {
+    type Request = AlterConfigsRequest;
+
+    fn refusal(request: Self::Request, _version: i16, error: &ServiceError) -> Self {
+        response(request, repeat(Err(error.clone())))
     }
-    AlterConfigsResponse::default().with_responses(responses)
+
+    fn throttle_time_ms(&mut self) -> Option<&mut i32> {
+        Some(&mut self.throttle_time_ms)
+    }
 }
 
 impl ErrorCodes for AlterConfigsResponse {
@@ -66,38 +66,18 @@ impl ErrorCodes for AlterConfigsResponse {
     }
 }
 
-async fn alter(
-    context: &Context,
-    resource: &AlterConfigsResource,
-    validate_only: bool,
-) -> Result<(), ApiError> {
-    let (named, configs) = ((resource.resource_type, &*resource.resource_name), &resource.configs);
-    let of_topic = |topic: &TopicInfo| {
-        // In Kafka, the brokers of partitions are no config.
-        let set = topic.configs.keys().filter(|config| *config != REPLICAS);
-        let changes = replacement(set.cloned(), configs)?;
-        Ok(TopicChange { changes, ..TopicChange::default() })
-    };
-    let of_other = async { replacement(set_names(context, named).await?, configs) };
-    change_resource(context, named, validate_only, of_topic, of_other).await
-}
-
-/// The changes that leave only these configs, of those that are set now.
-fn replacement(
-    set: impl IntoIterator<Item = String>,
-    configs: &[AlterableConfig],
-) -> Result<ConfigChanges, ApiError> {
-    let mut changes: ConfigChanges = set.into_iter().map(|name| (name, None)).collect();
-    for config in configs {
-        let Some(value) = &config.value else {
-            let message = format!("Null value not supported for {}", &*config.name);
-            return Err(ApiError::new(Kafka::InvalidRequest, message));
-        };
-        let replaced = changes.insert(config.name.to_string(), Some(value.to_string()));
-        if replaced.flatten().is_some() {
-            let message = format!("{} is set twice in one request", &*config.name);
-            return Err(ApiError::new(Kafka::InvalidRequest, message));
+fn response(
+    request: AlterConfigsRequest,
+    results: impl IntoIterator<Item = Result<(), ServiceError>>,
+) -> AlterConfigsResponse {
+    let responses = request.resources.into_iter().zip(results).map(|(resource, altered)| {
+        let response = AlterConfigsResourceResponse::default()
+            .with_resource_type(resource.resource_type)
+            .with_resource_name(resource.resource_name);
+        match altered {
+            Ok(()) => response.with_error_message(None),
+            Err(error) => response.with_error_code(error.code()).with_error_message(error.text()),
         }
-    }
-    Ok(changes)
+    });
+    AlterConfigsResponse::default().with_responses(responses.collect())
 }

@@ -8,55 +8,62 @@
 //! Sources: KIP-113, Kafka's `AlterReplicaLogDirsRequest.json`, `ReplicaManager.alterReplicaLogDirs`.
 
 use kafka_protocol::ResponseError as Kafka;
+use kafka_protocol::messages::alter_replica_log_dirs_request::AlterReplicaLogDirTopic;
 use kafka_protocol::messages::alter_replica_log_dirs_response::{
     AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult,
 };
 use kafka_protocol::messages::{AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse, ApiKey};
 
 use super::Handler;
-use crate::caller::ConnectionInfo;
-use crate::context::Context;
-use crate::request::ErrorCodes;
-use crate::topics;
+use crate::request::{self, ApiResponse, ErrorCodes};
+use crate::service::{
+    AclOperation, Caller, PartitionsOf, Service, ServiceError, ServiceErrorKind, partition_of,
+};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::AlterReplicaLogDirs,
     start: |request| Box::pin(request.respond(handle)),
+    refuse: request::refuse::<AlterReplicaLogDirsResponse>,
 };
 
 /// Answers a request.
 async fn handle(
-    context: &Context,
-    _connection: &ConnectionInfo,
+    service: &Service,
+    caller: &Caller,
     _version: i16,
     request: AlterReplicaLogDirsRequest,
 ) -> AlterReplicaLogDirsResponse {
-    let is_missing =
-        request.dirs.iter().flat_map(|dir| &dir.topics).any(|topic| {
-            topics::lacks(&context.view, &topic.name, topic.partitions.iter().copied())
-        });
-    topics::catch_up(context, is_missing).await;
-    let results = request.dirs.into_iter().flat_map(|dir| {
-        let is_known = *dir.path == *context.options.log_dir;
-        dir.topics.into_iter().map(move |topic| {
-            let found = topics::by_name(&context.view, &topic.name);
-            let partitions = topic.partitions.iter().map(|index| {
-                let result = match &found {
-                    _ if !is_known => Err(Kafka::LogDirNotFound),
-                    Ok(found) => topics::partition(found, *index).map(drop),
-                    Err(unknown) => Err(*unknown),
-                };
-                AlterReplicaLogDirPartitionResult::default()
-                    .with_partition_index(*index)
-                    .with_error_code(result.err().map_or(0, |error| error.code()))
-            });
-            let partitions = partitions.collect();
-            AlterReplicaLogDirTopicResult::default()
-                .with_topic_name(topic.name)
-                .with_partitions(partitions)
-        })
-    });
-    AlterReplicaLogDirsResponse::default().with_results(results.collect())
+    let named = request.dirs.iter().flat_map(|dir| &dir.topics);
+    let requested = named
+        .map(|topic| PartitionsOf::indexed(topic.name.as_str(), topic.partitions.iter().copied()));
+    let requested: Vec<_> = requested.collect();
+    let mut found = service.find_topics(caller, AclOperation::Alter, &requested).await.into_iter();
+    let mut results = Vec::with_capacity(requested.len());
+    for dir in request.dirs {
+        let is_known = *dir.path == *service.context().options.log_dir;
+        for (topic, found) in dir.topics.into_iter().zip(&mut found) {
+            results.push(topic_result(topic, |index| match &found {
+                _ if !is_known => Kafka::LogDirNotFound.code(),
+                Ok(found) => partition_of(found, index).err().map_or(0, ServiceErrorKind::code),
+                Err(unknown) => unknown.code(),
+            }));
+        }
+    }
+    AlterReplicaLogDirsResponse::default().with_results(results)
+}
+
+impl ApiResponse for AlterReplicaLogDirsResponse {
+    type Request = AlterReplicaLogDirsRequest;
+
+    fn refusal(request: Self::Request, _version: i16, error: &ServiceError) -> Self {
+        let topics = request.dirs.into_iter().flat_map(|dir| dir.topics);
+        Self::default()
+            .with_results(topics.map(|topic| topic_result(topic, |_| error.code())).collect())
+    }
+
+    fn throttle_time_ms(&mut self) -> Option<&mut i32> {
+        Some(&mut self.throttle_time_ms)
+    }
 }
 
 impl ErrorCodes for AlterReplicaLogDirsResponse {
@@ -64,4 +71,18 @@ impl ErrorCodes for AlterReplicaLogDirsResponse {
         let partitions = self.results.iter().flat_map(|topic| &topic.partitions);
         partitions.for_each(|partition| count(partition.error_code));
     }
+}
+
+fn topic_result(
+    topic: AlterReplicaLogDirTopic,
+    code_of: impl Fn(i32) -> i16,
+) -> AlterReplicaLogDirTopicResult {
+    let partitions = topic.partitions.into_iter().map(|index| {
+        AlterReplicaLogDirPartitionResult::default()
+            .with_partition_index(index)
+            .with_error_code(code_of(index))
+    });
+    AlterReplicaLogDirTopicResult::default()
+        .with_topic_name(topic.name)
+        .with_partitions(partitions.collect())
 }

@@ -2,9 +2,8 @@
 //!
 //! Sources: KIP-554, Kafka's `AlterUserScramCredentialsRequest.json`, `ScramControlManager`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use kafka_protocol::ResponseError as Kafka;
 use kafka_protocol::messages::alter_user_scram_credentials_request::{
     ScramCredentialDeletion, ScramCredentialUpsertion,
 };
@@ -16,34 +15,32 @@ use kafka_protocol::protocol::StrBytes;
 use ottla_format::command::{ChangeEntityConfigs, EntityConfigs};
 
 use super::Handler;
-use crate::caller::ConnectionInfo;
-use crate::configs::entity;
 use crate::configs::values::ConfigChanges;
-use crate::context::Context;
-use crate::errors::ApiError;
-use crate::request::ErrorCodes;
+use crate::request::{self, ApiResponse, ErrorCodes};
 use crate::security::scram;
 use crate::service::change_turns::ChangeTurns;
+use crate::service::{Caller, Service, ServiceError, ServiceErrorKind as Kind};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::AlterUserScramCredentials,
     start: |request| Box::pin(request.respond(handle)),
+    refuse: request::refuse::<AlterUserScramCredentialsResponse>,
 };
 
 /// The changed config of a user, or the reason for none.
-type CredentialChange = Result<ConfigChanges, ApiError>;
+type CredentialChange = Result<ConfigChanges, ServiceError>;
 
 /// Answers a request: each user once.
 async fn handle(
-    context: &Context,
-    _connection: &ConnectionInfo,
+    service: &Service,
+    caller: &Caller,
     _version: i16,
     request: AlterUserScramCredentialsRequest,
 ) -> AlterUserScramCredentialsResponse {
-    let set = entity::set_configs(context).await;
+    let set = service.entity_configs(caller).await;
     let mut changes: BTreeMap<StrBytes, CredentialChange> = BTreeMap::new();
     let deletions = request.deletions.into_iter().map(|deletion| {
-        let change = set.as_ref().map_err(|error| ApiError::from(*error));
+        let change = set.as_ref().map_err(|error| ServiceError::from(*error));
         let change = change.and_then(|set| delete(set, &deletion));
         (deletion.name, change)
     });
@@ -60,7 +57,7 @@ async fn handle(
         let changed = match turns.next().await.and(change) {
             Ok(changes) => {
                 let change = ChangeEntityConfigs { entity: scram::entity(&user), changes };
-                entity::change_entity(context, change).await
+                service.change_entity(caller, change).await
             }
             Err(refused) => Err(refused),
         };
@@ -73,6 +70,27 @@ async fn handle(
     AlterUserScramCredentialsResponse::default().with_results(results)
 }
 
+impl ApiResponse for AlterUserScramCredentialsResponse {
+    type Request = AlterUserScramCredentialsRequest;
+
+    fn refusal(request: Self::Request, _version: i16, error: &ServiceError) -> Self {
+        let deleted = request.deletions.into_iter().map(|deletion| deletion.name);
+        let users: BTreeSet<StrBytes> =
+            deleted.chain(request.upsertions.into_iter().map(|upsertion| upsertion.name)).collect();
+        let results = users.into_iter().map(|user| {
+            AlterUserScramCredentialsResult::default()
+                .with_user(user)
+                .with_error_code(error.code())
+                .with_error_message(error.text())
+        });
+        Self::default().with_results(results.collect())
+    }
+
+    fn throttle_time_ms(&mut self) -> Option<&mut i32> {
+        Some(&mut self.throttle_time_ms)
+    }
+}
+
 impl ErrorCodes for AlterUserScramCredentialsResponse {
     fn for_each_code(&self, count: &mut dyn FnMut(i16)) {
         self.results.iter().for_each(|result| count(result.error_code));
@@ -83,7 +101,7 @@ impl ErrorCodes for AlterUserScramCredentialsResponse {
 fn refuse_second(first: &mut CredentialChange) {
     if first.is_ok() {
         let message = "A user credential cannot be altered twice in the same request";
-        *first = Err(ApiError::new(Kafka::DuplicateResource, message));
+        *first = Err(ServiceError::new(Kind::DuplicateResource, message));
     }
 }
 
@@ -92,7 +110,7 @@ fn delete(set: &EntityConfigs, deletion: &ScramCredentialDeletion) -> Credential
     let configs = set.get(&scram::entity(&deletion.name));
     if !configs.is_some_and(|configs| configs.contains_key(mechanism)) {
         let message = "Attempt to delete a user credential that does not exist";
-        return Err(ApiError::new(Kafka::ResourceNotFound, message));
+        return Err(ServiceError::new(Kind::ResourceNotFound, message));
     }
     Ok([(mechanism.to_owned(), None)].into())
 }

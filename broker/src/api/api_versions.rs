@@ -23,13 +23,18 @@ use ottla_model::FeatureLevel;
 use ottla_wire::apis::APIS;
 
 use super::Handler;
-use crate::caller::{ConnectionInfo, Software};
 use crate::cluster_settings::CONSUMER_GROUPS_FROM;
 use crate::limits::CLIENT_ID_BYTES_MAX;
-use crate::request::{CloseConnection, ErrorCodes, PendingResponse, RequestContext};
+use crate::request::{
+    self, ApiResponse, CloseConnection, ErrorCodes, PendingResponse, RequestContext,
+};
+use crate::service::{Caller, ServiceError, Software};
 
-pub(super) const HANDLER: Handler =
-    Handler { key: ApiKey::ApiVersions, start: |request| Box::pin(respond(request)) };
+pub(super) const HANDLER: Handler = Handler {
+    key: ApiKey::ApiVersions,
+    start: |request| Box::pin(respond(request)),
+    refuse: request::refuse::<ApiVersionsResponse>,
+};
 
 /// A feature of Kafka. Its level follows from Ottla's feature level of the cluster, which an operator raises
 /// after an upgrade.
@@ -74,17 +79,30 @@ const JAVA_CLIENT: &str = "apache-kafka-java";
 
 /// Answers a request, and notes the client's library.
 async fn respond(scope: RequestContext<'_>) -> Result<PendingResponse, CloseConnection> {
-    let RequestContext { context, connection, mut request, responses, .. } = scope;
+    let RequestContext { service, caller, mut request, responses, .. } = scope;
+    let context = service.context();
     let level = context.cluster.feature_level();
     let response = if request.is_unknown_version {
         unsupported_version(level)
     } else {
         let body = request.decode()?;
-        connection.software = software(&body);
-        supported_apis(connection, request.version, &body, level)
+        caller.software = software(&body);
+        supported_apis(caller, request.version, &body, level)
     };
-    let response = request.encoder().encode(context, responses, &response).await?;
+    let response = request.encoder().encode(context, responses, response).await?;
     Ok(PendingResponse::ready(response))
+}
+
+impl ApiResponse for ApiVersionsResponse {
+    type Request = ApiVersionsRequest;
+
+    fn refusal(_request: Self::Request, _version: i16, error: &ServiceError) -> Self {
+        Self::default().with_error_code(error.code())
+    }
+
+    fn throttle_time_ms(&mut self) -> Option<&mut i32> {
+        Some(&mut self.throttle_time_ms)
+    }
 }
 
 impl ErrorCodes for ApiVersionsResponse {
@@ -94,7 +112,7 @@ impl ErrorCodes for ApiVersionsResponse {
 }
 
 fn supported_apis(
-    connection: &ConnectionInfo,
+    caller: &Caller,
     version: i16,
     request: &ApiVersionsRequest,
     level: FeatureLevel,
@@ -106,8 +124,7 @@ fn supported_apis(
         return ApiVersionsResponse::default().with_error_code(Kafka::InvalidRequest.code());
     }
     let response = ApiVersionsResponse::default().with_api_keys(api_keys(level));
-    let reads_features =
-        version >= 4 || (version == 3 && &*connection.software.name == JAVA_CLIENT);
+    let reads_features = version >= 4 || (version == 3 && &*caller.software.name == JAVA_CLIENT);
     if !reads_features {
         return response;
     }

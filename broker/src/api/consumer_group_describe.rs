@@ -22,19 +22,18 @@ use uuid::Uuid;
 
 use super::Handler;
 use super::consumer_group_heartbeat::by_topic;
-use super::offset_fetch::TopicLookup;
-use crate::caller::ConnectionInfo;
-use crate::context::Context;
 use crate::errors;
 use crate::group::limits::LOAD_WAIT;
-use crate::group::{ConsumerGroupDescription, DescribedConsumer, GroupCoordinator, GroupError};
-use crate::request::ErrorCodes;
+use crate::group::{ConsumerGroupDescription, DescribedConsumer, GroupError};
 use crate::request::text::{kafka_text, optional_kafka_text, text};
+use crate::request::{self, ApiResponse, ErrorCodes};
 use crate::security::authorized_operations::{ON_GROUP, if_asked};
+use crate::service::{Caller, GroupService, Service, ServiceError, TopicKey};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::ConsumerGroupDescribe,
     start: |request| Box::pin(request.respond_with_memory(handle)),
+    refuse: request::refuse::<ConsumerGroupDescribeResponse>,
 };
 
 /// From this version on members have a type.
@@ -45,12 +44,30 @@ const CONSUMER: i8 = 1;
 
 /// Handles a request. The reservation is the memory of the response.
 async fn handle(
-    context: &Context,
-    connection: &ConnectionInfo,
+    service: &Service,
+    caller: &Caller,
     version: i16,
     request: ConsumerGroupDescribeRequest,
 ) -> (ConsumerGroupDescribeResponse, Option<Reservation>) {
-    respond(&context.groups, connection, &*context.view, version, request).await
+    respond(service.groups(caller), version, request).await
+}
+
+impl ApiResponse for ConsumerGroupDescribeResponse {
+    type Request = ConsumerGroupDescribeRequest;
+
+    fn refusal(request: Self::Request, _version: i16, error: &ServiceError) -> Self {
+        let results = request.group_ids.into_iter().map(|id| {
+            DescribedGroup::default()
+                .with_group_id(id)
+                .with_error_code(error.code())
+                .with_error_message(error.text())
+        });
+        Self::default().with_groups(results.collect())
+    }
+
+    fn throttle_time_ms(&mut self) -> Option<&mut i32> {
+        Some(&mut self.throttle_time_ms)
+    }
 }
 
 impl ErrorCodes for ConsumerGroupDescribeResponse {
@@ -60,24 +77,22 @@ impl ErrorCodes for ConsumerGroupDescribeResponse {
 }
 
 pub(crate) async fn respond(
-    groups: &GroupCoordinator,
-    connection: &ConnectionInfo,
-    topics: &impl TopicLookup,
+    groups: GroupService<'_>,
     version: i16,
     request: ConsumerGroupDescribeRequest,
 ) -> (ConsumerGroupDescribeResponse, Option<Reservation>) {
     let asks = request.include_authorized_operations;
     let deadline = Instant::now() + LOAD_WAIT;
-    let mut memory = groups.reserve(connection.share(), 0);
+    let mut memory = groups.reserve(0);
     let mut described = Vec::with_capacity(request.group_ids.len());
     for id in request.group_ids {
         let group = GroupId(text(&id.0));
         let result = match &mut memory {
-            Some(memory) => groups.describe_consumers(&group, memory, deadline).await,
+            Some(memory) => groups.describe_consumers(group, memory, deadline).await,
             None => Err(GroupError::NotAvailable),
         };
         let response = match result {
-            Ok(description) => describe(topics, version, description),
+            Ok(description) => describe(groups, version, description),
             Err(error) => DescribedGroup::default()
                 .with_error_code(errors::group(error).code())
                 .with_error_message(Some(kafka_text(&format!("Group {}: {error}.", &*id)))),
@@ -90,12 +105,12 @@ pub(crate) async fn respond(
 }
 
 fn describe(
-    topics: &impl TopicLookup,
+    groups: GroupService<'_>,
     version: i16,
     description: ConsumerGroupDescription,
 ) -> DescribedGroup {
     let ConsumerGroupDescription { state, epoch, assignor, members } = description;
-    let members = members.into_iter().map(|member| describe_member(topics, version, member));
+    let members = members.into_iter().map(|member| describe_member(groups, version, member));
     DescribedGroup::default()
         .with_group_state(kafka_text(state.name()))
         .with_group_epoch(epoch)
@@ -104,7 +119,7 @@ fn describe(
         .with_members(members.collect())
 }
 
-fn describe_member(topics: &impl TopicLookup, version: i16, member: DescribedConsumer) -> Member {
+fn describe_member(groups: GroupService<'_>, version: i16, member: DescribedConsumer) -> Member {
     let subscription = member.subscription;
     let member_type = if member.is_classic { CLASSIC } else { CONSUMER };
     let names = subscription.topics.iter().map(|name| KafkaName(kafka_text(name)));
@@ -117,15 +132,15 @@ fn describe_member(topics: &impl TopicLookup, version: i16, member: DescribedCon
         .with_client_host(kafka_text(&member.client_host))
         .with_subscribed_topic_names(names.collect())
         .with_subscribed_topic_regex(optional_kafka_text(&subscription.regex))
-        .with_assignment(assignment(topics, &member.assignment.assigned))
-        .with_target_assignment(assignment(topics, &member.target))
+        .with_assignment(assignment(groups, &member.assignment.assigned))
+        .with_target_assignment(assignment(groups, &member.target))
         .with_member_type(if version >= TYPES { member_type } else { -1 })
 }
 
 /// Partitions with the names of their topics. A deleted topic has none, as in Kafka.
-fn assignment(topics: &impl TopicLookup, partitions: &BTreeSet<PartitionId>) -> Assignment {
+fn assignment(groups: GroupService<'_>, partitions: &BTreeSet<PartitionId>) -> Assignment {
     let named = by_topic(partitions).into_iter().filter_map(|(id, partitions)| {
-        let topic = topics.by_id(id)?;
+        let topic = groups.described_topic(TopicKey::Id(id))?;
         let of_topic = TopicPartitions::default()
             .with_topic_id(Uuid::from_u128(id.0))
             .with_topic_name(KafkaName(kafka_text(topic.name.as_str())))

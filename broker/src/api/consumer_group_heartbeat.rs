@@ -10,7 +10,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kafka_protocol::ResponseError as Kafka;
 use kafka_protocol::messages::consumer_group_heartbeat_request::TopicPartitions as OwnedPartitions;
 use kafka_protocol::messages::consumer_group_heartbeat_response::{Assignment, TopicPartitions};
 use kafka_protocol::messages::{
@@ -22,20 +21,17 @@ use ottla_storage::budget::Reservation;
 use uuid::Uuid;
 
 use super::Handler;
-use crate::caller::ConnectionInfo;
-use crate::context::Context;
-use crate::errors::{self, ApiError};
 use crate::group::consumer::Assignor;
-use crate::group::{
-    ConsumerEpoch, ConsumerHeartbeat, ConsumerLeave, ConsumerProgress, GroupCoordinator, GroupError,
-};
+use crate::group::{ConsumerEpoch, ConsumerHeartbeat, ConsumerLeave, ConsumerProgress, GroupError};
 use crate::limits::SMALL_RESPONSE_BYTES;
-use crate::request::ErrorCodes;
 use crate::request::text::{kafka_text, optional_text, text};
+use crate::request::{self, ApiResponse, ErrorCodes};
+use crate::service::{Caller, GroupService, Service, ServiceError, ServiceErrorKind as Kind};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::ConsumerGroupHeartbeat,
     start: |request| Box::pin(request.respond_with_memory(handle)),
+    refuse: request::refuse::<ConsumerGroupHeartbeatResponse>,
 };
 
 /// From this version on members choose their own ids.
@@ -52,12 +48,24 @@ const ASSIGNED_PARTITION_BYTES: usize = 2 * size_of::<PartitionId>() + size_of::
 /// Handles a request. Waits until the changes behind its response are stored. The reservation is the memory of
 /// the response.
 async fn handle(
-    context: &Context,
-    connection: &ConnectionInfo,
+    service: &Service,
+    caller: &Caller,
     version: i16,
     request: ConsumerGroupHeartbeatRequest,
 ) -> (ConsumerGroupHeartbeatResponse, Option<Reservation>) {
-    respond(&context.groups, connection, version, request).await
+    respond(service.groups(caller), version, request).await
+}
+
+impl ApiResponse for ConsumerGroupHeartbeatResponse {
+    type Request = ConsumerGroupHeartbeatRequest;
+
+    fn refusal(_request: Self::Request, _version: i16, error: &ServiceError) -> Self {
+        Self::default().with_error_code(error.code()).with_error_message(error.text())
+    }
+
+    fn throttle_time_ms(&mut self) -> Option<&mut i32> {
+        Some(&mut self.throttle_time_ms)
+    }
 }
 
 impl ErrorCodes for ConsumerGroupHeartbeatResponse {
@@ -67,8 +75,7 @@ impl ErrorCodes for ConsumerGroupHeartbeatResponse {
 }
 
 pub(crate) async fn respond(
-    groups: &GroupCoordinator,
-    connection: &ConnectionInfo,
+    groups: GroupService<'_>,
     version: i16,
     request: ConsumerGroupHeartbeatRequest,
 ) -> (ConsumerGroupHeartbeatResponse, Option<Reservation>) {
@@ -84,24 +91,23 @@ pub(crate) async fn respond(
             instance_id: optional_text(&request.instance_id),
             returns: epoch == LEAVES_AND_RETURNS,
         };
-        let response = match groups.consumer_leave(&group, leave).await {
+        let response = match groups.consumer_leave(group, leave).await {
             Ok(()) => response.with_member_id(Some(request.member_id)).with_member_epoch(epoch),
             Err(error) => refuse(of_group(error)),
         };
         return (response, None);
     }
-    let heartbeat = heartbeat(groups, connection, request);
+    let heartbeat = heartbeat(groups, request);
     let member_id = kafka_text(&heartbeat.member.member_id);
-    let progress = groups.consumer_heartbeat(&group, heartbeat).await;
-    let reserved = progress.and_then(|progress| {
-        let memory = reserve(groups, connection, &progress)?;
-        Ok((progress, memory))
+    let progress = groups.consumer_heartbeat(group, heartbeat).await;
+    let reserved = progress.and_then(|(progress, interval)| {
+        let memory = reserve(groups, &progress)?;
+        Ok((progress, interval.as_millis(), memory))
     });
-    let (ConsumerProgress { epoch, assigned }, memory) = match reserved {
+    let (ConsumerProgress { epoch, assigned }, interval, memory) = match reserved {
         Ok(reserved) => reserved,
         Err(error) => return (refuse(of_group(error)), None),
     };
-    let interval = groups.consumer_heartbeat_interval(&group).as_millis();
     let response = response
         .with_member_id(Some(member_id))
         .with_member_epoch(epoch)
@@ -112,8 +118,7 @@ pub(crate) async fn respond(
 
 /// Reserves the memory of a response, which may have to wait until it is encoded; `None` for a small one.
 fn reserve(
-    groups: &GroupCoordinator,
-    connection: &ConnectionInfo,
+    groups: GroupService<'_>,
     progress: &ConsumerProgress,
 ) -> Result<Option<Reservation>, GroupError> {
     let partitions = progress.assigned.as_ref().map_or(0, BTreeSet::len);
@@ -121,22 +126,22 @@ fn reserve(
     if bytes <= SMALL_RESPONSE_BYTES {
         return Ok(None);
     }
-    groups.reserve(connection.share(), bytes).map(Some).ok_or(GroupError::NotAvailable)
+    groups.reserve(bytes).map(Some).ok_or(GroupError::NotAvailable)
 }
 
-fn refuse(error: ApiError) -> ConsumerGroupHeartbeatResponse {
+fn refuse(error: ServiceError) -> ConsumerGroupHeartbeatResponse {
     ConsumerGroupHeartbeatResponse::default()
         .with_error_code(error.code())
         .with_error_message(error.text())
 }
 
-fn of_group(error: GroupError) -> ApiError {
-    ApiError::new(errors::group(error), error.to_string())
+fn of_group(error: GroupError) -> ServiceError {
+    ServiceError::new(Kind::Group(error), error.to_string())
 }
 
 /// Checks the fields of a request by Kafka's rules, in Kafka's words.
-fn check(version: i16, request: &ConsumerGroupHeartbeatRequest) -> Result<(), ApiError> {
-    let invalid = |message: &'static str| Err(ApiError::new(Kafka::InvalidRequest, message));
+fn check(version: i16, request: &ConsumerGroupHeartbeatRequest) -> Result<(), ServiceError> {
+    let invalid = |message: &'static str| Err(ServiceError::new(Kind::InvalidRequest, message));
     let epoch = request.member_epoch;
     let is_empty = |text: &Option<_>| text.as_ref().is_some_and(|text: &StrBytes| text.is_empty());
     if request.member_id.is_empty() && (version >= OWN_IDS || epoch > 0 || epoch == LEAVES) {
@@ -177,7 +182,7 @@ fn check(version: i16, request: &ConsumerGroupHeartbeatRequest) -> Result<(), Ap
             let message = format!(
                 "ServerAssignor {name} is not supported. Supported assignors: {supported}."
             );
-            Err(ApiError::new(Kafka::UnsupportedAssignor, message))
+            Err(ServiceError::new(Kind::UnsupportedAssignor, message))
         }
         _ => Ok(()),
     }
@@ -185,10 +190,10 @@ fn check(version: i16, request: &ConsumerGroupHeartbeatRequest) -> Result<(), Ap
 
 /// A copy of a checked request, without its frame.
 fn heartbeat(
-    groups: &GroupCoordinator,
-    connection: &ConnectionInfo,
+    groups: GroupService<'_>,
     request: ConsumerGroupHeartbeatRequest,
 ) -> ConsumerHeartbeat {
+    let caller = groups.caller();
     let member_id = match request.member_id.as_str() {
         "" => groups.new_consumer_id(),
         _ => text(&request.member_id),
@@ -198,9 +203,9 @@ fn heartbeat(
     ConsumerHeartbeat {
         member: ConsumerEpoch { member_id, epoch: request.member_epoch },
         instance_id: optional_text(&request.instance_id),
-        client_id: connection.client_id.clone(),
-        client_host: connection.client_host().into(),
-        client: connection.share(),
+        client_id: caller.client_id.clone(),
+        client_host: caller.client_host().into(),
+        client: caller.key(),
         rack: optional_text(&request.rack_id),
         rebalance_timeout_ms: (timeout != NO_TIMEOUT).then_some(timeout),
         topics: topics.map(|names| names.iter().map(|name| text(&name.0)).collect()),

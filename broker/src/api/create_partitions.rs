@@ -8,9 +8,6 @@
 //!
 //! Sources: Kafka's `CreatePartitionsRequest.json`, `ReplicationControlManager.createPartitions`.
 
-use std::sync::Arc;
-
-use kafka_protocol::ResponseError as Kafka;
 use kafka_protocol::messages::create_partitions_request::{
     CreatePartitionsRequest, CreatePartitionsTopic,
 };
@@ -18,63 +15,49 @@ use kafka_protocol::messages::create_partitions_response::{
     CreatePartitionsResponse, CreatePartitionsTopicResult,
 };
 use kafka_protocol::messages::{ApiKey, TopicName as WireName};
-use ottla_control_api::view::TopicInfo;
-use ottla_control_api::{OpError, retry};
-use ottla_format::command::CreatePartitions;
-use tokio::time::Instant;
+use ottla_model::BrokerId;
 
 use super::Handler;
-use crate::caller::ConnectionInfo;
-use crate::context::Context;
-use crate::errors::{self, ApiError};
-use crate::request::ErrorCodes;
-use crate::service::assignments::{assign, check_replicas};
-use crate::service::repeated::repeated;
-use crate::{limits, topics};
+use crate::request::{self, ApiResponse, ErrorCodes, client_timeout};
+use crate::service::{Caller, NewPartitions, Service, ServiceError, TopicChangeOptions};
 
-pub(super) const HANDLER: Handler =
-    Handler { key: ApiKey::CreatePartitions, start: |request| Box::pin(request.respond(handle)) };
+pub(super) const HANDLER: Handler = Handler {
+    key: ApiKey::CreatePartitions,
+    start: |request| Box::pin(request.respond(handle)),
+    refuse: request::refuse::<CreatePartitionsResponse>,
+};
 
 /// Answers a request.
 async fn handle(
-    context: &Context,
-    connection: &ConnectionInfo,
+    service: &Service,
+    caller: &Caller,
     _version: i16,
-    mut request: CreatePartitionsRequest,
+    request: CreatePartitionsRequest,
 ) -> CreatePartitionsResponse {
-    let deadline = topics::change_deadline(request.timeout_ms);
-    let twice = repeated(request.topics.iter().map(|topic| topic.name.clone()));
-    request.topics.retain(|topic| !twice.contains(&topic.name));
-    let duplicate = ApiError::new(Kafka::InvalidRequest, "Duplicate topic name.");
-    let mut results = Vec::with_capacity(request.topics.len());
-    results.extend(twice.into_iter().map(|name| result(name, Err(duplicate.clone()))));
-    let is_missing = request.topics.iter().any(|one| topics::lacks(&context.view, &one.name, []));
-    topics::catch_up(context, is_missing).await;
-    for (at, topic) in request.topics.into_iter().enumerate() {
-        let grown = if at >= limits::TOPICS_PER_REQUEST_MAX {
-            Err(ApiError::new(Kafka::InvalidRequest, "too many topics in one request"))
-        } else {
-            match check(context, connection, &topic) {
-                Ok(found) if !request.validate_only => {
-                    let grown = grow(context, &found, topic.count, deadline).await;
-                    match topic.assignments {
-                        Some(assignments) if grown.is_ok() && Instant::now() < deadline => {
-                            let first = found.partitions;
-                            let brokers = assignments.into_iter().map(|one| one.broker_ids);
-                            let brokers = (first..).zip(brokers).collect();
-                            // A preference. The partitions exist, so an error would mislead.
-                            let _ = assign(context, &topic.name, brokers).await;
-                            Ok(())
-                        }
-                        _ => grown,
-                    }
-                }
-                checked => checked.map(drop),
-            }
-        };
-        results.push(result(topic.name, grown));
+    let options = TopicChangeOptions {
+        validate_only: request.validate_only,
+        timeout: client_timeout(request.timeout_ms),
+    };
+    let grown = service
+        .add_partitions(caller, request.topics.iter().map(new_partitions).collect(), options)
+        .await;
+    let results =
+        grown.into_iter().map(|(at, grown)| result(request.topics[at].name.clone(), grown));
+    CreatePartitionsResponse::default().with_results(results.collect())
+}
+
+impl ApiResponse for CreatePartitionsResponse {
+    type Request = CreatePartitionsRequest;
+
+    fn refusal(request: Self::Request, _version: i16, error: &ServiceError) -> Self {
+        let results =
+            request.topics.into_iter().map(|topic| result(topic.name, Err(error.clone())));
+        Self::default().with_results(results.collect())
     }
-    CreatePartitionsResponse::default().with_results(results)
+
+    fn throttle_time_ms(&mut self) -> Option<&mut i32> {
+        Some(&mut self.throttle_time_ms)
+    }
 }
 
 impl ErrorCodes for CreatePartitionsResponse {
@@ -83,7 +66,7 @@ impl ErrorCodes for CreatePartitionsResponse {
     }
 }
 
-fn result(name: WireName, grown: Result<(), ApiError>) -> CreatePartitionsTopicResult {
+fn result(name: WireName, grown: Result<(), ServiceError>) -> CreatePartitionsTopicResult {
     let result = CreatePartitionsTopicResult::default().with_name(name);
     match grown {
         Ok(()) => result,
@@ -91,65 +74,12 @@ fn result(name: WireName, grown: Result<(), ApiError>) -> CreatePartitionsTopicR
     }
 }
 
-/// Returns the topic when the request is valid.
-fn check(
-    context: &Context,
-    connection: &ConnectionInfo,
-    requested: &CreatePartitionsTopic,
-) -> Result<Arc<TopicInfo>, ApiError> {
-    let topic = topics::by_name(&context.view, &requested.name)?;
-    topics::check_changeable(&topic)?;
-    let (current, total) = (topic.partitions, requested.count);
-    let refuse = |message: String| Err(ApiError::new(Kafka::InvalidPartitions, message));
-    if total == current {
-        return refuse(format!("Topic already has {current} partition(s)."));
-    }
-    if total < current {
-        return refuse(format!(
-            "The topic {} currently has {current} partition(s); {total} would not be an increase.",
-            topic.name
-        ));
-    }
-    if total > limits::PARTITIONS_PER_TOPIC_MAX {
-        return refuse(format!("at most {} partitions", limits::PARTITIONS_PER_TOPIC_MAX));
-    }
-    let Some(assignments) = &requested.assignments else { return Ok(topic) };
-    let (added, given) = ((total - current) as usize, assignments.len());
-    if given != added {
-        let message = format!(
-            "Attempted to add {added} additional partition(s), but only {given} assignment(s) were \
-             specified."
-        );
-        return Err(ApiError::new(Kafka::InvalidReplicaAssignment, message));
-    }
-    let placement = context.placement(&connection.listener);
-    let factor = assignments.first().map(|first| first.broker_ids.len());
-    for assignment in assignments {
-        check_replicas(&placement, &assignment.broker_ids, factor)?;
-    }
-    Ok(topic)
-}
-
-async fn grow(
-    context: &Context,
-    topic: &TopicInfo,
-    total: i32,
-    deadline: Instant,
-) -> Result<(), ApiError> {
-    let command = CreatePartitions { topic: topic.id, total };
-    let create = || context.control.create_partitions(command);
-    match retry(&context.random, Some(deadline), create).await {
-        Ok(()) => {}
-        Err(OpError::Refused(refusal)) => return Err(errors::create_partitions(refusal)),
-        Err(OpError::Call(error)) => {
-            return Err(ApiError::new(errors::call(&error), error.to_string()));
-        }
-    }
-    let look = || match context.view.topic(topic.id) {
-        Some(now) if now.partitions < total => None,
-        // Grown, or deleted since: both end the wait.
-        _ => Some(()),
-    };
-    let grown = topics::wait_for(&context.view, deadline, look).await;
-    grown.ok_or_else(|| Kafka::RequestTimedOut.into())
+fn new_partitions(topic: &CreatePartitionsTopic) -> NewPartitions<'_> {
+    let assignments = topic.assignments.as_ref().map(|assignments| {
+        assignments
+            .iter()
+            .map(|one| one.broker_ids.iter().map(|id| BrokerId(id.0)).collect())
+            .collect()
+    });
+    NewPartitions { name: &topic.name, count: topic.count, assignments }
 }

@@ -16,24 +16,40 @@ use kafka_protocol::messages::{
 use ottla_model::GroupId;
 
 use super::Handler;
-use crate::caller::ConnectionInfo;
-use crate::context::Context;
-use crate::group::{GroupCoordinator, GroupDeletion};
-use crate::request::ErrorCodes;
 use crate::request::text::text;
+use crate::request::{self, ApiResponse, ErrorCodes};
+use crate::service::{Caller, GroupService, Service, ServiceError};
 use crate::{errors, limits};
 
-pub(super) const HANDLER: Handler =
-    Handler { key: ApiKey::DeleteGroups, start: |request| Box::pin(request.respond(handle)) };
+pub(super) const HANDLER: Handler = Handler {
+    key: ApiKey::DeleteGroups,
+    start: |request| Box::pin(request.respond(handle)),
+    refuse: request::refuse::<DeleteGroupsResponse>,
+};
 
 /// Handles a request. Waits until the deletions are stored.
 async fn handle(
-    context: &Context,
-    _connection: &ConnectionInfo,
+    service: &Service,
+    caller: &Caller,
     _version: i16,
     request: DeleteGroupsRequest,
 ) -> DeleteGroupsResponse {
-    respond(&context.groups, request).await
+    respond(service.groups(caller), request).await
+}
+
+impl ApiResponse for DeleteGroupsResponse {
+    type Request = DeleteGroupsRequest;
+
+    fn refusal(request: Self::Request, _version: i16, error: &ServiceError) -> Self {
+        let results = request.groups_names.into_iter().map(|id| {
+            DeletableGroupResult::default().with_group_id(id).with_error_code(error.code())
+        });
+        Self::default().with_results(results.collect())
+    }
+
+    fn throttle_time_ms(&mut self) -> Option<&mut i32> {
+        Some(&mut self.throttle_time_ms)
+    }
 }
 
 impl ErrorCodes for DeleteGroupsResponse {
@@ -43,11 +59,11 @@ impl ErrorCodes for DeleteGroupsResponse {
 }
 
 pub(crate) async fn respond(
-    groups: &GroupCoordinator,
+    groups: GroupService<'_>,
     request: DeleteGroupsRequest,
 ) -> DeleteGroupsResponse {
     let delete = |id: KafkaGroupId| async move {
-        let deleted = groups.delete(&GroupId(text(&id.0)), GroupDeletion::Group).await;
+        let deleted = groups.delete_group(GroupId(text(&id.0))).await;
         let code = deleted.err().map_or(0, |error| errors::group(error).code());
         DeletableGroupResult::default().with_group_id(id).with_error_code(code)
     };

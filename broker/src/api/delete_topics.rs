@@ -12,28 +12,25 @@
 
 use std::sync::Arc;
 
-use kafka_protocol::ResponseError as Kafka;
 use kafka_protocol::messages::delete_topics_request::{DeleteTopicState, DeleteTopicsRequest};
 use kafka_protocol::messages::delete_topics_response::{
     DeletableTopicResult, DeleteTopicsResponse,
 };
 use kafka_protocol::messages::{ApiKey, TopicName as WireName};
 use kafka_protocol::protocol::StrBytes;
-use ottla_control_api::retry;
 use ottla_control_api::view::TopicInfo;
-use tokio::time::Instant;
+use ottla_model::TopicId;
 use uuid::Uuid;
 
 use super::Handler;
-use crate::caller::ConnectionInfo;
-use crate::context::Context;
-use crate::errors::{self, ApiError, NamedBy};
-use crate::request::ErrorCodes;
-use crate::service::repeated::repeated;
-use crate::{limits, topics};
+use crate::request::{self, ApiResponse, ErrorCodes, client_timeout};
+use crate::service::{Caller, Service, ServiceError, TopicDeletion};
 
-pub(super) const HANDLER: Handler =
-    Handler { key: ApiKey::DeleteTopics, start: |request| Box::pin(request.respond(handle)) };
+pub(super) const HANDLER: Handler = Handler {
+    key: ApiKey::DeleteTopics,
+    start: |request| Box::pin(request.respond(handle)),
+    refuse: request::refuse::<DeleteTopicsResponse>,
+};
 
 /// The first version whose errors have a text.
 const TEXTS_FROM: i16 = 5;
@@ -42,38 +39,37 @@ const STATES_FROM: i16 = 6;
 
 /// Answers a request.
 async fn handle(
-    context: &Context,
-    _connection: &ConnectionInfo,
+    service: &Service,
+    caller: &Caller,
     version: i16,
     request: DeleteTopicsRequest,
 ) -> DeleteTopicsResponse {
-    let deadline = topics::change_deadline(request.timeout_ms);
-    let mut requested: Vec<(Option<WireName>, Uuid)> = if version >= STATES_FROM {
-        let pair = |topic: DeleteTopicState| (topic.name, topic.topic_id);
-        request.topics.into_iter().map(pair).collect()
-    } else {
-        request.topic_names.into_iter().map(|name| (Some(name), Uuid::nil())).collect()
-    };
-    let twice = repeated(requested.iter().cloned());
-    requested.retain(|topic| !twice.contains(topic));
-    let duplicate = ApiError::new(Kafka::InvalidRequest, "Duplicate topic name.");
-    let mut responses = Vec::with_capacity(requested.len());
-    let refused = |(name, id)| result(Err(duplicate.clone()), name, id, version);
-    responses.extend(twice.into_iter().map(refused));
-    let is_missing = requested.iter().any(|(name, id)| match name {
-        Some(name) => topics::lacks(&context.view, name, []),
-        None => topics::by_id(&context.view, *id).is_err(),
+    let timeout = client_timeout(request.timeout_ms);
+    let named = named_topics(request, version);
+    let requested = named.iter().map(|(name, id)| TopicDeletion {
+        name: name.as_ref().map(|name| name.as_str()),
+        id: TopicId(id.as_u128()),
     });
-    topics::catch_up(context, is_missing).await;
-    for (at, (name, id)) in requested.into_iter().enumerate() {
-        let deleted = if at >= limits::TOPICS_PER_REQUEST_MAX {
-            Err(ApiError::new(Kafka::InvalidRequest, "too many topics in one request"))
-        } else {
-            delete(context, name.as_ref(), id, deadline).await
-        };
-        responses.push(result(deleted, name, id, version));
+    let deleted = service.delete_topics(caller, requested.collect(), timeout).await;
+    let results = deleted.into_iter().map(|(at, deleted)| {
+        let (name, id) = named[at].clone();
+        result(deleted, name, id, version)
+    });
+    DeleteTopicsResponse::default().with_responses(results.collect())
+}
+
+impl ApiResponse for DeleteTopicsResponse {
+    type Request = DeleteTopicsRequest;
+
+    fn refusal(request: Self::Request, version: i16, error: &ServiceError) -> Self {
+        let named = named_topics(request, version).into_iter();
+        let results = named.map(|(name, id)| result(Err(error.clone()), name, id, version));
+        Self::default().with_responses(results.collect())
     }
-    DeleteTopicsResponse::default().with_responses(responses)
+
+    fn throttle_time_ms(&mut self) -> Option<&mut i32> {
+        Some(&mut self.throttle_time_ms)
+    }
 }
 
 impl ErrorCodes for DeleteTopicsResponse {
@@ -82,46 +78,17 @@ impl ErrorCodes for DeleteTopicsResponse {
     }
 }
 
-async fn delete(
-    context: &Context,
-    name: Option<&WireName>,
-    id: Uuid,
-    deadline: Instant,
-) -> Result<Arc<TopicInfo>, ApiError> {
-    let (topic, named_by) = match name {
-        Some(_) if !id.is_nil() => {
-            let message = "a topic is named by name or by id, not by both";
-            return Err(ApiError::new(Kafka::InvalidRequest, message));
-        }
-        Some(name) => (topics::named(&context.view, name)?, NamedBy::Name),
-        None if id.is_nil() => {
-            let message = "neither name nor id of the topic is given";
-            return Err(ApiError::new(Kafka::InvalidRequest, message));
-        }
-        None => (topics::by_id(&context.view, id)?, NamedBy::Id),
-    };
-    topics::check_changeable(&topic)?;
-    let mut first_try = true;
-    let existed = retry(&context.random, Some(deadline), || {
-        // A repeated call finds nothing when the first took effect.
-        let repeated = !std::mem::take(&mut first_try);
-        let call = context.control.delete_topic(topic.id);
-        async move { call.await.map(|existed| existed || repeated) }
-    });
-    match existed.await {
-        Ok(true) => {}
-        Ok(false) => return Err(errors::unknown_topic(named_by).into()),
-        Err(error) => return Err(ApiError::new(errors::call(&error), error.to_string())),
-    }
-    let gone = || context.view.topic(topic.id).is_none().then_some(());
-    match topics::wait_for(&context.view, deadline, gone).await {
-        Some(()) => Ok(topic),
-        None => Err(Kafka::RequestTimedOut.into()),
+fn named_topics(request: DeleteTopicsRequest, version: i16) -> Vec<(Option<WireName>, Uuid)> {
+    if version >= STATES_FROM {
+        let pair = |topic: DeleteTopicState| (topic.name, topic.topic_id);
+        request.topics.into_iter().map(pair).collect()
+    } else {
+        request.topic_names.into_iter().map(|name| (Some(name), Uuid::nil())).collect()
     }
 }
 
 fn result(
-    deleted: Result<Arc<TopicInfo>, ApiError>,
+    deleted: Result<Arc<TopicInfo>, ServiceError>,
     name: Option<WireName>,
     id: Uuid,
     version: i16,

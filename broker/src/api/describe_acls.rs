@@ -10,26 +10,40 @@ use kafka_protocol::messages::{ApiKey, DescribeAclsRequest, DescribeAclsResponse
 use kafka_protocol::protocol::StrBytes;
 
 use super::Handler;
-use crate::caller::ConnectionInfo;
-use crate::context::Context;
-use crate::request::ErrorCodes;
+use crate::request::{self, ApiResponse, ErrorCodes};
+use crate::service::{Caller, Service, ServiceError};
 
-pub(super) const HANDLER: Handler =
-    Handler { key: ApiKey::DescribeAcls, start: |request| Box::pin(request.respond(handle)) };
+pub(super) const HANDLER: Handler = Handler {
+    key: ApiKey::DescribeAcls,
+    start: |request| Box::pin(request.respond(handle)),
+    refuse: request::refuse::<DescribeAclsResponse>,
+};
 
 /// Kafka's words, which differ from those of the requests that change ACLs.
 const NO_AUTHORIZER: &str = "No Authorizer is configured on the broker";
 
 /// Answers a request.
 async fn handle(
-    _context: &Context,
-    _connection: &ConnectionInfo,
+    _service: &Service,
+    _caller: &Caller,
     _version: i16,
     _request: DescribeAclsRequest,
 ) -> DescribeAclsResponse {
     DescribeAclsResponse::default()
         .with_error_code(Kafka::SecurityDisabled.code())
         .with_error_message(Some(StrBytes::from_static_str(NO_AUTHORIZER)))
+}
+
+impl ApiResponse for DescribeAclsResponse {
+    type Request = DescribeAclsRequest;
+
+    fn refusal(_request: Self::Request, _version: i16, error: &ServiceError) -> Self {
+        Self::default().with_error_code(error.code()).with_error_message(error.text())
+    }
+
+    fn throttle_time_ms(&mut self) -> Option<&mut i32> {
+        Some(&mut self.throttle_time_ms)
+    }
 }
 
 impl ErrorCodes for DescribeAclsResponse {

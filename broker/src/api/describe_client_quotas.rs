@@ -6,24 +6,21 @@
 
 use std::collections::BTreeMap;
 
-use kafka_protocol::ResponseError as Kafka;
 use kafka_protocol::messages::describe_client_quotas_response::{EntityData, EntryData, ValueData};
 use kafka_protocol::messages::{ApiKey, DescribeClientQuotasRequest, DescribeClientQuotasResponse};
 use kafka_protocol::protocol::StrBytes;
 use ottla_format::command::{ConfigEntity, EntityKind};
 
 use super::Handler;
-use crate::caller::ConnectionInfo;
-use crate::configs::entity;
-use crate::context::Context;
-use crate::errors::ApiError;
-use crate::request::ErrorCodes;
 use crate::request::text::kafka_text;
+use crate::request::{self, ApiResponse, ErrorCodes};
 use crate::security::quotas;
+use crate::service::{Caller, Service, ServiceError, ServiceErrorKind as Kind};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::DescribeClientQuotas,
     start: |request| Box::pin(request.respond(handle)),
+    refuse: request::refuse::<DescribeClientQuotasResponse>,
 };
 
 /// Kafka's numbers for the ways to match clients of a kind.
@@ -33,17 +30,32 @@ const ANY: i8 = 2;
 
 /// Answers a request.
 async fn handle(
-    context: &Context,
-    _connection: &ConnectionInfo,
+    service: &Service,
+    caller: &Caller,
     _version: i16,
     request: DescribeClientQuotasRequest,
 ) -> DescribeClientQuotasResponse {
-    match describe(context, request).await {
+    match describe(service, caller, request).await {
         Ok(entries) => DescribeClientQuotasResponse::default().with_entries(Some(entries)),
         Err(error) => DescribeClientQuotasResponse::default()
             .with_error_code(error.code())
             .with_error_message(error.text())
             .with_entries(None),
+    }
+}
+
+impl ApiResponse for DescribeClientQuotasResponse {
+    type Request = DescribeClientQuotasRequest;
+
+    fn refusal(_request: Self::Request, _version: i16, error: &ServiceError) -> Self {
+        Self::default()
+            .with_error_code(error.code())
+            .with_error_message(error.text())
+            .with_entries(None)
+    }
+
+    fn throttle_time_ms(&mut self) -> Option<&mut i32> {
+        Some(&mut self.throttle_time_ms)
     }
 }
 
@@ -54,11 +66,12 @@ impl ErrorCodes for DescribeClientQuotasResponse {
 }
 
 async fn describe(
-    context: &Context,
+    service: &Service,
+    caller: &Caller,
     request: DescribeClientQuotasRequest,
-) -> Result<Vec<EntryData>, ApiError> {
+) -> Result<Vec<EntryData>, ServiceError> {
     let filter = Filter::new(&request)?;
-    let set = entity::set_configs(context).await?;
+    let set = service.entity_configs(caller).await?;
     let matching = set.into_iter().filter(|(entity, _)| filter.matches(entity));
     let entries = matching.map(|(entity, quotas)| entry(&entity, &quotas));
     // A user may have credentials only.
@@ -73,7 +86,7 @@ struct Filter {
 }
 
 impl Filter {
-    fn new(request: &DescribeClientQuotasRequest) -> Result<Self, ApiError> {
+    fn new(request: &DescribeClientQuotasRequest) -> Result<Self, ServiceError> {
         let mut kinds = BTreeMap::new();
         for component in &request.components {
             let name = &*component.entity_type;
@@ -82,7 +95,7 @@ impl Filter {
             }
             let Some(kind) = quotas::kind_of(name) else {
                 let message = format!("Unsupported entity type {name}");
-                return Err(ApiError::new(Kafka::UnsupportedVersion, message));
+                return Err(ServiceError::new(Kind::Unsupported, message));
             };
             let wanted = match (component.match_type, component._match.as_deref()) {
                 (EXACT, Some(name)) => Some(Some(name.to_owned())),

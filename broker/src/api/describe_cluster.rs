@@ -18,13 +18,15 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::Handler;
 use super::metadata::controller;
-use crate::caller::ConnectionInfo;
-use crate::context::Context;
-use crate::request::ErrorCodes;
+use crate::request::{self, ApiResponse, ErrorCodes};
 use crate::security::authorized_operations::{ON_CLUSTER, if_asked};
+use crate::service::{Caller, Service, ServiceError};
 
-pub(super) const HANDLER: Handler =
-    Handler { key: ApiKey::DescribeCluster, start: |request| Box::pin(request.respond(handle)) };
+pub(super) const HANDLER: Handler = Handler {
+    key: ApiKey::DescribeCluster,
+    start: |request| Box::pin(request.respond(handle)),
+    refuse: request::refuse::<DescribeClusterResponse>,
+};
 
 /// Kafka's numbers for the kinds of endpoints.
 const ENDPOINTS_BROKERS: i8 = 1;
@@ -32,11 +34,12 @@ const ENDPOINTS_CONTROLLERS: i8 = 2;
 
 /// Answers a request.
 async fn handle(
-    context: &Context,
-    connection: &ConnectionInfo,
+    service: &Service,
+    caller: &Caller,
     version: i16,
     request: DescribeClusterRequest,
 ) -> DescribeClusterResponse {
+    let context = service.context();
     let refused = match request.endpoint_type {
         _ if version < 1 => None,
         ENDPOINTS_BROKERS => None,
@@ -51,7 +54,7 @@ async fn handle(
             .with_error_code(error.code())
             .with_error_message(Some(StrBytes::from_static_str(message)));
     }
-    let listener = &*connection.listener;
+    let listener = &*caller.listener;
     let placement = context.placement(listener);
     let brokers = placement.brokers();
     let operations = if_asked(request.include_cluster_authorized_operations, ON_CLUSTER);
@@ -69,6 +72,18 @@ async fn handle(
         .with_controller_id(controller(brokers))
         .with_brokers(brokers.iter().filter_map(one).collect())
         .with_cluster_authorized_operations(operations)
+}
+
+impl ApiResponse for DescribeClusterResponse {
+    type Request = DescribeClusterRequest;
+
+    fn refusal(_request: Self::Request, _version: i16, error: &ServiceError) -> Self {
+        Self::default().with_error_code(error.code()).with_error_message(error.text())
+    }
+
+    fn throttle_time_ms(&mut self) -> Option<&mut i32> {
+        Some(&mut self.throttle_time_ms)
+    }
 }
 
 impl ErrorCodes for DescribeClusterResponse {

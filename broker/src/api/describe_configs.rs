@@ -2,7 +2,7 @@
 //!
 //! Lists the configs of topics, brokers and groups with their values, sources, types and meanings. All configs
 //! are in the list, also those that were never set. A topic's come from one table
-//! ([`TOPIC_CONFIGS`]), the others from `configs::broker`, `configs::group` and, for subscriptions to
+//! (`TOPIC_CONFIGS`), the others from `configs::broker`, `configs::group` and, for subscriptions to
 //! metrics of clients, `configs::client_metrics`.
 //!
 //! - v1: the source of a value, and synonyms. v2: throttled clients are answered at once.
@@ -10,7 +10,6 @@
 //!
 //! Sources: Kafka's `DescribeConfigsRequest.json`, `ConfigHelper.describeConfigs`.
 
-use kafka_protocol::ResponseError as Kafka;
 use kafka_protocol::messages::ApiKey;
 use kafka_protocol::messages::describe_configs_request::{
     DescribeConfigsRequest, DescribeConfigsResource,
@@ -20,26 +19,24 @@ use kafka_protocol::messages::describe_configs_response::{
     DescribeConfigsSynonym,
 };
 use kafka_protocol::protocol::StrBytes;
-use ottla_control_api::topic_configs::{TOPIC_CONFIGS, TopicDefaults};
-use ottla_format::command::EntityConfigs;
-use ottla_model::TopicName;
 
 use super::Handler;
-use crate::configs::values::{DescribedConfig, LIST, PASSWORD, STRING, number_of};
-use crate::configs::{broker, client_metrics, entity, group};
-use crate::context::Context;
-use crate::errors::ApiError;
+use crate::configs::values::{LIST, PASSWORD, STRING};
+use crate::limits;
 use crate::request::{
-    CloseConnection, EncodedResponse, ErrorCodes, PendingResponse, RequestContext,
+    self, ApiResponse, CloseConnection, EncodedResponse, ErrorCodes, PendingResponse,
+    RequestContext,
 };
-use crate::service::configs::{
-    InheritedConfigs, RESOURCE_BROKER, RESOURCE_CLIENT_METRICS, RESOURCE_GROUP, RESOURCE_TOPIC,
-    unknown_resource,
+use crate::service::{
+    ConfigReader, ConfigResource, DescribedConfig, ResourceKind, ServiceError,
+    ServiceErrorKind as Kind,
 };
-use crate::{limits, topics};
 
-pub(super) const HANDLER: Handler =
-    Handler { key: ApiKey::DescribeConfigs, start: |request| Box::pin(respond(request)) };
+pub(super) const HANDLER: Handler = Handler {
+    key: ApiKey::DescribeConfigs,
+    start: |request| Box::pin(respond(request)),
+    refuse: request::refuse::<DescribeConfigsResponse>,
+};
 
 /// The memory of one config: the structure, and its encoding with all texts.
 const CONFIG_BYTES: usize = 512;
@@ -47,49 +44,36 @@ const CONFIG_BYTES: usize = 512;
 /// Answers a request. The response is far longer than the request: its memory is reserved before it is
 /// made.
 async fn respond(scope: RequestContext<'_>) -> Result<PendingResponse, CloseConnection> {
-    let RequestContext { context, mut request, memory, responses, .. } = scope;
+    let RequestContext { service, caller, mut request, memory, responses, .. } = scope;
+    let context = service.context();
     let body: DescribeConfigsRequest = request.decode()?;
     let encoder = request.encoder();
     drop(request);
-    let is_entity = |resource: &DescribeConfigsResource| {
-        [RESOURCE_BROKER, RESOURCE_CLIENT_METRICS, RESOURCE_GROUP].contains(&resource.resource_type)
-    };
-    let set = match body.resources.iter().any(is_entity) {
-        true => entity::set_configs(context).await,
-        false => Ok(EntityConfigs::new()),
-    };
-    let is_missing = body.resources.iter().any(|one| {
-        one.resource_type == RESOURCE_TOPIC && topics::lacks(&context.view, &one.resource_name, [])
-    });
-    topics::catch_up(context, is_missing).await;
+    let reader = service.read_configs(caller, body.resources.iter().map(resource).collect()).await;
     let described = body.resources.iter().take(limits::TOPICS_PER_REQUEST_MAX);
-    let configs: usize = described.map(|resource| configs_max(resource.resource_type)).sum();
+    let configs: usize = described.map(|named| resource(named).kind.configs_max()).sum();
     let bytes_max = configs * CONFIG_BYTES;
     let Ok(reserved) = responses.reserve(bytes_max.min(responses.bytes_max())).await else {
-        let response = response(&body, |_| Err(Kafka::RequestTimedOut.into()));
-        return Ok(PendingResponse::ready(encoder.encode(context, responses, &response).await?));
+        let response = response(&body, |_| Err(Kind::TimedOut.into()));
+        return Ok(PendingResponse::ready(encoder.encode(context, responses, response).await?));
     };
-    let frame = encoder.frame(context, &response(&body, |one| describe(context, &set, one)))?;
+    let frame = encoder.frame(context, response(&body, |one| describe(&reader, one)))?;
     drop(memory);
     let memory = responses.correct(reserved, frame.len()).await?;
     Ok(PendingResponse::ready(EncodedResponse { frame, memory }))
 }
 
-/// The number of configs of a resource. Groups and clients have fewer than topics.
-fn configs_max(resource_type: i8) -> usize {
-    match resource_type {
-        RESOURCE_BROKER => broker::BROKER_CONFIGS.len(),
-        _ => TOPIC_CONFIGS.len(),
-    }
+fn resource(named: &DescribeConfigsResource) -> ConfigResource<'_> {
+    ConfigResource { kind: ResourceKind(named.resource_type), name: &named.resource_name }
 }
 
 fn response(
     request: &DescribeConfigsRequest,
-    describe: impl Fn(&DescribeConfigsResource) -> Result<Vec<DescribedConfig>, ApiError>,
+    describe: impl Fn(&DescribeConfigsResource) -> Result<Vec<DescribedConfig>, ServiceError>,
 ) -> DescribeConfigsResponse {
     let results = request.resources.iter().enumerate().map(|(at, resource)| {
         let described = if at >= limits::TOPICS_PER_REQUEST_MAX {
-            Err(ApiError::new(Kafka::InvalidRequest, "too many resources in one request"))
+            Err(ServiceError::fixed(Kind::InvalidRequest, "too many resources in one request"))
         } else {
             describe(resource)
         };
@@ -113,6 +97,18 @@ fn response(
         }
     });
     DescribeConfigsResponse::default().with_results(results.collect())
+}
+
+impl ApiResponse for DescribeConfigsResponse {
+    type Request = DescribeConfigsRequest;
+
+    fn refusal(request: Self::Request, _version: i16, error: &ServiceError) -> Self {
+        response(&request, |_| Err(error.clone()))
+    }
+
+    fn throttle_time_ms(&mut self) -> Option<&mut i32> {
+        Some(&mut self.throttle_time_ms)
+    }
 }
 
 impl ErrorCodes for DescribeConfigsResponse {
@@ -147,76 +143,24 @@ impl DescribedConfig {
     }
 }
 
-/// The name under which brokers have the default of a topic config.
-fn name_of_brokers(name: &'static str) -> Option<&'static str> {
-    match name {
-        "follower.replication.throttled.replicas"
-        | "leader.replication.throttled.replicas"
-        | "remote.log.copy.disable"
-        | "remote.log.delete.on.disable"
-        | "remote.storage.enable" => None,
-        "local.retention.bytes" => Some("log.local.retention.bytes"),
-        "local.retention.ms" => Some("log.local.retention.ms"),
-        _ => {
-            let default = TopicDefaults::NAMES.iter().find(|(_, of_topics)| *of_topics == name);
-            Some(default.map_or(name, |(of_brokers, _)| *of_brokers))
-        }
-    }
-}
-
+/// The configs of a resource that a request asks for.
 fn describe(
-    context: &Context,
-    set: &Result<EntityConfigs, Kafka>,
-    resource: &DescribeConfigsResource,
-) -> Result<Vec<DescribedConfig>, ApiError> {
-    let all = match resource.resource_type {
-        RESOURCE_TOPIC => topic_configs(context, &resource.resource_name)?,
-        RESOURCE_BROKER => {
-            let set = set.as_ref().map_err(|error| *error)?;
-            broker::describe(context, set, &resource.resource_name)?
-        }
-        RESOURCE_CLIENT_METRICS => {
-            let set = set.as_ref().map_err(|error| *error)?;
-            client_metrics::describe(set, &resource.resource_name)?
-        }
-        RESOURCE_GROUP => {
-            let set = set.as_ref().map_err(|error| *error)?;
-            group::describe(context, set, &resource.resource_name)?
-        }
-        other => return Err(unknown_resource(other)),
-    };
+    reader: &ConfigReader<'_>,
+    named: &DescribeConfigsResource,
+) -> Result<Vec<DescribedConfig>, ServiceError> {
+    let all = reader.describe(resource(named))?;
     // No list and an empty one both mean all of them.
-    let wanted = resource.configuration_keys.as_ref().filter(|names| !names.is_empty());
+    let wanted = named.configuration_keys.as_ref().filter(|names| !names.is_empty());
     let is_wanted = |config: &DescribedConfig| {
         wanted.is_none_or(|names| names.iter().any(|name| &**name == config.name))
     };
     Ok(all.into_iter().filter(is_wanted).collect())
 }
 
-fn topic_configs(context: &Context, name: &str) -> Result<Vec<DescribedConfig>, ApiError> {
-    if let Err(error) = TopicName::new(name) {
-        return Err(ApiError::new(Kafka::InvalidTopicException, error.to_string()));
-    }
-    let topic = topics::by_name(&context.view, name)?;
-    let inherited = InheritedConfigs::of(context);
-    let configs = TOPIC_CONFIGS.iter().map(|config| {
-        let (value, source) = inherited.value_in(&topic.configs, config);
-        DescribedConfig {
-            name: config.name,
-            value,
-            source,
-            inherited: Some(inherited.value(config)),
-            name_of_brokers: name_of_brokers(config.name),
-            value_type: number_of(config.value_type),
-            documentation: config.doc,
-        }
-    });
-    Ok(configs.collect())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::configs::topic::name_of_brokers;
     use crate::configs::values::{LONG, SOURCE_DEFAULT, SOURCE_TOPIC};
 
     #[test]

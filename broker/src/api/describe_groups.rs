@@ -22,19 +22,19 @@ use ottla_storage::budget::Reservation;
 use tokio::time::Instant;
 
 use super::Handler;
-use crate::caller::ConnectionInfo;
-use crate::context::Context;
 use crate::errors;
 use crate::group::classic::ClassicGroupState;
 use crate::group::limits::LOAD_WAIT;
-use crate::group::{GroupCoordinator, GroupDescription, GroupError};
-use crate::request::ErrorCodes;
+use crate::group::{GroupDescription, GroupError};
 use crate::request::text::{kafka_text, optional_kafka_text, text};
+use crate::request::{self, ApiResponse, ErrorCodes};
 use crate::security::authorized_operations::{ON_GROUP, if_asked};
+use crate::service::{Caller, GroupService, Service, ServiceError};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::DescribeGroups,
     start: |request| Box::pin(request.respond_with_memory(handle)),
+    refuse: request::refuse::<DescribeGroupsResponse>,
 };
 
 /// From this version on members have instance ids.
@@ -47,12 +47,30 @@ const DEAD: &str = "Dead";
 
 /// Handles a request. The reservation is the memory of the response.
 async fn handle(
-    context: &Context,
-    connection: &ConnectionInfo,
+    service: &Service,
+    caller: &Caller,
     version: i16,
     request: DescribeGroupsRequest,
 ) -> (DescribeGroupsResponse, Option<Reservation>) {
-    respond(&context.groups, connection, version, request).await
+    respond(service.groups(caller), version, request).await
+}
+
+impl ApiResponse for DescribeGroupsResponse {
+    type Request = DescribeGroupsRequest;
+
+    fn refusal(request: Self::Request, version: i16, error: &ServiceError) -> Self {
+        let results = request.groups.into_iter().map(|id| {
+            DescribedGroup::default()
+                .with_group_id(id)
+                .with_error_code(error.code())
+                .with_error_message(error.text().filter(|_| version >= NOT_FOUND))
+        });
+        Self::default().with_groups(results.collect())
+    }
+
+    fn throttle_time_ms(&mut self) -> Option<&mut i32> {
+        Some(&mut self.throttle_time_ms)
+    }
 }
 
 impl ErrorCodes for DescribeGroupsResponse {
@@ -62,19 +80,18 @@ impl ErrorCodes for DescribeGroupsResponse {
 }
 
 pub(crate) async fn respond(
-    groups: &GroupCoordinator,
-    connection: &ConnectionInfo,
+    groups: GroupService<'_>,
     version: i16,
     request: DescribeGroupsRequest,
 ) -> (DescribeGroupsResponse, Option<Reservation>) {
     let asks = request.include_authorized_operations;
     let deadline = Instant::now() + LOAD_WAIT;
-    let mut memory = groups.reserve(connection.share(), 0);
+    let mut memory = groups.reserve(0);
     let mut described = Vec::with_capacity(request.groups.len());
     for id in request.groups {
         let group = GroupId(text(&id.0));
         let result = match &mut memory {
-            Some(memory) => groups.describe(&group, memory, deadline).await,
+            Some(memory) => groups.describe(group, memory, deadline).await,
             None => Err(GroupError::NotAvailable),
         };
         let response = match result {

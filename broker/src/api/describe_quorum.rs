@@ -21,14 +21,16 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::Handler;
-use crate::caller::ConnectionInfo;
-use crate::context::Context;
-use crate::request::ErrorCodes;
+use crate::limits;
 use crate::request::text::kafka_text;
-use crate::{errors, limits};
+use crate::request::{self, ApiResponse, ErrorCodes};
+use crate::service::{Caller, Service, ServiceError, ServiceErrorKind};
 
-pub(super) const HANDLER: Handler =
-    Handler { key: ApiKey::DescribeQuorum, start: |request| Box::pin(request.respond(handle)) };
+pub(super) const HANDLER: Handler = Handler {
+    key: ApiKey::DescribeQuorum,
+    start: |request| Box::pin(request.respond(handle)),
+    refuse: request::refuse::<DescribeQuorumResponse>,
+};
 
 /// The topic that stands for the log of the control plane, and its only partition.
 const METADATA_TOPIC: &str = "__cluster_metadata";
@@ -45,11 +47,12 @@ const NONE: i64 = -1;
 
 /// Answers a request.
 async fn handle(
-    context: &Context,
-    _connection: &ConnectionInfo,
+    service: &Service,
+    _caller: &Caller,
     version: i16,
     request: DescribeQuorumRequest,
 ) -> DescribeQuorumResponse {
+    let context = service.context();
     if !is_for_the_log(&request) {
         let topics = request.topics.into_iter().map(|topic| {
             let indexes = topic.partitions.iter().map(|partition| partition.partition_index);
@@ -73,6 +76,18 @@ async fn handle(
     DescribeQuorumResponse::default()
         .with_topics(topics.collect())
         .with_nodes(members.map(node).collect())
+}
+
+impl ApiResponse for DescribeQuorumResponse {
+    type Request = DescribeQuorumRequest;
+
+    fn refusal(_request: Self::Request, _version: i16, error: &ServiceError) -> Self {
+        Self::default().with_error_code(error.code()).with_error_message(error.text())
+    }
+
+    fn throttle_time_ms(&mut self) -> Option<&mut i32> {
+        None
+    }
 }
 
 impl ErrorCodes for DescribeQuorumResponse {
@@ -103,7 +118,7 @@ fn log(status: &Result<QuorumStatus, CallError>, now: i64) -> PartitionData {
         Ok(status) => status,
         Err(error) => {
             return PartitionData::default()
-                .with_error_code(errors::call(error).code())
+                .with_error_code(ServiceErrorKind::of_change(error).code())
                 .with_error_message(Some(StrBytes::from(error.to_string())));
         }
     };

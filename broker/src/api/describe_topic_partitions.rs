@@ -8,8 +8,8 @@
 //! `DescribeTopicPartitionsRequestHandler`, `KRaftMetadataCache.describeTopicResponse`.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
-use kafka_protocol::ResponseError as Kafka;
 use kafka_protocol::messages::describe_topic_partitions_response::{
     Cursor, DescribeTopicPartitionsResponsePartition, DescribeTopicPartitionsResponseTopic,
 };
@@ -18,28 +18,28 @@ use kafka_protocol::messages::{
     TopicName as WireName,
 };
 use ottla_control_api::view::TopicInfo;
-use ottla_model::{LEADER_EPOCH, TopicName};
+use ottla_model::LEADER_EPOCH;
 use uuid::Uuid;
 
 use super::Handler;
-use crate::caller::ConnectionInfo;
-use crate::context::Context;
-use crate::request::ErrorCodes;
+use crate::limits;
 use crate::request::text::kafka_text;
+use crate::request::{self, ApiResponse, ErrorCodes};
 use crate::routing::client_zone;
 use crate::routing::placement::Placement;
 use crate::security::authorized_operations::ON_TOPIC;
-use crate::{errors, limits, topics};
+use crate::service::{Caller, Service, ServiceError, ServiceErrorKind, TopicKey, is_internal};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::DescribeTopicPartitions,
     start: |request| Box::pin(request.respond(handle)),
+    refuse: request::refuse::<DescribeTopicPartitionsResponse>,
 };
 
 /// Answers a request.
 async fn handle(
-    context: &Context,
-    connection: &ConnectionInfo,
+    service: &Service,
+    caller: &Caller,
     _version: i16,
     request: DescribeTopicPartitionsRequest,
 ) -> DescribeTopicPartitionsResponse {
@@ -49,25 +49,42 @@ async fn handle(
     if let Some((topic, index)) = &start
         && (*index < 0 || !(is_for_all || named.contains(topic)))
     {
-        let refused = named.into_iter().map(|name| error(name, Kafka::InvalidRequest));
+        let refused = named.into_iter().map(|name| error(name, ServiceErrorKind::InvalidRequest));
         return DescribeTopicPartitionsResponse::default().with_topics(refused.collect());
     }
-    let is_missing = named.iter().any(|name| topics::lacks(&context.view, name, []));
-    topics::catch_up(context, is_missing).await;
-    let names = if is_for_all {
-        let topics = topics::all(&context.view);
-        topics.iter().map(|topic| WireName(kafka_text(topic.name.as_str()))).collect()
+    let topics = if is_for_all {
+        let all = service.list_topics(caller).into_iter();
+        all.map(|topic| (WireName(kafka_text(topic.name.as_str())), Ok(topic))).collect()
     } else {
-        named
+        let keys = named.iter().map(|name| TopicKey::Name(name)).collect();
+        let found = service.describe_topics(caller, keys, false).await;
+        named.into_iter().zip(found).collect()
     };
-    let placement = context.placement(&connection.listener);
+    let context = service.context();
+    let placement = context.placement(&caller.listener);
     let page = Page {
-        context,
         placement: &placement,
-        zone: client_zone::serving_zone(&context.options, connection, &placement),
+        zone: client_zone::serving_zone(&context.options, caller, &placement),
         left: request.response_partition_limit.clamp(1, limits::DESCRIBED_PARTITIONS_MAX),
     };
-    page.response(names, start, is_for_all)
+    page.response(topics, start)
+}
+
+impl ApiResponse for DescribeTopicPartitionsResponse {
+    type Request = DescribeTopicPartitionsRequest;
+
+    fn refusal(request: Self::Request, _version: i16, error: &ServiceError) -> Self {
+        let mut names: Vec<WireName> = request.topics.into_iter().map(|topic| topic.name).collect();
+        if names.is_empty() {
+            // Only a topic has room for an error, and an empty list would say that there are no topics.
+            names.push(WireName::default());
+        }
+        response(names.into_iter().map(|name| self::error(name, error.kind)).collect(), None)
+    }
+
+    fn throttle_time_ms(&mut self) -> Option<&mut i32> {
+        Some(&mut self.throttle_time_ms)
+    }
 }
 
 impl ErrorCodes for DescribeTopicPartitionsResponse {
@@ -78,7 +95,6 @@ impl ErrorCodes for DescribeTopicPartitionsResponse {
 
 /// A response that is being filled.
 struct Page<'a> {
-    context: &'a Context,
     placement: &'a Placement,
     /// The client's.
     zone: &'a str,
@@ -87,17 +103,15 @@ struct Page<'a> {
 }
 
 impl Page<'_> {
-    /// `start` is the first partition. Without names in the request, a topic that was deleted meanwhile is
-    /// left out.
+    /// `start` is the first partition.
     fn response(
         mut self,
-        names: BTreeSet<WireName>,
+        topics: Vec<(WireName, Result<Arc<TopicInfo>, ServiceErrorKind>)>,
         start: Option<(WireName, i32)>,
-        is_for_all: bool,
     ) -> DescribeTopicPartitionsResponse {
         let (first_topic, first_partition) = start.unwrap_or_default();
         let mut described = Vec::new();
-        for name in names.into_iter().skip_while(|name| *name < first_topic) {
+        for (name, topic) in topics.into_iter().skip_while(|(name, _)| *name < first_topic) {
             let first = if name == first_topic { first_partition } else { 0 };
             let next = |name, index| {
                 let cursor = Cursor::default().with_topic_name(name).with_partition_index(index);
@@ -106,14 +120,10 @@ impl Page<'_> {
             if self.left == 0 {
                 return response(described, next(name, 0));
             }
-            let topic = match topics::by_name(&self.context.view, &name) {
+            let topic = match topic {
                 Ok(topic) => topic,
-                Err(_) if is_for_all => continue,
-                Err(unknown) => {
-                    let invalid =
-                        TopicName::new(&name).err().map(|error| errors::name(&error).kafka);
-                    let missing = error(name, invalid.unwrap_or(unknown));
-                    described.push(missing.with_topic_authorized_operations(ON_TOPIC));
+                Err(kind) => {
+                    described.push(error(name, kind).with_topic_authorized_operations(ON_TOPIC));
                     continue;
                 }
             };
@@ -149,7 +159,7 @@ impl Page<'_> {
         DescribeTopicPartitionsResponseTopic::default()
             .with_name(Some(WireName(kafka_text(topic.name.as_str()))))
             .with_topic_id(Uuid::from_u128(topic.id.0))
-            .with_is_internal(topics::is_internal(topic))
+            .with_is_internal(is_internal(topic))
             .with_partitions(partitions.collect())
             .with_topic_authorized_operations(ON_TOPIC)
     }
@@ -162,7 +172,7 @@ fn response(
     DescribeTopicPartitionsResponse::default().with_topics(topics).with_next_cursor(next)
 }
 
-fn error(name: WireName, error: Kafka) -> DescribeTopicPartitionsResponseTopic {
+fn error(name: WireName, error: ServiceErrorKind) -> DescribeTopicPartitionsResponseTopic {
     DescribeTopicPartitionsResponseTopic::default()
         .with_error_code(error.code())
         .with_name(Some(name))

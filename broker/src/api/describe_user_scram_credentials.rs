@@ -16,26 +16,25 @@ use kafka_protocol::protocol::StrBytes;
 use ottla_format::command::{EntityConfigs, EntityKind};
 
 use super::Handler;
-use crate::caller::ConnectionInfo;
-use crate::configs::entity;
-use crate::context::Context;
-use crate::request::ErrorCodes;
 use crate::request::text::kafka_text;
+use crate::request::{self, ApiResponse, ErrorCodes};
 use crate::security::scram;
+use crate::service::{Caller, Service, ServiceError};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::DescribeUserScramCredentials,
     start: |request| Box::pin(request.respond(handle)),
+    refuse: request::refuse::<DescribeUserScramCredentialsResponse>,
 };
 
 /// Answers a request; without users, for all that have a credential.
 async fn handle(
-    context: &Context,
-    _connection: &ConnectionInfo,
+    service: &Service,
+    caller: &Caller,
     _version: i16,
     request: DescribeUserScramCredentialsRequest,
 ) -> DescribeUserScramCredentialsResponse {
-    let set = match entity::set_configs(context).await {
+    let set = match service.entity_configs(caller).await {
         Ok(set) => set,
         Err(error) => {
             return DescribeUserScramCredentialsResponse::default().with_error_code(error.code());
@@ -51,6 +50,18 @@ async fn handle(
     }
     let results = asked.into_iter().map(|(user, times)| describe(&set, user, times));
     DescribeUserScramCredentialsResponse::default().with_results(results.collect())
+}
+
+impl ApiResponse for DescribeUserScramCredentialsResponse {
+    type Request = DescribeUserScramCredentialsRequest;
+
+    fn refusal(_request: Self::Request, _version: i16, error: &ServiceError) -> Self {
+        Self::default().with_error_code(error.code()).with_error_message(error.text())
+    }
+
+    fn throttle_time_ms(&mut self) -> Option<&mut i32> {
+        Some(&mut self.throttle_time_ms)
+    }
 }
 
 impl ErrorCodes for DescribeUserScramCredentialsResponse {

@@ -14,13 +14,14 @@ use kafka_protocol::messages::{ApiKey, ElectLeadersRequest, ElectLeadersResponse
 use kafka_protocol::protocol::StrBytes;
 
 use super::Handler;
-use crate::caller::ConnectionInfo;
-use crate::context::Context;
-use crate::request::ErrorCodes;
-use crate::topics;
+use crate::request::{self, ApiResponse, ErrorCodes};
+use crate::service::{AclOperation, Caller, PartitionsOf, Service, ServiceError, partition_of};
 
-pub(super) const HANDLER: Handler =
-    Handler { key: ApiKey::ElectLeaders, start: |request| Box::pin(request.respond(handle)) };
+pub(super) const HANDLER: Handler = Handler {
+    key: ApiKey::ElectLeaders,
+    start: |request| Box::pin(request.respond(handle)),
+    refuse: request::refuse::<ElectLeadersResponse>,
+};
 
 /// Kafka's numbers for the types of elections: of the preferred leader, and of any replica.
 const ELECTION_TYPES: std::ops::RangeInclusive<i8> = 0..=1;
@@ -32,28 +33,28 @@ const NO_PARTITION: &str = "No such partition.";
 
 /// Answers a request.
 async fn handle(
-    context: &Context,
-    _connection: &ConnectionInfo,
+    service: &Service,
+    caller: &Caller,
     _version: i16,
     request: ElectLeadersRequest,
 ) -> ElectLeadersResponse {
     if !ELECTION_TYPES.contains(&request.election_type) {
         return ElectLeadersResponse::default().with_error_code(Kafka::InvalidRequest.code());
     }
-    let is_missing =
-        request.topic_partitions.iter().flatten().any(|topic| {
-            topics::lacks(&context.view, &topic.topic, topic.partitions.iter().copied())
-        });
-    topics::catch_up(context, is_missing).await;
-    let results = request.topic_partitions.into_iter().flatten().map(|named| {
-        let topic = topics::by_name(&context.view, &named.topic);
+    let named = request.topic_partitions.unwrap_or_default();
+    let requested = named
+        .iter()
+        .map(|named| PartitionsOf::indexed(named.topic.as_str(), named.partitions.iter().copied()));
+    let requested: Vec<_> = requested.collect();
+    let topics = service.find_topics(caller, AclOperation::Alter, &requested).await;
+    let results = named.into_iter().zip(topics).map(|(named, topic)| {
         let partitions = named.partitions.iter().map(|index| {
             let (error, message) = match &topic {
-                Ok(topic) => match topics::partition(topic, *index) {
+                Ok(topic) => match partition_of(topic, *index) {
                     Ok(_) => (Kafka::ElectionNotNeeded, NOT_NEEDED),
-                    Err(error) => (error, NO_PARTITION),
+                    Err(error) => (error.kafka(), NO_PARTITION),
                 },
-                Err(error) => (*error, NO_TOPIC),
+                Err(error) => (error.kafka(), NO_TOPIC),
             };
             PartitionResult::default()
                 .with_partition_id(*index)
@@ -64,6 +65,30 @@ async fn handle(
         ReplicaElectionResult::default().with_topic(named.topic).with_partition_result(partitions)
     });
     ElectLeadersResponse::default().with_replica_election_results(results.collect())
+}
+
+impl ApiResponse for ElectLeadersResponse {
+    type Request = ElectLeadersRequest;
+
+    fn refusal(request: Self::Request, version: i16, error: &ServiceError) -> Self {
+        let results = request.topic_partitions.into_iter().flatten().map(|named| {
+            let partitions = named.partitions.iter().map(|index| {
+                PartitionResult::default()
+                    .with_partition_id(*index)
+                    .with_error_code(error.code())
+                    .with_error_message(error.text())
+            });
+            ReplicaElectionResult::default()
+                .with_partition_result(partitions.collect())
+                .with_topic(named.topic)
+        });
+        let code = if version >= 1 { error.code() } else { 0 };
+        Self::default().with_error_code(code).with_replica_election_results(results.collect())
+    }
+
+    fn throttle_time_ms(&mut self) -> Option<&mut i32> {
+        Some(&mut self.throttle_time_ms)
+    }
 }
 
 impl ErrorCodes for ElectLeadersResponse {

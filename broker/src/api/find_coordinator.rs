@@ -26,15 +26,17 @@ use kafka_protocol::protocol::StrBytes;
 use ottla_model::GroupId;
 
 use super::Handler;
-use crate::caller::ConnectionInfo;
-use crate::context::Context;
-use crate::group::{Coordinators, GroupCoordinator, GroupError};
-use crate::request::ErrorCodes;
+use crate::group::Coordinators;
 use crate::request::text::{kafka_text, text};
+use crate::request::{self, ApiResponse, ErrorCodes};
+use crate::service::{Caller, GroupService, Service, ServiceError};
 use crate::{errors, limits};
 
-pub(super) const HANDLER: Handler =
-    Handler { key: ApiKey::FindCoordinator, start: |request| Box::pin(request.respond(handle)) };
+pub(super) const HANDLER: Handler = Handler {
+    key: ApiKey::FindCoordinator,
+    start: |request| Box::pin(request.respond(handle)),
+    refuse: request::refuse::<FindCoordinatorResponse>,
+};
 
 /// The key type of groups.
 const GROUP: i8 = 0;
@@ -46,12 +48,32 @@ const KEY_LIST: i16 = 4;
 
 /// Handles a request.
 async fn handle(
-    context: &Context,
-    connection: &ConnectionInfo,
+    service: &Service,
+    caller: &Caller,
     version: i16,
     request: FindCoordinatorRequest,
 ) -> FindCoordinatorResponse {
-    respond(&context.groups, &connection.listener, version, request).await
+    respond(service.groups(caller), version, request).await
+}
+
+impl ApiResponse for FindCoordinatorResponse {
+    type Request = FindCoordinatorRequest;
+
+    fn refusal(request: Self::Request, version: i16, error: &ServiceError) -> Self {
+        if version < KEY_LIST {
+            return Self::default()
+                .with_error_code(error.code())
+                .with_error_message(error.text())
+                .with_node_id(BrokerId(-1))
+                .with_port(-1);
+        }
+        let refused = |key| failed(key, error.kind.kafka(), None).with_error_message(error.text());
+        Self::default().with_coordinators(request.coordinator_keys.iter().map(refused).collect())
+    }
+
+    fn throttle_time_ms(&mut self) -> Option<&mut i32> {
+        Some(&mut self.throttle_time_ms)
+    }
 }
 
 impl ErrorCodes for FindCoordinatorResponse {
@@ -62,12 +84,11 @@ impl ErrorCodes for FindCoordinatorResponse {
 }
 
 pub(crate) async fn respond(
-    groups: &GroupCoordinator,
-    listener: &str,
+    groups: GroupService<'_>,
     version: i16,
     request: FindCoordinatorRequest,
 ) -> FindCoordinatorResponse {
-    let mut finder = Finder::new(groups.coordinators(), listener, request.key_type);
+    let mut finder = Finder::new(groups, request.key_type);
     if version >= KEY_LIST {
         let mut coordinators = Vec::with_capacity(request.coordinator_keys.len());
         for keys in request.coordinator_keys.chunks(limits::KEYS_AT_ONCE) {
@@ -89,8 +110,7 @@ pub(crate) async fn respond(
 /// Finds coordinators for one request.
 struct Finder<'a> {
     coordinators: Coordinators,
-    /// The listener that the client is connected to.
-    listener: &'a str,
+    groups: GroupService<'a>,
     key_type: i8,
     /// Host names by broker id. The entries of a response share them, so a response with many keys
     /// needs little more memory than its request.
@@ -98,8 +118,8 @@ struct Finder<'a> {
 }
 
 impl<'a> Finder<'a> {
-    fn new(coordinators: Coordinators, listener: &'a str, key_type: i8) -> Self {
-        Self { coordinators, listener, key_type, hosts: BTreeMap::new() }
+    fn new(groups: GroupService<'a>, key_type: i8) -> Self {
+        Self { coordinators: groups.coordinators(), groups, key_type, hosts: BTreeMap::new() }
     }
 
     fn find(&mut self, key: &StrBytes) -> Coordinator {
@@ -111,15 +131,11 @@ impl<'a> Finder<'a> {
             };
             return failed(key, error, Some(message));
         }
-        let broker = match self.coordinators.of(&GroupId(text(key))) {
-            Ok(broker) => broker,
-            Err(error) => return failed(key, errors::group(error), None),
-        };
-        // Kafka's response when the coordinator lacks the client's listener.
-        let Some(address) = broker.profile.endpoint(self.listener) else {
-            return failed(key, errors::group(GroupError::NotAvailable), None);
-        };
-        let id = broker.author.broker.0;
+        let (id, address) =
+            match self.groups.find_coordinator(&self.coordinators, GroupId(text(key))) {
+                Ok((id, address)) => (id.0, address),
+                Err(error) => return failed(key, errors::group(error), None),
+            };
         let host = self.hosts.entry(id).or_insert_with(|| kafka_text(&address.host));
         Coordinator::default()
             .with_key(key.clone())
@@ -144,13 +160,21 @@ mod tests {
 
     use super::*;
     use crate::group::tests::coordinator_over;
+    use crate::testing::caller;
+    use crate::tests::groups::ALL_TOPICS;
 
     #[tokio::test(start_paused = true)]
     async fn a_coordinator_without_the_clients_listener_is_not_available() {
         let groups = coordinator_over(&FakeControl::default());
+        let outside = Caller { listener: "OUTSIDE".into(), ..caller() };
         let request = FindCoordinatorRequest::default().with_key(StrBytes::from_static_str("g"));
         for version in 0..=3 {
-            let found = respond(&groups, "OUTSIDE", version, request.clone()).await;
+            let found = respond(
+                GroupService::new(&groups, &ALL_TOPICS, &outside),
+                version,
+                request.clone(),
+            )
+            .await;
             let wanted = (Kafka::CoordinatorNotAvailable.code(), BrokerId(-1));
             assert_eq!((found.error_code, found.node_id), wanted);
         }

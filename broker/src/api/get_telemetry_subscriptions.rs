@@ -12,15 +12,15 @@ use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
 use super::Handler;
-use crate::caller::ConnectionInfo;
-use crate::context::Context;
+use crate::limits;
 use crate::pushed_metrics::ClientTraits;
-use crate::request::ErrorCodes;
-use crate::{limits, topics};
+use crate::request::{self, ApiResponse, ErrorCodes};
+use crate::service::{Caller, Service, ServiceError, random_id};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::GetTelemetrySubscriptions,
     start: |request| Box::pin(request.respond(handle)),
+    refuse: request::refuse::<GetTelemetrySubscriptionsResponse>,
 };
 
 /// Kafka's numbers of the codecs, the preferred one first: Zstandard, LZ4, gzip, Snappy.
@@ -28,17 +28,18 @@ const CODECS: [i8; 4] = [4, 3, 1, 2];
 
 /// Answers a request.
 async fn handle(
-    context: &Context,
-    connection: &ConnectionInfo,
+    service: &Service,
+    caller: &Caller,
     _version: i16,
     request: GetTelemetrySubscriptionsRequest,
 ) -> GetTelemetrySubscriptionsResponse {
+    let context = service.context();
     let response = GetTelemetrySubscriptionsResponse::default();
     let instance = match request.client_instance_id {
-        none if none.is_nil() => Uuid::from_u128(topics::random_id(context).0),
+        none if none.is_nil() => Uuid::from_u128(random_id(context).0),
         known => known,
     };
-    let subscribed = context.pushed_metrics.subscribe(&traits(connection, instance)).await;
+    let subscribed = context.pushed_metrics.subscribe(&traits(caller, instance)).await;
     let subscribed = match subscribed {
         Ok(subscribed) => subscribed,
         Err(error) => return response.with_error_code(error.code()),
@@ -53,6 +54,18 @@ async fn handle(
         .with_requested_metrics(subscribed.metrics.into_iter().map(StrBytes::from).collect())
 }
 
+impl ApiResponse for GetTelemetrySubscriptionsResponse {
+    type Request = GetTelemetrySubscriptionsRequest;
+
+    fn refusal(_request: Self::Request, _version: i16, error: &ServiceError) -> Self {
+        Self::default().with_error_code(error.code())
+    }
+
+    fn throttle_time_ms(&mut self) -> Option<&mut i32> {
+        Some(&mut self.throttle_time_ms)
+    }
+}
+
 impl ErrorCodes for GetTelemetrySubscriptionsResponse {
     fn for_each_code(&self, count: &mut dyn FnMut(i16)) {
         count(self.error_code);
@@ -60,13 +73,13 @@ impl ErrorCodes for GetTelemetrySubscriptionsResponse {
 }
 
 /// The client of a connection, as subscriptions see it.
-pub(super) fn traits(connection: &ConnectionInfo, instance: Uuid) -> ClientTraits {
+pub(super) fn traits(caller: &Caller, instance: Uuid) -> ClientTraits {
     ClientTraits {
         instance: instance.as_u128(),
-        client_id: connection.client_id.clone(),
-        software_name: connection.software.name.clone(),
-        software_version: connection.software.version.clone(),
-        address: connection.address,
-        share: connection.share(),
+        client_id: caller.client_id.clone(),
+        software_name: caller.software.name.clone(),
+        software_version: caller.software.version.clone(),
+        address: caller.address,
+        share: caller.key(),
     }
 }

@@ -13,24 +13,38 @@ use kafka_protocol::messages::{ApiKey, HeartbeatRequest, HeartbeatResponse};
 use ottla_model::GroupId;
 
 use super::Handler;
-use crate::caller::ConnectionInfo;
-use crate::context::Context;
 use crate::errors;
-use crate::group::{GroupCoordinator, Heartbeat};
-use crate::request::ErrorCodes;
+use crate::group::Heartbeat;
 use crate::request::text::{optional_text, text};
+use crate::request::{self, ApiResponse, ErrorCodes};
+use crate::service::{Caller, GroupService, Service, ServiceError};
 
-pub(super) const HANDLER: Handler =
-    Handler { key: ApiKey::Heartbeat, start: |request| Box::pin(request.respond(handle)) };
+pub(super) const HANDLER: Handler = Handler {
+    key: ApiKey::Heartbeat,
+    start: |request| Box::pin(request.respond(handle)),
+    refuse: request::refuse::<HeartbeatResponse>,
+};
 
 /// Handles a request.
 async fn handle(
-    context: &Context,
-    _connection: &ConnectionInfo,
+    service: &Service,
+    caller: &Caller,
     _version: i16,
     request: HeartbeatRequest,
 ) -> HeartbeatResponse {
-    respond(&context.groups, request).await
+    respond(service.groups(caller), request).await
+}
+
+impl ApiResponse for HeartbeatResponse {
+    type Request = HeartbeatRequest;
+
+    fn refusal(_request: Self::Request, _version: i16, error: &ServiceError) -> Self {
+        Self::default().with_error_code(error.code())
+    }
+
+    fn throttle_time_ms(&mut self) -> Option<&mut i32> {
+        Some(&mut self.throttle_time_ms)
+    }
 }
 
 impl ErrorCodes for HeartbeatResponse {
@@ -40,7 +54,7 @@ impl ErrorCodes for HeartbeatResponse {
 }
 
 pub(crate) async fn respond(
-    groups: &GroupCoordinator,
+    groups: GroupService<'_>,
     request: HeartbeatRequest,
 ) -> HeartbeatResponse {
     let group = GroupId(text(&request.group_id.0));
@@ -51,7 +65,7 @@ pub(crate) async fn respond(
     };
     // The lookup of the group does not keep the frame.
     drop(request);
-    let code = match groups.heartbeat(&group, heartbeat).await {
+    let code = match groups.heartbeat(group, heartbeat).await {
         Ok(()) => 0,
         Err(error) => errors::group(error).code(),
     };

@@ -19,18 +19,19 @@ use kafka_protocol::ResponseError as Kafka;
 use kafka_protocol::messages::{ApiKey, InitProducerIdRequest, InitProducerIdResponse, ProducerId};
 
 use super::Handler;
-use crate::caller::ConnectionInfo;
-use crate::context::Context;
-use crate::errors;
-use crate::request::ErrorCodes;
+use crate::request::{self, ApiResponse, ErrorCodes};
+use crate::service::{Caller, Service, ServiceError, ServiceErrorKind};
 
-pub(super) const HANDLER: Handler =
-    Handler { key: ApiKey::InitProducerId, start: |request| Box::pin(request.respond(handle)) };
+pub(super) const HANDLER: Handler = Handler {
+    key: ApiKey::InitProducerId,
+    start: |request| Box::pin(request.respond(handle)),
+    refuse: request::refuse::<InitProducerIdResponse>,
+};
 
 /// Answers a request.
 async fn handle(
-    context: &Context,
-    _connection: &ConnectionInfo,
+    service: &Service,
+    caller: &Caller,
     version: i16,
     request: InitProducerIdRequest,
 ) -> InitProducerIdResponse {
@@ -44,7 +45,7 @@ async fn handle(
     } else if version >= 3 && !names_both_or_none {
         Err(Kafka::InvalidRequest)
     } else {
-        context.producers.ids.next().await.map_err(|error| errors::producer_id(&error))
+        service.new_producer_id(caller).await.map_err(ServiceErrorKind::kafka)
     };
     match result {
         Ok(id) => InitProducerIdResponse::default()
@@ -54,6 +55,21 @@ async fn handle(
             .with_error_code(error.code())
             .with_producer_id(ProducerId(-1))
             .with_producer_epoch(-1),
+    }
+}
+
+impl ApiResponse for InitProducerIdResponse {
+    type Request = InitProducerIdRequest;
+
+    fn refusal(_request: Self::Request, _version: i16, error: &ServiceError) -> Self {
+        Self::default()
+            .with_error_code(error.code())
+            .with_producer_id(ProducerId(-1))
+            .with_producer_epoch(-1)
+    }
+
+    fn throttle_time_ms(&mut self) -> Option<&mut i32> {
+        Some(&mut self.throttle_time_ms)
     }
 }
 

@@ -22,16 +22,18 @@ use kafka_protocol::protocol::StrBytes;
 use ottla_model::GroupId;
 
 use super::Handler;
-use crate::caller::ConnectionInfo;
-use crate::context::Context;
 use crate::errors;
 use crate::group::limits::PROTOCOLS_PER_MEMBER_MAX;
-use crate::group::{GroupCoordinator, JoinGroup, JoinGroupError, JoinedGroup, JoinedMember};
-use crate::request::ErrorCodes;
+use crate::group::{JoinGroup, JoinGroupError, JoinedGroup, JoinedMember};
 use crate::request::text::{kafka_text, optional_kafka_text, optional_text, text};
+use crate::request::{self, ApiResponse, ErrorCodes};
+use crate::service::{Caller, GroupService, Service, ServiceError};
 
-pub(super) const HANDLER: Handler =
-    Handler { key: ApiKey::JoinGroup, start: |request| Box::pin(request.respond(handle)) };
+pub(super) const HANDLER: Handler = Handler {
+    key: ApiKey::JoinGroup,
+    start: |request| Box::pin(request.respond(handle)),
+    refuse: request::refuse::<JoinGroupResponse>,
+};
 
 /// From this version on a new member receives its id before it joins.
 const MEMBER_ID_FIRST: i16 = 4;
@@ -44,12 +46,28 @@ const SKIP_ASSIGNMENT: i16 = 9;
 
 /// Handles a request. Waits for the generation to begin.
 async fn handle(
-    context: &Context,
-    connection: &ConnectionInfo,
+    service: &Service,
+    caller: &Caller,
     version: i16,
     request: JoinGroupRequest,
 ) -> JoinGroupResponse {
-    respond(&context.groups, connection, version, request).await
+    respond(service.groups(caller), version, request).await
+}
+
+impl ApiResponse for JoinGroupResponse {
+    type Request = JoinGroupRequest;
+
+    fn refusal(request: Self::Request, version: i16, error: &ServiceError) -> Self {
+        Self::default()
+            .with_error_code(error.code())
+            .with_generation_id(-1)
+            .with_protocol_name(protocol_name(version, None))
+            .with_member_id(request.member_id)
+    }
+
+    fn throttle_time_ms(&mut self) -> Option<&mut i32> {
+        Some(&mut self.throttle_time_ms)
+    }
 }
 
 impl ErrorCodes for JoinGroupResponse {
@@ -59,30 +77,29 @@ impl ErrorCodes for JoinGroupResponse {
 }
 
 pub(crate) async fn respond(
-    groups: &GroupCoordinator,
-    connection: &ConnectionInfo,
+    groups: GroupService<'_>,
     version: i16,
     request: JoinGroupRequest,
 ) -> JoinGroupResponse {
     let group = GroupId(text(&request.group_id.0));
-    let join = join_of(connection, version, &request);
+    let join = join_of(groups.caller(), version, &request);
     // The wait for the generation does not keep the frame.
     drop(request);
-    match groups.join_group(&group, join).await {
+    match groups.join_group(group, join).await {
         Ok(joined) => joined_response(version, joined),
         Err(error) => error_response(version, &error),
     }
 }
 
-fn join_of(connection: &ConnectionInfo, version: i16, request: &JoinGroupRequest) -> JoinGroup {
+fn join_of(caller: &Caller, version: i16, request: &JoinGroupRequest) -> JoinGroup {
     // One more than the limit is enough to refuse them.
     let protocols = request.protocols.iter().take(PROTOCOLS_PER_MEMBER_MAX + 1);
     JoinGroup {
         member_id: text(&request.member_id),
         instance_id: optional_text(&request.group_instance_id),
-        client_id: connection.client_id.clone(),
-        client_host: connection.client_host().into(),
-        client: connection.share(),
+        client_id: caller.client_id.clone(),
+        client_host: caller.client_host().into(),
+        client: caller.key(),
         session_timeout_ms: request.session_timeout_ms,
         rebalance_timeout_ms: request.rebalance_timeout_ms,
         protocol_type: text(&request.protocol_type),

@@ -15,28 +15,42 @@ use kafka_protocol::messages::{ApiKey, LeaveGroupRequest, LeaveGroupResponse};
 use ottla_model::GroupId;
 
 use super::Handler;
-use crate::caller::ConnectionInfo;
-use crate::context::Context;
 use crate::errors;
 use crate::group::limits::MEMBERS_PER_GROUP_MAX;
-use crate::group::{GroupCoordinator, GroupError, LeaveGroup, LeavingMember};
-use crate::request::ErrorCodes;
+use crate::group::{GroupError, LeaveGroup, LeavingMember};
 use crate::request::text::{kafka_text, optional_kafka_text, optional_text, text};
+use crate::request::{self, ApiResponse, ErrorCodes};
+use crate::service::{Caller, GroupService, Service, ServiceError};
 
-pub(super) const HANDLER: Handler =
-    Handler { key: ApiKey::LeaveGroup, start: |request| Box::pin(request.respond(handle)) };
+pub(super) const HANDLER: Handler = Handler {
+    key: ApiKey::LeaveGroup,
+    start: |request| Box::pin(request.respond(handle)),
+    refuse: request::refuse::<LeaveGroupResponse>,
+};
 
 /// From this version on a request has a list of members, and the response an error for each.
 const MEMBER_LIST: i16 = 3;
 
 /// Handles a request.
 async fn handle(
-    context: &Context,
-    connection: &ConnectionInfo,
+    service: &Service,
+    caller: &Caller,
     version: i16,
     request: LeaveGroupRequest,
 ) -> LeaveGroupResponse {
-    respond(&context.groups, connection, version, request).await
+    respond(service.groups(caller), version, request).await
+}
+
+impl ApiResponse for LeaveGroupResponse {
+    type Request = LeaveGroupRequest;
+
+    fn refusal(_request: Self::Request, _version: i16, error: &ServiceError) -> Self {
+        Self::default().with_error_code(error.code())
+    }
+
+    fn throttle_time_ms(&mut self) -> Option<&mut i32> {
+        Some(&mut self.throttle_time_ms)
+    }
 }
 
 impl ErrorCodes for LeaveGroupResponse {
@@ -47,16 +61,15 @@ impl ErrorCodes for LeaveGroupResponse {
 }
 
 pub(crate) async fn respond(
-    groups: &GroupCoordinator,
-    connection: &ConnectionInfo,
+    groups: GroupService<'_>,
     version: i16,
     request: LeaveGroupRequest,
 ) -> LeaveGroupResponse {
     let group = GroupId(text(&request.group_id.0));
     let leave =
-        LeaveGroup { members: leaving_members(version, request), client: connection.share() };
+        LeaveGroup { members: leaving_members(version, request), client: groups.caller().key() };
     let members = if version >= MEMBER_LIST { leave.members.clone() } else { Vec::new() };
-    let results = match groups.leave_group(&group, leave).await {
+    let results = match groups.leave_group(group, leave).await {
         Ok(results) => results,
         Err(error) => {
             return LeaveGroupResponse::default().with_error_code(errors::group(error).code());

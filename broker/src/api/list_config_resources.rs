@@ -11,75 +11,65 @@ use kafka_protocol::messages::{ApiKey, ListConfigResourcesRequest, ListConfigRes
 use kafka_protocol::protocol::StrBytes;
 
 use super::Handler;
-use crate::caller::ConnectionInfo;
-use crate::configs::{client_metrics, entity, group};
-use crate::context::Context;
-use crate::request::ErrorCodes;
-use crate::service::configs::{
-    RESOURCE_BROKER, RESOURCE_CLIENT_METRICS, RESOURCE_GROUP, RESOURCE_TOPIC,
-};
-use crate::topics;
+use crate::request::{self, ApiResponse, ErrorCodes};
+use crate::service::{Caller, ResourceKind, Service, ServiceError};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::ListConfigResources,
     start: |request| Box::pin(request.respond(handle)),
+    refuse: request::refuse::<ListConfigResourcesResponse>,
 };
 
-/// Kafka's number for the loggers of a broker. It lists the brokers.
-const BROKER_LOGGER: i8 = 8;
+/// The types that a request may ask for.
+const KNOWN: [ResourceKind; 5] = [
+    ResourceKind::TOPIC,
+    ResourceKind::BROKER,
+    ResourceKind::BROKER_LOGGER,
+    ResourceKind::CLIENT_METRICS,
+    ResourceKind::GROUP,
+];
 
 /// The first version with types.
 const TYPES: i16 = 1;
 
 /// Answers a request.
 async fn handle(
-    context: &Context,
-    connection: &ConnectionInfo,
+    service: &Service,
+    caller: &Caller,
     version: i16,
     request: ListConfigResourcesRequest,
 ) -> ListConfigResourcesResponse {
-    let known =
-        [RESOURCE_TOPIC, RESOURCE_BROKER, BROKER_LOGGER, RESOURCE_CLIENT_METRICS, RESOURCE_GROUP];
-    let is_unknown = |kind: &i8| !known.contains(kind);
-    if request.resource_types.iter().any(is_unknown) {
-        let code = Kafka::UnsupportedVersion.code();
-        return ListConfigResourcesResponse::default().with_error_code(code);
+    let response = ListConfigResourcesResponse::default();
+    let types = &request.resource_types;
+    if types.iter().any(|kind| !KNOWN.contains(&ResourceKind(*kind))) {
+        return response.with_error_code(Kafka::UnsupportedVersion.code());
     }
-    let is_wanted = |kind: i8| match version {
-        ..TYPES => kind == RESOURCE_CLIENT_METRICS,
-        _ => request.resource_types.is_empty() || request.resource_types.contains(&kind),
+    let is_wanted = |kind: &ResourceKind| match version {
+        ..TYPES => *kind == ResourceKind::CLIENT_METRICS,
+        _ => types.is_empty() || types.contains(&kind.0),
     };
-    let resource = |kind: i8, name: String| {
-        ConfigResource::default().with_resource_name(StrBytes::from(name)).with_resource_type(kind)
+    let kinds: Vec<ResourceKind> = KNOWN.into_iter().filter(is_wanted).collect();
+    let shown = |(kind, name): (ResourceKind, String)| {
+        ConfigResource::default()
+            .with_resource_name(StrBytes::from(name))
+            .with_resource_type(kind.0)
     };
-    let mut resources = Vec::new();
-    if is_wanted(RESOURCE_CLIENT_METRICS) || is_wanted(RESOURCE_GROUP) {
-        let set = match entity::set_configs(context).await {
-            Ok(set) => set,
-            Err(error) => {
-                return ListConfigResourcesResponse::default().with_error_code(error.code());
-            }
-        };
-        if is_wanted(RESOURCE_GROUP) {
-            let names = group::names(&set);
-            resources.extend(names.map(|name| resource(RESOURCE_GROUP, name.to_owned())));
-        }
-        if is_wanted(RESOURCE_CLIENT_METRICS) {
-            let names = client_metrics::names(&set);
-            resources.extend(names.map(|name| resource(RESOURCE_CLIENT_METRICS, name.to_owned())));
-        }
+    match service.list_config_resources(caller, &kinds).await {
+        Ok(resources) => response.with_config_resources(resources.into_iter().map(shown).collect()),
+        Err(error) => response.with_error_code(error.code()),
     }
-    let placement = context.placement(&connection.listener);
-    for kind in [BROKER_LOGGER, RESOURCE_BROKER].into_iter().filter(|kind| is_wanted(*kind)) {
-        let ids = placement.brokers().iter().map(|broker| broker.author.broker.to_string());
-        resources.extend(ids.map(|id| resource(kind, id)));
+}
+
+impl ApiResponse for ListConfigResourcesResponse {
+    type Request = ListConfigResourcesRequest;
+
+    fn refusal(_request: Self::Request, _version: i16, error: &ServiceError) -> Self {
+        Self::default().with_error_code(error.code())
     }
-    if is_wanted(RESOURCE_TOPIC) {
-        let topics = topics::all(&context.view);
-        let names = topics.iter().map(|topic| topic.name.as_str().to_owned());
-        resources.extend(names.map(|name| resource(RESOURCE_TOPIC, name)));
+
+    fn throttle_time_ms(&mut self) -> Option<&mut i32> {
+        Some(&mut self.throttle_time_ms)
     }
-    ListConfigResourcesResponse::default().with_config_resources(resources)
 }
 
 impl ErrorCodes for ListConfigResourcesResponse {

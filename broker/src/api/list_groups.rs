@@ -15,20 +15,18 @@ use kafka_protocol::messages::list_groups_response::ListedGroup as KafkaListedGr
 use kafka_protocol::messages::{ApiKey, GroupId, ListGroupsRequest, ListGroupsResponse};
 use kafka_protocol::protocol::StrBytes;
 use ottla_storage::budget::Reservation;
-use tokio::time::Instant;
 
 use super::Handler;
-use crate::caller::ConnectionInfo;
-use crate::context::Context;
 use crate::errors;
-use crate::group::limits::LOAD_WAIT;
-use crate::group::{GroupCoordinator, ListedGroup};
-use crate::request::ErrorCodes;
+use crate::group::ListedGroup;
 use crate::request::text::kafka_text;
+use crate::request::{self, ApiResponse, ErrorCodes};
+use crate::service::{Caller, GroupService, Service, ServiceError};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::ListGroups,
     start: |request| Box::pin(request.respond_with_memory(handle)),
+    refuse: request::refuse::<ListGroupsResponse>,
 };
 
 /// From this version on groups have a state.
@@ -38,12 +36,24 @@ const TYPES: i16 = 5;
 
 /// Handles a request. The reservation is the memory of the response.
 async fn handle(
-    context: &Context,
-    connection: &ConnectionInfo,
+    service: &Service,
+    caller: &Caller,
     version: i16,
     request: ListGroupsRequest,
 ) -> (ListGroupsResponse, Option<Reservation>) {
-    respond(&context.groups, connection, version, request).await
+    respond(service.groups(caller), version, request).await
+}
+
+impl ApiResponse for ListGroupsResponse {
+    type Request = ListGroupsRequest;
+
+    fn refusal(_request: Self::Request, _version: i16, error: &ServiceError) -> Self {
+        Self::default().with_error_code(error.code())
+    }
+
+    fn throttle_time_ms(&mut self) -> Option<&mut i32> {
+        Some(&mut self.throttle_time_ms)
+    }
 }
 
 impl ErrorCodes for ListGroupsResponse {
@@ -53,12 +63,11 @@ impl ErrorCodes for ListGroupsResponse {
 }
 
 pub(crate) async fn respond(
-    groups: &GroupCoordinator,
-    connection: &ConnectionInfo,
+    groups: GroupService<'_>,
     version: i16,
     request: ListGroupsRequest,
 ) -> (ListGroupsResponse, Option<Reservation>) {
-    let (groups, memory) = match groups.list(connection.share(), Instant::now() + LOAD_WAIT).await {
+    let (groups, memory) = match groups.list().await {
         Ok(listed) => listed,
         Err(error) => {
             let code = errors::group(error).code();

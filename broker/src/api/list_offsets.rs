@@ -16,33 +16,31 @@
 //! Sources: Kafka's `ListOffsetsRequest.json`, `ReplicaManager.fetchOffset`,
 //! `UnifiedLog.fetchOffsetByTimestamp`.
 
-use std::sync::Arc;
+use std::iter::repeat;
 use std::time::Duration;
 
-use futures_util::StreamExt;
-use futures_util::stream;
-use kafka_protocol::ResponseError as Kafka;
 use kafka_protocol::messages::ApiKey;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsRequest};
 use kafka_protocol::messages::list_offsets_response::{
     ListOffsetsPartitionResponse, ListOffsetsResponse, ListOffsetsTopicResponse,
 };
 use ottla_control_api::TimestampQuery;
-use ottla_control_api::view::TopicInfo;
-use ottla_model::{ClientKey, LEADER_EPOCH, TimestampMs};
+use ottla_model::{LEADER_EPOCH, TimestampMs};
 use ottla_storage::read::IsolationLevel;
-use tokio::time::{Instant, timeout_at};
 
 use super::Handler;
-use crate::caller::ConnectionInfo;
-use crate::context::Context;
-use crate::errors::{self, NamedBy};
-use crate::request::ErrorCodes;
-use crate::service::repeated::RepeatedPartitions;
-use crate::{limits, topics};
+use crate::limits;
+use crate::request::{self, ApiResponse, ErrorCodes};
+use crate::service::{
+    Caller, FoundOffset, OffsetQuery, OffsetTarget, PartitionsOf, Service, ServiceError,
+    ServiceErrorKind,
+};
 
-pub(super) const HANDLER: Handler =
-    Handler { key: ApiKey::ListOffsets, start: |request| Box::pin(request.respond(handle)) };
+pub(super) const HANDLER: Handler = Handler {
+    key: ApiKey::ListOffsets,
+    start: |request| Box::pin(request.respond(handle)),
+    refuse: request::refuse::<ListOffsetsResponse>,
+};
 
 /// The first version with a time-out.
 const TIMEOUT_FROM: i16 = 10;
@@ -55,8 +53,8 @@ const LATEST_TIERED: i64 = -5;
 
 /// Answers a request.
 async fn handle(
-    context: &Context,
-    connection: &ConnectionInfo,
+    service: &Service,
+    caller: &Caller,
     version: i16,
     request: ListOffsetsRequest,
 ) -> ListOffsetsResponse {
@@ -64,52 +62,33 @@ async fn handle(
         1 => IsolationLevel::ReadCommitted,
         _ => IsolationLevel::ReadUncommitted,
     };
-    let repeated = RepeatedPartitions::of(request.topics.iter().map(|topic| {
-        let partitions = topic.partitions.iter().map(|partition| partition.partition_index);
-        (topic.name.as_str(), partitions)
-    }));
-    let is_missing = request.topics.iter().any(|topic| {
-        let partitions = topic.partitions.iter().map(|partition| partition.partition_index);
-        topics::lacks(&context.view, &topic.name, partitions)
-    });
-    topics::catch_up(context, is_missing).await;
-    let client = connection.share();
-    let deadline = Instant::now() + wait_max(version, request.timeout_ms);
-    let mut answered = Vec::with_capacity(request.topics.len());
-    for (topic_at, requested) in request.topics.into_iter().enumerate() {
-        let topic = topics::by_name(&context.view, &requested.name);
-        let look_up = |partition: ListOffsetsPartition| {
-            let topic = topic.clone();
-            let is_repeated = repeated.include(topic_at, partition.partition_index);
-            async move {
-                let found = if is_repeated {
-                    Err(Kafka::InvalidRequest)
-                } else {
-                    match topic {
-                        Ok(topic) => {
-                            let find =
-                                find(context, client, &topic, &partition, version, isolation);
-                            let found = timeout_at(deadline, find).await;
-                            found.unwrap_or(Err(Kafka::RequestTimedOut))
-                        }
-                        Err(error) => Err(error),
-                    }
-                };
-                partition_response(partition.partition_index, version, found)
-            }
-        };
-        let partitions = stream::iter(requested.partitions)
-            .map(look_up)
-            .buffered(limits::LOOKUPS_AT_ONCE)
-            .collect()
-            .await;
-        answered.push(
-            ListOffsetsTopicResponse::default()
-                .with_name(requested.name)
-                .with_partitions(partitions),
-        );
+
+    let query = |partition: &ListOffsetsPartition| {
+        let target = target(version, partition.timestamp);
+        (
+            partition.partition_index,
+            OffsetQuery { leader_epoch: partition.current_leader_epoch, target },
+        )
+    };
+    let requested = request
+        .topics
+        .iter()
+        .map(|topic| PartitionsOf::new(topic.name.as_str(), topic.partitions.iter().map(query)));
+    let timeout = wait_max(version, request.timeout_ms);
+    let found = service.list_offsets(caller, requested.collect(), isolation, timeout).await;
+    response(request, version, found)
+}
+
+impl ApiResponse for ListOffsetsResponse {
+    type Request = ListOffsetsRequest;
+
+    fn refusal(request: Self::Request, version: i16, error: &ServiceError) -> Self {
+        response(request, version, repeat(repeat(Err(error.kind))))
     }
-    ListOffsetsResponse::default().with_topics(answered)
+
+    fn throttle_time_ms(&mut self) -> Option<&mut i32> {
+        Some(&mut self.throttle_time_ms)
+    }
 }
 
 impl ErrorCodes for ListOffsetsResponse {
@@ -122,66 +101,49 @@ impl ErrorCodes for ListOffsetsResponse {
 /// The time for all look-ups of a request together.
 fn wait_max(version: i16, timeout_ms: i32) -> Duration {
     match u64::try_from(timeout_ms) {
-        Ok(ms) if version >= TIMEOUT_FROM && ms > 0 => {
-            Duration::from_millis(ms).min(limits::REQUEST_WAIT_MAX)
-        }
+        Ok(ms) if version >= TIMEOUT_FROM && ms > 0 => Duration::from_millis(ms),
         _ => limits::REQUEST_WAIT_MAX,
     }
 }
 
-/// An offset and its timestamp; −1 for none.
-type FoundOffset = (i64, i64);
-const NO_OFFSET: FoundOffset = (-1, -1);
-
-async fn find(
-    context: &Context,
-    client: ClientKey,
-    topic: &Arc<TopicInfo>,
-    requested: &ListOffsetsPartition,
-    version: i16,
-    isolation: IsolationLevel,
-) -> Result<FoundOffset, Kafka> {
-    let partition = topics::partition(topic, requested.partition_index)?;
-    errors::leader_epoch(requested.current_leader_epoch)?;
-    let first_version = match requested.timestamp {
-        LATEST | EARLIEST | 0.. => 1,
-        MAX_TIMESTAMP => 7,
-        EARLIEST_LOCAL => 8,
-        LATEST_TIERED => 9,
-        _ => return Err(Kafka::UnsupportedVersion),
+/// The meaning of a timestamp in a request; `None` when it has none in this version.
+fn target(version: i16, timestamp: i64) -> Option<OffsetTarget> {
+    let (first_version, target) = match timestamp {
+        LATEST => (1, OffsetTarget::Latest),
+        EARLIEST => (1, OffsetTarget::Earliest),
+        0.. => (1, OffsetTarget::Timestamp(TimestampQuery::AtOrAfter(TimestampMs(timestamp)))),
+        MAX_TIMESTAMP => (7, OffsetTarget::Timestamp(TimestampQuery::Max)),
+        EARLIEST_LOCAL => (8, OffsetTarget::Earliest),
+        LATEST_TIERED => (9, OffsetTarget::LatestTiered),
+        _ => return None,
     };
-    if version < first_version {
-        return Err(Kafka::UnsupportedVersion);
-    }
-    let query = match requested.timestamp {
-        LATEST | EARLIEST | EARLIEST_LOCAL => {
-            let bounds = context.reader.bounds(partition).await;
-            let bounds = bounds.map_err(|error| errors::read(&error, NamedBy::Name))?;
-            let latest = requested.timestamp == LATEST;
-            let offset = if latest { isolation.end(&bounds) } else { bounds.log_start };
-            return Ok((offset.0, -1));
-        }
-        LATEST_TIERED => return Ok(NO_OFFSET),
-        MAX_TIMESTAMP => TimestampQuery::Max,
-        timestamp => TimestampQuery::AtOrAfter(TimestampMs(timestamp)),
-    };
-    let found = context.reader.offset_at(client, partition, query, isolation).await;
-    let found = found.map_err(|error| errors::read(&error, NamedBy::Name))?;
-    Ok(found.map_or(NO_OFFSET, |(offset, timestamp)| (offset.0, timestamp.0)))
+    (version >= first_version).then_some(target)
 }
 
-fn partition_response(
-    index: i32,
+fn response(
+    request: ListOffsetsRequest,
     version: i16,
-    found: Result<FoundOffset, Kafka>,
-) -> ListOffsetsPartitionResponse {
-    let response = ListOffsetsPartitionResponse::default().with_partition_index(index);
+    found: impl IntoIterator<Item: IntoIterator<Item = Result<Option<FoundOffset>, ServiceErrorKind>>>,
+) -> ListOffsetsResponse {
     let epoch = if version >= 4 { LEADER_EPOCH.0 } else { -1 };
-    match found {
-        Ok(NO_OFFSET) => response.with_offset(-1).with_timestamp(-1),
-        Ok((offset, timestamp)) => {
-            response.with_offset(offset).with_timestamp(timestamp).with_leader_epoch(epoch)
-        }
-        Err(error) => response.with_error_code(error.code()).with_offset(-1).with_timestamp(-1),
-    }
+    let topics = request.topics.into_iter().zip(found).map(|(topic, found)| {
+        let partitions = topic.partitions.iter().zip(found).map(|(partition, found)| {
+            let response = ListOffsetsPartitionResponse::default()
+                .with_partition_index(partition.partition_index)
+                .with_offset(-1)
+                .with_timestamp(-1);
+            match found {
+                Ok(None) => response,
+                Ok(Some((offset, timestamp))) => response
+                    .with_offset(offset.0)
+                    .with_timestamp(timestamp.map_or(-1, |timestamp| timestamp.0))
+                    .with_leader_epoch(epoch),
+                Err(error) => response.with_error_code(error.code()),
+            }
+        });
+        ListOffsetsTopicResponse::default()
+            .with_partitions(partitions.collect())
+            .with_name(topic.name)
+    });
+    ListOffsetsResponse::default().with_topics(topics.collect())
 }

@@ -8,23 +8,35 @@ use kafka_protocol::messages::{
 };
 
 use super::Handler;
-use crate::caller::ConnectionInfo;
-use crate::context::Context;
-use crate::request::ErrorCodes;
+use crate::request::{self, ApiResponse, ErrorCodes};
+use crate::service::{Caller, Service, ServiceError};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::ListPartitionReassignments,
     start: |request| Box::pin(request.respond(handle)),
+    refuse: request::refuse::<ListPartitionReassignmentsResponse>,
 };
 
 /// Answers a request.
 async fn handle(
-    _context: &Context,
-    _connection: &ConnectionInfo,
+    _service: &Service,
+    _caller: &Caller,
     _version: i16,
     _request: ListPartitionReassignmentsRequest,
 ) -> ListPartitionReassignmentsResponse {
     ListPartitionReassignmentsResponse::default().with_error_message(None)
+}
+
+impl ApiResponse for ListPartitionReassignmentsResponse {
+    type Request = ListPartitionReassignmentsRequest;
+
+    fn refusal(_request: Self::Request, _version: i16, error: &ServiceError) -> Self {
+        Self::default().with_error_code(error.code()).with_error_message(error.text())
+    }
+
+    fn throttle_time_ms(&mut self) -> Option<&mut i32> {
+        Some(&mut self.throttle_time_ms)
+    }
 }
 
 impl ErrorCodes for ListPartitionReassignmentsResponse {

@@ -20,7 +20,6 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use kafka_protocol::ResponseError as Kafka;
 use kafka_protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
 use kafka_protocol::messages::metadata_response::{
     MetadataResponse, MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
@@ -30,42 +29,64 @@ use kafka_protocol::protocol::StrBytes;
 use ottla_control_api::BrokerInfo;
 use ottla_control_api::topic_configs::REPLICAS;
 use ottla_control_api::view::TopicInfo;
-use ottla_model::{LEADER_EPOCH, TopicName};
-use tokio::time::Instant;
+use ottla_model::{LEADER_EPOCH, TopicId};
 use uuid::Uuid;
 
 use super::Handler;
-use crate::caller::ConnectionInfo;
 use crate::context::Context;
+use crate::limits;
 use crate::request::{
-    CloseConnection, EncodedResponse, ErrorCodes, PendingResponse, RequestContext,
+    self, ApiResponse, CloseConnection, EncodedResponse, ErrorCodes, PendingResponse,
+    RequestContext,
 };
 use crate::routing::client_zone;
 use crate::routing::placement::{Placement, RankedTopic};
 use crate::security::authorized_operations::{NOT_ASKED, ON_CLUSTER, ON_TOPIC, if_asked};
-use crate::{errors, limits, topics};
+use crate::service::{Caller, Service, ServiceError, ServiceErrorKind, TopicKey, is_internal};
 
-pub(super) const HANDLER: Handler =
-    Handler { key: ApiKey::Metadata, start: |request| Box::pin(respond(request)) };
+pub(super) const HANDLER: Handler = Handler {
+    key: ApiKey::Metadata,
+    start: |request| Box::pin(respond(request)),
+    refuse: request::refuse::<MetadataResponse>,
+};
 
 /// Answers a request. The response may be far longer than the request: its memory is reserved when
 /// the topics are found, and before it is made.
 async fn respond(scope: RequestContext<'_>) -> Result<PendingResponse, CloseConnection> {
-    let RequestContext { context, connection, mut request, memory, responses, .. } = scope;
+    let RequestContext { service, caller, mut request, memory, responses, .. } = scope;
+    let context = service.context();
     let body = request.decode()?;
     let encoder = request.encoder();
     drop(request);
-    let found = find_topics(context, encoder.version, body).await;
-    let bytes_max = found.response_bytes(context, connection).min(responses.bytes_max());
+    let found = find_topics(service, caller, encoder.version, body).await;
+    let bytes_max = found.response_bytes(context, caller).min(responses.bytes_max());
     let Ok(reserved) = responses.reserve(bytes_max).await else {
         // Clients treat a response without a broker as a failed update, and repeat the request.
-        let response = encoder.encode(context, responses, &MetadataResponse::default()).await?;
+        let response = encoder.encode(context, responses, MetadataResponse::default()).await?;
         return Ok(PendingResponse::ready(response));
     };
-    let frame = encoder.frame(context, &found.response(context, connection))?;
+    let frame = encoder.frame(context, found.response(context, caller))?;
     drop(memory);
     let memory = responses.correct(reserved, frame.len()).await?;
     Ok(PendingResponse::ready(EncodedResponse { frame, memory }))
+}
+
+impl ApiResponse for MetadataResponse {
+    type Request = MetadataRequest;
+
+    fn refusal(request: Self::Request, version: i16, error: &ServiceError) -> Self {
+        let topics = request
+            .topics
+            .into_iter()
+            .flatten()
+            .map(|topic| missing_topic(topic.name, topic.topic_id, error.kind, version));
+        // Clients of all versions treat a response without a broker as a failed update.
+        Self::default().with_error_code(error.code()).with_topics(topics.collect())
+    }
+
+    fn throttle_time_ms(&mut self) -> Option<&mut i32> {
+        Some(&mut self.throttle_time_ms)
+    }
 }
 
 impl ErrorCodes for MetadataResponse {
@@ -94,12 +115,12 @@ struct RequestedOperations {
 
 /// Finds the topics of a request, and creates the missing ones where that is allowed.
 pub(crate) async fn find_topics(
-    context: &Context,
+    service: &Service,
+    caller: &Caller,
     version: i16,
     request: MetadataRequest,
 ) -> FoundTopics {
-    let may_create =
-        context.options.auto_create_topics && (version < 4 || request.allow_auto_topic_creation);
+    let may_create = version < 4 || request.allow_auto_topic_creation;
     let wants_all = match &request.topics {
         None => true,
         Some(topics) => version == 0 && topics.is_empty(),
@@ -109,20 +130,20 @@ pub(crate) async fn find_topics(
         on_cluster: request.include_cluster_authorized_operations,
     };
     let topics = if wants_all {
-        topics::all(&context.view).into_iter().map(FoundTopic::Topic).collect()
+        service.list_topics(caller).into_iter().map(FoundTopic::Topic).collect()
     } else {
-        find_named(context, request.topics.unwrap_or_default(), may_create).await
+        find_named(service, caller, request.topics.unwrap_or_default(), may_create).await
     };
     FoundTopics { version, topics, operations }
 }
 
 impl FoundTopics {
     /// An upper bound on the bytes of the response: encoded, and as a structure when that is large.
-    pub fn response_bytes(&self, context: &Context, connection: &ConnectionInfo) -> usize {
-        let placement = context.placement(&connection.listener);
+    pub fn response_bytes(&self, context: &Context, caller: &Caller) -> usize {
+        let placement = context.placement(&caller.listener);
         let brokers = placement.brokers();
         let text = |broker: &BrokerInfo| {
-            let address = broker.profile.endpoint(&connection.listener);
+            let address = broker.profile.endpoint(&caller.listener);
             address.map_or(0, |address| address.host.len()) + broker.profile.az.0.len()
         };
         let texts = brokers.iter().map(text).sum::<usize>();
@@ -155,20 +176,20 @@ impl FoundTopics {
     }
 
     /// The response.
-    pub fn response(self, context: &Context, connection: &ConnectionInfo) -> MetadataResponse {
+    pub fn response(self, context: &Context, caller: &Caller) -> MetadataResponse {
         let Self { version, topics, operations } = self;
         let on_topic = if_asked(operations.on_topics, ON_TOPIC);
         // Read after the topics: a topic that was just created must not miss the broker that serves
         // it.
-        let placement = context.placement(&connection.listener);
-        let zone = client_zone::serving_zone(&context.options, connection, &placement);
+        let placement = context.placement(&caller.listener);
+        let zone = client_zone::serving_zone(&context.options, caller, &placement);
         let topics = topics.into_iter().map(|found| {
             let is_unknown_id = matches!(found, FoundTopic::Missing { name: None, .. });
             topic_response(found, version, &placement, zone)
                 .with_topic_authorized_operations(if is_unknown_id { NOT_ASKED } else { on_topic })
         });
         let brokers = placement.brokers();
-        let shown = brokers.iter().filter_map(|b| broker_response(b, &connection.listener));
+        let shown = brokers.iter().filter_map(|b| broker_response(b, &caller.listener));
         MetadataResponse::default()
             .with_topics(topics.collect())
             .with_brokers(shown.collect())
@@ -190,68 +211,31 @@ const PARTITION_FIELDS_BYTES: usize = 32;
 /// One topic of a request.
 enum FoundTopic {
     Topic(Arc<TopicInfo>),
-    Missing { name: Option<WireName>, id: Uuid, error: Kafka },
+    Missing { name: Option<WireName>, id: Uuid, error: ServiceErrorKind },
 }
 
 async fn find_named(
-    context: &Context,
+    service: &Service,
+    caller: &Caller,
     mut requested: Vec<MetadataRequestTopic>,
     may_create: bool,
 ) -> Vec<FoundTopic> {
     // As in Kafka, a name beside an id is ignored: Java's client leaves it empty.
     requested.iter_mut().filter(|t| !t.topic_id.is_nil()).for_each(|topic| topic.name = None);
-    let is_missing = |topic: &MetadataRequestTopic| match &topic.name {
-        Some(name) => topics::by_name(&context.view, name).is_err(),
-        None => topics::by_id(&context.view, topic.topic_id).is_err(),
-    };
-    topics::catch_up(context, requested.iter().any(is_missing)).await;
-    let mut found = Vec::with_capacity(requested.len().min(limits::TOPICS_PER_REQUEST_MAX));
+    // As in Kafka, a repeated topic is answered once.
     let mut seen = BTreeSet::new();
-    let mut creations = if may_create { limits::TOPICS_PER_REQUEST_MAX } else { 0 };
-    let deadline = Instant::now() + limits::REQUEST_WAIT_MAX;
-    for topic in requested {
-        if Instant::now() >= deadline {
-            // The next request creates the rest.
-            creations = 0;
-        }
-        // As in Kafka, a repeated topic is answered once.
-        if seen.insert((topic.name.clone(), topic.topic_id)) {
-            found.push(find_one(context, topic, &mut creations, deadline).await);
-        }
-    }
-    found
-}
-
-/// `creations`: the number of topics that may still be created.
-async fn find_one(
-    context: &Context,
-    requested: MetadataRequestTopic,
-    creations: &mut usize,
-    deadline: Instant,
-) -> FoundTopic {
-    let MetadataRequestTopic { name, topic_id: id, .. } = requested;
-    let missing = |name, error| FoundTopic::Missing { name, id, error };
-    let Some(name) = name else {
-        return match topics::by_id(&context.view, id) {
-            Ok(topic) => FoundTopic::Topic(topic),
-            Err(error) => missing(None, error),
-        };
-    };
-    let checked = match TopicName::new(&name) {
-        Ok(checked) => checked,
-        Err(error) => return missing(Some(name), errors::name(&error).kafka),
-    };
-    if let Ok(topic) = topics::by_name(&context.view, &name) {
-        return FoundTopic::Topic(topic);
-    }
-    let Some(left) = creations.checked_sub(1) else {
-        return missing(Some(name), Kafka::UnknownTopicOrPartition);
-    };
-    *creations = left;
-    match topics::create_automatically(context, checked, deadline).await {
+    requested.retain(|topic| seen.insert((topic.name.clone(), topic.topic_id)));
+    drop(seen);
+    let keys = requested.iter().map(|topic| match &topic.name {
+        Some(name) => TopicKey::Name(name),
+        None => TopicKey::Id(TopicId(topic.topic_id.as_u128())),
+    });
+    let found = service.describe_topics(caller, keys.collect(), may_create).await;
+    let found = requested.into_iter().zip(found).map(|(named, found)| match found {
         Ok(topic) => FoundTopic::Topic(topic),
-        Err(error) => missing(Some(name), error.kafka),
-    }
+        Err(error) => FoundTopic::Missing { name: named.name, id: named.topic_id, error },
+    });
+    found.collect()
 }
 
 fn topic_response(
@@ -268,18 +252,22 @@ fn topic_response(
             MetadataResponseTopic::default()
                 .with_name(Some(WireName(StrBytes::from(topic.name.as_str().to_owned()))))
                 .with_topic_id(Uuid::from_u128(topic.id.0))
-                .with_is_internal(topics::is_internal(&topic))
+                .with_is_internal(is_internal(&topic))
                 .with_partitions(partitions.collect())
         }
-        FoundTopic::Missing { name, id, error } => {
-            // Only version 12 and later have room for "no name".
-            let name = if version >= 12 { name } else { Some(name.unwrap_or_default()) };
-            MetadataResponseTopic::default()
-                .with_error_code(error.code())
-                .with_name(name)
-                .with_topic_id(id)
-        }
+        FoundTopic::Missing { name, id, error } => missing_topic(name, id, error, version),
     }
+}
+
+fn missing_topic(
+    name: Option<WireName>,
+    id: Uuid,
+    error: ServiceErrorKind,
+    version: i16,
+) -> MetadataResponseTopic {
+    // Only version 12 and later have room for "no name".
+    let name = if version >= 12 { name } else { Some(name.unwrap_or_default()) };
+    MetadataResponseTopic::default().with_error_code(error.code()).with_name(name).with_topic_id(id)
 }
 
 fn partition_response(index: i32, ranked: &RankedTopic, zone: &str) -> MetadataResponsePartition {

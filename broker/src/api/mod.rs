@@ -4,7 +4,8 @@
 //! A file registers its handler as `HANDLER`, and its line in [`HANDLERS`] puts it into service.
 //! The [table of APIs](ottla_wire::apis) has the versions, the kind and the shape of the request.
 //!
-//! Most handlers are plain functions: `handle(context, connection, version, request) -> response`.
+//! A handler translates between Kafka's messages and an operation of [`crate::service`], which has the rules.
+//! Most are plain functions: `handle(service, caller, version, request) -> response`.
 //! They never fail as a whole: an error has its place in the response, per topic or partition where
 //! possible. The few requests that Kafka answers by closing return a
 //! [`CloseConnection`](crate::request::CloseConnection).
@@ -64,12 +65,15 @@ use kafka_protocol::messages::ApiKey;
 use ottla_wire::apis::APIS;
 
 use crate::request::{HandlerFuture, RequestContext};
+use crate::service::ServiceError;
 
 /// The handler of an API.
 struct Handler {
     key: ApiKey,
     /// Starts a request.
     start: for<'a> fn(RequestContext<'a>) -> HandlerFuture<'a>,
+    /// Answers a request that admission refused.
+    refuse: for<'a> fn(RequestContext<'a>, ServiceError) -> HandlerFuture<'a>,
 }
 
 /// Every handler, in the order of the table of APIs.
@@ -135,10 +139,16 @@ const _: () = {
     }
 };
 
-/// Starts a request with the handler of its API.
-pub(crate) fn start(request: RequestContext<'_>) -> HandlerFuture<'_> {
+/// Starts a request with the handler of its API, or answers it with `refusal`.
+pub(crate) fn start(
+    request: RequestContext<'_>,
+    refusal: Option<ServiceError>,
+) -> HandlerFuture<'_> {
     let key = request.request.api.key;
     let handler = HANDLERS.iter().find(|handler| handler.key == key);
     let handler = handler.expect("the assertion above: every API of the table has one");
-    (handler.start)(request)
+    match refusal {
+        None => (handler.start)(request),
+        Some(error) => (handler.refuse)(request, error),
+    }
 }

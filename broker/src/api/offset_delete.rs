@@ -7,44 +7,44 @@
 //! Source: `OffsetDeleteRequest.json`, `KafkaApis.handleOffsetDeleteRequest`,
 //! `OffsetMetadataManager.deleteOffsets`.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
-
-use kafka_protocol::ResponseError as Kafka;
-use kafka_protocol::messages::offset_delete_request::OffsetDeleteRequestTopic;
 use kafka_protocol::messages::offset_delete_response::{
     OffsetDeleteResponsePartition, OffsetDeleteResponseTopic,
 };
 use kafka_protocol::messages::{ApiKey, OffsetDeleteRequest, OffsetDeleteResponse};
-use ottla_control_api::view::TopicInfo;
-use ottla_model::{GroupId, PartitionId, TopicName};
+use ottla_model::GroupId;
 
 use super::Handler;
-use crate::caller::ConnectionInfo;
-use crate::context::Context;
-use crate::errors::{self, NamedBy};
-use crate::group::{GroupCoordinator, GroupDeletion};
-use crate::request::ErrorCodes;
+use crate::errors;
 use crate::request::text::text;
-use crate::topics;
+use crate::request::{self, ApiResponse, ErrorCodes};
+use crate::service::{Caller, GroupService, PartitionsOf, Service, ServiceError, ServiceErrorKind};
 
-pub(super) const HANDLER: Handler =
-    Handler { key: ApiKey::OffsetDelete, start: |request| Box::pin(request.respond(handle)) };
+pub(super) const HANDLER: Handler = Handler {
+    key: ApiKey::OffsetDelete,
+    start: |request| Box::pin(request.respond(handle)),
+    refuse: request::refuse::<OffsetDeleteResponse>,
+};
 
 /// Handles a request. Waits until the deletion is stored.
 async fn handle(
-    context: &Context,
-    _connection: &ConnectionInfo,
+    service: &Service,
+    caller: &Caller,
     _version: i16,
     request: OffsetDeleteRequest,
 ) -> OffsetDeleteResponse {
-    let is_missing = request.topics.iter().any(|topic| {
-        let partitions = topic.partitions.iter().map(|partition| partition.partition_index);
-        topics::lacks(&context.view, &topic.name, partitions)
-    });
-    topics::catch_up(context, is_missing).await;
-    let topic = |name: &TopicName| context.view.topic_by_name(name);
-    respond(&context.groups, topic, request).await
+    respond(service.groups(caller), request).await
+}
+
+impl ApiResponse for OffsetDeleteResponse {
+    type Request = OffsetDeleteRequest;
+
+    fn refusal(_request: Self::Request, _version: i16, error: &ServiceError) -> Self {
+        Self::default().with_error_code(error.code())
+    }
+
+    fn throttle_time_ms(&mut self) -> Option<&mut i32> {
+        Some(&mut self.throttle_time_ms)
+    }
 }
 
 impl ErrorCodes for OffsetDeleteResponse {
@@ -56,58 +56,33 @@ impl ErrorCodes for OffsetDeleteResponse {
 }
 
 pub(crate) async fn respond(
-    groups: &GroupCoordinator,
-    topic: impl Fn(&TopicName) -> Option<Arc<TopicInfo>>,
+    groups: GroupService<'_>,
     request: OffsetDeleteRequest,
 ) -> OffsetDeleteResponse {
-    let mut existing: BTreeMap<TopicName, ExistingPartitions> = BTreeMap::new();
-    for named in &request.topics {
-        let Some(topic) = TopicName::new(&named.name).ok().and_then(|name| topic(&name)) else {
-            continue;
-        };
-        let partitions = named.partitions.iter().map(|partition| partition.partition_index);
-        let partitions =
-            partitions.filter_map(|index| Some((index, topics::partition(&topic, index).ok()?)));
-        existing.entry(topic.name.clone()).or_default().extend(partitions);
-    }
-    let deleted = existing.iter().map(|(topic, partitions)| {
-        let partitions = partitions.values().copied().collect();
-        (topic.clone(), partitions)
+    let requested = request.topics.iter().map(|named| {
+        PartitionsOf::indexed(
+            named.name.as_str(),
+            named.partitions.iter().map(|partition| partition.partition_index),
+        )
     });
-    let deletion = GroupDeletion::Offsets(deleted.collect());
-    let kept = match groups.delete(&GroupId(text(&request.group_id.0)), deletion).await {
-        Ok(kept) => kept,
+    let results = match groups
+        .delete_offsets(GroupId(text(&request.group_id.0)), requested.collect())
+        .await
+    {
+        Ok(results) => results,
         Err(error) => {
-            let code = errors::group(error).code();
-            return OffsetDeleteResponse::default().with_error_code(code);
+            return OffsetDeleteResponse::default().with_error_code(errors::group(error).code());
         }
     };
-    let topics = request.topics.into_iter().map(|named| {
-        let name = TopicName::new(&named.name).ok();
-        let found = name.as_ref().and_then(|name| existing.get(name));
-        let is_kept = name.as_ref().is_some_and(|name| kept.contains(name));
-        topic_response(named, found, is_kept)
+    let topics = request.topics.into_iter().zip(results).map(|(named, results)| {
+        let partitions = named.partitions.iter().zip(results).map(|(partition, result)| {
+            OffsetDeleteResponsePartition::default()
+                .with_partition_index(partition.partition_index)
+                .with_error_code(result.err().map_or(0, ServiceErrorKind::code))
+        });
+        OffsetDeleteResponseTopic::default()
+            .with_partitions(partitions.collect())
+            .with_name(named.name)
     });
     OffsetDeleteResponse::default().with_topics(topics.collect())
-}
-
-/// The partitions of a topic that a request names and that exist, by index.
-type ExistingPartitions = BTreeMap<i32, PartitionId>;
-
-fn topic_response(
-    named: OffsetDeleteRequestTopic,
-    existing: Option<&ExistingPartitions>,
-    is_kept: bool,
-) -> OffsetDeleteResponseTopic {
-    let partitions = named.partitions.iter().map(|partition| {
-        let index = partition.partition_index;
-        let code = match existing.is_some_and(|existing| existing.contains_key(&index)) {
-            true if is_kept => Kafka::GroupSubscribedToTopic.code(),
-            true => 0,
-            false => errors::unknown_topic(NamedBy::Name).code(),
-        };
-        OffsetDeleteResponsePartition::default().with_partition_index(index).with_error_code(code)
-    });
-    let partitions = partitions.collect();
-    OffsetDeleteResponseTopic::default().with_name(named.name).with_partitions(partitions)
 }

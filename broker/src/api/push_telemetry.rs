@@ -10,25 +10,28 @@ use kafka_protocol::messages::{ApiKey, PushTelemetryRequest, PushTelemetryRespon
 
 use super::Handler;
 use super::get_telemetry_subscriptions::traits;
-use crate::caller::ConnectionInfo;
-use crate::context::Context;
 use crate::pushed_metrics::MetricsPush;
-use crate::request::ErrorCodes;
+use crate::request::{self, ApiResponse, ErrorCodes};
+use crate::service::{Caller, Service, ServiceError};
 
-pub(super) const HANDLER: Handler =
-    Handler { key: ApiKey::PushTelemetry, start: |request| Box::pin(request.respond(handle)) };
+pub(super) const HANDLER: Handler = Handler {
+    key: ApiKey::PushTelemetry,
+    start: |request| Box::pin(request.respond(handle)),
+    refuse: request::refuse::<PushTelemetryResponse>,
+};
 
 /// Ids that stand for no client.
 const RESERVED_IDS: std::ops::RangeInclusive<u128> = 0..=1;
 
 /// Answers a request.
 async fn handle(
-    context: &Context,
-    connection: &ConnectionInfo,
+    service: &Service,
+    caller: &Caller,
     _version: i16,
     request: PushTelemetryRequest,
 ) -> PushTelemetryResponse {
-    let client = traits(connection, request.client_instance_id);
+    let context = service.context();
+    let client = traits(caller, request.client_instance_id);
     let push = MetricsPush {
         subscription: request.subscription_id,
         is_last: request.terminating,
@@ -40,6 +43,18 @@ async fn handle(
         false => context.pushed_metrics.push(&client, push).await,
     };
     PushTelemetryResponse::default().with_error_code(pushed.err().map_or(0, |error| error.code()))
+}
+
+impl ApiResponse for PushTelemetryResponse {
+    type Request = PushTelemetryRequest;
+
+    fn refusal(_request: Self::Request, _version: i16, error: &ServiceError) -> Self {
+        Self::default().with_error_code(error.code())
+    }
+
+    fn throttle_time_ms(&mut self) -> Option<&mut i32> {
+        Some(&mut self.throttle_time_ms)
+    }
 }
 
 impl ErrorCodes for PushTelemetryResponse {

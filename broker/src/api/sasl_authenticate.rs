@@ -12,17 +12,19 @@ use kafka_protocol::messages::{ApiKey, SaslAuthenticateRequest, SaslAuthenticate
 use kafka_protocol::protocol::StrBytes;
 
 use super::Handler;
-use crate::caller::ConnectionInfo;
-use crate::context::Context;
-use crate::request::ErrorCodes;
+use crate::request::{self, ApiResponse, ErrorCodes};
+use crate::service::{Caller, Service, ServiceError};
 
-pub(super) const HANDLER: Handler =
-    Handler { key: ApiKey::SaslAuthenticate, start: |request| Box::pin(request.respond(handle)) };
+pub(super) const HANDLER: Handler = Handler {
+    key: ApiKey::SaslAuthenticate,
+    start: |request| Box::pin(request.respond(handle)),
+    refuse: request::refuse::<SaslAuthenticateResponse>,
+};
 
 /// Answers a request.
 async fn handle(
-    _context: &Context,
-    _connection: &ConnectionInfo,
+    _service: &Service,
+    _caller: &Caller,
     _version: i16,
     _request: SaslAuthenticateRequest,
 ) -> SaslAuthenticateResponse {
@@ -30,6 +32,18 @@ async fn handle(
     SaslAuthenticateResponse::default()
         .with_error_code(Kafka::IllegalSaslState.code())
         .with_error_message(Some(reason))
+}
+
+impl ApiResponse for SaslAuthenticateResponse {
+    type Request = SaslAuthenticateRequest;
+
+    fn refusal(_request: Self::Request, _version: i16, error: &ServiceError) -> Self {
+        Self::default().with_error_code(error.code()).with_error_message(error.text())
+    }
+
+    fn throttle_time_ms(&mut self) -> Option<&mut i32> {
+        None
+    }
 }
 
 impl ErrorCodes for SaslAuthenticateResponse {

@@ -12,27 +12,41 @@ use kafka_protocol::ResponseError as Kafka;
 use kafka_protocol::messages::{ApiKey, SaslHandshakeRequest, SaslHandshakeResponse};
 
 use super::Handler;
-use crate::caller::ConnectionInfo;
-use crate::context::Context;
-use crate::request::ErrorCodes;
+use crate::request::{self, ApiResponse, ErrorCodes};
+use crate::service::{Caller, Service, ServiceError};
 
-pub(super) const HANDLER: Handler =
-    Handler { key: ApiKey::SaslHandshake, start: |request| Box::pin(request.respond(handle)) };
+pub(super) const HANDLER: Handler = Handler {
+    key: ApiKey::SaslHandshake,
+    start: |request| Box::pin(request.respond(handle)),
+    refuse: request::refuse::<SaslHandshakeResponse>,
+};
 
 /// Answers a request.
 async fn handle(
-    _context: &Context,
-    connection: &ConnectionInfo,
+    _service: &Service,
+    caller: &Caller,
     _version: i16,
     request: SaslHandshakeRequest,
 ) -> SaslHandshakeResponse {
     tracing::warn!(
-        client = %connection.address, client_id = &*connection.client_id,
+        client = %caller.address, client_id = &*caller.client_id,
         mechanism = request.mechanism.as_str(),
         "a client wants to authenticate, and this listener has no authentication: remove SASL from \
          the client's settings (security.protocol=PLAINTEXT)"
     );
     SaslHandshakeResponse::default().with_error_code(Kafka::IllegalSaslState.code())
+}
+
+impl ApiResponse for SaslHandshakeResponse {
+    type Request = SaslHandshakeRequest;
+
+    fn refusal(_request: Self::Request, _version: i16, error: &ServiceError) -> Self {
+        Self::default().with_error_code(error.code())
+    }
+
+    fn throttle_time_ms(&mut self) -> Option<&mut i32> {
+        None
+    }
 }
 
 impl ErrorCodes for SaslHandshakeResponse {

@@ -16,18 +16,18 @@ use ottla_model::GroupId;
 use ottla_storage::budget::Reservation;
 
 use super::Handler;
-use crate::caller::ConnectionInfo;
-use crate::context::Context;
 use crate::errors;
 use crate::group::limits::MEMBERS_PER_GROUP_MAX;
-use crate::group::{GroupCoordinator, GroupError, SyncGroup};
+use crate::group::{GroupError, SyncGroup};
 use crate::limits;
-use crate::request::ErrorCodes;
 use crate::request::text::{optional_kafka_text, optional_text, text};
+use crate::request::{self, ApiResponse, ErrorCodes};
+use crate::service::{Caller, GroupService, Service, ServiceError};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::SyncGroup,
     start: |request| Box::pin(request.respond_with_memory(handle)),
+    refuse: request::refuse::<SyncGroupResponse>,
 };
 
 /// From this version on protocol type and name are required.
@@ -35,18 +35,19 @@ const PROTOCOL_REQUIRED: i16 = 5;
 
 /// Handles a request. Waits for the assignment.
 async fn handle(
-    context: &Context,
-    connection: &ConnectionInfo,
+    service: &Service,
+    caller: &Caller,
     version: i16,
     request: SyncGroupRequest,
 ) -> (SyncGroupResponse, Option<Reservation>) {
-    let response = respond(&context.groups, connection, version, request).await;
+    let groups = service.groups(caller);
+    let response = respond(groups, version, request).await;
     let bytes = response.assignment.len();
     if bytes <= limits::SMALL_RESPONSE_BYTES {
         return (response, None);
     }
     // The response may have to wait until it is encoded. In a consumer group it has a copy of the assignment.
-    match context.groups.reserve(connection.share(), bytes) {
+    match groups.reserve(bytes) {
         Some(memory) => (response, Some(memory)),
         None => (refuse(GroupError::NotAvailable), None),
     }
@@ -56,6 +57,18 @@ fn refuse(error: GroupError) -> SyncGroupResponse {
     SyncGroupResponse::default().with_error_code(errors::group(error).code())
 }
 
+impl ApiResponse for SyncGroupResponse {
+    type Request = SyncGroupRequest;
+
+    fn refusal(_request: Self::Request, _version: i16, error: &ServiceError) -> Self {
+        Self::default().with_error_code(error.code())
+    }
+
+    fn throttle_time_ms(&mut self) -> Option<&mut i32> {
+        Some(&mut self.throttle_time_ms)
+    }
+}
+
 impl ErrorCodes for SyncGroupResponse {
     fn for_each_code(&self, count: &mut dyn FnMut(i16)) {
         count(self.error_code);
@@ -63,8 +76,7 @@ impl ErrorCodes for SyncGroupResponse {
 }
 
 pub(crate) async fn respond(
-    groups: &GroupCoordinator,
-    connection: &ConnectionInfo,
+    groups: GroupService<'_>,
     version: i16,
     request: SyncGroupRequest,
 ) -> SyncGroupResponse {
@@ -73,10 +85,10 @@ pub(crate) async fn respond(
         return refuse(GroupError::InconsistentProtocol);
     }
     let group = GroupId(text(&request.group_id.0));
-    let sync = sync_of(connection, &request);
+    let sync = sync_of(groups.caller(), &request);
     // The wait for the assignment does not keep the frame.
     drop(request);
-    match groups.sync_group(&group, sync).await {
+    match groups.sync_group(group, sync).await {
         Ok(synced) => SyncGroupResponse::default()
             .with_protocol_type(optional_kafka_text(&synced.protocol_type))
             .with_protocol_name(optional_kafka_text(&synced.protocol))
@@ -85,7 +97,7 @@ pub(crate) async fn respond(
     }
 }
 
-fn sync_of(connection: &ConnectionInfo, request: &SyncGroupRequest) -> SyncGroup {
+fn sync_of(caller: &Caller, request: &SyncGroupRequest) -> SyncGroup {
     // One more than the limit is enough to refuse them.
     let assignments = request.assignments.iter().take(MEMBERS_PER_GROUP_MAX + 1);
     SyncGroup {
@@ -98,6 +110,6 @@ fn sync_of(connection: &ConnectionInfo, request: &SyncGroupRequest) -> SyncGroup
         assignments: assignments
             .map(|member| (text(&member.member_id), member.assignment.to_vec().into()))
             .collect(),
-        client: connection.share(),
+        client: caller.key(),
     }
 }

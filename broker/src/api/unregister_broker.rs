@@ -5,33 +5,47 @@
 //!
 //! Sources: Kafka's `UnregisterBrokerRequest.json`, `ReplicationControlManager.unregisterBroker`.
 
-use kafka_protocol::ResponseError as Kafka;
 use kafka_protocol::messages::{ApiKey, UnregisterBrokerRequest, UnregisterBrokerResponse};
 use ottla_control_api::retry;
 use tokio::time::Instant;
 
 use super::Handler;
-use crate::caller::ConnectionInfo;
 use crate::context::Context;
-use crate::errors::{self, ApiError};
 use crate::limits;
-use crate::request::ErrorCodes;
+use crate::request::{self, ApiResponse, ErrorCodes};
+use crate::service::{Caller, Service, ServiceError, ServiceErrorKind as Kind};
 
-pub(super) const HANDLER: Handler =
-    Handler { key: ApiKey::UnregisterBroker, start: |request| Box::pin(request.respond(handle)) };
+pub(super) const HANDLER: Handler = Handler {
+    key: ApiKey::UnregisterBroker,
+    start: |request| Box::pin(request.respond(handle)),
+    refuse: request::refuse::<UnregisterBrokerResponse>,
+};
 
 /// Answers a request.
 async fn handle(
-    context: &Context,
-    _connection: &ConnectionInfo,
+    service: &Service,
+    _caller: &Caller,
     _version: i16,
     request: UnregisterBrokerRequest,
 ) -> UnregisterBrokerResponse {
+    let context = service.context();
     match unregister(context, request.broker_id.0).await {
         Ok(()) => UnregisterBrokerResponse::default().with_error_message(None),
         Err(error) => UnregisterBrokerResponse::default()
             .with_error_code(error.code())
             .with_error_message(error.text()),
+    }
+}
+
+impl ApiResponse for UnregisterBrokerResponse {
+    type Request = UnregisterBrokerRequest;
+
+    fn refusal(_request: Self::Request, _version: i16, error: &ServiceError) -> Self {
+        Self::default().with_error_code(error.code()).with_error_message(error.text())
+    }
+
+    fn throttle_time_ms(&mut self) -> Option<&mut i32> {
+        Some(&mut self.throttle_time_ms)
     }
 }
 
@@ -41,15 +55,15 @@ impl ErrorCodes for UnregisterBrokerResponse {
     }
 }
 
-async fn unregister(context: &Context, id: i32) -> Result<(), ApiError> {
+async fn unregister(context: &Context, id: i32) -> Result<(), ServiceError> {
     let brokers = context.view.brokers();
     let Some(broker) = brokers.iter().find(|broker| broker.author.broker.0 == id) else {
         let message = format!("Broker ID {id} is not currently registered");
-        return Err(ApiError::new(Kafka::BrokerIdNotRegistered, message));
+        return Err(ServiceError::new(Kind::UnknownBroker, message));
     };
     let author = broker.author;
     let deadline = Instant::now() + limits::CHANGE_WAIT_MAX;
     let fence = || context.control.fence_broker(author);
     let fenced = retry(&context.random, Some(deadline), fence).await;
-    fenced.map_err(|error| ApiError::new(errors::call(&error), error.to_string()))
+    fenced.map_err(ServiceError::from)
 }

@@ -11,7 +11,6 @@
 //!
 //! Sources: KIP-584, Kafka's `UpdateFeaturesRequest.json`, `FeatureControlManager.updateFeature`.
 
-use kafka_protocol::ResponseError as Kafka;
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::messages::update_features_response::UpdatableFeatureResult;
 use kafka_protocol::messages::{ApiKey, UpdateFeaturesRequest, UpdateFeaturesResponse};
@@ -20,31 +19,33 @@ use ottla_model::FeatureLevel;
 
 use super::Handler;
 use super::api_versions::FEATURES;
-use crate::caller::ConnectionInfo;
-use crate::context::Context;
-use crate::errors::ApiError;
-use crate::request::ErrorCodes;
+use crate::request::{self, ApiResponse, ErrorCodes};
+use crate::service::{Caller, Service, ServiceError, ServiceErrorKind as Kind};
 
-pub(super) const HANDLER: Handler =
-    Handler { key: ApiKey::UpdateFeatures, start: |request| Box::pin(request.respond(handle)) };
+pub(super) const HANDLER: Handler = Handler {
+    key: ApiKey::UpdateFeatures,
+    start: |request| Box::pin(request.respond(handle)),
+    refuse: request::refuse::<UpdateFeaturesResponse>,
+};
 
 /// From this version on features have no results of their own.
 const ONE_ERROR: i16 = 2;
 
 /// Answers a request.
 async fn handle(
-    context: &Context,
-    _connection: &ConnectionInfo,
+    service: &Service,
+    _caller: &Caller,
     version: i16,
     request: UpdateFeaturesRequest,
 ) -> UpdateFeaturesResponse {
+    let context = service.context();
     let response = UpdateFeaturesResponse::default().with_error_message(None);
     let of_cluster = context.cluster.feature_level();
     let mut checked = request.feature_updates.iter().map(|update| check(update, of_cluster));
     if let Some(error) = checked.find_map(Result::err) {
         let message = format!(
             "The update failed for all features since the following feature had an error: {}",
-            error.message
+            error.message()
         );
         return response
             .with_error_code(error.code())
@@ -59,13 +60,25 @@ async fn handle(
     response.with_results(request.feature_updates.into_iter().map(updated).collect())
 }
 
+impl ApiResponse for UpdateFeaturesResponse {
+    type Request = UpdateFeaturesRequest;
+
+    fn refusal(_request: Self::Request, _version: i16, error: &ServiceError) -> Self {
+        Self::default().with_error_code(error.code()).with_error_message(error.text())
+    }
+
+    fn throttle_time_ms(&mut self) -> Option<&mut i32> {
+        Some(&mut self.throttle_time_ms)
+    }
+}
+
 impl ErrorCodes for UpdateFeaturesResponse {
     fn for_each_code(&self, count: &mut dyn FnMut(i16)) {
         count(self.error_code);
     }
 }
 
-fn check(update: &FeatureUpdateKey, of_cluster: FeatureLevel) -> Result<(), ApiError> {
+fn check(update: &FeatureUpdateKey, of_cluster: FeatureLevel) -> Result<(), ServiceError> {
     let (feature, level) = (&*update.feature, update.max_version_level);
     let reason = match FEATURES.iter().find(|known| known.name == feature) {
         Some(known) if level == known.level(of_cluster).unwrap_or(0) => return Ok(()),
@@ -82,7 +95,7 @@ fn check(update: &FeatureUpdateKey, of_cluster: FeatureLevel) -> Result<(), ApiE
         None => "This cluster does not have the feature.".to_owned(),
     };
     let message = format!("Invalid update version {level} for feature {feature}. {reason}");
-    Err(ApiError::new(Kafka::InvalidUpdateVersion, message))
+    Err(ServiceError::new(Kind::InvalidFeatureLevel, message))
 }
 
 #[cfg(test)]
@@ -95,7 +108,7 @@ mod tests {
             let update = FeatureUpdateKey::default()
                 .with_feature(StrBytes::from_static_str("metadata.version"))
                 .with_max_version_level(level);
-            check(&update, FeatureLevel(4)).map_err(|error| error.message)
+            check(&update, FeatureLevel(4)).map_err(|error| error.message().to_owned())
         };
         assert_eq!(ask(21), Ok(()));
         let higher = ask(27).unwrap_err();

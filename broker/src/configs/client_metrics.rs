@@ -3,24 +3,26 @@
 
 use std::collections::BTreeMap;
 
-use kafka_protocol::ResponseError as Kafka;
 use ottla_format::command::{ChangeEntityConfigs, EntityConfigs};
 
 use super::entity::{change_entity, set_configs};
 use super::values::{ConfigChanges, DescribedConfig, INT, LIST, SOURCE_DEFAULT};
 use crate::context::Context;
-use crate::errors::ApiError;
 use crate::limits;
 use crate::pushed_metrics::{
     INTERVAL_DEFAULT, MATCH, METRICS, METRICS_INTERVAL, MetricsSubscription, SubscriptionError,
     entity, subscription_name,
 };
+use crate::service_error::{ServiceError, ServiceErrorKind as Kind};
 
 /// Kafka's number for a value of a subscription.
 const SOURCE_SUBSCRIPTION: i8 = 7;
 
 /// The configs of a subscription. One that does not exist has the defaults.
-pub(crate) fn describe(set: &EntityConfigs, name: &str) -> Result<Vec<DescribedConfig>, ApiError> {
+pub(crate) fn describe(
+    set: &EntityConfigs,
+    name: &str,
+) -> Result<Vec<DescribedConfig>, ServiceError> {
     check_name(name)?;
     let nothing = BTreeMap::new();
     let set = set.get(&entity(name)).unwrap_or(&nothing);
@@ -51,7 +53,7 @@ pub(crate) fn names(set: &EntityConfigs) -> impl Iterator<Item = &str> {
 }
 
 /// The names of the configs that a subscription has.
-pub(crate) async fn set_names(context: &Context, name: &str) -> Result<Vec<String>, ApiError> {
+pub(crate) async fn set_names(context: &Context, name: &str) -> Result<Vec<String>, ServiceError> {
     let mut set = set_configs(context).await?;
     Ok(set.remove(&entity(name)).unwrap_or_default().into_keys().collect())
 }
@@ -62,7 +64,7 @@ pub(crate) async fn change(
     name: &str,
     mut changes: ConfigChanges,
     validate_only: bool,
-) -> Result<(), ApiError> {
+) -> Result<(), ServiceError> {
     check_name(name)?;
     let mut set = set_configs(context).await?;
     let mut configs = set.remove(&entity(name)).unwrap_or_default();
@@ -75,15 +77,15 @@ pub(crate) async fn change(
         }
     }
     MetricsSubscription::new(&configs).map_err(|error| {
-        let kafka = match error {
-            SubscriptionError::Unknown(_) | SubscriptionError::Interval(_) => Kafka::InvalidRequest,
-            SubscriptionError::NoNumber(_) | SubscriptionError::Match(_) => Kafka::InvalidConfig,
+        let kind = match error {
+            SubscriptionError::Unknown(_) | SubscriptionError::Interval(_) => Kind::InvalidRequest,
+            SubscriptionError::NoNumber(_) | SubscriptionError::Match(_) => Kind::InvalidConfig,
         };
-        ApiError::new(kafka, error.to_string())
+        ServiceError::new(kind, error.to_string())
     })?;
     if !configs.is_empty() && names(&set).count() >= limits::SUBSCRIPTIONS_MAX {
         let message = format!("there are {} subscriptions already", limits::SUBSCRIPTIONS_MAX);
-        return Err(ApiError::new(Kafka::PolicyViolation, message));
+        return Err(ServiceError::new(Kind::PolicyViolation, message));
     }
     if validate_only || changes.is_empty() {
         return Ok(());
@@ -91,11 +93,11 @@ pub(crate) async fn change(
     change_entity(context, ChangeEntityConfigs { entity: entity(name), changes }).await
 }
 
-fn check_name(name: &str) -> Result<(), ApiError> {
+fn check_name(name: &str) -> Result<(), ServiceError> {
     match name {
         "" => {
             let message = "Client metrics subscription name must not be empty";
-            Err(ApiError::new(Kafka::InvalidRequest, message))
+            Err(ServiceError::new(Kind::InvalidRequest, message))
         }
         _ => Ok(()),
     }

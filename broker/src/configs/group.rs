@@ -8,15 +8,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use kafka_protocol::ResponseError as Kafka;
 use ottla_format::command::{ChangeEntityConfigs, ConfigEntity, EntityConfigs, EntityKind};
 
 use super::entity::{change_entity, set_configs};
 use super::values::{ConfigChanges, DescribedConfig, INT, SOURCE_BROKER, SOURCE_DEFAULT};
 use crate::context::Context;
-use crate::errors::ApiError;
 use crate::group::configs::{HEARTBEAT_INTERVAL, SESSION_TIMEOUT};
 use crate::options::ConsumerGroupOptions;
+use crate::service_error::{ServiceError, ServiceErrorKind as Kind};
 
 /// Kafka's number for a value that is set for one group.
 const SOURCE_GROUP: i8 = 8;
@@ -66,10 +65,10 @@ fn group_configs(options: &ConsumerGroupOptions) -> [GroupConfig; 3] {
     ]
 }
 
-fn entity(name: &str) -> Result<ConfigEntity, ApiError> {
+fn entity(name: &str) -> Result<ConfigEntity, ServiceError> {
     if name.is_empty() {
         let message = "Default group resources are not allowed.";
-        return Err(ApiError::new(Kafka::InvalidRequest, message));
+        return Err(ServiceError::new(Kind::InvalidRequest, message));
     }
     Ok([(EntityKind::Group, Some(name.to_owned()))].into())
 }
@@ -79,7 +78,7 @@ pub(crate) fn describe(
     context: &Context,
     set: &EntityConfigs,
     name: &str,
-) -> Result<Vec<DescribedConfig>, ApiError> {
+) -> Result<Vec<DescribedConfig>, ServiceError> {
     let own = set.get(&entity(name)?);
     let configs = group_configs(&context.options.groups.consumers).into_iter().map(|config| {
         let source =
@@ -102,7 +101,7 @@ pub(crate) fn describe(
 }
 
 /// The names of the configs that are set for a group.
-pub(crate) async fn set_names(context: &Context, name: &str) -> Result<Vec<String>, ApiError> {
+pub(crate) async fn set_names(context: &Context, name: &str) -> Result<Vec<String>, ServiceError> {
     let mut set = set_configs(context).await?;
     Ok(set.remove(&entity(name)?).unwrap_or_default().into_keys().collect())
 }
@@ -118,7 +117,7 @@ pub(crate) async fn change(
     name: &str,
     mut changes: ConfigChanges,
     validate_only: bool,
-) -> Result<(), ApiError> {
+) -> Result<(), ServiceError> {
     let entity = entity(name)?;
     let present = set_configs(context).await?.remove(&entity).unwrap_or_default();
     // Tools remove configs that were never set: that changes nothing.
@@ -131,7 +130,7 @@ pub(crate) async fn change(
         }
     }
     check(&context.options.groups.consumers, &after)
-        .map_err(|message| ApiError::new(Kafka::InvalidConfig, message))?;
+        .map_err(|message| ServiceError::new(Kind::InvalidConfig, message))?;
     if validate_only || changes.is_empty() {
         return Ok(());
     }

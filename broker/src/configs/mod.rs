@@ -2,6 +2,8 @@
 
 pub(crate) mod broker;
 pub(crate) mod client_metrics;
+pub(crate) mod edits;
 pub(crate) mod entity;
 pub(crate) mod group;
+pub(crate) mod topic;
 pub(crate) mod values;

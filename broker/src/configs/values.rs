@@ -28,15 +28,21 @@ pub(crate) const SOURCE_DEFAULT: i8 = 5;
 pub(crate) type ConfigChanges = BTreeMap<String, Option<String>>;
 
 /// A config with its value.
-pub(crate) struct DescribedConfig {
+#[derive(Clone, Debug)]
+pub struct DescribedConfig {
+    /// Its name.
     pub name: &'static str,
+    /// Its value; empty when it has none.
     pub value: String,
+    /// The source of the value, by Kafka's number.
     pub source: i8,
     /// The value without the own one, with its source. `None`: no request changes it.
     pub inherited: Option<(String, i8)>,
     /// The name under which brokers have that value. `None`: in Kafka they have none.
     pub name_of_brokers: Option<&'static str>,
+    /// The type of the value, by Kafka's number.
     pub value_type: i8,
+    /// Its meaning.
     pub documentation: &'static str,
 }
 

@@ -2,8 +2,7 @@
 //! number of them. The log limits the lines of each call site below, so one reason does not silence
 //! the others.
 
-use super::ConnectionEnd;
-use crate::caller::ConnectionInfo;
+use super::{ConnectionEnd, ConnectionInfo};
 use crate::request::CloseConnection;
 
 /// Writes the line, if the end deserves one.
@@ -12,7 +11,7 @@ pub(super) fn ended(connection: &ConnectionInfo, end: &ConnectionEnd) {
         Some((key, version)) => (i32::from(key), i32::from(version)),
         None => (-1, -1),
     };
-    let (client, client_id) = (connection.address, &*connection.client_id);
+    let (client, client_id) = (connection.caller.address, &*connection.caller.client_id);
     macro_rules! closing {
         ($level:ident) => {
             tracing::$level!(%client, client_id, api, version, reason = %end, "closing a connection")

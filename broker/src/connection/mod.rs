@@ -16,6 +16,12 @@
 //! in that order. When it fails, the connection is closed: Kafka's protocol has no other signal for
 //! such a client.
 //!
+//! # Admission
+//!
+//! Every request passes [`Service::admit`] before it is decoded. A refused one is answered with the error in each of
+//! its parts. The response to a throttled one has the length of the pause, and the connection is not read for that
+//! time (KIP-219).
+//!
 //! # Bounds
 //!
 //! Reading pauses at [`limits::IN_FLIGHT_MAX`] requests without a response, and at
@@ -35,7 +41,7 @@
 //! | bytes of `calls` | any other large request | the same, and until it is handled: [`limits::REQUEST_WAIT_MAX`], or the time that the client sets for a change ([`limits::CHANGE_TIMEOUT_MAX`]); then until there is memory for its response: [`limits::REQUEST_WAIT_MAX`] |
 //! | bytes of `decoded_calls` | the same requests, when they have very many elements | as long as `calls`, from when they were received |
 //! | bytes of `produce` and `group_requests` | the names or offsets that a response repeats | until there is memory for that response: [`limits::REQUEST_WAIT_MAX`] |
-//! | bytes of `fetch_plans` | a Fetch that waits for records | [`limits::FETCH_WAIT_MAX`]; nobody waits for them, see `api::fetch` |
+//! | bytes of `fetch_plans` | a Fetch that waits for records | [`limits::FETCH_WAIT_MAX`]; nobody waits for them, see `service::fetch` |
 //! | bytes of `fetch_sessions` | a fetch session | as long as the connection; nobody waits for them, see `fetch_sessions` |
 //! | bytes of `fetch_passes` | a Fetch of many partitions that looks for records | queries and reads, which have deadlines, and `BLOCKS_WAIT_MAX` (5 s) of the storage crate for blocks; others wait at most for its `PASS_WAIT_MAX` |
 //! | blocks of fetches | a Fetch that reads from the store | reads, which have deadlines; others wait at most for `BLOCKS_WAIT_MAX` |
@@ -108,8 +114,6 @@ mod receive;
 mod unwritten;
 mod write;
 
-use std::sync::Arc;
-
 use futures_util::future::BoxFuture;
 use ottla_env::net::Socket;
 use ottla_telemetry::Metrics;
@@ -119,10 +123,9 @@ use ottla_wire::limits::READ_AHEAD_BYTES;
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::time::Instant;
 
-use crate::caller::ConnectionInfo;
-use crate::context::Context;
 use crate::limits;
-use crate::request::{CloseConnection, LongPolls};
+use crate::request::CloseConnection;
+use crate::service::{Caller, LongPolls, Service};
 use unwritten::UnwrittenResponse;
 
 /// Why a connection ended.
@@ -201,12 +204,20 @@ struct ReadyResponse {
     in_flight: OwnedSemaphorePermit,
 }
 
+/// The client of a connection, as far as it is known.
+struct ConnectionInfo {
+    caller: Caller,
+    /// API key and version of the last request, as sent.
+    last_request: Option<(i16, i16)>,
+}
+
 /// Serves one connection until it ends.
-pub(crate) async fn serve(context: Arc<Context>, socket: Socket, mut info: ConnectionInfo) {
-    let metrics = context.metrics.clone();
+pub(crate) async fn serve(service: Service, socket: Socket, caller: Caller) {
+    let mut info = ConnectionInfo { caller, last_request: None };
+    let metrics = service.context().metrics.clone();
     let _open = OpenGuard::new(&metrics);
     let end = match socket.set_nodelay(true) {
-        Ok(()) => serve_halves(&context, socket, &mut info).await,
+        Ok(()) => serve_halves(&service, socket, &mut info).await,
         Err(error) => ConnectionEnd::Io(error),
     };
     if let Some(reason) = end.reason() {
@@ -239,15 +250,16 @@ impl Drop for OpenGuard {
 }
 
 async fn serve_halves(
-    context: &Arc<Context>,
+    service: &Service,
     socket: Socket,
     info: &mut ConnectionInfo,
 ) -> ConnectionEnd {
     let (input, output) = socket.into_split();
     let (outgoing, queue) = mpsc::channel(limits::IN_FLIGHT_MAX);
-    let long_polls = LongPolls::new();
-    let read = read::read_requests(context, input, info, outgoing, long_polls.clone());
-    let write = write::write_responses(&context.metrics.kafka, output, queue);
+    let channel = service.open_channel(&info.caller);
+    let long_polls = channel.long_polls().clone();
+    let read = read::read_requests(service, input, info, outgoing, channel);
+    let write = write::write_responses(&service.context().metrics.kafka, output, queue);
     tokio::pin!(read, write);
     tokio::select! {
         // Both are polled whenever the task wakes. A request that is read now is in the writing

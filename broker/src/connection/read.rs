@@ -1,7 +1,7 @@
 //! The reading half: receives requests, and starts each when the order of the connection allows it.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicU32;
+use std::time::Duration;
 
 use ottla_env::net::SocketReader;
 use ottla_model::ClientKey;
@@ -12,42 +12,39 @@ use tokio::time::{Instant, timeout};
 
 use super::receive::{self, closed_for_long};
 use super::unwritten::UnwrittenResponses;
-use super::{ConnectionEnd, Outgoing, ReadyResponse};
-use crate::caller::ConnectionInfo;
+use super::{ConnectionEnd, ConnectionInfo, Outgoing, ReadyResponse};
 use crate::context::Context;
 use crate::fetch_sessions::FetchSession;
-use crate::request::{
-    FetchPositions, LongPolls, PendingResponse, ReceivedRequest, RequestContext, ResponseMemory,
-};
+use crate::request::{PendingResponse, ReceivedRequest, RequestContext, ResponseMemory};
 use crate::routing::client_zone::client_zone;
+use crate::service::{Caller, ClientChannel, RequestSummary, Service, Verdict};
 use crate::{api, limits};
 
 /// Reads and starts requests until the connection ends; returns why. The writing half then has the
 /// responses to all of them.
 pub(super) async fn read_requests(
-    context: &Arc<Context>,
+    service: &Service,
     input: SocketReader,
     info: &mut ConnectionInfo,
     outgoing: mpsc::Sender<Outgoing>,
-    long_polls: LongPolls,
+    channel: ClientChannel,
 ) -> ConnectionEnd {
-    let client = info.share();
+    let (context, client) = (service.context(), info.caller.key());
     let budget = &context.budgets.responses;
     let mut half = ReadingHalf {
+        service,
         context,
         frames: FrameReader::new(input),
         client,
         info,
         outgoing,
-        responses: ResponseMemory::new(budget.clone(), client, long_polls.clone()),
-        long_polls,
+        responses: ResponseMemory::new(budget.clone(), client, channel.long_polls().clone()),
+        channel,
         in_flight: Arc::new(Semaphore::new(limits::IN_FLIGHT_MAX)),
         fetches: Arc::new(Semaphore::new(limits::FETCHES_IN_FLIGHT_MAX)),
-        fetch_positions: FetchPositions::new(context.budgets.fetch_positions.clone(), client),
         fetch_session: None,
         unwritten: UnwrittenResponses::new(budget.clone(), client),
         pending_produces_watch: watch::Sender::new(0),
-        pending_produces: Arc::new(AtomicU32::new(0)),
     };
     loop {
         let head = tokio::select! {
@@ -63,34 +60,37 @@ pub(super) async fn read_requests(
             Ok(Ok(None)) => return ConnectionEnd::Closed,
             Ok(Ok(Some(head))) => head,
         };
-        if let Err(end) = half.read_request(head).await {
-            return end;
+        let throttle = match half.read_request(head).await {
+            Ok(throttle) => throttle,
+            Err(end) => return end,
+        };
+        if !throttle.is_zero() {
+            // A drain ends the pause.
+            let _ = timeout(throttle, context.until_draining()).await;
         }
     }
 }
 
 struct ReadingHalf<'a> {
+    service: &'a Service,
     context: &'a Arc<Context>,
     frames: FrameReader<SocketReader>,
     client: ClientKey,
     info: &'a mut ConnectionInfo,
     outgoing: mpsc::Sender<Outgoing>,
     responses: ResponseMemory,
-    long_polls: LongPolls,
+    channel: ClientChannel,
     in_flight: Arc<Semaphore>,
     fetches: Arc<Semaphore>,
-    fetch_positions: FetchPositions,
     fetch_session: Option<FetchSession>,
     unwritten: UnwrittenResponses,
     /// The number of pending Produce requests: their batches are in the buffer and not decided.
     pending_produces_watch: watch::Sender<usize>,
-    /// The same number for the write path: it waits for more batches only when more can come.
-    pending_produces: Arc<AtomicU32>,
 }
 
 impl ReadingHalf<'_> {
-    /// Reads the request whose frame begins with `head`, and starts it.
-    async fn read_request(&mut self, head: FrameHead) -> Result<(), ConnectionEnd> {
+    /// Reads the request whose frame begins with `head`, and starts it. Returns the pause before the next one.
+    async fn read_request(&mut self, head: FrameHead) -> Result<Duration, ConnectionEnd> {
         // An unknown API is refused when its version is known, too.
         let kind = Api::find(head.api_key).map_or(ApiKind::Call, |api| api.kind);
         let in_flight = self.wait_for_others(acquire(&self.in_flight)).await?;
@@ -98,25 +98,32 @@ impl ReadingHalf<'_> {
         let (frame, reserved) =
             receive::frame(self.context, &mut self.frames, self.client, kind, head).await?;
         let arrival = Instant::now();
-        let received_bytes = frame.len() as u64 + 4;
+        let bytes = frame.len() + 4;
 
-        let request = ReceivedRequest::parse(frame, arrival, self.info)?;
-        let locality = count_locality(self.context, self.info, kind);
-        self.context.metrics.kafka.received_bytes.with([locality]).add(received_bytes);
+        let ConnectionInfo { caller, last_request } = &mut *self.info;
+        let mut request = ReceivedRequest::parse(frame, arrival, caller, last_request)?;
+        let locality = count_locality(self.context, caller, kind);
+        self.context.metrics.kafka.received_bytes.with([locality]).add(bytes as u64);
         let memory =
             receive::memory(self.context, &self.frames, self.client, reserved, &request).await?;
         let api = request.api.name;
-        let start = api::start(RequestContext {
-            context: self.context,
-            connection: self.info,
+        let (refusal, throttle) =
+            match self.service.admit(caller, RequestSummary { api, kind, bytes }) {
+                Verdict::Admit => (None, Duration::ZERO),
+                Verdict::Throttle(throttle) => (None, throttle),
+                Verdict::Refuse { error, throttle } => (Some(error), throttle),
+            };
+        request.throttle = throttle;
+        let scope = RequestContext {
+            service: self.service,
+            caller,
             request,
             memory,
             responses: &self.responses,
-            long_polls: &self.long_polls,
-            fetch_positions: &self.fetch_positions,
+            channel: &mut self.channel,
             fetch_session: &mut self.fetch_session,
-            pending_produces: &self.pending_produces,
-        });
+        };
+        let start = api::start(scope, refusal);
         let pending = if kind == ApiKind::Rebalance {
             tokio::select! {
                 biased;
@@ -144,7 +151,8 @@ impl ReadingHalf<'_> {
                 outcome.await.map_err(ConnectionEnd::from)
             })),
         };
-        self.outgoing.send(outgoing).await.map_err(|_| ConnectionEnd::Closed)
+        self.outgoing.send(outgoing).await.map_err(|_| ConnectionEnd::Closed)?;
+        Ok(throttle)
     }
 
     /// Waits until a request of this kind may start, before it holds memory: the wait may take
@@ -172,7 +180,7 @@ impl ReadingHalf<'_> {
         tokio::select! {
             biased;
             value = &mut resource => return value,
-            () = closed_for_long(self.frames.get_ref()) => self.long_polls.close(),
+            () = closed_for_long(self.frames.get_ref()) => self.channel.long_polls().close(),
         }
         resource.await
     }
@@ -216,10 +224,10 @@ impl Drop for WatchedProduce {
 
 /// Counts a request of a client that its own zone could have served. Returns the locality of the
 /// traffic with the client, as the metrics have it.
-fn count_locality(context: &Context, connection: &ConnectionInfo, kind: ApiKind) -> &'static str {
+fn count_locality(context: &Context, caller: &Caller, kind: ApiKind) -> &'static str {
     let own = context.options.az.0.as_str();
-    let placement = context.placement(&connection.listener);
-    match client_zone(&context.options, connection, &placement) {
+    let placement = context.placement(&caller.listener);
+    match client_zone(&context.options, caller, &placement) {
         Some(zone) if zone == own => "same",
         Some(zone) if !own.is_empty() => {
             let has_records = matches!(kind, ApiKind::Produce | ApiKind::Fetch);

@@ -34,7 +34,8 @@ use tokio::time::Instant;
 
 use crate::limits::{FETCH_SESSION_CLIENT_SHARE, FETCH_SESSION_EVICTION_MIN};
 
-pub(crate) use partitions::{SessionPartitions, TopicReference, WantedPartition};
+pub use partitions::WantedPartition;
+pub(crate) use partitions::{SessionPartitions, TopicReference};
 
 /// The partitions of a session. The sessions and a fetch that runs share them.
 pub(crate) type SharedPartitions = Arc<Mutex<SessionPartitions>>;

@@ -18,12 +18,16 @@ pub(crate) struct TopicReference<'a> {
     pub name: &'a str,
 }
 
-/// The fields of a partition in a request that have a meaning here.
+/// One partition of a fetch, as the caller asks for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct WantedPartition {
+pub struct WantedPartition {
+    /// Its index.
     pub index: i32,
+    /// The leader epoch that the caller knows; −1 for none.
     pub leader_epoch: i32,
+    /// The offset of the first requested record.
     pub offset: i64,
+    /// Record bytes of this partition. The first batch of the result may exceed it.
     pub max_bytes: i32,
 }
 

@@ -6,8 +6,6 @@
 //! are written.
 
 mod close;
-mod fetch_positions;
-mod long_polls;
 mod memory;
 mod received;
 mod response;
@@ -15,43 +13,39 @@ mod response_memory;
 pub(crate) mod text;
 
 pub(crate) use close::CloseConnection;
-pub(crate) use fetch_positions::FetchPositions;
-pub(crate) use long_polls::{LongPoll, LongPolls};
 pub(crate) use memory::RequestMemory;
 pub(crate) use received::ReceivedRequest;
-pub(crate) use response::{EncodedResponse, ErrorCodes, PendingResponse};
+pub(crate) use response::{
+    ApiResponse, EncodedResponse, ErrorCodes, PendingResponse, throttle_time_ms,
+};
 pub(crate) use response_memory::ResponseMemory;
 
-use std::sync::Arc;
-use std::sync::atomic::AtomicU32;
+use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use kafka_protocol::protocol::{Decodable, Encodable};
 use ottla_storage::budget::Reservation;
 use ottla_wire::apis::ApiKind;
 
-use crate::caller::ConnectionInfo;
-use crate::context::Context;
 use crate::fetch_sessions::FetchSession;
+use crate::service::{Caller, ClientChannel, Service, ServiceError};
 
 /// A request with all that its handler may use.
 pub(crate) struct RequestContext<'a> {
-    /// The services of the broker.
-    pub context: &'a Arc<Context>,
-    /// The client.
-    pub connection: &'a mut ConnectionInfo,
+    pub service: &'a Service,
+    pub caller: &'a mut Caller,
     pub request: ReceivedRequest,
     pub memory: RequestMemory,
     /// The memory of the connection's responses.
     pub responses: &'a ResponseMemory,
-    /// The connection's fetches that wait for records.
-    pub long_polls: &'a LongPolls,
-    /// Up to where the client has read by this connection.
-    pub fetch_positions: &'a FetchPositions,
+    /// The state between the connection's produces and fetches.
+    pub channel: &'a mut ClientChannel,
     /// The fetch session of the connection.
     pub fetch_session: &'a mut Option<FetchSession>,
-    /// The number of the connection's Produce requests that are not decided.
-    pub pending_produces: &'a Arc<AtomicU32>,
+}
+
+/// A time-out that a client sets; zero for a negative one.
+pub(crate) fn client_timeout(timeout_ms: i32) -> Duration {
+    Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0))
 }
 
 /// The work of a handler until the next request of the connection may start.
@@ -59,33 +53,31 @@ pub(crate) type HandlerFuture<'a> = BoxFuture<'a, Result<PendingResponse, CloseC
 
 impl<'a> RequestContext<'a> {
     /// Decodes the request, calls `handle`, and encodes its response.
-    pub async fn respond<Q, A, F>(
+    pub async fn respond<A, F>(
         self,
-        handle: impl FnOnce(&'a Context, &'a ConnectionInfo, i16, Q) -> F,
+        handle: impl FnOnce(&'a Service, &'a Caller, i16, A::Request) -> F,
     ) -> Result<PendingResponse, CloseConnection>
     where
-        Q: Decodable,
-        A: Encodable + ErrorCodes,
+        A: ApiResponse,
         F: Future<Output = A>,
     {
-        self.respond_with_memory(|context, connection, version, request| {
-            let response = handle(context, connection, version, request);
+        self.respond_with_memory(|service, caller, version, request| {
+            let response = handle(service, caller, version, request);
             async move { (response.await, None) }
         })
         .await
     }
 
     /// The same for a handler that reserves memory for a response that is larger than its request.
-    pub async fn respond_with_memory<Q, A, F>(
+    pub async fn respond_with_memory<A, F>(
         self,
-        handle: impl FnOnce(&'a Context, &'a ConnectionInfo, i16, Q) -> F,
+        handle: impl FnOnce(&'a Service, &'a Caller, i16, A::Request) -> F,
     ) -> Result<PendingResponse, CloseConnection>
     where
-        Q: Decodable,
-        A: Encodable + ErrorCodes,
+        A: ApiResponse,
         F: Future<Output = (A, Option<Reservation>)>,
     {
-        let Self { context, connection, mut request, memory, responses, .. } = self;
+        let Self { service, caller, mut request, memory, responses, .. } = self;
         let body = request.decode()?;
         let encoder = request.encoder();
         // The response shares the strings of the request, and its lists are as long. So the memory
@@ -95,9 +87,24 @@ impl<'a> RequestContext<'a> {
         drop(request);
         // No memory of responses is held while the handler waits for the control plane or the
         // store.
-        let (response, reserved) = handle(context, connection, encoder.version, body).await;
-        let encoded = encoder.encode(context, responses, &response).await?;
+        let (response, reserved) = handle(service, caller, encoder.version, body).await;
+        let encoded = encoder.encode(service.context(), responses, response).await?;
         drop((memory, reserved));
         Ok(PendingResponse::ready(encoded))
     }
+}
+
+/// Answers a refused request with the response `A` of its API. The request's memory is held until the response is
+/// encoded, which repeats its names.
+pub(crate) fn refuse<A: ApiResponse>(
+    scope: RequestContext<'_>,
+    error: ServiceError,
+) -> HandlerFuture<'_> {
+    Box::pin(async move {
+        let RequestContext { service, mut request, memory, responses, .. } = scope;
+        let response = A::refusal(request.decode()?, request.version, &error);
+        let encoded = request.encoder().encode(service.context(), responses, response).await?;
+        drop(memory);
+        Ok(PendingResponse::ready(encoded))
+    })
 }

@@ -1,5 +1,7 @@
 //! A request whose header was read and whose body was checked.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use kafka_protocol::messages::ApiKey;
 use kafka_protocol::protocol::Decodable;
@@ -9,8 +11,8 @@ use ottla_wire::request::{self, RequestHead};
 use tokio::time::Instant;
 
 use super::CloseConnection;
-use super::response::ResponseEncoder;
-use crate::caller::ConnectionInfo;
+use super::response::{ResponseEncoder, throttle_time_ms};
+use crate::caller::Caller;
 use crate::limits;
 
 /// A request of an API and a version that are served. One exception: see `is_unknown_version`.
@@ -28,20 +30,24 @@ pub(crate) struct ReceivedRequest {
     pub elements: usize,
     /// Bytes that the body gained when its strings were made UTF-8.
     pub repair_bytes: usize,
+    /// The pause that its response asks of the client.
+    pub throttle: Duration,
     /// The time when the frame was complete.
     pub arrival: Instant,
 }
 
 impl ReceivedRequest {
-    /// Reads the header of a frame, notes the client id in `connection`, and checks the body.
+    /// Reads the header of a frame, and checks the body. Notes the client id in `caller`, and the API key and the
+    /// version in `last_request`, also of an invalid request.
     pub fn parse(
         mut frame: Bytes,
         arrival: Instant,
-        connection: &mut ConnectionInfo,
+        caller: &mut Caller,
+        last_request: &mut Option<(i16, i16)>,
     ) -> Result<Self, CloseConnection> {
         let head = RequestHead::take(&mut frame)?;
         let RequestHead { api_key: key, version, correlation_id } = head;
-        connection.last_request = Some((key, version));
+        *last_request = Some((key, version));
         let unsupported = || CloseConnection::Unsupported { key, version };
         let api = Api::find(key).ok_or_else(unsupported)?;
         let mut request = Self {
@@ -52,6 +58,7 @@ impl ReceivedRequest {
             body: Bytes::new(),
             elements: 0,
             repair_bytes: 0,
+            throttle: Duration::ZERO,
             arrival,
         };
         if !api.served.contains(version) {
@@ -62,7 +69,7 @@ impl ReceivedRequest {
         }
         let flexible = api.request_is_flexible(version);
         let client_id = request::take_client_id(&mut frame, flexible)?.unwrap_or_default();
-        connection.note_client_id(&client_id);
+        caller.note_client_id(&client_id);
         let checked = api.shape.check(&frame, version, flexible)?;
         request.elements = checked.elements;
         request.body = frame;
@@ -92,7 +99,12 @@ impl ReceivedRequest {
 
     /// The encoder of the response, which outlives the request.
     pub fn encoder(&self) -> ResponseEncoder {
-        let Self { api, version, correlation_id, .. } = *self;
-        ResponseEncoder { api, version, correlation_id }
+        let Self { api, version, correlation_id, throttle, .. } = *self;
+        ResponseEncoder {
+            api,
+            version,
+            correlation_id,
+            throttle_time_ms: throttle_time_ms(throttle),
+        }
     }
 }

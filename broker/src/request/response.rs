@@ -1,7 +1,9 @@
 //! Responses: pending, encoded, and their error codes.
 
+use std::time::Duration;
+
 use futures_util::future::BoxFuture;
-use kafka_protocol::protocol::Encodable;
+use kafka_protocol::protocol::{Decodable, Encodable};
 use ottla_storage::budget::Reservation;
 use ottla_wire::apis::Api;
 use ottla_wire::fetch_response::FetchResponse;
@@ -10,6 +12,7 @@ use ottla_wire::response::{EncodeError, Frame};
 use super::{CloseConnection, ResponseMemory};
 use crate::context::Context;
 use crate::errors;
+use crate::service::ServiceError;
 
 /// The response to a request that was started. The requests behind it may start.
 pub(crate) enum PendingResponse {
@@ -40,45 +43,68 @@ pub(crate) trait ErrorCodes {
     fn for_each_code(&self, count: &mut dyn FnMut(i16));
 }
 
+/// The response of an API. Every API can be refused and throttled.
+pub(crate) trait ApiResponse: Encodable + ErrorCodes + Send + 'static {
+    /// The request that it answers.
+    type Request: Decodable + Send;
+
+    /// The response to a refused request: the error is in every place where clients of this version look for one.
+    fn refusal(request: Self::Request, version: i16, error: &ServiceError) -> Self;
+
+    /// The field for the client's pause; `None` when the API has none in any version.
+    fn throttle_time_ms(&mut self) -> Option<&mut i32>;
+}
+
+/// A pause as responses have it. It is rounded up, so that no pause reads as none.
+pub(crate) fn throttle_time_ms(pause: Duration) -> i32 {
+    i32::try_from(pause.as_nanos().div_ceil(1_000_000)).unwrap_or(i32::MAX)
+}
+
 /// Encodes the response to one request.
 #[derive(Clone, Copy)]
 pub(crate) struct ResponseEncoder {
     pub api: &'static Api,
     pub version: i16,
     pub correlation_id: i32,
+    /// The pause that admission asks of the client.
+    pub throttle_time_ms: i32,
 }
 
 impl ResponseEncoder {
     /// Encodes a response when there is memory for it, and not before: the responses to clients
     /// that do not read would exceed the budget.
-    pub async fn encode<A: Encodable + ErrorCodes>(
+    pub async fn encode<A: ApiResponse>(
         self,
         context: &Context,
         responses: &ResponseMemory,
-        response: &A,
+        response: A,
     ) -> Result<EncodedResponse, CloseConnection> {
-        let bytes = Frame::encoded_length(self.api, self.version, response)?;
+        let bytes = Frame::encoded_length(self.api, self.version, &response)?;
         let memory = responses.reserve(bytes).await?;
         Ok(EncodedResponse { frame: self.frame(context, response)?, memory })
     }
 
     /// Encodes a response whose memory is reserved.
-    pub fn frame<A: Encodable + ErrorCodes>(
+    pub fn frame<A: ApiResponse>(
         self,
         context: &Context,
-        response: &A,
+        mut response: A,
     ) -> Result<Frame, EncodeError> {
-        self.count_errors(context, response);
-        Frame::encode(self.api, self.version, self.correlation_id, response)
+        if let Some(field) = response.throttle_time_ms() {
+            *field = self.throttle_time_ms;
+        }
+        self.count_errors(context, &response);
+        Frame::encode(self.api, self.version, self.correlation_id, &response)
     }
 
     /// The same for a Fetch, whose records are not copied.
     pub fn fetch_frame(
         self,
         context: &Context,
-        response: &FetchResponse,
+        mut response: FetchResponse,
     ) -> Result<Frame, EncodeError> {
-        self.count_errors(context, response);
+        response.throttle_time_ms = response.throttle_time_ms.max(self.throttle_time_ms);
+        self.count_errors(context, &response);
         let flexible = self.api.response_is_flexible(self.version);
         Frame::with_header(self.correlation_id, flexible, response.encode(self.version))
     }

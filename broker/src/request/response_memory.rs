@@ -5,8 +5,9 @@ use ottla_model::ClientKey;
 use ottla_storage::budget::{Budget, Reservation};
 use tokio::time::timeout;
 
-use super::{CloseConnection, LongPolls};
+use super::CloseConnection;
 use crate::limits;
+use crate::service::LongPolls;
 
 /// The memory for the responses of one connection. Cheap to clone.
 #[derive(Clone, Debug)]

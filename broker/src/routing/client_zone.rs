@@ -3,7 +3,7 @@
 //! The first of these that names a zone with a live broker decides:
 //!
 //! 1. a tag in the client id: ours, and those of systems that clients migrate from;
-//! 2. the consumer's `client.rack`, which it sends with each Fetch;
+//! 2. the consumer's `client.zone`, which it sends with each Fetch;
 //! 3. the listener that it uses, by the setting `kafka.client_zones`;
 //! 4. its address, by the same setting.
 //!
@@ -12,7 +12,7 @@
 //! refresh after one is back.
 
 use super::placement::Placement;
-use crate::caller::ConnectionInfo;
+use crate::caller::Caller;
 use crate::options::BrokerOptions;
 
 /// Tags that name the client's zone in its client id.
@@ -22,15 +22,14 @@ const AZ_TAGS: [&str; 6] =
 /// The zone of a client, if anything names one. It may have no broker.
 pub(crate) fn client_zone<'a>(
     options: &'a BrokerOptions,
-    connection: &'a ConnectionInfo,
+    caller: &'a Caller,
     placement: &'a Placement,
 ) -> Option<&'a str> {
     let zones = &options.client_zones;
-    let by_listener = zones.of_listener(&connection.listener);
-    let by_address = zones.of_address(connection.address.ip().to_canonical());
-    let tagged = tagged_zones(&connection.client_id, placement);
-    let others =
-        [Some(&*connection.rack), by_listener.map(|az| &*az.0), by_address.map(|az| &*az.0)];
+    let by_listener = zones.of_listener(&caller.listener);
+    let by_address = zones.of_address(caller.address.ip().to_canonical());
+    let tagged = tagged_zones(&caller.client_id, placement);
+    let others = [Some(&*caller.zone), by_listener.map(|az| &*az.0), by_address.map(|az| &*az.0)];
     let named = || tagged.clone().chain(others.into_iter().flatten()).filter(|az| !az.is_empty());
     named().find(|az| placement.serves(az)).or_else(|| named().next())
 }
@@ -51,10 +50,10 @@ fn tagged_zones<'a>(
 /// The zone whose brokers serve a client.
 pub(crate) fn serving_zone<'a>(
     options: &'a BrokerOptions,
-    connection: &'a ConnectionInfo,
+    caller: &'a Caller,
     placement: &'a Placement,
 ) -> &'a str {
-    let zone = client_zone(options, connection, placement);
+    let zone = client_zone(options, caller, placement);
     zone.filter(|zone| placement.serves(zone)).unwrap_or(&options.az.0)
 }
 
@@ -81,8 +80,8 @@ mod tests {
         (world.await, placements.current(registered.into(), LISTENER))
     }
 
-    fn client(client_id: &str) -> ConnectionInfo {
-        let mut client = ConnectionInfo::new(0, LISTENER.into(), ([10, 9, 0, 1], 5_000).into());
+    fn client(client_id: &str) -> Caller {
+        let mut client = Caller::new(LISTENER.into(), ([10, 9, 0, 1], 5_000).into());
         client.client_id = client_id.into();
         client
     }
@@ -105,22 +104,21 @@ mod tests {
     async fn the_first_source_that_names_a_served_zone_decides() {
         let (world, placement) = world().await;
         let options = &world.broker.context().options;
-        let zone = |client: &ConnectionInfo| {
-            client_zone(options, client, &placement).map(ToOwned::to_owned)
-        };
+        let zone =
+            |client: &Caller| client_zone(options, client, &placement).map(ToOwned::to_owned);
         let mut client = client("app");
         assert_eq!(zone(&client), None);
         client.address = ([10, 1, 0, 7], 5_000).into();
         assert_eq!(zone(&client).as_deref(), Some("eu-1a"));
         client.listener = "OUTSIDE".into();
         assert_eq!(zone(&client).as_deref(), Some("eu-1"));
-        client.rack = "eu-2".into();
+        client.zone = "eu-2".into();
         assert_eq!(zone(&client).as_deref(), Some("eu-2"));
         client.client_id = "zone=eu-1a".into();
         assert_eq!(zone(&client).as_deref(), Some("eu-1a"));
         client.client_id = "zone=nowhere".into();
         assert_eq!(zone(&client).as_deref(), Some("eu-2"), "another source names a served zone");
-        client.rack = "".into();
+        client.zone = "".into();
         client.listener = LISTENER.into();
         client.address = ([10, 9, 0, 1], 5_000).into();
         assert_eq!(zone(&client).as_deref(), Some("nowhere"));

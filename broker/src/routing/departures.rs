@@ -17,7 +17,7 @@
 //! the new leader stops for a moment only.
 //!
 //! Consumers that name their rack, and read from another zone than that, are redirected by their
-//! Fetch responses instead (`api::fetch::preferred_replica`).
+//! Fetch responses instead (`service::fetch::preferred_replica`).
 
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ use tokio::time::Instant;
 
 use super::client_zone::serving_zone;
 use super::placement::Placement;
-use crate::caller::ConnectionInfo;
+use crate::caller::Caller;
 use crate::limits;
 use crate::options::BrokerOptions;
 
@@ -42,17 +42,17 @@ impl Departures {
     /// The departures of a connection's client at this moment. The brokers last changed at `since`.
     pub fn of(
         options: &BrokerOptions,
-        connection: &ConnectionInfo,
+        caller: &Caller,
         placement: Arc<Placement>,
         since: Instant,
     ) -> Self {
         if placement.is_drained() {
             return Self::All;
         }
-        if connection.accepted < since && Instant::now() < since + limits::DEPARTURE_WINDOW {
-            let zone = serving_zone(options, connection, &placement).to_owned();
+        if caller.connected < since && Instant::now() < since + limits::DEPARTURE_WINDOW {
+            let zone = serving_zone(options, caller, &placement).to_owned();
             // Brokers know a consumer's rack only from its Fetches: its metadata may name another zone.
-            if connection.rack.is_empty() || zone == options.az.0 {
+            if caller.zone.is_empty() || zone == options.az.0 {
                 return Self::Moved(placement, zone);
             }
         }

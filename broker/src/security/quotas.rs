@@ -5,12 +5,10 @@
 //!
 //! Source: `ClientQuotaControlManager`, `QuotaConfig`.
 
-use kafka_protocol::ResponseError as Kafka;
-use kafka_protocol::protocol::StrBytes;
 use ottla_format::command::{ConfigEntity, EntityKind};
 use ottla_format::limits::ENTITY_TEXT_BYTES_MAX;
 
-use crate::errors::ApiError;
+use crate::service_error::{ServiceError, ServiceErrorKind as Kind};
 
 /// Kafka's names for the kinds of clients.
 const KINDS: [(&str, EntityKind); 3] =
@@ -28,8 +26,8 @@ const OF_CLIENTS: &[(&str, bool)] = &[
 const OF_ADDRESSES: &[(&str, bool)] = &[("connection_creation_rate", true)];
 
 /// An error with a text, as all of these requests have it.
-pub(crate) fn invalid(message: impl Into<StrBytes>) -> ApiError {
-    ApiError::new(Kafka::InvalidRequest, message)
+pub(crate) fn invalid(message: impl Into<String>) -> ServiceError {
+    ServiceError::new(Kind::InvalidRequest, message)
 }
 
 /// The kind of clients with this name.
@@ -45,7 +43,7 @@ pub(crate) fn name_of(kind: EntityKind) -> Option<&'static str> {
 /// The clients that a quota is for.
 pub(crate) fn entity<'a>(
     parts: impl Iterator<Item = (&'a str, Option<&'a str>)>,
-) -> Result<ConfigEntity, ApiError> {
+) -> Result<ConfigEntity, ServiceError> {
     let mut entity = ConfigEntity::new();
     for (kind, name) in parts {
         let Some(known) = kind_of(kind) else {
@@ -74,7 +72,7 @@ pub(crate) fn entity<'a>(
 }
 
 /// Checks a quota for these clients, and returns its value as it is kept.
-pub(crate) fn value(entity: &ConfigEntity, name: &str, value: f64) -> Result<String, ApiError> {
+pub(crate) fn value(entity: &ConfigEntity, name: &str, value: f64) -> Result<String, ServiceError> {
     let is_address = entity.contains_key(&EntityKind::Ip);
     let known = if is_address { OF_ADDRESSES } else { OF_CLIENTS };
     let Some((_, is_whole)) = known.iter().find(|(known, _)| *known == name) else {
@@ -93,7 +91,7 @@ pub(crate) fn value(entity: &ConfigEntity, name: &str, value: f64) -> Result<Str
 mod tests {
     use super::*;
 
-    fn parts(parts: &[(&str, Option<&str>)]) -> Result<ConfigEntity, ApiError> {
+    fn parts(parts: &[(&str, Option<&str>)]) -> Result<ConfigEntity, ServiceError> {
         entity(parts.iter().copied())
     }
 

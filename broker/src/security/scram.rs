@@ -8,11 +8,10 @@
 //! Sources: RFC 5802, section 3; `ScramFormatter`, `ScramControlManager`.
 
 use hmac::{Hmac, KeyInit, Mac};
-use kafka_protocol::ResponseError as Kafka;
 use ottla_format::command::{ConfigEntity, EntityKind};
 use sha2::{Digest, Sha256, Sha512};
 
-use crate::errors::ApiError;
+use crate::service_error::{ServiceError, ServiceErrorKind as Kind};
 
 /// Kafka's numbers of the mechanisms, and their names, which are those of the configs.
 pub(crate) const MECHANISMS: [(i8, &str); 2] = [(1, "SCRAM-SHA-256"), (2, "SCRAM-SHA-512")];
@@ -27,12 +26,12 @@ pub(crate) fn entity(user: &str) -> ConfigEntity {
 }
 
 /// Checks the name of a user, and returns the name of the mechanism.
-pub(crate) fn mechanism(user: &str, number: i8) -> Result<&'static str, ApiError> {
+pub(crate) fn mechanism(user: &str, number: i8) -> Result<&'static str, ServiceError> {
     if user.is_empty() {
-        return Err(ApiError::new(Kafka::UnacceptableCredential, "Username must not be empty"));
+        return Err(ServiceError::new(Kind::UnacceptableCredential, "Username must not be empty"));
     }
     let known = MECHANISMS.iter().find(|(known, _)| *known == number);
-    let unknown = || ApiError::new(Kafka::UnsupportedSaslMechanism, "Unknown SCRAM mechanism");
+    let unknown = || ServiceError::new(Kind::UnsupportedMechanism, "Unknown SCRAM mechanism");
     known.map(|(_, name)| *name).ok_or_else(unknown)
 }
 
@@ -42,8 +41,8 @@ pub(crate) fn credential(
     iterations: i32,
     salt: &[u8],
     salted_password: &[u8],
-) -> Result<String, ApiError> {
-    let refuse = |message| Err(ApiError::new(Kafka::UnacceptableCredential, message));
+) -> Result<String, ServiceError> {
+    let refuse = |message| Err(ServiceError::new(Kind::UnacceptableCredential, message));
     if iterations < ITERATIONS_MIN {
         return refuse("Too few iterations");
     }
@@ -112,14 +111,14 @@ mod tests {
 
     #[test]
     fn names_mechanisms_and_iterations_are_in_kafkas_bounds() {
-        assert_eq!(mechanism("", 1).unwrap_err().kafka, Kafka::UnacceptableCredential);
+        assert_eq!(mechanism("", 1).unwrap_err().kind, Kind::UnacceptableCredential);
         for number in [-1, 0, 3] {
             let refused = mechanism("bob", number).unwrap_err();
-            assert_eq!(refused.kafka, Kafka::UnsupportedSaslMechanism);
+            assert_eq!(refused.kind, Kind::UnsupportedMechanism);
         }
         for (iterations, password) in [(4_095, "p"), (16_385, "p"), (4_096, "")] {
             let refused = credential("SCRAM-SHA-256", iterations, b"", password.as_bytes());
-            assert_eq!(refused.unwrap_err().kafka, Kafka::UnacceptableCredential);
+            assert_eq!(refused.unwrap_err().kind, Kind::UnacceptableCredential);
         }
     }
 }

@@ -1,10 +1,9 @@
 //! The turns of the changes in one request, which are made one after the other.
 
-use kafka_protocol::ResponseError as Kafka;
 use tokio::time::Instant;
 
-use crate::errors::ApiError;
 use crate::limits;
+use crate::service_error::{ServiceError, ServiceErrorKind as Kind};
 
 /// Bounds how long a request with many changes takes, and with it how long it holds the memory that requests share.
 pub(crate) struct ChangeTurns {
@@ -23,16 +22,16 @@ impl ChangeTurns {
     ///
     /// # Errors
     /// When there were too many, or they have taken too long. The client sends the rest again.
-    pub async fn next(&mut self) -> Result<(), ApiError> {
+    pub async fn next(&mut self) -> Result<(), ServiceError> {
         self.count += 1;
         if self.count > limits::TOPICS_PER_REQUEST_MAX {
             let message =
                 format!("at most {} changes in one request", limits::TOPICS_PER_REQUEST_MAX);
-            return Err(ApiError::new(Kafka::InvalidRequest, message));
+            return Err(ServiceError::new(Kind::InvalidRequest, message));
         }
         tokio::task::yield_now().await;
         if self.begun.elapsed() >= limits::REQUEST_WAIT_MAX {
-            return Err(Kafka::RequestTimedOut.into());
+            return Err(Kind::TimedOut.into());
         }
         Ok(())
     }
@@ -48,11 +47,11 @@ mod tests {
         for _ in 0..limits::TOPICS_PER_REQUEST_MAX {
             assert!(turns.next().await.is_ok());
         }
-        assert_eq!(turns.next().await.unwrap_err().code(), Kafka::InvalidRequest.code());
+        assert_eq!(turns.next().await.unwrap_err().kind, Kind::InvalidRequest);
         let mut turns = ChangeTurns::new();
         assert!(turns.next().await.is_ok());
         tokio::time::advance(limits::REQUEST_WAIT_MAX).await;
-        assert_eq!(turns.next().await.unwrap_err().code(), Kafka::RequestTimedOut.code());
+        assert_eq!(turns.next().await.unwrap_err().kind, Kind::TimedOut);
     }
 
     #[tokio::test]

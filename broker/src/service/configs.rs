@@ -1,173 +1,346 @@
-//! Configs as Kafka's tools see them: the source of each value, and the changes of a resource's configs.
-//! Shared by DescribeConfigs, AlterConfigs, IncrementalAlterConfigs and CreateTopics.
+//! The configs of topics, brokers, groups and subscriptions to metrics.
+//!
+//! Each resource of a request has its own result. `crate::configs` has the values and checks of each kind.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::time::Duration;
-
-use kafka_protocol::ResponseError as Kafka;
-use ottla_control_api::topic_configs::{self, LINGER, TopicConfig, TopicDefaults};
+use ottla_control_api::topic_configs::{REPLICAS, TOPIC_CONFIGS};
 use ottla_control_api::view::TopicInfo;
 use ottla_control_api::{ConfigsRefusal, OpError, retry};
-use ottla_format::command::ChangeTopicConfigs;
-use ottla_model::TopicName;
+use ottla_format::command::{ChangeEntityConfigs, ChangeTopicConfigs, EntityConfigs};
+use ottla_model::{GroupId, TopicName};
 use tokio::time::Instant;
 
-use crate::configs::values::{
-    ConfigChanges, SOURCE_ALL_BROKERS, SOURCE_BROKER, SOURCE_DEFAULT, SOURCE_TOPIC,
-};
-use crate::configs::{broker, client_metrics, group};
+use super::change_turns::ChangeTurns;
+use super::repeated::repeated;
+use super::resolver::{AclOperation, Resolver, check_changeable};
+use super::topics::wait_for;
+use super::{Caller, Service};
+use crate::configs::edits::{self, ConfigEdit};
+use crate::configs::topic::{self, TopicChange};
+use crate::configs::values::{ConfigChanges, DescribedConfig};
+use crate::configs::{broker, client_metrics, entity, group};
 use crate::context::Context;
-use crate::errors::{self, ApiError, NamedBy};
-use crate::{limits, topics};
+use crate::limits;
+use crate::service_error::{ServiceError, ServiceErrorKind as Kind};
 
-/// Kafka's numbers for the kinds of things that have configs.
-pub(crate) const RESOURCE_TOPIC: i8 = 2;
-pub(crate) const RESOURCE_BROKER: i8 = 4;
-pub(crate) const RESOURCE_CLIENT_METRICS: i8 = 16;
-pub(crate) const RESOURCE_GROUP: i8 = 32;
+/// A kind of resource, by Kafka's number. One without configs fails its part of a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ResourceKind(pub i8);
 
-/// The values that topics have without configs of their own.
-pub(crate) struct InheritedConfigs {
-    /// The broker's.
-    linger: Duration,
-    of_all_brokers: Arc<TopicDefaults>,
-}
+impl ResourceKind {
+    /// A topic.
+    pub const TOPIC: Self = Self(2);
+    /// A broker by its id, or all brokers with an empty name.
+    pub const BROKER: Self = Self(4);
+    /// The loggers of a broker. They are listed, and have no configs.
+    pub const BROKER_LOGGER: Self = Self(8);
+    /// A subscription to metrics of clients.
+    pub const CLIENT_METRICS: Self = Self(16);
+    /// A group.
+    pub const GROUP: Self = Self(32);
 
-impl InheritedConfigs {
-    pub fn of(context: &Context) -> Self {
-        Self { linger: context.writer().linger(), of_all_brokers: context.cluster.topic_defaults() }
+    /// The most configs that such a resource has. Groups and clients have fewer than topics.
+    pub(crate) fn configs_max(self) -> usize {
+        if self == Self::BROKER { broker::BROKER_CONFIGS.len() } else { TOPIC_CONFIGS.len() }
     }
 
-    /// The value that a topic has without a config of its own, with its source.
-    pub fn value(&self, config: &TopicConfig) -> (String, i8) {
-        if let Some(value) = self.of_all_brokers.get(config.name) {
-            return (value.to_owned(), SOURCE_ALL_BROKERS);
-        }
-        let linger = self.linger.as_millis().to_string();
-        if config.name == LINGER && linger != config.default {
-            return (linger, SOURCE_BROKER);
-        }
-        (config.default.to_owned(), SOURCE_DEFAULT)
-    }
-
-    /// The value of a topic's config, with its source. `set` has the topic's own.
-    pub fn value_in(&self, set: &BTreeMap<String, String>, config: &TopicConfig) -> (String, i8) {
-        match set.get(config.name) {
-            Some(value) => (value.clone(), SOURCE_TOPIC),
-            None => self.value(config),
-        }
+    /// Whether the configs of such a resource are among those of entities.
+    fn is_entity(self) -> bool {
+        matches!(self, Self::BROKER | Self::CLIENT_METRICS | Self::GROUP)
     }
 }
 
-/// New values of a topic's configs.
-#[derive(Debug, Default)]
-pub(crate) struct TopicChange {
-    pub changes: ConfigChanges,
-    /// The present values from which they were computed.
-    pub expected: ConfigChanges,
+/// A resource that has configs, as a caller names it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ConfigResource<'a> {
+    /// Its kind.
+    pub kind: ResourceKind,
+    /// Its name.
+    pub name: &'a str,
 }
 
-/// Changes the configs of a resource, which a request names by `kind` and `name`. `topic_change` computes the change of
-/// a topic: see [`change_topic`]. `other_changes` runs only for a resource of another kind.
-pub(crate) async fn change_resource(
-    context: &Context,
-    (kind, name): (i8, &str),
-    validate_only: bool,
-    topic_change: impl Fn(&TopicInfo) -> Result<TopicChange, ApiError>,
-    other_changes: impl Future<Output = Result<ConfigChanges, ApiError>>,
-) -> Result<(), ApiError> {
-    match kind {
-        RESOURCE_TOPIC => change_topic(context, name, validate_only, topic_change).await,
-        RESOURCE_BROKER => broker::change(context, name, other_changes.await?, validate_only).await,
-        RESOURCE_CLIENT_METRICS => {
-            client_metrics::change(context, name, other_changes.await?, validate_only).await
+/// A resource with all configs that it is to have: their names and values.
+pub type ConfigReplacement<'a> = (ConfigResource<'a>, Vec<(&'a str, Option<&'a str>)>);
+
+/// Describes the configs of the resources of one request without waiting. A front end can reserve memory between the
+/// read of the configs and their description, which is far longer.
+pub struct ConfigReader<'a> {
+    context: &'a Context,
+    resolver: Resolver<'a>,
+    /// The configs that are set for everything but topics.
+    set: Result<EntityConfigs, Kind>,
+}
+
+impl ConfigReader<'_> {
+    /// All configs of a resource, also those that were never set.
+    pub fn describe(
+        &self,
+        resource: ConfigResource<'_>,
+    ) -> Result<Vec<DescribedConfig>, ServiceError> {
+        let operation = AclOperation::DescribeConfigs;
+        if resource.kind == ResourceKind::TOPIC {
+            return Ok(topic::describe(
+                self.context,
+                &*self.resolver.legal_topic(operation, resource.name)?,
+            ));
         }
-        RESOURCE_GROUP => group::change(context, name, other_changes.await?, validate_only).await,
-        other => Err(unknown_resource(other)),
-    }
-}
-
-/// The names of the configs that are set for a resource other than a topic.
-pub(crate) async fn set_names(
-    context: &Context,
-    (kind, name): (i8, &str),
-) -> Result<Vec<String>, ApiError> {
-    match kind {
-        RESOURCE_BROKER => broker::set_names(context, name).await,
-        RESOURCE_CLIENT_METRICS => client_metrics::set_names(context, name).await,
-        RESOURCE_GROUP => group::set_names(context, name).await,
-        other => Err(unknown_resource(other)),
-    }
-}
-
-/// Changes the configs of a topic, and waits until this broker shows them. `compute` makes the change
-/// from the present configs, and does so again when another broker has changed them meanwhile.
-pub(crate) async fn change_topic(
-    context: &Context,
-    name: &str,
-    validate_only: bool,
-    compute: impl Fn(&TopicInfo) -> Result<TopicChange, ApiError>,
-) -> Result<(), ApiError> {
-    if name.is_empty() {
-        let message = "Default topic resources are not allowed.";
-        return Err(ApiError::new(Kafka::InvalidRequest, message));
-    }
-    TopicName::new(name).map_err(|error| errors::name(&error))?;
-    let deadline = Instant::now() + limits::CHANGE_WAIT_MAX;
-    loop {
-        let topic = topics::named(&context.view, name)?;
-        topics::check_changeable(&topic)?;
-        let TopicChange { changes, expected } = compute(&topic)?;
-        let changes = check(&topic, changes)?;
-        if validate_only || changes.is_empty() {
-            return Ok(());
+        let entity = NamedEntity::resolve(self.resolver, operation, resource)?;
+        let set = self.set.as_ref().map_err(|kind| *kind)?;
+        match entity {
+            NamedEntity::Broker(name) => broker::describe(self.context, set, name),
+            NamedEntity::ClientMetrics(name) => client_metrics::describe(set, name),
+            NamedEntity::Group(id) => group::describe(self.context, set, id.as_str()),
         }
-        let command = ChangeTopicConfigs { topic: topic.id, changes, expected };
-        let call = || context.control.change_configs(command.clone());
-        match retry(&context.random, Some(deadline), call).await {
-            Ok(()) => return wait_until_shown(context, &command, deadline).await,
-            Err(OpError::Refused(ConfigsRefusal::UnknownTopic)) => {
-                return Err(errors::unknown_topic(NamedBy::Name).into());
+    }
+}
+
+/// A resource other than a topic that has passed the resolver.
+enum NamedEntity<'a> {
+    Broker(&'a str),
+    ClientMetrics(&'a str),
+    Group(GroupId),
+}
+
+impl<'a> NamedEntity<'a> {
+    fn resolve(
+        resolver: Resolver<'_>,
+        operation: AclOperation,
+        ConfigResource { kind, name }: ConfigResource<'a>,
+    ) -> Result<Self, ServiceError> {
+        let resolved = match kind {
+            ResourceKind::BROKER => resolver.cluster(operation).map(|()| Self::Broker(name)),
+            ResourceKind::CLIENT_METRICS => {
+                resolver.cluster(operation).map(|()| Self::ClientMetrics(name))
             }
-            Err(OpError::Refused(ConfigsRefusal::Changed)) if Instant::now() < deadline => {
-                topics::catch_up(context, true).await;
+            ResourceKind::GROUP => resolver
+                .group(operation, GroupId(name.into()))
+                .map(Self::Group)
+                .map_err(Kind::Group),
+            ResourceKind(other) => return Err(unknown_resource(other)),
+        };
+        Ok(resolved?)
+    }
+
+    /// The names of the configs that are set.
+    async fn set_names(&self, context: &Context) -> Result<Vec<String>, ServiceError> {
+        match self {
+            Self::Broker(name) => broker::set_names(context, name).await,
+            Self::ClientMetrics(name) => client_metrics::set_names(context, name).await,
+            Self::Group(id) => group::set_names(context, id.as_str()).await,
+        }
+    }
+
+    async fn change(
+        &self,
+        context: &Context,
+        changes: ConfigChanges,
+        validate_only: bool,
+    ) -> Result<(), ServiceError> {
+        match self {
+            Self::Broker(name) => broker::change(context, name, changes, validate_only).await,
+            Self::ClientMetrics(name) => {
+                client_metrics::change(context, name, changes, validate_only).await
             }
-            Err(OpError::Refused(ConfigsRefusal::Changed)) => {
-                return Err(Kafka::RequestTimedOut.into());
+            Self::Group(id) => group::change(context, id.as_str(), changes, validate_only).await,
+        }
+    }
+}
+
+impl Service {
+    /// Reads the configs of these resources from the control plane, as far as this broker does not have them.
+    pub async fn read_configs<'a>(
+        &'a self,
+        caller: &'a Caller,
+        resources: Vec<ConfigResource<'_>>,
+    ) -> ConfigReader<'a> {
+        let (context, resolver) = (&*self.context, self.resolver(caller));
+        let set = match resources.iter().any(|resource| resource.kind.is_entity()) {
+            true => entity::set_configs(context).await,
+            false => Ok(EntityConfigs::new()),
+        };
+        let is_missing =
+            resources.iter().any(|one| lacks(resolver, AclOperation::DescribeConfigs, *one));
+        resolver.catch_up(is_missing).await;
+        ConfigReader { context, resolver, set }
+    }
+
+    /// The resources of these kinds, with their names: groups and subscriptions that have configs, brokers, topics.
+    pub async fn list_config_resources(
+        &self,
+        caller: &Caller,
+        kinds: &[ResourceKind],
+    ) -> Result<Vec<(ResourceKind, String)>, Kind> {
+        self.resolver(caller).cluster(AclOperation::DescribeConfigs)?;
+        let mut resources = Vec::new();
+        if kinds.contains(&ResourceKind::GROUP) || kinds.contains(&ResourceKind::CLIENT_METRICS) {
+            let set = entity::set_configs(&self.context).await?;
+            let groups = group::names(&set).map(|name| (ResourceKind::GROUP, name));
+            let subscriptions =
+                client_metrics::names(&set).map(|name| (ResourceKind::CLIENT_METRICS, name));
+            let wanted = groups.chain(subscriptions).filter(|(kind, _)| kinds.contains(kind));
+            resources.extend(wanted.map(|(kind, name)| (kind, name.to_owned())));
+        }
+        let placement = self.context.placement(&caller.listener);
+        for kind in [ResourceKind::BROKER_LOGGER, ResourceKind::BROKER] {
+            let brokers = placement.brokers().iter().filter(|_| kinds.contains(&kind));
+            resources.extend(brokers.map(|broker| (kind, broker.author.broker.to_string())));
+        }
+        if kinds.contains(&ResourceKind::TOPIC) {
+            let topics = self.list_topics(caller).into_iter();
+            resources.extend(topics.map(|topic| (ResourceKind::TOPIC, topic.name.to_string())));
+        }
+        Ok(resources)
+    }
+
+    /// Replaces all configs of resources: those that are not named return to their defaults.
+    pub async fn replace_configs(
+        &self,
+        caller: &Caller,
+        requested: Vec<ConfigReplacement<'_>>,
+        validate_only: bool,
+    ) -> Vec<Result<(), ServiceError>> {
+        let (resolver, operation) = (self.resolver(caller), AclOperation::AlterConfigs);
+        let is_missing =
+            requested.iter().any(|(resource, _)| lacks(resolver, operation, *resource));
+        resolver.catch_up(is_missing).await;
+        let (mut results, mut turns) = (Vec::with_capacity(requested.len()), ChangeTurns::new());
+        for (resource, configs) in requested {
+            let replaced = async {
+                turns.next().await?;
+                if resource.kind != ResourceKind::TOPIC {
+                    let entity = NamedEntity::resolve(resolver, operation, resource)?;
+                    let changes =
+                        edits::replacement(entity.set_names(&self.context).await?, &configs)?;
+                    return entity.change(&self.context, changes, validate_only).await;
+                }
+                let compute = |topic: &TopicInfo| {
+                    // In Kafka, the brokers of partitions are no config.
+                    let set = topic.configs.keys().filter(|config| *config != REPLICAS);
+                    let changes = edits::replacement(set.cloned(), &configs)?;
+                    Ok(TopicChange { changes, ..TopicChange::default() })
+                };
+                self.change_topic(caller, operation, resource.name, validate_only, compute).await
+            };
+            results.push(replaced.await);
+        }
+        results
+    }
+
+    /// Changes single configs of resources. The others stay, also when two callers change a topic at once. A resource
+    /// that is named twice is refused.
+    pub async fn edit_configs(
+        &self,
+        caller: &Caller,
+        requested: Vec<(ConfigResource<'_>, Vec<ConfigEdit<'_>>)>,
+        validate_only: bool,
+    ) -> Vec<Result<(), ServiceError>> {
+        let (resolver, operation) = (self.resolver(caller), AclOperation::AlterConfigs);
+        let twice = repeated(requested.iter().map(|(resource, _)| *resource));
+        let is_missing =
+            requested.iter().any(|(resource, _)| lacks(resolver, operation, *resource));
+        resolver.catch_up(is_missing).await;
+        let (mut results, mut turns) = (Vec::with_capacity(requested.len()), ChangeTurns::new());
+        for (resource, configs) in requested {
+            let edited = async {
+                if twice.contains(&resource) {
+                    return Err(ServiceError::fixed(
+                        Kind::InvalidRequest,
+                        "Each resource must appear at most once.",
+                    ));
+                }
+                turns.next().await?;
+                if resource.kind != ResourceKind::TOPIC {
+                    let entity = NamedEntity::resolve(resolver, operation, resource)?;
+                    return entity
+                        .change(&self.context, edits::other_changes(&configs)?, validate_only)
+                        .await;
+                }
+                let compute = |topic: &TopicInfo| edits::topic_change(topic, &configs);
+                self.change_topic(caller, operation, resource.name, validate_only, compute).await
+            };
+            results.push(edited.await);
+        }
+        results
+    }
+
+    /// The stored configs of everything but topics, with the quotas and credentials of clients.
+    pub(crate) async fn entity_configs(&self, caller: &Caller) -> Result<EntityConfigs, Kind> {
+        self.resolver(caller).cluster(AclOperation::DescribeConfigs)?;
+        entity::set_configs(&self.context).await
+    }
+
+    /// Stores checked quotas or credentials of clients.
+    pub(crate) async fn change_entity(
+        &self,
+        caller: &Caller,
+        change: ChangeEntityConfigs,
+    ) -> Result<(), ServiceError> {
+        self.resolver(caller).cluster(AclOperation::AlterConfigs)?;
+        entity::change_entity(&self.context, change).await
+    }
+
+    /// Changes the configs of a topic, and waits until this broker shows them. `compute` makes the change
+    /// from the present configs, and does so again when another broker has changed them meanwhile.
+    pub(super) async fn change_topic(
+        &self,
+        caller: &Caller,
+        operation: AclOperation,
+        name: &str,
+        validate_only: bool,
+        compute: impl Fn(&TopicInfo) -> Result<TopicChange, ServiceError>,
+    ) -> Result<(), ServiceError> {
+        if name.is_empty() {
+            let message = "Default topic resources are not allowed.";
+            return Err(ServiceError::new(Kind::InvalidRequest, message));
+        }
+        TopicName::new(name)?;
+        let (context, resolver) = (&*self.context, self.resolver(caller));
+        let deadline = Instant::now() + limits::CHANGE_WAIT_MAX;
+        loop {
+            let topic = resolver.named_topic(operation, name)?;
+            check_changeable(&topic)?;
+            let TopicChange { changes, expected } = compute(&topic)?;
+            let changes = topic::check(&topic, changes)?;
+            if validate_only || changes.is_empty() {
+                return Ok(());
             }
-            Err(OpError::Call(error)) => {
-                return Err(ApiError::new(errors::call(&error), error.to_string()));
+            let command = ChangeTopicConfigs { topic: topic.id, changes, expected };
+            let call = || context.control.change_configs(command.clone());
+            match retry(&context.random, Some(deadline), call).await {
+                Ok(()) => return wait_until_shown(context, &command, deadline).await,
+                Err(OpError::Refused(ConfigsRefusal::UnknownTopic)) => {
+                    return Err(Kind::UnknownTopic.into());
+                }
+                Err(OpError::Refused(ConfigsRefusal::Changed)) if Instant::now() < deadline => {
+                    resolver.catch_up(true).await;
+                }
+                Err(OpError::Refused(ConfigsRefusal::Changed)) => {
+                    return Err(Kind::TimedOut.into());
+                }
+                Err(OpError::Call(error)) => {
+                    return Err(error.into());
+                }
             }
         }
     }
 }
 
-/// Checks changes, and the configs that the topic would have. Returns the changes as they are stored.
-fn check(topic: &TopicInfo, changes: ConfigChanges) -> Result<ConfigChanges, ApiError> {
-    let refuse = |message| ApiError::new(Kafka::InvalidConfig, message);
-    let set = changes.iter().filter_map(|(name, value)| Some((&**name, Some(value.as_deref()?))));
-    let checked = topic_configs::check(set).map_err(refuse)?;
-    let mut after = topic.configs.clone();
-    after.retain(|name, _| !changes.contains_key(name));
-    after.extend(checked.clone());
-    topic_configs::check_together(&after).map_err(refuse)?;
-    let removed = changes.into_iter().filter(|(_, value)| value.is_none());
-    Ok(checked.into_iter().map(|(name, value)| (name, Some(value))).chain(removed).collect())
+/// Whether a resource is a topic that this broker lacks.
+fn lacks(resolver: Resolver<'_>, operation: AclOperation, resource: ConfigResource<'_>) -> bool {
+    resource.kind == ResourceKind::TOPIC && resolver.lacks(operation, resource.name)
 }
 
 async fn wait_until_shown(
     context: &Context,
     command: &ChangeTopicConfigs,
     deadline: Instant,
-) -> Result<(), ApiError> {
+) -> Result<(), ServiceError> {
     let look = || match context.view.topic(command.topic) {
         Some(now) if !is_changed(&now, &command.changes) => None,
         // Changed, or deleted since: both end the wait.
         _ => Some(()),
     };
-    let shown = topics::wait_for(&context.view, deadline, look).await;
-    shown.ok_or_else(|| Kafka::RequestTimedOut.into())
+    let shown = wait_for(&context.view, deadline, look).await;
+    shown.ok_or_else(|| Kind::TimedOut.into())
 }
 
 fn is_changed(topic: &TopicInfo, changes: &ConfigChanges) -> bool {
@@ -175,9 +348,9 @@ fn is_changed(topic: &TopicInfo, changes: &ConfigChanges) -> bool {
 }
 
 /// A request names something that has no configs here.
-pub(crate) fn unknown_resource(kind: i8) -> ApiError {
+fn unknown_resource(kind: i8) -> ServiceError {
     let message = format!(
         "resource type {kind}: only topics (2), brokers (4), client metrics (16) and groups (32) have configs"
     );
-    ApiError::new(Kafka::InvalidRequest, message)
+    ServiceError::new(Kind::InvalidRequest, message)
 }

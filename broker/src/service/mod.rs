@@ -1,6 +1,145 @@
-//! The rules that several APIs share.
+//! The operations of a broker, for every front end: Kafka's handlers, and code in the same process.
+//!
+//! An operation is a method of [`Service`] or [`GroupService`]. It takes a [`Caller`], has the rules of the
+//! operation, and fails with a [`ServiceError`] or its kind. It knows no Kafka message and no socket.
+//! [`Broker::service`](crate::Broker::service) returns the service of a started broker.
+//!
+//! # Contract
+//!
+//! * A front end calls [`Service::admit`] once per request, before any operation, and obeys the [`Verdict`].
+//! * A client's name or id becomes a topic or a group only in the resolver, which has the caller and the
+//!   operation. Lists of all topics and all groups pass through it, too.
+//! * An operation on many topics or partitions has one result for each, in the order of the request. One
+//!   failure never fails another part.
+//! * Memory and turns are charged to [`Caller::key`].
+//!
+//! # Modules
+//!
+//! | Module | Task |
+//! | --- | --- |
+//! | `admission` | admits, throttles or refuses a request |
+//! | `resolver` | names and ids of topics and groups |
+//! | `channel` | the state between the produces and fetches of one client |
+//! | `produce`, `fetch` | records |
+//! | `offsets` | offsets of partitions; the deletion of records |
+//! | `topics` | creates, grows, deletes and describes topics |
+//! | `configs` | describes and alters configs |
+//! | `groups` | members of groups, and committed offsets |
+//! | `change_turns`, `repeated` | rules for requests with many parts |
 
-pub(crate) mod assignments;
+mod admission;
 pub(crate) mod change_turns;
-pub(crate) mod configs;
+mod channel;
+mod configs;
+mod fetch;
+mod groups;
+mod offsets;
+mod produce;
 pub(crate) mod repeated;
+mod resolver;
+mod topics;
+
+pub use admission::{AdmissionPolicy, AdmitAll, RequestSummary, Verdict};
+pub use channel::ClientChannel;
+pub use configs::{ConfigReader, ConfigReplacement, ConfigResource, ResourceKind};
+pub(crate) use fetch::LongPolls;
+pub use fetch::{
+    FetchOptions, FetchOutcome, FetchResult, NoResponseMemory, PendingFetch, TopicRecords,
+};
+pub use groups::{
+    CommitAuthor, GroupOffsetsFailure, GroupOffsetsRequest, GroupOffsetsResult, GroupService,
+    TopicOffsets,
+};
+pub use offsets::{EpochQuery, FoundOffset, OffsetQuery, OffsetTarget};
+pub use produce::{
+    AcknowledgedBatch, BatchRejection, PendingProduce, ProduceOutcome, ProduceParams,
+};
+pub use resolver::TopicKey;
+#[cfg(test)]
+pub(crate) use resolver::TopicLookup;
+pub(crate) use resolver::{AclOperation, is_internal, partition_of};
+pub(crate) use topics::random_id;
+pub use topics::{
+    CreatedTopic, NewPartitions, NewTopic, TopicChangeOptions, TopicDeletion, TopicResults,
+    TopicSizes,
+};
+
+pub use crate::caller::{Caller, Principal, Software};
+pub use crate::configs::edits::{ConfigEdit, EditKind};
+pub use crate::configs::values::DescribedConfig;
+pub use crate::fetch_sessions::WantedPartition;
+pub use crate::service_error::{ServiceError, ServiceErrorKind};
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+
+use self::resolver::Resolver;
+use crate::context::Context;
+
+/// The operations of one broker. Cheap to clone.
+#[derive(Clone)]
+pub struct Service {
+    context: Arc<Context>,
+    policy: Arc<dyn AdmissionPolicy>,
+    /// The number of channels that were opened.
+    channels: Arc<AtomicU64>,
+}
+
+impl Service {
+    pub(crate) fn new(context: Arc<Context>, policy: Arc<dyn AdmissionPolicy>) -> Self {
+        Self { context, policy, channels: Arc::default() }
+    }
+
+    /// The parts of the broker, for connections and for requests about the cluster itself.
+    pub(crate) fn context(&self) -> &Arc<Context> {
+        &self.context
+    }
+
+    /// The operations on groups, on behalf of a caller.
+    pub fn groups<'a>(&'a self, caller: &'a Caller) -> GroupService<'a> {
+        GroupService::new(&self.context.groups, &*self.context, caller)
+    }
+
+    fn resolver<'a>(&'a self, caller: &'a Caller) -> Resolver<'a> {
+        Resolver { topics: &*self.context, caller }
+    }
+}
+
+/// Partitions of one topic, as a caller names them.
+#[derive(Clone, Debug)]
+pub struct PartitionsOf<T, P> {
+    /// The name or the key of the topic.
+    pub topic: T,
+    /// The index of each partition, with its part of the request or of the result.
+    pub partitions: Vec<(i32, P)>,
+}
+
+impl<T, P> PartitionsOf<T, P> {
+    /// These partitions of a topic.
+    pub fn new(topic: T, partitions: impl IntoIterator<Item = (i32, P)>) -> Self {
+        Self { topic, partitions: partitions.into_iter().collect() }
+    }
+
+    fn indexes(&self) -> impl Iterator<Item = i32> {
+        self.partitions.iter().map(|(index, _)| *index)
+    }
+}
+
+impl<T> PartitionsOf<T, ()> {
+    /// The partitions with these indexes.
+    pub fn indexed(topic: T, indexes: impl IntoIterator<Item = i32>) -> Self {
+        Self::new(topic, indexes.into_iter().map(|index| (index, ())))
+    }
+}
+
+/// The bytes that a front end needs for the parts of a response, without names and records. The service charges
+/// them to the caller.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct ResponseSizes {
+    /// Once for a fetch, or for each group.
+    pub fixed: usize,
+    /// For each topic.
+    pub topic: usize,
+    /// For each partition.
+    pub partition: usize,
+}

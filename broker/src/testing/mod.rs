@@ -16,6 +16,7 @@ use ottla_telemetry::Metrics;
 use ottla_test_kit::FakeControl;
 
 use crate::group::GroupOptions;
+use crate::service::{AdmissionPolicy, AdmitAll, Caller};
 use crate::{Broker, BrokerOptions, BrokerParts, LISTENER_DEFAULT, ListenerOptions};
 
 /// The wall clock of tests.
@@ -25,6 +26,14 @@ pub const NOW: TimestampMs = TimestampMs(1_000_000_000);
 pub fn listener(name: &str) -> ListenerOptions {
     let listen = SocketAddr::from(([127, 0, 0, 1], 0));
     ListenerOptions { name: name.to_owned(), listen, ..ListenerOptions::default() }
+}
+
+/// A client of the first listener, in this process.
+pub fn caller() -> Caller {
+    Caller {
+        client_id: "app".into(),
+        ..Caller::new(LISTENER_DEFAULT.into(), ([127, 0, 0, 1], 5_000).into())
+    }
 }
 
 /// A running broker with its control plane.
@@ -45,19 +54,25 @@ impl World {
     }
 
     pub async fn with_both(change: impl FnOnce(&mut BrokerOptions, &mut WriteOptions)) -> Self {
-        Self::over(FakeControl::default(), ottla_object_io::memory(), change).await
+        Self::over(FakeControl::default(), ottla_object_io::memory(), Arc::new(AdmitAll), change)
+            .await
+    }
+
+    pub async fn with_policy(policy: Arc<dyn AdmissionPolicy>) -> Self {
+        Self::over(FakeControl::default(), ottla_object_io::memory(), policy, |_, _| {}).await
     }
 
     /// Starts another broker of the cluster. It can store records from now on, and the first one
     /// cannot: the control plane of these tests knows one writer.
     pub async fn join(&self, id: i32) -> Self {
         let change = |options: &mut BrokerOptions, _: &mut _| options.node_id = BrokerId(id);
-        Self::over(self.control.clone(), self.store.clone(), change).await
+        Self::over(self.control.clone(), self.store.clone(), Arc::new(AdmitAll), change).await
     }
 
     async fn over(
         control: FakeControl,
         store: Arc<dyn Store>,
+        policy: Arc<dyn AdmissionPolicy>,
         change: impl FnOnce(&mut BrokerOptions, &mut WriteOptions),
     ) -> Self {
         let mut options = BrokerOptions {
@@ -82,7 +97,7 @@ impl World {
             random: Random::seeded(1),
             metrics: metrics.clone(),
         };
-        let broker = Broker::start(options, parts).await.unwrap();
+        let broker = Broker::start_with_policy(options, parts, policy).await.unwrap();
         Self { broker, control, metrics, store }
     }
 

@@ -1,18 +1,20 @@
 //! A whole broker over real sockets, against a control plane and a store in memory.
 
 mod admin;
+mod admission;
 mod client_metrics;
 mod credentials;
 mod dear_requests;
 mod edges;
 mod fetch_sessions;
-mod groups;
+pub mod groups;
 mod half_closed;
 mod life;
 mod moving;
 mod order;
 mod panics;
 mod records;
+mod service;
 mod sharing;
 mod text;
 mod topic_defaults;

@@ -19,7 +19,7 @@ use tokio::time::{Instant, timeout};
 
 use super::*;
 use crate::LISTENER_DEFAULT;
-use crate::caller::ConnectionInfo;
+use crate::caller::Caller;
 use crate::limits;
 use crate::testing::World;
 
@@ -316,7 +316,7 @@ async fn a_response_to_metadata_is_no_longer_than_its_reservation() {
     let world = World::start().await;
     let context = world.broker.context();
     create_large(&mut world.client().await).await;
-    let connection = ConnectionInfo::new(1, LISTENER_DEFAULT.into(), ([127, 0, 0, 1], 1).into());
+    let connection = Caller::new(LISTENER_DEFAULT.into(), ([127, 0, 0, 1], 1).into());
     let missing = (0..100).map(|n| {
         MetadataRequestTopic::default().with_name(Some(name(&format!("missing-{n:0300}"))))
     });
@@ -325,7 +325,13 @@ async fn a_response_to_metadata_is_no_longer_than_its_reservation() {
     for version in 1..=13 {
         for topics in &topics {
             let request = MetadataRequest::default().with_topics(topics.clone());
-            let found = crate::api::metadata::find_topics(context, version, request).await;
+            let found = crate::api::metadata::find_topics(
+                world.broker.service(),
+                &connection,
+                version,
+                request,
+            )
+            .await;
             let reserved = found.response_bytes(context, &connection);
             let response = found.response(context, &connection);
             let encoded = Frame::encoded_length(api, version, &response).unwrap();

@@ -19,18 +19,15 @@ use std::sync::{MutexGuard, PoisonError};
 
 use kafka_protocol::ResponseError as Kafka;
 use kafka_protocol::messages::FetchRequest;
-use ottla_storage::read::FetchPartitions;
 use ottla_wire::fetch_response::FetchResponse;
 
-use super::response_topics::ResponseTopics;
-use crate::caller::ConnectionInfo;
+use crate::caller::Caller;
 use crate::context::Context;
-use crate::errors::NamedBy;
 use crate::fetch_sessions::{
     FetchSession, SessionPartitions, SharedPartitions, TopicReference, WantedPartition,
 };
 use crate::limits;
-use crate::routing::departures::Departures;
+use crate::service_error::NamedBy;
 
 /// The epoch of a request that begins a session.
 const FIRST_EPOCH: i32 = 0;
@@ -48,7 +45,7 @@ impl SessionFetch {
     /// Applies a request to the session of its connection. `None`: the request stands for itself.
     pub fn begin(
         context: &Context,
-        connection: &ConnectionInfo,
+        caller: &Caller,
         session: &mut Option<FetchSession>,
         named_by: NamedBy,
         request: &FetchRequest,
@@ -60,7 +57,7 @@ impl SessionFetch {
             }
             FIRST_EPOCH => {
                 *session = None;
-                Ok(Self::begin_session(context, connection, session, named_by, request))
+                Ok(Self::begin_session(context, caller, session, named_by, request))
             }
             _ => Self::continue_session(session, named_by, request),
         }
@@ -68,7 +65,7 @@ impl SessionFetch {
 
     fn begin_session(
         context: &Context,
-        connection: &ConnectionInfo,
+        caller: &Caller,
         session: &mut Option<FetchSession>,
         named_by: NamedBy,
         request: &FetchRequest,
@@ -79,8 +76,7 @@ impl SessionFetch {
         }
         let bytes = SessionPartitions::bytes_of(size, request.topics.len(), names_bytes(request));
         let sessions = &context.budgets.fetch_sessions;
-        let (mut begun, partitions) =
-            sessions.begin(connection.share(), size, bytes, &context.random)?;
+        let (mut begun, partitions) = sessions.begin(caller.key(), size, bytes, &context.random)?;
         begun.by_id = named_by == NamedBy::Id;
         let fetch = Self { id: begun.id, partitions, is_full: true };
         let size = fetch.lock().update(wanted(request), std::iter::empty())?;
@@ -126,23 +122,14 @@ impl SessionFetch {
         }
     }
 
-    /// The topics of the response, and the partitions to read: all of the session.
-    pub fn response_topics(
-        &self,
-        context: &Context,
-        named_by: NamedBy,
-        departures: &Departures,
-    ) -> (ResponseTopics, FetchPartitions) {
-        ResponseTopics::new(context, named_by, departures, self.lock().wanted())
-    }
-
     /// Names the session in the response, and leaves out what the client knows.
     pub fn complete(&self, response: &mut FetchResponse) {
         response.session_id = self.id;
         self.lock().note_response(&mut response.topics, self.is_full);
     }
 
-    fn lock(&self) -> MutexGuard<'_, SessionPartitions> {
+    /// The partitions of the session, for which its request stands.
+    pub fn lock(&self) -> MutexGuard<'_, SessionPartitions> {
         self.partitions.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -13,7 +13,6 @@ mod table;
 
 pub use page::reference_page;
 
-use kafka_protocol::ResponseError as Kafka;
 use ottla_control_api::topic_configs::TopicDefaults;
 use ottla_format::command::{ChangeEntityConfigs, ConfigEntity, EntityConfigs, EntityKind};
 use ottla_model::FeatureLevel;
@@ -25,8 +24,8 @@ use super::values::{
     ConfigChanges, DescribedConfig, INT, LONG, SOURCE_ALL_BROKERS, SOURCE_BROKER, SOURCE_DEFAULT,
 };
 use crate::context::Context;
-use crate::errors::ApiError;
 use crate::options::BrokerOptions;
+use crate::service_error::{ServiceError, ServiceErrorKind as Kind};
 
 /// The first feature level whose controllers heed the defaults of topic configs.
 const TOPIC_DEFAULTS_FROM: FeatureLevel = FeatureLevel(6);
@@ -45,11 +44,11 @@ pub(crate) fn describe(
     context: &Context,
     set: &EntityConfigs,
     name: &str,
-) -> Result<Vec<DescribedConfig>, ApiError> {
+) -> Result<Vec<DescribedConfig>, ServiceError> {
     let own = context.options.node_id;
     if !name.is_empty() && name.parse() != Ok(own.0) {
         let message = format!("broker {own} knows only its own configs, and not those of {name:?}");
-        return Err(ApiError::new(Kafka::InvalidRequest, message));
+        return Err(ServiceError::new(Kind::InvalidRequest, message));
     }
     let level = context.cluster.feature_level();
     let defaults = BrokerOptions::default();
@@ -85,10 +84,10 @@ pub(crate) async fn change(
     name: &str,
     mut changes: ConfigChanges,
     validate_only: bool,
-) -> Result<(), ApiError> {
+) -> Result<(), ServiceError> {
     if !name.is_empty() && name.parse::<i32>().is_err() {
         let message = format!("Node id must be an integer, but it is: {name}");
-        return Err(ApiError::new(Kafka::InvalidRequest, message));
+        return Err(ServiceError::new(Kind::InvalidRequest, message));
     }
     for (config, value) in &mut changes {
         if let Some(value) = value {
@@ -114,7 +113,7 @@ pub(crate) async fn change(
 
 /// Refuses defaults of topic configs while a controller of an older version may lead: it would not heed them, and
 /// delete records too early.
-async fn check_level(context: &Context) -> Result<(), ApiError> {
+async fn check_level(context: &Context) -> Result<(), ServiceError> {
     if context.cluster.feature_level() < TOPIC_DEFAULTS_FROM {
         let _ = context.read_cluster_settings().await;
     }
@@ -126,18 +125,18 @@ async fn check_level(context: &Context) -> Result<(), ApiError> {
         "defaults of topic configs need feature level {}, and the cluster has {}",
         TOPIC_DEFAULTS_FROM.0, level.0
     );
-    Err(ApiError::new(Kafka::UnsupportedVersion, message))
+    Err(ServiceError::new(Kind::Unsupported, message))
 }
 
 /// The names of the configs that are set for one broker, or for all with an empty name.
-pub(crate) async fn set_names(context: &Context, name: &str) -> Result<Vec<String>, ApiError> {
+pub(crate) async fn set_names(context: &Context, name: &str) -> Result<Vec<String>, ServiceError> {
     let mut set = set_configs(context).await?;
     Ok(set.remove(&entity(name)).unwrap_or_default().into_keys().collect())
 }
 
 /// Checks a config of one broker, or of all with an empty name.
-fn check(name: &str, value: &str, broker: &str) -> Result<(), ApiError> {
-    let refuse = |message: String| Err(ApiError::new(Kafka::InvalidConfig, message));
+fn check(name: &str, value: &str, broker: &str) -> Result<(), ServiceError> {
+    let refuse = |message: String| Err(ServiceError::new(Kind::InvalidConfig, message));
     let known = BROKER_CONFIGS.iter().find(|config| config.name == name);
     if !broker.is_empty() && known.is_some_and(BrokerConfig::is_cluster_wide) {
         return refuse(format!(
@@ -160,14 +159,14 @@ fn check(name: &str, value: &str, broker: &str) -> Result<(), ApiError> {
             let message = format!(
                 "{name} cannot be changed by a request: it is the setting `{setting}` of the node"
             );
-            return Err(ApiError::new(Kafka::InvalidRequest, message));
+            return Err(ServiceError::new(Kind::InvalidRequest, message));
         }
         Some((ConfigOrigin::Fixed(_) | ConfigOrigin::Level(_), _)) | None => {
             let message = format!(
                 "{name} cannot be changed by a request: see the settings of the node, `ottla config \
                  reference`"
             );
-            return Err(ApiError::new(Kafka::InvalidRequest, message));
+            return Err(ServiceError::new(Kind::InvalidRequest, message));
         }
     };
     let is_valid = match value_type {
@@ -189,9 +188,9 @@ mod tests {
     #[test]
     fn a_setting_of_the_cluster_is_refused_for_one_broker_with_the_right_command() {
         let refused = check("log.retention.ms", "5", "1").unwrap_err();
-        assert_eq!(refused.kafka, Kafka::InvalidConfig);
+        assert_eq!(refused.kind, Kind::InvalidConfig);
         let command = "--entity-default --alter --add-config log.retention.ms=";
-        assert!(refused.message.contains(command), "{}", refused.message);
+        assert!(refused.message().contains(command), "{}", refused.message());
         assert_eq!(check("log.retention.ms", "5", ""), Ok(()));
         assert_eq!(check("log.flush.interval.ms", "5", "1"), Ok(()), "it has no effect");
     }
@@ -199,7 +198,7 @@ mod tests {
     #[test]
     fn the_refusal_of_a_nodes_setting_names_it() {
         let refused = check("max.connections", "5", "").unwrap_err();
-        assert_eq!(refused.kafka, Kafka::InvalidRequest);
-        assert!(refused.message.contains("`kafka.connections_max`"), "{}", refused.message);
+        assert_eq!(refused.kind, Kind::InvalidRequest);
+        assert!(refused.message().contains("`kafka.connections_max`"), "{}", refused.message());
     }
 }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures_util::future::BoxFuture;
 use kafka_protocol::ResponseError as Kafka;
 use kafka_protocol::messages::consumer_group_heartbeat_request::TopicPartitions;
 use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
@@ -14,11 +15,11 @@ use ottla_model::{TopicId, TopicName};
 use ottla_test_kit::{FakeControl, values::topic};
 use uuid::Uuid;
 
-use super::{connection, group, over_the_wire, text};
-use crate::api::offset_fetch::TopicLookup;
+use super::{CALLER, group, over_the_wire, service, text};
 use crate::api::{consumer_group_describe, consumer_group_heartbeat, list_groups, offset_fetch};
 use crate::group::GroupCoordinator;
 use crate::group::tests::{coordinator_over, coordinator_with};
+use crate::service::{GroupService, TopicLookup};
 
 /// The topic of the coordinator's tests.
 struct OneTopic;
@@ -30,6 +31,14 @@ impl TopicLookup for OneTopic {
 
     fn by_id(&self, id: TopicId) -> Option<Arc<TopicInfo>> {
         (id.0 == 1).then(|| topic(1, "t", 4))
+    }
+
+    fn all(&self) -> Vec<Arc<TopicInfo>> {
+        vec![topic(1, "t", 4)]
+    }
+
+    fn catch_up(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async {})
     }
 }
 
@@ -48,7 +57,7 @@ async fn call(
     request: ConsumerGroupHeartbeatRequest,
 ) -> ConsumerGroupHeartbeatResponse {
     let (response, _memory) =
-        consumer_group_heartbeat::respond(groups, &connection(), version, request).await;
+        consumer_group_heartbeat::respond(service(groups), version, request).await;
     over_the_wire(version, &response)
 }
 
@@ -88,7 +97,7 @@ async fn a_consumer_joins_and_leaves_in_every_version() {
 async fn a_large_assignment_has_memory_until_it_is_encoded() {
     let groups = coordinator_with(&FakeControl::default(), 10_000);
     let respond =
-        async || consumer_group_heartbeat::respond(&groups, &connection(), 1, joining("a")).await;
+        async || consumer_group_heartbeat::respond(service(&groups), 1, joining("a")).await;
     let mut waiting = Vec::new();
     let refused = loop {
         let (response, memory) = respond().await;
@@ -137,9 +146,12 @@ async fn consumer_groups_are_described_and_listed() {
     for version in 0..=1 {
         let request = ConsumerGroupDescribeRequest::default()
             .with_group_ids(vec![group(), GroupId(text("nobody"))]);
-        let (response, _memory) =
-            consumer_group_describe::respond(&groups, &connection(), &OneTopic, version, request)
-                .await;
+        let (response, _memory) = consumer_group_describe::respond(
+            GroupService::new(&groups, &OneTopic, &CALLER),
+            version,
+            request,
+        )
+        .await;
         let response = over_the_wire(version, &response);
         let [known, unknown] = response.groups.as_slice() else { panic!("{response:?}") };
         assert_eq!((known.error_code, &*known.group_state), (0, "Stable"));
@@ -153,7 +165,7 @@ async fn consumer_groups_are_described_and_listed() {
         assert_eq!(unknown.error_code, Kafka::GroupIdNotFound.code());
     }
     let list = async |request| {
-        let (response, _memory) = list_groups::respond(&groups, &connection(), 5, request).await;
+        let (response, _memory) = list_groups::respond(service(&groups), 5, request).await;
         response.groups
     };
     let by_type = |name| ListGroupsRequest::default().with_types_filter(vec![text(name)]);
@@ -180,7 +192,7 @@ async fn a_member_reads_offsets_under_its_epoch() {
             .with_topics(None);
         let request = OffsetFetchRequest::default().with_groups(vec![wanted]);
         let (response, _memory) =
-            offset_fetch::respond(&groups, &connection(), &OneTopic, 9, request).await;
+            offset_fetch::respond(GroupService::new(&groups, &OneTopic, &CALLER), 9, request).await;
         assert_eq!(response.groups[0].error_code, error, "{member_id:?} {epoch}");
     }
 }

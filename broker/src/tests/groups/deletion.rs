@@ -7,12 +7,10 @@ use kafka_protocol::messages::offset_delete_request::{
 use kafka_protocol::messages::{
     DeleteGroupsRequest, GroupId, OffsetDeleteRequest, OffsetDeleteResponse, TopicName as KafkaName,
 };
-use ottla_model::TopicName;
 use ottla_test_kit::FakeControl;
 
-use super::offsets::{ALL_TOPICS, commit, committed};
-use super::{group, join, over_the_wire, text};
-use crate::api::offset_fetch::TopicLookup;
+use super::offsets::{commit, committed};
+use super::{group, join, over_the_wire, service, text};
 use crate::api::{delete_groups, offset_delete};
 use crate::group::GroupCoordinator;
 use crate::group::tests::coordinator_over;
@@ -29,8 +27,7 @@ async fn delete_offsets(
         .with_name(KafkaName(text(topic)))
         .with_partitions(partitions.collect());
     let request = OffsetDeleteRequest::default().with_group_id(group()).with_topics(vec![named]);
-    let known = |name: &TopicName| ALL_TOPICS.by_name(name);
-    over_the_wire(0, &offset_delete::respond(groups, known, request).await)
+    over_the_wire(0, &offset_delete::respond(service(groups), request).await)
 }
 
 fn codes(response: &OffsetDeleteResponse) -> Vec<i16> {
@@ -46,13 +43,13 @@ async fn groups_without_members_are_deleted_in_every_version() {
         commit(&groups, 9, offsets).await;
         let request =
             DeleteGroupsRequest::default().with_groups_names(vec![group(), GroupId(text("other"))]);
-        let response = delete_groups::respond(&groups, request.clone()).await;
+        let response = delete_groups::respond(service(&groups), request.clone()).await;
         let response = over_the_wire(version, &response);
         let results =
             response.results.iter().map(|result| (&*result.group_id.0, result.error_code));
         assert!(results.eq([("g", 0), ("other", Kafka::GroupIdNotFound.code())]), "{response:?}");
         join(&groups, 3, &text("")).await;
-        let refused = delete_groups::respond(&groups, request).await.results.remove(0);
+        let refused = delete_groups::respond(service(&groups), request).await.results.remove(0);
         assert_eq!(refused.error_code, Kafka::NonEmptyGroup.code());
     }
 }

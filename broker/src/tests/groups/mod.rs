@@ -4,6 +4,8 @@ mod consumers;
 mod deletion;
 mod offsets;
 
+use std::sync::LazyLock;
+
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::ResponseError as Kafka;
 use kafka_protocol::messages::join_group_request::JoinGroupRequestProtocol;
@@ -19,24 +21,25 @@ use kafka_protocol::messages::{
     OffsetFetchRequest, SyncGroupRequest, TopicName as KafkaName,
 };
 use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
-use ottla_model::TopicName;
 use ottla_test_kit::{FakeControl, values::LISTENER};
 
-use self::offsets::{ALL_TOPICS, committed};
-use crate::api::offset_fetch::TopicLookup;
+pub use self::offsets::ALL_TOPICS;
+use self::offsets::committed;
 use crate::api::{
     describe_groups, find_coordinator, heartbeat, join_group, leave_group, list_groups,
     offset_commit, offset_fetch, sync_group,
 };
-use crate::caller::ConnectionInfo;
 use crate::group::GroupCoordinator;
 use crate::group::tests::coordinator_over;
+use crate::service::{Caller, GroupService};
+use crate::testing::caller;
 
-fn connection() -> ConnectionInfo {
-    ConnectionInfo {
-        client_id: "app".into(),
-        ..ConnectionInfo::new(0, LISTENER.into(), ([127, 0, 0, 1], 5_000).into())
-    }
+static CALLER: LazyLock<Caller> =
+    LazyLock::new(|| Caller { listener: LISTENER.into(), ..caller() });
+
+/// The operations of the tests' client on a coordinator's groups.
+fn service(groups: &GroupCoordinator) -> GroupService<'_> {
+    GroupService::new(groups, &ALL_TOPICS, &CALLER)
 }
 
 fn text(text: &str) -> StrBytes {
@@ -64,7 +67,7 @@ async fn join(groups: &GroupCoordinator, version: i16, member_id: &StrBytes) -> 
         .with_member_id(member_id.clone())
         .with_protocol_type(text("consumer"))
         .with_protocols(vec![protocol]);
-    let response = join_group::respond(groups, &connection(), version, request).await;
+    let response = join_group::respond(service(groups), version, request).await;
     over_the_wire(version, &response)
 }
 
@@ -98,13 +101,13 @@ async fn a_member_joins_syncs_and_leaves_in_every_version() {
             .with_assignments(vec![part]);
         if sync_version >= 5 {
             let refused =
-                sync_group::respond(&groups, &connection(), sync_version, request.clone()).await;
+                sync_group::respond(service(&groups), sync_version, request.clone()).await;
             assert_eq!(refused.error_code, Kafka::InconsistentGroupProtocol.code());
             request = request
                 .with_protocol_type(Some(text("consumer")))
                 .with_protocol_name(Some(text("range")));
         }
-        let synced = sync_group::respond(&groups, &connection(), sync_version, request).await;
+        let synced = sync_group::respond(service(&groups), sync_version, request).await;
         let synced = over_the_wire(sync_version, &synced);
         assert_eq!((synced.error_code, &*synced.assignment), (0, b"part".as_slice()));
 
@@ -112,7 +115,7 @@ async fn a_member_joins_syncs_and_leaves_in_every_version() {
             .with_group_id(group())
             .with_generation_id(1)
             .with_member_id(id.clone());
-        let beat = heartbeat::respond(&groups, request.clone()).await;
+        let beat = heartbeat::respond(service(&groups), request.clone()).await;
         assert_eq!(over_the_wire(version.min(4), &beat).error_code, 0);
 
         let leave_version = version.min(5);
@@ -125,14 +128,14 @@ async fn a_member_joins_syncs_and_leaves_in_every_version() {
                 MemberIdentity::default().with_member_id(text("nobody")),
             ])
         };
-        let left = leave_group::respond(&groups, &connection(), leave_version, leave).await;
+        let left = leave_group::respond(service(&groups), leave_version, leave).await;
         let left = over_the_wire(leave_version, &left);
         assert_eq!(left.error_code, 0);
         let codes: Vec<i16> = left.members.iter().map(|member| member.error_code).collect();
         let many = [0, Kafka::UnknownMemberId.code()];
         assert_eq!(codes, if leave_version < 3 { &[] } else { many.as_slice() });
 
-        let gone = heartbeat::respond(&groups, request).await;
+        let gone = heartbeat::respond(service(&groups), request).await;
         assert_eq!(gone.error_code, Kafka::UnknownMemberId.code());
     }
 }
@@ -162,7 +165,6 @@ async fn waiting_requests_do_not_keep_their_frame() {
     let control = FakeControl::default();
     let groups = coordinator_over(&control);
     control.set_unavailable(true);
-    let connection = connection();
     let protocol =
         JoinGroupRequestProtocol::default().with_name(text("range")).with_metadata("topics".into());
     let request = JoinGroupRequest::default()
@@ -171,7 +173,7 @@ async fn waiting_requests_do_not_keep_their_frame() {
         .with_protocol_type(text("consumer"))
         .with_protocols(vec![protocol]);
     let (frame, request) = received(9, &request);
-    waits_without_its_frame(frame, join_group::respond(&groups, &connection, 9, request)).await;
+    waits_without_its_frame(frame, join_group::respond(service(&groups), 9, request)).await;
 
     let other = || GroupId(text("other"));
     let part = SyncGroupRequestAssignment::default()
@@ -182,16 +184,16 @@ async fn waiting_requests_do_not_keep_their_frame() {
         .with_member_id(text("m"))
         .with_assignments(vec![part]);
     let (frame, request) = received(4, &request);
-    waits_without_its_frame(frame, sync_group::respond(&groups, &connection, 4, request)).await;
+    waits_without_its_frame(frame, sync_group::respond(service(&groups), 4, request)).await;
 
     let request = HeartbeatRequest::default().with_group_id(other()).with_member_id(text("m"));
     let (frame, request) = received(4, &request);
-    waits_without_its_frame(frame, heartbeat::respond(&groups, request)).await;
+    waits_without_its_frame(frame, heartbeat::respond(service(&groups), request)).await;
 
     let identity = MemberIdentity::default().with_member_id(text("m"));
     let request = LeaveGroupRequest::default().with_group_id(other()).with_members(vec![identity]);
     let (frame, request) = received(4, &request);
-    waits_without_its_frame(frame, leave_group::respond(&groups, &connection, 4, request)).await;
+    waits_without_its_frame(frame, leave_group::respond(service(&groups), 4, request)).await;
 
     let topic = OffsetCommitRequestTopic::default()
         .with_name(KafkaName(text("orders")))
@@ -201,8 +203,7 @@ async fn waiting_requests_do_not_keep_their_frame() {
         .with_generation_id_or_member_epoch(-1)
         .with_topics(vec![topic]);
     let (frame, request) = received(8, &request);
-    let known = |name: &TopicName| ALL_TOPICS.by_name(name);
-    let response = offset_commit::respond(&groups, &connection, known, 8, request);
+    let response = offset_commit::respond(service(&groups), 8, request);
     waits_without_its_frame(frame, response).await;
 
     let topic = OffsetFetchRequestTopics::default()
@@ -212,7 +213,7 @@ async fn waiting_requests_do_not_keep_their_frame() {
         OffsetFetchRequestGroup::default().with_group_id(group()).with_topics(Some(vec![topic]));
     let request = OffsetFetchRequest::default().with_groups(vec![named]);
     let (frame, request) = received(8, &request);
-    let response = offset_fetch::respond(&groups, &connection, &ALL_TOPICS, 8, request);
+    let response = offset_fetch::respond(service(&groups), 8, request);
     waits_without_its_frame(frame, response).await;
 }
 
@@ -226,7 +227,7 @@ async fn errors_can_be_decoded_in_every_version() {
         let request =
             LeaveGroupRequest::default().with_group_id(group()).with_member_id(text("nobody"));
         let version = version.min(2);
-        let refused = leave_group::respond(&groups, &connection(), version, request).await;
+        let refused = leave_group::respond(service(&groups), version, request).await;
         let code = over_the_wire(version, &refused).error_code;
         assert_eq!(code, Kafka::UnknownMemberId.code());
     }
@@ -241,7 +242,7 @@ async fn the_coordinator_is_found_in_every_version() {
         } else {
             FindCoordinatorRequest::default().with_coordinator_keys(vec![text("g"), text("h")])
         };
-        let found = find_coordinator::respond(&groups, LISTENER, version, request).await;
+        let found = find_coordinator::respond(service(&groups), version, request).await;
         let found = over_the_wire(version, &found);
         if version < 4 {
             assert_eq!((found.error_code, found.node_id.0, found.port), (0, 1, 9092));
@@ -265,7 +266,7 @@ async fn the_coordinator_of_a_transaction_is_refused_for_good_with_a_reason() {
             ..4 => request.clone().with_key(text("t")),
             _ => request.clone().with_coordinator_keys(vec![text("t")]),
         };
-        let found = find_coordinator::respond(&groups, LISTENER, version, request).await;
+        let found = find_coordinator::respond(service(&groups), version, request).await;
         let found = over_the_wire(version, &found);
         let (code, node, message) = match found.coordinators.as_slice() {
             [] => (found.error_code, found.node_id, found.error_message),
@@ -288,13 +289,13 @@ async fn groups_are_described_in_every_version() {
         .with_generation_id(1)
         .with_member_id(id.clone())
         .with_assignments(vec![part]);
-    assert_eq!(sync_group::respond(&groups, &connection(), 4, sync).await.error_code, 0);
+    assert_eq!(sync_group::respond(service(&groups), 4, sync).await.error_code, 0);
     for version in 0..=6 {
         let request = DescribeGroupsRequest::default()
             .with_groups(vec![group(), GroupId(text("nobody"))])
             .with_include_authorized_operations(version >= 3);
         let (response, _memory) =
-            describe_groups::respond(&groups, &connection(), version, request).await;
+            describe_groups::respond(service(&groups), version, request).await;
         let response = over_the_wire(version, &response);
         let [known, unknown] = response.groups.as_slice() else { panic!("{response:?}") };
         assert_eq!((known.error_code, &*known.group_state), (0, "Stable"));
@@ -316,8 +317,7 @@ async fn groups_are_listed_in_every_version() {
     join(&groups, 3, &text("")).await;
     tokio::task::yield_now().await;
     let list = async |version, request| {
-        let (response, _memory) =
-            list_groups::respond(&groups, &connection(), version, request).await;
+        let (response, _memory) = list_groups::respond(service(&groups), version, request).await;
         over_the_wire(version, &response).groups
     };
     for version in 0..=5 {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use kafka_protocol::ResponseError as Kafka;
 use kafka_protocol::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
@@ -19,11 +20,11 @@ use ottla_control_api::view::TopicInfo;
 use ottla_model::{TopicId, TopicName};
 use ottla_test_kit::FakeControl;
 
-use super::{connection, group, over_the_wire, text};
-use crate::api::offset_fetch::TopicLookup;
+use super::{CALLER, group, over_the_wire, service, text};
 use crate::api::{offset_commit, offset_fetch};
 use crate::group::GroupCoordinator;
 use crate::group::tests::coordinator_over;
+use crate::service::{GroupService, TopicLookup};
 
 /// The topics `orders` and `late`, with 3 partitions each; the broker may not know `late` yet.
 pub struct KnownTopics {
@@ -31,7 +32,7 @@ pub struct KnownTopics {
 }
 
 impl KnownTopics {
-    fn all(&self) -> Vec<TopicInfo> {
+    fn known(&self) -> Vec<TopicInfo> {
         let topic = |id, name: &str| {
             TopicInfo::new(TopicId(id), TopicName::new(name).unwrap(), 3, 1, BTreeMap::new())
         };
@@ -43,11 +44,19 @@ impl KnownTopics {
 
 impl TopicLookup for KnownTopics {
     fn by_name(&self, name: &TopicName) -> Option<Arc<TopicInfo>> {
-        self.all().into_iter().find(|topic| topic.name == *name).map(Arc::new)
+        self.known().into_iter().find(|topic| topic.name == *name).map(Arc::new)
     }
 
     fn by_id(&self, id: TopicId) -> Option<Arc<TopicInfo>> {
-        self.all().into_iter().find(|topic| topic.id == id).map(Arc::new)
+        self.known().into_iter().find(|topic| topic.id == id).map(Arc::new)
+    }
+
+    fn all(&self) -> Vec<Arc<TopicInfo>> {
+        self.known().into_iter().rev().map(Arc::new).collect()
+    }
+
+    fn catch_up(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async {})
     }
 }
 
@@ -74,8 +83,7 @@ pub async fn commit(
         .with_group_id(group())
         .with_generation_id_or_member_epoch(-1)
         .with_topics(topics.collect());
-    let topic = |name: &TopicName| ALL_TOPICS.by_name(name);
-    let response = offset_commit::respond(groups, &connection(), topic, version, request).await;
+    let response = offset_commit::respond(service(groups), version, request).await;
     over_the_wire(version, &response)
 }
 
@@ -111,7 +119,8 @@ async fn fetch(
         let named = OffsetFetchRequestGroup::default().with_group_id(group()).with_topics(topics);
         OffsetFetchRequest::default().with_groups(vec![named])
     };
-    let (response, _) = offset_fetch::respond(groups, &connection(), known, version, request).await;
+    let (response, _) =
+        offset_fetch::respond(GroupService::new(groups, known, &CALLER), version, request).await;
     over_the_wire(version, &response)
 }
 
@@ -211,8 +220,7 @@ async fn a_commit_that_is_refused_is_refused_for_every_partition_that_exists() {
             .with_generation_id_or_member_epoch(5)
             .with_member_id(text("m"))
             .with_topics(vec![topic]);
-        let known = |name: &TopicName| ALL_TOPICS.by_name(name);
-        let refused = offset_commit::respond(&groups, &connection(), known, version, request).await;
+        let refused = offset_commit::respond(service(&groups), version, request).await;
         assert_eq!(codes(&refused), [code.code(), Kafka::UnknownTopicOrPartition.code()]);
     }
 }

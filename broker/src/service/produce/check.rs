@@ -1,9 +1,6 @@
-//! The checks of a Produce request's batches, and the errors of refused ones.
+//! The checks of a produce's batches, and the errors of rejected ones.
 
 use bytes::Bytes;
-use kafka_protocol::ResponseError as Kafka;
-use kafka_protocol::messages::produce_request::TopicProduceData;
-use kafka_protocol::messages::{ProduceRequest, TopicName};
 use ottla_control_api::topic_configs::TopicSettings;
 use ottla_model::{PartitionId, TimestampMs, TimestampType};
 use ottla_storage::write::AppendBatch;
@@ -11,42 +8,39 @@ use ottla_wire::batch::Compression;
 use ottla_wire::batch_error::BatchError;
 use ottla_wire::verify::{ReceivedBatch, RecordRules, TimestampLimits};
 use tokio::time::Instant;
-use uuid::Uuid;
 
-use crate::caller::ConnectionInfo;
-use crate::context::Context;
-use crate::errors::{self, ApiError, NamedBy};
+use crate::limits;
 use crate::record_check::UncheckedBatch;
 use crate::routing::departures::Departures;
 use crate::service::repeated::RepeatedPartitions;
-use crate::{limits, topics};
-
-/// The first version whose clients know zstd.
-const ZSTD_FROM: i16 = 7;
+use crate::service::resolver::{AclOperation, is_internal, partition_of};
+use crate::service::{Caller, PartitionsOf, Service, TopicKey};
+use crate::service_error::{NamedBy, ServiceError, ServiceErrorKind as Kind};
 
 /// Why a batch is not stored.
 #[derive(Debug)]
-pub(super) struct Refusal {
-    pub error: ApiError,
+pub struct BatchRejection {
+    /// The error of the batch.
+    pub error: ServiceError,
     /// The records at fault, with the reason for each; empty when the fault is the batch's.
     pub records: Vec<(i32, String)>,
 }
 
-impl From<ApiError> for Refusal {
-    fn from(error: ApiError) -> Self {
+impl From<ServiceError> for BatchRejection {
+    fn from(error: ServiceError) -> Self {
         Self { error, records: Vec::new() }
     }
 }
 
-impl From<Kafka> for Refusal {
-    fn from(kafka: Kafka) -> Self {
-        ApiError::from(kafka).into()
+impl From<Kind> for BatchRejection {
+    fn from(kind: Kind) -> Self {
+        ServiceError::from(kind).into()
     }
 }
 
-impl From<BatchError> for Refusal {
+impl From<BatchError> for BatchRejection {
     fn from(error: BatchError) -> Self {
-        let api_error = ApiError::new(errors::batch(&error), error.to_string());
+        let of_batch = ServiceError::new(Kind::of_batch(&error), error.to_string());
         let records = match error {
             BatchError::Refused(refused) => {
                 refused.iter().map(|one| (one.record, one.reason.to_string())).collect()
@@ -54,16 +48,12 @@ impl From<BatchError> for Refusal {
             BatchError::Record { record } => vec![(record, "the record is malformed".to_owned())],
             _ => Vec::new(),
         };
-        Self { error: api_error, records }
+        Self { error: of_batch, records }
     }
 }
 
-/// The partitions of a topic in a request, each with its valid batch or its refusal.
-pub(super) struct CheckedTopic {
-    pub name: TopicName,
-    pub id: Uuid,
-    pub partitions: Vec<(i32, Result<AppendBatch, Refusal>)>,
-}
+/// The partitions of a topic in a request, each with its valid batch or its rejection.
+pub(super) type CheckedTopic = PartitionsOf<NamedBy, Result<AppendBatch, BatchRejection>>;
 
 /// A batch that passed the checks of its header.
 struct ReceivedPartition {
@@ -72,25 +62,21 @@ struct ReceivedPartition {
     batch: ReceivedBatch,
 }
 
-/// The name, the id and the partitions of a topic whose batch headers were checked.
-type ReceivedTopic = (TopicName, Uuid, Vec<(i32, Result<ReceivedPartition, Refusal>)>);
+/// The partitions of a topic whose batch headers were checked.
+type ReceivedTopic = (NamedBy, Vec<(i32, Result<ReceivedPartition, BatchRejection>)>);
 
 /// Checks all batches of a request. Waits for the check of compressed records.
 pub(super) async fn check_batches(
-    context: &Context,
-    connection: &ConnectionInfo,
-    version: i16,
-    named_by: NamedBy,
-    request: ProduceRequest,
+    service: &Service,
+    caller: &Caller,
+    topics: Vec<PartitionsOf<TopicKey<'_>, Bytes>>,
+    acks: i16,
+    allows_zstd: bool,
 ) -> Vec<CheckedTopic> {
-    let departures = match context.departures(connection) {
-        // A refusal would end the connection, and lose the records behind it.
-        Departures::Moved(..) if request.acks == 0 => Departures::None,
-        departures => departures,
-    };
-    let received = check_headers(context, version, named_by, request, &departures);
+    let context = &service.context;
+    let received = check_headers(service, caller, topics, acks, allows_zstd);
     let unchecked = unchecked_batches(&received, context.clock.now());
-    let client = connection.share();
+    let client = caller.key();
     let are_compressed = unchecked.iter().any(|one| one.batch.codec() != Compression::None);
     let began = Instant::now();
     let mut results = context.producers.record_check.check(client, unchecked).await.into_iter();
@@ -98,7 +84,7 @@ pub(super) async fn check_batches(
         context.metrics.produce.stage_seconds.with(["check"]).time(began.elapsed());
     }
 
-    let checked_topic = |(name, id, partitions): ReceivedTopic| {
+    let checked_topic = |(named_by, partitions): ReceivedTopic| {
         let partitions = partitions.into_iter().map(|(index, received)| {
             let checked = received.and_then(|ReceivedPartition { partition, settings, .. }| {
                 // One result for each received batch, in the same order.
@@ -107,14 +93,14 @@ pub(super) async fn check_batches(
             });
             (index, checked)
         });
-        CheckedTopic { name, id, partitions: partitions.collect() }
+        PartitionsOf::new(named_by, partitions)
     };
     received.into_iter().map(checked_topic).collect()
 }
 
 fn unchecked_batches(received: &[ReceivedTopic], now: TimestampMs) -> Vec<UncheckedBatch> {
     let batches = || {
-        let partitions = received.iter().flat_map(|(_, _, partitions)| partitions);
+        let partitions = received.iter().flat_map(|(_, partitions)| partitions);
         partitions.filter_map(|(_, received)| received.as_ref().ok())
     };
     let refused_max = limits::RECORD_ERRORS_MAX / batches().count().max(1);
@@ -141,75 +127,67 @@ fn record_rules(settings: &TopicSettings, now: TimestampMs, refused_max: usize) 
 }
 
 fn check_headers(
-    context: &Context,
-    version: i16,
-    named_by: NamedBy,
-    request: ProduceRequest,
-    departures: &Departures,
+    service: &Service,
+    caller: &Caller,
+    topics: Vec<PartitionsOf<TopicKey<'_>, Bytes>>,
+    acks: i16,
+    allows_zstd: bool,
 ) -> Vec<ReceivedTopic> {
-    let acks_are_valid = matches!(request.acks, -1..=1);
-    let repeated = RepeatedPartitions::of(request.topic_data.iter().map(|topic| {
-        let partitions = topic.partition_data.iter().map(|partition| partition.index);
-        ((topic.name.as_str(), topic.topic_id), partitions)
-    }));
-    let received_topic = |(topic_at, data): (usize, TopicProduceData)| {
-        let topic = match named_by {
-            NamedBy::Id => topics::by_id(&context.view, data.topic_id),
-            NamedBy::Name => topics::by_name(&context.view, &data.name),
-        };
-        let topic = match topic {
-            Ok(topic) if topics::is_internal(&topic) => Err(Kafka::InvalidTopicException),
-            topic => topic.map(|topic| (context.cluster.of_topic(&topic), topic)),
-        };
-        let partitions = data.partition_data.into_iter().map(|partition| {
-            let index = partition.index;
-            let received = if !acks_are_valid {
-                Err(Kafka::InvalidRequiredAcks.into())
-            } else if repeated.include(topic_at, index) {
-                let message = "the partition is named twice in one request";
-                Err(ApiError::new(Kafka::InvalidRequest, message).into())
-            } else {
-                match &topic {
-                    Ok((settings, topic)) => {
-                        let partition_id = topics::partition(topic, index);
-                        let bytes = partition.records.unwrap_or_default();
-                        partition_id.map_err(Refusal::from).and_then(|partition| {
-                            if departures.include(topic, index) {
-                                return Err(Kafka::NotLeaderOrFollower.into());
-                            }
-                            check_header(partition, *settings, version, bytes)
-                        })
-                    }
-                    Err(unknown) => Err((*unknown).into()),
-                }
-            };
-            (index, received)
-        });
-        (data.name, data.topic_id, partitions.collect())
+    let departures = match service.context.departures(caller) {
+        // A refusal would end the connection, and lose the records behind it.
+        Departures::Moved(..) if acks == 0 => Departures::None,
+        departures => departures,
     };
-    request.topic_data.into_iter().enumerate().map(received_topic).collect()
+    let acks_are_valid = matches!(acks, -1..=1);
+    let repeated =
+        RepeatedPartitions::of(topics.iter().map(|named| (named.topic, named.indexes())));
+    let received_topic = |(topic_at, named): (usize, PartitionsOf<TopicKey<'_>, Bytes>)| {
+        let topic = match service.resolver(caller).topic(AclOperation::Write, named.topic) {
+            Ok(topic) if is_internal(&topic) => Err(Kind::InvalidTopic),
+            topic => topic.map(|topic| (service.context.cluster.of_topic(&topic), topic)),
+        };
+        let receive = |index, bytes| -> Result<ReceivedPartition, BatchRejection> {
+            if !acks_are_valid {
+                return Err(Kind::InvalidAcks.into());
+            }
+            if repeated.include(topic_at, index) {
+                let message = "the partition is named twice in one request";
+                return Err(ServiceError::fixed(Kind::InvalidRequest, message).into());
+            }
+            let (settings, topic) = topic.as_ref().map_err(|kind| *kind)?;
+            let partition = partition_of(topic, index)?;
+            if departures.include(topic, index) {
+                return Err(Kind::WrongBroker.into());
+            }
+            check_header(partition, *settings, allows_zstd, bytes)
+        };
+        let partitions = named.partitions.into_iter();
+        let partitions = partitions.map(|(index, bytes)| (index, receive(index, bytes)));
+        (named.topic.named_by(), partitions.collect())
+    };
+    topics.into_iter().enumerate().map(received_topic).collect()
 }
 
 /// Checks the length and the header of a batch.
 fn check_header(
     partition: PartitionId,
     settings: TopicSettings,
-    version: i16,
+    allows_zstd: bool,
     bytes: Bytes,
-) -> Result<ReceivedPartition, Refusal> {
+) -> Result<ReceivedPartition, BatchRejection> {
     let max = settings.batch_bytes_max;
     if bytes.len() > max {
         let message = format!("the record batch has {} bytes; the topic allows {max}", bytes.len());
-        return Err(ApiError::new(Kafka::MessageTooLarge, message).into());
+        return Err(ServiceError::new(Kind::BatchTooLarge, message).into());
     }
     let batch = ReceivedBatch::read(bytes)?;
     if batch.is_transactional() {
         let message = "transactions are not supported";
-        return Err(ApiError::new(Kafka::InvalidTxnState, message).into());
+        return Err(ServiceError::fixed(Kind::InvalidTransaction, message).into());
     }
-    if version < ZSTD_FROM && batch.codec() == Compression::Zstd {
+    if !allows_zstd && batch.codec() == Compression::Zstd {
         let message = "zstd needs Produce version 7";
-        return Err(ApiError::new(Kafka::UnsupportedCompressionType, message).into());
+        return Err(ServiceError::fixed(Kind::UnsupportedCompression, message).into());
     }
     Ok(ReceivedPartition { partition, settings, batch })
 }

@@ -21,18 +21,15 @@
 
 use std::sync::Arc;
 
-use ottla_wire::fetch_response::FetchTopic;
+use ottla_control_api::view::TopicInfo;
+use ottla_model::BrokerId;
 use tokio::time::Instant;
-use uuid::Uuid;
 
-use crate::caller::ConnectionInfo;
 use crate::context::Context;
+use crate::limits;
 use crate::routing::client_zone::client_zone;
 use crate::routing::placement::Placement;
-use crate::{limits, topics};
-
-/// The first version with a preferred replica.
-const REPLICA_FROM: i16 = 11;
+use crate::service::{Caller, ClientChannel};
 
 /// The brokers in a client's zone, while it reads from another one.
 pub(super) struct PreferredReplicas {
@@ -42,36 +39,25 @@ pub(super) struct PreferredReplicas {
 
 impl PreferredReplicas {
     /// The brokers to which a fetch is redirected; `None` when it is served here.
-    pub fn of(context: &Context, connection: &mut ConnectionInfo, version: i16) -> Option<Self> {
+    pub fn of(context: &Context, caller: &Caller, channel: &mut ClientChannel) -> Option<Self> {
         let now = Instant::now();
         let is_early = |last: Instant| now < last + limits::REDIRECT_INTERVAL;
-        if version < REPLICA_FROM || connection.redirected.is_some_and(is_early) {
+        if channel.redirected.is_some_and(is_early) {
             return None;
         }
-        let placement = context.placement(&connection.listener);
-        let zone = client_zone(&context.options, connection, &placement)?;
+        let placement = context.placement(&caller.listener);
+        let zone = client_zone(&context.options, caller, &placement)?;
         if zone == context.options.az.0 || !placement.serves(zone) {
             return None;
         }
         let zone = zone.to_owned();
-        connection.redirected = Some(now);
+        channel.redirected = Some(now);
         Some(Self { placement, zone })
     }
 
-    /// Names the preferred replica of each partition in a response. Its offsets are "not known": the
-    /// client gets them there, and this broker need not ask the leader for them.
-    pub fn name_in(&self, context: &Context, topics: &mut [FetchTopic]) {
-        for topic in topics {
-            let info = topics::by_id(&context.view, Uuid::from_u128(topic.id));
-            let Ok(info) = info else { continue };
-            let ranked = self.placement.topic(&info);
-            for partition in topic.partitions.iter_mut().filter(|p| p.error_code == 0) {
-                let nearest = ranked.leader(partition.index, &self.zone);
-                partition.preferred_read_replica = nearest.map_or(-1, |broker| broker.0);
-                partition.high_watermark = -1;
-                partition.last_stable_offset = -1;
-                partition.log_start_offset = -1;
-            }
-        }
+    /// The preferred replica of each partition of a topic, by its index.
+    pub fn of_topic(&self, topic: &TopicInfo) -> impl Fn(i32) -> Option<BrokerId> + use<'_> {
+        let ranked = self.placement.topic(topic);
+        move |index| ranked.leader(index, &self.zone)
     }
 }

@@ -1,0 +1,46 @@
+//! The state between the produces and fetches of one client.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+
+use ottla_storage::write::ConnectionId;
+use tokio::time::Instant;
+
+use super::fetch::{FetchPositions, LongPolls};
+use super::{Caller, Service};
+
+/// One sequence of produces and fetches: a connection, or a producer or consumer in this process.
+#[derive(Debug)]
+pub struct ClientChannel {
+    pub(super) id: ConnectionId,
+    /// The number of its produces that are not decided. The write path waits for more batches only when more can
+    /// come.
+    pub(super) pending_produces: Arc<AtomicU32>,
+    /// Up to where the client has read.
+    pub(super) positions: FetchPositions,
+    /// Its fetches that wait for records.
+    pub(super) long_polls: LongPolls,
+    /// The time of its last fetch that was redirected to the client's zone.
+    pub(super) redirected: Option<Instant>,
+}
+
+impl ClientChannel {
+    /// Its fetches that wait for records, so that their wait can be ended.
+    pub(crate) fn long_polls(&self) -> &LongPolls {
+        &self.long_polls
+    }
+}
+
+impl Service {
+    /// Opens a channel for a caller. Dropping it frees its memory.
+    pub fn open_channel(&self, caller: &Caller) -> ClientChannel {
+        let budget = self.context.budgets.fetch_positions.clone();
+        ClientChannel {
+            id: ConnectionId(self.channels.fetch_add(1, Ordering::Relaxed)),
+            pending_produces: Arc::default(),
+            positions: FetchPositions::new(budget, caller.key()),
+            long_polls: LongPolls::new(),
+            redirected: None,
+        }
+    }
+}

@@ -1,0 +1,252 @@
+//! Fetch: reads whole record batches from the requested offsets on, and waits for more as long as the caller allows.
+//!
+//! # Memory
+//!
+//! Only the `ResponseTopics` and the [`FetchParams`] of a request are kept while it waits. They have
+//! partitions in a compact form and topics as references into the view: neither the frame nor the decoded
+//! request stays in memory. Their budget is `fetch_plans`. A fetch without room in it does not wait for records:
+//! it is answered at once. Without records, its client is asked to pause for the time that it
+//! would have waited (KIP-219). Such a fetch keeps the memory of its request, and waits for no
+//! other memory. Without memory for its pass or its records, the response has no records.
+//!
+//! A response reserves memory for all of it, records and repeated names. While a fetch waits for
+//! that memory, a response behind it may need some, too. Then this one is sent without records.
+
+mod long_polls;
+mod plan;
+mod positions;
+mod preferred_replica;
+mod record_reader;
+
+pub(crate) use long_polls::LongPolls;
+pub(super) use positions::FetchPositions;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use ottla_control_api::PartitionBounds;
+use ottla_model::{BrokerId, ClientKey, TopicId};
+use ottla_storage::budget::Reservation;
+use ottla_storage::read::{
+    FetchParams, FetchPartitions, FetchedPartition, FetchedRecords, IsolationLevel, PassMemory,
+    ReadError,
+};
+
+use self::long_polls::LongPoll;
+use self::plan::ResponseTopics;
+use self::preferred_replica::PreferredReplicas;
+use self::record_reader::RecordReader;
+use super::{
+    Caller, ClientChannel, ResponseSizes, Service, ServiceErrorKind, TopicKey, WantedPartition,
+};
+use crate::context::Context;
+use crate::limits;
+
+/// The terms of a fetch.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct FetchOptions {
+    /// The longest wait for `min_bytes`; at most [`limits::FETCH_WAIT_MAX`].
+    pub max_wait: Duration,
+    /// Record bytes that end the wait.
+    pub min_bytes: usize,
+    /// Record bytes of the result; at most [`limits::FETCH_BYTES_MAX`]. Its first batch may exceed it.
+    pub max_bytes: usize,
+    /// The records that the caller may see.
+    pub isolation: IsolationLevel,
+    /// Whether partitions that get records come last in the caller's next fetch, as in a fetch session.
+    pub served_come_last: bool,
+    /// Whether the caller can follow a [`FetchOutcome::Redirected`].
+    pub may_redirect: bool,
+    /// The sizes in the encoded response.
+    pub encoded: ResponseSizes,
+    /// The sizes in the structure from which the response is encoded.
+    pub structure: ResponseSizes,
+}
+
+/// The result of a fetch.
+#[derive(Debug)]
+pub struct FetchResult<P> {
+    /// The topics, in the order of the request.
+    pub topics: Vec<TopicRecords<P>>,
+    /// The time that the caller should pause, because the fetch found nothing and had no memory to wait.
+    pub pause: Duration,
+    /// The memory of a large result. The caller holds it as long as the records.
+    pub memory: Option<Reservation>,
+}
+
+/// One topic in the result of a fetch.
+#[derive(Debug)]
+pub struct TopicRecords<P> {
+    /// Its name; empty for an unknown id.
+    pub name: Bytes,
+    /// Its id; zero for an unknown name.
+    pub id: TopicId,
+    /// Its partitions, in the order of the request.
+    pub partitions: Vec<P>,
+}
+
+/// The result of a fetch for one partition.
+#[derive(Debug)]
+pub enum FetchOutcome {
+    /// The partition was read.
+    Read {
+        /// Its offsets.
+        bounds: PartitionBounds,
+        /// Its batches; maybe none.
+        records: FetchedRecords,
+    },
+    /// The caller should fetch from this broker of its own zone, and gets the offsets there.
+    Redirected(Option<BrokerId>),
+    /// The partition was refused before the read.
+    Refused(ServiceErrorKind),
+    /// The read failed.
+    Failed(ServiceErrorKind),
+}
+
+/// A fetch got no memory even for a result without records.
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+#[error("no memory for a response of {bytes} bytes")]
+pub struct NoResponseMemory {
+    /// The bytes that it needs.
+    pub bytes: usize,
+}
+
+/// A fetch whose topics are resolved, and whose records are not read yet.
+pub struct PendingFetch {
+    context: Arc<Context>,
+    client: ClientKey,
+    long_poll: LongPoll,
+    positions: FetchPositions,
+    topics: ResponseTopics,
+    /// Bytes of the response besides its records.
+    overhead_bytes: usize,
+    read: FetchParams,
+    /// Set when the client should fetch from its own zone instead.
+    preferred: Option<PreferredReplicas>,
+    /// The pause that its client is asked for when the result has no records.
+    pause: Duration,
+    /// Its bytes in the budget `fetch_plans`; `None` when that had no room.
+    plan_memory: Option<Reservation>,
+}
+
+impl Service {
+    /// Begins a fetch of these partitions, which share its bytes in this order. Neighbours with the same key are one
+    /// topic of the result. A channel has one fetch at a time.
+    pub fn fetch<'a>(
+        &self,
+        caller: &Caller,
+        channel: &mut ClientChannel,
+        wanted: impl Iterator<Item = (TopicKey<'a>, WantedPartition)>,
+        options: &FetchOptions,
+    ) -> PendingFetch {
+        let (context, client) = (&self.context, caller.key());
+        let departures = context.departures(caller);
+        let (topics, partitions) = ResponseTopics::new(self.resolver(caller), &departures, wanted);
+        let preferred = match options.may_redirect && !partitions.is_empty() {
+            true => PreferredReplicas::of(context, caller, channel),
+            false => None,
+        };
+        let plan_memory =
+            context.budgets.fetch_plans.try_reserve(client, topics.bytes(&partitions));
+        let may_wait = plan_memory.is_some();
+        // An error is returned at once.
+        let wait = match topics.has_errors() || partitions.is_empty() {
+            true => Duration::ZERO,
+            false => options.max_wait.min(limits::FETCH_WAIT_MAX),
+        };
+        let (max_wait, pause) =
+            if may_wait { (wait, Duration::ZERO) } else { (Duration::ZERO, wait) };
+        let max_bytes = options.max_bytes.min(limits::FETCH_BYTES_MAX);
+        let read = FetchParams {
+            max_wait,
+            min_bytes: options.min_bytes.min(max_bytes),
+            max_bytes,
+            isolation: options.isolation,
+            partitions: Arc::new(partitions),
+            served_come_last: options.served_come_last,
+            memory: Some(PassMemory {
+                budget: context.budgets.fetch_passes.clone(),
+                client,
+                may_wait,
+            }),
+        };
+        PendingFetch {
+            context: Arc::clone(context),
+            client,
+            long_poll: channel.long_polls.begin(),
+            positions: channel.positions.clone(),
+            overhead_bytes: topics.overhead_bytes(options),
+            topics,
+            read,
+            preferred,
+            pause,
+            plan_memory,
+        }
+    }
+}
+
+impl PendingFetch {
+    /// Whether the fetch has memory of its own, and may wait for records. Otherwise the front end keeps the memory of
+    /// its request until the result.
+    pub fn may_wait(&self) -> bool {
+        self.plan_memory.is_some()
+    }
+
+    #[cfg(test)]
+    pub(crate) fn overhead_bytes(&self) -> usize {
+        self.overhead_bytes
+    }
+
+    /// Waits for records, and reads them. `convert` makes the caller's form of each partition from its index and its
+    /// outcome, so that no second list of partitions exists.
+    pub async fn records<P>(
+        self,
+        convert: impl FnMut(i32, FetchOutcome) -> P,
+    ) -> Result<FetchResult<P>, NoResponseMemory> {
+        let requested = Arc::clone(&self.read.partitions);
+        let reader = RecordReader {
+            context: &self.context,
+            long_poll: &self.long_poll,
+            client: self.client,
+            may_wait: self.may_wait(),
+            overhead_bytes: self.overhead_bytes,
+        };
+        let is_current =
+            match self.preferred.is_some() || self.positions.are_continued_by(&requested) {
+                true => Ok(()),
+                false => self.context.reader.reach_leader().await,
+            };
+        let (fetched, memory) = match is_current {
+            Ok(()) if self.preferred.is_some() => {
+                (without_offsets(&requested, None), reader.reserve_overhead().await?)
+            }
+            Ok(()) => reader.read(self.read).await?,
+            Err(error) => {
+                (without_offsets(&requested, Some(error)), reader.reserve_overhead().await?)
+            }
+        };
+        self.positions.advance(&requested, &fetched);
+        if self.preferred.is_some() {
+            self.positions.clear();
+        }
+        let pause = if has_records_or_errors(&fetched) { Duration::ZERO } else { self.pause };
+        let topics = self.topics.complete(&requested, fetched, self.preferred.as_ref(), convert);
+        Ok(FetchResult { topics, pause, memory })
+    }
+}
+
+/// Whether a client has records or an error to process before its next fetch.
+fn has_records_or_errors(fetched: &[FetchedPartition]) -> bool {
+    fetched.iter().any(|partition| partition.records.length > 0 || partition.error.is_some())
+}
+
+/// The result of partitions whose offsets this broker does not show.
+fn without_offsets(requested: &FetchPartitions, error: Option<ReadError>) -> Vec<FetchedPartition> {
+    let result = |_| FetchedPartition {
+        bounds: PartitionBounds::default(),
+        records: FetchedRecords::default(),
+        error: error.clone(),
+    };
+    requested.iter().map(result).collect()
+}

@@ -1,0 +1,177 @@
+//! The topics of a fetch, as far as the request decides them: their order, and the partitions that get
+//! an error instead of records. None of them borrows from the request.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use ottla_control_api::view::TopicInfo;
+use ottla_model::{Offset, TopicId};
+use ottla_storage::read::{FetchPartition, FetchPartitions, FetchedPartition};
+
+use super::preferred_replica::PreferredReplicas;
+use super::{FetchOptions, FetchOutcome, TopicRecords};
+use crate::limits;
+use crate::routing::departures::Departures;
+use crate::service::resolver::{AclOperation, Resolver, check_leader_epoch, partition_of};
+use crate::service::{TopicKey, WantedPartition};
+use crate::service_error::{NamedBy, ServiceErrorKind as Kind};
+
+/// The topics and the refused partitions of a response, in the order of its request.
+#[derive(Default)]
+pub(super) struct ResponseTopics {
+    topics: Vec<NamedTopic>,
+    /// Partitions that are not read: position in the request, index, error. In order of position.
+    refused: Vec<(usize, i32, Kind)>,
+}
+
+struct NamedTopic {
+    name: ResolvedTopic,
+    named_by: NamedBy,
+    /// The number of its partitions in the request.
+    partitions: u32,
+}
+
+enum ResolvedTopic {
+    Known(Arc<TopicInfo>),
+    /// Name or id, as in the request.
+    Unknown(Box<(Bytes, TopicId)>),
+}
+
+impl ResponseTopics {
+    /// Those of a request, and its partitions to read.
+    pub fn new<'a>(
+        resolver: Resolver<'_>,
+        departures: &Departures,
+        requested: impl Iterator<Item = (TopicKey<'a>, WantedPartition)>,
+    ) -> (Self, FetchPartitions) {
+        let (mut response, mut partitions) = (Self::default(), FetchPartitions::default());
+        let mut current = None;
+        for (position, (named, wanted)) in requested.enumerate() {
+            let (_, topic) = match current.take_if(|(last, _)| *last == named) {
+                Some(current) => current,
+                None => (named, response.add_topic(resolver, named)),
+            };
+            let read = topic.as_ref().map_err(|error| *error);
+            match read.and_then(|topic| partition_to_read(topic, departures, wanted)) {
+                Ok(read) => partitions.push(read),
+                Err(error) => response.refused.push((position, wanted.index, error)),
+            }
+            if let Some(topic) = response.topics.last_mut() {
+                topic.partitions += 1;
+            }
+            current = Some((named, topic));
+        }
+        response.topics.shrink_to_fit();
+        partitions.shrink_to_fit();
+        (response, partitions)
+    }
+
+    /// Adds a topic without partitions, and looks it up.
+    fn add_topic(
+        &mut self,
+        resolver: Resolver<'_>,
+        key: TopicKey<'_>,
+    ) -> Result<Arc<TopicInfo>, Kind> {
+        let topic = resolver.topic(AclOperation::Read, key);
+        let name = match (&topic, key) {
+            (Ok(topic), _) => ResolvedTopic::Known(Arc::clone(topic)),
+            (Err(_), TopicKey::Name(name)) => ResolvedTopic::Unknown(Box::new((
+                Bytes::copy_from_slice(name.as_bytes()),
+                TopicId::ZERO,
+            ))),
+            (Err(_), TopicKey::Id(id)) => ResolvedTopic::Unknown(Box::new((Bytes::new(), id))),
+        };
+        self.topics.push(NamedTopic { name, named_by: key.named_by(), partitions: 0 });
+        topic
+    }
+
+    /// Whether a partition is refused.
+    pub fn has_errors(&self) -> bool {
+        !self.refused.is_empty()
+    }
+
+    /// Bytes in memory, the partitions to read included.
+    pub fn bytes(&self, partitions: &FetchPartitions) -> usize {
+        let unknown = self.topics.iter().map(|topic| match &topic.name {
+            ResolvedTopic::Known(_) => 0,
+            ResolvedTopic::Unknown(name) => size_of::<(Bytes, TopicId)>() + name.0.len(),
+        });
+        partitions.waiting_bytes()
+            + self.topics.capacity() * size_of::<NamedTopic>()
+            + unknown.sum::<usize>()
+            + self.refused.capacity() * size_of::<(usize, i32, Kind)>()
+    }
+
+    /// An upper bound on the bytes of the response without its records: encoded, and as a structure
+    /// when that is large.
+    pub fn overhead_bytes(&self, options: &FetchOptions) -> usize {
+        let (mut encoded, mut structure) = (options.encoded.fixed, options.structure.fixed);
+        for topic in &self.topics {
+            let partitions = topic.partitions as usize;
+            let name = match &topic.name {
+                ResolvedTopic::Known(topic) => topic.name.as_str().len(),
+                ResolvedTopic::Unknown(name) => name.0.len(),
+            };
+            encoded += options.encoded.topic + name + partitions * options.encoded.partition;
+            // Only unknown names are long, and they are moved into it.
+            structure += options.structure.topic + partitions * options.structure.partition;
+        }
+        encoded + limits::counted_structure(structure)
+    }
+
+    /// The topics of the result. `fetched` has one result for each partition of `requested`.
+    pub fn complete<P>(
+        self,
+        requested: &FetchPartitions,
+        fetched: Vec<FetchedPartition>,
+        preferred: Option<&PreferredReplicas>,
+        mut convert: impl FnMut(i32, FetchOutcome) -> P,
+    ) -> Vec<TopicRecords<P>> {
+        assert_eq!(requested.len(), fetched.len(), "each partition that is read has a result");
+        let mut refused = self.refused.into_iter().peekable();
+        let mut fetched = requested.iter().map(|read| read.partition.index.0).zip(fetched);
+        let mut position = 0;
+        let topics = self.topics.into_iter().map(|topic| {
+            let (name, id, nearest) = match topic.name {
+                ResolvedTopic::Known(known) => {
+                    let name = Bytes::copy_from_slice(known.name.as_str().as_bytes());
+                    (name, known.id, preferred.map(|preferred| preferred.of_topic(&known)))
+                }
+                ResolvedTopic::Unknown(named) => (named.0, named.1, None),
+            };
+            let partitions = (0..topic.partitions).filter_map(|_| {
+                let refusal = refused.next_if(|(at, ..)| *at == position);
+                position += 1;
+                if let Some((_, index, kind)) = refusal {
+                    return Some(convert(index, FetchOutcome::Refused(kind)));
+                }
+                let (index, FetchedPartition { bounds, records, error }) = fetched.next()?;
+                let outcome = match (error, &nearest) {
+                    (Some(error), _) => FetchOutcome::Failed(Kind::of_read(&error, topic.named_by)),
+                    (None, Some(nearest)) => FetchOutcome::Redirected(nearest(index)),
+                    (None, None) => FetchOutcome::Read { bounds, records },
+                };
+                Some(convert(index, outcome))
+            });
+            TopicRecords { name, id, partitions: partitions.collect() }
+        });
+        topics.collect()
+    }
+}
+
+fn partition_to_read(
+    topic: &TopicInfo,
+    departures: &Departures,
+    wanted: WantedPartition,
+) -> Result<FetchPartition, Kind> {
+    let partition = partition_of(topic, wanted.index)?;
+    if departures.include(topic, wanted.index) {
+        return Err(Kind::WrongBroker);
+    }
+    check_leader_epoch(wanted.leader_epoch)?;
+    Ok(FetchPartition {
+        partition,
+        offset: Offset(wanted.offset),
+        max_bytes: usize::try_from(wanted.max_bytes).unwrap_or(0),
+    })
+}

@@ -1,0 +1,162 @@
+//! The commit and the deletion of a group's offsets.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use ottla_format::command::CommittedOffset;
+use ottla_model::{GroupId, PartitionId, TopicName};
+
+use super::GroupService;
+use crate::group::limits::{OFFSET_COMMIT_BYTES_MAX, OFFSET_METADATA_LENGTH_MAX};
+use crate::group::{GroupDeletion, GroupError, OffsetCommit};
+use crate::service::{
+    AclOperation, PartitionsOf, ServiceErrorKind as Kind, TopicKey, partition_of,
+};
+
+/// Memory of a topic in a commit or in its result, without its name: a shared string and a list.
+pub(super) const TOPIC_BYTES: usize = size_of::<(bytes::Bytes, Vec<i32>)>();
+
+/// The sender of a commit.
+#[derive(Clone, Debug)]
+pub struct CommitAuthor {
+    /// Its member id; empty for a client without membership.
+    pub member_id: Arc<str>,
+    /// The instance id of a static member.
+    pub instance_id: Option<Arc<str>>,
+    /// Its generation or member epoch; −1 without membership.
+    pub generation: i32,
+    /// Whether the caller understands [`GroupError::GroupNotFound`].
+    pub supports_group_id_not_found: bool,
+}
+
+/// The offset to store for one partition, or the error of the partition.
+type PartitionCommit = Result<(PartitionId, CommittedOffset), Kind>;
+
+impl GroupService<'_> {
+    /// Stores offsets. Returns the request with a result in the place of each offset. A partition that does not
+    /// exist, or whose metadata is too long, fails alone.
+    pub async fn commit_offsets(
+        self,
+        group: GroupId,
+        author: CommitAuthor,
+        requested: Vec<PartitionsOf<String, CommittedOffset>>,
+    ) -> Vec<PartitionsOf<String, Result<(), Kind>>> {
+        self.resolver
+            .catch_up(self.resolver.lacks_partitions(AclOperation::Read, &requested))
+            .await;
+        let response_bytes = response_bytes(&requested);
+        let group = match self.resolver.group(AclOperation::Read, group) {
+            Ok(_) if response_bytes > OFFSET_COMMIT_BYTES_MAX => Err(GroupError::CommitTooLarge),
+            group => group,
+        };
+        let group = match group {
+            Ok(group) => group,
+            Err(error) => return map_partitions(requested, |_| Err(Kind::Group(error))),
+        };
+        let checked: Vec<_> = requested.into_iter().map(|named| self.check_commit(named)).collect();
+        let accepted = checked.iter().flat_map(|topic| &topic.partitions);
+        let offsets: BTreeMap<_, _> = accepted.flat_map(|(_, commit)| commit).cloned().collect();
+        let missing = if offsets.is_empty() {
+            Ok(Vec::new())
+        } else {
+            let commit = OffsetCommit {
+                member_id: author.member_id,
+                instance_id: author.instance_id,
+                generation: author.generation,
+                supports_group_id_not_found: author.supports_group_id_not_found,
+                offsets,
+                response_bytes,
+                client: self.caller().key(),
+            };
+            self.coordinator.commit_offsets(&group, commit).await
+        };
+        let missing = missing.map(BTreeSet::from_iter).map_err(Kind::Group);
+        map_partitions(checked, |commit| match (commit?, &missing) {
+            (_, Err(kind)) => Err(*kind),
+            ((id, _), Ok(missing)) if missing.contains(&id) => Err(Kind::UnknownTopic),
+            (_, Ok(_)) => Ok(()),
+        })
+    }
+
+    fn check_commit(
+        self,
+        named: PartitionsOf<String, CommittedOffset>,
+    ) -> PartitionsOf<String, PartitionCommit> {
+        let topic = self.stored_topic(AclOperation::Read, TopicKey::Name(&named.topic));
+        let check = |index, offset: CommittedOffset| {
+            let partition = partition_of(topic.as_ref().map_err(|kind| *kind)?, index)?;
+            // Counted as Kafka does, in UTF-16 units.
+            if offset.metadata.encode_utf16().count() > OFFSET_METADATA_LENGTH_MAX {
+                return Err(Kind::OffsetMetadataTooLarge);
+            }
+            Ok((partition, offset))
+        };
+        let partitions = named.partitions.into_iter();
+        PartitionsOf::new(
+            named.topic,
+            partitions.map(|(index, offset)| (index, check(index, offset))),
+        )
+    }
+
+    /// Deletes committed offsets. Those of topics that a member subscribes to stay. A partition without an offset is
+    /// no error.
+    pub async fn delete_offsets(
+        self,
+        group: GroupId,
+        requested: Vec<PartitionsOf<&str, ()>>,
+    ) -> Result<Vec<Vec<Result<(), Kind>>>, GroupError> {
+        let group = self.resolver.group(AclOperation::Delete, group)?;
+        self.resolver
+            .catch_up(self.resolver.lacks_partitions(AclOperation::Read, &requested))
+            .await;
+        let find = |named: &PartitionsOf<&str, ()>| {
+            self.stored_topic(AclOperation::Read, TopicKey::Name(named.topic))
+        };
+        let topics: Vec<_> = requested.iter().map(find).collect();
+        let mut existing: BTreeMap<TopicName, BTreeSet<PartitionId>> = BTreeMap::new();
+        for (named, topic) in requested.iter().zip(&topics) {
+            let Ok(topic) = topic else { continue };
+            let partitions = named.indexes().filter_map(|index| partition_of(topic, index).ok());
+            existing.entry(topic.name.clone()).or_default().extend(partitions);
+        }
+        let deleted = existing
+            .into_iter()
+            .map(|(topic, partitions)| (topic, partitions.into_iter().collect()));
+        let deletion = GroupDeletion::Offsets(deleted.collect());
+        let kept = self.coordinator.delete(&group, deletion).await?;
+        let results = requested.iter().zip(topics).map(|(named, topic)| {
+            let is_kept = topic.as_ref().is_ok_and(|topic| kept.contains(&topic.name));
+            let result = |index| {
+                partition_of(topic.as_ref().map_err(|kind| *kind)?, index)?;
+                if is_kept { Err(Kind::TopicSubscribed) } else { Ok(()) }
+            };
+            named.indexes().map(result).collect()
+        });
+        Ok(results.collect())
+    }
+}
+
+/// Memory for the result of a commit, until the offsets are stored.
+fn response_bytes(requested: &[PartitionsOf<String, CommittedOffset>]) -> usize {
+    let of_topic = |named: &PartitionsOf<String, CommittedOffset>| {
+        let partitions = named.partitions.iter();
+        let partitions = partitions
+            .map(|(_, offset)| size_of::<(i32, PartitionCommit)>() + offset.metadata.len());
+        TOPIC_BYTES + named.topic.len() + partitions.sum::<usize>()
+    };
+    requested.iter().map(of_topic).sum()
+}
+
+/// The same topics and partitions, with another value for each partition.
+pub(super) fn map_partitions<P, Q>(
+    topics: Vec<PartitionsOf<String, P>>,
+    map: impl Fn(P) -> Q,
+) -> Vec<PartitionsOf<String, Q>> {
+    let of_topic = |named: PartitionsOf<String, P>| {
+        PartitionsOf::new(
+            named.topic,
+            named.partitions.into_iter().map(|(index, value)| (index, map(value))),
+        )
+    };
+    topics.into_iter().map(of_topic).collect()
+}

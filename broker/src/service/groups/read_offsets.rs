@@ -1,0 +1,196 @@
+//! The read of committed offsets.
+//!
+//! A committed offset is never reported as missing (G1). The error is [`GroupError::Loading`] when the offsets cannot be
+//! read in time, have no memory, or belong to a topic that this broker does not know yet.
+
+use std::collections::BTreeMap;
+
+use ottla_format::command::CommittedOffset;
+use ottla_model::{GroupId, PartitionId, PartitionIndex, TopicId};
+use ottla_storage::budget::Reservation;
+use tokio::time::Instant;
+
+use super::GroupService;
+use super::commit::{TOPIC_BYTES, map_partitions};
+use crate::group::limits::LOAD_WAIT;
+use crate::group::{ConsumerEpoch, GroupError};
+use crate::service::{AclOperation, PartitionsOf, ResponseSizes, TopicKey};
+
+/// The offsets that a caller asks of one group.
+#[derive(Clone, Debug)]
+pub struct GroupOffsetsRequest {
+    /// The group.
+    pub group: GroupId,
+    /// The sender, if it is a member of a consumer group. Its epoch is checked first, which only the coordinator can.
+    pub member: Option<ConsumerEpoch>,
+    /// The partitions; `None`: all that have an offset.
+    pub topics: Option<Vec<PartitionsOf<String, ()>>>,
+}
+
+/// The offsets of one topic, in the order of the request; `None` for a partition without one.
+pub type TopicOffsets = PartitionsOf<String, Option<CommittedOffset>>;
+
+/// The offsets of one group, or its error.
+pub type GroupOffsetsResult = Result<Vec<TopicOffsets>, GroupOffsetsFailure>;
+
+/// The error of a group.
+#[derive(Clone, Debug)]
+pub struct GroupOffsetsFailure {
+    /// The error.
+    pub error: GroupError,
+    /// The partitions that were requested.
+    pub requested: Vec<PartitionsOf<String, ()>>,
+}
+
+impl GroupService<'_> {
+    /// Reads the offsets of groups from the control plane, with one deadline for all. Any broker can. Returns the
+    /// result of each group, and the memory of a response with these `sizes`.
+    pub async fn committed_offsets(
+        self,
+        requested: Vec<GroupOffsetsRequest>,
+        sizes: ResponseSizes,
+    ) -> (Vec<(GroupId, GroupOffsetsResult)>, Option<Reservation>) {
+        let mut memory = self.reserve(requested_bytes(&requested, sizes));
+        let deadline = Instant::now() + LOAD_WAIT;
+        let mut results = Vec::with_capacity(requested.len());
+        for GroupOffsetsRequest { group: named, member, topics } in requested {
+            let fetched = match (self.readable_group(named.clone(), member).await, &mut memory) {
+                (Ok(group), Some(memory)) => {
+                    // A short request may name many groups, and each may have many offsets.
+                    let before = memory.bytes();
+                    let fetched = self.read_offsets(&group, topics, memory, deadline).await;
+                    let fetched =
+                        fetched.and_then(|fetched| with_memory(fetched, sizes, memory, before));
+                    if fetched.is_err() {
+                        memory.resize(before);
+                    }
+                    fetched
+                }
+                (group, _) => {
+                    let error = group.err().unwrap_or(GroupError::Loading);
+                    Err(GroupOffsetsFailure { error, requested: topics.unwrap_or_default() })
+                }
+            };
+            results.push((named, fetched));
+        }
+        (results, memory)
+    }
+
+    async fn readable_group(
+        self,
+        group: GroupId,
+        member: Option<ConsumerEpoch>,
+    ) -> Result<GroupId, GroupError> {
+        let group = self.resolver.group(AclOperation::Describe, group)?;
+        if let Some(member) = member {
+            self.coordinator.check_consumer(&group, member).await?;
+        }
+        Ok(group)
+    }
+
+    /// Reads the requested offsets of a group, and adds them to `memory`.
+    async fn read_offsets(
+        self,
+        group: &GroupId,
+        requested: Option<Vec<PartitionsOf<String, ()>>>,
+        memory: &mut Reservation,
+        deadline: Instant,
+    ) -> GroupOffsetsResult {
+        let partitions = requested.as_ref().and_then(|requested| self.known_partitions(requested));
+        let offsets =
+            match self.coordinator.fetch_offsets(group, partitions, memory, deadline).await {
+                Ok(offsets) => offsets,
+                Err(error) => {
+                    return Err(GroupOffsetsFailure {
+                        error,
+                        requested: requested.unwrap_or_default(),
+                    });
+                }
+            };
+        let loading =
+            |requested| Err(GroupOffsetsFailure { error: GroupError::Loading, requested });
+        let is_behind = || offsets.keys().any(|id| self.resolver.is_behind(id.topic));
+        let Some(requested) = requested else {
+            return if is_behind() { loading(Vec::new()) } else { Ok(self.by_topic(offsets)) };
+        };
+        if requested.iter().any(|named| self.topic_id(&named.topic).is_none()) && is_behind() {
+            // An unknown name may belong to a topic that the view lacks and that has an offset.
+            return loading(requested);
+        }
+        let fetched = requested.into_iter().map(|named| {
+            let topic = self.topic_id(&named.topic);
+            let find = |index| {
+                offsets.get(&PartitionId { topic: topic?, index: PartitionIndex(index) }).cloned()
+            };
+            let partitions = named.partitions.into_iter().map(|(index, ())| (index, find(index)));
+            PartitionsOf::new(named.topic, partitions)
+        });
+        Ok(fetched.collect())
+    }
+
+    fn topic_id(self, name: &str) -> Option<TopicId> {
+        self.described_topic(TopicKey::Name(name)).map(|topic| topic.id)
+    }
+
+    /// The requested partitions; `None` when a name is unknown. All offsets tell then whether it belongs to
+    /// a topic that the view lacks.
+    fn known_partitions(self, requested: &[PartitionsOf<String, ()>]) -> Option<Vec<PartitionId>> {
+        let mut known = Vec::new();
+        for named in requested {
+            let topic = self.topic_id(&named.topic)?;
+            known.extend(
+                named.indexes().map(|index| PartitionId { topic, index: PartitionIndex(index) }),
+            );
+        }
+        Some(known)
+    }
+
+    fn by_topic(self, offsets: BTreeMap<PartitionId, CommittedOffset>) -> Vec<TopicOffsets> {
+        let mut by_topic: BTreeMap<TopicId, Vec<(i32, Option<CommittedOffset>)>> = BTreeMap::new();
+        for (id, offset) in offsets {
+            by_topic.entry(id.topic).or_default().push((id.index.0, Some(offset)));
+        }
+        let fetched = |(id, partitions)| {
+            let topic = self.described_topic(TopicKey::Id(id))?;
+            Some(PartitionsOf { topic: topic.name.as_str().to_owned(), partitions })
+        };
+        by_topic.into_iter().filter_map(fetched).collect()
+    }
+}
+
+/// Memory of the requested topics while offsets are read.
+fn requested_bytes(requested: &[GroupOffsetsRequest], sizes: ResponseSizes) -> usize {
+    let of_topic = |named: &PartitionsOf<String, ()>| {
+        TOPIC_BYTES + named.topic.len() + named.partitions.len() * size_of::<i32>()
+    };
+    let of_group = |GroupOffsetsRequest { group, topics, .. }: &GroupOffsetsRequest| {
+        let topics = topics.iter().flatten().map(of_topic);
+        sizes.fixed + group.as_str().len() + topics.sum::<usize>()
+    };
+    requested.iter().map(of_group).sum()
+}
+
+/// Grows the memory of a group's offsets, which began at `before`, to that of their response. This may have more:
+/// topics, and partitions without an offset.
+fn with_memory(
+    fetched: Vec<TopicOffsets>,
+    sizes: ResponseSizes,
+    memory: &mut Reservation,
+    before: usize,
+) -> GroupOffsetsResult {
+    let of_offset = |(_, offset): &(i32, Option<CommittedOffset>)| {
+        sizes.partition + offset.as_ref().map_or(0, |offset| offset.metadata.len())
+    };
+    let of_topic = |named: &TopicOffsets| {
+        sizes.topic + named.topic.len() + named.partitions.iter().map(of_offset).sum::<usize>()
+    };
+    let bytes: usize = fetched.iter().map(of_topic).sum();
+    if memory.try_grow((before + bytes).saturating_sub(memory.bytes())) {
+        Ok(fetched)
+    } else {
+        Err(GroupOffsetsFailure {
+            error: GroupError::Loading,
+            requested: map_partitions(fetched, drop),
+        })
+    }
+}

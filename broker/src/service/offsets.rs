@@ -1,0 +1,250 @@
+//! The offsets of partitions, and the deletion of records.
+//!
+//! Offsets come from the leader of the control plane, not from this broker's view.
+
+use std::cmp::Ordering;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::{StreamExt as _, stream};
+use ottla_control_api::view::TopicInfo;
+use ottla_control_api::{PartitionBounds, TimestampQuery, retry};
+use ottla_format::command::{PartitionTrim, TrimRefusal};
+use ottla_model::{ClientKey, LEADER_EPOCH, Offset, PartitionId, TimestampMs};
+use ottla_storage::read::IsolationLevel;
+use tokio::time::{Instant, timeout_at};
+
+use super::repeated::RepeatedPartitions;
+use super::resolver::{AclOperation, check_leader_epoch, is_internal, partition_of};
+use super::topics::change_deadline;
+use super::{Caller, PartitionsOf, Service};
+use crate::context::Context;
+use crate::limits;
+use crate::service_error::{NamedBy, ServiceErrorKind as Kind};
+
+/// The offset that a caller looks for in a partition.
+#[derive(Clone, Copy, Debug)]
+pub struct OffsetQuery {
+    /// The leader epoch that the caller knows; −1 for none.
+    pub leader_epoch: i32,
+    /// `None` stands for a target that the caller's protocol lacks.
+    pub target: Option<OffsetTarget>,
+}
+
+/// A place in a partition.
+#[derive(Clone, Copy, Debug)]
+pub enum OffsetTarget {
+    /// The log start.
+    Earliest,
+    /// The end of the records that the caller may see.
+    Latest,
+    /// The last record in a second tier of storage. There is one tier, so there is no such record.
+    LatestTiered,
+    /// A record by its timestamp.
+    Timestamp(TimestampQuery),
+}
+
+/// An offset, with the timestamp of its record when it was looked up by one.
+pub type FoundOffset = (Offset, Option<TimestampMs>);
+
+/// The leader epoch whose end a caller looks for.
+#[derive(Clone, Copy, Debug)]
+pub struct EpochQuery {
+    /// The leader epoch that the caller knows as the current one; −1 for none.
+    pub current: i32,
+    /// The epoch in question.
+    pub asked: i32,
+}
+
+impl Service {
+    /// Looks up offsets; `None` when no record fits. All look-ups together have `timeout`, at most
+    /// [`limits::REQUEST_WAIT_MAX`]. A partition that is named twice is refused.
+    pub async fn list_offsets(
+        &self,
+        caller: &Caller,
+        requested: Vec<PartitionsOf<&str, OffsetQuery>>,
+        isolation: IsolationLevel,
+        timeout: Duration,
+    ) -> Vec<Vec<Result<Option<FoundOffset>, Kind>>> {
+        let (context, client) = (&*self.context, caller.key());
+        let repeated =
+            RepeatedPartitions::of(requested.iter().map(|named| (named.topic, named.indexes())));
+        let topics = self.find_topics(caller, AclOperation::Describe, &requested).await;
+        let deadline = Instant::now() + timeout.min(limits::REQUEST_WAIT_MAX);
+        let mut results = Vec::with_capacity(requested.len());
+        for (topic_at, (named, topic)) in requested.into_iter().zip(topics).enumerate() {
+            let look_up = |(index, query): (i32, OffsetQuery)| {
+                let topic = match repeated.include(topic_at, index) {
+                    true => Err(Kind::InvalidRequest),
+                    false => topic.clone(),
+                };
+                async move {
+                    let partition = partition_of(&*topic?, index)?;
+                    let found = find(context, client, partition, query, isolation);
+                    timeout_at(deadline, found).await.unwrap_or(Err(Kind::TimedOut))
+                }
+            };
+            let found = stream::iter(named.partitions).map(look_up);
+            results.push(found.buffered(limits::LOOKUPS_AT_ONCE).collect().await);
+        }
+        results
+    }
+
+    /// Looks up the ends of leader epochs: an epoch and its end offset, or −1 and −1 for an unknown one.
+    ///
+    /// Every partition has one epoch for ever, which ends at the high watermark. An earlier one ended at the log start.
+    pub async fn epoch_ends(
+        &self,
+        caller: &Caller,
+        requested: Vec<PartitionsOf<&str, EpochQuery>>,
+    ) -> Vec<Vec<Result<(i32, i64), Kind>>> {
+        let deadline = Instant::now() + limits::REQUEST_WAIT_MAX;
+        let topics = self.find_topics(caller, AclOperation::Describe, &requested).await;
+        let mut results = Vec::with_capacity(requested.len());
+        for (named, topic) in requested.into_iter().zip(topics) {
+            let mut ends = Vec::with_capacity(named.partitions.len());
+            for (index, query) in named.partitions {
+                let end = async {
+                    let partition = partition_of(&*topic.clone()?, index)?;
+                    check_leader_epoch(query.current)?;
+                    Ok(epoch_end(&bounds(&self.context, partition).await?, query.asked))
+                };
+                ends.push(timeout_at(deadline, end).await.unwrap_or(Err(Kind::TimedOut)));
+            }
+            results.push(ends);
+        }
+        results
+    }
+
+    /// Moves the log start of partitions forward, all with one command. `None` deletes all records that there are.
+    /// Returns the new log starts. A zero `timeout` stands for the default.
+    pub async fn delete_records(
+        &self,
+        caller: &Caller,
+        requested: Vec<PartitionsOf<&str, Option<Offset>>>,
+        timeout: Duration,
+    ) -> Vec<Vec<Result<Offset, Kind>>> {
+        let context = &*self.context;
+        let topics = self.find_topics(caller, AclOperation::Delete, &requested).await;
+        let mut trims: BTreeMap<PartitionId, Result<Offset, Kind>> = BTreeMap::new();
+        for (named, topic) in requested.iter().zip(&topics) {
+            let Ok(topic) = topic else { continue };
+            let resolve = |(index, offset)| resolve(context, Arc::clone(topic), index, offset);
+            // By value: over references the compiler cannot prove that the future is `Send`.
+            let resolved = stream::iter(named.partitions.clone()).map(resolve);
+            let resolved: Vec<_> = resolved.buffered(limits::LOOKUPS_AT_ONCE).collect().await;
+            trims.extend(resolved.into_iter().flatten());
+        }
+        trim(context, timeout, &mut trims).await;
+        let results = requested.iter().zip(topics).map(|(named, topic)| {
+            let trimmed = |index| {
+                let partition = partition_of(topic.as_ref().map_err(|kind| *kind)?, index)?;
+                trims.get(&partition).copied().unwrap_or(Err(Kind::UnknownTopic))
+            };
+            named.indexes().map(trimmed).collect()
+        });
+        results.collect()
+    }
+}
+
+async fn bounds(context: &Context, partition: PartitionId) -> Result<PartitionBounds, Kind> {
+    context.reader.bounds(partition).await.map_err(|error| Kind::of_read(&error, NamedBy::Name))
+}
+
+async fn find(
+    context: &Context,
+    client: ClientKey,
+    partition: PartitionId,
+    query: OffsetQuery,
+    isolation: IsolationLevel,
+) -> Result<Option<FoundOffset>, Kind> {
+    check_leader_epoch(query.leader_epoch)?;
+    Ok(match query.target.ok_or(Kind::Unsupported)? {
+        OffsetTarget::Earliest => Some((bounds(context, partition).await?.log_start, None)),
+        OffsetTarget::Latest => Some((isolation.end(&bounds(context, partition).await?), None)),
+        OffsetTarget::LatestTiered => None,
+        OffsetTarget::Timestamp(query) => {
+            let found = context.reader.offset_at(client, partition, query, isolation).await;
+            let found = found.map_err(|error| Kind::of_read(&error, NamedBy::Name))?;
+            found.map(|(offset, timestamp)| (offset, Some(timestamp)))
+        }
+    })
+}
+
+/// The epoch of the result, and its end offset.
+fn epoch_end(bounds: &PartitionBounds, asked: i32) -> (i32, i64) {
+    match asked.cmp(&LEADER_EPOCH.0) {
+        Ordering::Equal => (LEADER_EPOCH.0, bounds.high_watermark.0),
+        Ordering::Less if asked >= 0 => (asked, bounds.log_start.0),
+        Ordering::Less | Ordering::Greater => (-1, -1),
+    }
+}
+
+/// The offset up to which a partition loses its records. The end is resolved once: a repeated command
+/// must not delete what was written since.
+async fn resolve(
+    context: &Context,
+    topic: Arc<TopicInfo>,
+    index: i32,
+    offset: Option<Offset>,
+) -> Option<(PartitionId, Result<Offset, Kind>)> {
+    let partition = partition_of(&topic, index).ok()?;
+    let log_start = match offset {
+        _ if is_internal(&topic) => Err(Kind::InvalidTopic),
+        _ if !context.cluster.of_topic(&topic).is_deletable => Err(Kind::PolicyViolation),
+        None => bounds(context, partition).await.map(|bounds| bounds.high_watermark),
+        Some(offset) if offset.0 < 0 => Err(Kind::OffsetOutOfRange),
+        Some(offset) => Ok(offset),
+    };
+    Some((partition, log_start))
+}
+
+/// Trims the partitions, and replaces each offset by the log start that this broker now shows.
+async fn trim(
+    context: &Context,
+    timeout: Duration,
+    trims: &mut BTreeMap<PartitionId, Result<Offset, Kind>>,
+) {
+    let wanted = trims.iter().filter_map(|(&partition, log_start)| {
+        log_start.ok().map(|log_start| PartitionTrim { partition, log_start })
+    });
+    let command: Vec<PartitionTrim> = wanted.collect();
+    if command.is_empty() {
+        return;
+    }
+    let deadline = change_deadline(timeout);
+    let call = || context.control.trim_partitions(command.clone());
+    let trimmed = match retry(&context.random, Some(deadline), call).await {
+        Ok(trimmed) => trimmed,
+        Err(error) => {
+            let kind = Kind::of_change(&error);
+            trims.extend(command.iter().map(|trim| (trim.partition, Err(kind))));
+            return;
+        }
+    };
+    for (PartitionTrim { partition, .. }, trimmed) in command.iter().zip(trimmed) {
+        let shown = match trimmed {
+            Ok(log_start) => Ok(context.view.merge_appended(*partition, log_start, log_start)),
+            Err(TrimRefusal::UnknownPartition) => Err(Kind::UnknownTopic),
+            Err(TrimRefusal::BehindEnd { .. }) => Err(Kind::OffsetOutOfRange),
+        };
+        trims.insert(*partition, shown);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_earlier_epoch_ended_at_the_log_start_and_a_later_one_is_unknown() {
+        let (log_start, high_watermark) = (Offset(7), Offset(40));
+        let bounds = PartitionBounds { log_start, high_watermark, last_stable: high_watermark };
+        let only = LEADER_EPOCH.0;
+        assert_eq!(epoch_end(&bounds, only), (only, 40));
+        assert_eq!(epoch_end(&bounds, only - 1), (only - 1, 7));
+        assert_eq!(epoch_end(&bounds, only + 1), (-1, -1));
+        assert_eq!(epoch_end(&bounds, -1), (-1, -1), "no epoch");
+    }
+}

@@ -1,0 +1,246 @@
+//! Produce: checks batches, and appends the valid ones to the write path's buffer.
+//!
+//! Bytes are stored as received. One invalid partition never fails another. Before the append, only the check of
+//! compressed records waits. Batches are stored in the order in which their calls return.
+
+mod check;
+
+pub use check::BatchRejection;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use ottla_format::command::BatchOutcome;
+use ottla_model::{Offset, PartitionId, ProducerId, TimestampMs};
+use ottla_storage::budget::{BudgetError, Reservation};
+use ottla_storage::view::View;
+use ottla_storage::write::{AppendBatch, AppendError, AppendRequest, AppendResult, AppendTicket};
+use tokio::time::Instant;
+
+use super::{AclOperation, Caller, ClientChannel, PartitionsOf, Service, TopicKey};
+use crate::limits;
+use crate::routing::cut_off::CutOffBrokers;
+use crate::service_error::{NamedBy, ServiceError, ServiceErrorKind as Kind};
+
+/// The batches of one produce, and the terms of their storage.
+#[derive(Debug)]
+pub struct ProduceParams<'a> {
+    /// One record batch for each partition.
+    pub topics: Vec<PartitionsOf<TopicKey<'a>, Bytes>>,
+    /// 1 and −1: the caller waits until the batches are durable. 0: the caller cannot learn of an error, so a
+    /// partition that moves to another broker is still served. Any other value rejects all batches.
+    pub acks: i16,
+    /// The time after which an undecided batch is reported as timed out. It counts with `acks` −1 only.
+    pub timeout: Duration,
+    /// The time from which `timeout` counts.
+    pub arrival: Instant,
+    /// Whether the caller's protocol has batches that are compressed with zstd.
+    pub allows_zstd: bool,
+    /// The length of the buffer of which the batches are slices. Batches that are a small part of it are copied.
+    pub buffer_bytes: usize,
+    /// The memory of that buffer, from [`Service::reserve_produce`]. It is released when the batches are decided.
+    pub memory: Option<Reservation>,
+}
+
+/// A produce whose valid batches are in the buffer. They are decided also when this is dropped.
+pub struct PendingProduce {
+    view: Arc<View>,
+    /// `Ok`: the next outcome of the ticket belongs to the partition.
+    topics: Vec<PartitionsOf<NamedBy, Result<AppendedBatch, BatchRejection>>>,
+    ticket: AppendTicket,
+    counted: CountedProduce,
+    cut_off: CutOffBrokers,
+}
+
+/// The offsets and times of a stored batch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct AcknowledgedBatch {
+    /// The offset of its first record.
+    pub base_offset: Offset,
+    /// Its timestamp, when its topic has the type LogAppendTime.
+    pub append_time: Option<TimestampMs>,
+    /// The first offset of its partition.
+    pub log_start: Offset,
+}
+
+/// The index of a partition, and the outcome of its batch.
+pub type ProduceOutcome = (i32, Result<AcknowledgedBatch, BatchRejection>);
+
+/// A batch that is in the buffer.
+struct AppendedBatch {
+    partition: PartitionId,
+    /// The number of its offsets.
+    offsets: i64,
+}
+
+/// Counts a request of a channel as pending until it is dropped.
+struct CountedProduce(Arc<AtomicU32>);
+
+impl CountedProduce {
+    fn new(count: Arc<AtomicU32>) -> Self {
+        count.fetch_add(1, Ordering::Relaxed);
+        Self(count)
+    }
+}
+
+impl Drop for CountedProduce {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+impl Service {
+    /// Waits for the memory of a produce of `bytes`, within the caller's share of the write path's budget.
+    pub async fn reserve_produce(
+        &self,
+        caller: &Caller,
+        bytes: usize,
+    ) -> Result<Reservation, BudgetError> {
+        self.context.writer().budget().reserve(caller.key(), bytes).await
+    }
+
+    /// Checks batches and appends the valid ones. Returns when they are in the buffer.
+    pub async fn produce(
+        &self,
+        caller: &Caller,
+        channel: &ClientChannel,
+        params: ProduceParams<'_>,
+    ) -> PendingProduce {
+        let ProduceParams { topics, acks, allows_zstd, .. } = params;
+        let checked = check::check_batches(self, caller, topics, acks, allows_zstd).await;
+        let mut batches = Vec::new();
+        let topics = checked.into_iter().map(|topic| {
+            let partitions = topic.partitions.into_iter().map(|(index, checked)| {
+                let appended = checked.map(|batch| {
+                    let offsets = i64::from(batch.batch.last_offset_delta()) + 1;
+                    let appended = AppendedBatch { partition: batch.partition, offsets };
+                    batches.push(batch);
+                    appended
+                });
+                (index, appended)
+            });
+            PartitionsOf::new(topic.topic, partitions)
+        });
+        let topics = topics.collect();
+        detach_small_part(&mut batches, params.buffer_bytes);
+        // Before the append: the write path reads the count when it gets the batches.
+        let counted = CountedProduce::new(channel.pending_produces.clone());
+        let ticket = self.context.writer().append(AppendRequest {
+            arrival: params.arrival,
+            timeout: if acks == -1 { params.timeout } else { limits::UNTIMED_PRODUCE_MAX },
+            connection: channel.id,
+            pending_produces: counted.0.clone(),
+            reservation: params.memory,
+            batches,
+        });
+        let (view, cut_off) = (self.context.view.clone(), self.context.placements.cut_off.clone());
+        PendingProduce { view, topics, ticket, counted, cut_off }
+    }
+
+    /// Allocates the id of an idempotent producer. Its epoch is 0.
+    pub async fn new_producer_id(&self, caller: &Caller) -> Result<ProducerId, Kind> {
+        self.resolver(caller).cluster(AclOperation::IdempotentWrite)?;
+        self.context.producers.ids.next().await.map_err(|error| Kind::of_producer_id(&error))
+    }
+}
+
+/// Copies the valid batches when they are a small part of their frame. The cache may keep them for
+/// long, and as slices they would keep the refused batches of the frame with them.
+fn detach_small_part(batches: &mut [AppendBatch], frame_bytes: usize) {
+    let valid: usize = batches.iter().map(|append| append.batch.bytes().len()).sum();
+    if valid < frame_bytes / limits::FRAME_KEPT_SHARE_MIN {
+        for append in batches {
+            append.batch.detach();
+        }
+    }
+}
+
+impl PendingProduce {
+    /// The rejections of the batches that did not reach the buffer.
+    pub fn rejections(&self) -> impl Iterator<Item = &BatchRejection> {
+        let partitions = self.topics.iter().flat_map(|topic| &topic.partitions);
+        partitions.filter_map(|(_, appended)| appended.as_ref().err())
+    }
+
+    /// Waits until all batches are decided, the time-out is over, or the broker is cut off. Returns the outcomes of
+    /// each topic, in the order of the request.
+    pub async fn outcomes(self) -> Vec<Vec<ProduceOutcome>> {
+        let Self { view, topics, ticket, counted, cut_off } = self;
+        let outcomes = tokio::select! {
+            biased;
+            outcomes = ticket => outcomes,
+            () = cut_off.until_cut_off() => Vec::new(),
+        };
+        drop(counted);
+        let mut outcomes = outcomes.into_iter();
+        let topics = topics.into_iter().map(|topic| {
+            let partitions = topic.partitions.into_iter().map(|(index, appended)| {
+                let result = appended.and_then(|appended| {
+                    // A broker that is cut off has none.
+                    let outcome = outcomes.next().unwrap_or(Err(AppendError::OutcomeUnknown));
+                    let stored = stored(outcome, topic.topic)?;
+                    // No fetch shows an older log start after this response (I-FWD), and the next
+                    // one finds the records.
+                    let end = stored.base_offset.plus(appended.offsets);
+                    let log_start = view.merge_appended(appended.partition, stored.log_start, end);
+                    Ok(AcknowledgedBatch { log_start, ..stored })
+                });
+                (index, result)
+            });
+            partitions.collect()
+        });
+        topics.collect()
+    }
+}
+
+fn stored(outcome: AppendResult, named_by: NamedBy) -> Result<AcknowledgedBatch, ServiceError> {
+    match outcome {
+        Ok(
+            BatchOutcome::Appended { base_offset, append_time, log_start }
+            | BatchOutcome::Duplicate { base_offset, append_time, log_start },
+        ) => Ok(AcknowledgedBatch { base_offset, append_time, log_start }),
+        Ok(BatchOutcome::Refused(refusal)) => Err(Kind::of_batch_refusal(refusal, named_by).into()),
+        Err(error) => Err(error.into()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_model::{PartitionIndex, TopicId};
+    use ottla_wire::decompress::{OutputLimits, Scratch};
+    use ottla_wire::verify::{ReceivedBatch, RecordRules};
+
+    use super::*;
+    use crate::testing::batch;
+
+    /// A frame with a batch between other bytes, and the batch as a slice of it.
+    fn frame(around: usize) -> (Bytes, AppendBatch) {
+        let batch = batch(&["value"]);
+        let frame: Bytes = [&vec![0; around][..], &batch, &vec![0; around]].concat().into();
+        let received = ReceivedBatch::read(frame.slice(around..around + batch.len())).unwrap();
+        let scratch = &mut Scratch::default();
+        let batch = received.verify(&RecordRules::NONE, OutputLimits::SMALL, scratch).unwrap();
+        let partition = PartitionId { topic: TopicId(1), index: PartitionIndex(0) };
+        (frame, AppendBatch { partition, batch, linger: None })
+    }
+
+    #[test]
+    fn batches_that_are_a_small_part_of_their_frame_do_not_keep_it_in_memory() {
+        let (frame, mut append) = frame(10_000);
+        let sent = append.batch.bytes().clone();
+        detach_small_part(std::slice::from_mut(&mut append), frame.len());
+        assert_eq!(append.batch.bytes(), &sent);
+        drop(sent);
+        assert!(frame.is_unique(), "the batch keeps its frame in memory");
+    }
+
+    #[test]
+    fn batches_that_are_most_of_their_frame_are_not_copied() {
+        let (frame, mut append) = frame(20);
+        let place = append.batch.bytes().as_ptr();
+        detach_small_part(std::slice::from_mut(&mut append), frame.len());
+        assert_eq!(append.batch.bytes().as_ptr(), place);
+    }
+}

@@ -1,0 +1,242 @@
+//! The creation of topics, on request and automatically.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use ottla_control_api::topic_configs::{self, REPLICAS};
+use ottla_control_api::view::TopicInfo;
+use ottla_control_api::{CallErrorKind, OpError, retry};
+use ottla_format::command::{CreateTopic, CreateTopicRefusal};
+use ottla_model::{BrokerId, TopicId, TopicName};
+use tokio::time::Instant;
+use uuid::Uuid;
+
+use super::assignments::{assignment_config, check_replicas};
+use super::{
+    TOO_MANY, TopicChangeOptions, TopicResults, change_deadline, refuse_repeated, wait_for,
+};
+use crate::context::Context;
+use crate::limits;
+use crate::routing::placement::Placement;
+use crate::service::{AclOperation, Caller, Service, is_internal};
+use crate::service_error::{ServiceError, ServiceErrorKind as Kind};
+
+/// A topic to create.
+#[derive(Clone, Debug)]
+pub struct NewTopic<'a> {
+    /// Its name.
+    pub name: &'a str,
+    /// The number of its partitions; `None` for the default, and with `assignments`.
+    pub partitions: Option<i32>,
+    /// The replication factor that tools see; `None` for the default, and with `assignments`.
+    pub replication_factor: Option<i16>,
+    /// The brokers that clients see for each partition; empty when the cluster chooses them.
+    pub assignments: Vec<(i32, Vec<BrokerId>)>,
+    /// Its own configs.
+    pub configs: Vec<(&'a str, Option<&'a str>)>,
+}
+
+/// A topic that was created, or passed its validation.
+#[derive(Clone, Debug)]
+pub struct CreatedTopic {
+    /// Its id; zero when it was only validated.
+    pub id: TopicId,
+    /// The number of its partitions.
+    pub partitions: i32,
+    /// The replication factor that tools see.
+    pub replication_factor: i16,
+    /// Its own configs, as they are stored.
+    pub configs: BTreeMap<String, String>,
+}
+
+impl Service {
+    /// Creates topics.
+    pub async fn create_topics(
+        &self,
+        caller: &Caller,
+        requested: Vec<NewTopic<'_>>,
+        options: TopicChangeOptions,
+    ) -> TopicResults<CreatedTopic> {
+        let (resolver, deadline) = (self.resolver(caller), change_deadline(options.timeout));
+        let (mut results, others) = refuse_repeated(&requested, |topic| topic.name);
+        // Another broker may have deleted it a moment ago.
+        let exists =
+            others.iter().any(|at| !resolver.lacks(AclOperation::Create, requested[*at].name));
+        resolver.catch_up(exists).await;
+        for (count, at) in others.into_iter().enumerate() {
+            let created = if count >= limits::TOPICS_PER_REQUEST_MAX {
+                Err(TOO_MANY)
+            } else {
+                // The checks of many topics do not delay the other connections of this thread.
+                tokio::task::yield_now().await;
+                self.create_topic(caller, &requested[at], options.validate_only, deadline).await
+            };
+            results.push((at, created));
+        }
+        results
+    }
+
+    async fn create_topic(
+        &self,
+        caller: &Caller,
+        topic: &NewTopic<'_>,
+        validate_only: bool,
+        deadline: Instant,
+    ) -> Result<CreatedTopic, ServiceError> {
+        let (context, resolver) = (&*self.context, self.resolver(caller));
+        let name = resolver.topic_name(AclOperation::Create, topic.name)?;
+        if !resolver.lacks(AclOperation::Create, topic.name) {
+            let message = format!("Topic '{name}' already exists.");
+            return Err(ServiceError::new(Kind::TopicExists, message));
+        }
+        let (partitions, replication_factor) = match topic.assignments.is_empty() {
+            true => size(context, topic)?,
+            false => assigned_size(&context.placement(&caller.listener), topic)?,
+        };
+        let given = topic.configs.iter().copied();
+        let refuse = |message| ServiceError::new(Kind::InvalidConfig, message);
+        let mut configs = topic_configs::check(given).map_err(refuse)?;
+        topic_configs::check_together(&configs).map_err(refuse)?;
+        if !topic.assignments.is_empty() {
+            // It is a preference: a topic can do without one that is too long to be kept.
+            if let Ok(assigned) = assignment_config(None, topic.assignments.iter().cloned()) {
+                configs.insert(REPLICAS.to_owned(), assigned);
+            }
+        }
+        if validate_only {
+            // The control plane applies the same rule when it creates a topic.
+            let topics = resolver.all_topics(AclOperation::Describe);
+            let mut stored = topics.iter().filter(|other| !is_internal(other));
+            if let Some(other) = stored.find(|other| name.collides_with(&other.name)) {
+                return Err(CreateTopicRefusal::Collides(other.name.clone()).into());
+            }
+            return Ok(CreatedTopic { id: TopicId::ZERO, partitions, replication_factor, configs });
+        }
+        let id = random_id(context);
+        let command = CreateTopic { id, name, partitions, replication_factor, configs };
+        let topic = store(context, command, deadline).await?;
+        Ok(CreatedTopic { id, partitions, replication_factor, configs: topic.configs.clone() })
+    }
+}
+
+/// Number of partitions and replication factor.
+fn size(context: &Context, topic: &NewTopic<'_>) -> Result<(i32, i16), ServiceError> {
+    let partitions = topic.partitions.unwrap_or(context.options.num_partitions);
+    if !(1..=limits::PARTITIONS_PER_TOPIC_MAX).contains(&partitions) {
+        let most = limits::PARTITIONS_PER_TOPIC_MAX;
+        let message = format!("Number of partitions must be from 1 to {most}, or -1");
+        return Err(ServiceError::new(Kind::InvalidPartitions, message));
+    }
+    let replication_factor =
+        topic.replication_factor.unwrap_or(context.options.default_replication_factor);
+    if replication_factor < 1 {
+        let message = "Replication factor must be larger than 0, or -1 for the default";
+        return Err(ServiceError::new(Kind::InvalidReplicationFactor, message));
+    }
+    Ok((partitions, replication_factor))
+}
+
+/// The same from a manual assignment.
+fn assigned_size(placement: &Placement, topic: &NewTopic<'_>) -> Result<(i32, i16), ServiceError> {
+    for (is_given, name) in [
+        (topic.replication_factor.is_some(), "replication factor"),
+        (topic.partitions.is_some(), "numPartitions"),
+    ] {
+        if is_given {
+            let message = format!(
+                "A manual partition assignment was specified, but {name} was not set to -1."
+            );
+            return Err(ServiceError::new(Kind::InvalidRequest, message));
+        }
+    }
+    let refuse = |message: String| Err(ServiceError::new(Kind::InvalidAssignment, message));
+    let mut indexes = BTreeSet::new();
+    let mut factor = None;
+    for (index, brokers) in &topic.assignments {
+        if !indexes.insert(*index) {
+            return refuse(format!(
+                "Found multiple manual partition assignments for partition {index}"
+            ));
+        }
+        check_replicas(placement, brokers, factor)?;
+        factor = Some(brokers.len());
+    }
+    let count = i32::try_from(indexes.len()).unwrap_or(i32::MAX);
+    if count > limits::PARTITIONS_PER_TOPIC_MAX {
+        return refuse(format!("at most {} partitions", limits::PARTITIONS_PER_TOPIC_MAX));
+    }
+    if indexes.into_iter().ne(0..count) {
+        return refuse("partitions should be a consecutive 0-based integer sequence".to_owned());
+    }
+    // No more replicas than brokers: each is named once.
+    Ok((count, factor.and_then(|factor| i16::try_from(factor).ok()).unwrap_or(i16::MAX)))
+}
+
+/// Creates a topic and waits until the view shows it.
+async fn store(
+    context: &Context,
+    command: CreateTopic,
+    deadline: Instant,
+) -> Result<Arc<TopicInfo>, ServiceError> {
+    let create = || context.control.create_topic(command.clone());
+    let id = match retry(&context.random, Some(deadline), create).await {
+        Ok(id) => id,
+        Err(OpError::Refused(refusal)) => return Err(refusal.into()),
+        Err(OpError::Call(error)) => {
+            return Err(error.into());
+        }
+    };
+    let topic = wait_for(&context.view, deadline, || context.view.topic(id)).await;
+    topic.ok_or_else(|| Kind::TimedOut.into())
+}
+
+/// Topics in which Kafka keeps records of its own. An ordinary topic with such a name would tell monitoring tools
+/// that there are no such records.
+const INTERNAL_TO_KAFKA: [&str; 2] = ["__transaction_state", "__share_group_state"];
+
+/// Creates a topic with the defaults because a client asks for it, unless it was created meanwhile.
+/// No call begins after `deadline`.
+pub(super) async fn create_automatically(
+    context: &Context,
+    name: TopicName,
+    deadline: Instant,
+) -> Result<Arc<TopicInfo>, ServiceError> {
+    if INTERNAL_TO_KAFKA.contains(&name.as_str()) {
+        return Err(Kind::UnknownTopic.into());
+    }
+    let deadline = deadline.min(Instant::now() + limits::CHANGE_WAIT_MAX);
+    let command = CreateTopic {
+        id: random_id(context),
+        name,
+        partitions: context.options.num_partitions,
+        replication_factor: context.options.default_replication_factor,
+        configs: Default::default(),
+    };
+    let create = || context.control.create_topic(command.clone());
+    let id = match retry(&context.random, Some(deadline), create).await {
+        Ok(id) | Err(OpError::Refused(CreateTopicRefusal::Exists(id))) => id,
+        Err(OpError::Refused(refusal)) => return Err(refusal.into()),
+        // The client repeats its Metadata request on this code.
+        Err(OpError::Call(error)) => match error.kind() {
+            CallErrorKind::Unsupported => return Err(Kind::Unsupported.into()),
+            CallErrorKind::Internal => return Err(Kind::Internal.into()),
+            _ => return Err(Kind::UnknownTopic.into()),
+        },
+    };
+    let topic = wait_for(&context.view, deadline, || context.view.topic(id)).await;
+    topic.ok_or_else(|| Kind::UnknownTopic.into())
+}
+
+/// An id for a new topic. As Kafka's: a random UUID (version 4), never the reserved "no id".
+pub(crate) fn random_id(context: &Context) -> TopicId {
+    loop {
+        let id = Uuid::from_u128(context.random.u128());
+        let id = uuid::Builder::from_u128(id.as_u128())
+            .with_variant(uuid::Variant::RFC4122)
+            .with_version(uuid::Version::Random)
+            .into_uuid();
+        if !id.is_nil() {
+            return TopicId(id.as_u128());
+        }
+    }
+}

@@ -1,0 +1,190 @@
+//! Topics as clients and operators see them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::iter::repeat;
+use std::sync::Arc;
+
+use ottla_control_api::view::TopicInfo;
+use ottla_control_api::{ProducerStatus, retry};
+use ottla_model::{TopicId, TopicName};
+use tokio::time::Instant;
+
+use super::create::create_automatically;
+use crate::context::Context;
+use crate::limits;
+use crate::service::{
+    AclOperation, Caller, PartitionsOf, Service, TopicKey, is_internal, partition_of,
+};
+use crate::service_error::{ServiceError, ServiceErrorKind as Kind};
+
+/// The stored bytes of the partitions of a topic.
+#[derive(Clone, Debug)]
+pub struct TopicSizes {
+    /// The topic.
+    pub topic: Arc<TopicInfo>,
+    /// The partitions that the caller asked for; `None`: all.
+    wanted: Option<BTreeSet<i32>>,
+    /// By index.
+    bytes: Vec<u64>,
+}
+
+impl TopicSizes {
+    /// The index and the bytes of each partition that was asked for and exists.
+    pub fn partitions(&self) -> impl Iterator<Item = (i32, u64)> {
+        // The offsets topic has no bytes of its own.
+        let bytes = self.bytes.iter().copied().chain(repeat(0));
+        let is_wanted = |index: &i32| self.wanted.as_ref().is_none_or(|all| all.contains(index));
+        (0..self.topic.partitions).zip(bytes).filter(move |(index, _)| is_wanted(index))
+    }
+
+    /// The number of partitions with a stored size.
+    pub(crate) fn stored_partitions(&self) -> usize {
+        self.bytes.len()
+    }
+}
+
+impl Service {
+    /// All topics, in order of their names.
+    pub fn list_topics(&self, caller: &Caller) -> Vec<Arc<TopicInfo>> {
+        self.resolver(caller).all_topics(AclOperation::Describe)
+    }
+
+    /// Looks up topics. With `may_create`, a missing one is created with the defaults when the broker's settings allow
+    /// it. One call creates a bounded number of topics, and the next one the rest.
+    pub async fn describe_topics(
+        &self,
+        caller: &Caller,
+        requested: Vec<TopicKey<'_>>,
+        may_create: bool,
+    ) -> Vec<Result<Arc<TopicInfo>, Kind>> {
+        let resolver = self.resolver(caller);
+        let is_missing =
+            requested.iter().any(|key| resolver.topic(AclOperation::Describe, *key).is_err());
+        resolver.catch_up(is_missing).await;
+        let may_create = may_create && self.context.options.auto_create_topics;
+        let mut creations = if may_create { limits::TOPICS_PER_REQUEST_MAX } else { 0 };
+        let deadline = Instant::now() + limits::REQUEST_WAIT_MAX;
+        let mut found = Vec::with_capacity(requested.len());
+        for key in requested {
+            found.push(match (resolver.topic(AclOperation::Describe, key), key) {
+                (Err(Kind::UnknownTopic), TopicKey::Name(name))
+                    if TopicName::new(name).is_err() =>
+                {
+                    Err(Kind::InvalidTopic)
+                }
+                (Err(Kind::UnknownTopic), TopicKey::Name(name))
+                    if creations > 0 && Instant::now() < deadline =>
+                {
+                    creations -= 1;
+                    let created = async {
+                        let name = resolver.topic_name(AclOperation::Create, name)?;
+                        create_automatically(&self.context, name, deadline).await
+                    };
+                    created.await.map_err(|error| error.kind)
+                }
+                (topic, _) => topic,
+            });
+        }
+        found
+    }
+
+    /// The topics of named partitions. Catches up with the leader first when one of the partitions is unknown.
+    pub(crate) async fn find_topics<P>(
+        &self,
+        caller: &Caller,
+        operation: AclOperation,
+        requested: &[PartitionsOf<&str, P>],
+    ) -> Vec<Result<Arc<TopicInfo>, Kind>> {
+        let resolver = self.resolver(caller);
+        resolver.catch_up(resolver.lacks_partitions(operation, requested)).await;
+        requested
+            .iter()
+            .map(|named| resolver.topic(operation, TopicKey::Name(named.topic)))
+            .collect()
+    }
+
+    /// The idempotent producers that partitions remember, the newest first. All results together have at most
+    /// [`limits::DESCRIBED_PRODUCERS_MAX`].
+    pub async fn describe_producers(
+        &self,
+        caller: &Caller,
+        requested: Vec<PartitionsOf<&str, ()>>,
+    ) -> Vec<Vec<Result<Vec<ProducerStatus>, ServiceError>>> {
+        let (resolver, deadline) =
+            (self.resolver(caller), Instant::now() + limits::REQUEST_WAIT_MAX);
+        resolver.catch_up(resolver.lacks_partitions(AclOperation::Read, &requested)).await;
+        let mut left = limits::DESCRIBED_PRODUCERS_MAX;
+        let mut results = Vec::with_capacity(requested.len());
+        for named in requested {
+            let topic = resolver.legal_topic(AclOperation::Read, named.topic);
+            let mut of_topic = Vec::with_capacity(named.partitions.len());
+            for (index, ()) in named.partitions {
+                let described = match &topic {
+                    Ok(topic) => producers(&self.context, topic, index, left, deadline).await,
+                    Err(error) => Err(error.clone()),
+                };
+                left -= described.as_ref().map_or(0, Vec::len);
+                of_topic.push(described);
+            }
+            results.push(of_topic);
+        }
+        results
+    }
+
+    /// The sizes of these partitions, or of all. The result has each existing topic once, in order of the names.
+    pub async fn partition_sizes(
+        &self,
+        caller: &Caller,
+        requested: Option<Vec<PartitionsOf<&str, ()>>>,
+    ) -> Result<Vec<TopicSizes>, Kind> {
+        let without_sizes = |topic, wanted| TopicSizes { topic, wanted, bytes: Vec::new() };
+        let mut topics: Vec<TopicSizes> = match requested {
+            None => self
+                .list_topics(caller)
+                .into_iter()
+                .map(|topic| without_sizes(topic, None))
+                .collect(),
+            Some(requested) => {
+                let found = self.find_topics(caller, AclOperation::Describe, &requested).await;
+                let mut known = BTreeMap::new();
+                for (named, topic) in requested.iter().zip(found) {
+                    let Ok(topic) = topic else { continue };
+                    let sizes = known
+                        .entry(topic.name.clone())
+                        .or_insert_with(|| without_sizes(topic, None));
+                    sizes.wanted.get_or_insert_default().extend(named.indexes());
+                }
+                known.into_values().collect()
+            }
+        };
+        let (context, deadline) = (&self.context, Instant::now() + limits::CHANGE_WAIT_MAX);
+        for chunk in topics.chunks_mut(limits::TOPICS_PER_REQUEST_MAX) {
+            let ids: Vec<TopicId> = chunk.iter().map(|sizes| sizes.topic.id).collect();
+            let ask = || context.control.topic_sizes(ids.clone());
+            let bytes = retry(&context.random, Some(deadline), ask).await;
+            for (sizes, bytes) in
+                chunk.iter_mut().zip(bytes.map_err(|error| Kind::of_change(&error))?)
+            {
+                sizes.bytes = bytes;
+            }
+        }
+        Ok(topics)
+    }
+}
+
+async fn producers(
+    context: &Context,
+    topic: &TopicInfo,
+    index: i32,
+    max: usize,
+    deadline: Instant,
+) -> Result<Vec<ProducerStatus>, ServiceError> {
+    let partition = partition_of(topic, index)?;
+    if is_internal(topic) {
+        return Ok(Vec::new());
+    }
+    let ask = || context.control.partition_producers(partition, max);
+    let found = retry(&context.random, Some(deadline), ask).await;
+    let found = found.map_err(|error| Kind::of_query(&error))?;
+    found.ok_or_else(|| Kind::UnknownTopic.into())
+}

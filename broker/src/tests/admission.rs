@@ -1,0 +1,275 @@
+//! Every request can be refused or throttled before its handler runs.
+
+use std::collections::BTreeSet;
+use std::fmt::Debug;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use kafka_protocol::ResponseError as Kafka;
+use kafka_protocol::messages::*;
+use kafka_protocol::protocol::Request;
+use ottla_wire::apis::{APIS, Api};
+use tokio::time::{Instant, timeout};
+
+use super::{create, fetch, fetched, metadata, name, produce, produced};
+use crate::limits::THROTTLE_MAX;
+use crate::request::{ApiResponse, ErrorCodes};
+use crate::service::{
+    AdmissionPolicy, Caller, RequestSummary, ServiceError, ServiceErrorKind, Verdict,
+};
+use crate::testing::{Client, World, batch};
+
+/// A policy with one verdict for all requests, which notes their clients and APIs.
+struct FixedPolicy {
+    verdict: Mutex<Verdict>,
+    seen: Mutex<Vec<(Arc<str>, &'static str)>>,
+}
+
+impl FixedPolicy {
+    fn set(&self, verdict: Verdict) {
+        *self.verdict.lock().unwrap() = verdict;
+    }
+}
+
+impl AdmissionPolicy for FixedPolicy {
+    fn decide(&self, caller: &Caller, request: RequestSummary) -> Verdict {
+        self.seen.lock().unwrap().push((caller.client_id.clone(), request.api));
+        self.verdict.lock().unwrap().clone()
+    }
+}
+
+async fn world(verdict: Verdict) -> (World, Arc<FixedPolicy>) {
+    let policy = Arc::new(FixedPolicy { verdict: Mutex::new(verdict), seen: Mutex::default() });
+    (World::with_policy(policy.clone()).await, policy)
+}
+
+fn refusal(throttle: Duration) -> Verdict {
+    Verdict::Refuse {
+        error: ServiceError::new(ServiceErrorKind::PolicyViolation, "not today"),
+        throttle,
+    }
+}
+
+/// Sends requests that are refused with a pause of one millisecond.
+struct Probe {
+    client: Client,
+    checked: BTreeSet<i16>,
+}
+
+impl Probe {
+    /// Sends a request in every version. `fill` adds a part to one whose response has errors only for its parts.
+    async fn check<Q>(&mut self, fill: fn(&mut Q, i16))
+    where
+        Q: Request<Response: ApiResponse + Debug> + Default,
+    {
+        let api = Api::find(Q::KEY).unwrap();
+        for version in api.served.min..=api.served.max {
+            let mut request = Q::default();
+            fill(&mut request, version);
+            let mut response = self.client.call(version, &request).await;
+            let mut codes = BTreeSet::new();
+            response.for_each_code(&mut |code| _ = codes.insert(code));
+            // A field that the version lacks is read as 0.
+            codes.remove(&0);
+            assert_eq!(codes, [Kafka::PolicyViolation.code()].into(), "v{version}: {response:?}");
+            let pause = response.throttle_time_ms().map(|field| *field);
+            let expected = throttle_from(api.key).map(|from| i32::from(version >= from));
+            assert_eq!(pause, expected, "{} v{version}", api.name);
+        }
+        self.checked.insert(Q::KEY);
+    }
+}
+
+/// The first version whose response has a throttle time, by Kafka's schemas.
+fn throttle_from(key: ApiKey) -> Option<i16> {
+    match key {
+        ApiKey::SaslHandshake | ApiKey::SaslAuthenticate | ApiKey::DescribeQuorum => None,
+        ApiKey::Metadata | ApiKey::OffsetCommit | ApiKey::OffsetFetch => Some(3),
+        ApiKey::ListOffsets | ApiKey::JoinGroup => Some(2),
+        ApiKey::FindCoordinator
+        | ApiKey::Heartbeat
+        | ApiKey::LeaveGroup
+        | ApiKey::SyncGroup
+        | ApiKey::DescribeGroups
+        | ApiKey::ListGroups
+        | ApiKey::ApiVersions => Some(1),
+        _ => Some(0),
+    }
+}
+
+/// Adds an element to a list, and returns it.
+fn add<T: Default>(list: &mut Vec<T>) -> &mut T {
+    list.push(T::default());
+    list.last_mut().unwrap()
+}
+
+/// The APIs that have their errors at the parts of a request, at least in some versions.
+async fn check_requests_with_parts(probe: &mut Probe) {
+    probe.check::<ProduceRequest>(|r, _| *r = produce("t", -1, &[(0, batch(&["v"]))])).await;
+    probe.check::<FetchRequest>(|r, _| *r = fetch("t", 0, 0)).await;
+    probe
+        .check::<ListOffsetsRequest>(|r, _| add(&mut r.topics).partitions.push(Default::default()))
+        .await;
+    probe.check::<MetadataRequest>(|r, _| *r = metadata("t")).await;
+    probe
+        .check::<OffsetCommitRequest>(|r, _| add(&mut r.topics).partitions.push(Default::default()))
+        .await;
+    probe
+        .check::<OffsetFetchRequest>(|r, version| match version {
+            ..8 => add(r.topics.insert(Vec::new())).partition_indexes.push(0),
+            _ => _ = add(&mut r.groups),
+        })
+        .await;
+    probe
+        .check::<FindCoordinatorRequest>(|r, version| {
+            r.coordinator_keys.extend((version >= 4).then(Default::default))
+        })
+        .await;
+    probe.check::<DescribeGroupsRequest>(|r, _| r.groups.push(Default::default())).await;
+    probe.check::<CreateTopicsRequest>(|r, _| r.topics.push(Default::default())).await;
+    probe
+        .check::<DeleteTopicsRequest>(|r, version| match version {
+            ..6 => r.topic_names.push(name("t")),
+            _ => add(&mut r.topics).name = Some(name("t")),
+        })
+        .await;
+    probe
+        .check::<DeleteRecordsRequest>(|r, _| {
+            add(&mut r.topics).partitions.push(Default::default())
+        })
+        .await;
+    probe
+        .check::<OffsetForLeaderEpochRequest>(|r, _| {
+            add(&mut r.topics).partitions.push(Default::default())
+        })
+        .await;
+    probe.check::<CreateAclsRequest>(|r, _| r.creations.push(Default::default())).await;
+    probe.check::<DeleteAclsRequest>(|r, _| r.filters.push(Default::default())).await;
+    probe.check::<DescribeConfigsRequest>(|r, _| r.resources.push(Default::default())).await;
+    probe.check::<AlterConfigsRequest>(|r, _| r.resources.push(Default::default())).await;
+    probe
+        .check::<AlterReplicaLogDirsRequest>(|r, _| {
+            add(&mut add(&mut r.dirs).topics).partitions.push(Default::default())
+        })
+        .await;
+    probe.check::<CreatePartitionsRequest>(|r, _| r.topics.push(Default::default())).await;
+    probe.check::<DeleteGroupsRequest>(|r, _| r.groups_names.push(Default::default())).await;
+    probe
+        .check::<ElectLeadersRequest>(|r, _| {
+            add(r.topic_partitions.insert(Vec::new())).partitions.push(0)
+        })
+        .await;
+    probe
+        .check::<IncrementalAlterConfigsRequest>(|r, _| r.resources.push(Default::default()))
+        .await;
+    probe.check::<AlterClientQuotasRequest>(|r, _| r.entries.push(Default::default())).await;
+    probe
+        .check::<AlterUserScramCredentialsRequest>(|r, _| r.deletions.push(Default::default()))
+        .await;
+    probe
+        .check::<DescribeProducersRequest>(|r, _| {
+            add(&mut r.topics).partition_indexes.push(Default::default())
+        })
+        .await;
+    probe.check::<ConsumerGroupDescribeRequest>(|r, _| r.group_ids.push(Default::default())).await;
+}
+
+/// The APIs whose responses have room for an error without any part.
+async fn check_whole_requests(probe: &mut Probe) {
+    probe.check::<JoinGroupRequest>(|_, _| {}).await;
+    probe.check::<HeartbeatRequest>(|_, _| {}).await;
+    probe.check::<LeaveGroupRequest>(|_, _| {}).await;
+    probe.check::<SyncGroupRequest>(|_, _| {}).await;
+    probe.check::<ListGroupsRequest>(|_, _| {}).await;
+    probe.check::<SaslHandshakeRequest>(|_, _| {}).await;
+    probe.check::<ApiVersionsRequest>(|_, _| {}).await;
+    probe.check::<InitProducerIdRequest>(|_, _| {}).await;
+    probe.check::<DescribeAclsRequest>(|_, _| {}).await;
+    probe.check::<DescribeLogDirsRequest>(|_, _| {}).await;
+    probe.check::<SaslAuthenticateRequest>(|_, _| {}).await;
+    probe.check::<AlterPartitionReassignmentsRequest>(|_, _| {}).await;
+    probe.check::<ListPartitionReassignmentsRequest>(|_, _| {}).await;
+    probe.check::<OffsetDeleteRequest>(|_, _| {}).await;
+    probe.check::<DescribeClientQuotasRequest>(|_, _| {}).await;
+    probe.check::<DescribeUserScramCredentialsRequest>(|_, _| {}).await;
+    probe.check::<DescribeQuorumRequest>(|_, _| {}).await;
+    probe.check::<UpdateFeaturesRequest>(|_, _| {}).await;
+    probe.check::<DescribeClusterRequest>(|_, _| {}).await;
+    probe.check::<UnregisterBrokerRequest>(|_, _| {}).await;
+    probe.check::<ConsumerGroupHeartbeatRequest>(|_, _| {}).await;
+    probe.check::<GetTelemetrySubscriptionsRequest>(|_, _| {}).await;
+    probe.check::<PushTelemetryRequest>(|_, _| {}).await;
+    probe.check::<ListConfigResourcesRequest>(|_, _| {}).await;
+    probe.check::<DescribeTopicPartitionsRequest>(|_, _| {}).await;
+}
+
+#[tokio::test]
+async fn every_version_of_every_api_can_be_refused_with_a_pause() {
+    let (world, _) = world(refusal(Duration::from_millis(1))).await;
+    let mut probe = Probe { client: world.client().await, checked: BTreeSet::new() };
+    check_requests_with_parts(&mut probe).await;
+    check_whole_requests(&mut probe).await;
+    assert_eq!(probe.checked, APIS.iter().map(|api| api.key as i16).collect());
+}
+
+#[tokio::test]
+async fn a_refused_request_has_no_effect_and_keeps_its_connection() {
+    let (world, policy) = world(Verdict::Admit).await;
+    let mut client = world.client().await;
+    create(&mut client, "t").await;
+    policy.set(refusal(Duration::ZERO));
+    let refused = produced(&mut client, "t", batch(&["refused"])).await;
+    assert_eq!(refused.error_message.as_deref(), Some("not today"));
+    assert_eq!(client.call(12, &metadata("u")).await.topics[0].error_code, refused.error_code);
+
+    policy.set(Verdict::Admit);
+    assert_eq!(fetched(&mut client, "t", 0).await.high_watermark, 0);
+    let lookup = metadata("u").with_allow_auto_topic_creation(false);
+    assert_eq!(
+        client.call(12, &lookup).await.topics[0].error_code,
+        Kafka::UnknownTopicOrPartition.code()
+    );
+    let seen =
+        ["Metadata", "Produce", "Metadata", "Fetch", "Metadata"].map(|api| ("test".into(), api));
+    assert_eq!(*policy.seen.lock().unwrap(), seen);
+}
+
+#[tokio::test]
+async fn a_refused_produce_without_a_response_closes_its_connection() {
+    let (world, _) = world(refusal(Duration::ZERO)).await;
+    let mut client = world.client().await;
+    client.send(9, &produce("t", 0, &[(0, batch(&["v"]))])).await;
+    assert!(timeout(Duration::from_secs(20), client.sees_the_end()).await.unwrap());
+}
+
+#[tokio::test]
+async fn a_throttled_request_is_served_and_delays_the_next_one() {
+    let pause = Duration::from_millis(100);
+    let (world, _) = world(Verdict::Throttle(pause)).await;
+    let mut client = world.client().await;
+    let began = Instant::now();
+    assert_eq!(create(&mut client, "t").await.throttle_time_ms, 100);
+    let stored = client.call(9, &produce("t", -1, &[(0, batch(&["v"]))])).await;
+    assert_eq!(
+        (stored.throttle_time_ms, stored.responses[0].partition_responses[0].error_code),
+        (100, 0)
+    );
+    let read = client.call(12, &fetch("t", 0, 0)).await;
+    assert_eq!((read.throttle_time_ms, read.responses[0].partitions[0].high_watermark), (100, 1));
+    assert!(began.elapsed() >= 2 * pause);
+}
+
+#[tokio::test]
+async fn a_pause_is_bounded_and_delays_neither_its_response_nor_others_nor_a_drain() {
+    let (world, policy) = world(Verdict::Throttle(Duration::MAX)).await;
+    let (mut throttled, mut other) = (world.client().await, world.client().await);
+    let all = async {
+        let response = create(&mut throttled, "t").await;
+        assert_eq!(response.throttle_time_ms as u128, THROTTLE_MAX.as_millis());
+        policy.set(Verdict::Admit);
+        assert_eq!(create(&mut other, "t").await.throttle_time_ms, 0);
+        world.broker.drain().await;
+        assert!(throttled.sees_the_end().await);
+    };
+    timeout(THROTTLE_MAX / 2, all).await.unwrap();
+}
