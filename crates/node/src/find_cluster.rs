@@ -12,6 +12,9 @@ use tokio::time::Instant;
 
 use crate::limits::{FIND_CLUSTER_PAUSE, FIND_CLUSTER_REPORTED, IDENTIFY_DEADLINE};
 
+/// The name by which `log.filter` selects these lines.
+const LOG_TARGET: &str = "ottla::server::find_cluster";
+
 /// Waits until one of the controllers belongs to a cluster, and returns it.
 pub async fn find_cluster(peers: &Peers, controllers: &[(BrokerId, HostPort)]) -> ClusterId {
     let mut reported: Option<Instant> = None;
@@ -28,7 +31,7 @@ pub async fn find_cluster(peers: &Peers, controllers: &[(BrokerId, HostPort)]) -
             }
         }
         if reported.is_none_or(|reported| reported.elapsed() >= FIND_CLUSTER_REPORTED) {
-            tracing::info!(target: "ottla::server::find_cluster", %reason, "waiting for the controllers");
+            tracing::info!(target: LOG_TARGET, %reason, "waiting for the controllers");
             reported = Some(Instant::now());
         }
         delay(FIND_CLUSTER_PAUSE).await;

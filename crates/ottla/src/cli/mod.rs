@@ -104,9 +104,15 @@ pub enum Subcommands {
     #[command(subcommand)]
     Object(StoredObjectCommand),
     /// Manage the job that merges small objects into large ones.
+    ///
+    /// An extent is a contiguous range of one partition's records inside an object. The level is
+    /// the number of merges that the records have been through.
     #[command(subcommand)]
     Merge(MergeCommand),
     /// Manage the job that deletes unreferenced objects (garbage collection).
+    ///
+    /// An object is condemned once it holds no live records, and due for deletion after
+    /// `sweep.condemned_delay`. An orphan was uploaded but never committed.
     #[command(subcommand)]
     Sweep(SweepCommand),
     /// Check the cluster metadata against the objects in the bucket.

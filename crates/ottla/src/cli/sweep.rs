@@ -42,9 +42,9 @@ pub enum SweepCommand {
     Job(JobCommand),
     /// Run all pending deletions now in this process, even if the job is paused.
     ///
-    /// The sweep deletes condemned objects (unreferenced for `sweep.condemned_delay`) and orphans
-    /// (uploaded but never committed). Exit 3 if some deletions failed. Each deletion is logged to
-    /// standard error; only the per-module levels of `log.filter` apply.
+    /// This deletes the unreferenced (condemned) objects that are due, and uploads that were never
+    /// committed (orphans). Exit 3 if some deletions failed. Each deletion is logged to standard
+    /// error; only the per-module levels of `log.filter` apply.
     Run {
         /// Ignore the deletion limit `sweep.share_percent`; irreversible, asks for confirmation.
         #[arg(long, group = "asks")]

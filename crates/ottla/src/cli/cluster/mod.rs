@@ -80,6 +80,9 @@ pub enum ClusterCommand {
     ///
     /// Pass the settings of any node. Rates are averages since each node started. A listing counts
     /// as one request, however many pages it has.
+    ///
+    /// FOR names the cause: `wal` is produced records, `archive` is the metadata archive, and
+    /// `height` is the last Raft log index, which the cluster records in the bucket.
     Cost(CostArgs),
 }
 

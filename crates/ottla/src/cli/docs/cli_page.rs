@@ -58,6 +58,8 @@ pub fn cli_page(mut root: Command) -> String {
 fn add_command(page: &mut String, command: &Command, level: &str) {
     page.push_str(&format!("\n{level} {}\n", full_name(command)));
     if command.has_subcommands() {
+        // The table of commands has the short form.
+        page.extend(command.get_long_about().map(|about| format!("\n{about}\n")));
         subcommands(command).for_each(|below| add_command(page, below, &format!("{level}#")));
         return;
     }
