@@ -112,6 +112,9 @@ async fn accept(
     listeners: &[NamedListener],
     turn: u64,
 ) -> io::Result<(Arc<str>, Socket, SocketAddr)> {
+    if listeners.is_empty() {
+        return std::future::pending().await;
+    }
     let first = turn as usize % listeners.len();
     let in_turn = listeners.iter().cycle().skip(first).take(listeners.len());
     let accepts = in_turn.map(|NamedListener { name, listener }| {

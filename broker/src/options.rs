@@ -20,8 +20,8 @@ pub const ADMIN_LISTEN_CONFIG: &str = "ottla.admin.listen";
 /// A broker's settings.
 #[derive(Clone, Debug)]
 pub struct BrokerOptions {
-    /// The listeners for Kafka clients, at least one. Clients see the endpoints of the listener
-    /// that they are connected to.
+    /// The listeners for Kafka clients. Clients see the endpoints of the listener that they are
+    /// connected to. A broker without one opens no socket, and clients do not see it.
     pub listeners: Vec<ListenerOptions>,
     /// The address for the other nodes of the cluster.
     pub internal: HostPort,

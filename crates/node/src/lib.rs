@@ -45,6 +45,8 @@ mod options_error;
 mod stale_copy;
 mod start_context;
 mod start_error;
+#[cfg(test)]
+mod tests;
 mod time_text;
 mod unfinished_copy;
 
