@@ -62,8 +62,13 @@ impl World {
         Self::over(FakeControl::default(), ottla_object_io::memory(), policy, |_, _| {}).await
     }
 
-    /// Starts another broker of the cluster. It can store records from now on, and the first one
-    /// cannot: the control plane of these tests knows one writer.
+    /// The first broker of a cluster of this feature level.
+    pub async fn at_feature_level(level: u16) -> Self {
+        let control = FakeControl::at_feature_level(level);
+        Self::over(control, ottla_object_io::memory(), Arc::new(AdmitAll), |_, _| {}).await
+    }
+
+    /// Starts another broker of the cluster.
     pub async fn join(&self, id: i32) -> Self {
         let change = |options: &mut BrokerOptions, _: &mut _| options.node_id = BrokerId(id);
         Self::over(self.control.clone(), self.store.clone(), Arc::new(AdmitAll), change).await

@@ -358,13 +358,11 @@ async fn api_versions_lists_the_table_and_sends_features_only_to_clients_that_re
 /// Clients choose their group protocol by the list of APIs, and tools derive the version from the features.
 #[tokio::test]
 async fn a_cluster_of_an_older_feature_level_lists_no_consumer_groups() {
-    let first = World::start().await;
     for (level, features, has_consumer_groups) in [
         (4, vec![("metadata.version", 21)], false),
         (5, vec![("metadata.version", 27), ("group.version", 1)], true),
     ] {
-        first.control.set_feature_level(level);
-        let world = first.join(2).await;
+        let world = World::at_feature_level(level).await;
         let response = world.client().await.call(4, &asked_by("librdkafka")).await;
         let listed = |key| response.api_keys.iter().any(|api| api.api_key == key as i16);
         assert_eq!(listed(ApiKey::ConsumerGroupHeartbeat), has_consumer_groups, "level {level}");

@@ -1,8 +1,8 @@
 //! Fixtures and fakes that the tests of several crates share. A development dependency only.
 //!
-//! * [`FakeControl`]: a control plane in memory, for tests of its callers, with faults that the test
-//!   scripts. It expires nothing and knows no sessions: tests that depend on those use the real state
-//!   machine (`crates/sim`, `tests/`).
+//! * [`FakeControl`]: the real state machine behind the transport of a control plane, in memory, with faults
+//!   that the test scripts. Its sessions never end by themselves: tests that depend on a leader's own tasks use
+//!   a controller (`crates/sim`, `tests/`).
 //! * [`FaultyControlPlane`]: a bad network before any control plane, with faults drawn from a seed.
 //! * [`TestNetwork`]: a network in the present thread, for tests of code on sockets. Peers can hang in it, and
 //!   with tokio's paused clock no timeout takes time.

@@ -3,7 +3,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures_util::FutureExt as _;
-use ottla_control_api::view::{Change, ClusterView, PartitionSnapshot, WatchEvent};
+use ottla_control_api::view::{Change, ClusterView, PartitionSnapshot, TopicInfo, WatchEvent};
 use ottla_control_api::watch::{InterestChange, Watch, WatchStart};
 use ottla_control_api::{BrokerInfo, ControlPlane as _, PartitionBounds};
 use ottla_model::{AppliedIndex, Offset, PartitionId, PartitionIndex, TopicId};
@@ -58,9 +58,13 @@ impl World {
         let control = FakeControl::default();
         let (view, task) = View::start(control.watch(WatchStart::default()), &Metrics::new());
         let world = Self { control, view, _task: task };
-        world.changes(vec![Change::Topic(topic(1, "t", 4))]).await;
+        world.add_topic(topic(1, "t", 4)).await;
         world.view.follow_all([0, 1, 2, 3].map(partition)).await;
         world
+    }
+
+    async fn add_topic(&self, topic: Arc<TopicInfo>) {
+        self.view.reached(self.control.add_topic(topic)).await.unwrap();
     }
 
     async fn changes(&self, changes: Vec<Change>) {
@@ -211,7 +215,7 @@ async fn a_reset_drops_recent_extents_below_the_log_start() {
 #[tokio::test]
 async fn a_partition_is_followed_from_its_first_subscription_on() {
     let world = World::new().await;
-    world.changes(vec![Change::Topic(topic(2, "u", 1))]).await;
+    world.add_topic(topic(2, "u", 1)).await;
     let other = PartitionId { topic: TopicId(2), index: PartitionIndex(0) };
     assert_eq!((world.view.bounds(other), world.view.followed_bounds(other)), (None, None));
     world.control.set_partition(other, bounds(3, 7), Vec::new());
@@ -290,8 +294,8 @@ async fn the_interest_in_a_deleted_topic_ends() {
     let (start, mut reopened) = watch::channel(WatchStart::default());
     let watch = InterestWatch { events: control.watch(WatchStart::default()), start };
     let (view, _task) = View::start(Box::new(watch), &Metrics::new());
-    let created = [topic(1, "t", 4), topic(2, "u", 1)].map(Change::Topic);
-    view.reached(control.publish_changes(created.into())).await.unwrap();
+    control.add_topic(topic(1, "t", 4));
+    view.reached(control.add_topic(topic(2, "u", 1))).await.unwrap();
     let stays = PartitionId { topic: TopicId(2), index: PartitionIndex(0) };
     view.follow_all([partition(0), partition(1), stays]).await;
     assert_eq!(reopened.borrow().interest.len(), 3);
@@ -323,6 +327,9 @@ async fn waiting_for_an_index_ends_when_the_control_plane_stops() {
 async fn partitions_that_nobody_uses_take_no_memory() {
     let world = World::new().await;
     let topics: Vec<_> = (0..50).map(|i| topic(100 + i, &format!("big-{i}"), 1_000)).collect();
+    for topic in &topics {
+        world.control.add_topic(Arc::clone(topic));
+    }
     world.reset(ClusterView { topics, ..ClusterView::default() }).await;
     let last = PartitionId { topic: TopicId(149), index: PartitionIndex(999) };
     assert_eq!(world.view.topics().len(), 50);

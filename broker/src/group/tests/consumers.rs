@@ -39,7 +39,7 @@ async fn a_consumer_group_goes_on_at_its_next_coordinator() {
     let commit = OffsetCommit { member_id: "a".into(), generation: 1, ..offset_commit(&[(0, 7)]) };
     first.groups.commit_offsets(&group(), commit.clone()).await.unwrap();
 
-    let next = TestCoordinator::on(first.control.clone(), 2);
+    let next = first.on_second_broker();
     assert_eq!(next.phase().await, GroupPhase::Consumer(ConsumerGroupState::Stable));
     let told = next.groups.consumer_heartbeat(&group(), alive("a", 1)).await.unwrap();
     assert_eq!((told.epoch, told.assigned), (1, None));

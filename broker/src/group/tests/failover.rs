@@ -8,7 +8,6 @@ use ottla_test_kit::values::broker;
 
 use super::{TestCoordinator, group, offset_commit, partition};
 use crate::group::classic::tests::harness::{member, sync};
-use crate::group::tests::author;
 use crate::group::{GroupError, OffsetCommit, limits};
 
 #[tokio::test(start_paused = true)]
@@ -34,13 +33,13 @@ async fn a_fenced_broker_releases_its_groups() {
     let waiting = coordinator.member_id("b").await;
     let waiting = coordinator.spawn_join(member(&waiting));
     tokio::task::yield_now().await;
-    coordinator.control.fence_below(2);
+    coordinator.control.end_session();
     let commit = OffsetCommit { member_id: id.clone(), generation: 1, ..offset_commit(&[(0, 9)]) };
     let refused = coordinator.groups.commit_offsets(&group(), commit.clone()).await;
     assert_eq!(refused, Err(GroupError::NotCoordinator));
     assert_eq!(waiting.await.unwrap().unwrap_err().error, GroupError::NotCoordinator);
     // A new registration continues with the stored group.
-    coordinator.author.send_replace(author(2));
+    coordinator.register_again();
     assert_eq!(coordinator.heartbeat(&id, 1).await, Ok(()));
     assert_eq!(coordinator.groups.commit_offsets(&group(), commit).await, Ok(vec![]));
 }
@@ -50,7 +49,7 @@ async fn a_new_registration_loads_its_groups_anew() {
     let coordinator = TestCoordinator::new();
     let id = coordinator.stable_member().await;
     let reads = coordinator.control.group_reads();
-    coordinator.author.send_replace(author(2));
+    coordinator.register_again();
     assert_eq!(coordinator.heartbeat(&id, 1).await, Ok(()));
     assert_eq!(coordinator.control.group_reads(), reads + 1);
 }
@@ -108,7 +107,7 @@ async fn a_group_is_loaded_after_the_last_write_of_its_previous_task() {
     let commit = tokio::spawn(async move { groups.commit_offsets(&group(), commit).await });
     tokio::task::yield_now().await;
     tokio::task::yield_now().await;
-    coordinator.author.send_replace(author(2));
+    coordinator.register_again();
     let later = OffsetCommit { member_id: id.clone(), generation: 1, ..offset_commit(&[(0, 2)]) };
     assert_eq!(coordinator.groups.commit_offsets(&group(), later).await, Ok(vec![]));
     assert!(commit.is_finished(), "the former write ended first");

@@ -5,9 +5,8 @@ use std::sync::Arc;
 
 use ottla_model::{ClientKey, GroupId};
 
-use super::{TestCoordinator, group, offset_commit};
+use super::{FakeControl, PARTITIONS, TestCoordinator, group, offset_commit};
 use crate::group::classic::tests::harness::{CLIENT, member, new_member, static_member, sync};
-use crate::group::tests::author;
 use crate::group::{
     GroupError, Heartbeat, JoinGroup, LeaveGroup, LeavingMember, MemoryPriority, OffsetCommit,
     SyncGroup, limits,
@@ -87,7 +86,7 @@ async fn any_request_about_a_stored_group_with_members_loads_it() {
 #[tokio::test(start_paused = true)]
 async fn offsets_without_memory_are_not_read() {
     const OFFSETS: i32 = 3_500;
-    let coordinator = TestCoordinator::new();
+    let coordinator = TestCoordinator::first(FakeControl::default(), OFFSETS);
     let offsets: Vec<_> = (0..OFFSETS).map(|index| (index, 1)).collect();
     coordinator.groups.commit_offsets(&group(), offset_commit(&offsets)).await.unwrap();
     let reads = coordinator.control.offset_reads();
@@ -181,15 +180,14 @@ async fn stored_groups_have_room_when_new_ones_have_none() {
     let told = next.groups.join_group(&group(), new_member("m")).await.unwrap_err();
     assert_eq!(told.error, GroupError::MemberIdRequired, "it has offsets");
     assert_eq!(next.groups.heartbeat(&named(7), heartbeat(&id)).await, Ok(()), "it has members");
-    assert_eq!(next.author.send_replace(author(3)), author(2));
+    next.register_again();
     assert_eq!(next.groups.heartbeat(&named(7), heartbeat(&id)).await, Ok(()), "loaded again");
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_committed_offset_makes_a_loaded_group_a_stored_one() {
     let coordinator = TestCoordinator::new();
-    coordinator.control.refuse_offsets_of(super::partition(7));
-    let missing = offset_commit(&[(7, 1)]);
+    let missing = offset_commit(&[(PARTITIONS, 1)]);
     coordinator.groups.commit_offsets(&group(), missing).await.unwrap();
     let mut others = Vec::new();
     while let Ok(charge) =

@@ -27,7 +27,7 @@ use ottla_model::{
 };
 use ottla_telemetry::Metrics;
 use ottla_test_kit::FakeControl;
-use ottla_test_kit::values::broker;
+use ottla_test_kit::values::{broker, topic};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -47,17 +47,19 @@ fn author(epoch: u64) -> BrokerAuthor {
     BrokerAuthor { broker: BrokerId(1), epoch: BrokerEpoch(epoch) }
 }
 
-/// The coordinator of broker 1, the only broker, over this control plane.
+/// The coordinator of broker 1, the only broker, over a new control plane. That gets the topics 1 and 2.
 pub(crate) fn coordinator_over(control: &FakeControl) -> GroupCoordinator {
     coordinator_with(control, PARTITIONS)
 }
 
 /// The same in a cluster whose topic `t` has this many partitions.
 pub(crate) fn coordinator_with(control: &FakeControl, partitions: i32) -> GroupCoordinator {
+    control.add_topic(topic(1, "t", partitions));
+    control.add_topic(topic(2, "u", partitions));
     let topics = topics(partitions);
     GroupCoordinator::new(
         Arc::new(control.clone()),
-        AuthorSource::fixed(author(1)),
+        AuthorSource::fixed(control.register(BrokerId(1))),
         GroupSurroundings { brokers: Arc::new(|| vec![broker(1, "")]), topics },
         Random::seeded(7),
         GroupOptions::default(),
@@ -83,12 +85,24 @@ struct TestCoordinator {
 
 impl TestCoordinator {
     fn new() -> Self {
-        Self::on(FakeControl::default(), 1)
+        Self::first(FakeControl::default(), PARTITIONS)
     }
 
-    /// The coordinator of one registration, over a control plane that may have groups.
+    /// The first coordinator over a new control plane, which gets the topic `t` with this many partitions.
+    fn first(control: FakeControl, partitions: i32) -> Self {
+        control.add_topic(topic(1, "t", partitions));
+        Self::on(control, 1)
+    }
+
+    /// The coordinator of the next registration of broker 1, over a control plane that may have groups.
     fn on(control: FakeControl, epoch: u64) -> Self {
-        let (author, source) = watch::channel(author(epoch));
+        assert_eq!(control.register(BrokerId(1)), author(epoch));
+        Self::of(control, author(epoch))
+    }
+
+    /// The coordinator of a registration.
+    fn of(control: FakeControl, author: BrokerAuthor) -> Self {
+        let (author, source) = watch::channel(author);
         let brokers = Arc::new(std::sync::Mutex::new(vec![broker(1, "")]));
         let seen = brokers.clone();
         let memory = GroupMemory::new(&Metrics::new());
@@ -104,6 +118,18 @@ impl TestCoordinator {
             memory.clone(),
         );
         Self { control, author, brokers, memory, groups }
+    }
+
+    /// The coordinator of broker 2 over the same control plane. It sees itself alone, and broker 1 lives on.
+    fn on_second_broker(&self) -> Self {
+        let second = Self::of(self.control.clone(), self.control.register(BrokerId(2)));
+        *second.brokers.lock().unwrap() = vec![broker(2, "")];
+        second
+    }
+
+    /// Broker 1 registers again, and the coordinator continues with the new epoch.
+    fn register_again(&self) {
+        self.author.send_replace(self.control.register(BrokerId(1)));
     }
 
     fn spawn_join(&self, join: JoinGroup) -> JoinHandle<Result<JoinedGroup, JoinGroupError>> {

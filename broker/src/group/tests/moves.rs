@@ -5,24 +5,19 @@ use std::time::Duration;
 use ottla_control_api::{GroupStore, OpError};
 use ottla_env::delay;
 use ottla_format::command::{CommitOffsets, Fenced, TakeGroup};
-use ottla_model::{BrokerAuthor, BrokerEpoch, BrokerId, Offset};
+use ottla_model::{BrokerId, Offset};
 use ottla_test_kit::values::broker;
 use ottla_test_kit::{FakeControl, Fault};
 
-use super::{TestCoordinator, group, offset, offset_commit, partition};
+use super::{PARTITIONS, TestCoordinator, group, offset, offset_commit, partition};
 use crate::group::classic::tests::harness::{SESSION, member, sync};
 use crate::group::{GroupError, OffsetCommit, limits};
-
-/// The other broker's registration.
-const OTHER: BrokerAuthor = BrokerAuthor { broker: BrokerId(2), epoch: BrokerEpoch(1) };
 
 /// The coordinators of brokers 1 and 2 over one control plane. Each sees itself alone, and therefore
 /// coordinates every group.
 fn two_coordinators() -> (TestCoordinator, TestCoordinator) {
     let first = TestCoordinator::new();
-    let second = TestCoordinator::on(first.control.clone(), 1);
-    second.author.send_replace(OTHER);
-    *second.brokers.lock().unwrap() = vec![broker(2, "")];
+    let second = first.on_second_broker();
     (first, second)
 }
 
@@ -126,15 +121,14 @@ async fn a_load_whose_reply_is_lost_is_repeated() {
 /// A cluster that is upgraded has no group epochs until its feature level is raised.
 #[tokio::test(start_paused = true)]
 async fn groups_loaded_before_the_feature_level_is_raised_are_served_until_another_load() {
-    let control = FakeControl::default();
-    control.set_feature_level(1);
-    let coordinator = TestCoordinator::on(control.clone(), 1);
+    let control = FakeControl::at_feature_level(1);
+    let coordinator = TestCoordinator::first(control.clone(), PARTITIONS);
     let id = coordinator.stable_member().await;
     assert_eq!(control.fenced_writes(), [None]);
-    control.set_feature_level(2);
+    control.raise_feature_level(2);
     let commit = OffsetCommit { member_id: id.clone(), generation: 1, ..offset_commit(&[(0, 7)]) };
     assert_eq!(coordinator.groups.commit_offsets(&group(), commit.clone()).await, Ok(vec![]));
-    let take = TakeGroup { author: OTHER, group: group() };
+    let take = TakeGroup { author: control.register(BrokerId(2)), group: group() };
     control.take_group(take).await.unwrap();
     let refused = coordinator.groups.commit_offsets(&group(), commit.clone()).await;
     assert_eq!(refused, Err(GroupError::NotCoordinator));

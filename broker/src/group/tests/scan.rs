@@ -121,10 +121,10 @@ async fn a_later_scan_loads_the_groups_that_failed() {
     delay(limits::SCAN_INTERVAL).await;
     assert_eq!(coordinator.groups.loaded(), MANY);
     // A fenced registration releases its groups, with members that it could not remove.
-    coordinator.control.fence_below(2);
+    coordinator.control.end_session();
     delay(2 * SESSION).await;
     assert_eq!(members(&coordinator.control, "g0000"), 1);
-    coordinator.author.send_replace(author(2));
+    coordinator.register_again();
     long_enough().await;
     assert_eq!(members(&coordinator.control, "g0000") + members(&coordinator.control, "g0128"), 0);
     loading.abort();

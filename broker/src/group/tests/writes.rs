@@ -9,7 +9,7 @@ use ottla_model::{GroupId, Offset};
 use ottla_test_kit::Fault;
 use tokio::time::Instant;
 
-use super::{TestCoordinator, group, offset, offset_commit, partition};
+use super::{FakeControl, TestCoordinator, group, offset, offset_commit, partition};
 use crate::group::classic::tests::harness::{member, protocols, sync};
 use crate::group::{GroupError, JoinGroup, OffsetCommit, limits};
 
@@ -58,9 +58,8 @@ async fn the_last_of_a_thousand_commits_wins() {
 
 #[tokio::test(start_paused = true)]
 async fn pending_commits_are_merged_in_order() {
-    let coordinator = TestCoordinator::new();
+    let coordinator = TestCoordinator::first(FakeControl::default(), 3);
     coordinator.commit(-1).await.unwrap();
-    coordinator.control.refuse_offsets_of(partition(3));
     // The first commit is retried after a back-off; the others queue behind it.
     coordinator.control.fail_next(&[Fault::Unavailable]);
     let mut commits = Vec::new();

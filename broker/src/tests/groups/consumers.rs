@@ -200,8 +200,7 @@ async fn a_member_reads_offsets_under_its_epoch() {
 /// An upgraded cluster whose feature level has not been raised yet.
 #[tokio::test(start_paused = true)]
 async fn a_cluster_that_cannot_store_consumer_groups_says_so() {
-    let control = FakeControl::default();
-    control.set_feature_level(1);
+    let control = FakeControl::at_feature_level(1);
     let groups = coordinator_over(&control);
     let refused = call(&groups, 1, joining("a")).await;
     assert_eq!(refused.error_code, Kafka::UnsupportedVersion.code(), "{refused:?}");

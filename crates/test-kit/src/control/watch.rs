@@ -1,42 +1,91 @@
-//! A watch of the fake: from the present state on, with the changes of all partitions.
+//! A watch that begins with a whole view, and has an event for every entry after it.
+
+use std::sync::Arc;
 
 use async_trait::async_trait;
-use ottla_control_api::view::{PartitionSnapshot, WatchEvent};
-use ottla_control_api::watch::{InterestChange, Watch};
+use ottla_control_api::view::{Change, WatchEvent};
+use ottla_control_api::watch::{InterestChange, Watch, WatchStart};
+use ottla_model::AppliedIndex;
 use tokio::sync::mpsc;
 
 use super::FakeControl;
 
-/// See the module.
-pub(super) struct FakeWatch {
-    control: FakeControl,
-    events: mpsc::Receiver<WatchEvent>,
-    /// Answers to changes of the interest.
-    offsets: Vec<PartitionSnapshot>,
+/// More events than a test leaves unread. A watch with more of them ends.
+const WATCH_EVENTS_MAX: usize = 10_000;
+
+/// The sending end of a watch.
+#[derive(Debug)]
+pub(super) struct Watcher {
+    /// Has the reader's present interest.
+    start: WatchStart,
+    events: mpsc::Sender<WatchEvent>,
+    /// The events that the reader gets when it is released.
+    held: Option<Vec<WatchEvent>>,
 }
 
-impl FakeWatch {
-    pub fn new(control: FakeControl) -> Self {
-        let events = control.state().watch();
-        Self { control, events, offsets: Vec::new() }
+impl Watcher {
+    /// Returns whether the watch continues.
+    pub fn send(&mut self, event: WatchEvent) -> bool {
+        if let Some(held) = &mut self.held {
+            held.push(event);
+            return !self.events.is_closed();
+        }
+        self.events.try_send(event).is_ok()
+    }
+
+    /// Sends the changes that the reader has an interest in. Returns whether the watch continues.
+    pub fn send_changes(&mut self, applied: AppliedIndex, changes: &[Change]) -> bool {
+        let interest = &self.start.interest;
+        let is_wanted = |change: &&Change| change.partition().is_none_or(|p| interest.contains(&p));
+        let changes = changes.iter().filter(is_wanted).cloned().collect();
+        self.send(WatchEvent::Changes { applied, changes })
+    }
+
+    pub fn hold(&mut self) {
+        self.held.get_or_insert_default();
+    }
+
+    pub fn release(&mut self) {
+        for event in self.held.take().unwrap_or_default() {
+            self.send(event);
+        }
+    }
+}
+
+/// The reader's end of a watch.
+pub(super) struct MemoryWatch {
+    control: FakeControl,
+    number: usize,
+    events: mpsc::Receiver<WatchEvent>,
+}
+
+impl MemoryWatch {
+    pub fn open(control: &FakeControl, start: WatchStart) -> Self {
+        let mut machine = control.machine();
+        let view = machine.state.view(start.interest.iter().copied());
+        let (sender, events) = mpsc::channel(WATCH_EVENTS_MAX);
+        let mut watcher = Watcher { start, events: sender, held: None };
+        watcher.send(WatchEvent::Reset(Arc::new(view)));
+        let number = machine.watches_opened;
+        machine.watches_opened += 1;
+        machine.watchers.insert(number, watcher);
+        Self { control: control.clone(), number, events }
     }
 }
 
 #[async_trait]
-impl Watch for FakeWatch {
+impl Watch for MemoryWatch {
     async fn next(&mut self) -> Option<WatchEvent> {
-        if !self.offsets.is_empty() && self.events.is_empty() {
-            return Some(WatchEvent::Offsets(std::mem::take(&mut self.offsets)));
-        }
         self.events.recv().await
     }
 
     fn change_interest(&mut self, change: InterestChange) {
-        let state = self.control.state();
-        self.offsets.extend(change.begun.into_iter().map(|partition| {
-            let known = state.partitions.get(&partition);
-            let bounds = known.map_or_else(Default::default, |(bounds, _)| *bounds);
-            PartitionSnapshot { partition, bounds }
-        }));
+        let mut machine = self.control.machine();
+        let offsets = machine.state.offsets(change.begun.iter().copied()).collect();
+        let Some(watcher) = machine.watchers.get_mut(&self.number) else { return };
+        watcher.start.change_interest(&change);
+        if !change.begun.is_empty() {
+            watcher.send(WatchEvent::Offsets(offsets));
+        }
     }
 }
