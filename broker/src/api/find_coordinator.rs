@@ -156,7 +156,7 @@ fn failed(key: &StrBytes, error: Kafka, message: Option<&'static str>) -> Coordi
 
 #[cfg(test)]
 mod tests {
-    use ottla_test_kit::FakeControl;
+    use ottla_test_kit::MemoryControl;
 
     use super::*;
     use crate::group::tests::coordinator_over;
@@ -165,7 +165,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_coordinator_without_the_clients_listener_is_not_available() {
-        let groups = coordinator_over(&FakeControl::default());
+        let groups = coordinator_over(&MemoryControl::default());
         let outside = Caller { listener: "OUTSIDE".into(), ..caller() };
         let request = FindCoordinatorRequest::default().with_key(StrBytes::from_static_str("g"));
         for version in 0..=3 {

@@ -143,7 +143,7 @@ mod tests {
     use ottla_control_api::watch::WatchStart;
     use ottla_env::delay;
     use ottla_telemetry::Metrics;
-    use ottla_test_kit::FakeControl;
+    use ottla_test_kit::MemoryControl;
     use ottla_test_kit::values::broker;
 
     use super::*;
@@ -152,7 +152,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn clients_are_sent_to_other_zones_when_none_of_them_answers() {
-        let control = FakeControl::default();
+        let control = MemoryControl::default();
         let (view, _task) = View::start(control.watch(WatchStart::default()), &Metrics::new());
         let brokers = vec![broker(1, "a"), broker(2, "a"), broker(3, "b")];
         control.publish_reset(ClusterView { brokers, ..ClusterView::default() });

@@ -13,7 +13,7 @@ use ottla_object_io::Store;
 use ottla_storage::cache::Cache;
 use ottla_storage::write::WriteOptions;
 use ottla_telemetry::Metrics;
-use ottla_test_kit::FakeControl;
+use ottla_test_kit::MemoryControl;
 
 use crate::group::GroupOptions;
 use crate::service::{AdmissionPolicy, AdmitAll, Caller};
@@ -39,7 +39,7 @@ pub fn caller() -> Caller {
 /// A running broker with its control plane.
 pub struct World {
     pub broker: Broker,
-    pub control: FakeControl,
+    pub control: MemoryControl,
     pub metrics: Arc<Metrics>,
     store: Arc<dyn Store>,
 }
@@ -54,17 +54,17 @@ impl World {
     }
 
     pub async fn with_both(change: impl FnOnce(&mut BrokerOptions, &mut WriteOptions)) -> Self {
-        Self::over(FakeControl::default(), ottla_object_io::memory(), Arc::new(AdmitAll), change)
+        Self::over(MemoryControl::default(), ottla_object_io::memory(), Arc::new(AdmitAll), change)
             .await
     }
 
     pub async fn with_policy(policy: Arc<dyn AdmissionPolicy>) -> Self {
-        Self::over(FakeControl::default(), ottla_object_io::memory(), policy, |_, _| {}).await
+        Self::over(MemoryControl::default(), ottla_object_io::memory(), policy, |_, _| {}).await
     }
 
     /// The first broker of a cluster of this feature level.
     pub async fn at_feature_level(level: u16) -> Self {
-        let control = FakeControl::at_feature_level(level);
+        let control = MemoryControl::at_feature_level(level);
         Self::over(control, ottla_object_io::memory(), Arc::new(AdmitAll), |_, _| {}).await
     }
 
@@ -75,7 +75,7 @@ impl World {
     }
 
     async fn over(
-        control: FakeControl,
+        control: MemoryControl,
         store: Arc<dyn Store>,
         policy: Arc<dyn AdmissionPolicy>,
         change: impl FnOnce(&mut BrokerOptions, &mut WriteOptions),

@@ -11,7 +11,7 @@ use ottla_model::ClusterId;
 use ottla_storage::cache::Cache;
 use ottla_storage::write::WriteOptions;
 use ottla_telemetry::Metrics;
-use ottla_test_kit::{FakeControl, Fault};
+use ottla_test_kit::{Fault, MemoryControl};
 use tokio::time::timeout;
 
 use super::*;
@@ -159,7 +159,7 @@ async fn the_error_of_a_port_in_use_names_the_address() {
     let listen = taken.local_addr().unwrap();
     let (metrics, store) = (Metrics::new(), ottla_object_io::memory());
     let parts = BrokerParts {
-        control: std::sync::Arc::new(FakeControl::default()),
+        control: std::sync::Arc::new(MemoryControl::default()),
         zone: None,
         cache: Cache::with_default_size(&metrics),
         cluster: ClusterId(1),

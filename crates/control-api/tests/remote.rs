@@ -25,7 +25,7 @@ use ottla_format::command::{CommandBody, CreateTopic, RegisterBroker};
 use ottla_model::{AppliedIndex, BrokerId, ClusterId, HostPort, ProcessNonce, TopicId, TopicName};
 use ottla_rpc::{LocalNode, Peers, RpcServer, Services};
 use ottla_telemetry::Metrics;
-use ottla_test_kit::{CallFaults, FakeControl, FaultyControlPlane, TestNetwork, values};
+use ottla_test_kit::{CallFaults, FaultyControlPlane, MemoryControl, TestNetwork, values};
 use tokio::time::{Instant, timeout, timeout_at};
 
 const CLUSTER: Option<ClusterId> = Some(ClusterId(1));
@@ -33,7 +33,7 @@ const CLUSTER: Option<ClusterId> = Some(ClusterId(1));
 /// The controllers of a cluster. They share one state, and one of them leads.
 struct Controllers {
     network: TestNetwork,
-    state: FakeControl,
+    state: MemoryControl,
     addresses: Vec<SocketAddr>,
     leader: Arc<AtomicUsize>,
     /// The names of created topics, in the order of the proposals.
@@ -99,7 +99,7 @@ impl Controllers {
         let addresses = listeners.iter().map(|listener| listener.local_addr().unwrap()).collect();
         let controllers = Self {
             network,
-            state: FakeControl::default(),
+            state: MemoryControl::default(),
             addresses,
             leader: Arc::new(AtomicUsize::new(count - 1)),
             proposed: Arc::default(),
@@ -345,7 +345,7 @@ async fn a_watch_leaves_a_controller_in_this_process_that_gets_no_entries() {
     let _network = network.enter();
     let controllers = Controllers::start(2, network, CallFaults::default());
     let local =
-        LocalController { address: controllers.host(1), plane: Arc::new(FakeControl::default()) };
+        LocalController { address: controllers.host(1), plane: Arc::new(MemoryControl::default()) };
     let mut events = controllers.client(Some(local)).watch(WatchStart::default());
     assert!(matches!(events.next().await, Some(WatchEvent::Reset(_))));
     let index = controllers.state.add_topic(values::topic(1, "later", 1));
@@ -369,7 +369,7 @@ async fn a_watch_returns_to_a_controller_in_this_process_that_has_entries_again(
     let network = TestNetwork::default();
     let _network = network.enter();
     let controllers = Controllers::start(2, network, CallFaults::default());
-    let state = FakeControl::default();
+    let state = MemoryControl::default();
     let local = LocalController { address: controllers.host(1), plane: Arc::new(state.clone()) };
     let mut events = controllers.client(Some(local)).watch(WatchStart::default());
     let mut topics_within = async |within: u64| {
@@ -401,7 +401,7 @@ async fn a_frozen_process_continues_with_its_own_controller() {
     let network = TestNetwork::default();
     let _network = network.enter();
     let controllers = Controllers::start(2, network, CallFaults::default());
-    let state = FakeControl::default();
+    let state = MemoryControl::default();
     let local = LocalController { address: controllers.host(1), plane: Arc::new(state.clone()) };
     let mut events = controllers.client(Some(local)).watch(WatchStart::default());
     assert!(matches!(events.next().await, Some(WatchEvent::Reset(_))));
@@ -417,7 +417,7 @@ async fn the_only_controller_is_never_left() {
     let network = TestNetwork::default();
     let _network = network.enter();
     let mut controllers = Controllers::start(1, network, CallFaults::default());
-    let state = FakeControl::default();
+    let state = MemoryControl::default();
     let local = LocalController { address: controllers.host(0), plane: Arc::new(state.clone()) };
     // A node that is a cluster of its own has no list.
     controllers.addresses.clear();

@@ -1,6 +1,6 @@
 //! Fixtures and fakes that the tests of several crates share. A development dependency only.
 //!
-//! * [`FakeControl`]: the real state machine behind the transport of a control plane, in memory, with faults
+//! * [`MemoryControl`]: the real state machine behind the transport of a control plane, in memory, with faults
 //!   that the test scripts. Its sessions never end by themselves: tests that depend on a leader's own tasks use
 //!   a controller (`crates/sim`, `tests/`).
 //! * [`FaultyControlPlane`]: a bad network before any control plane, with faults drawn from a seed.
@@ -15,6 +15,6 @@ mod faulty_control;
 mod network;
 pub mod values;
 
-pub use control::{APPEND_TIME, DecidedObjects, FakeControl, Fault};
+pub use control::{APPEND_TIME, DecidedObjects, Fault, MemoryControl};
 pub use faulty_control::{CallFaults, FaultyControlPlane};
 pub use network::TestNetwork;

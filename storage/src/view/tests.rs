@@ -8,7 +8,7 @@ use ottla_control_api::watch::{InterestChange, Watch, WatchStart};
 use ottla_control_api::{BrokerInfo, ControlPlane as _, PartitionBounds};
 use ottla_model::{AppliedIndex, Offset, PartitionId, PartitionIndex, TopicId};
 use ottla_telemetry::Metrics;
-use ottla_test_kit::FakeControl;
+use ottla_test_kit::MemoryControl;
 use ottla_test_kit::values::{bounds, extent, inline_extent, topic};
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -48,14 +48,14 @@ impl View {
 }
 
 struct World {
-    control: FakeControl,
+    control: MemoryControl,
     view: Arc<View>,
     _task: super::ViewTask,
 }
 
 impl World {
     async fn new() -> Self {
-        let control = FakeControl::default();
+        let control = MemoryControl::default();
         let (view, task) = View::start(control.watch(WatchStart::default()), &Metrics::new());
         let world = Self { control, view, _task: task };
         world.add_topic(topic(1, "t", 4)).await;
@@ -290,7 +290,7 @@ impl Watch for InterestWatch {
 
 #[tokio::test(start_paused = true)]
 async fn the_interest_in_a_deleted_topic_ends() {
-    let control = FakeControl::default();
+    let control = MemoryControl::default();
     let (start, mut reopened) = watch::channel(WatchStart::default());
     let watch = InterestWatch { events: control.watch(WatchStart::default()), start };
     let (view, _task) = View::start(Box::new(watch), &Metrics::new());

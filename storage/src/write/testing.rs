@@ -8,7 +8,7 @@ use ottla_model::{
     BatchProducer, BrokerAuthor, BrokerEpoch, BrokerId, Offset, PartitionId, PartitionIndex,
     ProcessNonce, ProducerEpoch, ProducerId, Sequence, TopicId,
 };
-use ottla_test_kit::{DecidedObjects, FakeControl, values};
+use ottla_test_kit::{DecidedObjects, MemoryControl, values};
 use ottla_wire::limits::RECORD_BYTES_MIN;
 use ottla_wire::verify::{ReceivedBatch, RecordRules, VerifiedBatch};
 
@@ -93,8 +93,8 @@ pub(crate) fn is_stored_there(
 }
 
 /// A control plane in which [`AUTHOR`] is registered and [`partition`] has a hundred values.
-pub(crate) fn control_plane(nonce: ProcessNonce) -> FakeControl {
-    let control = FakeControl::default();
+pub(crate) fn control_plane(nonce: ProcessNonce) -> MemoryControl {
+    let control = MemoryControl::default();
     control.add_topic(values::topic(TOPIC.0, "written", 100));
     let (broker, profile) = (AUTHOR.broker, Arc::default());
     let registered =

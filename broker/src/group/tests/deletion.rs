@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::{BufMut, Bytes};
 use ottla_model::TopicName;
 
-use super::{FakeControl, PARTITIONS, TestCoordinator, group, offset_commit, partition};
+use super::{MemoryControl, PARTITIONS, TestCoordinator, group, offset_commit, partition};
 use crate::group::classic::tests::harness::{member, sync};
 use crate::group::{GroupDeletion, GroupError, JoinGroup, SyncGroup};
 
@@ -94,7 +94,7 @@ async fn all_offsets_stay_while_members_are_no_consumers() {
 
 #[tokio::test(start_paused = true)]
 async fn nothing_is_deleted_below_the_feature_level_for_it() {
-    let coordinator = TestCoordinator::first(FakeControl::at_feature_level(1), PARTITIONS);
+    let coordinator = TestCoordinator::first(MemoryControl::at_feature_level(1), PARTITIONS);
     coordinator.commit(7).await.unwrap();
     assert_eq!(coordinator.delete(GroupDeletion::Group).await, Err(GroupError::Unsupported));
 }

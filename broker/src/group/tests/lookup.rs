@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use ottla_model::{ClientKey, GroupId};
 
-use super::{FakeControl, PARTITIONS, TestCoordinator, group, offset_commit};
+use super::{MemoryControl, PARTITIONS, TestCoordinator, group, offset_commit};
 use crate::group::classic::tests::harness::{CLIENT, member, new_member, static_member, sync};
 use crate::group::{
     GroupError, Heartbeat, JoinGroup, LeaveGroup, LeavingMember, MemoryPriority, OffsetCommit,
@@ -86,7 +86,7 @@ async fn any_request_about_a_stored_group_with_members_loads_it() {
 #[tokio::test(start_paused = true)]
 async fn offsets_without_memory_are_not_read() {
     const OFFSETS: i32 = 3_500;
-    let coordinator = TestCoordinator::first(FakeControl::default(), OFFSETS);
+    let coordinator = TestCoordinator::first(MemoryControl::default(), OFFSETS);
     let offsets: Vec<_> = (0..OFFSETS).map(|index| (index, 1)).collect();
     coordinator.groups.commit_offsets(&group(), offset_commit(&offsets)).await.unwrap();
     let reads = coordinator.control.offset_reads();

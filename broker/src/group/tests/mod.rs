@@ -26,7 +26,7 @@ use ottla_model::{
     BrokerAuthor, BrokerEpoch, BrokerId, GroupId, Offset, PartitionId, PartitionIndex, TopicId,
 };
 use ottla_telemetry::Metrics;
-use ottla_test_kit::FakeControl;
+use ottla_test_kit::MemoryControl;
 use ottla_test_kit::values::{broker, topic};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -48,12 +48,12 @@ fn author(epoch: u64) -> BrokerAuthor {
 }
 
 /// The coordinator of broker 1, the only broker, over a new control plane. That gets the topics 1 and 2.
-pub(crate) fn coordinator_over(control: &FakeControl) -> GroupCoordinator {
+pub(crate) fn coordinator_over(control: &MemoryControl) -> GroupCoordinator {
     coordinator_with(control, PARTITIONS)
 }
 
 /// The same in a cluster whose topic `t` has this many partitions.
-pub(crate) fn coordinator_with(control: &FakeControl, partitions: i32) -> GroupCoordinator {
+pub(crate) fn coordinator_with(control: &MemoryControl, partitions: i32) -> GroupCoordinator {
     control.add_topic(topic(1, "t", partitions));
     control.add_topic(topic(2, "u", partitions));
     let topics = topics(partitions);
@@ -76,7 +76,7 @@ fn topics(partitions: i32) -> Arc<TestTopics> {
 
 /// A coordinator with all it depends on.
 struct TestCoordinator {
-    control: FakeControl,
+    control: MemoryControl,
     author: watch::Sender<BrokerAuthor>,
     brokers: Arc<std::sync::Mutex<Vec<BrokerInfo>>>,
     memory: GroupMemory,
@@ -85,23 +85,23 @@ struct TestCoordinator {
 
 impl TestCoordinator {
     fn new() -> Self {
-        Self::first(FakeControl::default(), PARTITIONS)
+        Self::first(MemoryControl::default(), PARTITIONS)
     }
 
     /// The first coordinator over a new control plane, which gets the topic `t` with this many partitions.
-    fn first(control: FakeControl, partitions: i32) -> Self {
+    fn first(control: MemoryControl, partitions: i32) -> Self {
         control.add_topic(topic(1, "t", partitions));
         Self::on(control, 1)
     }
 
     /// The coordinator of the next registration of broker 1, over a control plane that may have groups.
-    fn on(control: FakeControl, epoch: u64) -> Self {
+    fn on(control: MemoryControl, epoch: u64) -> Self {
         assert_eq!(control.register(BrokerId(1)), author(epoch));
         Self::of(control, author(epoch))
     }
 
     /// The coordinator of a registration.
-    fn of(control: FakeControl, author: BrokerAuthor) -> Self {
+    fn of(control: MemoryControl, author: BrokerAuthor) -> Self {
         let (author, source) = watch::channel(author);
         let brokers = Arc::new(std::sync::Mutex::new(vec![broker(1, "")]));
         let seen = brokers.clone();

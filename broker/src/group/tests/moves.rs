@@ -7,7 +7,7 @@ use ottla_env::delay;
 use ottla_format::command::{CommitOffsets, Fenced, TakeGroup};
 use ottla_model::{BrokerId, Offset};
 use ottla_test_kit::values::broker;
-use ottla_test_kit::{FakeControl, Fault};
+use ottla_test_kit::{Fault, MemoryControl};
 
 use super::{PARTITIONS, TestCoordinator, group, offset, offset_commit, partition};
 use crate::group::classic::tests::harness::{SESSION, member, sync};
@@ -121,7 +121,7 @@ async fn a_load_whose_reply_is_lost_is_repeated() {
 /// A cluster that is upgraded has no group epochs until its feature level is raised.
 #[tokio::test(start_paused = true)]
 async fn groups_loaded_before_the_feature_level_is_raised_are_served_until_another_load() {
-    let control = FakeControl::at_feature_level(1);
+    let control = MemoryControl::at_feature_level(1);
     let coordinator = TestCoordinator::first(control.clone(), PARTITIONS);
     let id = coordinator.stable_member().await;
     assert_eq!(control.fenced_writes(), [None]);

@@ -6,7 +6,7 @@ use ottla_control_api::GroupStore;
 use ottla_env::delay;
 use ottla_format::command::{GroupKind, GroupMember, GroupMetadata, PutGroup};
 use ottla_model::GroupId;
-use ottla_test_kit::FakeControl;
+use ottla_test_kit::MemoryControl;
 use ottla_test_kit::values::broker;
 use tokio::task::JoinHandle;
 
@@ -28,12 +28,12 @@ async fn long_enough() {
     delay(limits::SCAN_INTERVAL + 2 * SESSION).await;
 }
 
-fn members(control: &FakeControl, group: &str) -> usize {
+fn members(control: &MemoryControl, group: &str) -> usize {
     control.stored_group(group).metadata.map_or(0, |metadata| metadata.members.len())
 }
 
 /// Stores groups of one member each.
-async fn store_many(control: &FakeControl) {
+async fn store_many(control: &MemoryControl) {
     for n in 0..MANY {
         let member = GroupMember {
             member_id: "m".into(),

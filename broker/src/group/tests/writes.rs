@@ -9,7 +9,7 @@ use ottla_model::{GroupId, Offset};
 use ottla_test_kit::Fault;
 use tokio::time::Instant;
 
-use super::{FakeControl, TestCoordinator, group, offset, offset_commit, partition};
+use super::{MemoryControl, TestCoordinator, group, offset, offset_commit, partition};
 use crate::group::classic::tests::harness::{member, protocols, sync};
 use crate::group::{GroupError, JoinGroup, OffsetCommit, limits};
 
@@ -58,7 +58,7 @@ async fn the_last_of_a_thousand_commits_wins() {
 
 #[tokio::test(start_paused = true)]
 async fn pending_commits_are_merged_in_order() {
-    let coordinator = TestCoordinator::first(FakeControl::default(), 3);
+    let coordinator = TestCoordinator::first(MemoryControl::default(), 3);
     coordinator.commit(-1).await.unwrap();
     // The first commit is retried after a back-off; the others queue behind it.
     coordinator.control.fail_next(&[Fault::Unavailable]);

@@ -12,7 +12,7 @@ use kafka_protocol::messages::{
 };
 use ottla_control_api::view::TopicInfo;
 use ottla_model::{TopicId, TopicName};
-use ottla_test_kit::{FakeControl, values::topic};
+use ottla_test_kit::{MemoryControl, values::topic};
 use uuid::Uuid;
 
 use super::{CALLER, group, over_the_wire, service, text};
@@ -64,7 +64,7 @@ async fn call(
 #[tokio::test(start_paused = true)]
 async fn a_consumer_joins_and_leaves_in_every_version() {
     for version in 0..=1 {
-        let groups = coordinator_over(&FakeControl::default());
+        let groups = coordinator_over(&MemoryControl::default());
         let joined = call(&groups, version, joining(if version == 0 { "" } else { "a" })).await;
         assert_eq!((joined.error_code, joined.member_epoch), (0, 1), "{joined:?}");
         assert_eq!(joined.heartbeat_interval_ms, 5_000);
@@ -95,7 +95,7 @@ async fn a_consumer_joins_and_leaves_in_every_version() {
 /// A response waits until it can be encoded, and a client may ask for the same one by many connections.
 #[tokio::test(start_paused = true)]
 async fn a_large_assignment_has_memory_until_it_is_encoded() {
-    let groups = coordinator_with(&FakeControl::default(), 10_000);
+    let groups = coordinator_with(&MemoryControl::default(), 10_000);
     let respond =
         async || consumer_group_heartbeat::respond(service(&groups), 1, joining("a")).await;
     let mut waiting = Vec::new();
@@ -112,7 +112,7 @@ async fn a_large_assignment_has_memory_until_it_is_encoded() {
 
 #[tokio::test(start_paused = true)]
 async fn invalid_heartbeats_are_refused_as_by_kafka() {
-    let groups = coordinator_over(&FakeControl::default());
+    let groups = coordinator_over(&MemoryControl::default());
     let invalid = Kafka::InvalidRequest;
     let cases = [
         (invalid, joining("")),
@@ -140,7 +140,7 @@ async fn invalid_heartbeats_are_refused_as_by_kafka() {
 
 #[tokio::test(start_paused = true)]
 async fn consumer_groups_are_described_and_listed() {
-    let groups = coordinator_over(&FakeControl::default());
+    let groups = coordinator_over(&MemoryControl::default());
     let request = joining("a").with_subscribed_topic_regex(Some(text("u.*")));
     assert_eq!(call(&groups, 1, request).await.error_code, 0);
     for version in 0..=1 {
@@ -177,7 +177,7 @@ async fn consumer_groups_are_described_and_listed() {
 
 #[tokio::test(start_paused = true)]
 async fn a_member_reads_offsets_under_its_epoch() {
-    let groups = coordinator_over(&FakeControl::default());
+    let groups = coordinator_over(&MemoryControl::default());
     call(&groups, 1, joining("a")).await;
     for (member_id, epoch, error) in [
         (None, -1, 0),
@@ -200,7 +200,7 @@ async fn a_member_reads_offsets_under_its_epoch() {
 /// An upgraded cluster whose feature level has not been raised yet.
 #[tokio::test(start_paused = true)]
 async fn a_cluster_that_cannot_store_consumer_groups_says_so() {
-    let control = FakeControl::at_feature_level(1);
+    let control = MemoryControl::at_feature_level(1);
     let groups = coordinator_over(&control);
     let refused = call(&groups, 1, joining("a")).await;
     assert_eq!(refused.error_code, Kafka::UnsupportedVersion.code(), "{refused:?}");

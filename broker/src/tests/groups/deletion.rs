@@ -7,7 +7,7 @@ use kafka_protocol::messages::offset_delete_request::{
 use kafka_protocol::messages::{
     DeleteGroupsRequest, GroupId, OffsetDeleteRequest, OffsetDeleteResponse, TopicName as KafkaName,
 };
-use ottla_test_kit::FakeControl;
+use ottla_test_kit::MemoryControl;
 
 use super::offsets::{commit, committed};
 use super::{group, join, over_the_wire, service, text};
@@ -38,7 +38,7 @@ fn codes(response: &OffsetDeleteResponse) -> Vec<i16> {
 #[tokio::test(start_paused = true)]
 async fn groups_without_members_are_deleted_in_every_version() {
     for version in 0..=2 {
-        let groups = coordinator_over(&FakeControl::default());
+        let groups = coordinator_over(&MemoryControl::default());
         let offsets = vec![("orders", vec![committed(0, 7, "")])];
         commit(&groups, 9, offsets).await;
         let request =
@@ -56,7 +56,7 @@ async fn groups_without_members_are_deleted_in_every_version() {
 
 #[tokio::test(start_paused = true)]
 async fn offsets_are_deleted_by_partition() {
-    let groups = coordinator_over(&FakeControl::default());
+    let groups = coordinator_over(&MemoryControl::default());
     let unknown = delete_offsets(&groups, "orders", &[0]).await;
     assert_eq!(unknown.error_code, Kafka::GroupIdNotFound.code());
     commit(&groups, 9, vec![("orders", vec![committed(0, 7, ""), committed(1, 8, "")])]).await;
@@ -72,7 +72,7 @@ async fn offsets_are_deleted_by_partition() {
 
 #[tokio::test(start_paused = true)]
 async fn an_offset_is_deleted_once_however_often_a_request_names_it() {
-    let control = FakeControl::default();
+    let control = MemoryControl::default();
     let groups = coordinator_over(&control);
     commit(&groups, 9, vec![("orders", vec![committed(0, 7, "")])]).await;
     let deleted = delete_offsets(&groups, "orders", &[0, 0, 0]).await;

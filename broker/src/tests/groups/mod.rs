@@ -21,7 +21,7 @@ use kafka_protocol::messages::{
     OffsetFetchRequest, SyncGroupRequest, TopicName as KafkaName,
 };
 use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
-use ottla_test_kit::{FakeControl, values::LISTENER};
+use ottla_test_kit::{MemoryControl, values::LISTENER};
 
 pub use self::offsets::ALL_TOPICS;
 use self::offsets::committed;
@@ -74,7 +74,7 @@ async fn join(groups: &GroupCoordinator, version: i16, member_id: &StrBytes) -> 
 #[tokio::test(start_paused = true)]
 async fn a_member_joins_syncs_and_leaves_in_every_version() {
     for version in 0..=9 {
-        let groups = coordinator_over(&FakeControl::default());
+        let groups = coordinator_over(&MemoryControl::default());
         let mut joined = join(&groups, version, &text("")).await;
         if version >= 4 {
             assert_eq!(joined.error_code, Kafka::MemberIdRequired.code());
@@ -162,7 +162,7 @@ async fn waits_without_its_frame(frame: Bytes, response: impl Future) {
 
 #[tokio::test(start_paused = true)]
 async fn waiting_requests_do_not_keep_their_frame() {
-    let control = FakeControl::default();
+    let control = MemoryControl::default();
     let groups = coordinator_over(&control);
     control.set_unavailable(true);
     let protocol =
@@ -220,7 +220,7 @@ async fn waiting_requests_do_not_keep_their_frame() {
 #[tokio::test(start_paused = true)]
 async fn errors_can_be_decoded_in_every_version() {
     for version in 0..=9 {
-        let groups = coordinator_over(&FakeControl::default());
+        let groups = coordinator_over(&MemoryControl::default());
         let refused = join(&groups, version, &text("nobody")).await;
         assert_eq!(refused.error_code, Kafka::UnknownMemberId.code());
         assert_eq!(&*refused.member_id, "nobody");
@@ -235,7 +235,7 @@ async fn errors_can_be_decoded_in_every_version() {
 
 #[tokio::test(start_paused = true)]
 async fn the_coordinator_is_found_in_every_version() {
-    let groups = coordinator_over(&FakeControl::default());
+    let groups = coordinator_over(&MemoryControl::default());
     for version in 0..=6 {
         let request = if version < 4 {
             FindCoordinatorRequest::default().with_key(text("g"))
@@ -257,7 +257,7 @@ async fn the_coordinator_is_found_in_every_version() {
 
 #[tokio::test(start_paused = true)]
 async fn the_coordinator_of_a_transaction_is_refused_for_good_with_a_reason() {
-    let groups = coordinator_over(&FakeControl::default());
+    let groups = coordinator_over(&MemoryControl::default());
     // The only code for a transactional id after which no client asks again.
     let refused = Kafka::TransactionalIdAuthorizationFailed.code();
     let request = FindCoordinatorRequest::default().with_key_type(1);
@@ -279,7 +279,7 @@ async fn the_coordinator_of_a_transaction_is_refused_for_good_with_a_reason() {
 
 #[tokio::test(start_paused = true)]
 async fn groups_are_described_in_every_version() {
-    let groups = coordinator_over(&FakeControl::default());
+    let groups = coordinator_over(&MemoryControl::default());
     let id = join(&groups, 3, &text("")).await.member_id;
     let part = SyncGroupRequestAssignment::default()
         .with_member_id(id.clone())
@@ -313,7 +313,7 @@ async fn groups_are_described_in_every_version() {
 
 #[tokio::test(start_paused = true)]
 async fn groups_are_listed_in_every_version() {
-    let groups = coordinator_over(&FakeControl::default());
+    let groups = coordinator_over(&MemoryControl::default());
     join(&groups, 3, &text("")).await;
     tokio::task::yield_now().await;
     let list = async |version, request| {

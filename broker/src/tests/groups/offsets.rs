@@ -18,7 +18,7 @@ use kafka_protocol::messages::{
 };
 use ottla_control_api::view::TopicInfo;
 use ottla_model::{TopicId, TopicName};
-use ottla_test_kit::FakeControl;
+use ottla_test_kit::MemoryControl;
 
 use super::{CALLER, group, over_the_wire, service, text};
 use crate::api::{offset_commit, offset_fetch};
@@ -149,7 +149,7 @@ fn offsets(version: i16, response: &OffsetFetchResponse) -> Vec<(String, i32, i6
 #[tokio::test(start_paused = true)]
 async fn offsets_are_stored_and_returned_in_every_version() {
     for version in 2..=9 {
-        let groups = coordinator_over(&FakeControl::default());
+        let groups = coordinator_over(&MemoryControl::default());
         let leader_epoch = if version >= 6 { 4 } else { -1 };
         let first = committed(0, 42, "näh").with_committed_leader_epoch(leader_epoch);
         let second = committed(2, 7, "");
@@ -173,7 +173,7 @@ async fn offsets_are_stored_and_returned_in_every_version() {
 
 #[tokio::test(start_paused = true)]
 async fn a_partition_that_cannot_be_committed_fails_alone() {
-    let control = FakeControl::default();
+    let control = MemoryControl::default();
     let groups = coordinator_over(&control);
     let long = "x".repeat(4_097);
     let topics = vec![
@@ -198,7 +198,7 @@ async fn a_partition_that_cannot_be_committed_fails_alone() {
 
 #[tokio::test(start_paused = true)]
 async fn a_commit_that_names_too_many_partitions_is_refused_for_each() {
-    let control = FakeControl::default();
+    let control = MemoryControl::default();
     let groups = coordinator_over(&control);
     // The same one again and again: it is what is named that costs memory.
     let done = commit(&groups, 8, vec![("orders", vec![committed(0, 1, ""); 100_000])]).await;
@@ -210,7 +210,7 @@ async fn a_commit_that_names_too_many_partitions_is_refused_for_each() {
 
 #[tokio::test(start_paused = true)]
 async fn a_commit_that_is_refused_is_refused_for_every_partition_that_exists() {
-    let groups = coordinator_over(&FakeControl::default());
+    let groups = coordinator_over(&MemoryControl::default());
     for (version, code) in [(8, Kafka::IllegalGeneration), (9, Kafka::GroupIdNotFound)] {
         let topic = OffsetCommitRequestTopic::default()
             .with_name(KafkaName(text("orders")))
@@ -227,7 +227,7 @@ async fn a_commit_that_is_refused_is_refused_for_every_partition_that_exists() {
 
 #[tokio::test(start_paused = true)]
 async fn offsets_of_a_topic_that_the_view_lacks_are_not_answered_none() {
-    let groups = coordinator_over(&FakeControl::default());
+    let groups = coordinator_over(&MemoryControl::default());
     commit(
         &groups,
         8,
@@ -250,7 +250,7 @@ async fn offsets_of_a_topic_that_the_view_lacks_are_not_answered_none() {
 
 #[tokio::test(start_paused = true)]
 async fn an_unknown_topic_or_group_has_no_offsets() {
-    let groups = coordinator_over(&FakeControl::default());
+    let groups = coordinator_over(&MemoryControl::default());
     let fetched = fetch(&groups, &ALL_TOPICS, 9, Some(("nowhere", vec![0]))).await;
     assert_eq!(fetched.groups[0].error_code, 0);
     assert_eq!(offsets(9, &fetched)[0].2, -1);
@@ -258,7 +258,7 @@ async fn an_unknown_topic_or_group_has_no_offsets() {
 
 #[tokio::test(start_paused = true)]
 async fn offsets_that_cannot_be_read_receive_a_retriable_error() {
-    let control = FakeControl::default();
+    let control = MemoryControl::default();
     let groups = coordinator_over(&control);
     control.set_unavailable(true);
     let begun = tokio::time::Instant::now();
@@ -270,7 +270,7 @@ async fn offsets_that_cannot_be_read_receive_a_retriable_error() {
 /// The metadata of a group with a thousand members has megabytes, and each member fetches offsets.
 #[tokio::test(start_paused = true)]
 async fn a_fetch_reads_the_offsets_without_the_members() {
-    let control = FakeControl::default();
+    let control = MemoryControl::default();
     let groups = coordinator_over(&control);
     commit(&groups, 8, vec![("orders", vec![committed(0, 7, "")])]).await;
     let reads = control.group_reads();

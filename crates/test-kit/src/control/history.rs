@@ -13,7 +13,7 @@ use ottla_model::{
     TopicId,
 };
 
-use super::FakeControl;
+use super::MemoryControl;
 
 /// See the module.
 #[derive(Debug, Default)]
@@ -69,7 +69,7 @@ impl History {
     }
 }
 
-/// A write to a group as [`FakeControl::group_writes`] shows it, and its fence.
+/// A write to a group as [`MemoryControl::group_writes`] shows it, and its fence.
 fn group_write(command: &CommandBody) -> Option<(String, Option<GroupFence>)> {
     match command {
         CommandBody::CommitOffsets(commit) => {
@@ -143,7 +143,7 @@ impl DecidedObjects {
 }
 
 /// The values that tests can observe.
-impl FakeControl {
+impl MemoryControl {
     /// A group as it is stored; the empty one when it is not.
     #[must_use]
     pub fn stored_group(&self, group: &str) -> GroupState {

@@ -47,13 +47,13 @@ const YEAR_MS: i64 = 365 * 86_400_000;
 ///
 /// The methods that set a test up bypass the scripted faults. They panic when the state machine refuses them.
 #[derive(Clone, Debug)]
-pub struct FakeControl {
+pub struct MemoryControl {
     machine: Arc<Mutex<Machine>>,
     script: Arc<Mutex<Script>>,
     history: Arc<Mutex<History>>,
 }
 
-impl Default for FakeControl {
+impl Default for MemoryControl {
     /// A new cluster of the newest feature level.
     fn default() -> Self {
         Self::at_feature_level(NEWEST.0)
@@ -61,7 +61,7 @@ impl Default for FakeControl {
 }
 
 /// Commands that set a test up.
-impl FakeControl {
+impl MemoryControl {
     /// A new cluster of this feature level.
     #[must_use]
     pub fn at_feature_level(level: u16) -> Self {
@@ -142,7 +142,7 @@ impl FakeControl {
 }
 
 /// Events and faults of watches.
-impl FakeControl {
+impl MemoryControl {
     /// Publishes changes that the state does not have; returns the index to wait for.
     pub fn publish_changes(&self, changes: Vec<Change>) -> AppliedIndex {
         self.machine().publish(&changes)
@@ -173,7 +173,7 @@ impl FakeControl {
     }
 }
 
-impl FakeControl {
+impl MemoryControl {
     fn machine(&self) -> MutexGuard<'_, Machine> {
         self.machine.lock().unwrap_or_else(PoisonError::into_inner)
     }

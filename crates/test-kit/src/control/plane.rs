@@ -11,13 +11,13 @@ use ottla_model::{BrokerId, HostPort};
 use ottla_state::State;
 
 use super::watch::MemoryWatch;
-use super::{FakeControl, Fault};
+use super::{Fault, MemoryControl};
 
 /// Short, so that a broker renews its session while a test runs.
 const SESSION_MS: u64 = 300;
 
 #[async_trait]
-impl ControlPlane for FakeControl {
+impl ControlPlane for MemoryControl {
     fn propose(&self, command: CommandBody) -> CallFuture<AppliedCommand> {
         let held = self.script().hold_reply(&command);
         let applied = self.apply(command);
@@ -51,7 +51,7 @@ impl ControlPlane for FakeControl {
     }
 }
 
-impl FakeControl {
+impl MemoryControl {
     /// Applies a command before it returns, with the fault that the script has for it.
     ///
     /// # Errors

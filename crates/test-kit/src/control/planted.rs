@@ -18,11 +18,11 @@ use ottla_state::State;
 use ottla_state::load::{StateIdentity, StateLoader};
 use ottla_state::records::RecordDigest;
 
-use super::FakeControl;
+use super::MemoryControl;
 use super::machine::Machine;
 
 /// Made-up partitions. These methods panic when the partition does not exist, or its extents have a gap.
-impl FakeControl {
+impl MemoryControl {
     /// Sets a partition as the leader knows it; watches do not show it.
     pub fn set_partition(
         &self,

@@ -6,7 +6,7 @@ use ottla_control_api::{CallError, Query};
 use ottla_format::command::CommandBody;
 use tokio::sync::oneshot;
 
-use super::FakeControl;
+use super::MemoryControl;
 
 /// The fault of one command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,7 +72,7 @@ impl Script {
 }
 
 /// Scripted faults.
-impl FakeControl {
+impl MemoryControl {
     /// While it is unavailable, every call fails without an effect.
     pub fn set_unavailable(&self, is_unavailable: bool) {
         self.script().is_unavailable = is_unavailable;
@@ -84,7 +84,7 @@ impl FakeControl {
         self.script().faults.extend(faults);
     }
 
-    /// Commits of objects get no reply until [`FakeControl::release_commits`].
+    /// Commits of objects get no reply until [`MemoryControl::release_commits`].
     pub fn hold_commits(&self) {
         self.script().held_commits = Some(Vec::new());
     }

@@ -8,7 +8,7 @@ use ottla_control_api::watch::{InterestChange, Watch, WatchStart};
 use ottla_model::AppliedIndex;
 use tokio::sync::mpsc;
 
-use super::FakeControl;
+use super::MemoryControl;
 
 /// More events than a test leaves unread. A watch with more of them ends.
 const WATCH_EVENTS_MAX: usize = 10_000;
@@ -54,13 +54,13 @@ impl Watcher {
 
 /// The reader's end of a watch.
 pub(super) struct MemoryWatch {
-    control: FakeControl,
+    control: MemoryControl,
     number: usize,
     events: mpsc::Receiver<WatchEvent>,
 }
 
 impl MemoryWatch {
-    pub fn open(control: &FakeControl, start: WatchStart) -> Self {
+    pub fn open(control: &MemoryControl, start: WatchStart) -> Self {
         let mut machine = control.machine();
         let view = machine.state.view(start.interest.iter().copied());
         let (sender, events) = mpsc::channel(WATCH_EVENTS_MAX);

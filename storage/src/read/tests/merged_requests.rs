@@ -6,7 +6,7 @@ use std::sync::Arc;
 use ottla_model::ExtentFlags;
 use ottla_object_io::faults::FaultStore;
 use ottla_object_io::memory;
-use ottla_test_kit::FakeControl;
+use ottla_test_kit::MemoryControl;
 use ottla_test_kit::values::{bounds, topic};
 
 use super::world::{World, change, finished, partition, request, sized};
@@ -60,7 +60,7 @@ async fn read_everything(world: &World, next_order: NextOrder) -> usize {
 
 async fn merged_world() -> World {
     let store = FaultStore::charging(memory(), ottla_env::Random::seeded(1));
-    let control = FakeControl::default();
+    let control = MemoryControl::default();
     control.add_topic(topic(1, "t", PARTITIONS));
     let world = World::broker((Arc::clone(&store), store), control, None).await;
     world

@@ -18,7 +18,7 @@ use ottla_object_io::faults::FaultStore;
 use ottla_object_io::{Payload, Store, StoreOptions, keys, memory, reliable};
 use ottla_telemetry::Metrics;
 use ottla_test_kit::values::{bounds, merged_name, object_name, topic};
-use ottla_test_kit::{FakeControl, batch as batches};
+use ottla_test_kit::{MemoryControl, batch as batches};
 use ottla_wire::batch;
 
 use crate::cache::Cache;
@@ -64,7 +64,7 @@ pub(super) fn finished(batch: &Bytes, base: i64, append_time: Option<i64>) -> By
 
 pub(super) struct World {
     pub(super) store: Arc<FaultStore>,
-    pub(super) control: FakeControl,
+    pub(super) control: MemoryControl,
     pub(super) view: Arc<View>,
     pub(super) cache: Arc<Cache>,
     pub(super) reader: Arc<Reader>,
@@ -86,7 +86,7 @@ impl World {
 
     async fn reading(through: impl FnOnce(Arc<FaultStore>) -> Arc<dyn Store>) -> Self {
         let store = FaultStore::charging(memory(), Random::seeded(1));
-        let control = FakeControl::default();
+        let control = MemoryControl::default();
         control.add_topic(topic(1, "t", 16));
         let read_through = through(store.clone());
         Self::broker((store, read_through), control, None).await
@@ -95,7 +95,7 @@ impl World {
     /// One of several brokers, with a store that it reads through another one.
     pub(super) async fn broker(
         (store, read_through): (Arc<FaultStore>, Arc<dyn Store>),
-        control: FakeControl,
+        control: MemoryControl,
         zone: Option<ZoneMember>,
     ) -> Self {
         let metrics = Metrics::new();

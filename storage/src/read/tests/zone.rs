@@ -21,7 +21,7 @@ use ottla_rpc::{
 };
 use ottla_telemetry::Metrics;
 use ottla_test_kit::values::{broker, object_name, topic};
-use ottla_test_kit::{FakeControl, TestNetwork};
+use ottla_test_kit::{MemoryControl, TestNetwork};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
@@ -87,7 +87,7 @@ struct Zone {
 impl Zone {
     async fn new(zones: &[&str]) -> Self {
         let store = FaultStore::charging(memory(), Random::seeded(1));
-        let control = FakeControl::default();
+        let control = MemoryControl::default();
         control.add_topic(topic(1, "t", 16));
         let (mut nodes, mut brokers) = (Vec::new(), Vec::new());
         for (id, az) in (11..).zip(zones) {

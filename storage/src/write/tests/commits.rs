@@ -6,7 +6,7 @@ use futures_util::future::BoxFuture;
 use ottla_control_api::{CallError, CallFuture, ObjectCommits, ProducerStatus};
 use ottla_format::command::{AbandonObject, CommitObjects, ObjectOutcome};
 use ottla_model::{PartitionId, ProducerId};
-use ottla_test_kit::FakeControl;
+use ottla_test_kit::MemoryControl;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -15,7 +15,7 @@ use crate::limits::COMMITS_IN_FLIGHT_MAX;
 
 /// A stream of commands that breaks once. Until then no commit is answered.
 struct BreakingStream {
-    control: FakeControl,
+    control: MemoryControl,
     is_broken: watch::Sender<bool>,
 }
 

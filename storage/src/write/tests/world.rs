@@ -13,7 +13,7 @@ use ottla_model::{BatchProducer, ClientKey, ClusterId, ObjectName, ProcessNonce}
 use ottla_object_io::faults::FaultStore;
 use ottla_object_io::{Store as _, keys, memory};
 use ottla_telemetry::Metrics;
-use ottla_test_kit::{CallFaults, FakeControl, FaultyControlPlane};
+use ottla_test_kit::{CallFaults, FaultyControlPlane, MemoryControl};
 use tokio::time::Instant;
 
 use crate::budget::Reservation;
@@ -51,7 +51,7 @@ pub(super) struct World {
     pub(super) writer: BatchWriter,
     pub(super) task: Option<StoppableTask>,
     pub(super) store: Arc<FaultStore>,
-    pub(super) control: FakeControl,
+    pub(super) control: MemoryControl,
     /// Between the writer and the control plane.
     pub(super) network: Arc<FaultyControlPlane>,
     written: Arc<Written>,

@@ -8,7 +8,7 @@ use std::time::Duration;
 use ottla_control_api::CallError;
 use ottla_format::command::{CommandBody, CommandReply, ObjectOutcome};
 use ottla_model::{Attempt, BatchProducer, BytePosition, ObjectSeq, ProcessNonce, TimestampMs};
-use ottla_test_kit::FakeControl;
+use ottla_test_kit::MemoryControl;
 use tokio::time::Instant;
 
 use super::super::accumulator::remove_not_admitted;
@@ -23,7 +23,7 @@ mod interleavings;
 /// A committer with a ticket for each batch. All batches go to one partition.
 struct World {
     committer: Committer,
-    control: FakeControl,
+    control: MemoryControl,
     failed: FailedProducers,
     tickets: Vec<(BatchProducer, AppendTicket)>,
     outcomes: Vec<(BatchProducer, AppendResult)>,
