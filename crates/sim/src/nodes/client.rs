@@ -7,8 +7,6 @@ use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use crate::protocol::batch::BatchIdentity;
-use crate::protocol::checker::{ProducerKind, Violation};
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{CreateTopicsRequest, MetadataRequest, TopicName};
@@ -21,6 +19,8 @@ use super::connection::Connection;
 use super::layout::ClientPlace;
 use super::lock;
 use super::trace::Trace;
+use crate::protocol::batch::BatchIdentity;
+use crate::protocol::checker::{ProducerKind, Violation};
 
 /// The topic that exists from the begin to the end.
 pub const TOPIC: &str = "records";

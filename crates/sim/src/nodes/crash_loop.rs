@@ -1,7 +1,6 @@
 //! A broker in a crash loop. The control plane remembers its last 64 processes, and the sweep must know what the earlier
 //! ones have left in the bucket, too.
 
-use crate::protocol::checker::Violation;
 use ottla_model::{BrokerAuthor, ObjectName, ObjectOrigin};
 use ottla_object_io::faults::FaultRates;
 
@@ -11,6 +10,7 @@ use super::fault_events::Repair;
 use super::layout::ClientPlace;
 use super::lock;
 use super::world::World;
+use crate::protocol::checker::Violation;
 
 /// The first processes: each leaves an object that is never committed.
 const WITH_OBJECT: u64 = 5;

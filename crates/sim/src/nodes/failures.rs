@@ -5,13 +5,13 @@
 
 use std::collections::BTreeMap;
 
-use crate::protocol::checker::Violation;
 use ottla_format::command::BatchOutcome;
 
 use super::client::ClientEvent;
 use super::counts::Report;
 use super::producer::NEXT_PRODUCER;
 use super::world::World;
+use crate::protocol::checker::Violation;
 
 /// Producers rest up to two seconds between their batches, and an upload takes a part of one.
 pub(super) const PRODUCER_MS_MAX: u64 = 2_500;

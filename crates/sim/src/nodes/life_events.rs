@@ -4,7 +4,6 @@
 //! Random faults have all of these, too, but no bound for the time without writes. Each event ends as a run with random
 //! faults does: everything comes to rest, and all records are read again.
 
-use crate::protocol::checker::Violation;
 use ottla_model::BrokerAuthor;
 
 use super::counts::Report;
@@ -12,6 +11,7 @@ use super::failures::{PRODUCER_MS_MAX, RETURN_MS_MAX};
 use super::fault_events::Repair;
 use super::races::FREQUENT_SNAPSHOTS;
 use super::world::World;
+use crate::protocol::checker::Violation;
 
 /// From the start of a broker until it serves clients.
 const JOIN_MS_MAX: u64 = 2_000;

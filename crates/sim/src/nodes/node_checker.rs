@@ -6,19 +6,19 @@ use std::net::IpAddr;
 use std::ops::Range;
 use std::sync::Arc;
 
-use crate::protocol::bucket::Bucket;
-use crate::protocol::checker::{Checker, EpochEvent, ObjectBytes, Violation};
-use ottla::Node;
 use ottla_control_plane::raft::StateMachine;
 use ottla_control_plane::state::{State, invariants};
 use ottla_format::command::BatchOutcome;
 use ottla_model::{
     AppliedIndex, BrokerAuthor, Offset, PartitionId, PartitionIndex, TimestampMs, TopicId,
 };
+use ottla_node::Node;
 
 use super::client::{ClientEvent, RETENTION_MS};
 use super::raft_checker::RaftChecker;
 use super::reader::FIRST_READER;
+use crate::protocol::bucket::Bucket;
+use crate::protocol::checker::{Checker, EpochEvent, ObjectBytes, Violation};
 
 /// Turns between two checks of the whole state.
 const TURNS_PER_FULL_CHECK: u64 = 1_000;

@@ -5,7 +5,6 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::protocol::checker::Violation;
 use ottla_control_api::{ControlPlane, MemberRole, MemberStatus};
 use ottla_control_plane::raft::QuorumService;
 use ottla_control_plane::raft::messages::quorum::QuorumRequest;
@@ -16,6 +15,7 @@ use tokio::sync::oneshot::error::TryRecvError;
 use super::disaster::Restore;
 use super::fault_events::Repair;
 use super::world::World;
+use crate::protocol::checker::Violation;
 
 /// The time between a change of the controllers and the first look at them. Until then, a lost disk can look like a
 /// member that answers.

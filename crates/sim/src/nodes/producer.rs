@@ -6,8 +6,6 @@ use std::collections::VecDeque;
 use std::io;
 use std::net::SocketAddr;
 
-use crate::protocol::batch::{BatchIdentity, encode};
-use crate::protocol::checker::ProducerKind;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{InitProducerIdRequest, ProduceRequest};
 use ottla_format::command::{BatchOutcome, BatchRefusal};
@@ -20,6 +18,8 @@ use uuid::Uuid;
 
 use super::client::{Client, ClientEvent, UNKNOWN_TOPIC_ID};
 use super::connection::Connection;
+use crate::protocol::batch::{BatchIdentity, encode};
+use crate::protocol::checker::ProducerKind;
 
 /// The version with topic ids, so that a batch never reaches another topic of the same name.
 const PRODUCE_VERSION: i16 = 13;

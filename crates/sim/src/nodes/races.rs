@@ -3,7 +3,6 @@
 
 use std::net::IpAddr;
 
-use crate::protocol::checker::Violation;
 use ottla_control_plane::limits::{SESSION, SNAPSHOTS_KEPT};
 use ottla_model::AppliedIndex;
 
@@ -12,6 +11,7 @@ use super::failures::RETURN_MS_MAX;
 use super::fault_events::Repair;
 use super::log_lines::{await_line, is_line_awaited};
 use super::world::World;
+use crate::protocol::checker::Violation;
 
 /// Entries between two snapshots while one is sent: a leader writes several in a second or two.
 pub(super) const FREQUENT_SNAPSHOTS: u32 = 10;

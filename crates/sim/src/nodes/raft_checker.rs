@@ -8,13 +8,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
-use crate::protocol::checker::Violation;
-use ottla::Node;
 use ottla_control_plane::controller::Controller;
 use ottla_control_plane::raft::RaftProgress;
 use ottla_format::raft_entry::LogId;
 use ottla_model::AppliedIndex;
+use ottla_node::Node;
 use ottla_telemetry::Metrics;
+
+use crate::protocol::checker::Violation;
 
 /// See the module.
 #[derive(Default)]
@@ -116,7 +117,8 @@ impl RaftChecker {
     ) -> Result<(), Violation> {
         let raft = &node.metrics().raft;
         let leads_in = (raft.is_leader.get() == 1).then(|| raft.term.get());
-        let (id, shown) = (node.admin_address(), (leads_in, applied, digest));
+        let id = node.admin_address().expect("settings give every node an admin listener");
+        let shown = (leads_in, applied, digest);
         let is_same = |seen: &SeenController| Arc::ptr_eq(&seen.process, node.metrics());
         if self.seen.get(&id).is_some_and(|seen| is_same(seen) && seen.shown == shown) {
             return Ok(());

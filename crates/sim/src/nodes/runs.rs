@@ -121,7 +121,7 @@ pub fn run_here(machines: Machines) {
 }
 
 /// Ends the process when its run takes too long.
-fn end_late_run(seed: u64) {
+pub fn end_late_run(seed: u64) {
     #[expect(clippy::disallowed_methods, reason = "the real time counts")]
     thread::sleep(RUN_TIME_MAX);
     eprintln!("seed {seed}: L1: no end after {RUN_TIME_MAX:?}");

@@ -5,8 +5,6 @@ use std::net::IpAddr;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
-use crate::protocol::bucket::Bucket;
-use ottla::{DRAIN_MAX, Node, NodeEnvironment, NodeOptions, RestoredDirectory, restore};
 use ottla_config::Sources;
 use ottla_control_api::ControlPlane;
 use ottla_control_plane::limits::SNAPSHOTS_KEPT;
@@ -14,7 +12,9 @@ use ottla_control_plane::raft::StateMachine;
 use ottla_env::disk::{DiskFault, MemoryDisk, PowerLoss, SyncTime};
 use ottla_env::{Random, delay};
 use ottla_model::{BrokerId, TimestampMs};
+use ottla_node::{DRAIN_MAX, Node, NodeEnvironment, NodeOptions};
 use ottla_object_io::faults::FaultStore;
+use ottla_operations::{RestoredDirectory, restore};
 use ottla_telemetry::Metrics;
 use ottla_test_kit::{CallFaults, FaultyControlPlane};
 use tokio::sync::oneshot;
@@ -31,6 +31,7 @@ use super::process::Process;
 use super::store::BucketStore;
 use super::trace::Trace;
 use super::wall_clock::WallClock;
+use crate::protocol::bucket::Bucket;
 
 /// The interval at which calls that were held back arrive.
 const HELD_CALLS_ARRIVE: Duration = Duration::from_secs(3);
@@ -264,7 +265,7 @@ impl Server {
         process.spawn(async move {
             match Node::start(&options, environment).await {
                 Ok(node) => run_node(Arc::new(node), stopped, &shown).await,
-                Err(error) => *lock(&shown) = Phase::NotStarted(format!("{error:#}")),
+                Err(error) => *lock(&shown) = Phase::NotStarted(with_causes(error)),
             }
         });
         self.running = Some(RunningProcess { phase, state, stop: Some(stop), process });
@@ -369,7 +370,7 @@ impl Server {
             if let Ok(report) = &report {
                 trace.note(format_args!("restored: {:?}", report.recommitted));
             }
-            *lock(&shown) = Some(report.map(drop).map_err(|error| format!("{error:#}")));
+            *lock(&shown) = Some(report.map(drop).map_err(with_causes));
         });
         Restore { process, outcome }
     }
@@ -441,4 +442,9 @@ fn behind_bad_network(
         }
     });
     control
+}
+
+/// An error and its causes, in one line.
+fn with_causes(error: impl Into<anyhow::Error>) -> String {
+    format!("{:#}", error.into())
 }

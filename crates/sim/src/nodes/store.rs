@@ -3,7 +3,6 @@
 
 use std::ops::Range;
 
-use crate::protocol::bucket::Bucket;
 use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
 use ottla_env::Random;
@@ -13,6 +12,7 @@ use super::defects::Defect;
 use super::layout::FIRST_BROKER;
 use super::lock;
 use super::server::Surroundings;
+use crate::protocol::bucket::Bucket;
 
 /// See the module.
 #[derive(Debug)]

@@ -7,10 +7,10 @@
 
 use std::sync::{Arc, Mutex};
 
-use ottla::Node;
 use ottla_control_api::{CondemnedPage, QueryResult};
 use ottla_control_plane::state::State;
 use ottla_model::TimestampMs;
+use ottla_node::Node;
 
 use super::lock;
 use super::world::World;

@@ -4,11 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use crate::protocol::bucket::Bucket;
-use crate::protocol::checker::{ProducerKind, Violation};
-use ottla::Node;
 use ottla_env::{Clock, Random};
 use ottla_model::{PartitionIndex, TimestampMs};
+use ottla_node::Node;
 use ottla_simulated_system::set_uptime;
 
 use super::client::{Client, PARTITIONS, SHORT_LIVED, TOPIC};
@@ -31,6 +29,8 @@ use super::runs::Machines;
 use super::server::{Server, SnapshotCounts, Surroundings};
 use super::trace::Trace;
 use super::trimmer;
+use crate::protocol::bucket::Bucket;
+use crate::protocol::checker::{ProducerKind, Violation};
 
 /// The wall clock at the beginning: 2026-01-01.
 const BEGIN: TimestampMs = TimestampMs(1_767_225_600_000);

@@ -67,6 +67,7 @@ fn number(variable: &str) -> Option<u64> {
 #[ignore = "run by the others, in a process of its own"]
 fn run_of_one_seed() {
     let Some(seed) = number(RUN) else { return };
+    drop(std::thread::spawn(move || ottla_sim::nodes::runs::end_late_run(seed)));
     ottla_simulated_system::seed(seed);
     let defect = number(DEFECT).map(|at| Defect::ALL[at as usize]);
     match world::run(seed, defect) {
