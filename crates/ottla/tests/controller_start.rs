@@ -43,7 +43,7 @@ async fn start(disk: MemoryDisk, port: u16, store: Arc<FaultStore>) -> anyhow::R
 
 /// The control plane as another node of the cluster reaches it.
 fn client(cluster: ClusterId, port: u16) -> ClusterControlPlane {
-    let (random, tasks) = (Random::system(), VitalTasks::default());
+    let (random, tasks) = (Random::seeded(1), VitalTasks::default());
     let local = LocalNode::new(BrokerId(9), Some(cluster));
     let peers = Peers::new(local, Metrics::new(), tasks.clone(), random.clone());
     let controllers = KnownControllers::new([HostPort::new("127.0.0.1", port)]);
@@ -63,7 +63,7 @@ impl WaitingStart {
         let free = net::listen((Ipv4Addr::LOCALHOST, 0).into()).unwrap();
         let port = free.local_addr().unwrap().port();
         drop(free);
-        let store = FaultStore::new(ottla_object_io::memory(), Random::system());
+        let store = FaultStore::new(ottla_object_io::memory(), Random::seeded(2));
         let node = start(disk.clone(), port, Arc::clone(&store)).await.unwrap();
         let cluster = node.cluster_id();
         node.stop().await;
@@ -72,7 +72,7 @@ impl WaitingStart {
         store.script_read(ReadFault::AnswerLost);
         let start = start(disk.clone(), port, store);
         let starting = tokio::spawn(async move { start.await.map(drop) });
-        let (control, random) = (client(cluster, port), Random::system());
+        let (control, random) = (client(cluster, port), Random::seeded(3));
         let answer = timeout(ANSWERED_WITHIN, retry(&random, None, || control.applied())).await;
         assert!(answer.is_ok_and(|applied| applied.is_ok()), "other nodes have no control plane");
         assert!(!starting.is_finished(), "the store was not needed");
@@ -90,7 +90,8 @@ async fn a_start_ends_when_its_controller_fails_meanwhile() {
     let WaitingStart { disk, control, starting } = WaitingStart::new().await;
     // Not the next operation, which may have begun.
     disk.fail_at(disk.operations() + 2, DiskFault::PowerLoss);
-    while control.propose(CommandBody::Tick).await.is_ok() {}
+    let ticks = async { while control.propose(CommandBody::Tick).await.is_ok() {} };
+    timeout(ANSWERED_WITHIN, ticks).await.expect("commands succeed without a disk");
     let ended = timeout(ANSWERED_WITHIN, starting).await.expect("the start goes on").unwrap();
     let reason = ended.unwrap_err().to_string();
     assert!(reason.starts_with("the control plane failed: "), "{reason}");

@@ -207,11 +207,16 @@ async fn a_damaged_piece_at_the_end_is_followed_by_a_snapshot() {
 /// Commits until the log on disk does not begin with its first entry any more.
 async fn commit_until_purged(controller: &Controller, data_dir: &Path) {
     let first = data_dir.join(format!("controller/raft/{:016x}.log", 0));
-    while first.exists() {
-        commit_many(controller, Random::system().u64(), 20).await;
+    // The nonces differ from those of the tests.
+    for nonce in 1_000..1_200 {
+        if !first.exists() {
+            return;
+        }
+        commit_many(controller, nonce, 20).await;
         controller.snapshot().await.unwrap();
         delay(Duration::from_millis(600)).await;
     }
+    panic!("the log was not purged");
 }
 
 /// Writes a snapshot as it is after its upload was cut short.

@@ -9,6 +9,8 @@ use std::process::Command;
 
 use serde_yaml_ng::Value;
 
+use crate::deadline::Finish;
+
 fn text(value: &Value) -> String {
     match value {
         Value::String(text) => text.clone(),
@@ -36,8 +38,7 @@ fn every_node_of_the_compose_file_has_valid_settings() {
             .args(&arguments[1..])
             .env_clear()
             .envs(settings.iter().map(|(name, value)| (text(name), text(value))))
-            .output()
-            .unwrap();
+            .finish();
         let error = String::from_utf8_lossy(&output.stderr);
         assert!(output.status.success(), "{}: {error}", text(name));
         let health: Vec<String> =

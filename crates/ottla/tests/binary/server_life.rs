@@ -1,5 +1,6 @@
 //! The life of a server: its addresses, its stop, conflicts with another one, and commands about it.
 
+#![allow(clippy::print_stderr, reason = "the log of a server that hung")]
 #![allow(clippy::unwrap_used, reason = "what tests are made of fails by panic, too")]
 
 use std::fs;
@@ -9,6 +10,8 @@ use std::path::Path;
 use std::process::{Child, ChildStderr, ChildStdout, Command, ExitStatus, Output, Stdio};
 
 use tempfile::TempDir;
+
+use crate::deadline::{DEADLINE, Deadline, Finish};
 
 const DATA_DIR: &str = "data";
 
@@ -22,18 +25,20 @@ fn command(dir: &Path) -> Command {
     command
 }
 
-/// A ready server. Killed when dropped.
+/// A ready server. Killed when dropped, or at its deadline.
 struct Server {
     child: Child,
     kafka: String,
     admin: String,
     _stdout: BufReader<ChildStdout>,
     stderr: ChildStderr,
+    deadline: Option<Deadline>,
 }
 
 impl Server {
     fn start(command: &mut Command) -> Self {
         let mut child = command.spawn().unwrap();
+        let deadline = Some(Deadline::start(&child, DEADLINE));
         let mut stdout = BufReader::new(child.stdout.take().unwrap());
         let mut stderr = child.stderr.take().unwrap();
         let mut banner = String::new();
@@ -49,7 +54,7 @@ impl Server {
             rest.unwrap().split_whitespace().next().unwrap().to_owned()
         };
         let admin = after("Admin").replace("http://", "");
-        Self { kafka: after("Kafka clients"), admin, child, _stdout: stdout, stderr }
+        Self { kafka: after("Kafka clients"), admin, child, _stdout: stdout, stderr, deadline }
     }
 
     fn get(&self, path: &str) -> String {
@@ -65,7 +70,7 @@ impl Server {
         let mut command = Command::new(env!("CARGO_BIN_EXE_ottla"));
         command.args(arguments.split(' ')).env_clear();
         command.env("OTTLA_ADMIN", &self.admin).env("OTTLA_BOOTSTRAP", &self.kafka);
-        let output = command.output().unwrap();
+        let output = command.finish();
         (output.status.code(), String::from_utf8(output.stdout).unwrap())
     }
 
@@ -87,6 +92,11 @@ impl Drop for Server {
         // It may have ended already.
         let _ = self.child.kill();
         let _ = self.child.wait();
+        if self.deadline.take().is_some_and(Deadline::cancel) {
+            let mut log = String::new();
+            let _ = self.stderr.read_to_string(&mut log);
+            eprintln!("the server was killed after {DEADLINE:?}:\n{log}");
+        }
     }
 }
 
@@ -137,7 +147,7 @@ fn a_second_process_on_the_directory_names_the_first() {
     // The very same command line, with the ports of the first.
     let mut second = command(dir.path());
     second.env("OTTLA__ADMIN__LISTEN", &first.admin);
-    assert_refused(&second.output().unwrap(), &["in use by", &owner, "--data-dir"]);
+    assert_refused(&second.finish(), &["in use by", &owner, "--data-dir"]);
 }
 
 #[test]
@@ -148,7 +158,7 @@ fn another_clusters_objects_are_not_touched() {
     first.wait();
     let objects = mine.path().join(DATA_DIR).join("objects");
     let url = format!("file://{}", objects.display());
-    let output = command(other.path()).args(["--object-store", &url]).output().unwrap();
+    let output = command(other.path()).args(["--object-store", &url]).finish();
     assert_refused(&output, &["belongs to another cluster", &url]);
 }
 
@@ -158,12 +168,12 @@ fn a_directory_of_a_newer_format_or_of_another_node_is_refused() {
     let mut first = Server::start(&mut command(dir.path()));
     first.signal("TERM");
     first.wait();
-    let output = command(dir.path()).args(["--node-id", "2"]).output().unwrap();
+    let output = command(dir.path()).args(["--node-id", "2"]).finish();
     assert_refused(&output, &["belongs to node 1", "this is node 2"]);
 
     let identity = dir.path().join(DATA_DIR).join("controller/identity");
     fs::write(&identity, "something that was never ours").unwrap();
-    assert_refused(&command(dir.path()).output().unwrap(), &["controller/identity"]);
+    assert_refused(&command(dir.path()).finish(), &["controller/identity"]);
 }
 
 #[test]
