@@ -37,7 +37,7 @@ pub const CONNECTION_REFUSAL_LOG_INTERVAL: Duration = Duration::from_secs(1);
 pub const CONNECTIONS_BURST_SECONDS: u32 = 2;
 
 /// Files reserved for the log, the object store and the admin listener: connections stop that far
-/// below the process's limit on open files. The server adds up its needs (`ottla::server::limits`).
+/// below the process's limit on open files. The server adds up its needs (`ottla_node::limits`).
 pub const FILES_KEPT: u64 = 384;
 
 /// A connection is closed after this long without a request, and without one in flight, unless set

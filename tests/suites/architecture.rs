@@ -2,6 +2,7 @@
 //! the heavy dependencies, how long a file may be, how many fields a struct may have. Lengths of
 //! functions and numbers of arguments are kept by clippy (`clippy.toml`).
 
+mod doc_links;
 mod reading_order;
 mod vocabulary;
 
@@ -16,93 +17,42 @@ use serde_json::Value;
 /// Allowed dependencies of each crate of the product. Dependencies point one way; the broker
 /// reaches the control plane only through `control-api`, and storage and control plane do not know
 /// each other.
-const MAY_USE: &[(&str, &[&str])] = &[
-    ("ottla-model", &[]),
-    ("ottla-env", &["ottla-model"]),
-    ("ottla-telemetry", &["ottla-model"]),
-    ("ottla-config", &["ottla-model"]),
-    ("ottla-format", &["ottla-model"]),
-    ("ottla-wire", &["ottla-model", "ottla-env", "ottla-telemetry", "ottla-test-kit"]),
-    ("ottla-object-io", &["ottla-model", "ottla-env", "ottla-telemetry"]),
-    ("ottla-rpc", &["ottla-model", "ottla-env", "ottla-telemetry", "ottla-test-kit"]),
+///
+/// Names lack `ottla-`. `test-kit` is a development dependency of the product's crates: see
+/// `the_binary_needs_nothing_that_only_tests_need`.
+const MAY_USE: &[(&str, &str)] = &[
+    ("model", ""),
+    ("env", "model"),
+    ("telemetry", "model"),
+    ("config", "model"),
+    ("format", "model"),
+    ("wire", "model env telemetry test-kit"),
+    ("object-io", "model env telemetry"),
+    ("rpc", "model env telemetry test-kit"),
+    ("control-api", "model env telemetry format rpc test-kit"),
+    // Its tests use the last two.
+    ("state", "model format control-api env rpc"),
+    ("storage", "model env telemetry format wire object-io rpc control-api test-kit"),
+    ("control-plane", "model env telemetry format object-io rpc control-api state test-kit"),
+    ("broker", "model env telemetry format wire object-io control-api storage test-kit"),
+    ("http", "model env telemetry rpc control-api control-plane"),
     (
-        "ottla-control-api",
-        &[
-            "ottla-model",
-            "ottla-env",
-            "ottla-telemetry",
-            "ottla-format",
-            "ottla-rpc",
-            "ottla-test-kit",
-        ],
-    ),
-    // For tests: a development dependency, see `the_binary_needs_nothing_that_only_tests_need`.
-    ("ottla-test-kit", &["ottla-model", "ottla-env", "ottla-format", "ottla-control-api"]),
-    (
-        "ottla-storage",
-        &[
-            "ottla-model",
-            "ottla-env",
-            "ottla-telemetry",
-            "ottla-format",
-            "ottla-wire",
-            "ottla-object-io",
-            "ottla-rpc",
-            "ottla-control-api",
-            "ottla-test-kit",
-        ],
+        "node",
+        "model env telemetry config format object-io rpc control-api control-plane storage broker \
+         http",
     ),
     (
-        "ottla-control-plane",
-        &[
-            "ottla-model",
-            "ottla-env",
-            "ottla-telemetry",
-            "ottla-format",
-            "ottla-object-io",
-            "ottla-rpc",
-            "ottla-control-api",
-            "ottla-test-kit",
-        ],
+        "operations",
+        "model env telemetry config format wire object-io rpc control-api control-plane storage \
+         broker node test-kit",
     ),
+    ("test-kit", "model env format control-api state"),
+    ("simulated-system", ""),
+    ("fuzz", "model env format wire control-api"),
     (
-        "ottla-sim",
-        &[
-            "ottla-model",
-            "ottla-env",
-            "ottla-telemetry",
-            "ottla-format",
-            "ottla-wire",
-            "ottla-object-io",
-            "ottla-control-api",
-            "ottla-storage",
-            "ottla-control-plane",
-            // For whole nodes and group coordinators, in tests.
-            "ottla",
-            "ottla-broker",
-            "ottla-config",
-            "ottla-simulated-system",
-            "ottla-test-kit",
-        ],
-    ),
-    ("ottla-simulated-system", &[]),
-    (
-        "ottla-fuzz",
-        &["ottla-model", "ottla-env", "ottla-format", "ottla-wire", "ottla-control-api"],
-    ),
-    (
-        "ottla-broker",
-        &[
-            "ottla-model",
-            "ottla-env",
-            "ottla-telemetry",
-            "ottla-format",
-            "ottla-wire",
-            "ottla-object-io",
-            "ottla-control-api",
-            "ottla-storage",
-            "ottla-test-kit",
-        ],
+        "sim",
+        "model env telemetry config format wire object-io control-api control-plane storage broker \
+         node operations simulated-system test-kit",
     ),
 ];
 
@@ -114,8 +64,16 @@ const OWNERS: &[(&str, &[&str])] = &[
     ("aws-sdk-s3", &["ottla-object-io"]),
     (
         "kafka-protocol",
-        // The binary for its commands, which are clients.
-        &["ottla", "ottla-wire", "ottla-broker", "ottla-fuzz", "ottla-sim", "ottla-tests"],
+        // The binary for its commands, which are clients; `operations` for its tests.
+        &[
+            "ottla",
+            "ottla-operations",
+            "ottla-wire",
+            "ottla-broker",
+            "ottla-fuzz",
+            "ottla-sim",
+            "ottla-tests",
+        ],
     ),
     ("prometheus", &["ottla-telemetry"]),
     ("prost", &["ottla-rpc"]),
@@ -124,10 +82,10 @@ const OWNERS: &[(&str, &[&str])] = &[
     ("clap", &["ottla", "ottla-fuzz", "ottla-tests"]),
     ("tikv-jemallocator", &["ottla", "ottla-control-plane", "ottla-fuzz"]),
     ("tikv-jemalloc-ctl", &["ottla", "ottla-fuzz"]),
-    ("axum", &["ottla"]),
+    ("axum", &["ottla-http"]),
     ("rand", &["ottla-env"]),
     ("rdkafka", &["ottla-tests", "ottla-benches"]),
-    ("anyhow", &["ottla", "ottla-fuzz", "ottla-tests", "ottla-benches"]),
+    ("anyhow", &["ottla", "ottla-fuzz", "ottla-sim", "ottla-tests", "ottla-benches"]),
 ];
 
 /// Licences that may be linked into an Apache-2.0 program without a word to its users.
@@ -189,10 +147,11 @@ fn manifests(development: bool) -> Result<BTreeMap<String, BTreeSet<String>>> {
 fn dependencies_between_crates_point_one_way() -> Result<()> {
     let manifests = manifests(true)?;
     for (name, may) in MAY_USE {
-        let used = manifests.get(*name).with_context(|| format!("no crate {name}"))?;
+        let name = format!("ottla-{name}");
+        let used = manifests.get(&name).with_context(|| format!("no crate {name}"))?;
         for dependency in used.iter().filter(|used| used.starts_with("ottla")) {
             ensure!(
-                may.contains(&dependency.as_str()),
+                may.split(' ').any(|may| dependency.strip_prefix("ottla-") == Some(may)),
                 "{name} must not know {dependency} (style: Layout)"
             );
         }
@@ -200,7 +159,8 @@ fn dependencies_between_crates_point_one_way() -> Result<()> {
     let top = ["ottla", "ottla-tests", "ottla-benches"];
     for name in manifests.keys() {
         ensure!(
-            top.contains(&name.as_str()) || MAY_USE.iter().any(|(known, _)| known == name),
+            top.contains(&name.as_str())
+                || MAY_USE.iter().any(|(known, _)| name.strip_prefix("ottla-") == Some(known)),
             "{name} is new: say here what it may use"
         );
     }
@@ -223,7 +183,7 @@ fn heavy_dependencies_have_their_owners() -> Result<()> {
 #[test]
 fn the_binary_needs_nothing_that_only_tests_need() -> Result<()> {
     for (name, used) in manifests(false)? {
-        if name.starts_with("ottla-tests") || name.starts_with("ottla-benches") {
+        if ["ottla-tests", "ottla-benches", "ottla-sim"].contains(&name.as_str()) {
             continue;
         }
         let only_tests = [
@@ -322,7 +282,7 @@ fn no_task_is_started_where_nobody_misses_it() -> Result<()> {
         // Before there is a node, and after.
         "crates/ottla/src/output.rs",
         // Reads standard input, which may never end, until the command ends.
-        "crates/ottla/src/record_commands.rs",
+        "crates/ottla/src/cli/topic/records.rs",
         "crates/ottla/src/run/mod.rs",
         "crates/telemetry/src/logs/mod.rs",
     ];
@@ -401,7 +361,9 @@ fn no_product_source(folders: &[&str], words: &[&str], except: &[&str]) -> Resul
     let mut looked_at = 0;
     for path in sources()? {
         let place = path.to_string_lossy();
-        let of_product = !place.contains("test") && !place.starts_with("crates/env/");
+        let of_product = !place.contains("test")
+            && !place.starts_with("crates/env/")
+            && !place.starts_with("crates/sim/src/nodes/");
         if !of_product || !folders.iter().any(|folder| place.starts_with(folder)) {
             continue;
         }
@@ -432,18 +394,18 @@ fn no_module_is_called_after_nothing() -> Result<()> {
 fn sources() -> Result<Vec<PathBuf>> {
     let mut found = Vec::new();
     for folder in ["crates", "broker", "control-plane", "storage", "tests", "benches"] {
-        walk(&root().join(folder), &mut found)?;
+        walk(&root().join(folder), "rs", &mut found)?;
     }
     ensure!(found.len() > 50, "only {} sources found", found.len());
     Ok(found)
 }
 
-fn walk(folder: &Path, found: &mut Vec<PathBuf>) -> Result<()> {
+fn walk(folder: &Path, ending: &str, found: &mut Vec<PathBuf>) -> Result<()> {
     for entry in std::fs::read_dir(folder).with_context(|| folder.display().to_string())? {
         let path = entry?.path();
         if path.is_dir() && !path.ends_with("target") {
-            walk(&path, found)?;
-        } else if path.extension().is_some_and(|extension| extension == "rs") {
+            walk(&path, ending, found)?;
+        } else if path.extension().is_some_and(|extension| extension == ending) {
             found.push(path.strip_prefix(root()).unwrap_or(&path).to_owned());
         }
     }

@@ -20,7 +20,9 @@ fn types() -> Result<BTreeMap<String, BTreeSet<String>>> {
             ["test", "crates/sim/", "crates/fuzz/", "/examples/", "simulated-system"]
                 .iter()
                 .any(|part| place.contains(part));
-        if !is_product || only_for_tests {
+        // The library presents the types of other crates under the same names.
+        let is_facade = place.starts_with("crates/ottla/src/facade/");
+        if !is_product || only_for_tests || is_facade {
             continue;
         }
         let source = std::fs::read_to_string(root().join(&path))?;
@@ -34,14 +36,15 @@ fn types() -> Result<BTreeMap<String, BTreeSet<String>>> {
 
 /// The name of the type that a line of formatted source begins.
 fn type_name(line: &str) -> Option<&str> {
-    let item = match line.strip_prefix("pub") {
+    // A public type may be indented, inside a macro.
+    let item = match line.trim_start().strip_prefix("pub") {
         Some(rest) if rest.starts_with('(') => rest.split_once(") ")?.1,
         Some(rest) => rest.trim_start(),
         None => line,
     };
     let keywords = ["struct ", "enum ", "trait ", "type "];
     let name = keywords.iter().find_map(|keyword| item.strip_prefix(keyword))?;
-    name.split(|c: char| !c.is_alphanumeric()).next()
+    name.split(|c: char| !c.is_alphanumeric()).next().filter(|name| !name.is_empty())
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! All settings. A new one needs an entry here, its use in `ottla::server::options`, and
+//! All settings. A new one needs an entry here, its use in `ottla_node::options`, and
 //! `cargo run -p ottla -- docs --write`.
 
 use std::net::SocketAddr;
