@@ -1,0 +1,40 @@
+#!/usr/bin/env bash
+# Lints the files that are not Rust, except those of unchecked.txt: ruff, shellcheck and go vet on
+# all of them, and mypy on Python outside of tests/.
+#
+# Usage: tests/lint/run.sh [CHECKOUT]
+set -euo pipefail
+own=$(cd "$(dirname "$0")/../.." && pwd)
+cd "${1:-$own}"
+
+python=() python_source=() shell=() go=() unsupported=()
+while IFS= read -r -d '' file; do
+  if [ ! -f "$file" ] || grep -qxF -- "$file" "$own/tests/lint/unchecked.txt"; then continue; fi
+  case $file in
+    tests/*.py) python+=("./$file") ;;
+    *.py) python+=("./$file") python_source+=("./$file") ;;
+    *.sh | .ci/run) shell+=("./$file") ;;
+    *.go) go+=("./$file") ;;
+    *.js | *.mjs | *.ts | *.java | *.c | *.cpp) unsupported+=("$file") ;;
+  esac
+done < <(git ls-files -z --cached --others --exclude-standard)
+if [ ${#shell[@]} -eq 0 ]; then
+  echo "lint: $PWD is not a git checkout of Ottla" >&2
+  exit 1
+fi
+
+"$own/tests/tools/install.sh" linters
+PATH=$own/.tools/bin:$PATH
+status=0
+shellcheck --external-sources "${shell[@]}" || status=1
+if [ ${#python[@]} -gt 0 ]; then ruff check --no-cache "${python[@]}" || status=1; fi
+if [ ${#python_source[@]} -gt 0 ]; then
+  mypy --strict --cache-dir=/dev/null "${python_source[@]}" || status=1
+fi
+# go vet takes whole packages.
+for file in ${go[@]+"${go[@]}"}; do go vet -C "$(dirname "$file")" . || status=1; done
+for file in ${unsupported[@]+"${unsupported[@]}"}; do
+  echo "lint: $file: no linter for this language; add its usual one to tests/lint/run.sh" >&2
+  status=1
+done
+exit $status
