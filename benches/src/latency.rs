@@ -73,10 +73,12 @@ pub fn synchronous(bootstrap: &str, topic: &str, records: u64) -> Result<Latenci
 pub struct Stream<'a> {
     /// The topic.
     pub topic: &'a str,
-    /// The number of records, with those of the first second.
+    /// The number of records, with those of the warm-up.
     pub records: u64,
     /// The rate.
     pub records_per_second: f64,
+    /// The time at the beginning whose records are not measured: they open connections and send first requests.
+    pub warm_up_for: Duration,
     /// The client ids of the producer and of the consumer; they can name zones.
     pub client_ids: [&'a str; 2],
 }
@@ -93,12 +95,19 @@ pub struct StreamLatencies {
 impl<'a> Stream<'a> {
     /// A stream whose clients name no zone.
     pub fn of(topic: &'a str, records: u64, records_per_second: f64) -> Self {
-        Self { topic, records, records_per_second, client_ids: ["producer", "consumer"] }
+        let warm_up_for = Duration::from_secs(1);
+        Self {
+            topic,
+            records,
+            records_per_second,
+            warm_up_for,
+            client_ids: ["producer", "consumer"],
+        }
     }
 
-    /// Records of the first second, which open connections and send first requests, are not measured.
+    /// The number of records that are not measured.
     fn warm_up(&self) -> u64 {
-        self.records_per_second as u64
+        (self.records_per_second * self.warm_up_for.as_secs_f64()) as u64
     }
 
     /// Sends everything; returns when every record has arrived.

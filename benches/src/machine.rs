@@ -14,8 +14,7 @@ pub fn description() -> String {
         .unwrap_or(0.0);
     let kernel = fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
     format!(
-        "Machine: {processors} processors ({model}), {:.0} GiB of memory, Linux {}, {}; clients and \
-         servers share it.",
+        "{processors} processors ({model}), {:.0} GiB of memory, Linux {}, {}",
         memory / (1 << 20) as f64,
         kernel.trim(),
         file_system()

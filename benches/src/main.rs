@@ -30,8 +30,14 @@
 //!
 //! `groups` starts this program again as `ottla-benches members …`, to have members that it can kill.
 //!
-//! `OTTLA_BENCH_RUNS` and `OTTLA_BENCH_RECORDS` change the size, `OTTLA_BENCH_SIDES=Ottla` leaves
-//! Kafka out.
+//! | Variable | Effect |
+//! | --- | --- |
+//! | `OTTLA_BENCH_RUNS`, `OTTLA_BENCH_RECORDS` | the size |
+//! | `OTTLA_BENCH_SIDES=Ottla` | leaves Kafka out |
+//! | `OTTLA_BENCH_BASELINE=/path/to/ottla` | also measures that binary in every run, except in `delayed` and `apply` |
+//!
+//! Each case saves its samples when it ends ([`results`]). `ottla-benches report` prints all saved
+//! cases, and `ottla-benches publish` writes them into the documentation ([`publish`]).
 //!
 //! The figures hide a difference: Kafka acknowledges from the page cache, Ottla after its objects and
 //! its log were synced to the disk.
@@ -39,17 +45,21 @@
 #![allow(clippy::print_stdout, reason = "a program for people")]
 
 mod cases;
+mod publish;
 mod report;
+mod results;
 mod side;
+mod spread;
 mod targets;
+mod traffic;
 
-use std::env;
+use std::{env, mem};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use tokio::time::Instant;
 
-use ottla_benches::machine;
 use report::Report;
+use results::{CaseResult, Provenance};
 use side::Side;
 
 /// Records of a large load.
@@ -65,67 +75,113 @@ struct Bench {
     report: Report,
 }
 
+/// The cases of a run that names none.
+const DEFAULT_CASES: [&str; 12] = [
+    "throughput",
+    "merged",
+    "codecs",
+    "one",
+    "delayed",
+    "overhead",
+    "latency",
+    "apply",
+    "memory",
+    "start",
+    "groups",
+    "admin",
+];
+
 #[tokio::main]
 async fn main() -> Result<()> {
     let named: Vec<String> = env::args().skip(1).collect();
-    if named.first().is_some_and(|first| first == cases::groups::MEMBERS) {
-        return cases::groups::run_members(&named[1..]);
+    let root = ottla_tests::root();
+    match named.first().map(String::as_str) {
+        Some(cases::groups::MEMBERS) => cases::groups::run_members(&named[1..]),
+        Some("report") => {
+            let saved = results::load(&root)?;
+            ensure!(!saved.is_empty(), "no results are saved; run make bench");
+            print_results(&saved);
+            Ok(())
+        }
+        Some("publish") => publish::run(&root),
+        Some(_) => measure(&named).await,
+        None => measure(&DEFAULT_CASES.map(str::to_owned)).await,
     }
-    let only = env::var("OTTLA_BENCH_SIDES").unwrap_or_default();
+}
+
+/// Runs the cases. Each is saved at once, so that a later failure does not lose it.
+async fn measure(cases: &[String]) -> Result<()> {
     let mut bench = Bench {
         runs: setting("OTTLA_BENCH_RUNS", RUNS)?,
         records: setting("OTTLA_BENCH_RECORDS", RECORDS)?,
-        sides: Side::BOTH.into_iter().filter(|s| only.is_empty() || only == s.name()).collect(),
+        sides: sides()?,
         report: Report::default(),
     };
-    let begin = Instant::now();
-    let all = [
-        "throughput",
-        "merged",
-        "codecs",
-        "one",
-        "delayed",
-        "overhead",
-        "latency",
-        "apply",
-        "memory",
-        "start",
-        "groups",
-        "admin",
-    ];
-    let chosen = if named.is_empty() { all.map(str::to_owned).to_vec() } else { named };
-    for case in &chosen {
-        let bench = &mut bench;
-        match case.as_str() {
-            "throughput" => cases::throughput::run(bench).await,
-            "merged" => cases::merged::run(bench).await,
-            "codecs" => cases::codecs::run(bench).await,
-            "one" => cases::one::run(bench).await,
-            "delayed" => cases::delayed::run(bench).await,
-            "overhead" => cases::overhead::run(bench).await,
-            "latency" => cases::latency::run(bench).await,
-            "apply" => cases::apply::run(bench).await,
-            "memory" => cases::memory::run(bench).await,
-            "start" => cases::start::run(bench).await,
-            "groups" => cases::groups::run(bench).await,
-            "admin" => cases::admin::run(bench).await,
-            "clients" => cases::clients::run().await,
-            "cluster" => cases::cluster::run(bench).await,
-            "remote" => cases::remote::run(bench).await,
-            _ => bail!(
-                "there is no case {case}; there are {}, clients, cluster and remote",
-                all.join(", ")
-            ),
-        }
-        .with_context(|| format!("case {case}"))?;
+    let provenance = Provenance::of(&bench).await?;
+    let mut results = Vec::new();
+    for case in cases {
+        let begin = Instant::now();
+        run_case(&mut bench, case).await.with_context(|| format!("case {case}"))?;
+        let result = CaseResult {
+            case: case.clone(),
+            provenance: provenance.clone(),
+            seconds: begin.elapsed().as_secs_f64(),
+            report: mem::take(&mut bench.report),
+        };
+        result.save(&ottla_tests::root())?;
+        results.push(result);
     }
-    println!("\n{}\n", machine::description());
-    // `clients` prints a table of its own.
-    if !bench.report.is_empty() {
-        println!("{}", bench.report.table(bench.runs));
-    }
-    println!("Measured in {:.0} s.", begin.elapsed().as_secs_f64());
+    print_results(&results);
     Ok(())
+}
+
+async fn run_case(bench: &mut Bench, case: &str) -> Result<()> {
+    match case {
+        "throughput" => cases::throughput::run(bench).await,
+        "merged" => cases::merged::run(bench).await,
+        "codecs" => cases::codecs::run(bench).await,
+        "one" => cases::one::run(bench).await,
+        "delayed" => cases::delayed::run(bench).await,
+        "overhead" => cases::overhead::run(bench).await,
+        "latency" => cases::latency::run(bench).await,
+        "apply" => cases::apply::run(bench).await,
+        "memory" => cases::memory::run(bench).await,
+        "start" => cases::start::run(bench).await,
+        "groups" => cases::groups::run(bench).await,
+        "admin" => cases::admin::run(bench).await,
+        "clients" => cases::clients::run(bench).await,
+        "cluster" => cases::cluster::run(bench).await,
+        "remote" => cases::remote::run(bench).await,
+        _ => bail!(
+            "there is no case {case}; there are {}, clients, cluster and remote",
+            DEFAULT_CASES.join(", ")
+        ),
+    }
+}
+
+/// The sides that the environment asks for.
+fn sides() -> Result<Vec<Side>> {
+    let only = env::var("OTTLA_BENCH_SIDES").unwrap_or_default();
+    let both = [Side::Kafka, Side::Ottla].into_iter();
+    let mut sides: Vec<Side> = both.filter(|side| only.is_empty() || only == side.name()).collect();
+    ensure!(!sides.is_empty(), "OTTLA_BENCH_SIDES is {only}; expected Kafka or Ottla");
+    if let Some(binary) = side::baseline() {
+        ensure!(binary.is_file(), "OTTLA_BENCH_BASELINE: {} is no file", binary.display());
+        sides.push(Side::Baseline);
+    }
+    Ok(sides)
+}
+
+fn print_results(results: &[CaseResult]) {
+    for result in results {
+        let Provenance { version, date, .. } = &result.provenance;
+        let command = result.provenance.command(&[&result.case]);
+        println!("\n`{command}`, {version}, {date}, measured in {:.0} s\n", result.seconds);
+        print!("{}{}", result.report.table(), result.report.baseline_table());
+    }
+    if let Some(last) = results.last() {
+        println!("\nMedians of the runs (least to most). Machine: {}.", last.provenance.machine);
+    }
 }
 
 fn setting(name: &str, default: u64) -> Result<u64> {

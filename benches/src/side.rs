@@ -1,15 +1,18 @@
 //! The servers that are compared.
 
+use std::env;
 use std::fs::{self, File};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 use ottla_benches::{consume, produce};
 use ottla_tests::Scratch;
+use ottla_tests::cluster::Cluster;
 use ottla_tests::kafka::Kafka;
 use ottla_tests::ottla::Ottla;
 use ottla_tests::paced::Latencies;
 use ottla_tests::server::Server;
+use ottla_tests::versitygw::Versitygw;
 use rustix::fs::{Advice, fadvise};
 use tokio::time::Instant;
 
@@ -30,25 +33,50 @@ pub struct ServerSettings {
     pub ottla: &'static [(&'static str, &'static str)],
 }
 
-/// One of the two servers.
+/// A server in the comparison.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Side {
     /// The reference.
     Kafka,
     /// The binary under test.
     Ottla,
+    /// Another binary of Ottla, named by `OTTLA_BENCH_BASELINE`. Its figures are never published.
+    Baseline,
+}
+
+/// The binary of [`Side::Baseline`], if there is one.
+pub fn baseline() -> Option<PathBuf> {
+    env::var_os("OTTLA_BENCH_BASELINE").filter(|path| !path.is_empty()).map(PathBuf::from)
 }
 
 impl Side {
-    /// In the order in which they are measured.
-    pub const BOTH: [Self; 2] = [Self::Kafka, Self::Ottla];
-
     /// The name in the table.
     pub fn name(self) -> &'static str {
         match self {
             Self::Kafka => "Kafka",
             Self::Ottla => "Ottla",
+            Self::Baseline => "Baseline",
         }
+    }
+
+    /// A node of this side's binary that is not started yet.
+    pub fn node(self, scratch: &Scratch) -> Result<Ottla> {
+        let mut node = Ottla::new(scratch, "ottla")?;
+        node.set_binary(self.binary());
+        Ok(node)
+    }
+
+    /// Three controllers of this side's binary and a broker in each zone, not started yet.
+    pub fn cluster(self, scratch: &Scratch, zones: &[&str], s3: &Versitygw) -> Result<Cluster> {
+        let mut cluster = Cluster::new(scratch, 3, zones, Some(s3))?;
+        cluster.nodes().for_each(|node| node.set_binary(self.binary()));
+        Ok(cluster)
+    }
+
+    /// `None` is the binary under test.
+    fn binary(self) -> Option<PathBuf> {
+        assert_ne!(self, Self::Kafka, "Kafka is no binary of Ottla");
+        baseline().filter(|_| self == Self::Baseline)
     }
 
     /// A fresh server with default settings, warmed up.
@@ -63,8 +91,8 @@ impl Side {
             Self::Kafka => {
                 Server::Kafka(Box::new(Kafka::start_with(&scratch, settings.kafka).await?))
             }
-            Self::Ottla => {
-                let mut server = Ottla::new(&scratch, "ottla")?;
+            Self::Ottla | Self::Baseline => {
+                let mut server = self.node(&scratch)?;
                 for (name, value) in settings.ottla {
                     server.set_env(name, value);
                 }
@@ -156,6 +184,22 @@ fn drop_files(folder: &Path) -> Result<()> {
 }
 
 impl Bench {
+    /// The sides of a run, in order.
+    pub fn sides_in(&self, run: u64) -> Vec<Side> {
+        let sides = [Side::Kafka].into_iter().chain(self.binaries_in(run));
+        sides.filter(|side| self.sides.contains(side)).collect()
+    }
+
+    /// The same without Kafka. The two binaries swap places in every run: a server inherits the
+    /// disk's backlog from the one before it.
+    pub fn binaries_in(&self, run: u64) -> Vec<Side> {
+        match self.sides.contains(&Side::Baseline) {
+            false => vec![Side::Ottla],
+            true if run.is_multiple_of(2) => vec![Side::Baseline, Side::Ottla],
+            true => vec![Side::Ottla, Side::Baseline],
+        }
+    }
+
     /// Adds MB/s and MB per CPU second.
     pub fn add_throughput(
         &mut self,
@@ -173,5 +217,25 @@ impl Bench {
     pub fn add_latencies(&mut self, [half, most]: [Measure; 2], side: Side, latencies: &Latencies) {
         self.report.add(half, side, latencies.quantile_ms(0.5));
         self.report.add(most, side, latencies.quantile_ms(0.99));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Side::{Baseline, Kafka, Ottla};
+    use super::*;
+    use crate::report::Report;
+
+    fn bench(sides: &[Side]) -> Bench {
+        Bench { runs: 2, records: 1, sides: sides.to_vec(), report: Report::default() }
+    }
+
+    #[test]
+    fn the_two_binaries_swap_places_in_every_run() {
+        let paired = bench(&[Kafka, Ottla, Baseline]);
+        assert_eq!(paired.sides_in(1), [Kafka, Ottla, Baseline]);
+        assert_eq!(paired.sides_in(2), [Kafka, Baseline, Ottla]);
+        assert_eq!(bench(&[Kafka, Ottla]).sides_in(2), [Kafka, Ottla]);
+        assert_eq!(bench(&[Ottla, Baseline]).sides_in(2), [Baseline, Ottla]);
     }
 }

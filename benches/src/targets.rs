@@ -1,4 +1,9 @@
 //! The measures and their targets. No other place defines a target.
+//!
+//! Targets are for developers: the console shows them, the published tables do not. A name must be
+//! clear without the row above it, because the README shows single rows.
+
+use serde::{Deserialize, Serialize};
 
 /// A row of the table.
 #[derive(Clone, Copy, Debug)]
@@ -12,7 +17,7 @@ pub struct Measure {
 }
 
 /// The target of a figure.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub enum Target {
     /// At least this many times Kafka's.
     TimesKafka(f64),
@@ -33,10 +38,15 @@ const fn measure(name: &'static str, unit: &'static str, target: Target) -> Meas
 const WALL: &str = "MB/s";
 const CPU: &str = "MB per CPU second";
 
+/// Whether a greater figure is the better one: true of rates, false of times and sizes.
+pub fn is_rate(unit: &str) -> bool {
+    unit.ends_with("/s") || unit == CPU
+}
+
 /// Four idempotent producers, 16 partitions, acks=all.
 pub const PRODUCE: [Measure; 2] = [
-    measure("Produce: 4 idempotent producers, 16 partitions", WALL, Target::None),
-    measure("Produce: 4 idempotent producers, 16 partitions", CPU, TimesKafka(2.0)),
+    measure("Produce, 4 producers", WALL, Target::None),
+    measure("Produce, 4 producers", CPU, TimesKafka(2.0)),
 ];
 /// The same with text and each codec, by the bytes before compression.
 pub const CODECS: [(&str, [Measure; 2]); 5] = [
@@ -53,33 +63,33 @@ const fn codec(name: &'static str) -> [Measure; 2] {
 
 /// Repeated reads of a topic that fits into Ottla's cache.
 pub const TAIL: [Measure; 2] = [
-    measure("Consume the tail, from the cache", WALL, Target::None),
-    measure("Consume the tail, from the cache", CPU, TimesKafka(1.5)),
+    measure("Consume the tail", WALL, Target::None),
+    measure("Consume the tail", CPU, TimesKafka(1.5)),
 ];
 /// After a restart, with the page cache dropped.
 pub const CATCH_UP: [Measure; 2] = [
-    measure("Catch up from objects, caches cold", WALL, Target::None),
-    measure("Catch up from objects, caches cold", CPU, TimesKafka(1.0)),
+    measure("Catch up, cold page cache", WALL, Target::None),
+    measure("Catch up, cold page cache", CPU, TimesKafka(1.0)),
 ];
 /// The same with the page cache as the producers left it.
 pub const CATCH_UP_WARM: [Measure; 2] = [
-    measure("Catch up, page cache as producing left it", WALL, Target::None),
-    measure("Catch up, page cache as producing left it", CPU, Target::None),
+    measure("Catch up, warm page cache", WALL, Target::None),
+    measure("Catch up, warm page cache", CPU, Target::None),
 ];
 /// Small pieces of 1,000 partitions, as brokers wrote them.
 pub const CATCH_UP_UNMERGED: [Measure; 2] = [
-    measure("Catch up on 1,000 partitions, before the merge", WALL, Target::None),
-    measure("Catch up on 1,000 partitions, before the merge", CPU, Target::None),
+    measure("Catch up, 1,000 partitions, unmerged", WALL, Target::None),
+    measure("Catch up, 1,000 partitions, unmerged", CPU, Target::None),
 ];
 /// The same when nothing is left to merge.
 pub const CATCH_UP_MERGED: [Measure; 2] = [
-    measure("Catch up on 1,000 partitions, merged", WALL, Target::None),
-    measure("Catch up on 1,000 partitions, merged", CPU, TimesKafka(1.2)),
+    measure("Catch up, 1,000 partitions, merged", WALL, Target::None),
+    measure("Catch up, 1,000 partitions, merged", CPU, TimesKafka(1.2)),
 ];
 /// One idempotent producer, one partition.
 pub const ONE: [Measure; 2] = [
-    measure("Produce: 1 idempotent producer, 1 partition", WALL, TimesKafka(1.0)),
-    measure("Produce: 1 idempotent producer, 1 partition", CPU, TimesKafka(1.0)),
+    measure("Produce, 1 producer", WALL, TimesKafka(1.0)),
+    measure("Produce, 1 producer", CPU, TimesKafka(1.0)),
 ];
 /// 100 ms added to every PUT, batches of 8 MiB.
 pub const DELAYED_LARGE: Measure =
@@ -109,11 +119,11 @@ pub const OVERHEAD_ALONE: Measure = measure(
 );
 /// From the call of produce to the record's arrival at a consumer.
 pub const END_TO_END: [Measure; 2] = [
-    measure("Produce to poll at 500 records/s, p50", "ms", Target::None),
-    measure("Produce to poll at 500 records/s, p99", "ms", AtMost(20.0)),
+    measure("Produce to poll, p50", "ms", Target::None),
+    measure("Produce to poll, p99", "ms", AtMost(20.0)),
 ];
 /// One record at a time, each after the acknowledgement of the last.
-pub const SYNCHRONOUS: Measure = measure("1,000 synchronous produces, p50", "ms", AtMost(6.0));
+pub const SYNCHRONOUS: Measure = measure("Synchronous produce, p50", "ms", AtMost(6.0));
 /// 1,600 batches in one command.
 pub const APPLY_RATE: Measure = measure("Commit apply, one core", "batches/s", AtLeast(500_000.0));
 /// The time of one command.
@@ -124,8 +134,7 @@ pub const APPLY_WRITING: Measure =
 /// Ten seconds after the start.
 pub const IDLE: Measure = measure("Memory, idle", "MiB", AtMost(60.0));
 /// Largest resident memory. Byte budget and cache have 256 MiB each by default.
-pub const LOADED: Measure =
-    measure("Memory, full load (budgets + 200 MiB)", "MiB", AtMost(256.0 + 256.0 + 200.0));
+pub const LOADED: Measure = measure("Memory, full load", "MiB", AtMost(256.0 + 256.0 + 200.0));
 /// Without any data.
 pub const START_EMPTY: Measure = measure("Start, empty", "s", AtMost(0.3));
 /// After a clean stop.
@@ -138,37 +147,29 @@ pub const START_KILLED: Measure =
 /// Producers in three zones, three nodes. The processor time is that of all nodes, but not of Ottla's
 /// S3 server.
 pub const CLUSTER_PRODUCE: [Measure; 2] = [
-    measure("Three nodes: 6 idempotent producers, 16 partitions", WALL, Target::None),
-    measure("Three nodes: 6 idempotent producers, 16 partitions", CPU, TimesKafka(2.0)),
+    measure("Three nodes: produce", WALL, Target::None),
+    measure("Three nodes: produce", CPU, TimesKafka(2.0)),
 ];
 /// The same with the processor time of the S3 server.
 pub const CLUSTER_CPU_ALL: Measure =
-    measure("The same, the S3 server's processor time included", CPU, Target::None);
-/// Bytes that nodes send to each other.
+    measure("Three nodes: produce, with the S3 server", CPU, Target::None);
+/// Bytes that nodes send to each other, for each produced MB.
 pub const CLUSTER_BYTES: Measure =
-    measure("Sent between the nodes per produced MB", "kB", AtMost(50.0));
+    measure("Three nodes: traffic between nodes", "kB per MB", AtMost(50.0));
 /// From the call of produce to the acknowledgement.
 pub const CLUSTER_ACKNOWLEDGED: [Measure; 2] = [
-    measure("Three nodes: produce at 50 records/s, p50", "ms", Target::None),
-    measure("Three nodes: produce at 50 records/s, p99", "ms", Target::None),
+    measure("Three nodes: produce latency, p50", "ms", Target::None),
+    measure("Three nodes: produce latency, p99", "ms", Target::None),
 ];
 /// From the call of produce to the record's arrival at a consumer in another zone.
 pub const CLUSTER_POLL: [Measure; 2] = [
-    measure("Three nodes: produce to poll in another zone, p50", "ms", Target::None),
-    measure("Three nodes: produce to poll in another zone, p99", "ms", Target::None),
+    measure("Three nodes: produce to poll, p50", "ms", Target::None),
+    measure("Three nodes: produce to poll, p99", "ms", Target::None),
 ];
 /// From a record's acknowledgement by a broker to its arrival at a consumer that waits at another one.
 pub const CLUSTER_WAKE_UP: [Measure; 2] = [
-    measure(
-        "Three nodes: acknowledgement to a waiting fetch in another zone, p50",
-        "ms",
-        Target::None,
-    ),
-    measure(
-        "Three nodes: acknowledgement to a waiting fetch in another zone, p99",
-        "ms",
-        AtMost(20.0),
-    ),
+    measure("Three nodes: acknowledgement to fetch, p50", "ms", Target::None),
+    measure("Three nodes: acknowledgement to fetch, p99", "ms", AtMost(20.0)),
 ];
 
 /// The latency of the slow store's writes, as the brokers measure it.
@@ -184,20 +185,20 @@ pub const REMOTE_PRODUCE: [Measure; 2] = [
 /// From the proposal of an object's commit to its outcome, over three voters.
 pub const REMOTE_COMMIT: Measure = measure("Slow store: commit, p99", "ms", AtMost(10.0));
 /// Four records per second.
-pub const REMOTE_LONE: Measure = measure("Slow store: a lone producer, p50", "ms", Target::None);
+pub const REMOTE_LONE: Measure = measure("Slow store: lone producer, p50", "ms", Target::None);
 /// One record at a time without a pause.
 pub const REMOTE_SYNCHRONOUS: Measure =
-    measure("Slow store: 100 synchronous produces, p50", "ms", AtMost(80.0));
+    measure("Slow store: synchronous produce, p50", "ms", AtMost(80.0));
 /// From the call of produce to the record's arrival at a consumer in another zone.
 pub const REMOTE_POLL: [Measure; 2] = [
-    measure("Slow store: produce to poll in another zone, p50", "ms", Target::None),
-    measure("Slow store: produce to poll in another zone, p99", "ms", AtMost(600.0)),
+    measure("Slow store: produce to poll, p50", "ms", Target::None),
+    measure("Slow store: produce to poll, p99", "ms", AtMost(600.0)),
 ];
 /// The objects of all brokers under the same load, by the number of partitions.
 pub const REMOTE_PUTS: [Measure; 3] = [
-    measure("Slow store: objects of three brokers, 1 partition", "PUT/s", Target::None),
-    measure("Slow store: objects of three brokers, 100 partitions", "PUT/s", Target::None),
-    measure("Slow store: objects of three brokers, 1,000 partitions", "PUT/s", Target::None),
+    measure("Slow store: objects, 1 partition", "PUT/s", Target::None),
+    measure("Slow store: objects, 100 partitions", "PUT/s", Target::None),
+    measure("Slow store: objects, 1,000 partitions", "PUT/s", Target::None),
 ];
 
 /// Commits of one offset from 16 connections, to one group and to 1,000 groups in turn.

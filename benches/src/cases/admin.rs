@@ -26,7 +26,7 @@ const CONFIG_REQUESTS: usize = 10;
 
 pub async fn run(bench: &mut Bench) -> Result<()> {
     for run in 1..=bench.runs {
-        for side in bench.sides.clone() {
+        for side in bench.sides_in(run) {
             println!("admin, run {run} of {}", bench.runs);
             let mut running = side.start().await?;
             let mut slowest = 0f64;

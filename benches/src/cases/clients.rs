@@ -2,8 +2,7 @@
 //! `docs/clients.md` recommends.
 //!
 //! Each writes records of 1 KiB to one partition, as fast as the library accepts them. The growth of the partition is
-//! measured: libraries count deliveries in different ways. Each figure is from one measurement, whatever the number of
-//! runs, so that the case takes three minutes.
+//! measured: libraries count deliveries in different ways. A run takes three minutes.
 
 use std::time::Duration;
 
@@ -11,11 +10,13 @@ use anyhow::{Context, Result, ensure};
 use ottla_benches::produce::RECORD_BYTES;
 use ottla_env::delay;
 use ottla_tests::driver::Client;
-use ottla_tests::ottla::Ottla;
 use ottla_tests::raw::RawClient;
 use ottla_tests::versitygw::Versitygw;
 use ottla_tests::{Scratch, remote_store, topic};
 use tokio::time::Instant;
+
+use crate::Bench;
+use crate::side::Side;
 
 /// The median latency of the store.
 const STORE_LATENCY: Duration = Duration::from_millis(100);
@@ -35,20 +36,29 @@ const LIBRARIES: [(Client, [&str; 2]); 10] = [
     (Client::Aiokafka, ["", "max_batch_size=1000000 linger_ms=100 enable_idempotence=true"]),
     (Client::FranzGo, ["", "ProducerLinger=100ms"]),
     (Client::Sarama, ["", "Producer.Idempotent=true Net.MaxOpenRequests=1"]),
-    (Client::KafkaGo, ["", "BatchSize=10000 BatchTimeout=100ms"]),
+    (Client::KafkaGo, ["", "BatchSize=10000 BatchTimeout=500ms"]),
     (Client::Kafkajs, ["records=100", "records=1000 idempotent=true"]),
     (Client::Platformatic, ["", "batchSize=1000 highWaterMark=1000 idempotent=true"]),
     (Client::Rskafka, ["records=100", "records=1000"]),
 ];
 
-pub async fn run() -> Result<()> {
+pub async fn run(bench: &mut Bench) -> Result<()> {
+    for run in 1..=bench.runs {
+        for side in bench.binaries_in(run) {
+            println!("clients, run {run} of {}", bench.runs);
+            measure_libraries(bench, side, run).await?;
+        }
+    }
+    Ok(())
+}
+
+async fn measure_libraries(bench: &mut Bench, side: Side, seed: u64) -> Result<()> {
     let scratch = Scratch::new("bench-clients")?;
     let s3 = Versitygw::start_new(&scratch).await?;
-    let proxy = remote_store::start_with(&s3, STORE_LATENCY, 1).await?;
-    let mut server = Ottla::new(&scratch, "ottla")?.on_s3_at(&proxy.endpoint());
+    let proxy = remote_store::start_with(&s3, STORE_LATENCY, seed).await?;
+    let mut server = side.node(&scratch)?.on_s3_at(&proxy.endpoint());
     server.start().await?;
     let bootstrap = server.bootstrap();
-    println!("| Library | Settings | MB/s |\n| --- | --- | --- |");
     for (client, both) in LIBRARIES {
         for (number, settings) in both.into_iter().enumerate() {
             let name = format!("{}-{number}", client.name());
@@ -59,7 +69,8 @@ pub async fn run() -> Result<()> {
             let rate = grown.with_context(|| format!("{}: {settings}", client.name()))?;
             producer.kill().await?;
             let shown = if settings.is_empty() { "defaults" } else { settings };
-            println!("| {} | {shown} | {:.2} |", client.name(), rate / 1e6);
+            let label = format!("{}: {shown}", client.name());
+            bench.report.add_named(&label, "MB/s", side, rate / 1e6);
         }
     }
     drop(server);

@@ -1,12 +1,12 @@
 //! Three nodes of Kafka, and a cluster of Ottla over an S3 server: the same clients in three zones.
 //!
-//! Kafka has three replicas of each partition, of which two acknowledge. Ottla has three controllers, and
+//! Kafka has three replicas of each partition and `min.insync.replicas=2`. Ottla has three controllers, and
 //! a broker in each zone; its S3 server runs on the same machine, and its processor time is counted
 //! apart. Both have default settings otherwise, so Ottla gathers records for up to 250 ms: that is the
 //! price of few requests to a store that charges for them.
 //!
-//! The bytes between Ottla's nodes are those of its metrics, with all overhead. Kafka's are 2 for each
-//! produced byte by construction: two followers fetch what the leader got.
+//! The bytes between nodes are the kernel's counters of their connections, for both servers
+//! ([`crate::traffic`]). Uploads to the S3 server are not among them.
 
 use std::thread;
 use std::time::Duration;
@@ -27,23 +27,25 @@ use crate::targets::{
     CLUSTER_ACKNOWLEDGED, CLUSTER_BYTES, CLUSTER_CPU_ALL, CLUSTER_POLL, CLUSTER_PRODUCE,
     CLUSTER_WAKE_UP,
 };
+use crate::traffic::Traffic;
 
 /// The zones, each with one broker.
 pub const ZONES: [&str; 3] = ["a", "b", "c"];
 /// Client ids that name a producer's zone and a consumer's.
 pub const IN_TWO_ZONES: [&str; 2] = ["zone=a", "zone=b"];
 const PRODUCERS_PER_ZONE: u64 = 2;
-const FOLLOWERS: f64 = 2.0;
 /// librdkafka has five requests of a connection in flight, each for one partition. Records therefore wait
 /// in the client when an acknowledgement takes more than 100 ms.
 const STREAM_RATE: f64 = 50.0;
-/// 15 seconds.
-const STREAM_RECORDS: u64 = 750;
+/// 19 seconds.
+const STREAM_RECORDS: u64 = 950;
+/// Long enough that the start of a new topic's replicas does not count as Kafka's 99th percentile.
+const STREAM_WARM_UP: Duration = Duration::from_secs(5);
 const AWAITED_FOR: Duration = Duration::from_secs(15);
 
 pub async fn run(bench: &mut Bench) -> Result<()> {
     for run in 1..=bench.runs {
-        for side in bench.sides.clone() {
+        for side in bench.sides_in(run) {
             println!("cluster, run {run} of {}", bench.runs);
             let scratch = Scratch::new(&format!("bench-cluster-{}", side.name()))?;
             let mut nodes = Nodes::start(side, &scratch).await?;
@@ -61,11 +63,12 @@ pub async fn run(bench: &mut Bench) -> Result<()> {
 
             topic::create(&bootstrap, "stream", PARTITIONS).await?;
             let stream = Stream::of("stream", STREAM_RECORDS, STREAM_RATE);
-            let stream = Stream { client_ids: IN_TWO_ZONES, ..stream };
+            let stream = Stream { client_ids: IN_TWO_ZONES, warm_up_for: STREAM_WARM_UP, ..stream };
             let latencies = tokio::task::block_in_place(|| stream.run(&bootstrap))?;
             bench.add_latencies(CLUSTER_ACKNOWLEDGED, side, &latencies.acknowledged);
             bench.add_latencies(CLUSTER_POLL, side, &latencies.consumed);
-            if let Nodes::Ottla(cluster, _) = &nodes {
+            // The baseline skips this measure: it has no ratio to Kafka.
+            if let (Side::Ottla, Nodes::Ottla(cluster, _)) = (side, &nodes) {
                 let awaited = AwaitedRecords {
                     topic: "awaited".to_owned(),
                     written_at: cluster.brokers[0].bootstrap(),
@@ -104,7 +107,7 @@ impl Nodes {
             return Ok(Self::Kafka(Kafka::start_cluster(scratch, ZONES.len()).await?));
         }
         let s3 = Versitygw::start_new(scratch).await?;
-        let mut cluster = Cluster::new(scratch, 3, &ZONES, Some(&s3))?;
+        let mut cluster = side.cluster(scratch, &ZONES, &s3)?;
         cluster.start().await?;
         Ok(Self::Ottla(cluster, Box::new(s3)))
     }
@@ -133,7 +136,16 @@ impl Nodes {
         }
     }
 
-    /// Bytes that Ottla's nodes have sent to each other.
+    /// The connections between the nodes.
+    async fn traffic(&mut self) -> Result<Traffic> {
+        let ids: Result<Vec<u32>> = match self {
+            Self::Kafka(nodes) => nodes.iter_mut().map(|node| node.process().id()).collect(),
+            Self::Ottla(cluster, _) => cluster.nodes().map(|node| node.process()?.id()).collect(),
+        };
+        Traffic::between(&ids?).await
+    }
+
+    /// Bytes that Ottla's nodes have sent to each other, by their own metrics. Zero for Kafka.
     async fn sent_bytes(&mut self) -> Result<f64> {
         let mut sent = 0.0;
         if let Self::Ottla(cluster, _) = self {
@@ -147,6 +159,7 @@ impl Nodes {
     /// Writes this many records from all zones.
     async fn produce(&mut self, topic: &str, records: u64) -> Result<Produced> {
         let bootstrap = self.bootstrap();
+        let traffic = self.traffic().await?;
         let ([nodes, store], sent) = (self.cpu_seconds()?, self.sent_bytes().await?);
         let begin = Instant::now();
         let bytes =
@@ -154,14 +167,13 @@ impl Nodes {
         let seconds = begin.elapsed().as_secs_f64();
         let ([nodes_after, store_after], sent_after) =
             (self.cpu_seconds()?, self.sent_bytes().await?);
+        let on_sockets = self.traffic().await?.bytes_since(&traffic);
         Ok(Produced {
             bytes,
             timed: Timed { seconds, cpu_seconds: (nodes_after - nodes).max(0.01) },
             store_cpu_seconds: store_after - store,
-            between_nodes: match self {
-                Self::Kafka(_) => FOLLOWERS * bytes as f64,
-                Self::Ottla(..) => sent_after - sent,
-            },
+            // The kernel forgets a closed connection. Ottla's metrics do not, so the gap never favours Ottla.
+            between_nodes: (on_sockets as f64).max(sent_after - sent),
         })
     }
 }

@@ -3,6 +3,8 @@
 //! Kafka decompresses every batch, and so does Ottla by default. With
 //! `OTTLA__PRODUCE__CHECK_LARGE_BATCHES=false` in the environment of the bench, Ottla does not
 //! decompress batches of more than 64 KiB.
+//!
+//! `cargo run --release -p ottla-wire --example verify_speed` measures the check without the broker.
 
 use anyhow::Result;
 
@@ -12,7 +14,7 @@ use ottla_benches::produce::{Load, Values};
 
 pub async fn run(bench: &mut Bench) -> Result<()> {
     for run in 1..=bench.runs {
-        for side in bench.sides.clone() {
+        for side in bench.sides_in(run) {
             let mut running = side.start().await?;
             for (codec, measures) in CODECS {
                 println!("codecs, {codec}, run {run} of {}", bench.runs);

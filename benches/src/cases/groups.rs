@@ -1,4 +1,9 @@
 //! Consumer groups: offset commits, joins of many members, and members that die.
+//!
+//! Ottla has synced a commit when it answers, Kafka has it in the page cache. Each change of a group is an entry
+//! of the Raft log (`ottla_raft_commands_total`, `ottla_raft_log_bytes`): a commit, or a rebalance with the whole
+//! group. A heartbeat is none. Changes that arrive while their group has a write in flight share the next entry.
+//! No change costs a request to the store, besides the archive's one PUT per `controller.archive_interval`.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;
@@ -51,7 +56,7 @@ const SETTLED_WITHIN: Duration = Duration::from_secs(180);
 
 pub async fn run(bench: &mut Bench) -> Result<()> {
     for run in 1..=bench.runs {
-        for side in bench.sides.clone() {
+        for side in bench.sides_in(run) {
             println!("groups, run {run} of {}", bench.runs);
             let without_delay = side.start_with(NO_DELAY).await?;
             let at_once = first_record(&without_delay)?;

@@ -15,7 +15,7 @@ const STREAM_RATE: f64 = 500.0;
 
 pub async fn run(bench: &mut Bench) -> Result<()> {
     for run in 1..=bench.runs {
-        for side in bench.sides.clone() {
+        for side in bench.sides_in(run) {
             println!("latency, run {run} of {}", bench.runs);
             let mut running = side.start().await?;
             running.create("synchronous", 1).await?;

@@ -20,7 +20,7 @@ const BYTES_PER_SECOND: f64 = 50e6;
 
 pub async fn run(bench: &mut Bench) -> Result<()> {
     for run in 1..=bench.runs {
-        for side in bench.sides.clone() {
+        for side in bench.sides_in(run) {
             println!("merged, run {run} of {}", bench.runs);
             let mut running = side.start().await?;
             restart_with_merges_after(&mut running, "30d").await?;

@@ -13,7 +13,7 @@ const TIMES: u64 = 3;
 pub async fn run(bench: &mut Bench) -> Result<()> {
     let runs = TIMES * bench.runs;
     for run in 1..=runs {
-        for side in bench.sides.clone() {
+        for side in bench.sides_in(run) {
             println!("one, run {run} of {runs}");
             let mut running = side.start().await?;
             let load = Load { partitions: 1, producers: 1, ..Load::of("one", bench.records / 2) };

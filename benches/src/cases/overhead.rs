@@ -11,6 +11,9 @@
 //! case measures it twice: with clients at the server's priority, and with clients that only use the
 //! processor time that the server leaves. A commit wakes three threads, each of which waits for a
 //! processor when both are busy with clients; brokers have no producers on their machines.
+//!
+//! The first figure can miss its target on two cores. A kernel that is not preemptible and ticks at 250 Hz
+//! passes a busy processor on every 4 ms, and the slowest commits wait for that longer than for their sync.
 
 use std::time::Duration;
 
@@ -33,28 +36,33 @@ const COMMIT_PARTS: [(&str, &str); 2] =
 
 pub async fn run(bench: &mut Bench) -> Result<()> {
     for run in 1..=bench.runs {
-        println!("overhead, run {run} of {}", bench.runs);
-        let mut running = Side::Ottla.start().await?;
-        let full = Load::of("full", bench.records / 2);
-        running.create(full.topic, full.partitions).await?;
-        let most = full.records as f64 / running.timed(|bootstrap| full.run(bootstrap))?.seconds;
+        for side in bench.binaries_in(run) {
+            println!("overhead, run {run} of {}", bench.runs);
+            let mut running = side.start().await?;
+            let full = Load::of("full", bench.records / 2);
+            running.create(full.topic, full.partitions).await?;
+            let most =
+                full.records as f64 / running.timed(|bootstrap| full.run(bootstrap))?.seconds;
 
-        let rate = most / 2.0;
-        let records = (rate * LOADED_FOR.as_secs_f64()) as u64 / full.producers * full.producers;
-        let half = Load { records_per_second: Some(rate), ..Load::of("half", records) };
-        running.create(half.topic, half.partitions).await?;
-        measured(bench, &mut running, &OVERHEAD, |bootstrap| half.run(bootstrap)).await?;
-        measured(bench, &mut running, &OVERHEAD_ALONE, |bootstrap| {
-            at_low_priority(|| half.run(bootstrap))
-        })
-        .await?;
-        running.end();
+            let rate = most / 2.0;
+            let records =
+                (rate * LOADED_FOR.as_secs_f64()) as u64 / full.producers * full.producers;
+            let half = Load { records_per_second: Some(rate), ..Load::of("half", records) };
+            running.create(half.topic, half.partitions).await?;
+            measured(bench, side, &mut running, &OVERHEAD, |bootstrap| half.run(bootstrap)).await?;
+            measured(bench, side, &mut running, &OVERHEAD_ALONE, |bootstrap| {
+                at_low_priority(|| half.run(bootstrap))
+            })
+            .await?;
+            running.end();
+        }
     }
     Ok(())
 }
 
 async fn measured(
     bench: &mut Bench,
+    side: Side,
     running: &mut Running,
     measure: &Measure,
     load: impl FnOnce(&str) -> Result<()> + Send,
@@ -70,7 +78,7 @@ async fn measured(
     for (part, name) in COMMIT_PARTS {
         println!("  of a commit, p99 of {part}: {:.2} ms", p99(name, &[]));
     }
-    bench.report.add(*measure, Side::Ottla, p99(OVERHEAD_SECONDS, &[]));
+    bench.report.add(*measure, side, p99(OVERHEAD_SECONDS, &[]));
     Ok(())
 }
 

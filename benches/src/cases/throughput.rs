@@ -9,6 +9,10 @@
 //! 2. with both servers' files dropped from the page cache
 //!
 //! The second read has the target: a consumer hours behind finds nothing in any cache.
+//!
+//! In that read, Ottla's processor time goes into socket writes, direct reads, the checksum of every batch
+//! and switches between threads, in this order. Kafka's `sendfile` needs neither of the last two. Larger reads
+//! gain little and delay acknowledgements; huge pages help here and slow producing down.
 
 use anyhow::Result;
 
@@ -24,7 +28,7 @@ const TAIL_ROUNDS: u64 = 20;
 
 pub async fn run(bench: &mut Bench) -> Result<()> {
     for run in 1..=bench.runs {
-        for side in bench.sides.clone() {
+        for side in bench.sides_in(run) {
             println!("throughput, run {run} of {}", bench.runs);
             let mut running = side.start().await?;
 
