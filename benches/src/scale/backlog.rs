@@ -4,6 +4,9 @@
 //! the arrival at a consumer: alone, then while another consumer reads a backlog of
 //! `OTTLA_SCALE_BACKLOG_GIB` (10) from its beginning as fast as it can, then alone again. The backlog
 //! is far larger than the server's cache, so its records come from the store.
+//!
+//! The objects share a disk with the log here, so both syncs of a record can queue behind a read of the backlog.
+//! On a bucket they do not.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;

@@ -2,6 +2,9 @@
 //!
 //! Every row has a cluster of its own over a directory, and a load of a fixed rate on the partitions that
 //! the second column counts. All nodes end with `kill -9` and start again together.
+//!
+//! A fetch that seeks waits for a query to the leader. Between real zones that adds two round trips: one to the
+//! leader, and one from there to a majority.
 
 use std::time::Duration;
 

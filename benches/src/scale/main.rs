@@ -3,7 +3,7 @@
 //!
 //! `cargo run --release -p ottla-benches --bin ottla-scale -- CASE...`, the first five when none is
 //! named. Each case starts servers of its own, puts a load on them, mostly raw producers of a fixed rate
-//! ([`ottla_tests::paced`]), and prints a table; `docs/performance.md` holds the tables of the last run.
+//! ([`ottla_tests::paced`]), and prints a table; each figure is a single run, unless its case says otherwise.
 //! No figure here has a target, but `flat` fails when something grows.
 //!
 //! | Case | Asks |

@@ -9,6 +9,8 @@
 //! Before and while the server merges, producers write at a fixed rate to another topic, and consumers wait for records
 //! at the end of a third one. A second table compares their latencies. Uploads and the syncs of the log stand beside
 //! them: here the S3 server writes merged objects to the disk that the log is on.
+//!
+//! A reader should need 95 % fewer requests after the merge, and merges should raise each p99 by 10 % at most.
 
 use std::time::Duration;
 

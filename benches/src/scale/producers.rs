@@ -1,5 +1,7 @@
 //! One partition with one or many producers: their throughput when each sends as fast as possible, and
 //! the latency of a request when all together send at a fixed rate.
+//!
+//! With 100 producers on few cores the clients limit MB/s; only the figure per CPU second describes the server.
 
 use std::time::Duration;
 

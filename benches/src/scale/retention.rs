@@ -2,6 +2,8 @@
 //!
 //! The wish: 100,000 partitions looked at in a minute for at most 5 % of a core, and a million extents trimmed
 //! per second, at any depth.
+//!
+//! The figures are those of the state alone. In a cluster each trim is also an entry of the replicated log.
 
 use std::time::Duration;
 

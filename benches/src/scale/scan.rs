@@ -7,6 +7,9 @@
 //! never merged, so that all of the `OTTLA_SCALE_ROUNDS` (5) rounds read the same objects.
 //!
 //! The scanning client only uses the processor time that the servers leave, as if it had a machine of its own.
+//!
+//! The 99th percentile should grow by 20 % at most. On a store without latency it grows more, because the scan
+//! is faster and shares the cores.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;

@@ -1,4 +1,8 @@
 //! Many small batches for a long time. Some sizes grow with the state; the others must not grow.
+//!
+//! Nearly every batch is an extent of its own. The state should need at most 64 bytes for an extent and 128 for
+//! an object. Memory that `ottla_memory_bytes` does not explain is mostly sled, which keeps most of its tree in
+//! memory whatever the size of its cache, the half-filled chunks of the state, and the allocator's reserve.
 
 use std::time::Duration;
 
