@@ -148,7 +148,8 @@ impl SettingReader<'_> {
         let is_within = !is_set || (bound::<T>(low) <= *value && *value <= bound::<T>(high));
         let origin = self.effective.last().map(|setting| setting.origin.clone());
         if let (false, Some(origin)) = (is_within, origin) {
-            let problem = format!("{} is not from {low} to {high}", value.show().text());
+            let problem =
+                format!("{} is out of range; expected {low} to {high}", value.show().text());
             self.push_error(setting, &origin, problem);
         }
     }

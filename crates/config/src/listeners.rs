@@ -14,7 +14,7 @@ pub struct ListenerAddresses<T>(pub BTreeMap<String, T>);
 impl<T: SettingValue> SettingValue for ListenerAddresses<T> {
     const KIND: &'static str = "listeners";
     const PLACEHOLDER: &'static str = "NAME://ADDRESS,…";
-    const EXPECTED: &'static str = "names and addresses of listeners such as \
+    const EXPECTED: &'static str = "listener names and addresses such as \
                                     \"INSIDE://10.0.0.1:9095,OUTSIDE://10.0.0.1:9096\", each name \
                                     once";
 
@@ -39,10 +39,11 @@ impl<T: SettingValue> SettingValue for ListenerAddresses<T> {
 }
 
 impl SettingValue for ClientZones {
-    const KIND: &'static str = "zones of clients";
+    const KIND: &'static str = "client zones";
     const PLACEHOLDER: &'static str = "CLIENTS=ZONE,…";
-    const EXPECTED: &'static str = "zones by listener or by address block such as \
-                                    \"OUTSIDE=eu-1a,10.1.0.0/16=eu-1b\", each once";
+    const EXPECTED: &'static str = "zones by listener or CIDR block such as \
+                                    \"OUTSIDE=eu-1a,10.1.0.0/16=eu-1b\", each listener or block \
+                                    once";
 
     fn parse(raw: &RawValue) -> Option<Self> {
         String::parse(raw)?.parse().ok()

@@ -15,169 +15,170 @@ use crate::value::{RawValue, Secret, SettingValue};
 use crate::{ByteSize, SettingInfo};
 
 section! {
-    /// This process.
+    /// The identity and roles of this node.
     pub struct Node in "node" {
-        /// The roles of this process, separated by commas. A `broker` serves Kafka clients, a
-        /// `controller` keeps the metadata, and a `compactor` merges small objects and deletes those
-        /// that are not needed any more. Only a controller has files.
+        /// Roles of this node, comma-separated. A `broker` serves Kafka clients, a `controller`
+        /// stores the metadata, and a `compactor` merges small objects and deletes unused ones.
+        /// Only a controller writes local files.
         roles: Roles = "broker,controller,compactor", flag "roles";
-        /// The node's id in the cluster, and its broker id for clients. Each node of a cluster has
-        /// its own.
+        /// Node id, unique in the cluster. Clients see it as the broker id.
         id: i32 = "1", range "0" to "2147480000", flag "node-id";
-        /// The controllers of the cluster: the node id of each, and its host and port for other
-        /// nodes. All nodes of a cluster have the same list. The controllers in it form the cluster
-        /// at their first start, and a node that starts finds the others through them. Not set: this
-        /// node is a cluster of its own.
+        /// The cluster's controllers, each as `id@host:port` with its RPC address. Use the same
+        /// list on all nodes. The listed controllers bootstrap the cluster at their first start,
+        /// and a starting node discovers the others through them. Not set: a single-node cluster.
         controllers: ControllerList = "", flag "controllers";
-        /// The availability zone of this node.
+        /// Availability zone of this node.
         zone: String = "", flag "zone";
-        /// Behave like a version of Ottla that knows no higher feature level than this. A new
-        /// cluster of such nodes gets this level, which older versions can know, and no level above
-        /// it while one of them runs. A node with a lower number than the cluster's level does not
-        /// start. Not set: the newest level of this version.
+        /// Highest feature level that this node supports, to act like an older version of Ottla. A
+        /// new cluster of such nodes starts at this level, so that older versions can join. The
+        /// level cannot be raised above it while such a node runs. The node does not start if the
+        /// cluster's level is higher. Not set: the newest level of this version.
         feature_level_max: Option<u16> = "";
-        /// The directory of a controller's files: the control plane's log and snapshots, and the
-        /// objects unless `object_store.url` is set. Other nodes write no files.
+        /// Directory for a controller's Raft log and snapshots, and for the objects unless
+        /// `object_store.url` is set. Other nodes write no files.
         data_dir: PathBuf = "./ottla-data", flag "data-dir";
     }
 }
 
 section! {
-    /// The listener for Kafka clients, and the defaults of new topics.
+    /// The listeners for Kafka clients, and the defaults for new topics.
     pub struct Kafka in "kafka" {
-        /// The address on which Kafka clients connect.
+        /// Address to listen on for Kafka clients.
         listen: SocketAddr = "127.0.0.1:9092", flag "kafka-listen";
-        /// The host and port in the metadata for clients. Not set: `listen`. Required when `listen`
-        /// is a wildcard address such as 0.0.0.0.
+        /// Host and port advertised to clients. Not set: `listen`. Required when `listen` is a
+        /// wildcard address such as 0.0.0.0.
         advertise: Option<HostPort> = "", flag "kafka-advertise";
-        /// Further listeners, each with a name and the address that it listens on:
-        /// `INSIDE://10.0.0.1:9095,OUTSIDE://0.0.0.0:9096`. Clients see the addresses of the
-        /// listener that they use, on all brokers that have it. `listen` is the listener PLAINTEXT.
+        /// Additional listeners, each with a name and a bind address:
+        /// `INSIDE://10.0.0.1:9095,OUTSIDE://0.0.0.0:9096`. A client is given the addresses of the
+        /// listener it connected to, for all brokers that have that listener. `listen` is the
+        /// listener named PLAINTEXT.
         listeners: ListenerAddresses<SocketAddr> = "";
-        /// The hosts and ports in the metadata for the clients of `listeners`, by name:
-        /// `OUTSIDE://broker-1.example.com:9096`. A listener without one has its own address here.
+        /// Host and port advertised for each of `listeners`, by name:
+        /// `OUTSIDE://broker-1.example.com:9096`. A listener without an entry advertises its bind
+        /// address.
         advertised_listeners: ListenerAddresses<HostPort> = "";
-        /// The zones of clients that name none in their client id or `client.rack`: by listener or
-        /// by address, `OUTSIDE=eu-1a,10.1.0.0/16=eu-1b`. A listener counts before an address. All
-        /// brokers need the same.
+        /// Zones of clients that set none in their client id or `client.rack`, by listener or CIDR
+        /// block: `OUTSIDE=eu-1a,10.1.0.0/16=eu-1b`. A listener takes precedence over an address.
+        /// Use the same value on all brokers.
         client_zones: ClientZones = "";
         /// Create a missing topic when a client requests its metadata and allows it
         /// (`auto.create.topics.enable`).
         auto_create_topics: bool = "true";
-        /// The partitions of a topic that is created without a number (`num.partitions`).
+        /// Default number of partitions for a new topic (`num.partitions`).
         num_partitions: i32 = "1", range "1" to "10000";
-        /// The replication factor of a topic that is created without one
-        /// (`default.replication.factor`). Clients see the number; it has no effect, because the
-        /// object store makes records durable.
+        /// Default replication factor for a new topic (`default.replication.factor`). It is
+        /// reported to clients but has no effect: the object store provides durability.
         default_replication_factor: i16 = "1", range "1" to "1000";
-        /// The time that the first rebalance of an empty group waits for more members
+        /// How long the first rebalance of an empty group waits for more members
         /// (`group.initial.rebalance.delay.ms`).
         group_initial_rebalance_delay: Duration = "3s", range "0ms" to "5m";
-        /// The time that a group without members keeps its offsets after the last member left and
-        /// the last commit (`offsets.retention.minutes`). Then the group is deleted. A group with
-        /// members loses those offsets of topics that it does not read any more so long after their
-        /// last commit. All brokers and controllers need the same.
+        /// How long an empty group keeps its offsets after its last member left and after its last
+        /// commit (`offsets.retention.minutes`). The group is then deleted. In a group with
+        /// members, offsets of topics that it no longer reads expire this long after their last
+        /// commit. Use the same value on all brokers and controllers.
         offsets_retention: Duration = "7d", range "1s" to "3650d";
-        /// The largest number of client connections. The limit of open files can lower it.
+        /// Maximum number of client connections. The open file limit can lower it.
         connections_max: u32 = "50000", range "1" to "1000000";
-        /// The largest number of client connections from one IPv4 address, or from one IPv6 /64.
-        /// Loopback addresses have no such limit.
+        /// Maximum number of client connections from one IPv4 address or one IPv6 /64. Loopback
+        /// addresses are exempt.
         connections_per_address: u32 = "1000", range "1" to "1000000";
-        /// New client connections per second. Further ones wait. 0: no limit.
+        /// Maximum number of new client connections per second; the rest wait. 0: no limit.
         connections_rate: u32 = "500", range "0" to "1000000";
-        /// The time without a request after which a connection is closed
-        /// (`connections.max.idle.ms`).
+        /// Close a connection after this long without a request (`connections.max.idle.ms`).
         connections_max_idle: Duration = "10m", range "1s" to "1d";
-        /// The memory of responses that clients have not read yet, and the largest response.
-        /// Without free memory, responses above 16 KiB wait, and a client that reads nothing for 10
+        /// Memory for responses that clients have not read yet; also the maximum response size.
+        /// When it is full, responses above 16 KiB wait, and a client that reads nothing for 10
         /// seconds is disconnected.
         answer_bytes: ByteSize = "256MiB", range "64MiB" to "1TiB";
     }
 }
 
 section! {
-    /// The bounds of groups. All brokers need the same.
+    /// Limits for consumer groups. Use the same values on all brokers.
     pub struct Groups in "groups" {
-        /// The shortest session timeout that a consumer may choose (`group.min.session.timeout.ms`).
-        /// Consumers with `group.protocol=consumer` have that of the broker.
+        /// Minimum session timeout that a consumer may request (`group.min.session.timeout.ms`).
+        /// Consumers with `group.protocol=consumer` use the broker's session timeout instead.
         session_timeout_min: Duration = "6s", range "10ms" to "1d";
-        /// The longest one (`group.max.session.timeout.ms`).
+        /// Maximum session timeout that a consumer may request (`group.max.session.timeout.ms`).
         session_timeout_max: Duration = "30m", range "10ms" to "1d";
-        /// The largest number of members in one group (`group.max.size`, `group.consumer.max.size`).
+        /// Maximum number of members in a group (`group.max.size`, `group.consumer.max.size`).
         members_max: u16 = "10000", range "1" to "10000";
     }
 }
 
 section! {
-    /// The groups of consumers with `group.protocol=consumer` (KIP-848). All brokers need the same.
+    /// Groups that use `group.protocol=consumer` (KIP-848). Use the same values on all brokers.
     pub struct ConsumerGroups in "consumer_groups" {
-        /// The time without a heartbeat after which a member is removed
+        /// Remove a member after this long without a heartbeat
         /// (`group.consumer.session.timeout.ms`).
         session_timeout: Duration = "45s", range "6s" to "1h";
-        /// The interval at which members send heartbeats (`group.consumer.heartbeat.interval.ms`).
-        /// Members learn of another assignment with a heartbeat.
+        /// Interval between a member's heartbeats (`group.consumer.heartbeat.interval.ms`). Members
+        /// receive a new assignment in a heartbeat response.
         heartbeat_interval: Duration = "5s", range "100ms" to "1m";
-        /// The shortest session timeout that a single group can have as its config
-        /// `consumer.session.timeout.ms` (`group.consumer.min.session.timeout.ms`).
+        /// Minimum for the group config `consumer.session.timeout.ms`
+        /// (`group.consumer.min.session.timeout.ms`).
         session_timeout_min: Duration = "45s", range "6s" to "1h";
-        /// The longest one (`group.consumer.max.session.timeout.ms`).
+        /// Maximum for the group config `consumer.session.timeout.ms`
+        /// (`group.consumer.max.session.timeout.ms`).
         session_timeout_max: Duration = "1m", range "6s" to "1h";
-        /// The shortest interval that a single group can have as its config
-        /// `consumer.heartbeat.interval.ms` (`group.consumer.min.heartbeat.interval.ms`).
+        /// Minimum for the group config `consumer.heartbeat.interval.ms`
+        /// (`group.consumer.min.heartbeat.interval.ms`).
         heartbeat_interval_min: Duration = "5s", range "100ms" to "1m";
-        /// The longest one (`group.consumer.max.heartbeat.interval.ms`).
+        /// Maximum for the group config `consumer.heartbeat.interval.ms`
+        /// (`group.consumer.max.heartbeat.interval.ms`).
         heartbeat_interval_max: Duration = "15s", range "100ms" to "1m";
-        /// The changes of protocol that a group makes while it has members
-        /// (`group.consumer.migration.policy`). `upgrade`: a classic group becomes a consumer group
-        /// when the first consumer with `group.protocol=consumer` joins. `downgrade`: it becomes a
-        /// classic one again when the last of them has left.
+        /// Protocol changes allowed while a group has members (`group.consumer.migration.policy`).
+        /// `upgrade`: a classic group becomes a consumer group when the first consumer with
+        /// `group.protocol=consumer` joins. `downgrade`: it becomes a classic group again when the
+        /// last such consumer leaves.
         migration_policy: GroupMigration = "bidirectional";
     }
 }
 
 section! {
-    /// The listener for the other nodes of the cluster.
+    /// The listener for traffic between nodes.
     pub struct Rpc in "rpc" {
-        /// The address on which other nodes connect. Not set: for a controller in
-        /// `node.controllers` its address there, or the port of it on all interfaces when the host
-        /// is a name; else 127.0.0.1:9093. Connections have no authentication yet: keep the address
-        /// off public networks.
+        /// Address to listen on for other nodes. Not set: a controller uses its address in
+        /// `node.controllers` (that port on all interfaces if the host is a name); any other node
+        /// uses 127.0.0.1:9093. Connections have no authentication yet: keep the address off public
+        /// networks.
         listen: Option<SocketAddr> = "", flag "rpc-listen";
-        /// The host and port for other nodes. Not set: for a controller in `node.controllers` its
-        /// address there, else `listen`. Required for other nodes when `listen` is a wildcard
-        /// address such as 0.0.0.0.
+        /// Host and port advertised to other nodes. Not set: a controller uses its address in
+        /// `node.controllers`; any other node uses `listen`, and needs this setting when `listen`
+        /// is a wildcard address such as 0.0.0.0.
         advertise: Option<HostPort> = "", flag "rpc-advertise";
     }
 }
 
 section! {
-    /// The control plane's files on this node.
+    /// The controller's Raft log, snapshots and archive, and options for recovery and upgrades.
     pub struct Controller in "controller" {
-        /// The size at which a file of the Raft log is closed. Each closed file causes a snapshot.
-        /// The log keeps the entries since the second newest snapshot, in case the newest is
-        /// damaged, and needs up to three times this size.
+        /// Size at which a Raft log segment rolls. Each roll triggers a snapshot. The log keeps all
+        /// entries since the second newest snapshot, in case the newest is damaged, and needs up to
+        /// three times this size on disk.
         log_file_size: ByteSize = "64MiB", range "64KiB" to "1GiB";
-        /// The number of log entries after which a snapshot is written although no file is closed.
-        /// It bounds the replay of a restart without a checkpoint.
+        /// Write a snapshot after this many log entries, even if no segment has rolled. This bounds
+        /// the replay at a restart without a checkpoint.
         snapshot_entries: u32 = "200000", range "100" to "10000000";
-        /// The time between two writes of the control plane's log to the object store, from which
-        /// `ottla controller restore` rebuilds a lost control plane. Each is one request, by the
-        /// leader alone, and an idle cluster sends none. 0: no archive.
+        /// Interval at which the leader uploads the Raft log to the object store.
+        /// `ottla controller restore` rebuilds a lost control plane from this archive. Each upload
+        /// is one request; an idle cluster sends none. 0: no archive.
         archive_interval: Duration = "750ms", range "0ms" to "1h";
-        /// Start with a `node.data_dir` that is an older copy of itself, and give up the missing
-        /// entries up to this number. A start with such a copy is refused and shows the number,
+        /// Start from a `node.data_dir` that is an older copy, and permanently discard the missing
+        /// Raft entries up to this index. Without it, such a start fails and prints the index,
         /// which is valid for that copy only.
         accept_loss_up_to: Option<u64> = "";
-        /// Raise the cluster's feature level to this number at the start. The level decides what
-        /// the log and the state can contain. Raise it when all nodes run a version of Ottla that
-        /// supports it and none will return to an older one. It is refused while a node that runs
-        /// does not know it. It never falls. A new cluster has the newest level of its first node.
+        /// Raise the cluster's feature level to this number at startup. The level determines what
+        /// the Raft log and the metadata may contain, and can never be lowered. Raise it once all
+        /// nodes run a version of Ottla that supports it and you will not roll back. The change is
+        /// refused while a running node does not support the level. A new cluster starts at the
+        /// newest level of its first node.
         raise_feature_level_to: Option<u16> = "";
-        /// Step the time of record timestamps to the wall clock, forward or backward. The value is
-        /// the present time in seconds since 1970 (`date +%s` on a machine with a correct clock); a
-        /// start within the following day applies it. It repairs a cluster whose clock was wrong:
-        /// otherwise its time follows the wall clock at most at twice real speed, and never
-        /// backward. A step expires nothing.
+        /// Step the cluster's replicated time, which stamps records, to the wall clock, forward or
+        /// backward. Set it to the current Unix time in seconds (`date +%s` on a machine with a
+        /// correct clock); a start within the following day applies it. Use it to repair a cluster
+        /// whose clock was wrong: otherwise replicated time follows the wall clock at no more than
+        /// twice real speed, and never backward. A step expires nothing.
         accept_clock_step_at: Option<u64> = "";
     }
 }
@@ -185,130 +186,137 @@ section! {
 section! {
     /// The HTTP listener for operators: `/livez`, `/readyz`, `/metrics`.
     pub struct Admin in "admin" {
-        /// The address for operators and monitoring, over HTTP. It also takes orders, such as to drain
-        /// a broker or to remove a controller, and has no authentication: keep it off public networks.
+        /// Address of the HTTP listener for operators and monitoring. It also accepts admin
+        /// actions, such as draining a broker or removing a controller, and has no authentication:
+        /// keep it off public networks.
         listen: SocketAddr = "127.0.0.1:9094", flag "admin-listen";
     }
 }
 
 section! {
-    /// The object store that keeps the records.
+    /// The object store that holds the records.
     pub struct ObjectStore in "object_store" {
-        /// `file:///absolute/path`, `s3://bucket/prefix`, `az://container/prefix` (Azure Blob Storage),
-        /// `gs://bucket/prefix` (Google Cloud Storage) or `memory:` (lost when the process ends). Not set: the
-        /// directory `objects` in `node.data_dir`. A bucket and prefix belong to one cluster, and all its nodes
-        /// have the same.
+        /// Where records are stored: `file:///absolute/path`, `s3://bucket/prefix`,
+        /// `az://container/prefix` (Azure Blob Storage), `gs://bucket/prefix` (Google Cloud
+        /// Storage) or `memory:` (lost when the process exits). Not set: the directory `objects` in
+        /// `node.data_dir`. A bucket and prefix belong to one cluster; use the same value on all
+        /// its nodes.
         url: Option<String> = "", flag "object-store";
-        /// The URL of an S3-compatible service, of an Azure storage account, or of one that speaks Google's
-        /// protocol. Not set: AWS, Azure or Google.
+        /// Endpoint URL of an S3-compatible service, an Azure storage account, or a service
+        /// compatible with Google Cloud Storage. Not set: the default endpoint of AWS, Azure or
+        /// Google.
         endpoint: Option<String> = "";
         /// The bucket's region. Not set: `AWS_REGION`.
         region: Option<String> = "";
-        /// Send the bucket's name in the path of a request instead of the host name. Most
-        /// S3-compatible services need it.
+        /// Use path-style requests: the bucket name goes in the path, not in the host name. Most
+        /// S3-compatible services need this.
         path_style: bool = "true";
         /// Allow an endpoint without TLS.
         allow_http: bool = "false";
-        /// The key id for the S3 service. Not set: the first that exists of `AWS_ACCESS_KEY_ID`, a web
-        /// identity, a profile file, the role of the container and that of the machine. With `az://`: the
-        /// storage account. Not set: `AZURE_STORAGE_ACCOUNT_NAME` and its credentials from `AZURE_…`. Not
-        /// used with `gs://`, which has `GOOGLE_APPLICATION_CREDENTIALS` or the machine's identity.
+        /// With `s3://`: the access key id. Not set: the first available of `AWS_ACCESS_KEY_ID`, a
+        /// web identity, a profile file, the container's role and the instance's role. With
+        /// `az://`: the storage account name. Not set: `AZURE_STORAGE_ACCOUNT_NAME`, with
+        /// credentials from `AZURE_…`. Not used with `gs://`, which reads
+        /// `GOOGLE_APPLICATION_CREDENTIALS` or uses the machine's identity.
         access_key_id: Option<Secret> = "";
-        /// The secret key of `access_key_id`, or the key of the storage account. With `s3://`, a change in the
-        /// file of either takes effect within 10 s.
+        /// Secret key for `access_key_id`, or the key of the Azure storage account. With `s3://`,
+        /// if either setting is read from a file, a change to that file takes effect within 10 s.
         secret_access_key: Option<Secret> = "";
     }
 }
 
 section! {
-    /// The write path: the buffer that becomes an object, and its upload.
+    /// The write path. A broker buffers records, then seals (closes) the buffer and uploads it as
+    /// one object.
     pub struct Produce in "produce" {
-        /// The longest time that a record waits in the buffer before its object is sealed. A
-        /// topic's `ottla.linger.ms` overrides it.
+        /// Maximum time that a record waits in the buffer before the buffer is sealed. A topic's
+        /// `ottla.linger.ms` overrides it.
         linger: Duration = "250ms", range "0ms" to "10s";
-        /// The size at which a buffer is sealed at once.
+        /// Buffer size that triggers an immediate seal.
         object_size: ByteSize = "8MiB", range "64KiB" to "256MiB";
-        /// Objects per second that are sealed early, before `linger` has passed. Not set: 8 for
-        /// stores that charge for requests, 400 for `file:` and `memory:`. An object whose only request is alone in the
-        /// broker counts half.
+        /// Objects per second that may be sealed early, before `linger` has passed. Not set: 8 for
+        /// stores that charge per request, 400 for `file:` and `memory:`. An object counts half if
+        /// it holds a single request and the broker has no other.
         put_rate: Option<u32> = "", range "0" to "10000";
-        /// Early objects that accumulate in quiet times for a burst.
+        /// Burst size for `put_rate`: the number of early seals that can be saved up while idle.
         put_burst: u32 = "16", range "0" to "10000";
-        /// The shortest time between two early objects.
+        /// Minimum time between two early seals.
         seal_interval_min: Duration = "2ms", range "0ms" to "10s";
-        /// The largest number of concurrent uploads. There are fewer while the store refuses
+        /// Maximum number of concurrent uploads. The broker uses fewer while the store throttles
         /// requests.
         uploads_max: u32 = "16", range "1" to "1024";
-        /// The memory of records that are received and not durable yet. Without free memory
-        /// producers wait. A Produce request larger than half of it is refused.
+        /// Memory for records that are received but not yet durable. When it is full, producers
+        /// wait. A Produce request larger than half of it is rejected.
         budget_bytes: ByteSize = "256MiB", range "8MiB" to "1TiB";
-        /// Decompress and check compressed batches above 64 KiB; smaller ones are always checked.
-        /// Without it a wrong batch can stop consumers, and a wrong header can falsify offsets and
-        /// look-ups by time.
+        /// Decompress and validate compressed batches above 64 KiB; smaller ones are always
+        /// validated. If disabled, a malformed batch can block consumers, and a wrong header can
+        /// corrupt offsets and timestamp lookups.
         check_large_batches: bool = "true";
     }
 }
 
 section! {
-    /// Fetches of consumers.
+    /// Fetch requests from consumers.
     pub struct Fetch in "fetch" {
-        /// The largest number of fetch sessions, with which consumers name only changes in their
-        /// requests (`max.incremental.fetch.session.cache.slots`). Further consumers name all their
-        /// partitions each time. 0: no sessions.
+        /// Maximum number of incremental fetch sessions
+        /// (`max.incremental.fetch.session.cache.slots`). A consumer with a session sends only
+        /// changed partitions; the rest send full fetch requests. 0: no sessions.
         sessions_max: u32 = "1000", range "0" to "1000000";
     }
 }
 
 section! {
-    /// The read cache: blocks of objects for fetches.
+    /// The read cache, which holds blocks of objects for fetches.
     pub struct Cache in "cache" {
-        /// The memory of the cache.
+        /// Memory for the read cache.
         bytes: ByteSize = "256MiB", range "1MiB" to "1TiB";
     }
 }
 
 section! {
-    /// The sweep, which deletes objects without live records.
+    /// The sweep: garbage collection of objects that hold no live records.
     pub struct Sweep in "sweep" {
-        /// The interval of the sweep. Each pass also writes the cluster's height to the store, so
-        /// that an older copy of the data directory is recognised. An idle cluster sends no
-        /// requests.
+        /// Interval between sweep passes. Each pass also records the applied Raft index in the
+        /// store, so that a controller can detect an older copy of its data directory. An idle
+        /// cluster sends no requests.
         interval: Duration = "20s", range "100ms" to "1d";
-        /// The time that an object stays after its last record was deleted or moved. So long ago, but at most
-        /// 69 hours, a state can be that `ottla controller restore --at` brings back. Set it on all
-        /// controllers: other nodes do not read it. A shorter time than the default is for tests only: the
-        /// object of a slow fetch could disappear.
+        /// How long an object is kept after its last record was deleted or merged into another
+        /// object. This is also how far back `ottla controller restore --at` can go, up to 69
+        /// hours. Set it on all controllers; other nodes ignore it. Go below the default only in
+        /// tests: an object could be deleted while a slow fetch reads it.
         condemned_delay: Duration = "10m", range "0ms" to "30d";
-        /// The age at which an object that was never committed is deleted.
+        /// Age at which an orphan (an object that was uploaded but never committed) is deleted.
         orphan_age: Duration = "1h", range "0ms" to "30d";
-        /// The time in which an object with records that has vanished from the bucket can be put back. Then
-        /// partitions that begin with its records begin behind them.
+        /// How long you have to restore an object with live records that is missing from the
+        /// bucket. After that, partitions that start with its records move their log start offset
+        /// past them.
         missing_age: Duration = "1d", range "0ms" to "30d";
-        /// The largest part of the bucket that is deleted, in percent: of its objects in one pass, and of
-        /// its size in an hour. Objects that were written meanwhile make up for deleted ones, and 10 GiB can
-        /// always go. Further objects without live records wait; `ottla sweep run --force` deletes them now.
-        /// If more objects were never committed, none of those is deleted and the log has an error.
+        /// Safety limit on deletion, in percent of the bucket: of its objects per pass, and of its
+        /// size per hour. Newly written objects offset deleted ones, and 10 GiB can always be
+        /// deleted. Unreferenced objects beyond the limit wait; `ottla sweep run --force` deletes
+        /// them immediately. If orphans exceed the limit, none of them is deleted and an error is
+        /// logged.
         share_percent: u32 = "25", range "1" to "100";
     }
 }
 
 section! {
-    /// The merge, which moves the records of many small objects into few large ones.
+    /// The merge, which rewrites many small objects into a few large ones.
     pub struct Merge in "merge" {
-        /// The interval at which the node looks for objects that are worth a merge.
+        /// Interval at which the node looks for objects to merge.
         interval: Duration = "10s", range "100ms" to "1d";
-        /// Objects stay as they are until they reach this age.
+        /// Minimum age of an object before it is merged.
         age: Duration = "1m", range "0ms" to "30d";
     }
 }
 
 section! {
-    /// Logs, on standard error.
+    /// Logging to standard error.
     pub struct Log in "log" {
-        /// `text` for people, or `json` for machines with one object per line.
+        /// Log format: `text`, or `json` with one object per line.
         format: LogFormat = "text", flag "log-format";
-        /// Log levels, separated by commas: one for everything, and others for single modules.
-        /// Examples: `info`, `warn,ottla_broker=debug`.
+        /// Log levels, comma-separated: a default level, and overrides per module. Examples:
+        /// `info`, `warn,ottla_broker=debug`.
         filter: String = "info,openraft=error,openraft::raft=off,openraft::core::heartbeat=off";
     }
 }

@@ -163,8 +163,11 @@ fn a_variable_that_is_not_utf8_is_refused() {
 
 #[test]
 fn values_out_of_range_or_without_unit_are_refused() {
-    assert_eq!(errors("[node]\nid = -1"), "node.id: -1 is not from 0 to 2147480000");
-    assert_eq!(errors("[produce]\nlinger = \"2h\""), "produce.linger: 2h is not from 0ms to 10s");
+    assert_eq!(errors("[node]\nid = -1"), "node.id: -1 is out of range; expected 0 to 2147480000");
+    assert_eq!(
+        errors("[produce]\nlinger = \"2h\""),
+        "produce.linger: 2h is out of range; expected 0ms to 10s"
+    );
     assert_eq!(
         errors("[produce]\nlinger = 250"),
         "produce.linger: \"250\" is not valid; expected a duration with its unit such as \
@@ -186,7 +189,7 @@ fn files_that_cannot_be_read_are_named() {
         ("a.toml", "[node\n", "line 1: "),
         ("a.toml", "[node]\nid = 1\nid = 2\n", "line 3: "),
         ("a.yaml", "node:\n  id: 1\n  id: 2\n", "duplicate"),
-        ("a.yaml", "- 1\n", "it must hold sections"),
+        ("a.yaml", "- 1\n", "must be a map of sections"),
         ("a.json", "{", "EOF"),
         ("a.conf", "", "must end in .toml, .yaml, .yml or .json"),
     ] {
@@ -229,7 +232,9 @@ fn a_secret_can_be_in_a_file_and_is_never_printed() {
     assert!(!everything.contains("hush"), "{everything}");
 
     let missing = load(None, &[(variable, "/does/not/exist")], &[]).0.unwrap_err();
-    assert!(missing.to_string().contains("object_store.secret_access_key: the secret's file"));
+    assert!(
+        missing.to_string().contains("object_store.secret_access_key: cannot read the secret file")
+    );
     // Only secrets have that form.
     assert!(load(None, &[("OTTLA__NODE__ZONE_FILE", "x")], &[]).0.is_err());
 }

@@ -22,7 +22,7 @@ pub fn read(path: &Path, values: &mut Vec<LayerValue>, errors: &mut Vec<ConfigEr
     let sections = match tree {
         Tree::Object(sections) => sections,
         Tree::Null => return,
-        _ => return errors.push(syntax(path, "it must hold sections of settings")),
+        _ => return errors.push(syntax(path, "the top level must be a map of sections")),
     };
     for (section, content) in sections {
         if !section_names().any(|name| name == section) {

@@ -53,7 +53,7 @@ fn invalid(setting: &SettingInfo, origin: Origin, problem: String) -> ConfigErro
 fn read_secret(value: &RawValue) -> Result<RawValue, String> {
     let path = PathBuf::from(value.text());
     let text = fs::read_to_string(&path)
-        .map_err(|e| format!("the secret's file {path:?} cannot be read: {e}"))?;
+        .map_err(|e| format!("cannot read the secret file {path:?}: {e}"))?;
     Ok(RawValue::SecretFile(text.trim_end_matches(['\n', '\r']).to_owned(), path))
 }
 

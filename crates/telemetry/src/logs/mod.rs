@@ -43,10 +43,10 @@ pub enum LogError {
     #[error("log filter {0:?} is not valid: {1}")]
     Filter(String, String),
     /// Logs are initialised already.
-    #[error("logs are set up already")]
+    #[error("logging is already initialized")]
     Twice,
     /// The thread for writing could not be started.
-    #[error("cannot start the thread that writes the log: {0}")]
+    #[error("cannot start the log writer thread: {0}")]
     Thread(io::Error),
 }
 
@@ -96,7 +96,7 @@ pub(crate) fn dropped_lines() -> u64 {
 }
 
 fn report_dropped(dropped: u64) {
-    tracing::warn!(dropped, "log lines were dropped: standard error was not read");
+    tracing::warn!(dropped, "log lines were dropped: nothing was reading standard error");
 }
 
 fn parse_filter(filter: &str) -> Result<EnvFilter, LogError> {

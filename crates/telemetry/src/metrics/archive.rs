@@ -7,10 +7,10 @@ use super::handle::{Counter, Gauge, Histogram};
 group! {
     /// The archive of the control plane in the bucket, which the leader writes.
     pub struct ArchiveMetrics {
-        /// Whole seconds for which the archive has lacked entries of the log; 0 on all nodes but the
-        /// leader. A restore from the bucket may lose changes of that time.
+        /// How far the archive lags behind the Raft log, in whole seconds; 0 on all nodes but the
+        /// leader. A restore from the bucket may lose the changes of this period.
         behind_seconds: Gauge = "ottla_archive_behind_seconds";
-        /// The largest time that an entry waited until it was archived, per write.
+        /// Longest time that a Raft entry waited to be archived, per archive write.
         lag_seconds: Histogram = "ottla_archive_lag_seconds", buckets buckets::STORE_SECONDS;
         /// Snapshots archived.
         snapshots: Counter = "ottla_archive_snapshots_total";

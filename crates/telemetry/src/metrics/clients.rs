@@ -7,11 +7,12 @@ use super::handle::Counter;
 group! {
     /// Metrics that Kafka clients push to this broker (KIP-714).
     pub struct ClientMetrics {
-        /// Values that clients push, by the name that the client gives its metric. The client's attributes, such as
-        /// `topic`, `partition` or `node_id`, are further labels. A value goes when the client does not renew it.
+        /// Metrics pushed by clients, by the client's metric name. Client attributes such as
+        /// `topic`, `partition` or `node_id` become additional labels. A series expires when the
+        /// client stops pushing it.
         values: ClientValues = "ottla_client_metric",
             labels ["client_id", "client_instance_id", "metric"];
-        /// Values of clients that found no room, or that no metric can show.
+        /// Client metric values dropped because a limit was reached or they cannot be represented.
         dropped: Counter = "ottla_client_metric_dropped_total";
     }
 }

@@ -6,20 +6,21 @@ use super::handle::GaugeVec;
 group! {
     /// The memory in use, by owner.
     pub struct MemoryMetrics {
-        /// Bytes in use, by owner: produce (records that are not durable yet), cache (object data),
-        /// read (blocks of running fetches, which may also be in the cache), look_ups (blocks of
-        /// look-ups by timestamp), zone (blocks on their way to other brokers of the zone), state (the controller's state), view (the broker's metadata),
-        /// requests (large Fetch, JoinGroup and SyncGroup requests until they are decoded), calls
-        /// (other large requests except Produce, until they are handled), decoded_calls (such
-        /// requests with very many elements, once they are decoded), fetch_plans (fetches that wait
-        /// for records), fetch_positions (up to where consumers have read), fetch_passes (fetches
-        /// of many partitions while they look for records), fetch_sessions (the partitions that
-        /// consumers fetch in sessions), answers (large responses that clients have not read yet), groups (consumer groups and their members), group_requests (requests
-        /// that wait for their group, and offset commits until their response), connections (read-
-        /// ahead of sockets). The sizes of state and view are computed from the number of their
-        /// entries. Resident memory beyond the sum belongs to everything else.
+        /// Bytes in use, by owner: produce (records not yet durable), cache (object data), read
+        /// (blocks held by running fetches; they may also be in the cache), look_ups (blocks held
+        /// by timestamp lookups), zone (blocks in flight to other brokers in the zone), state (the
+        /// controller's metadata), view (the broker's metadata), requests (large Fetch, JoinGroup
+        /// and SyncGroup requests until decoded), calls (other large requests except Produce, until
+        /// handled), decoded_calls (such requests with very many elements, once decoded),
+        /// fetch_plans (fetches waiting for records), fetch_positions (consumers' read positions),
+        /// fetch_passes (fetches of many partitions while they collect records), fetch_sessions
+        /// (partitions in fetch sessions), answers (large responses that clients have not read
+        /// yet), groups (consumer groups and their members), group_requests (requests queued for
+        /// their group, and offset commits until answered), connections (socket read buffers). The
+        /// sizes of state and view are estimated from their entry counts. Resident memory beyond
+        /// the sum is not attributed to an owner.
         bytes: GaugeVec<1> = "ottla_memory_bytes", labels ["owner"];
-        /// The limit of an owner's bytes.
+        /// Memory limit, by owner.
         bytes_max: GaugeVec<1> = "ottla_memory_max_bytes", labels ["owner"];
     }
 }

@@ -4,13 +4,13 @@ use super::define::group;
 use super::handle::{Counter, CounterVec};
 
 group! {
-    /// The merge, which moves the records of many small objects into few large ones.
+    /// The merge, which rewrites many small objects into a few large ones.
     pub struct MergeMetrics {
-        /// Objects of merges, by direction: read, written.
+        /// Objects processed by merges, by direction: read, written.
         objects: CounterVec<1> = "ottla_merge_objects_total", labels ["direction"];
-        /// Bytes of records that merges have written.
+        /// Record bytes written by merges.
         bytes: Counter = "ottla_merge_bytes_total";
-        /// Merges that ended early. A later one repeats the rest.
+        /// Merges that failed before completion. A later merge retries the rest.
         failures: Counter = "ottla_merge_failures_total";
     }
 }

@@ -23,24 +23,23 @@ group! {
     pub struct ProcessMetrics {
         /// Resident memory.
         resident_memory: Gauge = "process_resident_memory_bytes";
-        /// Address space.
+        /// Virtual memory size.
         virtual_memory: Gauge = "process_virtual_memory_bytes";
         /// User and system CPU time spent.
         cpu: SecondsCounter = "process_cpu_seconds_total";
         /// Open file descriptors.
         open_fds: Gauge = "process_open_fds";
-        /// The limit of open file descriptors.
+        /// Maximum number of open file descriptors.
         max_fds: Gauge = "process_max_fds";
         /// Threads of the process.
         threads: Gauge = "process_threads";
-        /// Start of the process, in seconds since 1970.
+        /// Start time of the process, in seconds since the Unix epoch.
         start_time: Gauge = "process_start_time_seconds";
-        /// Bytes of the allocator, by kind: allocated (allocations of the program, rounded up to
-        /// the allocator's sizes), active (pages with allocations; the difference is
-        /// fragmentation), resident (those and freed pages that are kept for a while), retained
-        /// (address space only).
+        /// Allocator memory, by kind: allocated (live allocations, rounded up to size classes),
+        /// active (pages with allocations; the difference is fragmentation), resident (active pages
+        /// plus freed pages not yet returned to the system), retained (address space only).
         allocator: GaugeVec<1> = "ottla_allocator_bytes", labels ["kind"];
-        /// Log lines that were dropped because standard error was not read.
+        /// Log lines dropped because nothing was reading standard error.
         log_lines_dropped: Counter = "ottla_log_lines_dropped_total";
         /// Always 1; the labels have the version and the commit of the build.
         build_info: GaugeVec<2> = "ottla_build_info", labels ["version", "commit"];

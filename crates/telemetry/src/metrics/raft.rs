@@ -13,21 +13,22 @@ group! {
         term: Gauge = "ottla_raft_term";
         /// Index of the last applied entry.
         applied_index: Gauge = "ottla_raft_applied_index";
-        /// Bytes of the log's segments on disk.
+        /// Size of the Raft log segments on disk.
         log_bytes: Gauge = "ottla_raft_log_bytes";
-        /// Time of one sync of the log to disk.
+        /// Duration of one fsync of the Raft log.
         fsync_seconds: Histogram = "ottla_raft_fsync_seconds", buckets buckets::LOCAL_SECONDS;
-        /// Entries made durable by one sync.
+        /// Entries made durable by one fsync.
         sync_entries: Histogram = "ottla_raft_sync_entries", buckets buckets::COUNT;
         /// Time from the proposal of a command to its reply.
         proposal_seconds: Histogram = "ottla_raft_proposal_seconds", buckets buckets::LOCAL_SECONDS;
-        /// Time of applying one group of entries to the state.
+        /// Time to apply one batch of entries to the state machine.
         apply_seconds: Histogram = "ottla_raft_apply_seconds", buckets buckets::LOCAL_SECONDS;
         /// Commands applied, by type.
         commands: CounterVec<1> = "ottla_raft_commands_total", labels ["type"];
         /// Snapshots written.
         snapshots: Counter = "ottla_raft_snapshots_total";
-        /// Snapshots received from a leader, by a controller that lacked entries which the others had purged.
+        /// Snapshots installed from the leader because this controller needed entries that were
+        /// already purged.
         installed_snapshots: Counter = "ottla_raft_installed_snapshots_total";
     }
 }

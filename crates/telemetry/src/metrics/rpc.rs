@@ -7,15 +7,15 @@ use super::handle::{Counter, CounterVec, GaugeVec, HistogramVec};
 group! {
     /// Calls between the nodes of a cluster.
     pub struct RpcMetrics {
-        /// Calls and openings of streams, by direction (in: of other nodes, out: to them), method and outcome
-        /// (ok, unreachable, unknown, refused).
+        /// RPC calls and opened streams, by direction (in: from other nodes, out: to them), method
+        /// and outcome (ok, unreachable, unknown, refused).
         calls: CounterVec<3> = "ottla_rpc_calls_total", labels ["direction", "method", "outcome"];
-        /// Time from a call to another node to its reply, by method.
+        /// Round-trip time of calls to other nodes, by method.
         call_seconds: HistogramVec<1> = "ottla_rpc_call_seconds", labels ["method"],
             buckets buckets::STAGE_SECONDS;
-        /// Bytes received from other nodes, with all overhead of the protocol.
+        /// Bytes received from other nodes, including protocol overhead.
         received_bytes: Counter = "ottla_rpc_received_bytes_total";
-        /// Bytes sent to other nodes, with all overhead of the protocol.
+        /// Bytes sent to other nodes, including protocol overhead.
         sent_bytes: Counter = "ottla_rpc_sent_bytes_total";
         /// Open connections, by direction (in: opened by other nodes, out: by this one).
         connections: GaugeVec<1> = "ottla_rpc_connections", labels ["direction"];

@@ -4,26 +4,29 @@ use super::define::group;
 use super::handle::{Counter, CounterVec, Gauge};
 
 group! {
-    /// The sweep, which deletes objects without live records.
+    /// The sweep: garbage collection of objects that hold no live records.
     pub struct SweepMetrics {
-        /// Deleted objects, by reason: condemned (without references), orphan (never committed).
+        /// Deleted objects, by reason: condemned (no longer referenced), orphan (uploaded but never
+        /// committed).
         objects: CounterVec<1> = "ottla_sweep_objects_total", labels ["reason"];
-        /// Failed deletes. A later pass repeats each.
+        /// Failed deletes. A later pass retries each.
         failures: Counter = "ottla_sweep_failures_total";
-        /// Condemned objects that are not deleted yet.
+        /// Unreferenced (condemned) objects awaiting deletion.
         condemned: Gauge = "ottla_sweep_condemned_objects";
-        /// Orphans of the last listing that are not deleted yet.
+        /// Orphans (objects uploaded but never committed) in the last bucket listing that await
+        /// deletion.
         orphans: Gauge = "ottla_sweep_orphan_objects";
-        /// Objects of the last listing that this control plane does not know. No node deletes them:
-        /// `ottla sweep run --foreign` does.
+        /// Objects in the last bucket listing whose writer this control plane does not know. They
+        /// are never deleted automatically; `ottla sweep run --foreign` deletes them.
         foreign: Gauge = "ottla_sweep_foreign_objects";
-        /// Passes that gave up nothing, because too large a part of the bucket were orphans, or was missing.
+        /// Passes that refused to delete objects or skip records, because too large a share of the
+        /// bucket was orphaned or missing.
         refused: Counter = "ottla_sweep_refused_total";
-        /// Objects with records that are missing in the bucket. The log of the node that sweeps names them. Put them
-        /// back within `sweep.missing_age`.
+        /// Objects with live records that are missing from the bucket. The node that runs the sweep
+        /// logs their names. Restore them within `sweep.missing_age`.
         missing: Gauge = "ottla_sweep_missing_objects";
-        /// Partitions that begin later, because the object with their first records is missing in the
-        /// bucket.
+        /// Partitions whose log start offset was advanced because the object with their first
+        /// records is missing from the bucket.
         skipped_partitions: Counter = "ottla_sweep_skipped_partitions_total";
     }
 }
