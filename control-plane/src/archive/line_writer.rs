@@ -69,7 +69,7 @@ impl LineWriter {
             Ok(_) => Ok(true),
             Err(error @ (ArchiveError::Store(_) | ArchiveError::Files(_))) => Err(error),
             Err(error) => {
-                tracing::warn!(%error, "an archived snapshot cannot be read, and does not count");
+                tracing::warn!(%error, "skipping an archived snapshot that cannot be read");
                 Ok(false)
             }
         }

@@ -69,18 +69,19 @@ pub enum ArchiveError {
     Store(#[from] StoreError),
     /// The bucket has no archive of the cluster.
     #[error(
-        "the object store has no archive of cluster {0}: check the URL. A cluster has none with \
-         controller.archive_interval = 0, before its first write of one, or after it was deleted"
+        "the object store has no archive of cluster {0}: check the URL. No archive exists if \
+         controller.archive_interval = 0, if the cluster has not written one yet, or if it was \
+         deleted"
     )]
     Empty(ClusterId),
     /// A restore wants a state from before the archive.
-    #[error("the archive does not reach back so far")]
+    #[error("the archive does not reach back that far")]
     TooOld {
         /// The earliest time that it has, by the store's clock.
         begin: TimestampMs,
     },
     /// An object is not the one that was written.
-    #[error("the archive's object '{key}' is damaged: {source}")]
+    #[error("archive object '{key}' is damaged: {source}")]
     Damaged {
         /// Its key.
         key: String,
@@ -88,12 +89,12 @@ pub enum ArchiveError {
         source: DecodeError,
     },
     /// An object has another identity than its key.
-    #[error("the archive's object '{0}' belongs elsewhere")]
+    #[error("the content of archive object '{0}' does not match its key")]
     Misplaced(String),
     /// Entries are missing between others.
     #[error(
-        "the archive has a gap: entry {missing} is missing, and the next one is {found}. An object \
-         of the archive is gone from the object store"
+        "the archive has a gap: entry {missing} is missing, and the next entry is {found}. An \
+         archive object is missing from the object store"
     )]
     Gap {
         /// The first missing entry.
@@ -102,18 +103,18 @@ pub enum ArchiveError {
         found: u64,
     },
     /// A snapshot cannot be read.
-    #[error("a snapshot of the archive cannot be read: {0}")]
+    #[error("cannot read an archived snapshot: {0}")]
     Snapshot(#[from] SnapshotError),
     /// Somebody else continues the cluster.
     #[error(
-        "this cluster was restored from its object store and continues elsewhere (the archive's \
-         object '{0}' says so): this process and its data directory do not belong to it any more"
+        "this cluster was restored from its object store and continues elsewhere (see archive \
+         object '{0}'): this process and its data directory are no longer part of it"
     )]
     Continued(String),
     /// The archive has entries that are not in the log.
     #[error(
-        "the archive's object '{0}' has other entries than this node's log, which has lost its end or is an \
-         older copy. For a new archive, delete the folder of that object and the one beside it"
+        "archive object '{0}' conflicts with this node's Raft log, which has lost its end or is an \
+         older copy. To start a new archive, delete that object's folder and its sibling folder"
     )]
     Diverged(String),
     /// The node's own files cannot be read.

@@ -62,13 +62,13 @@ use tree::SledTree;
 #[derive(Debug, Error)]
 pub enum CheckpointError {
     /// sled returned an error.
-    #[error("the checkpoint's store failed: {0}")]
+    #[error("the checkpoint database failed: {0}")]
     Store(#[from] sled::Error),
     /// sled panicked: its files are damaged.
-    #[error("the checkpoint's store gave up: {0}")]
+    #[error("the checkpoint database crashed: {0}")]
     Panicked(String),
     /// The head cannot be read.
-    #[error("the checkpoint's head is damaged: {0}")]
+    #[error("the checkpoint header is damaged: {0}")]
     Head(#[from] DecodeError),
     /// The cluster's feature level is above what this version knows.
     #[error("the checkpoint cannot be used: {0}")]
@@ -77,7 +77,7 @@ pub enum CheckpointError {
     #[error(transparent)]
     Load(#[from] LoadError),
     /// Records without a head.
-    #[error("the checkpoint has no head")]
+    #[error("the checkpoint has no header")]
     NoHead,
     /// The checkpoint of another cluster.
     #[error("the checkpoint belongs to cluster {0}")]
@@ -135,7 +135,7 @@ impl Checkpoint {
             Err(error) => {
                 tracing::warn!(
                     %error, path = %checkpoint.path.display(),
-                    "deleting the checkpoint; it is rebuilt from snapshot and log"
+                    "deleting the checkpoint; it will be rebuilt from the snapshot and the Raft log"
                 );
                 checkpoint.reset()?;
                 Ok((checkpoint, None))

@@ -31,7 +31,7 @@ impl CheckpointWriter {
         vital: &VitalTasks,
     ) -> Self {
         let (stop, stopped) = watch::channel(false);
-        let task = vital.spawn("the checkpoint's writer", run(checkpoint, machine, log, stopped));
+        let task = vital.spawn("the checkpoint writer", run(checkpoint, machine, log, stopped));
         Self { stop, task }
     }
 
@@ -40,7 +40,7 @@ impl CheckpointWriter {
     pub async fn stop(self) {
         self.stop.send_replace(true);
         if let Err(error) = self.task.await {
-            tracing::warn!(%error, "the checkpoint's writer ended badly");
+            tracing::warn!(%error, "the checkpoint writer failed");
         }
     }
 }
@@ -61,7 +61,7 @@ async fn run(
         let cutting = machine.clone();
         let Ok(cut) = spawn_blocking(move || cutting.cut_checkpoint()).await else { return };
         if let Err(error) = log.barrier().await {
-            tracing::warn!(%error, "no more checkpoints are made: the log has failed");
+            tracing::warn!(%error, "checkpointing stopped: the Raft log has failed");
             return;
         }
         let machine = machine.clone();
@@ -69,7 +69,7 @@ async fn run(
             Ok(Some(written)) => checkpoint = written,
             Ok(None) => return,
             Err(error) => {
-                tracing::warn!(%error, "the checkpoint's write was cut off; no more are made");
+                tracing::warn!(%error, "checkpointing stopped: a checkpoint write was interrupted");
                 return;
             }
         }
@@ -90,14 +90,17 @@ fn write(
     let written = checkpoint.write(state, dirty, &position.encode());
     match written.and_then(|()| checkpoint.is_bloated(state, CHECKPOINT_SPARE_BYTES)) {
         Ok(is_bloated) if is_last || !is_bloated => return Some(checkpoint),
-        Ok(_) => tracing::info!("the checkpoint takes too much space; it is written anew"),
-        Err(error) => tracing::warn!(%error, "the checkpoint cannot be written; it is rebuilt"),
+        Ok(_) => tracing::info!("the checkpoint takes too much space; rewriting it"),
+        Err(error) => tracing::warn!(%error, "cannot write the checkpoint; rebuilding it"),
     }
     machine.lost_checkpoint();
     match checkpoint.reset() {
         Ok(()) => Some(checkpoint),
         Err(error) => {
-            tracing::error!(%error, "the checkpoint cannot be rebuilt; restarts replay the log");
+            tracing::error!(
+                %error,
+                "cannot rebuild the checkpoint; restarts will replay the Raft log"
+            );
             None
         }
     }

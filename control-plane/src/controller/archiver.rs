@@ -146,7 +146,7 @@ impl Archiver {
             // No other leader follows at once, and the disk may go with the process.
             let shipped = timeout(ARCHIVE_LAST_MAX, self.ship_entries(&mut next, &tail)).await;
             if !matches!(shipped, Ok(Ok(()))) {
-                tracing::warn!("the last entries of the control plane's log are not archived");
+                tracing::warn!("shutting down with the last Raft log entries not archived");
             }
         }
         ControlFlow::Break(())
@@ -190,8 +190,11 @@ impl Archiver {
                 }
                 Err(error @ ArchiveError::Continued(_)) => return Some(error),
                 Err(error) => {
-                    tracing::warn!(%error, "the control plane's log is not archived; it is tried again, and no more condemned objects are deleted until \
-                         it is");
+                    tracing::warn!(
+                        %error,
+                        "the Raft log is not archived to the object store; retrying. Unreferenced \
+                         objects are not deleted until it succeeds"
+                    );
                     pause = (pause * 2).min(ARCHIVE_RETRY_MAX);
                     delay(pause).await;
                 }
@@ -254,7 +257,10 @@ impl Archiver {
         };
         let piece = match self.writer.read_piece(first).await {
             Err(error @ (ArchiveError::Damaged { .. } | ArchiveError::Misplaced(_))) => {
-                tracing::error!(%error, "the archive continues from a snapshot");
+                tracing::error!(
+                    %error,
+                    "the archived log is damaged; the archive continues from a snapshot"
+                );
                 return self.skip_to_snapshot(first, tail).await;
             }
             piece => piece?,
@@ -341,7 +347,7 @@ impl Archiver {
     ) -> Result<u64, ArchiveError> {
         match self.ship_snapshot(AppliedIndex(first), tail).await? {
             Some(AppliedIndex(applied)) => Ok(applied + 1),
-            None => Err(io::Error::other("a new snapshot is not written yet").into()),
+            None => Err(io::Error::other("waiting for a new snapshot").into()),
         }
     }
 
@@ -360,7 +366,10 @@ impl Archiver {
                 Ok(None) => {}
                 Err(error @ ArchiveError::Continued(_)) => return error,
                 Err(error) => {
-                    tracing::warn!(%error, "a snapshot was not archived; another one will be");
+                    tracing::warn!(
+                        %error,
+                        "cannot archive a snapshot; a later one will be archived"
+                    );
                     delay(ARCHIVE_RETRY_MAX).await;
                 }
             }

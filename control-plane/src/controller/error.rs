@@ -42,9 +42,9 @@ pub enum StartError {
     },
     /// The data directory is an older copy of itself.
     #[error(
-        "the data directory is an older copy: its log ends at entry {last}, and the object store has seen entry \
-         {height}. Put the newest files back, or start the controllers that have them; or give up everything that \
-         was acknowledged since this copy, with \
+        "the data directory is an older copy: its Raft log ends at entry {last}, but the object \
+         store has seen entry {height}. Restore the newest files, or start the controllers that \
+         have them. To discard everything acknowledged since this copy instead, set \
          controller.accept_loss_up_to = {height}"
     )]
     OlderCopy {
@@ -58,8 +58,8 @@ pub enum StartError {
     StartCommand(#[from] StartCommandError),
     /// This node does not know the feature level that the settings ask for.
     #[error(
-        "cannot raise the cluster's feature level to {level}: this is ottla {SOFTWARE_VERSION}, which \
-         knows levels up to {max}{}",
+        "cannot raise the cluster's feature level to {level}: this is ottla {SOFTWARE_VERSION}, \
+         which supports levels up to {max}{}",
         if *max < NEWEST { " with this node.feature_level_max" } else { "" }
     )]
     UnknownFeatureLevel {
@@ -81,8 +81,8 @@ pub enum StartError {
     },
     /// The identity file is gone, and data is there.
     #[error(
-        "{} is missing although there is data beside it: put it back from a copy of this disk, or \
-         choose an empty --data-dir",
+        "{} is missing, but the directory holds other data: restore the file from a copy of this \
+         disk, or choose an empty --data-dir",
         path.display()
     )]
     IdentityMissing {
@@ -91,8 +91,8 @@ pub enum StartError {
     },
     /// A restore found the files of a controller.
     #[error(
-        "{} has the files of a controller of cluster {cluster}: choose an empty --data-dir, or move them \
-         away",
+        "{} already holds controller files of cluster {cluster}: choose an empty --data-dir, or \
+         move them away",
         path.display()
     )]
     NotEmpty {
@@ -103,8 +103,8 @@ pub enum StartError {
     },
     /// The directory is another node's.
     #[error(
-        "the data directory {} belongs to node {found} of cluster {cluster}, and this is node \
-         {expected}",
+        "the data directory {} belongs to node {found} of cluster {cluster}, but this is node \
+         {expected}: check node.id and --data-dir",
         path.display()
     )]
     OtherNode {
@@ -119,8 +119,8 @@ pub enum StartError {
     },
     /// Two of the listed controllers belong to different clusters.
     #[error(
-        "node {} at {} belongs to cluster {}, and node {} at {} to cluster {}: one of them has an old data \
-         directory, or is in the list of controllers by mistake",
+        "node {} at {} belongs to cluster {}, but node {} at {} to cluster {}: one of them has an \
+         old data directory, or is in node.controllers by mistake",
         .0.node, .0.address, .0.cluster, .1.node, .1.address, .1.cluster
     )]
     SeveralClusters(Box<ListedMember>, Box<ListedMember>),
@@ -145,8 +145,8 @@ pub enum StartError {
     Checkpoint(#[from] CheckpointError),
     /// The log begins behind the end of the newest state that can be read.
     #[error(
-        "the log begins after entry {purged}, and the newest snapshot that can be read ends at \
-         entry {state}{}: put the newest snapshot back from a copy of this disk",
+        "the log begins after entry {purged}, but the newest readable snapshot ends at entry \
+         {state}{}: restore the newest snapshot from a copy of this disk",
         damaged.as_deref().map(|damaged| format!(" ({damaged})")).unwrap_or_default()
     )]
     StateTooOld {
@@ -159,8 +159,8 @@ pub enum StartError {
     },
     /// The log ends below the state: acknowledged entries are lost with its end.
     #[error(
-        "the log in {} ends at entry {log} and the newest snapshot at entry {state}: the end of \
-         the log is missing; put it back from a copy of this disk",
+        "the Raft log in {} ends at entry {log}, but the newest snapshot at entry {state}: the end \
+         of the log is missing; restore it from a copy of this disk",
         path.display()
     )]
     LogTooShort {

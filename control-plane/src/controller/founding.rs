@@ -140,12 +140,12 @@ async fn find_cluster(
     loop {
         let survey = Survey::of_others(options).await?;
         if let Some(cluster) = survey.cluster()? {
-            tracing::info!(%cluster, "this controller joins a cluster");
+            tracing::info!(%cluster, "joining an existing cluster");
             return Ok(cluster);
         }
         if is_founder(options) && survey.missing.is_empty() {
             let cluster = ClusterId(random.u128());
-            tracing::info!(%cluster, "this controller founds a cluster");
+            tracing::info!(%cluster, "bootstrapping a new cluster");
             return Ok(cluster);
         }
         waiting.report(options, &survey);
@@ -181,13 +181,13 @@ pub(super) async fn form_group(
             let mut members = survey.members();
             let address = options.voters.get(&own.node).or(options.address.as_ref());
             members.extend(address.map(|address| member(&own, address)));
-            tracing::info!(members = members.len(), "the controllers form a Raft group");
+            tracing::info!(members = members.len(), "initializing the Raft group");
             let formed = async {
                 raft.initialize(members).await.map_err(|error| error.to_string())?;
                 raft.trigger().elect(false).await.map_err(|error| error.to_string())
             };
             if let Err(error) = formed.await {
-                tracing::warn!(error, "the Raft group was not made");
+                tracing::warn!(error, "cannot initialize the Raft group");
             }
         } else if is_new {
             waiting.report(&options, &survey);
@@ -203,7 +203,10 @@ pub(super) async fn form_group(
         ottla_env::delay(INTRODUCTION_PAUSE).await;
     }
     if let Err(error) = confirm_membership(&raft, &options, directory).await {
-        tracing::warn!(%error, "the next start announces this controller once more");
+        tracing::warn!(
+            %error,
+            "cannot record this controller's membership; the next start announces it again"
+        );
     }
 }
 
@@ -224,7 +227,11 @@ async fn confirm_membership(
             // The leader has it committed, and this controller's log may lag.
             Ok(()) => break,
             Err(reason) => {
-                tracing::info!(reason, "the other controllers do not know this one as it is yet");
+                tracing::info!(
+                    reason,
+                    "the other controllers have not recorded this controller's id and address yet; \
+                     retrying"
+                );
             }
         }
         ottla_env::delay(JOIN_PAUSE).await;
@@ -254,7 +261,7 @@ fn is_known(raft: &Raft, address: &str, is_new: bool) -> bool {
 /// Has the leader write this controller's address into the membership. One that is no member becomes a learner.
 async fn announce(raft: &Raft, options: &ControllerOptions) -> Result<(), String> {
     let (Some(peers), Some(address)) = (&options.peers, options.member_address()) else {
-        return Err("it has no address for other nodes".to_owned());
+        return Err("this controller has no RPC address".to_owned());
     };
     let others = options.voters.iter().filter(|(node, _)| **node != options.node_id);
     // The listed ones may all have been replaced while this one was down.
@@ -282,7 +289,7 @@ async fn ask_for_introduction(
         Some(peers) => {
             peers.call(&address, Method::Bootstrap, request, INTRODUCTION_DEADLINE).await
         }
-        None => Err(RpcError::Unreachable("this node calls no others".to_owned())),
+        None => Err(RpcError::Unreachable("this node has no RPC client".to_owned())),
     };
     (node, address, reply)
 }
@@ -313,7 +320,7 @@ impl Survey {
             };
             match introduction {
                 Ok(found) if found.node != node => {
-                    let reason = format!("this address is node {}'s", found.node);
+                    let reason = format!("this address belongs to node {}", found.node);
                     return Err(StartError::Refused { node, address, reason });
                 }
                 Ok(found) => survey.found.push((node, address, found)),
@@ -368,7 +375,7 @@ impl WaitingReport {
             ),
             None => tracing::info!(
                 founder = options.voters.keys().next().map(|node| node.0),
-                "waiting for the controller with the lowest node id to found the cluster"
+                "waiting for the controller with the lowest node id to bootstrap the cluster"
             ),
         }
     }

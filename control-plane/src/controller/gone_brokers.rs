@@ -31,15 +31,16 @@ impl GoneBrokers {
             return;
         }
         self.connecting.spawn(async move {
-            let connected = timeout(
-                GONE_BROKER_ANSWER,
-                net::connect_host(&address.host, address.port),
-            );
+            let connected =
+                timeout(GONE_BROKER_ANSWER, net::connect_host(&address.host, address.port));
             let is_refused = |error: io::Error| error.kind() == io::ErrorKind::ConnectionRefused;
             let is_gone = connected.await.is_ok_and(|socket| socket.is_err_and(is_refused));
             if is_gone {
                 let (broker, epoch) = (author.broker.0, author.epoch.0);
-                tracing::info!(broker, epoch, %address, "a broker is gone: its address refuses connections");
+                tracing::info!(
+                    broker, epoch, %address,
+                    "a broker is down: its address refuses connections"
+                );
             }
             (author, is_gone)
         });

@@ -96,7 +96,11 @@ impl Housekeeper {
             ended
         };
         for author in ended {
-            tracing::info!(broker = author.broker.0, epoch = author.epoch.0, "a session is over");
+            tracing::info!(
+                broker = author.broker.0,
+                epoch = author.epoch.0,
+                "a session is over: fencing the broker"
+            );
             drop(self.proposer.propose(CommandBody::FenceBroker(author)));
         }
     }
@@ -137,7 +141,10 @@ impl Housekeeper {
     fn step_time_of_new_cluster(&self, wall_when_off: Option<TimestampMs>) {
         let Some(wall) = wall_when_off else { return };
         if self.machine.with(|state| state.is_without_times()) {
-            tracing::info!("time is stepped to the wall clock: nothing was given a time yet");
+            tracing::info!(
+                "stepping replicated time to the wall clock: the cluster has no topics, objects or \
+                 groups yet"
+            );
             let step = StepTime { wall, is_accepted: false };
             drop(self.proposer.propose(CommandBody::StepTime(step)));
         }

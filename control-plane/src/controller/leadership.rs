@@ -90,7 +90,7 @@ impl LeadershipTask {
             let role = if is_last { ControllerRole::Stopping } else { ControllerRole::Following };
             self.publish(role);
             if let Some(term) = self.running.take() {
-                tracing::info!("this controller does not lead any more");
+                tracing::info!("this controller is no longer the leader");
                 term.end(reason).await;
             }
             if is_last {
@@ -124,11 +124,11 @@ impl LeadershipTask {
         let term = Arc::new(LeaderTerm::start(&self.parts, leader, &self.options));
         self.running = Some(term.clone());
         while let Err(error) = self.commands.write(&self.parts, &term).await {
-            tracing::warn!(%error, "the first commands of a term were not written");
+            tracing::warn!(%error, "cannot write the initial commands of this Raft term; retrying");
             self.publish(ControllerRole::Elected(Some(error)));
             ottla_env::delay(TERM_RETRY).await;
         }
-        tracing::info!(term = leader.term, "this controller leads");
+        tracing::info!(term = leader.term, "this controller is the leader");
         // Before anybody sees that it leads: the snapshot schedule updates the term later.
         self.parts.metrics.raft.term.set(i64::try_from(leader.term).unwrap_or(i64::MAX));
         self.publish(ControllerRole::Leading(term));

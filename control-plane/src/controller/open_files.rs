@@ -122,7 +122,10 @@ pub fn recover(
             // Behind the snapshot: the next write replaces its whole content.
             Ok(_) => state.lost_checkpoint(),
             Err(error) => {
-                tracing::warn!(%error, "the checkpoint's meta cannot be read; it is rebuilt");
+                tracing::warn!(
+                    %error,
+                    "cannot read the checkpoint metadata; rebuilding the checkpoint"
+                );
                 state.lost_checkpoint();
             }
         }

@@ -93,7 +93,7 @@ impl Proposer {
                     return Err(CallError::OutcomeUnknown(reason.to_owned()));
                 }
                 Err(_) => {
-                    let reason = format!("nothing within {} s", CALL_DEADLINE.as_secs());
+                    let reason = format!("timed out after {} s", CALL_DEADLINE.as_secs());
                     return Err(CallError::OutcomeUnknown(reason));
                 }
             };
@@ -172,7 +172,7 @@ impl Proposing {
             };
             let Some(pending) = next else { return };
             if let Err(fatal) = self.propose(pending).await {
-                tracing::error!(%fatal, "this controller has stopped; no more commands are taken");
+                tracing::error!(%fatal, "this controller has stopped and accepts no more commands");
                 return;
             }
         }
@@ -191,7 +191,7 @@ impl Proposing {
         }
         let command = EncodedCommand::new(Command { time, body });
         if command.encoded_bytes() > COMMAND_BYTES_MAX {
-            let reason = format!("a command of {} bytes is too long", command.encoded_bytes());
+            let reason = format!("a command of {} bytes is too large", command.encoded_bytes());
             let _ = result.send(Err(CallError::Internal(reason)));
             return Ok(());
         }

@@ -72,8 +72,8 @@ impl ReplicatedClock {
         if replicated.is_off {
             tracing::info!(
                 behind_ms,
-                "replicated time stood still while the node was down; it catches up at twice real \
-                 speed, or at once with {}",
+                "the cluster's replicated time stood still while the node was down; it catches up \
+                 at twice real speed, or immediately after a restart with {}",
                 replicated.accepting_setting()
             );
         }
@@ -123,13 +123,13 @@ impl ReplicatedClock {
         if is_off && !self.is_off {
             tracing::warn!(
                 ahead_ms,
-                "the wall clock made a step; replicated time follows it at most at twice real \
-                 speed and never backward. If the wall clock is right now, a start with {} follows \
-                 it at once",
+                "the wall clock jumped; the cluster's replicated time follows it at no more than \
+                 twice real speed, and never backward. If the wall clock is correct, restart with \
+                 {} to step to it immediately",
                 self.accepting_setting()
             );
         } else if !is_off && self.is_off {
-            tracing::info!("replicated time agrees with the wall clock again");
+            tracing::info!("replicated time matches the wall clock again");
         }
         self.is_off = is_off;
     }
@@ -149,8 +149,8 @@ pub fn is_step_accepted(setting: Option<u64>, wall: TimestampMs) -> bool {
         tracing::warn!(
             accept_clock_step_at = at,
             now = wall.0 / 1_000,
-            "the setting accepts a step of time only at a start within a day from then: this start \
-             makes none"
+            "ignoring controller.accept_clock_step_at: it applies only to a start within one day \
+             after the time it names"
         );
     }
     is_accepted

@@ -46,7 +46,7 @@ impl SnapshotSchedule {
         if self.segments_filled.has_changed().unwrap_or(false) {
             self.segments_filled.mark_unchanged();
             if let Err(fatal) = self.raft.trigger().snapshot().await {
-                tracing::warn!(%fatal, "cannot ask for a snapshot");
+                tracing::warn!(%fatal, "cannot trigger a snapshot");
             }
         }
     }
@@ -63,7 +63,7 @@ impl SnapshotSchedule {
         if let Some(before) = std::mem::replace(&mut self.snapshot, newest)
             && let Err(fatal) = self.raft.trigger().purge_log(before).await
         {
-            tracing::warn!(%fatal, "cannot ask for a purge of the log");
+            tracing::warn!(%fatal, "cannot trigger a purge of the Raft log");
         }
     }
 

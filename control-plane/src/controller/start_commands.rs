@@ -23,13 +23,13 @@ use crate::raft::{MemberAddress, Raft, member_addresses};
 #[derive(Clone, Debug, Error)]
 pub enum StartCommandError {
     /// This node's address is not in the membership.
-    #[error("cannot write this node's address into the membership: {0}")]
+    #[error("cannot record this node's address in the Raft membership: {0}")]
     Address(String),
     /// The feature level was not set.
     #[error("cannot raise the cluster's feature level: {0}")]
     FeatureLevel(CallError),
     /// The accepted step of time was not made.
-    #[error("cannot step time to the wall clock: {0}")]
+    #[error("cannot step replicated time to the wall clock: {0}")]
     ClockStep(CallError),
 }
 
@@ -94,7 +94,8 @@ fn report_unknown_level(asked: FeatureLevel, node: BrokerId, knows: FeatureLevel
         asked = asked.0,
         node = node.0,
         knows = knows.0,
-        "the feature level stays: this node runs a version that does not know the new one"
+        "the feature level stays unchanged: the named node runs a version that does not support \
+         the new level"
     );
 }
 
@@ -122,7 +123,8 @@ impl LeaderTerm {
                 tracing::warn!(
                     asked = to.0,
                     current = current.0,
-                    "a feature level is never lowered"
+                    "ignoring controller.raise_feature_level_to: the feature level cannot be \
+                     lowered"
                 );
                 Ok(())
             }
@@ -144,7 +146,11 @@ impl LeaderTerm {
         }
         let offset_ms = parts.machine.with(|state| state.wall_offset_ms());
         self.clock().set_wall_offset(offset_ms);
-        tracing::warn!(offset_ms, "time was stepped to the wall clock, as the settings accept it");
+        tracing::warn!(
+            offset_ms,
+            "replicated time was stepped to the wall clock, as controller.accept_clock_step_at \
+             allows"
+        );
         Ok(())
     }
 }

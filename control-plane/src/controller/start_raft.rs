@@ -88,7 +88,7 @@ pub(super) async fn elect_only_voter(
     tokio::select! {
         biased;
         led = until_leading(raft, machine.applied(), role) => led.map(|()| true),
-        task = machine.failed() => Err(failed(format!("{task} failed; the lines before say how"))),
+        task = machine.failed() => Err(failed(format!("{task} failed; see the log above"))),
     }
 }
 
@@ -109,7 +109,8 @@ async fn until_leading(
         Some(ControllerRole::Stopping) => Err(failed(reason_of_end(raft))),
         Some(_) => Ok(()),
         None => Err(failed(format!(
-            "nothing was applied for {} s, and this node does not lead with its whole log applied",
+            "no Raft entry was applied for {} s, and this node has not become leader with its \
+             whole log applied",
             START_PATIENCE.as_secs()
         ))),
     }
@@ -158,12 +159,12 @@ pub(super) async fn hand_over(raft: &Raft) {
         others.max_by_key(|(_, matched)| matched.map(|id| id.index)).map(|(id, _)| *id)
     };
     let Some(successor) = successor else { return };
-    tracing::info!(successor, "this controller hands over leadership");
+    tracing::info!(successor, "transferring leadership");
     if raft.trigger().transfer_leader(successor).await.is_ok() {
         let wait = raft.wait(Some(TRANSFER_DEADLINE));
         let is_taken = |leader: Option<u64>| leader.is_some_and(|leader| leader != own);
         if let Err(error) = wait.metrics(|m| is_taken(m.current_leader), "a successor").await {
-            tracing::warn!(%error, "no other controller has taken over yet");
+            tracing::warn!(%error, "the leadership transfer has not completed yet");
         }
     }
 }

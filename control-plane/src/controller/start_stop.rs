@@ -234,8 +234,8 @@ impl Controller {
             reason = self.log.until_given_up() => reason,
             // Raft says the same in more words.
             fatal = self.raft_failed() => self.log.failure().unwrap_or(fatal),
-            task = self.machine.failed() => format!("{task} failed; the lines before say how"),
-            task = self.vital.failed() => format!("{task} failed; the lines before say how"),
+            task = self.machine.failed() => format!("{task} failed; see the log above"),
+            task = self.vital.failed() => format!("{task} failed; see the log above"),
             reason = self.tasks.archive.continued_elsewhere() => reason,
         }
     }
@@ -246,7 +246,7 @@ impl Controller {
         while until_end.changed().await.is_ok() {}
         match &self.raft.metrics().borrow_watched().running_state {
             Err(fatal) => fatal.to_string(),
-            Ok(()) => "the Raft node is gone".to_owned(),
+            Ok(()) => "Raft has shut down".to_owned(),
         }
     }
 
@@ -290,7 +290,7 @@ impl Controller {
         self.tasks.stop().await;
         self.raft_server.close();
         if let Err(error) = self.raft.shutdown().await {
-            tracing::warn!(%error, "the Raft node ended badly");
+            tracing::warn!(%error, "Raft did not shut down cleanly");
         }
         self.machine.close_watches();
         if let Some(checkpoint) = self.checkpoint {

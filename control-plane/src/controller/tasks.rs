@@ -53,8 +53,8 @@ impl ControllerTasks {
         let (stop, stopping) = watch::channel(false);
         let forming = form_group(raft.clone(), options.clone(), own);
         let others = vec![
-            vital.spawn("the snapshot schedule", schedule.run(stopping.clone())),
-            spawn_until("the forming of the cluster", forming, stopping, vital),
+            vital.spawn("the snapshot scheduler", schedule.run(stopping.clone())),
+            spawn_until("the cluster bootstrap", forming, stopping, vital),
         ];
         Self { leadership, archive: parts.archive.clone(), stop, others }
     }

@@ -96,7 +96,7 @@ impl MemberConnection {
     ) -> Result<R, RPCError<TypeConfig>> {
         let turn = self.failed.load(Ordering::Relaxed) % self.addresses.len().max(1);
         let (Some(peers), Some(address)) = (&self.peers, self.addresses.get(turn)) else {
-            let reason = format!("nothing leads to Raft node {}", self.raft_id);
+            let reason = format!("no known address for Raft node {}", self.raft_id);
             return Err(RPCError::Unreachable(unreachable(reason)));
         };
         let request = encode_request(self.raft_id, request);

@@ -71,7 +71,7 @@ impl QuorumService {
             metrics.membership_config.membership().get_joint_config().len() > 1
         };
         if is_between {
-            tracing::info!("finishing the change of members that an earlier leader began");
+            tracing::info!("completing a membership change that an earlier leader began");
             drop(self.start_change(ChangeMembers::AddVoterIds(BTreeSet::new())));
         }
     }
@@ -92,7 +92,7 @@ impl QuorumService {
             return QuorumReply::Done;
         }
         if !metrics.membership_config.voter_ids().any(|voter| voter == to) {
-            return QuorumReply::Refused(format!("Raft node {to} does not vote"));
+            return QuorumReply::Refused(format!("Raft node {to} is not a voter"));
         }
         if let Err(fatal) = self.raft.trigger().transfer_leader(to).await {
             return QuorumReply::Refused(fatal.to_string());
@@ -100,7 +100,9 @@ impl QuorumService {
         let wait = self.raft.wait(Some(TRANSFER_DEADLINE));
         match wait.metrics(|metrics| metrics.current_leader == Some(to), "the transfer").await {
             Ok(_) => QuorumReply::Done,
-            Err(error) => QuorumReply::Refused(format!("it has not taken over yet: {error}")),
+            Err(error) => QuorumReply::Refused(format!(
+                "the leadership transfer has not completed yet: {error}"
+            )),
         }
     }
 
@@ -108,7 +110,9 @@ impl QuorumService {
         match self.start_change(change).await {
             Ok(Ok(())) => QuorumReply::Done,
             Ok(Err(reason)) => QuorumReply::Refused(reason),
-            Err(_) => QuorumReply::Refused("the change was cut off; see the status".to_owned()),
+            Err(_) => QuorumReply::Refused(
+                "the membership change was interrupted; check `ottla quorum status`".to_owned(),
+            ),
         }
     }
 
@@ -116,17 +120,17 @@ impl QuorumService {
     fn start_change(&self, change: MemberChange) -> oneshot::Receiver<Result<(), String>> {
         let (sender, changed) = oneshot::channel();
         let raft = self.raft.clone();
-        tracing::info!(%change, "the members of the control plane change");
-        self.vital.spawn("a change of members", async move {
+        tracing::info!(%change, "changing the Raft membership");
+        self.vital.spawn("a membership change", async move {
             let result = match raft.change_membership(change, false).await {
                 Ok(_) => Ok(()),
                 Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_))) => {
-                    Err("this node does not lead any more; see the status".to_owned())
+                    Err("this node is no longer the leader; check `ottla quorum status`".to_owned())
                 }
                 Err(error) => Err(error.to_string()),
             };
             if let Err(reason) = &result {
-                tracing::warn!(reason, "the members of the control plane did not change");
+                tracing::warn!(reason, "the Raft membership change failed");
             }
             let _ = sender.send(result);
         });
@@ -186,7 +190,7 @@ fn join(
     address: String,
 ) -> Result<Option<MemberChange>, String> {
     if address.parse::<MemberAddress>().is_err() {
-        return Err(format!("{address:?} is no address of a controller"));
+        return Err(format!("{address:?} is not a valid controller address"));
     }
     let node = BasicNode { addr: address };
     let known = metrics.membership_config.membership().get_node(&raft_id);
@@ -194,7 +198,7 @@ fn join(
         let committed = metrics.committed_membership_config.membership().get_node(&raft_id);
         return match committed == known {
             true => Ok(None),
-            false => Err(format!("the admission of Raft node {raft_id} is not committed yet")),
+            false => Err(format!("the addition of Raft node {raft_id} is not committed yet")),
         };
     }
     let nodes = BTreeMap::from([(raft_id, node)]);
@@ -211,7 +215,7 @@ fn promote(
     raft_id: u64,
 ) -> Result<Option<MemberChange>, String> {
     if metrics.membership_config.membership().get_node(&raft_id).is_none() {
-        return Err(format!("Raft node {raft_id} is no member"));
+        return Err(format!("Raft node {raft_id} is not a member"));
     }
     if metrics.membership_config.voter_ids().any(|voter| voter == raft_id) {
         return Ok(None);
@@ -219,7 +223,9 @@ fn promote(
     let last = last_entry(metrics, raft_id);
     let behind = metrics.last_log_index.unwrap_or(0).saturating_sub(last.unwrap_or(0));
     if last.is_none() || behind > PROMOTED_LAG_MAX {
-        return Err(format!("Raft node {raft_id} lacks {behind} entries: repeat this later"));
+        return Err(format!(
+            "Raft node {raft_id} is {behind} entries behind: retry when it has caught up"
+        ));
     }
     if !is_answering(metrics, raft_id) {
         return Err(format!("Raft node {raft_id} does not answer: start it first"));
@@ -252,7 +258,7 @@ fn predecessors(metrics: &RaftMetrics<TypeConfig>, raft_id: u64) -> (BTreeSet<u6
 
 fn remove(metrics: &RaftMetrics<TypeConfig>, raft_id: u64) -> Result<MemberChange, String> {
     if metrics.membership_config.membership().get_node(&raft_id).is_none() {
-        return Err(format!("Raft node {raft_id} is no member"));
+        return Err(format!("Raft node {raft_id} is not a member"));
     }
     let mut voters: BTreeSet<u64> = metrics.membership_config.voter_ids().collect();
     if !voters.remove(&raft_id) {
@@ -269,7 +275,10 @@ fn check_majority(metrics: &RaftMetrics<TypeConfig>, voters: &BTreeSet<u64>) -> 
         return Ok(());
     }
     let voters = voters.len();
-    Err(format!("of the {voters} voters after it, {answering} answer: start the others first"))
+    Err(format!(
+        "only {answering} of the {voters} voters after this change are reachable, which is not a \
+         majority: start the others first"
+    ))
 }
 
 /// Whether a member has answered the leader lately.

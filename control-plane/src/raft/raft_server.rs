@@ -90,7 +90,7 @@ impl RunningRaft {
             return Ok(());
         }
         Err(RpcError::Refused(format!(
-            "the candidate's log ends at entry {last}, and the object store has seen entry {height}"
+            "the candidate's log ends at entry {last}, but the object store has seen entry {height}"
         )))
     }
 }
@@ -133,7 +133,8 @@ impl RaftServer {
         let own = running.introduction.raft_id;
         if addressee != own {
             return Err(RpcError::Refused(format!(
-                "this is Raft node {own}, and the request is for {addressee}: its data directory is gone"
+                "this is Raft node {own}, but the request is for Raft node {addressee}, whose data \
+                 directory is gone"
             )));
         }
         Ok((running, body))
@@ -145,7 +146,7 @@ fn not_running() -> RpcError {
 }
 
 fn undecodable(error: DecodeError) -> RpcError {
-    RpcError::Refused(format!("the request cannot be read: {error}"))
+    RpcError::Refused(format!("cannot decode the request: {error}"))
 }
 
 fn stopped(fatal: Fatal<TypeConfig>) -> RpcError {
@@ -200,7 +201,7 @@ impl RaftService for RaftServer {
         let (running, request) = self.accept::<TransferLeaderRequest<TypeConfig>>(&request)?;
         let accepted = running.raft.handle_transfer_leader(request).await.map_err(stopped)?;
         if let Err(reason) = &accepted {
-            tracing::info!(%reason, "this controller does not take over leadership");
+            tracing::info!(%reason, "this controller declined a leadership transfer");
         }
         Ok(encode_reply(&TransferAccepted(accepted.is_ok())))
     }

@@ -91,7 +91,7 @@ impl SnapshotReceiver {
             let _ = sender.send(progress);
         });
         installed.await.unwrap_or_else(|_| {
-            Err(RpcError::OutcomeUnknown("the installation was cut off".to_owned()))
+            Err(RpcError::OutcomeUnknown("the snapshot installation was interrupted".to_owned()))
         })
     }
 
@@ -109,7 +109,7 @@ impl SnapshotReceiver {
         match self.install(raft, vote).await {
             Ok(vote) => Ok(SnapshotProgress { vote, offset }),
             Err(reason) => {
-                tracing::warn!(reason, "a received snapshot was not installed");
+                tracing::warn!(reason, "cannot install a received snapshot");
                 Ok(SnapshotProgress { vote, offset: 0 })
             }
         }
@@ -138,7 +138,7 @@ impl SnapshotReceiver {
         let identity = (chunk.vote.leader_id.node_id, chunk.applied, chunk.length);
         let mut incoming = self.incoming.lock().unwrap_or_else(PoisonError::into_inner);
         if incoming.as_ref().is_some_and(|present| present.is_installed) {
-            return Err(io::Error::other("the last one is being installed"));
+            return Err(io::Error::other("the previous snapshot is still being installed"));
         }
         if incoming.as_ref().is_none_or(|present| present.identity != identity) {
             *incoming = None;
@@ -181,7 +181,7 @@ async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> Result<T, RpcError> {
     let done = spawn_blocking(work).await.map_err(io::Error::other).and_then(|done| done);
-    done.map_err(|error| RpcError::Unreachable(format!("a snapshot cannot be kept: {error}")))
+    done.map_err(|error| RpcError::Unreachable(format!("cannot store the snapshot: {error}")))
 }
 
 #[cfg(test)]

@@ -58,7 +58,7 @@ pub(super) async fn send_snapshot(
             }
         }
         if progressed.elapsed() > SNAPSHOT_PATIENCE {
-            let reason = format!("no byte behind {offset} of a snapshot was received");
+            let reason = format!("the snapshot transfer stalled at byte {offset}");
             return Err(StreamingError::Unreachable(unreachable(reason)));
         }
     }

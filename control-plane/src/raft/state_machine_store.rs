@@ -75,7 +75,8 @@ pub struct StateMachineStore {
 /// The cluster has a feature level that this node must not know.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error(
-    "the cluster has feature level {level}, and node.feature_level_max is {max} here: remove that setting"
+    "the cluster has feature level {level}, but this node's node.feature_level_max is {max}: \
+     remove that setting"
 )]
 pub struct AboveLevelMax {
     level: FeatureLevel,
@@ -251,7 +252,7 @@ impl RaftStateMachine<TypeConfig> for StateMachineStore {
         tracing::info!(
             snapshot = info.name,
             bytes = info.length,
-            "installed a snapshot of the leader"
+            "installed a snapshot from the leader"
         );
         self.metrics.raft.installed_snapshots.inc();
         self.newest.set(info);

@@ -20,10 +20,10 @@ pub enum OpenLogError {
     },
     /// Durable bytes are not those that were written. Nothing was changed.
     #[error(
-        "{file} is damaged at byte {offset}: {reason}. These bytes were safely on disk, so entries \
-         may be lost; the node does not start. Put the file back from a copy of this disk, or, \
-         where other controllers hold the data, remove this node's data directory and add the \
-         node under a new id"
+        "{file} is damaged at byte {offset}: {reason}. These bytes had been synced to disk, so \
+         entries may be lost, and the node will not start. Restore the file from a copy of this \
+         disk. If other controllers hold the data, you can instead remove this node's data \
+         directory and add the node under a new id"
     )]
     Damaged {
         /// The file.
@@ -34,7 +34,7 @@ pub enum OpenLogError {
         reason: String,
     },
     /// The file of another cluster or node.
-    #[error("{file} belongs to {owner}, and this is {expected}")]
+    #[error("{file} belongs to {owner}, but this is {expected}")]
     Foreign {
         /// The file.
         file: String,

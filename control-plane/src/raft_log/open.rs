@@ -93,7 +93,7 @@ pub fn open(
         return Err(OpenLogError::Damaged {
             file: directory.describe(VOTE_FILE),
             offset: 0,
-            reason: "it is missing, and this node has voted before".to_owned(),
+            reason: "the file is missing, but this node has voted before".to_owned(),
         });
     }
 
@@ -112,7 +112,10 @@ pub fn open(
 fn make_durable(directory: &dyn Directory, recovered: &RecoveredLog) -> io::Result<()> {
     if let Some(start) = recovered.torn_segment {
         let file = segment_name(start);
-        tracing::warn!(file = directory.describe(&file), "a segment torn at its begin was removed");
+        tracing::warn!(
+            file = directory.describe(&file),
+            "removed a Raft log segment with a torn header"
+        );
         directory.remove(&file)?;
     }
     if let Some(last) = recovered.segments.last() {
@@ -122,7 +125,7 @@ fn make_durable(directory: &dyn Directory, recovered: &RecoveredLog) -> io::Resu
             tracing::warn!(
                 file = directory.describe(&name),
                 bytes = recovered.torn_bytes,
-                "cut off the end of the log, which was never acknowledged"
+                "truncated the unacknowledged tail of the Raft log"
             );
             file.truncate(last.end - last.start)?;
         }

@@ -158,14 +158,14 @@ impl LogRecovery {
     fn check_start(&self, start: LogPosition, length: usize) -> Result<(), RecoveryError> {
         let end = start.checked_add(length as u64);
         if end.is_none_or(|end| end > LOG_POSITION_MAX) {
-            let reason = format!("no log is so long that a file begins at {start}");
+            let reason = format!("the segment's start position {start} is out of range");
             return Err(damaged(start, 0, reason));
         }
         match self.log.segments.last() {
             Some(before) if before.end != start => {
                 let reason = format!(
-                    "it should begin where the segment before it ends, at log position {}, but begins \
-                     at {start}",
+                    "the segment should begin where the previous one ends, at log position {}, but \
+                     begins at {start}",
                     before.end
                 );
                 Err(damaged(start, 0, reason))
@@ -261,7 +261,9 @@ impl LogRecovery {
                     return Err(format!("entry {} does not follow the one before it", id.index));
                 }
                 if self.log.entries.back().is_some_and(|before| before.id >= id) {
-                    return Err(format!("entry {id} goes back to an older leader"));
+                    return Err(format!(
+                        "entry {id} is from an older leader than the entry before it"
+                    ));
                 }
                 self.next_index = Some(id.index + 1);
                 let frame = FrameLocation { position, length: length as u32 };
@@ -303,7 +305,7 @@ impl LogRecovery {
                 segment: log.segments.first().map_or(0, |segment| segment.start),
                 offset: 0,
                 reason: format!(
-                    "the log begins with entry {}, and entry {first_needed} is needed: older \
+                    "the log begins with entry {}, but entry {first_needed} is needed: older \
                      segments are missing",
                     first.id.index
                 ),
@@ -327,7 +329,7 @@ impl LogRecovery {
                 segment: end.map_or(0, |segment| segment.start),
                 offset: end.map_or(0, |segment| segment.end - segment.start),
                 reason: format!(
-                    "the log ends with entry {}, and the checkpoint has applied up to entry {}",
+                    "the log ends with entry {}, but the checkpoint has applied up to entry {}",
                     last.map_or("none".to_owned(), |index| index.to_string()),
                     applied.checkpoint.unwrap_or_default()
                 ),

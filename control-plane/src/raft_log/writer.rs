@@ -70,7 +70,7 @@ impl LogWriterTask {
     ) -> io::Result<LogWriter> {
         let (stop, stopped) = oneshot::channel();
         let (at_end, ended) = oneshot::channel();
-        vital.spawn_thread("the log's writer", "raft-log", async move {
+        vital.spawn_thread("the Raft log writer", "raft-log", async move {
             let _at_end: oneshot::Sender<()> = at_end;
             self.run(queue, stopped).await;
         })?;
@@ -203,8 +203,8 @@ impl LogWriterTask {
                  node"
             ),
             _ => format!(
-                "writing the Raft log in {place} failed ({error}): what reached the disk is unknown until it \
-                 is read again, so this node stops writing; restart it"
+                "writing the Raft log in {place} failed ({error}): the state on disk is unknown \
+                 until it is read again, so this node stops writing; restart it"
             ),
         };
         tracing::error!("{message}");

@@ -87,7 +87,7 @@ pub enum SnapshotError {
         source: LoadError,
     },
     /// The snapshot of another cluster.
-    #[error("{file} belongs to cluster {found}, this is cluster {expected}")]
+    #[error("{file} belongs to cluster {found}, but this is cluster {expected}")]
     ForeignCluster {
         /// The file.
         file: String,
@@ -210,7 +210,7 @@ impl Snapshots {
         self.directory.sync().map_err(|source| self.io(&name, source))?;
         if let Err(error) = self.remove_old() {
             // The new one is durable; the next write removes the old ones.
-            tracing::warn!(%error, "old snapshots cannot be removed");
+            tracing::warn!(%error, "cannot remove old snapshots");
         }
         Ok(SnapshotInfo { name, ..info })
     }

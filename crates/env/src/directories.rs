@@ -54,8 +54,8 @@ fn report_skipped(directory: &Path, error: &io::Error) {
         tracing::info!(
             directory = %directory.display(),
             %error,
-            "a directory above the data cannot be opened and is not synced; its entries are older \
-             than this process"
+            "cannot open a parent of the data directory, so it is not synced; its entries predate \
+             this process"
         );
     });
 }

@@ -39,7 +39,7 @@ impl StoppableTask {
         // An error means that it has ended already.
         let _ = stop.send(());
         if let Err(error) = ended.await {
-            tracing::error!(%error, "the task of {name} failed");
+            tracing::error!(%error, "the task for {name} failed");
         }
     }
 }

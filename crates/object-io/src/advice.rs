@@ -6,18 +6,19 @@ use crate::{StoreError, StoreErrorKind};
 const REMEDIES: &[(&str, &str)] = &[
     (
         "no credentials from Azure",
-        "set object_store.access_key_id and object_store.secret_access_key to the account and its key, \
-         or the AZURE_… variables of a service principal, or give this machine an identity",
+        "set object_store.access_key_id and object_store.secret_access_key to the storage account \
+         and its key, set the AZURE_… variables of a service principal, or give this machine a \
+         managed identity",
     ),
     (
         "no credentials from Google",
-        "name the file of a service account in GOOGLE_APPLICATION_CREDENTIALS, or give this machine \
-         an identity",
+        "set GOOGLE_APPLICATION_CREDENTIALS to a service account key file, or attach a service \
+         account to this machine",
     ),
     (
         "no credentials from",
         "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or object_store.access_key_id and \
-         object_store.secret_access_key, or give this machine a role",
+         object_store.secret_access_key, or give this machine an IAM role",
     ),
     (
         "RequestTimeTooSkewed",
@@ -25,8 +26,8 @@ const REMEDIES: &[(&str, &str)] = &[
     ),
     (
         "SignatureDoesNotMatch",
-        "correct the secret key (object_store.secret_access_key, or AWS_SECRET_ACCESS_KEY): it does \
-         not belong to the key id",
+        "correct the secret key (object_store.secret_access_key, or AWS_SECRET_ACCESS_KEY): it \
+         does not match the key id",
     ),
     (
         "InvalidAccessKeyId",
@@ -49,20 +50,23 @@ const REMEDIES: &[(&str, &str)] = &[
     ("NoSuchBucket", "create the bucket, or correct its name in the URL"),
     (
         "PermanentRedirect",
-        "set object_store.region to the bucket's region, and object_store.endpoint to an address \
-         there",
+        "set object_store.region to the bucket's region, and object_store.endpoint to an endpoint \
+         in that region",
     ),
     ("AuthorizationHeaderMalformed", "set object_store.region to the bucket's region"),
-    ("NotImplemented", "use another store, or a newer version of it: it lacks this request"),
-    ("SlowDown", "wait and check again: the store limits the requests to this bucket"),
+    (
+        "NotImplemented",
+        "use another store, or a newer version of it: it does not implement this request",
+    ),
+    ("SlowDown", "wait and check again: the store is throttling requests to this bucket"),
     ("scheme is not allowed", "use an https:// endpoint, or set object_store.allow_http = true"),
     ("dns error", "correct the host name in object_store.endpoint: it cannot be resolved"),
     (
         "certificate",
-        "add the authority of the store's certificate to the system's trusted ones, or correct \
-         object_store.endpoint",
+        "add the authority (CA) that signed the store's certificate to the system trust store, or \
+         correct object_store.endpoint",
     ),
-    ("No space left", "free space on the disk of the objects"),
+    ("No space left", "free space on the disk that holds the objects"),
 ];
 
 /// What an operator can do about the error, as an instruction.
@@ -77,13 +81,15 @@ pub fn advice(error: &StoreError) -> &'static str {
              and s3:ListBucket on the bucket"
         }
         StoreErrorKind::Retry | StoreErrorKind::RetryUnknown => {
-            "check that this machine reaches the store (object_store.endpoint), then check again"
+            "check that this machine can reach the store (object_store.endpoint), then retry"
         }
         StoreErrorKind::NotFound => {
-            "use a store that shows a written object at once: this one does not"
+            "use a store with read-after-write consistency: this one did not find an object that \
+             was just written"
         }
         StoreErrorKind::Corrupt => {
-            "look for a proxy or a disk that changes bytes: other ones were stored or received"
+            "look for a proxy or disk that corrupts data: the bytes stored or received differ from \
+             those written"
         }
         StoreErrorKind::Invalid | StoreErrorKind::Internal => {
             "use another store: this one refuses a request that Ottla needs"

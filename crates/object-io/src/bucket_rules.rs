@@ -120,17 +120,20 @@ impl BucketRules {
         let deletes_versions = rules().any(|rule| rule.action == LifecycleAction::DeleteVersions);
         if self.keeps_versions && !deletes_versions {
             warnings.push(BucketWarning {
-                problem: "the bucket keeps deleted objects as older versions, for ever".to_owned(),
-                advice: "suspend versioning, or add a lifecycle rule that deletes noncurrent versions: \
-                         they are paid for and never read",
+                problem: "bucket versioning keeps deleted objects forever as noncurrent \
+                          versions"
+                    .to_owned(),
+                advice: "suspend versioning, or add a lifecycle rule that deletes noncurrent \
+                         versions: they are billed and never read",
                 loses_records: false,
             });
         }
         if self.unfinished_uploads > 0 {
             warnings.push(BucketWarning {
-                problem: format!("{} multipart uploads were never finished", self.unfinished_uploads),
-                advice: "add a lifecycle rule that aborts incomplete multipart uploads: another program \
-                         has left them, and they are paid for. `ottla fsck --repair` aborts those of the cluster",
+                problem: format!("{} multipart uploads are incomplete", self.unfinished_uploads),
+                advice: "add a lifecycle rule that aborts incomplete multipart uploads: another \
+                         program left them, and they are billed. `ottla fsck --repair` aborts \
+                         those under this cluster's prefix",
                 loses_records: false,
             });
         }
@@ -144,17 +147,18 @@ impl LifecycleRule {
         let (does, advice) = match action {
             LifecycleAction::Delete => (
                 "deletes objects".to_owned(),
-                "remove the rule, or give it a prefix without this cluster's objects: Ottla deletes \
-                 what nobody needs (retention.ms of each topic), and needs the rest",
+                "remove the rule, or limit it to a prefix without this cluster's objects: Ottla \
+                 deletes expired data itself (retention.ms of each topic) and needs every other \
+                 object",
             ),
             LifecycleAction::Move(class) if ARCHIVE_CLASSES.contains(&class.as_str()) => (
                 format!("moves objects to {class}"),
-                "choose a class whose objects can be read at once, such as STANDARD_IA: consumers of \
-                 older records would get errors",
+                "choose a storage class with immediate access, such as STANDARD_IA: otherwise \
+                 consumers of older records get errors",
             ),
             LifecycleAction::Move(_) | LifecycleAction::DeleteVersions => return None,
         };
-        let problem = format!("the lifecycle rule '{id}' {does} below '{prefix}'");
+        let problem = format!("the lifecycle rule '{id}' {does} under '{prefix}'");
         Some(BucketWarning { problem, advice, loses_records: true })
     }
 }

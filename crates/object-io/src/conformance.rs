@@ -114,20 +114,24 @@ async fn written_bytes_are_read_back(store: &dyn Store, key: &str) -> Outcome {
     let chunks = ["one ", "", "two ", "three"].map(|c| Bytes::from_static(c.as_bytes()));
     store.put(key, Payload::checksummed(chunks.to_vec())).await?;
     let read = store.get(key).await?;
-    ensure(read == "one two three", || format!("{} other bytes were read", read.len()))
+    ensure(read == "one two three", || {
+        format!("read {} bytes that differ from those written", read.len())
+    })
 }
 
 async fn ranges_are_exact(store: &dyn Store, key: &str) -> Outcome {
     write(store, key, b"0123456789").await?;
     for (range, expected) in [(0..10, "0123456789"), (3..4, "3"), (5..5, "")] {
         let read = store.get_range(key, range.clone(), ReadCause::Inspect).await?;
-        ensure(read == expected, || format!("bytes {range:?} of ten are {read:?}"))?;
+        ensure(read == expected, || {
+            format!("range {range:?} of a 10-byte object returned {read:?}")
+        })?;
     }
     for range in [8..12, 20..22] {
         let read = store.get_range(key, range.clone(), ReadCause::Inspect).await;
         let kind = read.map_err(|error| error.kind());
         ensure(kind == Err(StoreErrorKind::Corrupt), || {
-            format!("bytes {range:?} of ten: {kind:?}")
+            format!("range {range:?} of a 10-byte object: {kind:?}")
         })?;
     }
     Ok(())
@@ -139,7 +143,9 @@ async fn large_objects_are_whole(store: &dyn Store, key: &str, random: &Random) 
     let payload = Payload::checksummed(chunks);
     store.put(key, payload.clone()).await?;
     let read = store.get_range(key, 0..payload.length, ReadCause::Inspect).await?;
-    ensure(crc32c::crc32c(&read) == payload.crc32c, || "other bytes were read".to_owned())
+    ensure(crc32c::crc32c(&read) == payload.crc32c, || {
+        "the bytes read differ from those written".to_owned()
+    })
 }
 
 async fn missing_is_not_found(store: &dyn Store, key: &str) -> Outcome {
@@ -163,11 +169,13 @@ async fn listings_show_a_folder(store: &dyn Store, folder: &str) -> Outcome {
     let entries = store.list(folder).await?;
     let names: Vec<&str> = entries.iter().map(|entry| entry.key.as_str()).collect();
     let expected = ["a", "b", "sub/c"].map(|name| format!("{folder}/{name}"));
-    ensure(names == expected, || format!("it shows {names:?} instead of {expected:?}"))?;
+    ensure(names == expected, || format!("the listing shows {names:?} instead of {expected:?}"))?;
     let known = entries.iter().all(|entry| entry.size == 2 && entry.modified_ms > 0);
-    ensure(known, || "it has wrong lengths, or no times".to_owned())?;
+    ensure(known, || "the listing has wrong sizes or no modification times".to_owned())?;
     let none = store.list(&format!("{folder}-none")).await?;
-    ensure(none.is_empty(), || format!("an empty folder shows {} objects", none.len()))
+    ensure(none.is_empty(), || {
+        format!("the listing of an empty prefix shows {} objects", none.len())
+    })
 }
 
 async fn deletes_are_idempotent(store: &dyn Store, key: &str) -> Outcome {
@@ -187,7 +195,7 @@ async fn many_are_deleted(store: &dyn Store, folder: &str) -> Outcome {
         result?;
     }
     let left: Vec<String> = store.list(folder).await?.into_iter().map(|left| left.key).collect();
-    ensure(left == keys[4..], || format!("{left:?} are left of {keys:?}"))
+    ensure(left == keys[4..], || format!("{left:?} remain after deleting {keys:?}"))
 }
 
 async fn one_writer_creates(store: &Arc<dyn Store>, key: &str) -> Outcome {
@@ -204,10 +212,10 @@ async fn one_writer_creates(store: &Arc<dyn Store>, key: &str) -> Outcome {
             won.insert(writer);
         }
     }
-    ensure(won.len() == 1, || format!("{} of 8 writers at once created it", won.len()))?;
+    ensure(won.len() == 1, || format!("{} of 8 concurrent writers created the object", won.len()))?;
     let winner = store.get(key).await?;
     let is_winners = winner.first().is_some_and(|first| won.contains(first));
-    ensure(is_winners, || "it has the bytes of another writer than the one that won".to_owned())
+    ensure(is_winners, || "the object holds the bytes of a writer whose create failed".to_owned())
 }
 
 async fn a_bucket_has_one_owner(store: &dyn Store, random: &Random) -> Outcome {
@@ -221,14 +229,18 @@ async fn a_bucket_has_one_owner(store: &dyn Store, random: &Random) -> Outcome {
     }
     let foreign = ClaimError::Foreign { owner: ours, cluster: theirs };
     let claimed = claim_bucket(store, theirs, random).await;
-    ensure(claimed == Err(foreign), || format!("a second cluster got: {claimed:?}"))
+    ensure(claimed == Err(foreign), || {
+        format!("the claim of a second cluster returned: {claimed:?}")
+    })
 }
 
 async fn strange_keys_are_refused(store: &dyn Store) -> Outcome {
     for key in ["", "a//b", "a/../b", "ä", "a#1", "/a", "a/"] {
         let put = store.put(key, Bytes::from_static(b"x").into()).await;
         let kind = put.map_err(|error| error.kind());
-        ensure(kind == Err(StoreErrorKind::Invalid), || format!("the key {key:?} got {kind:?}"))?;
+        ensure(kind == Err(StoreErrorKind::Invalid), || {
+            format!("the key {key:?} returned {kind:?}")
+        })?;
     }
     Ok(())
 }

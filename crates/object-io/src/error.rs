@@ -47,7 +47,7 @@ pub enum StoreError {
         key: String,
     },
     /// The request had no effect.
-    #[error("the object store did not serve {key}: {reason}")]
+    #[error("the object store request for {key} failed: {reason}")]
     Unavailable {
         /// The object or prefix.
         key: String,
@@ -55,7 +55,7 @@ pub enum StoreError {
         reason: String,
     },
     /// The request may have had an effect.
-    #[error("the object store gave no clear answer for {key}: {reason}")]
+    #[error("the object store request for {key} has an unknown outcome: {reason}")]
     OutcomeUnknown {
         /// The object or prefix.
         key: String,
@@ -72,7 +72,7 @@ pub enum StoreError {
     },
     /// The store refuses the credentials.
     #[error(
-        "the object store denies access to {key} (check the credentials and what they may do): \
+        "the object store denies access to {key} (check the credentials and their permissions): \
          {reason}"
     )]
     Denied {
@@ -90,7 +90,7 @@ pub enum StoreError {
         reason: String,
     },
     /// A defect in this process.
-    #[error("reading or writing {key} failed inside the process: {reason}")]
+    #[error("internal error while reading or writing {key}: {reason}")]
     Internal {
         /// The object or prefix.
         key: String,

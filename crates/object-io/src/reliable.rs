@@ -113,7 +113,8 @@ impl ReliableStore {
             if bytes.len() as u64 == length {
                 Ok(bytes)
             } else {
-                let reason = format!("{} of {length} bytes received for {range:?}", bytes.len());
+                let reason =
+                    format!("received {} of {length} bytes for range {range:?}", bytes.len());
                 Err(StoreError::Unavailable { key: key.to_owned(), reason })
             }
         };

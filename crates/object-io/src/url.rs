@@ -83,7 +83,9 @@ fn bucket_and_prefix(rest: &str) -> Result<(String, String), &'static str> {
         return Err("it names no bucket");
     }
     if !prefix.is_empty() && !is_key(prefix) {
-        return Err("a prefix may have ASCII letters, digits, '.', '_' and '-' between slashes");
+        return Err(
+            "a prefix may contain only ASCII letters, digits, '.', '_' and '-' between slashes",
+        );
     }
     Ok((bucket.to_owned(), prefix.to_owned()))
 }
@@ -118,7 +120,7 @@ impl FromStr for StoreUrl {
             return Err(refuse("it is empty"));
         }
         if url.contains("://") || url.starts_with("file:") || url.starts_with("memory:") {
-            return Err(refuse("its scheme is not known"));
+            return Err(refuse("unknown scheme"));
         }
         Ok(Self::File(PathBuf::from(url)))
     }

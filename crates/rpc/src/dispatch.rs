@@ -122,7 +122,8 @@ impl AcceptedConnection {
     /// The caller, when it may call methods. `is_alone`: also when a node belongs to no cluster.
     fn caller(&self, is_alone: bool) -> Result<Arc<PeerNode>, RpcError> {
         let peer = self.peer.borrow().clone();
-        let peer = peer.ok_or_else(|| RpcError::Refused("the caller said no hello".to_owned()))?;
+        let peer =
+            peer.ok_or_else(|| RpcError::Refused("the caller skipped the handshake".to_owned()))?;
         if !self.local.check(&peer)? && !is_alone {
             let reason = "one of the two nodes belongs to no cluster yet";
             return Err(RpcError::Unreachable(reason.to_owned()));
@@ -150,7 +151,7 @@ impl AcceptedConnection {
     ) -> Result<ReplyStream, RpcError> {
         let peer = self.caller(false)?;
         let opening = messages.message().await?.map(|message| message.value);
-        let opening = opening.ok_or_else(|| RpcError::Refused("an empty stream".to_owned()))?;
+        let opening = opening.ok_or_else(|| RpcError::Refused("the stream is empty".to_owned()))?;
         let messages = self.until_drain(messages);
         match method {
             StreamMethod::Propose => {

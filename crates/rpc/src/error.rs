@@ -12,7 +12,7 @@ const KIND: &str = "ottla-error";
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum RpcError {
     /// Certainly not handled; a later attempt may succeed.
-    #[error("the peer was not reached: {0}")]
+    #[error("the peer is unreachable: {0}")]
     Unreachable(String),
     /// It may have been handled.
     #[error("the peer did not answer: {0}")]
@@ -46,7 +46,7 @@ impl RpcError {
     pub(crate) fn check_length(bytes: usize) -> Result<(), Self> {
         let max = crate::MESSAGE_BYTES_MAX;
         if bytes > max {
-            let reason = format!("a message has {bytes} bytes, and {max} are allowed");
+            let reason = format!("message too large: {bytes} bytes, the limit is {max}");
             return Err(Self::Refused(reason));
         }
         Ok(())

@@ -96,7 +96,7 @@ impl PeerNode {
             (0, _) => None,
             (_, Ok(id)) => Some(ClusterId(u128::from_be_bytes(id))),
             (bytes, _) => {
-                return Err(RpcError::Refused(format!("a cluster id of {bytes} bytes")));
+                return Err(RpcError::Refused(format!("invalid cluster id of {bytes} bytes")));
             }
         };
         let version = software_version.chars().take(VERSION_BYTES_MAX / 4).collect();

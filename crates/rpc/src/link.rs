@@ -124,7 +124,7 @@ impl Link {
         let peer = self.hello().await?;
         if !self.is_joined.load(Ordering::Relaxed) {
             let alone = if peer.cluster.is_none() { "the peer" } else { "this node" };
-            return Err(RpcError::Unreachable(format!("{alone} belongs to no cluster yet")));
+            return Err(RpcError::Unreachable(format!("{alone} has not joined a cluster yet")));
         }
         Ok(())
     }

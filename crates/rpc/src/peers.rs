@@ -156,7 +156,7 @@ fn late(within: Duration) -> RpcError {
 
 /// The task that opens a connection ended before it was open.
 fn stopping() -> RpcError {
-    RpcError::Unreachable("this node stops".to_owned())
+    RpcError::Unreachable("this node is shutting down".to_owned())
 }
 
 /// The outcome of a call as a label.
@@ -186,7 +186,7 @@ impl PeerLinks {
             }
             Ok(link)
         };
-        let late = || RpcError::Unreachable("no connection in time".to_owned());
+        let late = || RpcError::Unreachable("timed out connecting".to_owned());
         timeout_at(deadline, ready).await.unwrap_or_else(|_| Err(late()))
     }
 

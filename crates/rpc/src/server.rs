@@ -51,14 +51,17 @@ impl RpcServer {
                 Some(_) = connections.join_next() => {}
                 accepted = listener.accept() => match accepted {
                     Ok((_, address)) if connections.len() >= CONNECTIONS_MAX => {
-                        tracing::warn!(peer = %address, "too many connections of other nodes");
+                        tracing::warn!(
+                            peer = %address,
+                            "too many connections from other nodes; rejecting this one"
+                        );
                     }
                     Ok((socket, address)) => {
                         let serving = self.clone().serve_connection(socket, is_draining.clone());
                         connections.spawn(log_end(address, serving));
                     }
                     Err(error) => {
-                        tracing::warn!(%error, "cannot accept a connection of another node");
+                        tracing::warn!(%error, "cannot accept a connection from another node");
                         ottla_env::delay(ACCEPT_PAUSE).await;
                     }
                 },
@@ -105,7 +108,7 @@ impl RpcServer {
             ended = &mut serving => return ended.map_err(|error| error.to_string()),
             known = timeout(CONNECT_TIMEOUT, known.wait_for(Option::is_some)) => {
                 if known.is_err() {
-                    return Err("the caller does not say who it is".to_owned());
+                    return Err("timed out waiting for the caller's handshake".to_owned());
                 }
             }
         }
@@ -117,7 +120,7 @@ impl RpcServer {
         serving.as_mut().graceful_shutdown();
         match timeout(DRAIN_TIMEOUT, serving).await {
             Ok(ended) => ended.map_err(|error| error.to_string()),
-            Err(_) => Err("calls were in flight at the stop".to_owned()),
+            Err(_) => Err("calls were still in flight at shutdown".to_owned()),
         }
     }
 }

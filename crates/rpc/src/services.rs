@@ -117,7 +117,7 @@ impl Services {
 }
 
 fn missing(service: &str) -> RpcError {
-    RpcError::Unreachable(format!("the node does not offer this service now: {service}"))
+    RpcError::Unreachable(format!("this node is not running the requested service: {service}"))
 }
 
 impl fmt::Debug for Services {

@@ -9,7 +9,7 @@ pub enum BatchError {
     #[error("there is no record batch")]
     Empty,
     /// The batch is incomplete.
-    #[error("the record batch is cut off: {have} bytes of {need}")]
+    #[error("the record batch is truncated: {have} bytes of {need}")]
     Truncated {
         /// The received bytes.
         have: usize,
@@ -17,7 +17,7 @@ pub enum BatchError {
         need: usize,
     },
     /// The length is impossible.
-    #[error("the record batch has an impossible length field: {0}")]
+    #[error("the record batch has an invalid length field: {0}")]
     Length(i32),
     /// The format is not record batch version 2.
     #[error("the record batch has magic {0}; only 2 is supported")]
@@ -34,7 +34,7 @@ pub enum BatchError {
     #[error("exactly one record batch per partition is allowed; {0} bytes follow the first")]
     SeveralBatches(usize),
     /// The codec in the attributes does not exist.
-    #[error("the record batch names the unknown compression codec {0}")]
+    #[error("the record batch uses unknown compression codec {0}")]
     UnknownCompression(u16),
     /// A bit that only brokers may set.
     #[error("clients cannot write control batches")]
@@ -58,7 +58,7 @@ pub enum BatchError {
         sequence: i32,
     },
     /// Record count and last offset delta do not match, or there is no record.
-    #[error("record count {count} does not fit last offset delta {last_offset_delta}")]
+    #[error("record count {count} does not match last offset delta {last_offset_delta}")]
     Count {
         /// The record count.
         count: i32,
@@ -66,7 +66,7 @@ pub enum BatchError {
         last_offset_delta: i32,
     },
     /// The record count is larger than the bytes allow.
-    #[error("{count} records cannot fit the {bytes} bytes of the record batch")]
+    #[error("{count} records cannot fit in the {bytes} bytes of the record batch")]
     CountTooLarge {
         /// The record count.
         count: i32,
@@ -89,7 +89,7 @@ pub enum BatchError {
         reason: String,
     },
     /// The number of records differs from the header.
-    #[error("the record batch has {found} records, and its header says {claimed}")]
+    #[error("the record batch has {found} records, but its header says {claimed}")]
     WrongCount {
         /// The number in the header.
         claimed: i32,
@@ -97,7 +97,7 @@ pub enum BatchError {
         found: i32,
     },
     /// The topic refuses records.
-    #[error("the topic does not take {} of the records; the first: {}", .0.len(), first(.0))]
+    #[error("the topic rejects {} of the records; the first: {}", .0.len(), first(.0))]
     Refused(Vec<RefusedRecord>),
 }
 
@@ -125,10 +125,10 @@ impl RefusedRecord {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RefusedReason {
     /// The record has no key, and the topic is compacted.
-    #[error("a compacted topic needs a key")]
+    #[error("records in a compacted topic need a key")]
     NoKey,
     /// The timestamp is too far from the broker's time.
-    #[error("timestamp {timestamp} is too far from the broker's {now}")]
+    #[error("timestamp {timestamp} is too far from the broker's time {now}")]
     Timestamp {
         /// The record's timestamp.
         timestamp: TimestampMs,

@@ -30,16 +30,18 @@ const LENGTH_BYTES: usize = 4;
 #[derive(Debug, thiserror::Error)]
 pub enum FrameError {
     /// The length is negative, too short for a request header, or too long.
-    #[error("a frame of {0} bytes: allowed are {REQUEST_HEAD_BYTES} to {FRAME_BYTES_MAX}")]
+    #[error(
+        "invalid frame size of {0} bytes; allowed are {REQUEST_HEAD_BYTES} to {FRAME_BYTES_MAX}"
+    )]
     Length(i32),
     /// The peer closed the connection within a frame.
-    #[error("the connection ended within a frame")]
+    #[error("the connection closed in the middle of a frame")]
     CutOff,
     /// The peer stopped sending within a frame.
-    #[error("no byte of a frame was received for {0:?}")]
+    #[error("no data received for {0:?} in the middle of a frame")]
     Stalled(Duration),
     /// The peer sends too slowly.
-    #[error("a frame was not received in time")]
+    #[error("timed out receiving a frame")]
     TooSlow,
     /// The socket failed.
     #[error(transparent)]

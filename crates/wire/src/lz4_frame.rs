@@ -24,15 +24,15 @@ const NOT_COMPRESSED: u32 = 1 << 31;
 
 /// Checks that a body is exactly one frame that consumers can read.
 pub(crate) fn check(body: &[u8]) -> Result<(), &'static str> {
-    const INCOMPLETE: &str = "the LZ4 frame is cut short";
-    let rest = body.strip_prefix(&MAGIC).ok_or("it is no LZ4 frame")?;
+    const INCOMPLETE: &str = "the LZ4 frame is truncated";
+    let rest = body.strip_prefix(&MAGIC).ok_or("not an LZ4 frame")?;
     let (flags, mut rest) = rest.split_first().ok_or(INCOMPLETE)?;
     let is_set = |flag: u8| flags & flag != 0;
     if flags & VERSION_MASK != VERSION || is_set(RESERVED) {
-        return Err("the LZ4 frame is of an unknown version");
+        return Err("the LZ4 frame has an unknown version");
     }
     if !is_set(BLOCKS_INDEPENDENT) {
-        return Err("the blocks of the LZ4 frame depend on each other");
+        return Err("the LZ4 frame uses dependent blocks, which are not supported");
     }
     let size_and_checksum = if is_set(CONTENT_SIZE) { 1 + 8 + 1 } else { 1 + 1 };
     rest = rest.get(size_and_checksum..).ok_or(INCOMPLETE)?;
@@ -57,7 +57,7 @@ pub(crate) fn check(body: &[u8]) -> Result<(), &'static str> {
         return Err(INCOMPLETE);
     }
     if rest.len() > checksum {
-        return Err("bytes follow the LZ4 frame");
+        return Err("trailing bytes after the LZ4 frame");
     }
     Ok(())
 }

@@ -11,16 +11,16 @@ use crate::limits::{REQUEST_ELEMENTS_MAX, TEXT_BYTES_MAX};
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RequestError {
     /// The header is incomplete.
-    #[error("the request ends within its header")]
+    #[error("the request header is truncated")]
     Truncated,
     /// A string is longer than Kafka allows.
-    #[error("a string of {bytes} bytes: at most {TEXT_BYTES_MAX} are allowed")]
+    #[error("string too long: {bytes} bytes, the limit is {TEXT_BYTES_MAX}")]
     TextLength {
         /// Its length, as claimed or in UTF-8.
         bytes: usize,
     },
     /// A count is larger than the bytes allow.
-    #[error("{count} elements are claimed in {bytes} bytes")]
+    #[error("an array declares {count} elements, but only {bytes} bytes remain")]
     Count {
         /// The count.
         count: u64,
@@ -28,10 +28,10 @@ pub enum RequestError {
         bytes: usize,
     },
     /// The request has too many elements.
-    #[error("the lists of the request have more than {REQUEST_ELEMENTS_MAX} elements")]
+    #[error("the arrays of the request have more than {REQUEST_ELEMENTS_MAX} elements")]
     TooManyElements,
     /// The size of a tagged field is wrong.
-    #[error("tagged field {tag} does not have the {bytes} bytes it claims")]
+    #[error("tagged field {tag} does not have the {bytes} bytes it declares")]
     TagSize {
         /// Its number.
         tag: u32,

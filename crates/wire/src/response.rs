@@ -60,7 +60,7 @@ impl Frame {
         let mut pieces: VecDeque<Bytes> = body.into_iter().filter(|p| !p.is_empty()).collect();
         let after_length = header_bytes(flexible) + pieces.iter().map(Bytes::len).sum::<usize>();
         let length_field = i32::try_from(after_length)
-            .map_err(|_| EncodeError(format!("{after_length} bytes do not fit a frame")))?;
+            .map_err(|_| EncodeError(format!("{after_length} bytes do not fit in a frame")))?;
         let mut header = BytesMut::with_capacity(9);
         header.put_i32(length_field);
         header.put_i32(correlation_id);

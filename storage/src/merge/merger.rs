@@ -166,12 +166,13 @@ impl Merger {
             let error = match store.put(&key, payload.clone()).await {
                 Ok(done) if done.bytes == payload.length => return Ok(attempt),
                 Ok(done) => {
-                    let reason = format!("{} of {} bytes are there", done.bytes, payload.length);
+                    let reason =
+                        format!("the store holds {} of {} bytes", done.bytes, payload.length);
                     StoreError::Corrupt { key, reason }
                 }
                 Err(error) => error,
             };
-            tracing::warn!(%error, "an attempt to write a merged object failed");
+            tracing::warn!(%error, "a merged object upload attempt failed");
             if attempt.0 + 1 >= MERGE_UPLOAD_ATTEMPTS {
                 return Err(error);
             }

@@ -103,7 +103,7 @@ pub enum MergeError {
     #[error("cannot reach the control plane: {0}")]
     Control(#[from] CallError),
     /// Another process merges now, or will.
-    #[error("the lease of the merge is over")]
+    #[error("this node has lost the merge lease")]
     LeaseOver,
     /// An object is missing, or holds something else than its extents say.
     #[error("cannot read object {number}: {reason}")]
@@ -114,7 +114,7 @@ pub enum MergeError {
         reason: String,
     },
     /// The store did not return an object that it may have.
-    #[error("cannot read an object now: {0}")]
+    #[error("cannot read an object at the moment: {0}")]
     Read(#[source] StoreError),
     /// The store did not accept an output.
     #[error("cannot write a merged object: {0}")]

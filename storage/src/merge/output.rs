@@ -84,12 +84,15 @@ impl MergedObject {
             first.get_or_insert(position);
         }
         self.bytes += bytes.len() as u64;
-        let Some(position) = first else { return Err("an extent without a batch".to_owned()) };
+        let Some(position) = first else {
+            return Err("a stored range has no record batch".to_owned());
+        };
         let records = u32::try_from(planned.last_offset.0 - planned.base_offset.0);
         let next = MergedExtent {
             partition: planned.partition,
             base_offset: planned.base_offset,
-            last_offset_delta: records.map_err(|_| "an extent with too many records".to_owned())?,
+            last_offset_delta: records
+                .map_err(|_| "a stored range has too many records".to_owned())?,
             max_timestamp: planned.max_timestamp,
             flags: planned.flags.with(ExtentFlags::FINAL_HEADERS),
             position,
@@ -209,7 +212,7 @@ fn final_batches(planned: &PlannedExtent, bytes: &Bytes) -> Result<Vec<FinalBatc
         let stored = batch::parse_head(&rest).map_err(|error| error.to_string())?;
         let length = stored.length as usize;
         if length > rest.len() || stored.last_offset_delta < 0 {
-            return Err(format!("a batch of {length} bytes at offset {next}"));
+            return Err(format!("invalid batch length of {length} bytes at offset {next}"));
         }
         let batch = rest.split_to(length);
         let computed = crc32c::crc32c(batch.get(BATCH_CRC_FROM..).unwrap_or_default());
@@ -219,7 +222,9 @@ fn final_batches(planned: &PlannedExtent, bytes: &Bytes) -> Result<Vec<FinalBatc
         let base = if has_final_headers { Offset(stored.base_offset) } else { next };
         let last = base.plus(i64::from(stored.last_offset_delta));
         if base < next || last > planned.last_offset {
-            return Err(format!("a batch from {base} to {last} behind offset {next}"));
+            return Err(format!(
+                "a batch covers offsets {base} to {last}, but the next offset is {next}"
+            ));
         }
         let time = (has_append_time && !has_final_headers).then_some(planned.max_timestamp);
         let header = patched_header(&batch, base, time).map_err(|error| error.to_string())?;
@@ -230,7 +235,7 @@ fn final_batches(planned: &PlannedExtent, bytes: &Bytes) -> Result<Vec<FinalBatc
         next = last.plus(1);
     }
     if next != planned.last_offset.plus(1) && !has_final_headers {
-        return Err(format!("it ends before offset {next}"));
+        return Err(format!("the stored range ends before offset {next}"));
     }
     Ok(batches)
 }

@@ -49,7 +49,7 @@ async fn run(
         };
         if let Err(error) = merged {
             worker.merger.parts.metrics.merge.failures.inc();
-            tracing::warn!(%error, "a merge ended early; what is left follows");
+            tracing::warn!(%error, "a merge failed; the remaining objects will be merged later");
             if worker.lease.is_none() {
                 // A merge can take longer than the interval. Then this process would take the lease again at once.
                 looks.reset_after(2 * interval);

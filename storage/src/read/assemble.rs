@@ -82,7 +82,7 @@ impl Reader {
             }
             // The wrong bytes are not cached, so the next load asks the store.
             (Incomplete::Unreadable(error @ StoreError::Corrupt { .. }), _) => {
-                tracing::warn!(%partition, %error, "read damaged object again");
+                tracing::warn!(%partition, %error, "damaged object; reading it again");
             }
             (Incomplete::Unreadable(error), _) if error.kind() == StoreErrorKind::NotFound => {
                 let Some(extents) = self.replacement(partition, &extent).await? else {

@@ -44,7 +44,10 @@ impl TimeIndexes {
         let read = || async {
             match blocks.read_time_index(object, ReadCause::Timestamp).await {
                 Err(error) if error.kind() == StoreErrorKind::Corrupt => {
-                    tracing::warn!(%error, "look-ups by time do without a damaged time index");
+                    tracing::warn!(
+                        %error,
+                        "a time index is damaged; timestamp lookups continue without it"
+                    );
                     Ok(None)
                 }
                 index => index,

@@ -51,7 +51,9 @@ impl Incomplete {
 impl From<Incomplete> for ReadError {
     fn from(incomplete: Incomplete) -> Self {
         match incomplete {
-            Incomplete::Truncated(_) => Self::Corrupt("the extent ends inside a batch".to_owned()),
+            Incomplete::Truncated(_) => {
+                Self::Corrupt("the stored range ends inside a batch".to_owned())
+            }
             Incomplete::Unreadable(StoreError::Corrupt { reason, .. }) => Self::Corrupt(reason),
             Incomplete::Unreadable(error) => Self::Storage(error),
             Incomplete::Damaged { reason, .. } => Self::Corrupt(reason),
@@ -83,7 +85,7 @@ impl FailedReads {
             _ if self.count < reads_max => Ok(()),
             Incomplete::Damaged { reason, .. } if differs => {
                 let key = extent.object().map_or(String::new(), |object| object.name.to_string());
-                let reason = format!("each read brings other wrong bytes: {reason}");
+                let reason = format!("every read returns different damaged bytes: {reason}");
                 Err(ReadError::Storage(StoreError::Corrupt { key, reason }))
             }
             Incomplete::Unreadable(error) if differs => Err(ReadError::Storage(error.clone())),
@@ -167,7 +169,7 @@ impl ExtentRead {
             };
             let batch_end = position + length.map_err(damaged)? as u64;
             if batch_end > extent_end {
-                return Err(damaged("a batch crosses its extent's end".to_owned()));
+                return Err(damaged("a batch extends past the end of its stored range".to_owned()));
             }
             let Some(bytes) = pieces.split_batch((batch_end - position) as usize) else {
                 return Err(error.map_or(Incomplete::Truncated(batch_end), Incomplete::Unreadable));
@@ -192,7 +194,7 @@ fn verify(
 ) -> Result<BatchHeader, String> {
     let header = batch::parse_head(bytes.head()).map_err(|error| error.to_string())?;
     if header.last_offset_delta < 0 {
-        return Err(format!("a last offset delta of {}", header.last_offset_delta));
+        return Err(format!("invalid last offset delta {}", header.last_offset_delta));
     }
     if !source.is_verified(range) {
         let computed = bytes.crc();
@@ -214,11 +216,11 @@ fn offset_and_time(
     let is_final = extent.flags.contains(ExtentFlags::FINAL_HEADERS);
     let base_offset = if is_final { Offset(header.base_offset) } else { next };
     if base_offset < next {
-        return Err(format!("a base offset of {base_offset} below the next offset {next}"));
+        return Err(format!("base offset {base_offset} is below the next offset {next}"));
     }
     let records_left = extent.last_offset.0.checked_sub(base_offset.0);
     if records_left.is_none_or(|left| left < i64::from(header.last_offset_delta)) {
-        return Err("its batches have more records than the extent".to_owned());
+        return Err("the batches hold more records than the metadata says".to_owned());
     }
     let has_time = is_final && extent.flags.contains(ExtentFlags::LOG_APPEND_TIME);
     let of_header = has_time.then_some(TimestampMs(header.max_timestamp));

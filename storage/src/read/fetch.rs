@@ -67,7 +67,8 @@ impl Reader {
     /// Results without records, with the offsets of the view. Only the leader knows those of a partition whose
     /// use has just begun: its client gets an error, and asks again.
     fn offsets_only(&self, fetch: &FetchParams) -> Vec<FetchedPartition> {
-        let not_yet = || CallError::Unavailable("its offsets are not known yet".to_owned());
+        let not_yet =
+            || CallError::Unavailable("the partition's offsets are not loaded yet".to_owned());
         let offsets = |FetchPartition { partition, .. }: FetchPartition| {
             let followed = self.view.followed_bounds(partition);
             let error = match followed {

@@ -72,5 +72,5 @@ pub(super) async fn in_time<T>(
     reply: impl Future<Output = Result<T, CallError>>,
 ) -> Result<T, CallError> {
     let reply = timeout(LEADER_QUERY_TIME_MAX, reply).await;
-    reply.unwrap_or_else(|_| Err(CallError::OutcomeUnknown("no reply in time".to_owned())))
+    reply.unwrap_or_else(|_| Err(CallError::OutcomeUnknown("the request timed out".to_owned())))
 }

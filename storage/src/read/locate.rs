@@ -90,7 +90,7 @@ impl Reader {
         let max_bytes = fetch.max_bytes_of(&requested) + READ_AHEAD_BYTES;
         let query = self.find_extents(partition, offset, max_bytes);
         let reply = timeout_at(deadline, query).await.unwrap_or_else(|_| {
-            Err(CallError::OutcomeUnknown("no reply in time".to_owned()).into())
+            Err(CallError::OutcomeUnknown("the request timed out".to_owned()).into())
         });
         let LeaderExtents { visible, bounds, extents } = match reply {
             Ok(reply) => reply,
@@ -126,7 +126,8 @@ impl Reader {
     ) {
         extents.retain(|extent| extent.base_offset < end);
         if extents.is_empty() {
-            let missing = "no extent holds an offset below the partition's end".to_owned();
+            let missing = "the metadata has no stored range for an offset below the high watermark"
+                .to_owned();
             read.error = Some(CallError::Unavailable(missing).into());
         }
         let requested = read.requested;

@@ -211,7 +211,7 @@ pub struct FetchedRecords {
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum ReadError {
     /// The offset is below the log start or above the high watermark, by the control plane's leader.
-    #[error("the offset is outside of the partition")]
+    #[error("the offset is out of range")]
     OffsetOutOfRange,
     /// No such partition.
     #[error("the partition does not exist")]

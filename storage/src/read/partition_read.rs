@@ -161,7 +161,10 @@ impl PartitionRead {
     /// there, gets the error.
     pub fn fail(&mut self, at: usize, error: ReadError) {
         let object = &self.extents[at].extent.bytes;
-        tracing::warn!(partition = %self.requested.partition, %object, %error, "read partition");
+        tracing::warn!(
+            partition = %self.requested.partition, %object, %error,
+            "cannot read a partition"
+        );
         self.error = Some(error);
     }
 }

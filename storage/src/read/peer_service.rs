@@ -143,7 +143,7 @@ impl BlocksReply {
     async fn send(&self, pieces: &PieceSender) {
         let loaded = match timeout(OWNER_LOAD_TIME_MAX, self.load()).await {
             Ok(loaded) => loaded.map_err(|error| error.to_string()),
-            Err(_) => Err("the blocks are not loaded in time".to_owned()),
+            Err(_) => Err("timed out loading the blocks".to_owned()),
         };
         let (loaded, _room) = match loaded {
             Ok(loaded) => loaded,
@@ -195,7 +195,7 @@ impl BlocksService for PeerService {
         let request = BlocksRequest::decode(&request);
         let request = request.map_err(|error| RpcError::Refused(error.to_string()))?;
         let accepted = AcceptedRequest::new(peer.id, &self.peers).ok_or_else(|| {
-            RpcError::Refused(format!("{PEER_REQUESTS_MAX} requests of {peer} are in flight"))
+            RpcError::Refused(format!("{peer} already has {PEER_REQUESTS_MAX} requests in flight"))
         })?;
         let (pieces, mut replies) = mpsc::channel(1);
         let (objects, room) = (Arc::clone(&self.objects), Arc::clone(&self.room));

@@ -94,7 +94,7 @@ impl Pieces {
         let length = usize::try_from(claimed).ok().map(|rest| rest + LENGTH_FIELD.end);
         Some(match length {
             Some(length) if length >= BATCH_HEADER_BYTES => Ok(length),
-            _ => Err(format!("a batch length of {claimed}")),
+            _ => Err(format!("invalid batch length {claimed}")),
         })
     }
 

@@ -9,16 +9,16 @@ use thiserror::Error;
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum SweepError {
     /// The control plane did not answer.
-    #[error("cannot ask what to delete: {0}")]
+    #[error("cannot ask the control plane which objects to delete: {0}")]
     Control(#[from] CallError),
     /// Another process sweeps now, or will.
-    #[error("the lease of the sweep is over")]
+    #[error("this node has lost the sweep lease")]
     LeaseOver,
     /// The store did not list its objects.
     #[error("cannot list objects: {0}")]
     List(#[from] StoreError),
     /// The store did not take a height.
-    #[error("cannot note how far the cluster is: {0}")]
+    #[error("cannot record the applied Raft index in the bucket: {0}")]
     Height(#[source] StoreError),
 }
 

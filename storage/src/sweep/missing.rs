@@ -125,8 +125,9 @@ impl Sweeper {
         for (_, name) in lost {
             tracing::error!(
                 object = %name,
-                "an object is still missing in the store: its records at the begin of partitions are given up. Put \
-                 back now, it is deleted if it has no others"
+                "an object is still missing from the store: its records at the start of partitions \
+                 are skipped permanently. If it is restored now, it is deleted unless it holds \
+                 other records"
             );
         }
         for trim in trims {
@@ -134,8 +135,8 @@ impl Sweeper {
             tracing::error!(
                 partition = %trim.partition,
                 log_start = trim.log_start.0,
-                "the first records of a partition are lost: their object is missing in the store. It begins \
-                 behind them now"
+                "the first records of a partition are lost: their object is missing from the \
+                 store. The log start offset has moved past them"
             );
         }
         Ok(())
@@ -157,8 +158,9 @@ impl Sweeper {
                     tracing::warn!(
                         object = %name,
                         minutes_left = left.as_secs() / 60,
-                        "an object with records is missing in the store: put it back from the bucket's versions, or \
-                         partitions that begin with its records begin behind them"
+                        "an object with records is missing from the store: restore it from the \
+                         bucket's versions, or partitions that start with its records will skip \
+                         them permanently"
                     );
                 }
                 // It says nothing of the object.
@@ -195,8 +197,8 @@ impl Sweeper {
             tracing::error!(
                 missing = unlisted.len(),
                 known,
-                "so much is missing in the store that no records are given up: look whether it is the right one. \
-                 `ottla fsck --repair` gives them up"
+                "too many objects are missing from the store, so no records are skipped: check \
+                 that this is the right store. `ottla fsck --repair` skips them permanently"
             );
             return Ok(());
         }

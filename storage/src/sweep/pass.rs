@@ -220,9 +220,9 @@ impl Sweeper {
                 orphans = pass.orphans,
                 objects = pass.listed,
                 share_percent = self.options.share_percent,
-                "so many objects of the bucket are not part of this cluster's state that none of \
-                 them is deleted: look whether bucket and data directory belong together; if they \
-                 do, `ottla sweep run --force` deletes them"
+                "too many objects in the bucket are unknown to this cluster's metadata, so none of \
+                 them is deleted: check that the bucket and the data directory belong to the same \
+                 cluster; if they do, `ottla sweep run --force` deletes them"
             );
             return Ok(pass);
         }
@@ -279,7 +279,10 @@ impl Sweeper {
         if let Some(error) = error {
             let objects = gone.iter().filter(|is_gone| !**is_gone).count() as u64;
             metrics.sweep.failures.add(objects);
-            tracing::warn!(objects, %error, "objects were not deleted; a later pass tries them again");
+            tracing::warn!(
+                objects, %error,
+                "some objects could not be deleted; a later pass retries"
+            );
         }
         for (object, _) in names.iter().zip(&gone).filter(|(_, is_gone)| **is_gone) {
             log.add(*object);

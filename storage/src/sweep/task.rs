@@ -73,7 +73,7 @@ async fn run(
             done = pass_with_lease(&sweeper, author, &options, &mut progress) => done,
         };
         if let Err(error) = done {
-            tracing::warn!(%error, "a pass of the sweep ended early; the next one follows");
+            tracing::warn!(%error, "a sweep pass failed; the next pass retries");
         }
     }
 }
@@ -93,7 +93,7 @@ async fn pass_with_lease(
         return Ok(());
     };
     if progress.lease != lease {
-        tracing::info!("this node sweeps the bucket now");
+        tracing::info!("this node holds the sweep lease and deletes unused objects");
         // A failed pass ends the lease. The time of the missing objects goes on.
         let missing = std::mem::take(&mut progress.missing);
         *progress = LeaseProgress { missing, ..LeaseProgress::new(lease) };
@@ -120,9 +120,9 @@ async fn run_pass(
     if condemned.is_held_back && !*is_held_back {
         tracing::warn!(
             share_percent = options.share_percent,
-            "much of the bucket has lost its records, and is deleted over some hours. If that was a mistake, pause \
-             that now (ottla sweep pause), and see what can be had back (ottla controller restore --at). \
-             `ottla sweep run --force` deletes it at once"
+            "a large share of the bucket no longer holds live records; its deletion is spread over \
+             several hours. If this is a mistake, run `ottla sweep pause` now and see what `ottla \
+             controller restore --at` can recover. `ottla sweep run --force` deletes it immediately"
         );
     }
     *is_held_back = condemned.is_held_back;

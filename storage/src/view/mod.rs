@@ -117,7 +117,7 @@ struct ViewProgress {
 
 /// The watch ended: the control plane has stopped, and the view does not change any more.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the view of the cluster ended because the control plane stopped")]
+#[error("metadata updates ended because the control plane stopped")]
 pub struct ViewEnded;
 
 /// Extents of one partition, with its offsets at the same moment.

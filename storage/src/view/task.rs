@@ -32,7 +32,7 @@ impl ViewTask {
     pub(super) fn start(view: Arc<View>, watch: Box<dyn Watch>) -> Self {
         let (stop, stopped) = oneshot::channel();
         let vital = VitalTasks::default();
-        let task = vital.spawn("the view of the cluster", follow(view, watch, stopped));
+        let task = vital.spawn("the metadata watch", follow(view, watch, stopped));
         Self { stop, task, vital }
     }
 
@@ -46,7 +46,7 @@ impl ViewTask {
     pub async fn stop(self) {
         drop(self.stop);
         if let Err(error) = self.task.await {
-            tracing::error!(%error, "the task that follows the cluster's state failed");
+            tracing::error!(%error, "the metadata watch failed");
         }
     }
 }

@@ -139,7 +139,7 @@ impl CommitPipeline {
         }
         tracing::warn!(
             %seq, batches = batches.len(), successors = successors.len(),
-            "an object was abandoned; its batches are answered as not stored"
+            "abandoned an object; its producers are told that their batches are not stored"
         );
         let senders = batches.into_iter().map(|batch| batch.sender);
         for sender in senders.chain(successors.into_iter().map(Some)) {

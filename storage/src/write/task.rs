@@ -194,14 +194,14 @@ impl WriterLoop {
         let (id, uploaded) = match ended {
             Ok((id, (seq, uploaded))) => {
                 if uploaded.is_none() {
-                    tracing::warn!(%seq, "giving up the upload of an object");
+                    tracing::warn!(%seq, "giving up on an object upload");
                 }
                 (id, uploaded)
             }
             Err(error) => {
                 // Otherwise it was aborted because the writer ends.
                 if error.is_panic() {
-                    tracing::error!(%error, "an upload failed inside the process");
+                    tracing::error!(%error, "an upload failed with an internal error");
                 }
                 (error.id(), None)
             }
@@ -238,7 +238,7 @@ impl WriterLoop {
             self.calls.push(Box::pin(async move {
                 let reply = tokio::time::timeout(COMMIT_TIME_MAX, call).await;
                 let in_time = reply.unwrap_or_else(|_| {
-                    Err(CallError::OutcomeUnknown(format!("nothing within {COMMIT_TIME_MAX:?}")))
+                    Err(CallError::OutcomeUnknown(format!("timed out after {COMMIT_TIME_MAX:?}")))
                 });
                 (id, in_time)
             }));
@@ -275,7 +275,7 @@ impl WriterLoop {
         let Some(end) = progress.end else { return };
         self.uploads.abort_all();
         if end == WriterEnd::Fenced {
-            tracing::warn!("this broker's registration is over; nothing more is written under it");
+            tracing::warn!("this broker is fenced; it writes nothing more under this broker epoch");
             self.status.send_replace(WriterStatus::Fenced);
         }
     }

@@ -32,7 +32,7 @@ pub enum AppendError {
     #[error("the batch may or may not be stored")]
     OutcomeUnknown,
     /// Certainly not stored: this broker epoch is over. Send it again, to any broker.
-    #[error("the batch is not stored: the broker epoch is over")]
+    #[error("the batch is not stored: this broker is fenced")]
     Fenced,
 }
 

@@ -209,7 +209,7 @@ impl Uploader {
         let result = match self.store.put(&key, payload).await {
             Ok(done) if done.bytes == length => Ok(since.elapsed()),
             Ok(done) => {
-                let reason = format!("{} of {length} bytes are there", done.bytes);
+                let reason = format!("the store holds {} of {length} bytes", done.bytes);
                 Err(StoreError::Corrupt { key, reason })
             }
             Err(error) => Err(error),

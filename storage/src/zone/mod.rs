@@ -96,13 +96,13 @@ pub(crate) struct BlockOwner {
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 enum PeerReadError {
     /// It has no room for the request, or no such blocks.
-    #[error("it refused: {0}")]
+    #[error("the peer refused: {0}")]
     Refused(String),
-    #[error("it failed: {0}")]
+    #[error("the peer failed: {0}")]
     Failed(String),
-    #[error("no reply in time")]
+    #[error("the request timed out")]
     Late,
-    #[error("its reply is damaged")]
+    #[error("the peer's reply is damaged")]
     Damaged,
 }
 
@@ -225,7 +225,10 @@ impl ZonePeers {
         left_aside.retain(|_, until| *until > now);
         if left_aside.insert(owner.author, now + OWNER_LEFT_ASIDE).is_none() {
             let (broker, address) = (owner.author.broker, &owner.address);
-            tracing::warn!(%broker, %address, %error, "read without a broker of this zone for a while");
+            tracing::warn!(
+                %broker, %address, %error,
+                "a broker in this zone did not serve cached blocks; bypassing it for a while"
+            );
         }
     }
 
@@ -242,7 +245,7 @@ impl ZonePeers {
 async fn next_piece(replies: &mut ReplyStream) -> Result<Bytes, PeerReadError> {
     match replies.next().await {
         Some(piece) => Ok(piece?),
-        None => Err(PeerReadError::Failed("its reply ended early".to_owned())),
+        None => Err(PeerReadError::Failed("the reply is truncated".to_owned())),
     }
 }
 

@@ -139,7 +139,7 @@ async fn a_broken_promise_of_the_state_ends_the_node_without_another_answer() {
     let reason =
         timeout(Duration::from_secs(5), controller.failed()).await.expect("noticed at once");
     // Another task may be the first to end: all that read this state do.
-    assert!(reason.ends_with("failed; the lines before say how"), "{reason}");
+    assert!(reason.ends_with("failed; see the log above"), "{reason}");
     timeout(Duration::from_secs(5), controller.stop()).await.expect("stops");
     assert!(!matches!(commit.await, Ok(Ok(_))), "an answer from a broken state");
 

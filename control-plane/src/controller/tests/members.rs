@@ -103,7 +103,7 @@ async fn a_member_is_not_removed_when_no_majority_would_answer() {
         .find(|member| member.role == MemberRole::Voter && member.node != Some(BrokerId(dead)));
     let reply = ask(&members, QuorumRequest::Remove(follower.unwrap().raft_id)).await;
     assert!(
-        matches!(&reply, QuorumReply::Refused(reason) if reason.contains("1 answer")),
+        matches!(&reply, QuorumReply::Refused(reason) if reason.contains("only 1 of the 2")),
         "{reply:?}"
     );
     propose(&members, CommandBody::Tick).await;

@@ -29,7 +29,7 @@ pub(super) async fn delete(
         let error = failed.map(|error| classify(first, &with_path(error, first)));
         return Err(error.unwrap_or_else(|| StoreError::OutcomeUnknown {
             key: first.to_string(),
-            reason: "the answer does not name every object".to_owned(),
+            reason: "the response does not list every object".to_owned(),
         }));
     }
     let result = |(path, deleted): (&Path, Result<Path, Error>)| match deleted {

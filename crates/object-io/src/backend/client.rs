@@ -112,7 +112,9 @@ async fn answer_within<T>(
 pub(super) fn checked_path(key: &str) -> Result<Path, StoreError> {
     let invalid = |reason: String| StoreError::Invalid { key: key.to_owned(), reason };
     if !is_key(key) {
-        return Err(invalid("it has characters or parts that not every store accepts".to_owned()));
+        return Err(invalid(
+            "the key has characters or path segments that some stores reject".to_owned(),
+        ));
     }
     Path::parse(key).map_err(|e| invalid(e.to_string()))
 }
@@ -168,7 +170,7 @@ impl Store for ClientStore {
         let size = found.meta.size;
         let bytes = found.bytes().await.map_err(|e| classify(&path, &e))?;
         if bytes.len() as u64 != size {
-            let reason = format!("{} of {size} bytes received", bytes.len());
+            let reason = format!("received only {} of {size} bytes", bytes.len());
             return Err(StoreError::Unavailable { key: key.to_owned(), reason });
         }
         Ok(bytes)
@@ -181,7 +183,7 @@ impl Store for ClientStore {
         // The stream sends a request for every thousand entries or so.
         while let Some(entry) = answer_within(self.answer_time, &folder, stream.try_next()).await? {
             if objects.len() == LIST_ENTRIES_MAX {
-                let reason = format!("it holds more than {LIST_ENTRIES_MAX} objects");
+                let reason = format!("the listing has more than {LIST_ENTRIES_MAX} objects");
                 return Err(StoreError::Invalid { key: prefix.to_owned(), reason });
             }
             objects.push(ListedObject {

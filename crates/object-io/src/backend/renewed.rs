@@ -139,7 +139,10 @@ impl<C: Send + Sync + 'static> CredentialProvider for RenewedCredentials<C> {
                 Ok(credentials)
             }
             (Err(error), Some(known)) => {
-                tracing::warn!(%error, "the credentials of the object store are not renewed");
+                tracing::warn!(
+                    %error,
+                    "cannot refresh the object store credentials; using the previous ones"
+                );
                 self.remember(&known.credentials);
                 Ok(known.credentials)
             }

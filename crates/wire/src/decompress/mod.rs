@@ -117,7 +117,7 @@ impl<B: BufRead> Read for SingleMember<B> {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         let read = self.0.read(out)?;
         if read == 0 && !out.is_empty() && !self.0.get_mut().fill_buf()?.is_empty() {
-            return Err(io::Error::other("bytes follow the gzip stream"));
+            return Err(io::Error::other("trailing bytes after the gzip stream"));
         }
         Ok(read)
     }
@@ -215,11 +215,11 @@ impl<R: Read> Snappy<R> {
                     return self.decompress_block(&packed);
                 }
                 if header.len() < XERIAL_HEADER_BYTES {
-                    return Err(invalid("the header is cut short"));
+                    return Err(invalid("the header is truncated"));
                 }
                 let version = header.get(XERIAL_MAGIC.len()..).and_then(|rest| rest.first_chunk());
                 if version.is_none_or(|version| i32::from_be_bytes(*version) < 1) {
-                    return Err(invalid("the header names no version"));
+                    return Err(invalid("the header has no valid version"));
                 }
                 self.framing = Framing::Xerial;
                 self.next_xerial_block()
@@ -234,11 +234,11 @@ impl<R: Read> Snappy<R> {
         if length.is_empty() {
             return Ok(false);
         }
-        let length = length.try_into().map_err(|_| invalid("a block's length is cut short"))?;
+        let length = length.try_into().map_err(|_| invalid("a block length is truncated"))?;
         let length = u32::from_be_bytes(length) as usize;
         let packed = self.read_up_to(length)?;
         if packed.len() < length {
-            return Err(invalid("a block is cut short"));
+            return Err(invalid("a block is truncated"));
         }
         self.decompress_block(&packed)
     }
@@ -258,7 +258,7 @@ impl<R: Read> Snappy<R> {
             return Err(io::Error::other(DecompressError::TooLarge(self.cap)));
         }
         if claimed > packed.len().saturating_mul(SNAPPY_RATIO_MAX) {
-            return Err(invalid("its length cannot be true"));
+            return Err(invalid("the declared length is invalid"));
         }
         self.left -= claimed;
         let mut block = std::mem::take(&mut self.block).into_inner();

@@ -305,12 +305,19 @@ impl Committer {
                 if lower.all(|o| o.is_decided() || matches!(o.stage, Stage::Abandoned)) {
                     // No command below it is left to wait for. Without a pause, it would be sent in
                     // a loop.
-                    tracing::warn!(%seq, expected = %next, "the lowest object cannot be decided yet");
+                    tracing::warn!(
+                        %seq, expected = %next,
+                        "the control plane cannot commit or abandon the oldest pending object yet; \
+                         retrying"
+                    );
                     progress.call_failed = true;
                 }
             }
             ObjectOutcome::BelowFrontier => {
-                tracing::error!(%seq, "the outcome of an undecided object is already forgotten");
+                tracing::error!(
+                    %seq,
+                    "the control plane has already discarded the outcome of a pending object"
+                );
                 object.lose(AppendError::OutcomeUnknown, progress);
             }
             ObjectOutcome::Fenced => {
@@ -328,7 +335,7 @@ impl Committer {
         error: &CallError,
         progress: &mut CommitProgress,
     ) {
-        tracing::warn!(%error, "a commit was not answered; it is sent again");
+        tracing::warn!(%error, "no reply to an object commit; retrying");
         progress.call_failed = true;
         for seq in seqs {
             let Some(object) = self.object(*seq) else { continue };
@@ -399,7 +406,8 @@ impl PendingObject {
         if named != outcomes.len() {
             tracing::error!(
                 seq = %self.seq, batches = named, outcomes = outcomes.len(),
-                "a commit was answered with another number of outcomes than it has batches"
+                "the reply to an object commit has a different number of outcomes than the object \
+                 has batches"
             );
             return self.lose(AppendError::OutcomeUnknown, progress);
         }

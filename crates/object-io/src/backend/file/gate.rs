@@ -88,8 +88,8 @@ impl Gate {
         // Neither semaphore is ever closed.
         timeout(FILE_GATE_WAIT_MAX, permit).await.ok().flatten().ok_or_else(|| {
             let reason = format!(
-                "the file operations in flight reached their limit and have not returned for {} s; \
-                 is its disk or mount hanging?",
+                "too many file operations are in flight, and none has completed for {} s; check \
+                 for a hanging disk or mount",
                 FILE_GATE_WAIT_MAX.as_secs()
             );
             StoreError::Unavailable { key: key.to_owned(), reason }

@@ -197,7 +197,10 @@ pub(super) fn open(
     let root = root.canonicalize().map_err(unusable)?;
     let removed = if read_only { 0 } else { remove_unfinished_writes(&root).map_err(unusable)? };
     if removed > 0 {
-        tracing::info!(removed, root = %root.display(), "removed unfinished uploads of an earlier run");
+        tracing::info!(
+            removed, root = %root.display(),
+            "removed incomplete uploads left by an earlier run"
+        );
     }
     let files = LocalFileSystem::new_with_prefix(&root)
         .map_err(|e| OpenError::Directory { path: root.clone(), reason: e.to_string() })?
