@@ -105,7 +105,7 @@ pub enum BrokerStartError {
     #[error(transparent)]
     Register(#[from] RegisterError),
     /// It registered with the control plane of another cluster.
-    #[error("the control plane runs cluster {theirs}, not {ours}")]
+    #[error("the control plane belongs to cluster {theirs}, not {ours}")]
     Cluster {
         /// The one it was started for.
         ours: ClusterId,
@@ -178,15 +178,15 @@ impl Broker {
             let cut_off = context.placements.cut_off.clone();
             let watch = CutOffWatch::new(member, context.view.clone(), cut_off);
             let watching = watch.run(session.renewed(), session_length);
-            drop(vital.spawn("the watch for a cut network", watching));
+            drop(vital.spawn("the network partition detector", watching));
         }
         let session = session.start(Some(writer));
         // Before the first client: with Kafka's defaults, this broker would refuse records that the others take. A
         // control plane that refuses to tell has no settings.
         let _ = retry(&parts.random, None, || context.read_cluster_settings()).await;
-        let group_loading = vital.spawn("the loading of groups", load_groups(context.clone()));
+        let group_loading = vital.spawn("the group loader", load_groups(context.clone()));
         let refresh = refresh_settings(context.clone());
-        let settings_refresh = vital.spawn("the refresh of the cluster's settings", refresh);
+        let settings_refresh = vital.spawn("the cluster config refresh", refresh);
         let service = Service::new(context, policy);
         let listener = listener::serve(listening, service.clone());
         let listener = vital.spawn("the listener", listener);
@@ -255,16 +255,19 @@ impl Broker {
             tokio::join!(writer.drain(), context.groups.stop());
         };
         if timeout(limits::DRAIN_MAX, answer_all).await.is_err() {
-            tracing::warn!("stopping with undecided batches; producers are told so");
+            tracing::warn!(
+                "shutdown timed out with batches in flight; producers are told that they may or \
+                 may not be stored"
+            );
         }
         if let Err(error) = self.group_loading.await {
-            tracing::error!(%error, "the loading of groups failed");
+            tracing::error!(%error, "the group loader failed");
         }
         if let Err(error) = self.settings_refresh.await {
-            tracing::error!(%error, "the refresh of the cluster's settings failed");
+            tracing::error!(%error, "the cluster config refresh failed");
         }
         if let Err(error) = self.listener.await {
-            tracing::error!(%error, "the listener's task failed");
+            tracing::error!(%error, "the listener task failed");
         }
         context.reader.stop().await;
         self.session.leave().await;

@@ -17,7 +17,7 @@ use crate::registration::AuthorSource;
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ProducerIdError {
     /// This broker's registration is over; it gets a new one in a moment.
-    #[error("this broker's registration is over")]
+    #[error("this broker is fenced")]
     Fenced,
     /// No reply from the control plane.
     #[error(transparent)]

@@ -73,18 +73,21 @@ impl AuthorSource {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RegisterError {
     /// Another process has registered the same id since.
-    #[error("another process has registered node id {0} since; this one must end")]
+    #[error(
+        "another process has registered node id {0}, so this one must exit; check that node.id is \
+         unique"
+    )]
     ReplacedByNewer(i32),
     /// This version of Ottla is too old for the cluster.
     #[error(
-        "the cluster has feature level {0}, which this version of ottla does not know; run the version \
-         of the other nodes"
+        "the cluster has feature level {0}, which this version of ottla does not support; run the \
+         same version as the other nodes"
     )]
     UnknownFeatureLevel(FeatureLevel),
     /// The control plane continues from an older state than this process knows.
     #[error(
-        "the control plane continues from an older copy of its state, and this process has seen what was given up; \
-         start it again"
+        "the control plane continues from an older copy of its state, and this process has seen \
+         data that was discarded; restart it"
     )]
     OlderState,
     /// The control plane stops, or refuses for good.
@@ -104,7 +107,7 @@ pub(crate) async fn register(
         if let Err(OpError::Call(error)) = &registered
             && !is_logged.swap(true, Ordering::Relaxed)
         {
-            tracing::info!(%error, "waiting for the control plane to register");
+            tracing::info!(%error, "waiting for the control plane to register this broker");
         }
         registered
     });

@@ -264,7 +264,7 @@ impl From<CreateTopicRefusal> for ServiceError {
             ),
             CreateTopicRefusal::TooManyPartitions => ServiceError::new(
                 Kind::PolicyViolation,
-                "the cluster has as many partitions as it may have",
+                "the cluster has reached its partition limit",
             ),
         }
     }
@@ -276,11 +276,11 @@ impl From<CreatePartitionsRefusal> for ServiceError {
             CreatePartitionsRefusal::UnknownTopic => Kind::UnknownTopic.into(),
             CreatePartitionsRefusal::Fewer { current } => ServiceError::new(
                 Kind::InvalidPartitions,
-                format!("the topic has {current} partitions already; they cannot become fewer"),
+                format!("the topic already has {current} partitions; the count cannot be reduced"),
             ),
             CreatePartitionsRefusal::TooManyPartitions => ServiceError::new(
                 Kind::InvalidPartitions,
-                "the cluster has as many partitions as it may have",
+                "the cluster has reached its partition limit",
             ),
         }
     }
@@ -289,9 +289,10 @@ impl From<CreatePartitionsRefusal> for ServiceError {
 impl From<AppendError> for ServiceError {
     fn from(error: AppendError) -> Self {
         match error {
-            AppendError::NotStored => {
-                ServiceError::new(Kind::NotStored, "the object store did not take the batch")
-            }
+            AppendError::NotStored => ServiceError::new(
+                Kind::NotStored,
+                "the batch could not be written to the object store",
+            ),
             AppendError::OutcomeUnknown => Kind::TimedOut.into(),
             // Certainly not stored; another broker can store it.
             AppendError::Fenced => Kind::WrongBroker.into(),

@@ -102,7 +102,7 @@ impl Filter {
                 (DEFAULT, None) => Some(None),
                 (ANY, None) => None,
                 (other, _) => {
-                    let message = format!("Match type {other} does not fit the match string");
+                    let message = format!("Match type {other} is not valid with this match string");
                     return Err(quotas::invalid(message));
                 }
             };

@@ -45,9 +45,11 @@ async fn handle(
         ENDPOINTS_BROKERS => None,
         ENDPOINTS_CONTROLLERS => Some((
             Kafka::MismatchedEndpointType,
-            "this is a broker: controllers have no Kafka listener to describe",
+            "this is a broker endpoint: controllers have no Kafka listener to describe",
         )),
-        _ => Some((Kafka::UnsupportedEndpointType, "only the brokers' endpoints (1) are known")),
+        _ => {
+            Some((Kafka::UnsupportedEndpointType, "only the broker endpoint type (1) is supported"))
+        }
     };
     if let Some((error, message)) = refused {
         return DescribeClusterResponse::default()

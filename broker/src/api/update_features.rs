@@ -84,15 +84,15 @@ fn check(update: &FeatureUpdateKey, of_cluster: FeatureLevel) -> Result<(), Serv
         Some(known) if level == known.level(of_cluster).unwrap_or(0) => return Ok(()),
         Some(known) => match known.comes_with(level).filter(|needed| *needed > of_cluster) {
             Some(needed) => format!(
-                "It comes with feature level {needed} of the cluster, which has {of_cluster}: restart \
-                 the controllers with `controller.raise_feature_level_to = {needed}`."
+                "It requires cluster feature level {needed}, but the cluster has {of_cluster}: \
+                 restart the controllers with `controller.raise_feature_level_to = {needed}`."
             ),
             None => format!(
-                "It is {} at feature level {of_cluster} of the cluster.",
+                "Its version is fixed at {} for cluster feature level {of_cluster}.",
                 known.level(of_cluster).unwrap_or(0)
             ),
         },
-        None => "This cluster does not have the feature.".to_owned(),
+        None => "This cluster does not support the feature.".to_owned(),
     };
     let message = format!("Invalid update version {level} for feature {feature}. {reason}");
     Err(ServiceError::new(Kind::InvalidFeatureLevel, message))

@@ -28,9 +28,14 @@ pub(crate) fn describe(
     let set = set.get(&entity(name)).unwrap_or(&nothing);
     let interval = INTERVAL_DEFAULT.as_millis().to_string();
     let configs = [
-        (METRICS_INTERVAL, INT, interval, "The time between two pushes of a client."),
-        (MATCH, LIST, String::new(), "The clients: a property and a regular expression for each."),
-        (METRICS, LIST, String::new(), "The beginnings of the names of metrics; * for all."),
+        (METRICS_INTERVAL, INT, interval, "The interval at which a client pushes metrics."),
+        (
+            MATCH,
+            LIST,
+            String::new(),
+            "The clients to match, as pairs of a property and a regular expression.",
+        ),
+        (METRICS, LIST, String::new(), "Metric name prefixes; * for all metrics."),
     ];
     let described = configs.map(|(name, value_type, default, documentation)| {
         let value = set.get(name);
@@ -84,7 +89,8 @@ pub(crate) async fn change(
         ServiceError::new(kind, error.to_string())
     })?;
     if !configs.is_empty() && names(&set).count() >= limits::SUBSCRIPTIONS_MAX {
-        let message = format!("there are {} subscriptions already", limits::SUBSCRIPTIONS_MAX);
+        let message =
+            format!("the limit of {} subscriptions is reached", limits::SUBSCRIPTIONS_MAX);
         return Err(ServiceError::new(Kind::PolicyViolation, message));
     }
     if validate_only || changes.is_empty() {

@@ -100,7 +100,7 @@ fn changed_value(
     // A long value is refused before its words are compared with the present ones.
     if given.len() > CONFIG_VALUE_BYTES_MAX {
         let message =
-            format!("a change of the list {name} has at most {CONFIG_VALUE_BYTES_MAX} bytes");
+            format!("a change to the list {name} is limited to {CONFIG_VALUE_BYTES_MAX} bytes");
         return Err(ServiceError::new(Kind::InvalidConfig, message));
     }
     let present = topic.configs.get(name).map_or(config.default, String::as_str);

@@ -42,7 +42,7 @@ fn group_configs(options: &ConsumerGroupOptions) -> [GroupConfig; 3] {
             of_kafka: Duration::from_secs(1),
             min: Duration::ZERO,
             max: Duration::from_secs(15),
-            documentation: "Kept for tools; it has no effect here.",
+            documentation: "Stored for tools; it has no effect here.",
         },
         GroupConfig {
             name: HEARTBEAT_INTERVAL,

@@ -135,7 +135,7 @@ enum ConnectionEnd {
     #[error("closed by the client")]
     Closed,
     /// The broker drains, and all received requests are answered.
-    #[error("the broker stops")]
+    #[error("the broker is shutting down")]
     Drained,
     /// No request for a long time.
     #[error("idle")]

@@ -184,7 +184,8 @@ impl SenderPace {
 
 fn too_long(error: BudgetError) -> ConnectionEnd {
     tracing::debug!(%error, "refused a frame");
-    CloseConnection::Refused("a request is longer than half of the memory for such requests").into()
+    CloseConnection::Refused("the request is larger than half of the memory budget for its kind")
+        .into()
 }
 
 /// Waits for memory, unless the client leaves and does not get it soon.

@@ -18,20 +18,20 @@ pub enum GroupError {
     #[error("inconsistent group protocol")]
     InconsistentProtocol,
     /// Another member has the instance id now (KIP-345).
-    #[error("another member has the instance id now")]
+    #[error("another member has taken over the instance id")]
     FencedInstance,
     /// The member's epoch is not the one that the coordinator knows. It gives up its partitions and
     /// joins again.
-    #[error("the member's epoch is fenced; it has to give up its partitions and join again")]
+    #[error("the member epoch is fenced; the member must give up its partitions and rejoin")]
     FencedMemberEpoch,
     /// The member's epoch has moved. The client repeats the request under the new one.
     #[error("stale member epoch")]
     StaleMemberEpoch,
     /// Another member has the instance id, and has not left.
-    #[error("another member has the instance id, and has not left")]
+    #[error("the instance id is still in use by another member")]
     UnreleasedInstance,
     /// The regular expression of a subscription is malformed or too large, or one too many for the group.
-    #[error("the regular expression is malformed or too large, or one too many for the group")]
+    #[error("the regular expression is malformed or too large, or the group has too many of them")]
     InvalidRegex,
     /// The client joins again with the member id of this response (KIP-394).
     #[error("a member id is required")]

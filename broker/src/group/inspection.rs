@@ -109,7 +109,7 @@ impl GroupCoordinator {
             retry(&self.random, None, || self.control.groups(after.clone(), LIST_PAGE_GROUPS));
         match timeout_at(deadline, read).await {
             Ok(page) => page.map_err(|error| {
-                warn!(%error, "the groups could not be listed");
+                warn!(%error, "cannot list the groups");
                 GroupError::Internal
             }),
             Err(_) => Err(GroupError::Loading),

@@ -140,7 +140,7 @@ impl GroupCoordinator {
         if !request.creates_group() {
             return Ok(RequestedGroup::WithoutMembers(stored));
         }
-        warn!(%group, %client, "no memory for another group");
+        warn!(%group, %client, "cannot load another group: the memory for groups is full");
         Err(GroupError::NotAvailable)
     }
 
@@ -267,7 +267,7 @@ impl GroupCoordinator {
                 return Err(GroupError::NotCoordinator);
             }
             Err(OpError::Call(error)) => {
-                warn!(%group, %error, "a group could not be taken");
+                warn!(%group, %error, "cannot become the coordinator of a group");
                 return Err(GroupError::Internal);
             }
         };
@@ -318,6 +318,6 @@ where
     if error.kind() == CallErrorKind::ShuttingDown {
         return Err(GroupError::NotCoordinator);
     }
-    warn!(%group, %error, "a group could not be read");
+    warn!(%group, %error, "cannot load a group");
     Err(GroupError::Internal)
 }

@@ -69,7 +69,10 @@ impl GroupParts {
 
     /// A classic group with the members of a consumer group. They join the next generation.
     fn downgraded(&self, consumers: GroupMetadata, now: Instant) -> ClassicGroup {
-        info!(group = %self.id, "a consumer group becomes a classic one: no other members are left");
+        info!(
+            group = %self.id,
+            "converting a consumer group to a classic group: only classic members are left"
+        );
         let metadata = Some(migration::to_classic(consumers, &*self.catalog));
         let mut group = self.classic(GroupState { metadata, ..GroupState::default() }, now);
         group.prepare_rebalance(now, "the group has changed its protocol");
@@ -154,7 +157,7 @@ impl GroupMachine {
         if !group.has_consumers() {
             return actions;
         }
-        info!(group = %self.parts.id, "a classic group becomes a consumer group");
+        info!(group = %self.parts.id, "converting a classic group to a consumer group");
         self.former = with_members;
         let former = std::mem::replace(&mut self.protocol, GroupProtocol::Consumer(group));
         if let GroupProtocol::Classic(former) = former {

@@ -113,7 +113,10 @@ impl GroupTask {
                     write = None;
                     if finished.is_fenced() {
                         let GroupWriter { group, epoch, .. } = &self.writer;
-                        info!(%group, ?epoch, "another broker has the group, or this one is fenced");
+                        info!(
+                            %group, ?epoch,
+                            "another broker coordinates the group, or this broker is fenced"
+                        );
                         return TaskEnd::Fenced;
                     }
                     self.continue_after(now, finished);

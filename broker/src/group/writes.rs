@@ -294,7 +294,7 @@ impl GroupWriter {
     {
         let group = &self.group;
         let Ok(written) = timeout_at(deadline, retry(&self.random, None, write)).await else {
-            warn!(%group, "the control plane did not answer a write of the group in time");
+            warn!(%group, "timed out writing the group's state to the control plane");
             return Err(GroupError::NotAvailable);
         };
         written.map_err(|error| match error {
@@ -302,7 +302,7 @@ impl GroupWriter {
             OpError::Call(CallError::ShuttingDown) => GroupError::NotAvailable,
             OpError::Call(CallError::FeatureLevel { .. }) => GroupError::Unsupported,
             OpError::Call(error) => {
-                warn!(%group, %error, "a write of the group failed");
+                warn!(%group, %error, "cannot write the group's state");
                 GroupError::Internal
             }
         })

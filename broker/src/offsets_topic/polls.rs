@@ -95,7 +95,7 @@ impl OffsetsTopicPoll {
 impl OffsetsTopicPolls {
     pub fn new(control: Arc<dyn OffsetsTopicQueries>) -> Self {
         let began = Instant::now();
-        let found = Err(CallError::Unavailable("no offsets were asked for yet".to_owned()));
+        let found = Err(CallError::Unavailable("the offsets are not loaded yet".to_owned()));
         let last = Arc::new(OffsetsTopicPoll { began, ended: None, found });
         let state = PollState { waiting: Vec::new(), next: began, last };
         Self { control, turn: Semaphore::new(1), state: Mutex::new(state) }
@@ -174,7 +174,7 @@ impl OffsetsTopicPolls {
         let began = Instant::now();
         let page =
             timeout(OFFSETS_TOPIC_POLL_MAX, self.control.read_offsets_topic(reads.clone())).await;
-        let late = || CallError::OutcomeUnknown("no reply in time".to_owned());
+        let late = || CallError::OutcomeUnknown("the request timed out".to_owned());
         let found = page.unwrap_or_else(|_| Err(late())).map(|page| {
             self.lock().waiting.retain(|read| !reads.contains(read));
             let encoded = |records: Vec<_>| batches::encode(&records, page.wall_offset_ms);

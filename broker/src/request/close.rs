@@ -39,7 +39,9 @@ pub(crate) enum CloseConnection {
     #[error("{0}")]
     Refused(&'static str),
     /// No memory for the response, which cannot be made smaller.
-    #[error("no memory for a response of {bytes} bytes: other clients do not read theirs")]
+    #[error(
+        "no memory for a response of {bytes} bytes: other clients are not reading their responses"
+    )]
     NoResponseMemory {
         /// Its length, or the most it may need.
         bytes: usize,

@@ -51,7 +51,7 @@ impl CutOffBrokers {
         let was_cut_off = self.0.borrow().is_some();
         match (was_cut_off, &brokers) {
             (false, Some(_)) => {
-                tracing::warn!("no other node answers: clients are sent to other brokers");
+                tracing::warn!("no other node answers: redirecting clients to other brokers");
             }
             (true, None) => tracing::info!("other nodes answer again: clients may come back"),
             _ => {}

@@ -53,10 +53,12 @@ pub(crate) fn entity<'a>(
             return Err(invalid(format!("Empty {kind} not supported")));
         }
         if name.is_some_and(|name| name.len() > ENTITY_TEXT_BYTES_MAX) {
-            return Err(invalid(format!("A {kind} has {ENTITY_TEXT_BYTES_MAX} bytes at most")));
+            return Err(invalid(format!("A {kind} is limited to {ENTITY_TEXT_BYTES_MAX} bytes")));
         }
         if entity.insert(known, name.map(str::to_owned)).is_some() {
-            return Err(invalid(format!("The client quota entity has two of type {kind}")));
+            return Err(invalid(format!(
+                "The client quota entity has more than one component of type {kind}"
+            )));
         }
     }
     let is_address = entity.contains_key(&EntityKind::Ip);

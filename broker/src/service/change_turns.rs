@@ -25,8 +25,10 @@ impl ChangeTurns {
     pub async fn next(&mut self) -> Result<(), ServiceError> {
         self.count += 1;
         if self.count > limits::TOPICS_PER_REQUEST_MAX {
-            let message =
-                format!("at most {} changes in one request", limits::TOPICS_PER_REQUEST_MAX);
+            let message = format!(
+                "too many changes in one request; the limit is {}",
+                limits::TOPICS_PER_REQUEST_MAX
+            );
             return Err(ServiceError::new(Kind::InvalidRequest, message));
         }
         tokio::task::yield_now().await;

@@ -206,8 +206,10 @@ pub(crate) fn is_internal(topic: &TopicInfo) -> bool {
 /// Refuses a change of an internal topic.
 pub(super) fn check_changeable(topic: &TopicInfo) -> Result<(), ServiceError> {
     if is_internal(topic) {
-        let message =
-            format!("'{}' shows the committed offsets and cannot be changed.", topic.name);
+        let message = format!(
+            "'{}' is a read-only view of the committed offsets and cannot be changed.",
+            topic.name
+        );
         return Err(ServiceError::new(Kind::InvalidTopic, message));
     }
     Ok(())

@@ -45,10 +45,10 @@ pub enum BrokerEnd {
     #[error(transparent)]
     Register(#[from] RegisterError),
     /// The writer's task has panicked: no Produce would be answered.
-    #[error("the write path failed inside the process; the lines before say how")]
+    #[error("the write path failed with an internal error; see the log above")]
     Writer,
     /// Another task has panicked.
-    #[error("{0} failed; the lines before say how")]
+    #[error("{0} failed; see the log above")]
     Task(&'static str),
 }
 
@@ -187,7 +187,7 @@ impl SessionHolder {
         if writer_died {
             return Err(BrokerEnd::Writer);
         }
-        tracing::warn!(author = ?last.author, "fenced; registering again");
+        tracing::warn!(author = ?last.author, "this broker is fenced; registering again");
         let (random, request) = (&self.random, &self.request);
         let registered = match writer {
             Some(writer) => {

@@ -74,7 +74,10 @@ impl Sessions {
         let since = now.saturating_duration_since(self.last_step);
         self.last_step = now;
         if since > HOUSEKEEPING_STEP + HOUSEKEEPING_LATE {
-            tracing::warn!(late_ms = since.as_millis(), "own step was late: sessions begin anew");
+            tracing::warn!(
+                late_ms = since.as_millis(),
+                "this controller stalled; resetting the session timeouts of all brokers"
+            );
             self.of_brokers.clear();
         }
         let mut known = std::mem::take(&mut self.of_brokers);

@@ -27,7 +27,7 @@ pub enum CallError {
     Unavailable(String),
     /// The node that was asked does not lead the control plane. The call had no effect.
     #[error(
-        "this node does not lead the control plane{}",
+        "this node is not the control plane's leader{}",
         leader.as_deref().map(|leader| format!("; {leader} does")).unwrap_or_default()
     )]
     NotLeader {
@@ -43,8 +43,8 @@ pub enum CallError {
     /// The call needs a higher feature level than the cluster has: some of its nodes may run a version
     /// that does not know it.
     #[error(
-        "this needs feature level {needed}, and the cluster has {level}: raise it when all nodes run a \
-         version that knows it"
+        "this needs feature level {needed}, but the cluster has {level}: raise it \
+         (controller.raise_feature_level_to) once all nodes run a version that supports it"
     )]
     FeatureLevel {
         /// The level that the call needs.
@@ -53,7 +53,7 @@ pub enum CallError {
         level: u16,
     },
     /// A defect, on one side or the other.
-    #[error("the control plane failed inside: {0}")]
+    #[error("internal error in the control plane: {0}")]
     Internal(String),
 }
 

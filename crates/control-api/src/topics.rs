@@ -20,7 +20,7 @@ pub enum ConfigsRefusal {
     UnknownTopic,
     /// Somebody has changed them since the caller read them. So has the caller's own first try, when
     /// it repeats the call.
-    #[error("the topic has other configs by now")]
+    #[error("the topic's configs were changed concurrently")]
     Changed,
 }
 

@@ -22,7 +22,7 @@ use crate::software_version::{SOFTWARE_FIELD_BYTES, SoftwareVersion};
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum DecodeError {
     /// The bytes end before the value does.
-    #[error("{what}: needs {needed} more bytes, {remaining} are left")]
+    #[error("{what} is truncated: needs {needed} more bytes, {remaining} are left")]
     Truncated {
         /// The field being read.
         what: &'static str,
@@ -32,7 +32,7 @@ pub enum DecodeError {
         remaining: usize,
     },
     /// Bytes are left after the last field.
-    #[error("{remaining} bytes are left after the end of {what}")]
+    #[error("{remaining} trailing bytes after {what}")]
     Trailing {
         /// The value that ended.
         what: &'static str,
@@ -60,7 +60,7 @@ pub enum DecodeError {
     /// Written by an unreleased version of Ottla, in a format that is not supported any more.
     #[error(
         "{what} has format version {found}, which was never released; this version of ottla reads \
-         {oldest} and later ones. Begin with an empty data directory"
+         {oldest} and later. Start with an empty data directory"
     )]
     OutdatedVersion {
         /// The format.
@@ -81,8 +81,8 @@ pub enum DecodeError {
     /// The cluster has a feature level that only a newer version of Ottla knows. The later bytes
     /// may have any content.
     #[error(
-        "the cluster has feature level {level}, and this is ottla {SOFTWARE_VERSION}, which knows \
-         levels up to {NEWEST}: start a newer version"
+        "the cluster has feature level {level}, and this is ottla {SOFTWARE_VERSION}, which \
+         supports levels up to {NEWEST}: start a newer version"
     )]
     FeatureLevel {
         /// The cluster's level.
@@ -97,7 +97,7 @@ pub enum DecodeError {
         error: Box<DecodeError>,
     },
     /// A checksum does not match its bytes.
-    #[error("{what}: the checksum is {stored:08x}, the bytes have {computed:08x}")]
+    #[error("{what}: checksum mismatch: stored {stored:08x}, computed {computed:08x}")]
     BadChecksum {
         /// The bytes that the checksum covers.
         what: &'static str,

@@ -12,6 +12,6 @@ pub enum NodeEnd {
     #[error("the control plane failed: {0}")]
     Controller(String),
     /// Another task, by a defect. `Node::stop` still works.
-    #[error("{0} failed; see the preceding log lines")]
+    #[error("{0} failed; see the log above")]
     Task(&'static str),
 }

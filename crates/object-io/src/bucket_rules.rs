@@ -63,7 +63,7 @@ impl fmt::Display for BucketWarning {
 
 /// A bucket does not tell its settings.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
-#[error("the bucket does not tell its {setting}: {reason}")]
+#[error("cannot read the bucket's {setting}: {reason}")]
 pub struct HiddenRules {
     /// The setting.
     pub setting: &'static str,

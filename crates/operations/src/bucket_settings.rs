@@ -55,6 +55,6 @@ mod tests {
         let hidden = HiddenRules { setting: "lifecycle rules", reason: "AccessDenied".to_owned() };
         let settings = BucketSettings::new("records", Err(hidden));
         assert!(settings.problems.is_empty() && settings.notes.is_empty());
-        assert!(settings.warnings[0].contains("the bucket does not tell its lifecycle rules"));
+        assert!(settings.warnings[0].contains("cannot read the bucket's lifecycle rules"));
     }
 }

@@ -308,7 +308,7 @@ mod tests {
         let rates = FaultRates { read_missing: 1.0, ..FaultRates::default() };
         let report = report(|faults| faults.set_rates(rates)).await;
         assert!(failed(&report).contains(&"a written object is read at once"));
-        assert!(report.problems[0].advice.contains("at once"), "{:?}", report.problems);
+        assert!(report.problems[0].advice.contains("read-after-write"), "{:?}", report.problems);
     }
 
     #[tokio::test(start_paused = true)]
@@ -322,10 +322,10 @@ mod tests {
     #[test]
     fn settings_that_cannot_be_read_are_a_warning_and_no_problem() {
         let mut report = StoreReport::new(&StoreUrl::Memory);
-        let warnings = vec!["the bucket does not tell its lifecycle rules".to_owned()];
+        let warnings = vec!["cannot read the bucket's lifecycle rules".to_owned()];
         report.add_settings(BucketSettings { warnings, ..BucketSettings::default() });
         assert!(report.problems.is_empty());
-        assert_eq!(report.warnings, ["the bucket does not tell its lifecycle rules"]);
+        assert_eq!(report.warnings, ["cannot read the bucket's lifecycle rules"]);
     }
 
     #[test]

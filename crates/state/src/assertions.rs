@@ -30,10 +30,10 @@ pub(super) fn assert_invariant(id: &'static str, holds: bool, found: impl FnOnce
 #[track_caller]
 fn broken(id: &'static str, found: &str) -> ! {
     panic!(
-        "{id} is broken: {found}. This is a defect of Ottla; the node ends, because its next answers \
-         would be wrong. Nothing that was acknowledged is lost. Please report this line with the log \
-         before it, and keep a copy of the folder \
-         controller in node.data_dir as it is now"
+        "{id} is broken: {found}. This is a bug in Ottla; the node exits, because its next \
+         responses would be wrong. Nothing that was acknowledged is lost. Please report this line \
+         with the log before it, and keep an unchanged copy of the folder controller in \
+         node.data_dir"
     )
 }
 

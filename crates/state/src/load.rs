@@ -12,10 +12,10 @@ use super::State;
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum LoadError {
     /// A record cannot be read.
-    #[error("a record of the state cannot be read: {0}")]
+    #[error("cannot decode a state record: {0}")]
     Decode(#[from] DecodeError),
     /// Records contradict each other.
-    #[error("the records of the state do not fit each other: {what} ({key:?})")]
+    #[error("the state records are inconsistent: {what} ({key:?})")]
     Inconsistent {
         /// The contradiction.
         what: &'static str,
@@ -23,7 +23,7 @@ pub enum LoadError {
         key: StateKey,
     },
     /// Each record is valid, but some are missing, or belong to another state.
-    #[error("the state has digest {computed:032x}, {stored:032x} was recorded for it")]
+    #[error("state digest mismatch: computed {computed:032x}, stored {stored:032x}")]
     Digest {
         /// The digest that was stored with the records.
         stored: u128,

@@ -80,7 +80,7 @@ pub struct BudgetMetrics {
 
 /// A reservation that is longer than any grant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
-#[error("{bytes} bytes are more than the {max} that may be had at once")]
+#[error("cannot reserve {bytes} bytes: the limit for one reservation is {max}")]
 pub struct BudgetError {
     /// The bytes wanted.
     pub bytes: usize,

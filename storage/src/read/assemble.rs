@@ -74,7 +74,8 @@ impl Reader {
         match (failure, extent.object()) {
             (Incomplete::Damaged { position, reason }, Some(object)) => {
                 tracing::warn!(
-                    %partition, object = %object.name, position, reason, "read damaged bytes again"
+                    %partition, object = %object.name, position, reason,
+                    "damaged bytes in an object; reading them again"
                 );
                 let end = read.extents[at].end.max(position + 1);
                 self.objects.remove_damaged(object, &(position..end));

@@ -97,7 +97,7 @@ async fn f18_nothing_expires_when_the_process_is_frozen() -> Result<()> {
     delay(2 * CALM).await;
     clients.finish(&scratch).await?;
     let said = server.output();
-    ensure!(said.contains("sessions begin anew"), "it was not frozen:\n{said}");
+    ensure!(said.contains("this controller stalled"), "it was not frozen:\n{said}");
     ensure!(!said.contains("session is over") && !said.contains("fenced"), "{said}");
     server.stop().await?;
     scratch.done();

@@ -198,7 +198,7 @@ impl Damage {
     /// does not.
     fn noticed(self, node: &FaultyNode) -> Result<f64> {
         let requests = |labels| node.metric("ottla_objectstore_requests_total", labels);
-        let warning = ["read damaged bytes again", " partition=", " object=", " position="];
+        let warning = ["damaged bytes in an object", " partition=", " object=", " position="];
         let changed = log::lines_with(&warning)? as f64;
         match self {
             Self::Short => requests(r#"outcome="retry""#),

@@ -85,7 +85,7 @@ pub const fn fixed(
 }
 
 pub const fn of_tls(name: &'static str, value_type: i8) -> BrokerConfig {
-    fixed(name, value_type, "", "No TLS exists yet.")
+    fixed(name, value_type, "", "TLS is not supported yet.")
 }
 
 pub const fn of_level(

@@ -47,7 +47,9 @@ pub(crate) fn describe(
 ) -> Result<Vec<DescribedConfig>, ServiceError> {
     let own = context.options.node_id;
     if !name.is_empty() && name.parse() != Ok(own.0) {
-        let message = format!("broker {own} knows only its own configs, and not those of {name:?}");
+        let message = format!(
+            "broker {own} can only describe or alter its own configs, not those of {name:?}"
+        );
         return Err(ServiceError::new(Kind::InvalidRequest, message));
     }
     let level = context.cluster.feature_level();
@@ -122,7 +124,7 @@ async fn check_level(context: &Context) -> Result<(), ServiceError> {
         return Ok(());
     }
     let message = format!(
-        "defaults of topic configs need feature level {}, and the cluster has {}",
+        "cluster-wide defaults for topic configs need feature level {}, but the cluster has {}",
         TOPIC_DEFAULTS_FROM.0, level.0
     );
     Err(ServiceError::new(Kind::Unsupported, message))
@@ -140,8 +142,9 @@ fn check(name: &str, value: &str, broker: &str) -> Result<(), ServiceError> {
     let known = BROKER_CONFIGS.iter().find(|config| config.name == name);
     if !broker.is_empty() && known.is_some_and(BrokerConfig::is_cluster_wide) {
         return refuse(format!(
-            "{name} has one value for all brokers, and none for broker {broker} alone. To set it: \
-             kafka-configs --entity-type brokers --entity-default --alter --add-config {name}=..."
+            "{name} has one value for all brokers, and cannot be set for broker {broker} alone. To \
+             set it: kafka-configs --entity-type brokers --entity-default --alter --add-config \
+             {name}=..."
         ));
     }
     let value_type = match known.map(|config| (config.origin, config.value_type)) {
@@ -149,7 +152,7 @@ fn check(name: &str, value: &str, broker: &str) -> Result<(), ServiceError> {
         Some((ConfigOrigin::Live(_), _)) => {
             return match value {
                 "true" | "false" => Ok(()),
-                _ => refuse(format!("{name} is true or false, and not {value}")),
+                _ => refuse(format!("{name} must be true or false, not {value}")),
             };
         }
         Some((ConfigOrigin::TopicDefault(config), _)) => {
@@ -157,13 +160,14 @@ fn check(name: &str, value: &str, broker: &str) -> Result<(), ServiceError> {
         }
         Some((ConfigOrigin::Setting(setting, _), _)) => {
             let message = format!(
-                "{name} cannot be changed by a request: it is the setting `{setting}` of the node"
+                "{name} cannot be changed dynamically: change the node setting `{setting}` and \
+                 restart"
             );
             return Err(ServiceError::new(Kind::InvalidRequest, message));
         }
         Some((ConfigOrigin::Fixed(_) | ConfigOrigin::Level(_), _)) | None => {
             let message = format!(
-                "{name} cannot be changed by a request: see the settings of the node, `ottla config \
+                "{name} cannot be changed dynamically: see the node settings in `ottla config \
                  reference`"
             );
             return Err(ServiceError::new(Kind::InvalidRequest, message));

@@ -12,14 +12,13 @@ use crate::options::BrokerOptions;
 /// The reference page: a table in Markdown.
 pub fn reference_page() -> String {
     let mut page = String::from(
-        "# Broker configs\n\n\
-         What Kafka's tools see when they describe or alter the configs of a broker.\n\n\
-         * *honoured*: it does what its name says. The value is a [setting](config.md) of the node, which a restart \
-         changes, or is live: requests change it, for all brokers together.\n\
-         * *accepted*: requests change it, tools find it again, and it has no effect here.\n\
-         * *fixed*: it is shown, because tools read it, and requests to change it are refused.\n\n\
-         All other configs are refused with INVALID_REQUEST, and are not shown.\n\n\
-         | Config | Default | Effect | Live | Meaning |\n| --- | --- | --- | --- | --- |\n",
+        "# Broker configs\n\nThe configs that Kafka's tools see when they describe or alter a \
+         broker.\n\n* *honoured*: the config takes effect. Its value is either a node \
+         [setting](config.md), which changes with a restart, or live: requests change it for all \
+         brokers at once.\n* *accepted*: requests can change it and tools read it back, but it has \
+         no effect.\n* *fixed*: it is shown because tools read it; requests to change it are \
+         refused.\n\nAll other configs are refused with INVALID_REQUEST, and are not shown.\n\n| \
+         Config | Default | Effect | Live | Meaning |\n| --- | --- | --- | --- | --- |\n",
     );
     // The place of the records and the told port follow from other settings.
     let mut options = BrokerOptions { log_dir: String::new(), ..BrokerOptions::default() };

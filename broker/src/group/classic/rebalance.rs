@@ -130,7 +130,10 @@ impl ClassicGroup {
             return self.become_empty();
         }
         if !self.elect_leader() {
-            warn!(group = %self.id, "no member joined; waiting until one does or all sessions end");
+            warn!(
+                group = %self.id,
+                "no member joined; waiting until one does or all sessions expire"
+            );
             return self.wait_for_joins(now);
         }
         self.begin_generation(now);

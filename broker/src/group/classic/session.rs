@@ -51,7 +51,10 @@ impl ClassicGroup {
     /// Grants all members a fresh session: this process stood still, and the requests that members
     /// sent meanwhile have not been read yet.
     fn extend_timers_after_stall(&mut self, now: Instant) {
-        warn!(group = %self.id, "the timer of sessions was late; all members get a fresh session");
+        warn!(
+            group = %self.id,
+            "the session timer fired late; resetting the session timeouts of all members"
+        );
         for member in self.members.iter_mut() {
             let fresh = now + member.session_timeout;
             member.session_end = member.session_end.map(|at| at.max(fresh));

@@ -178,7 +178,10 @@ impl ClassicGroup {
     }
 
     fn fail_assignment(&mut self, now: Instant, error: GroupError) {
-        warn!(group = %self.id, generation = self.generation.id, %error, "no assignment");
+        warn!(
+            group = %self.id, generation = self.generation.id, %error,
+            "the group's assignment failed"
+        );
         self.reset_assignment(now, error);
         self.rebalance_or_complete_join(now, "the assignment could not be stored");
     }

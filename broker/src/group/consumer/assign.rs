@@ -39,7 +39,7 @@ impl ConsumerGroup {
             self.changes.add();
             info!(
                 group = %self.id, epoch = self.epoch, members = self.members.len(), partitions,
-                assignor = self.assignor.name(), "a consumer group has another assignment"
+                assignor = self.assignor.name(), "a consumer group has a new assignment"
             );
         }
     }

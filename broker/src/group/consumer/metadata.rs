@@ -33,7 +33,10 @@ impl ConsumerGroup {
                 Ok(member) => self.members.add(member),
                 Err(error) => {
                     // It joins again with its next heartbeat.
-                    warn!(group = %self.id, %member_id, %error, "a stored member is not readable");
+                    warn!(
+                        group = %self.id, %member_id, %error,
+                        "cannot decode a stored member; it must rejoin"
+                    );
                 }
             }
         }
@@ -58,7 +61,7 @@ impl ConsumerGroup {
         if let Some(regex) = &subscription.regex
             && let Err(error) = self.subscriptions.add_pattern(regex)
         {
-            warn!(group = %self.id, %regex, %error, "a stored expression is not accepted");
+            warn!(group = %self.id, %regex, %error, "a stored subscription regex is rejected");
         }
         let instance_id = stored.instance_id.as_deref().unwrap_or_default();
         let names = [&*stored.member_id, instance_id, &stored.client_id, &stored.client_host];

@@ -20,7 +20,10 @@ impl ConsumerGroup {
         let due: Vec<(Arc<str>, bool)> =
             due.map(|member| (member.id.clone(), member.session_end <= now)).collect();
         for (member_id, is_silent) in &due {
-            info!(group = %self.id, %member_id, is_silent, "a member is removed: its time is over");
+            info!(
+                group = %self.id, %member_id, is_silent,
+                "removing a member: its session or rebalance timeout expired"
+            );
             self.members.remove(member_id);
         }
         if !due.is_empty() {
@@ -35,7 +38,10 @@ impl ConsumerGroup {
     /// Grants all members a fresh session: this process stood still, and the heartbeats that members sent
     /// meanwhile have not been read yet.
     fn extend_timers_after_stall(&mut self, now: Instant) {
-        warn!(group = %self.id, "the timer of sessions was late; all members get a fresh session");
+        warn!(
+            group = %self.id,
+            "the session timer fired late; resetting the session timeouts of all members"
+        );
         let of_group = self.options.consumers.session_timeout;
         for member in self.members.iter_mut() {
             member.session_end = member.session_end.max(now + member.session_timeout(of_group));

@@ -151,7 +151,7 @@ fn check_headers(
                 return Err(Kind::InvalidAcks.into());
             }
             if repeated.include(topic_at, index) {
-                let message = "the partition is named twice in one request";
+                let message = "the partition appears twice in one request";
                 return Err(ServiceError::fixed(Kind::InvalidRequest, message).into());
             }
             let (settings, topic) = topic.as_ref().map_err(|kind| *kind)?;

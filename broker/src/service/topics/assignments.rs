@@ -77,8 +77,8 @@ pub(super) fn assignment_config(
     let config = partitions.join(",");
     if config.len() > CONFIG_VALUE_BYTES_MAX {
         let message = format!(
-            "the manual assignment of a topic is kept as a text of at most {CONFIG_VALUE_BYTES_MAX} bytes, and \
-             this one has {}",
+            "the manual partition assignment is too large: its text form is limited to \
+             {CONFIG_VALUE_BYTES_MAX} bytes, and this one has {}",
             config.len()
         );
         return Err(ServiceError::new(Kind::PolicyViolation, message));

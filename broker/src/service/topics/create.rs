@@ -163,7 +163,10 @@ fn assigned_size(placement: &Placement, topic: &NewTopic<'_>) -> Result<(i32, i1
     }
     let count = i32::try_from(indexes.len()).unwrap_or(i32::MAX);
     if count > limits::PARTITIONS_PER_TOPIC_MAX {
-        return refuse(format!("at most {} partitions", limits::PARTITIONS_PER_TOPIC_MAX));
+        return refuse(format!(
+            "a topic can have at most {} partitions",
+            limits::PARTITIONS_PER_TOPIC_MAX
+        ));
     }
     if indexes.into_iter().ne(0..count) {
         return refuse("partitions should be a consecutive 0-based integer sequence".to_owned());

@@ -59,12 +59,12 @@ impl Service {
         let (context, resolver) = (&*self.context, self.resolver(caller));
         let (topic, named_by) = match name {
             Some(_) if id != TopicId::ZERO => {
-                let message = "a topic is named by name or by id, not by both";
+                let message = "specify a topic by name or by id, not both";
                 return Err(ServiceError::new(Kind::InvalidRequest, message));
             }
             Some(name) => (resolver.named_topic(AclOperation::Delete, name)?, NamedBy::Name),
             None if id == TopicId::ZERO => {
-                let message = "neither name nor id of the topic is given";
+                let message = "neither a topic name nor a topic id is specified";
                 return Err(ServiceError::new(Kind::InvalidRequest, message));
             }
             None => (resolver.topic(AclOperation::Delete, TopicKey::Id(id))?, NamedBy::Id),

@@ -98,7 +98,10 @@ fn check(
         ));
     }
     if total > limits::PARTITIONS_PER_TOPIC_MAX {
-        return refuse(format!("at most {} partitions", limits::PARTITIONS_PER_TOPIC_MAX));
+        return refuse(format!(
+            "a topic can have at most {} partitions",
+            limits::PARTITIONS_PER_TOPIC_MAX
+        ));
     }
     let Some(assignments) = &requested.assignments else { return Ok(topic) };
     let (added, given) = ((total - current) as usize, assignments.len());

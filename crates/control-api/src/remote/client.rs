@@ -91,11 +91,14 @@ impl ClusterControlPlane {
         let mut encoded = Vec::new();
         Command { time: TimestampMs(0), body: command }.encode(&mut encoded);
         if encoded.len() > MESSAGE_BYTES_MAX {
-            return Err(CallError::Internal(format!("a command of {} bytes", encoded.len())));
+            return Err(CallError::Internal(format!(
+                "a command of {} bytes is too large",
+                encoded.len()
+            )));
         }
         let bytes = encoded.len().max(COMMAND_BYTES_MIN) as u32;
         let room = self.room.clone().try_acquire_many_owned(bytes).map_err(|_| {
-            CallError::Unavailable("too many commands wait for the control plane".to_owned())
+            CallError::Unavailable("too many commands are queued for the control plane".to_owned())
         })?;
         let (result, received) = oneshot::channel();
         let proposal = PendingProposal { command: encoded.into(), result, _room: room };
@@ -166,7 +169,7 @@ impl ControlPlane for ClusterControlPlane {
             let controller = self.leader.present();
             let error = match self.ask(&controller, &query, &encoded).await {
                 Err(CallError::ShuttingDown) => {
-                    CallError::Unavailable("the controller stops".to_owned())
+                    CallError::Unavailable("the controller is shutting down".to_owned())
                 }
                 Err(error) => error,
                 Ok(result) => {

@@ -94,7 +94,7 @@ impl Exchange<'_> {
                 biased;
                 reply = replies.next() => match reply {
                     Some(Ok(reply)) => if !self.answer(&reply) {
-                        break broken("the controller replied to nothing");
+                        break broken("the controller sent a reply without a pending command");
                     },
                     Some(Err(error)) => break error.into(),
                     None => break broken("the controller ended the stream"),
@@ -108,7 +108,7 @@ impl Exchange<'_> {
                     Err(error) => break error,
                 },
                 () = sleep_until(late_at.unwrap_or_else(Instant::now)), if late_at.is_some() => {
-                    break broken("the reply is late");
+                    break broken("timed out waiting for the reply");
                 }
             }
         };
@@ -128,7 +128,7 @@ impl Exchange<'_> {
             }
             CallError::ShuttingDown => {
                 self.leader.was_wrong(self.route, &error);
-                CallError::OutcomeUnknown("the controller stops".to_owned())
+                CallError::OutcomeUnknown("the controller is shutting down".to_owned())
             }
             other => other,
         });

@@ -81,7 +81,7 @@ impl LocalWatch {
         if absence.since.elapsed() > WATCH_SILENCE_MAX {
             return self.look_for_entries();
         }
-        tracing::info!("the controller of this node has entries again");
+        tracing::info!("this node's controller is receiving Raft entries again");
         self.absence = None;
         self.local = self.plane.watch(self.remote.start.clone());
         self.remote.stream = None;
@@ -98,7 +98,10 @@ impl Watch for LocalWatch {
                     event.iter().for_each(|event| self.remote.advance(event));
                     return event;
                 }
-                tracing::warn!("the controller of this node gets no entries: watching another one");
+                tracing::warn!(
+                    "this node's controller is not receiving Raft entries: following another \
+                     controller for metadata"
+                );
                 self.look_for_entries();
                 continue;
             };
@@ -193,7 +196,7 @@ impl RemoteWatch {
             let piece = tokio::select! {
                 biased;
                 permit = stream.messages.reserve(), if !self.unsent.is_empty() => {
-                    let permit = permit.map_err(|_| "the controller stops")?;
+                    let permit = permit.map_err(|_| "the controller is shutting down")?;
                     if let Some(mut change) = self.unsent.pop_front() {
                         // An older controller would end the stream.
                         change.awaited.take_if(|_| stream.peer_level < AWAITED_SINCE);
@@ -203,9 +206,11 @@ impl RemoteWatch {
                 }
                 piece = timeout_at(self.silent_at, stream.replies.next()) => piece,
             };
-            let piece = piece.map_err(|_| "the controller is silent")?;
-            let piece = piece.ok_or("the controller stops")?.map_err(|error| error.to_string())?;
-            let (is_last, bytes) = piece.split_first().ok_or("an empty piece of an event")?;
+            let piece = piece.map_err(|_| "the controller stopped responding")?;
+            let piece = piece
+                .ok_or("the controller is shutting down")?
+                .map_err(|error| error.to_string())?;
+            let (is_last, bytes) = piece.split_first().ok_or("received an empty event chunk")?;
             self.pieces.extend_from_slice(bytes);
             if self.pieces.len() > WATCH_EVENT_BYTES_MAX {
                 return Err("an event is too large".to_owned());
@@ -242,7 +247,7 @@ impl Watch for RemoteWatch {
                     tracing::info!(
                         controller,
                         reason,
-                        "the watch continues with another controller"
+                        "the metadata watch switched to another controller"
                     );
                 }
             }

@@ -89,9 +89,9 @@ pub struct TopicConfig {
 /// The reference page of the table.
 pub fn reference_page() -> String {
     let mut page = String::from(
-        "# Topic configs\n\nEvery topic config of Kafka is taken, checked and kept with its topic. \
-         Configs marked *kept* have no effect here (yet): tools can set them and read them back.\n\n\
-         | Config | Default | Effect | Meaning |\n| --- | --- | --- | --- |\n",
+        "# Topic configs\n\nOttla accepts, validates and stores every Kafka topic config. Configs \
+         marked *kept* have no effect (yet): tools can set them and read them back.\n\n| Config | \
+         Default | Effect | Meaning |\n| --- | --- | --- | --- |\n",
     );
     for config in TOPIC_CONFIGS {
         let effect = match config.effect {

@@ -39,8 +39,8 @@ pub const TOPIC_CONFIGS: &[TopicConfig] = &[
         "cleanup.policy",
         ConfigType::ListOf(&["delete", "compact"]),
         "delete",
-        "\"delete\" removes old records. A topic with \"compact\" takes only records with a key; key \
-         compaction is not carried out yet.",
+        "\"delete\" removes old records. A topic with \"compact\" accepts only records with a key; \
+         key compaction does not run yet.",
     ),
     kept(
         "compression.gzip.level",
@@ -58,7 +58,7 @@ pub const TOPIC_CONFIGS: &[TopicConfig] = &[
         "compression.type",
         ConfigType::OneOf(&["producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"]),
         "producer",
-        "Batches stay as they were sent, whatever it says: nothing is compressed anew.",
+        "Batches are stored as sent, whatever the value: the broker never recompresses.",
     ),
     kept(
         "compression.zstd.level",
@@ -68,25 +68,30 @@ pub const TOPIC_CONFIGS: &[TopicConfig] = &[
     ),
     kept("delete.retention.ms", from(0), "86400000", "How long key compaction keeps tombstones."),
     kept("diskless.enable", ConfigType::OneOf(&["true"]), "true", "Every topic is diskless."),
-    kept("file.delete.delay.ms", from(0), "60000", "Of Kafka's segment files."),
+    kept("file.delete.delay.ms", from(0), "60000", "Applies to Kafka's segment files."),
     kept("flush.messages", from(1), LONG_MAX, "Every acknowledged record is durable."),
     kept("flush.ms", from(0), LONG_MAX, "Every acknowledged record is durable."),
     kept(
         "follower.replication.throttled.replicas",
         ConfigType::ListOf(&[]),
         "",
-        "No replica copies.",
+        "Ottla has no replica traffic.",
     ),
-    kept("index.interval.bytes", int_from(0), "4096", "Of Kafka's index files."),
+    kept("index.interval.bytes", int_from(0), "4096", "Applies to Kafka's index files."),
     kept(
         "leader.replication.throttled.replicas",
         ConfigType::ListOf(&[]),
         "",
-        "No replica copies.",
+        "Ottla has no replica traffic.",
     ),
-    kept("local.retention.bytes", from(-2), "-2", "Of Kafka's tiered storage."),
-    kept("local.retention.ms", from(-2), "-2", "Of Kafka's tiered storage."),
-    kept("max.compaction.lag.ms", from(1), LONG_MAX, "The longest a record stays uncompacted."),
+    kept("local.retention.bytes", from(-2), "-2", "Applies to Kafka's tiered storage."),
+    kept("local.retention.ms", from(-2), "-2", "Applies to Kafka's tiered storage."),
+    kept(
+        "max.compaction.lag.ms",
+        from(1),
+        LONG_MAX,
+        "The maximum time that a record stays uncompacted.",
+    ),
     honoured(
         "max.message.bytes",
         int_from(0),
@@ -111,7 +116,8 @@ pub const TOPIC_CONFIGS: &[TopicConfig] = &[
         "message.timestamp.type",
         ConfigType::OneOf(&["CreateTime", "LogAppendTime"]),
         "CreateTime",
-        "Whose clock gives a record its timestamp: the producer's, or the cluster's at commit.",
+        "The source of a record's timestamp: the producer's clock, or the cluster's clock at \
+         commit.",
     ),
     kept(
         "min.cleanable.dirty.ratio",
@@ -119,64 +125,81 @@ pub const TOPIC_CONFIGS: &[TopicConfig] = &[
         "0.5",
         "How much of a partition must be uncompacted before it is compacted.",
     ),
-    kept("min.compaction.lag.ms", from(0), "0", "The shortest a record stays uncompacted."),
+    kept(
+        "min.compaction.lag.ms",
+        from(0),
+        "0",
+        "The minimum time that a record stays uncompacted.",
+    ),
     kept(
         "min.insync.replicas",
         int_from(1),
         "1",
-        "Satisfied by every acknowledgement: objects are replicated by the store.",
+        "Every acknowledgement satisfies it: the object store replicates the data.",
     ),
     honoured(
         LINGER,
         ConfigType::Integer { min: 0, max: LINGER_MS_MAX },
         "250",
-        "The longest a batch waits in the broker for company in its object; not set, it is the \
-         broker's `produce.linger`. Less costs more PUTs.",
+        "The maximum time that a batch waits in the broker's buffer before upload. Not set: the \
+         broker's `produce.linger`. A lower value costs more PUTs.",
     ),
     honoured(
         REPLICAS,
         ConfigType::ListOf(&[]),
         "",
-        "The brokers that clients see for single partitions: \"0:2:1,3:1\". Manual assignments and \
-         reassignments set it. Brokers that are gone do not count.",
+        "The replicas that clients see for individual partitions: \"0:2:1,3:1\". Manual \
+         assignments and reassignments set it. Brokers that have left are ignored.",
     ),
     honoured(
         HOLD_GROUPS,
         ConfigType::Text,
         "",
-        "Consumer groups, separated by commas. Retention keeps the records that one of them has not \
-         consumed yet.",
+        "Consumer groups, comma-separated. Retention keeps records until all of these groups have \
+         consumed them.",
     ),
     honoured(
         HOLD_MAX,
         from(0),
         "604800000",
-        "How much longer than retention.ms records are kept for groups that do not consume them.",
+        "How much longer than retention.ms records are kept for groups that have not consumed \
+         them.",
     ),
-    kept("preallocate", ConfigType::Boolean, "false", "Of Kafka's segment files."),
-    kept("remote.log.copy.disable", ConfigType::Boolean, "false", "Of Kafka's tiered storage."),
+    kept("preallocate", ConfigType::Boolean, "false", "Applies to Kafka's segment files."),
+    kept(
+        "remote.log.copy.disable",
+        ConfigType::Boolean,
+        "false",
+        "Applies to Kafka's tiered storage.",
+    ),
     kept(
         "remote.log.delete.on.disable",
         ConfigType::Boolean,
         "false",
-        "Of Kafka's tiered storage.",
+        "Applies to Kafka's tiered storage.",
     ),
-    kept("remote.storage.enable", ConfigType::Boolean, "false", "Of Kafka's tiered storage."),
+    kept(
+        "remote.storage.enable",
+        ConfigType::Boolean,
+        "false",
+        "Applies to Kafka's tiered storage.",
+    ),
     honoured(
         "retention.bytes",
         from(-1),
         "-1",
-        "How many bytes of a partition are kept at least; -1: no limit.",
+        "The size to which retention trims a partition; at least this many bytes are kept. -1: no \
+         limit.",
     ),
-    honoured("retention.ms", from(-1), "604800000", "How long records are kept; -1: for ever."),
-    kept("segment.bytes", int_from(1024 * 1024), "1073741824", "Of Kafka's segment files."),
-    kept("segment.index.bytes", int_from(4), "10485760", "Of Kafka's segment files."),
-    kept("segment.jitter.ms", from(0), "0", "Of Kafka's segment files."),
-    kept("segment.ms", from(1), "604800000", "Of Kafka's segment files."),
+    honoured("retention.ms", from(-1), "604800000", "How long records are kept; -1: forever."),
+    kept("segment.bytes", int_from(1024 * 1024), "1073741824", "Applies to Kafka's segment files."),
+    kept("segment.index.bytes", int_from(4), "10485760", "Applies to Kafka's segment files."),
+    kept("segment.jitter.ms", from(0), "0", "Applies to Kafka's segment files."),
+    kept("segment.ms", from(1), "604800000", "Applies to Kafka's segment files."),
     kept(
         "unclean.leader.election.enable",
         ConfigType::Boolean,
         "false",
-        "No replica can be behind another.",
+        "Ottla has no out-of-sync replicas.",
     ),
 ];

@@ -11,7 +11,7 @@ use crate::wire_value::WireValue;
 
 /// A text above its limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
-#[error("{what} has {bytes} bytes; at most {max} are kept")]
+#[error("{what} has {bytes} bytes; at most {max} are allowed")]
 pub struct TextTooLong {
     /// The text, by name.
     pub what: &'static str,
