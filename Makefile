@@ -84,15 +84,16 @@ verify: librdkafka ## Checks format, lints and the links of rustdoc; changes no 
 	tests/lint/run.sh
 	$(CARGO) clippy --locked --workspace --all-targets -- -D warnings
 	$(CARGO) clippy --locked --workspace $(SUITES) -- -D warnings
-	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --locked --workspace --no-deps --lib --bins --examples
+	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --locked --workspace --no-deps --lib --examples \
+		--bin torture --bin client-rdkafka --bin ottla-scale
 
 deny: ## Checks all dependencies with cargo-deny (cargo install cargo-deny --locked)
 	$(CARGO) deny --locked check
 
 bench: build tools ## Measures Ottla beside Apache Kafka on this machine (CLUSTER=1 for three nodes, CASES="throughput start" for some cases)
-	$(CARGO) build --release --locked -p ottla-control-plane --example apply_speed
+	$(CARGO) build --release --locked -p ottla-benches --bin ottla-benches --example apply_speed
 	$(CARGO) run --release --locked -p ottla-benches -- $(or $(CASES),$(if $(CLUSTER),cluster remote))
 
 scale: build librdkafka ## Measures one node with many partitions, connections, a backlog (CLUSTER=1 for a cluster, CASES="a b" for some, CASES=flat FOR=10m for what must not grow)
-	$(CARGO) build --release --locked -p ottla-control-plane --example retention_speed
+	$(CARGO) build --release --locked -p ottla-benches --bin ottla-scale --example retention_speed
 	$(if $(FOR),OTTLA_SCALE_FOR=$(FOR)) $(CARGO) run --release --locked -p ottla-benches --bin ottla-scale -- $(or $(CASES),$(if $(CLUSTER),cluster brokers scan))

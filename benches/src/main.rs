@@ -141,7 +141,7 @@ async fn run_case(bench: &mut Bench, case: &str) -> Result<()> {
         "merged" => cases::merged::run(bench).await,
         "codecs" => cases::codecs::run(bench).await,
         "one" => cases::one::run(bench).await,
-        "delayed" => cases::delayed::run(bench).await,
+        "delayed" => Box::pin(cases::delayed::run(bench)).await,
         "overhead" => cases::overhead::run(bench).await,
         "latency" => cases::latency::run(bench).await,
         "apply" => cases::apply::run(bench).await,

@@ -1,4 +1,4 @@
-//! Commits through the state machine: the program `apply_speed` of the control plane.
+//! Commits through the state machine: the program `apply_speed` in `examples/`.
 //!
 //! The targets apply to medians; the times of the slowest commands are printed beside them.
 

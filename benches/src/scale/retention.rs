@@ -1,4 +1,4 @@
-//! The cost of retention for a leader: the program `retention_speed` of the control plane, which needs no servers.
+//! The cost of retention for a leader: the program `retention_speed` in `examples/`, which needs no servers.
 //!
 //! The wish: 100,000 partitions looked at in a minute for at most 5 % of a core, and a million extents trimmed
 //! per second, at any depth.

@@ -1,6 +1,6 @@
 //! Measures how long a leader looks for expired records, and how fast it trims them, on one core.
 //!
-//! `cargo run --release --example retention_speed -p ottla-control-plane`, or `make scale CASES=retention`
+//! `cargo run --release --example retention_speed -p ottla-benches`, or `make scale CASES=retention`
 //!
 //! Each row has a state with a million extents, the last row with ten million, in partitions of one depth.
 //! The looks are those of the leader, at some partitions at a time. First nothing is expired; then everything

@@ -1,7 +1,7 @@
 //! Measures the speed at which the state machine applies commits: medians over many commands, on
 //! one core.
 //!
-//! `cargo run --release --example apply_speed -p ottla-control-plane`
+//! `cargo run --release --example apply_speed -p ottla-benches`
 //!
 //! Each case applies `commit_objects` commands to a state of some size. The batches have idempotent
 //! producers, which is the costly kind: each batch is checked, remembered and added to the digest.
