@@ -10,7 +10,7 @@ use super::tables::extents::inline_bytes;
 use super::tables::partition::Partition;
 
 /// The memory of a partition besides its header: its share of the topic's tree, reference counts,
-/// the first allocation of its extents. Measured: `cargo run --release --example state_memory`.
+/// the first allocation of its extents. Measured: `cargo run --release -p ottla-control-plane --example state_memory`.
 const PARTITION_OVERHEAD_BYTES: u64 = 192;
 /// The memory of a producer besides its entry: most partitions have few, in a tree that is mostly
 /// empty.

@@ -7,7 +7,7 @@
 //!
 //! A failure means that `apply` or the encoding of a value has changed. The change needs a feature
 //! level (see `docs/formats/README.md`) and one more file. No file ever changes.
-//! `OTTLA_WRITE_GOLDEN=1 cargo test golden_log` writes a missing one. The log of a new version is
+//! `OTTLA_WRITE_GOLDEN=1 cargo test -p ottla-state golden_log` writes a missing one. The log of a new version is
 //! that of the version before, followed by the new kinds.
 
 use std::collections::BTreeSet;
