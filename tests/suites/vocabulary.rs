@@ -22,7 +22,9 @@ fn types() -> Result<BTreeMap<String, BTreeSet<String>>> {
                 .any(|part| place.contains(part));
         // The library presents the types of other crates under the same names.
         let is_facade = place.starts_with("crates/ottla/src/facade/");
-        if !is_product || only_for_tests || is_facade {
+        // A section of the settings is named after the part that it configures.
+        let has_sections = place == "crates/config/src/settings.rs";
+        if !is_product || only_for_tests || is_facade || has_sections {
             continue;
         }
         let source = std::fs::read_to_string(root().join(&path))?;

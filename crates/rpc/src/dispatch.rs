@@ -17,7 +17,7 @@ use tonic::{Status, Streaming};
 use tonic_prost::ProstCodec;
 
 use crate::limits::{ENVELOPE_BYTES_MAX, MESSAGE_BYTES_MAX};
-use crate::messages::{Message, Node};
+use crate::messages::{Message, NodeMessage};
 use crate::method::HELLO_PATH;
 use crate::peers::outcome;
 use crate::services::{MessageStream, ReplyStream, Services};
@@ -47,7 +47,7 @@ pub(crate) async fn answer(
         Grpc::new(ProstCodec::<Message, Message>::default()).max_decoding_message_size(max);
     let path = request.uri().path();
     Ok(if path == HELLO_PATH {
-        let mut grpc = Grpc::new(ProstCodec::<Node, Node>::default());
+        let mut grpc = Grpc::new(ProstCodec::<NodeMessage, NodeMessage>::default());
         grpc.unary(HelloHandler(connection), request).await
     } else if let Some(method) = Method::at(path) {
         grpc.unary(CallHandler(connection, method), request).await
@@ -60,11 +60,11 @@ pub(crate) async fn answer(
 
 struct HelloHandler(Arc<AcceptedConnection>);
 
-impl UnaryService<Node> for HelloHandler {
-    type Response = Node;
-    type Future = Handled<Node>;
+impl UnaryService<NodeMessage> for HelloHandler {
+    type Response = NodeMessage;
+    type Future = Handled<NodeMessage>;
 
-    fn call(&mut self, request: tonic::Request<Node>) -> Self::Future {
+    fn call(&mut self, request: tonic::Request<NodeMessage>) -> Self::Future {
         let result = self.0.hello(request.into_inner());
         Box::pin(future::ready(result.map(tonic::Response::new).map_err(Status::from)))
     }
@@ -112,7 +112,7 @@ impl StreamingService<Message> for StreamHandler {
 }
 
 impl AcceptedConnection {
-    fn hello(&self, node: Node) -> Result<Node, RpcError> {
+    fn hello(&self, node: NodeMessage) -> Result<NodeMessage, RpcError> {
         let peer = PeerNode::from_message(node)?;
         self.local.check(&peer)?;
         self.peer.send_replace(Some(Arc::new(peer)));

@@ -7,7 +7,7 @@ use ottla_model::{BrokerId, ClusterId, FeatureLevel, SOFTWARE_VERSION};
 
 use crate::RpcError;
 use crate::limits::VERSION_BYTES_MAX;
-use crate::messages::Node;
+use crate::messages::NodeMessage;
 
 /// This node as its peers know it. Clones share the cluster.
 #[derive(Clone, Debug)]
@@ -65,9 +65,9 @@ impl LocalNode {
         }
     }
 
-    pub(crate) fn to_message(&self) -> Node {
+    pub(crate) fn to_message(&self) -> NodeMessage {
         let cluster_id = self.cluster().map(|cluster| cluster.0.to_be_bytes().to_vec());
-        Node {
+        NodeMessage {
             node_id: self.id.0,
             cluster_id: cluster_id.unwrap_or_default().into(),
             software_version: SOFTWARE_VERSION.to_owned(),
@@ -90,8 +90,8 @@ pub struct PeerNode {
 }
 
 impl PeerNode {
-    pub(crate) fn from_message(node: Node) -> Result<Self, RpcError> {
-        let Node { node_id, cluster_id, software_version, feature_level } = node;
+    pub(crate) fn from_message(node: NodeMessage) -> Result<Self, RpcError> {
+        let NodeMessage { node_id, cluster_id, software_version, feature_level } = node;
         let cluster = match (cluster_id.len(), <[u8; 16]>::try_from(&cluster_id[..])) {
             (0, _) => None,
             (_, Ok(id)) => Some(ClusterId(u128::from_be_bytes(id))),

@@ -12,9 +12,9 @@ pub(crate) struct Message {
     pub value: Bytes,
 }
 
-/// A node as its peers know it.
+/// `Node` in the schema: a node as its peers know it.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
-pub(crate) struct Node {
+pub(crate) struct NodeMessage {
     #[prost(int32, tag = "1")]
     pub node_id: i32,
     /// 16 bytes; empty while the node belongs to no cluster.
@@ -53,7 +53,7 @@ mod tests {
     fn messages_have_the_protobuf_encoding_of_the_schema() {
         let message = Message { value: Bytes::from_static(b"ab") };
         assert_eq!(message.encode_to_vec(), b"\x0a\x02ab");
-        let node = Node {
+        let node = NodeMessage {
             node_id: 300,
             cluster_id: Bytes::from_static(b"c"),
             software_version: "0.2.0".to_owned(),

@@ -69,16 +69,16 @@ struct LiveObjects {
 }
 
 #[derive(Debug, Default)]
-struct FakeControl(Mutex<FakeState>);
+struct ScriptedControl(Mutex<FakeState>);
 
-impl FakeControl {
+impl ScriptedControl {
     fn lock(&self) -> MutexGuard<'_, FakeState> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 #[async_trait]
-impl SweepControl for FakeControl {
+impl SweepControl for ScriptedControl {
     async fn condemned(&self, max: usize) -> Result<CondemnedPage, CallError> {
         let state = self.lock();
         let (due, size) = (state.condemned.iter().take(max), state.size.max(1));
@@ -142,7 +142,7 @@ impl SweepControl for FakeControl {
 }
 
 #[async_trait]
-impl JobLeases for FakeControl {
+impl JobLeases for ScriptedControl {
     async fn acquire_lease(
         &self,
         command: AcquireLease,
@@ -174,7 +174,7 @@ fn author(broker: i32) -> BrokerAuthor {
 }
 
 struct World {
-    control: Arc<FakeControl>,
+    control: Arc<ScriptedControl>,
     store: Arc<FaultStore>,
     metrics: Arc<Metrics>,
     options: SweepOptions,
