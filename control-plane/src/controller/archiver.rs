@@ -10,86 +10,28 @@
 use std::io;
 use std::ops::ControlFlow;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
 
 use openraft::ReadPolicy;
 use ottla_control_api::{CallError, pause_config};
-use ottla_env::{Random, delay};
+use ottla_env::delay;
 use ottla_format::archive::ArchivePiece;
 use ottla_format::command::{ConfigEntity, EntityKind};
 use ottla_format::raft_entry::{Entry, EntryContent, LogId};
-use ottla_model::{AppliedIndex, ArchiveLine, JobId, TimestampMs};
-use ottla_object_io::{Store, keys};
+use ottla_model::{AppliedIndex, ArchiveLine, JobId};
+use ottla_object_io::keys;
 use ottla_telemetry::Metrics;
-use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
-use super::leader_term::ControllerParts;
+use super::archive_control::{ArchiveControl, ArchiveOptions};
+use super::parts::ControllerParts;
 use super::proposer::TermEnd;
 use crate::archive::{ArchiveError, ArchiveListing, LineWriter, LogTail, line_of};
 use crate::limits::{
-    ARCHIVE_LAST_MAX, ARCHIVE_PIECE_BYTES, ARCHIVE_PIECES_KEPT_MAX, ARCHIVE_RETRY_MAX,
-    ARCHIVE_SNAPSHOTS_KEPT, CALL_DEADLINE,
+    ARCHIVE_LAST_MAX, ARCHIVE_PIECE_BYTES, ARCHIVE_RETRY_MAX, ARCHIVE_SNAPSHOTS_KEPT, CALL_DEADLINE,
 };
 use crate::raft::{Raft, StateMachine};
 use crate::raft_log::RaftLog;
 use crate::state::State;
-
-/// Where and how often the archive is written.
-#[derive(Clone, Debug)]
-pub struct ArchiveOptions {
-    /// The cluster's bucket.
-    pub store: Arc<dyn Store>,
-    /// The time between two pieces of the log.
-    pub interval: Duration,
-    /// How long condemned objects stay. For as long the archive has every state of the cluster, if that is not too
-    /// much for a listing.
-    pub kept: Duration,
-    /// Pieces behind the newest archived snapshot after which another one is written; usually
-    /// [`ARCHIVE_TAIL_PIECES_MAX`](crate::limits::ARCHIVE_TAIL_PIECES_MAX).
-    pub tail_pieces_max: u64,
-    /// Names uploads.
-    pub random: Random,
-}
-
-impl ArchiveOptions {
-    /// For how long the archive has every state of the cluster: as long as condemned objects stay. While the sweep is
-    /// paused they stay without an end; an archive with too many pieces could not be listed.
-    pub(super) fn reach(&self, is_sweep_paused: bool) -> Duration {
-        let kept = if is_sweep_paused { Duration::MAX } else { self.kept };
-        kept.min(self.interval.saturating_mul(ARCHIVE_PIECES_KEPT_MAX))
-    }
-}
-
-/// What the archivers of all terms share with the controller; cheap to clone.
-#[derive(Clone, Debug, Default)]
-pub(super) struct ArchiveControl {
-    options: watch::Sender<Option<ArchiveOptions>>,
-    /// The reason to end, once a restore has replaced this cluster.
-    continued: watch::Sender<Option<String>>,
-    /// The archive has every command of an earlier time.
-    archived: watch::Sender<Option<TimestampMs>>,
-}
-
-impl ArchiveControl {
-    /// Begins the archive.
-    pub fn begin(&self, options: ArchiveOptions) {
-        self.options.send_replace(Some(options));
-    }
-
-    /// Follows the time before which the archive has every command.
-    pub fn archived(&self) -> watch::Receiver<Option<TimestampMs>> {
-        self.archived.subscribe()
-    }
-
-    /// Waits until a restore from the bucket has replaced this cluster, and returns the reason to end.
-    pub async fn continued_elsewhere(&self) -> String {
-        let mut continued = self.continued.subscribe();
-        let reason = continued.wait_for(Option::is_some).await;
-        // The sender lives as long as this.
-        reason.ok().and_then(|reason| reason.clone()).unwrap_or_default()
-    }
-}
 
 /// The task of a term. It begins when the archive does, and ends with the term.
 pub(super) async fn archive(parts: ControllerParts, mut ended: TermEnd) {

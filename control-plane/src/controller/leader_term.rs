@@ -10,35 +10,21 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use openraft::type_config::alias::CommittedLeaderIdOf;
 use ottla_control_api::{CallError, KnownObject, MISSING_OBJECTS_MAX};
-use ottla_env::{Clock, VitalTasks};
 use ottla_model::{ObjectId, TimestampMs};
-use ottla_telemetry::Metrics;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use super::applied_times::AppliedTimes;
-use super::archiver::{ArchiveControl, archive};
+use super::archiver::archive;
 use super::housekeeper::Housekeeper;
 use super::options::{CondemnedDelay, ControllerOptions};
+use super::parts::ControllerParts;
 use super::proposer::Proposer;
 use super::replicated_clock::ReplicatedClock;
 use super::sessions::Sessions;
-use crate::raft::{Raft, StateMachine, TypeConfig};
-use crate::raft_log::RaftLog;
+use crate::raft::TypeConfig;
 use crate::state::State;
-
-/// The parts that outlive a term.
-#[derive(Clone, Debug)]
-pub(super) struct ControllerParts {
-    pub raft: Raft,
-    pub machine: StateMachine,
-    pub log: RaftLog,
-    pub clock: Clock,
-    pub metrics: Arc<Metrics>,
-    pub vital: VitalTasks,
-    pub archive: ArchiveControl,
-}
 
 /// See the module.
 #[derive(Debug)]

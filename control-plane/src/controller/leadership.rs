@@ -18,8 +18,9 @@ use ottla_control_api::CallError;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-use super::leader_term::{ControllerParts, LeaderTerm};
+use super::leader_term::LeaderTerm;
 use super::options::ControllerOptions;
+use super::parts::ControllerParts;
 use super::start_commands::{StartCommandError, StartCommands};
 use crate::limits::TERM_RETRY;
 use crate::raft::{QuorumService, Raft, StateMachine, TypeConfig};

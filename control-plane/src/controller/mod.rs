@@ -7,15 +7,16 @@
 //! | [`restored_files`] | the files of a controller whose state comes from the bucket |
 //! | `founding` | how several controllers become one cluster |
 //! | `start_raft` | Raft's settings; elections and hand-overs that this node asks for |
-//! | `tasks`, `snapshot_schedule` | the tasks of every controller |
+//! | `tasks`, `snapshot_schedule`, `parts` | the tasks of every controller, and the parts that they share |
 //! | `leadership`, `leader_term` | the terms in which this node leads, and the tasks of one |
-//! | `archiver` | the leader's archive of log and snapshots in the bucket |
+//! | `archiver`, `archive_control` | the leader's archive of log and snapshots in the bucket |
 //! | `start_commands` | the commands that a leader writes first |
 //! | [`local`] | the [`ControlPlane`](ottla_control_api::ControlPlane) in process |
 //! | [`proposer`] | the one way into the log |
 //! | [`sessions`], [`replicated_clock`], `applied_times`, `housekeeper` | whatever happens as time passes |
 
 mod applied_times;
+mod archive_control;
 mod archiver;
 pub mod data_dir;
 mod error;
@@ -27,6 +28,7 @@ mod leadership;
 pub mod local;
 mod open_files;
 pub mod options;
+mod parts;
 pub mod proposer;
 pub mod replicated_clock;
 pub mod restored_files;
@@ -42,7 +44,7 @@ mod power_loss_tests;
 #[cfg(test)]
 mod tests;
 
-pub use archiver::ArchiveOptions;
+pub use archive_control::ArchiveOptions;
 pub use error::StartError;
 pub use founding::ListedMember;
 pub use options::{CondemnedDelay, ControllerOptions};

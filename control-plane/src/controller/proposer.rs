@@ -29,7 +29,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout_at};
 
-use super::leader_term::ControllerParts;
+use super::parts::ControllerParts;
 use super::replicated_clock::ReplicatedClock;
 use crate::limits::{CALL_DEADLINE, COMMAND_BYTES_MAX, PROPOSALS_WAITING};
 use crate::raft::{EncodedCommand, MemberAddress, OnReply, Raft, StateMachine, TypeConfig};

@@ -14,7 +14,8 @@ use ottla_model::BrokerId;
 use ottla_rpc::{PeerNode, Peers};
 use thiserror::Error;
 
-use super::leader_term::{ControllerParts, LeaderTerm};
+use super::leader_term::LeaderTerm;
+use super::parts::ControllerParts;
 use super::replicated_clock::is_step_accepted;
 use crate::limits::INTRODUCTION_DEADLINE;
 use crate::raft::{MemberAddress, Raft, member_addresses};

@@ -31,14 +31,14 @@ use ottla_model::{AppliedIndex, ClusterId};
 use ottla_telemetry::Metrics;
 use tokio::time::Instant;
 
-use super::archiver::{ArchiveControl, ArchiveOptions};
+use super::archive_control::{ArchiveControl, ArchiveOptions};
 use super::data_dir::DataDirectory;
 use super::error::StartError;
 use super::founding::find_or_make_identity;
-use super::leader_term::ControllerParts;
 use super::local::LocalControlPlane;
 use super::open_files::{OpenedFiles, open_files};
 use super::options::ControllerOptions;
+use super::parts::ControllerParts;
 use super::start_raft::{elect_only_voter, hand_over, start_raft};
 use super::tasks::ControllerTasks;
 use crate::checkpoint::CheckpointWriter;

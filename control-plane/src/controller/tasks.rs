@@ -4,12 +4,12 @@ use ottla_env::VitalTasks;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-use super::archiver::ArchiveControl;
+use super::archive_control::ArchiveControl;
 use super::data_dir::DataDirectory;
 use super::founding::form_group;
-use super::leader_term::ControllerParts;
 use super::leadership::{ControllerRole, Leadership};
 use super::options::ControllerOptions;
+use super::parts::ControllerParts;
 use super::snapshot_schedule::SnapshotSchedule;
 use super::start_commands::StartCommands;
 use crate::raft::messages::introduction::Introduction;

@@ -1,0 +1,67 @@
+//! The options of the archive, and the values that its archivers share with the controller.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use ottla_env::Random;
+use ottla_model::TimestampMs;
+use ottla_object_io::Store;
+use tokio::sync::watch;
+
+use crate::limits::ARCHIVE_PIECES_KEPT_MAX;
+
+/// Where and how often the archive is written.
+#[derive(Clone, Debug)]
+pub struct ArchiveOptions {
+    /// The cluster's bucket.
+    pub store: Arc<dyn Store>,
+    /// The time between two pieces of the log.
+    pub interval: Duration,
+    /// How long condemned objects stay. For as long the archive has every state of the cluster, if that is not too
+    /// much for a listing.
+    pub kept: Duration,
+    /// Pieces behind the newest archived snapshot after which another one is written; usually
+    /// [`ARCHIVE_TAIL_PIECES_MAX`](crate::limits::ARCHIVE_TAIL_PIECES_MAX).
+    pub tail_pieces_max: u64,
+    /// Names uploads.
+    pub random: Random,
+}
+
+impl ArchiveOptions {
+    /// For how long the archive has every state of the cluster: as long as condemned objects stay. While the sweep is
+    /// paused they stay without an end; an archive with too many pieces could not be listed.
+    pub(super) fn reach(&self, is_sweep_paused: bool) -> Duration {
+        let kept = if is_sweep_paused { Duration::MAX } else { self.kept };
+        kept.min(self.interval.saturating_mul(ARCHIVE_PIECES_KEPT_MAX))
+    }
+}
+
+/// What the archivers of all terms share with the controller; cheap to clone.
+#[derive(Clone, Debug, Default)]
+pub(super) struct ArchiveControl {
+    pub options: watch::Sender<Option<ArchiveOptions>>,
+    /// The reason to end, once a restore has replaced this cluster.
+    pub continued: watch::Sender<Option<String>>,
+    /// The archive has every command of an earlier time.
+    pub archived: watch::Sender<Option<TimestampMs>>,
+}
+
+impl ArchiveControl {
+    /// Begins the archive.
+    pub fn begin(&self, options: ArchiveOptions) {
+        self.options.send_replace(Some(options));
+    }
+
+    /// Follows the time before which the archive has every command.
+    pub fn archived(&self) -> watch::Receiver<Option<TimestampMs>> {
+        self.archived.subscribe()
+    }
+
+    /// Waits until a restore from the bucket has replaced this cluster, and returns the reason to end.
+    pub async fn continued_elsewhere(&self) -> String {
+        let mut continued = self.continued.subscribe();
+        let reason = continued.wait_for(Option::is_some).await;
+        // The sender lives as long as this.
+        reason.ok().and_then(|reason| reason.clone()).unwrap_or_default()
+    }
+}

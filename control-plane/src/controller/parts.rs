@@ -1,0 +1,22 @@
+//! The parts of a controller that its tasks share.
+
+use std::sync::Arc;
+
+use ottla_env::{Clock, VitalTasks};
+use ottla_telemetry::Metrics;
+
+use super::archive_control::ArchiveControl;
+use crate::raft::{Raft, StateMachine};
+use crate::raft_log::RaftLog;
+
+/// The parts that outlive a term.
+#[derive(Clone, Debug)]
+pub(super) struct ControllerParts {
+    pub raft: Raft,
+    pub machine: StateMachine,
+    pub log: RaftLog,
+    pub clock: Clock,
+    pub metrics: Arc<Metrics>,
+    pub vital: VitalTasks,
+    pub archive: ArchiveControl,
+}
