@@ -1,15 +1,12 @@
 #!/usr/bin/env bash
 # Lints the files that are not Rust, except those of unchecked.txt: ruff, shellcheck and go vet on
 # all of them, and mypy on Python outside of tests/.
-#
-# Usage: tests/lint/run.sh [CHECKOUT]
 set -euo pipefail
-own=$(cd "$(dirname "$0")/../.." && pwd)
-cd "${1:-$own}"
+cd "$(dirname "$0")/../.."
 
 python=() python_source=() shell=() go=() unsupported=()
 while IFS= read -r -d '' file; do
-  if [ ! -f "$file" ] || grep -qxF -- "$file" "$own/tests/lint/unchecked.txt"; then continue; fi
+  if [ ! -f "$file" ] || grep -qxF -- "$file" tests/lint/unchecked.txt; then continue; fi
   case $file in
     tests/*.py) python+=("./$file") ;;
     *.py) python+=("./$file") python_source+=("./$file") ;;
@@ -19,12 +16,12 @@ while IFS= read -r -d '' file; do
   esac
 done < <(git ls-files -z --cached --others --exclude-standard)
 if [ ${#shell[@]} -eq 0 ]; then
-  echo "lint: $PWD is not a git checkout of Ottla" >&2
+  echo "lint: $PWD is not a git checkout, so its files cannot be listed" >&2
   exit 1
 fi
 
-"$own/tests/tools/install.sh" linters
-PATH=$own/.tools/bin:$PATH
+tests/tools/install.sh linters
+PATH=$PWD/.tools/bin:$PATH
 status=0
 shellcheck --external-sources "${shell[@]}" || status=1
 if [ ${#python[@]} -gt 0 ]; then ruff check --no-cache "${python[@]}" || status=1; fi
