@@ -52,6 +52,8 @@ async fn respond(scope: RequestContext<'_>) -> Result<PendingResponse, CloseConn
             .collect()
     });
     let sizes = service.partition_sizes(caller, requested).await;
+    // It holds the frame, whose memory is released below.
+    drop(body);
     let bytes_of = |sizes: &TopicSizes| {
         size_of::<DescribeLogDirsTopic>()
             + sizes.stored_partitions() * size_of::<DescribeLogDirsPartition>()
