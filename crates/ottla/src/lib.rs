@@ -5,7 +5,7 @@
 //!
 //! The code is in [`ottla_node`], [`ottla_http`] and [`ottla_operations`], whose errors are typed.
 //! This crate presents it with `anyhow` errors. Its names and signatures stay the same between
-//! releases; `tests/released_api.rs` holds them.
+//! releases; `tests/released_api.rs` holds them. The other crates of the workspace are internal.
 
 mod facade;
 
