@@ -33,7 +33,8 @@ test: librdkafka ## Installs what the tests need into .tools/ and runs all of th
 	@$(MAKE) --jobs=2 --keep-going simulations check suites; status=$$?; tests/tools/skipped.sh; exit $$status
 
 programs: build
-	$(TEST) --tests $(SUITES) --no-run
+	$(TEST) --tests --no-run
+	$(TEST) $(SUITES) --no-run
 
 # Before any build of tests/ or benches/, which would otherwise compile it.
 librdkafka:

@@ -39,7 +39,8 @@ const OF_THE_TEST: [&str; 9] = [
 /// such as TLS, have no values to compare.
 fn of_brokers() -> Vec<&'static str> {
     let rows = include_str!("../../../docs/reference/broker-configs.md").lines();
-    rows.filter(|row| !row.contains(" exists"))
+    let lacking = ["TLS", "Authentication", "Authorization"].map(|one| format!("{one} is not"));
+    rows.filter(|row| !lacking.iter().any(|feature| row.contains(feature)))
         .filter_map(|row| row.strip_prefix("| `")?.split('`').next())
         .filter(|name| !OF_THE_TEST.contains(name))
         .collect()
