@@ -11,7 +11,7 @@ SUITES := --test suites --test architecture
 SIMULATE := $(CARGO) test --release --locked -p ottla-sim --test simulations --
 
 .DEFAULT_GOAL := help
-.PHONY: help run build check test programs librdkafka tools simulations sim fuzz e2e suites faults torture \
+.PHONY: help run build check unit test programs librdkafka tools simulations sim fuzz e2e suites faults torture \
 	fix verify deny bench scale
 
 help: ## Lists the targets
@@ -23,14 +23,18 @@ run: build ## Runs the server: Kafka on 127.0.0.1:9092, data in ./ottla-data
 build: ## Builds the release binary, target/release/ottla
 	$(CARGO) build --release --locked -p ottla
 
+# Two tests per core: those of a controller mostly wait.
 check: librdkafka ## Runs the unit tests of all crates
+	RUST_TEST_THREADS=$$((2 * $$(getconf _NPROCESSORS_ONLN))) $(MAKE) unit
+
+unit: librdkafka
 	$(TEST) --tests --no-fail-fast
 
 # Two things at a time, as tests and installations often wait: first the compiler works while the tools are installed,
 # then the simulations are compiled and run beside everything else.
 test: librdkafka ## Installs what the tests need into .tools/ and runs all of them
 	$(MAKE) --jobs=2 tools programs
-	@$(MAKE) --jobs=2 --keep-going simulations check suites; status=$$?; tests/tools/skipped.sh; exit $$status
+	@$(MAKE) --jobs=2 --keep-going simulations unit suites; status=$$?; tests/tools/skipped.sh; exit $$status
 
 programs: build
 	$(TEST) --tests --no-run
