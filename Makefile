@@ -34,7 +34,7 @@ unit: librdkafka
 # then the simulations are compiled and run beside everything else.
 test: librdkafka ## Installs what the tests need into .tools/ and runs all of them
 	$(MAKE) --jobs=2 tools programs
-	@$(MAKE) --jobs=2 --keep-going simulations unit suites; status=$$?; tests/tools/skipped.sh; exit $$status
+	@$(MAKE) --jobs=2 --keep-going simulations unit suites; status=$$?; tests/tools/summary.sh; exit $$status
 
 programs: build
 	$(TEST) --tests --no-run
@@ -66,7 +66,7 @@ fuzz: ## Gives damaged bytes to everything that reads bytes from outside (FOR=10
 	$(CARGO) run --locked -p ottla-fuzz -- --for $(or $(FOR),10m) $(if $(SEED),--seed $(SEED)) $(if $(TARGET),--target $(TARGET))
 
 e2e: build tools ## Runs the end-to-end suites against the release binary (ONLY=kill:: for some)
-	@$(MAKE) suites; status=$$?; tests/tools/skipped.sh; exit $$status
+	@$(MAKE) suites; status=$$?; tests/tools/summary.sh; exit $$status
 
 # Without a build of the binary, which would wait for that of the simulations.
 suites:

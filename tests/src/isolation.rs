@@ -33,7 +33,7 @@ use crate::{durations, ports, scratch, short_or, tools};
 /// ```
 ///
 /// The rest of the test runs in a process of its own, with a deadline. A missing tool skips the test, and
-/// `tests/tools/skipped.sh` lists it; with `CI=true` the test fails.
+/// `tests/tools/summary.sh` lists it; with `CI=true` the test fails.
 #[macro_export]
 macro_rules! isolate {
     ($weight:ident $(, $tool:literal)*) => {
@@ -47,6 +47,8 @@ macro_rules! isolate {
 const DEADLINE: Duration = Duration::from_secs(6 * 60);
 /// The same with `OTTLA_LONG=1`.
 const DEADLINE_LONG: Duration = Duration::from_secs(60 * 60);
+/// Lines of a failed test's error that the summary repeats.
+const CAUSE_LINES: usize = 20;
 /// Tests wait for half of their time.
 const SLOTS_PER_CORE: u32 = 2;
 /// Names the test that a child runs. A debugger sets it to stay in one process.
@@ -110,7 +112,7 @@ pub async fn supervise(weight: Weight, declared: &'static [&'static str]) -> Res
     Ok(true)
 }
 
-/// Records for `tests/tools/skipped.sh` that the current test does not run. Each line is a reason with its remedy.
+/// Records for `tests/tools/summary.sh` that the current test does not run. Each line is a reason with its remedy.
 pub fn skip(reasons: &str) -> Result<()> {
     let record = skip_record(&test_name()?);
     fs::create_dir_all(record.parent().context("no folder")?)?;
@@ -138,9 +140,23 @@ async fn run_child(test: &str) -> Result<()> {
     let output = String::from_utf8_lossy(&fs::read(&log)?).into_owned();
     fs::remove_file(&log)?;
     print!("{output}");
+    if let Err(error) = &ended {
+        record_failure(test, &output, error)?;
+    }
     ended?;
     ensure!(output.contains("ok. 1 passed"), "the process of the test ran no test named {test}");
     Ok(())
+}
+
+/// Records the cause for `tests/tools/summary.sh`. Other jobs of `make test` bury the test runner's own report.
+fn record_failure(test: &str, output: &str, error: &anyhow::Error) -> Result<()> {
+    let is_cause = |line: &&str| line.starts_with("Error: ") || line.contains(" panicked at ");
+    let lines = output.lines().skip_while(|line| !is_cause(line)).filter(|line| !line.is_empty());
+    let cause: Vec<&str> = lines.take(CAUSE_LINES).collect();
+    let cause = if cause.is_empty() { error.to_string() } else { cause.join("\n") };
+    let folder = tools::folder().join("failed");
+    fs::create_dir_all(&folder)?;
+    Ok(fs::write(folder.join(test), cause + "\n")?)
 }
 
 async fn run_until(test: &str, deadline: Duration, log: &Path) -> Result<()> {

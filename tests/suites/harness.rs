@@ -74,7 +74,7 @@ async fn a_missing_tool_skips_its_tests_and_the_summary_names_them() -> Result<(
 
     let summary = format!("\nSkipped tests: 1\n\n{NO_PROMTOOL}\n  {OF_PROMTOOL}\n");
     for expected in [summary, String::new()] {
-        let (passed, said) = system.script("skipped.sh", &[]).await?;
+        let (passed, said) = system.script("summary.sh", &[]).await?;
         ensure!(passed && said == expected, "{said}");
     }
     system.scratch.done();

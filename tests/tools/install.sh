@@ -11,7 +11,7 @@
 #   .tools/stamps/NAME    installed; holds the version, so the next run skips the tool
 #   .tools/missing/NAME   not installed; line 1 is the reason, line 2 the remedy
 #
-# The tests of a missing tool are skipped, and skipped.sh lists them. With CI=true a missing tool fails this script.
+# The tests of a missing tool are skipped, and summary.sh lists them. With CI=true a missing tool fails this script.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 # shellcheck source=/dev/null
