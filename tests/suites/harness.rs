@@ -108,11 +108,17 @@ async fn the_deadline_prints_the_servers_log_and_ends_the_server() -> Result<()>
     ottla_tests::isolate!(Light);
     // Its server is idle for 25 s.
     let slow = "faults::clock::f18_log_append_time_does_not_lag_by_the_idle_time_before_a_crash";
+    let system = BareSystem::new("harness-deadline", false).await?;
     let mut command = Command::new(env::current_exe()?);
     command.args(["--exact", slow]).env("OTTLA_TEST_DEADLINE", "8s");
+    command.env("OTTLA_TOOLS", system.scratch.path().join("tools"));
     let (passed, said) = outcome(command).await?;
     ensure!(!passed && said.contains("exceeded its deadline of 8s"), "{said}");
     ensure!(said.contains("ottla.log\n") && said.contains(" INFO "), "no log: {said}");
+    let (_, summary) = system.script("summary.sh", &[]).await?;
+    let expected = format!("\nFailed: {slow}\n  the test exceeded its deadline of 8s\n");
+    ensure!(summary == expected, "{summary}");
+    system.scratch.done();
 
     let folder = said.lines().find_map(|line| line.strip_prefix("files of the failed test: "));
     let folder = folder.with_context(|| format!("no folder: {said}"))?;

@@ -19,6 +19,6 @@ fi
 
 for record in "$tools"/failed/*; do
   printf '\nFailed: %s\n' "${record##*/}"
-  cut -c 1-400 "$record" | sed 's/^/  /'
+  sed -E 's/^(.{0,400}).*/  \1/' "$record"
   rm "$record"
 done
