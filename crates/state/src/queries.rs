@@ -67,6 +67,7 @@ impl State {
         let result = match query {
             Query::RenewSession(_)
             | Query::Quorum
+            | Query::ProveStore
             | Query::Condemned { .. }
             | Query::ReportMissing(_)
             | Query::TakeMissingObjects => return None,
@@ -98,6 +99,7 @@ impl State {
             Query::BucketHour => QueryResult::BucketHour(self.bucket_hour()),
             Query::Standings(names) => QueryResult::Standings(self.standings(names)),
             Query::Brokers => QueryResult::Brokers(self.living_brokers().collect()),
+            Query::AbsentBrokers => QueryResult::AbsentBrokers(self.absent_brokers()),
             Query::PartitionsWithRecords => {
                 let bounds = self.all_offsets().map(|partition| partition.bounds);
                 let with_records = bounds.filter(|b| b.high_watermark > b.log_start).count();
