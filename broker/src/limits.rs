@@ -318,6 +318,9 @@ pub const METRICS_PER_PUSH_MAX: usize = 10_000;
 /// Renewals of a session within its length: two may be lost.
 pub const RENEWALS_PER_SESSION: u32 = 3;
 
+/// A failed renewal is repeated after this part of the time between two renewals.
+pub const RENEWAL_RETRIES_PER_PERIOD: u32 = 10;
+
 /// Other brokers that are asked when a session is overdue. One answer is enough.
 pub const CUT_OFF_ASKED_MAX: usize = 8;
 

@@ -58,6 +58,11 @@ impl ControlPlane for LocalControlPlane {
             Query::Condemned { max } => QueryResult::Condemned(self.condemned(max).await?),
             Query::ReportMissing(object) => QueryResult::Applied(self.report_missing(object)?),
             Query::TakeMissingObjects => QueryResult::Objects(self.take_missing().await?),
+            Query::OldOffsets { groups, after, age_ms } => {
+                let clocks = self.term()?.clock().observations();
+                let age_ms = self.machine.with(|state| state.offsets_age_ms(age_ms, &clocks));
+                self.answer_from_state(Query::OldOffsets { groups, after, age_ms }).await?
+            }
             Query::Quorum => {
                 // Only a leader knows how far the others are.
                 self.current_state().await?;
