@@ -409,6 +409,11 @@ impl NodeChecker {
         *self.evaluated.entry(promise).or_default() += 1;
     }
 
+    /// The number of evaluations of a promise about clients so far.
+    pub fn evaluations(&self, promise: &str) -> u64 {
+        self.evaluated.get(promise).copied().unwrap_or_default()
+    }
+
     /// The records of the run.
     pub fn summary(self) -> CheckSummary {
         let Self { read, raft, checker, mut evaluated, .. } = self;

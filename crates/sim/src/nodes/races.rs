@@ -94,7 +94,7 @@ impl World {
         self.cut_between(at, &others);
     }
 
-    fn cut_between(&self, at: usize, others: &[IpAddr]) {
+    pub(super) fn cut_between(&self, at: usize, others: &[IpAddr]) {
         let node = [self.servers[at].address()];
         self.shared.network.cut(&node, others);
         self.shared.network.cut(others, &node);

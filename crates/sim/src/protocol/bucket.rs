@@ -34,6 +34,11 @@ impl Bucket {
         Self { now_ms, faults, ..Self::default() }
     }
 
+    /// Another bucket with the same objects.
+    pub fn copy(&self) -> Self {
+        Self { objects: self.objects.clone(), ..Self::new(self.now_ms, self.faults) }
+    }
+
     /// Writes an object.
     pub fn put(&mut self, key: &str, bytes: Bytes) {
         self.changed.insert(key.to_owned());

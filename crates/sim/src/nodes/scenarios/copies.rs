@@ -1,0 +1,189 @@
+//! An operator clones a volume, puts an older data directory or bucket back, or gives a broker the wrong bucket.
+
+use super::steps::{HARM_MS, IDLE_MS, lone_node, small_cluster};
+use super::{RuleDefect, Scenario};
+use crate::nodes::failures::RETURN_MS_MAX;
+use crate::nodes::layout::{ClientSet, Layout};
+use crate::nodes::lock;
+use crate::nodes::store::KeySet;
+use crate::nodes::world::World;
+use crate::protocol::bucket::Bucket;
+use crate::protocol::checker::Violation;
+
+/// The age of an older copy: each producer has written since.
+const COPY_AGE_MS: u64 = 4_000;
+
+pub(super) const SCENARIOS: &[Scenario] = &[
+    Scenario {
+        name: "clone_of_busy_node",
+        layout: lone_node,
+        run: World::clone_busy_node,
+        defect: Some((RuleDefect::NewerHistoryNotNoticed, "I-OWNER")),
+    },
+    Scenario {
+        name: "clone_of_idle_node",
+        layout: lone_node,
+        run: World::clone_idle_node,
+        defect: Some((RuleDefect::ProofNotRepeated, "I-OWNER")),
+    },
+    Scenario {
+        name: "older_directory",
+        layout: lone_node,
+        run: World::put_older_directory_back,
+        defect: Some((RuleDefect::NewerHistoryNotNoticed, "I-OWNER")),
+    },
+    Scenario {
+        name: "older_bucket",
+        layout: lone_node,
+        run: World::put_older_bucket_back,
+        defect: Some((RuleDefect::OlderBucketNotNoticed, "I-OWNER")),
+    },
+    Scenario {
+        name: "older_objects",
+        layout: lone_node,
+        run: World::put_older_objects_back,
+        defect: Some((RuleDefect::MissingObjectsNotNoticed, "I-OWNER")),
+    },
+    Scenario {
+        name: "other_prefix",
+        layout: open_cluster,
+        run: |world| world.start_broker_on(|_| Bucket::default()),
+        defect: Some((RuleDefect::StoreNotProved, "I-OWNER")),
+    },
+    Scenario {
+        name: "copy_of_bucket",
+        layout: open_cluster,
+        run: |world| world.start_broker_on(World::copy_bucket),
+        defect: Some((RuleDefect::StoreNotProved, "I-OWNER")),
+    },
+];
+
+/// A cluster in which only I-OWNER is checked.
+fn open_cluster() -> Layout {
+    Layout { has_one_history: false, ..small_cluster(1, ClientSet::Producers) }
+}
+
+impl World {
+    /// The original keeps the bucket.
+    fn clone_busy_node(&mut self) -> Result<(), Violation> {
+        self.begin()?;
+        let clone = self.start_clone(0);
+        if self.has(RuleDefect::NewerHistoryNotNoticed) {
+            let machine = self.operator.strays[clone].place.address;
+            self.shared.diversions.divert(machine, KeySet::Control, self.copy_bucket());
+        }
+        self.add_producer_of_stray(clone);
+        self.pass(HARM_MS)?;
+        self.end()
+    }
+
+    /// Nothing tells the clone from a restart, so either may own the bucket. Then clients write to both.
+    fn clone_idle_node(&mut self) -> Result<(), Violation> {
+        self.begin()?;
+        self.client().set_idle(true);
+        self.pass(IDLE_MS)?;
+        if self.has(RuleDefect::ProofNotRepeated) {
+            let machine = self.servers[0].address();
+            self.shared.diversions.divert(machine, KeySet::Control, self.copy_bucket());
+        }
+        let clone = self.start_clone(0);
+        self.until_stray_is_decided(clone)?;
+        self.add_producer_of_stray(clone);
+        self.client().set_idle(false);
+        self.pass(HARM_MS)?;
+        let clone = &self.operator.strays[clone];
+        match clone.server.is_running() {
+            true => self.read_acknowledged(clone.place.kafka_address()),
+            false => self.end(),
+        }
+    }
+
+    /// The older directory must do no harm until the operator has found the newest one.
+    fn put_older_directory_back(&mut self) -> Result<(), Violation> {
+        self.begin()?;
+        let (older, older_bucket) = (self.servers[0].copy_disk(), self.copy_bucket());
+        self.pass(COPY_AGE_MS)?;
+        self.shut_down(0)?;
+        let (newest, machine) = (self.servers[0].copy_disk(), self.servers[0].address());
+        if self.has(RuleDefect::NewerHistoryNotNoticed) {
+            self.shared.diversions.divert(machine, KeySet::Control, older_bucket);
+        }
+        self.servers[0].set_disk(older);
+        self.run_for_harm()?;
+        self.shared.diversions.end(machine);
+        self.servers[0].set_disk(newest);
+        self.start_again(0);
+        self.until_nodes_run()?;
+        self.read_acknowledged(self.layout.servers[0].kafka_address())
+    }
+
+    /// The node must neither write to the older bucket nor delete from it, until the operator has found the newest one.
+    fn put_older_bucket_back(&mut self) -> Result<(), Violation> {
+        self.begin()?;
+        let older = self.copy_bucket();
+        self.pass(COPY_AGE_MS)?;
+        self.shut_down(0)?;
+        let newest = self.copy_bucket();
+        if self.has(RuleDefect::OlderBucketNotNoticed) {
+            let machine = self.servers[0].address();
+            self.shared.diversions.divert(machine, KeySet::Control, newest.copy());
+        }
+        self.put_back(KeySet::All, older);
+        self.run_for_harm()?;
+        self.put_back(KeySet::All, newest);
+        self.start_again(0);
+        self.until_nodes_run()?;
+        self.read_acknowledged(self.layout.servers[0].kafka_address())
+    }
+
+    /// Only the objects with records are older, so the bucket's proof holds. Their records were merged since: to the
+    /// state the objects are orphans, and they are the last copies.
+    fn put_older_objects_back(&mut self) -> Result<(), Violation> {
+        self.begin()?;
+        let older = self.copy_bucket();
+        let saved: Vec<_> = older.objects.keys().filter(|key| key.contains("/wal/")).collect();
+        self.within(RETURN_MS_MAX, "the objects of the copy are not merged", |world| {
+            saved.iter().all(|key| lock(&world.shared.bucket).get(key).is_none())
+        })?;
+        self.shut_down(0)?;
+        self.put_back(KeySet::Records, older);
+        self.run_for_harm()
+    }
+
+    /// Starts the stopped node under its supervisor, and stops it when it has had the time to do harm.
+    fn run_for_harm(&mut self) -> Result<(), Violation> {
+        self.start_again(0);
+        self.pass(HARM_MS)?;
+        self.shut_down(0)
+    }
+
+    /// Replaces some keys of the cluster's bucket by those of a copy.
+    fn put_back(&mut self, keys: KeySet, copy: Bucket) {
+        let mut bucket = lock(&self.shared.bucket);
+        bucket.objects.retain(|key, _| !keys.includes(key));
+        bucket.objects.extend(copy.objects.into_iter().filter(|(key, _)| keys.includes(key)));
+        self.owner.expect_other_content(&bucket);
+    }
+
+    /// A broker with another bucket wants to join a cluster that has no records yet.
+    fn start_broker_on(&mut self, bucket: fn(&Self) -> Bucket) -> Result<(), Violation> {
+        self.client().set_idle(true);
+        self.start_all();
+        self.until_nodes_run()?;
+        let keys = if self.has(RuleDefect::StoreNotProved) { KeySet::Records } else { KeySet::All };
+        let stray = self.start_with_other_bucket(keys, bucket(self));
+        self.until_stray_is_decided(stray)?;
+        self.add_producer_of_stray(stray);
+        self.client().set_idle(false);
+        self.pass(COPY_AGE_MS)?;
+        self.end()
+    }
+
+    /// Runs until a stray serves, or is refused.
+    pub(super) fn until_stray_is_decided(&mut self, stray: usize) -> Result<(), Violation> {
+        self.within(RETURN_MS_MAX, "a start has not ended", |world| {
+            let stray = &world.operator.strays[stray];
+            stray.has_served || stray.refusals > 0
+        })
+    }
+}
