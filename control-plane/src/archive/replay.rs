@@ -91,7 +91,7 @@ async fn read_listed(
 }
 
 /// Reads the piece of a line that begins with the entry `first`.
-pub(super) async fn read_piece(
+pub(crate) async fn read_piece(
     store: &dyn Store,
     cluster: ClusterId,
     line: ArchiveLine,

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use ottla_control_plane::controller::data_dir::DataDirectory;
 use ottla_control_plane::controller::{
-    ArchiveOptions, CondemnedDelay, Controller, ControllerOptions, OpenedController, StartError,
+    ArchiveOptions, BucketOptions, CondemnedDelay, Controller, ControllerOptions, OpenedController,
+    StartError,
 };
 use ottla_control_plane::limits::{LOCK_PAUSE, LOCK_WAIT_MAX};
 use ottla_env::disk::Disk;
@@ -14,6 +15,7 @@ use ottla_format::feature_level::FeatureLevel;
 use ottla_object_io::{Store, StoreUrl};
 use tokio::time::{Instant, timeout};
 
+use crate::bucket;
 use crate::environment::Wrapper;
 use crate::limits::LEADER_WAIT_MAX;
 use crate::node_rpc::NodeRpc;
@@ -41,8 +43,11 @@ pub async fn start_controller(
     let metrics = Arc::clone(&context.metrics);
     let opened = OpenedController::open(options, &context.random, metrics).await;
     let mut opened = opened?;
-    rpc.join(opened.cluster_id());
-    let compared = open_store(context, &mut opened, wrap_store).await;
+    let is_alone = context.options.cluster.is_alone();
+    if !is_alone {
+        rpc.join(opened.cluster_id());
+    }
+    let compared = open_store(context, &mut opened, rpc, wrap_store).await;
     let ComparedStore { store, mut stale_copy, is_short } = match compared {
         Ok(compared) => compared,
         Err(error) => {
@@ -50,10 +55,14 @@ pub async fn start_controller(
             return Err(error);
         }
     };
+    if is_alone {
+        // Not earlier: it would take itself for its original.
+        rpc.join(opened.cluster_id());
+    }
     let last = opened.last_entry();
     let controller = opened.start(context.clock.clone()).await?;
     (context.observe_controller)(&controller);
-    if !context.options.cluster.is_alone() {
+    if !is_alone {
         let caught_up = tokio::select! {
             biased;
             // Its disk, for example. It would never catch up.
@@ -61,8 +70,11 @@ pub async fn start_controller(
             () = controller.until_caught_up() => Ok(controller.digest().0),
             () = until_given_up(&controller), if is_short => Ok(last),
         };
-        let compared = caught_up.and_then(|last| Ok(stale_copy.compare(last)?));
-        if let Err(error) = compared {
+        let compared = async {
+            let (last, history) = (caught_up?, controller.history());
+            Ok(stale_copy.verify_history(&history, last, &*store).await?)
+        };
+        if let Err(error) = compared.await {
             // A log that is cut off in a write would report a failed disk.
             controller.stop().await;
             return Err(error);
@@ -84,15 +96,22 @@ struct ComparedStore {
 async fn open_store(
     context: &StartContext<'_>,
     opened: &mut OpenedController,
+    rpc: &NodeRpc,
     wrap_store: Wrapper<dyn Store>,
 ) -> Result<ComparedStore, NodeStartError> {
     let store = context.open_store(wrap_store).await?;
+    bucket::check((&*store, &context.options.store_url), opened).await?;
     let accepted = context.options.accept_loss_up_to();
     let mut stale_copy = StaleCopyCheck::read(&*store, opened.cluster_id(), accepted).await?;
     if context.options.cluster.is_alone() {
-        stale_copy.compare(opened.last_entry())?;
+        let node = context.options.cluster.node_id;
+        stale_copy.refuse_living_original(&rpc.peers, Some(&rpc.address), node).await?;
+        stale_copy.verify(opened, &*store).await?;
     }
     let is_short = stale_copy.prepare(opened).await?;
+    if stale_copy.is_bucket_older() {
+        stale_copy.verify(opened, &*store).await?;
+    }
     Ok(ComparedStore { store, stale_copy, is_short })
 }
 
@@ -101,6 +120,12 @@ async fn until_given_up(controller: &Controller) {
     if timeout(LEADER_WAIT_MAX, controller.until_led()).await.is_ok() {
         pending().await
     }
+}
+
+/// The bucket that the controller claims.
+pub fn bucket_options(context: &StartContext<'_>, store: &Arc<dyn Store>) -> BucketOptions {
+    let has_archive = has_archive(context.options);
+    BucketOptions { store: Arc::clone(store), has_archive, random: context.random.clone() }
 }
 
 /// The archive of the control plane. A store in memory needs none: nobody can read it after a failure.

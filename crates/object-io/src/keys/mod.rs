@@ -6,6 +6,7 @@
 //! <cluster>/wal/<2 hex>/<broker>-<broker epoch>-<nonce>-<seq>.<attempt>
 //! <cluster>/merged/<1 hex>/job<job>-<nonce>-<output>.<attempt>
 //! <cluster>/height/<applied index, 20 digits>         an applied index of the cluster's state
+//! <cluster>/height/claim-<number, 20 digits>          a claim of the bucket by a control plane
 //! <cluster>/archive/log/<line>-<first entry>          a piece of the control plane's log
 //! <cluster>/archive/snapshot/<line>-<applied index>-<upload>.<part>-<parts>
 //! ```
@@ -28,6 +29,9 @@ pub use archive::{
 
 /// The key of the marker, which names the cluster that owns the bucket.
 pub const MARKER: &str = "ottla-cluster";
+
+/// The key of the note in a bucket into which a cluster is being copied.
+pub const UNFINISHED_COPY: &str = "ottla-restore";
 
 /// The key of an object.
 pub fn object(cluster: ClusterId, name: &ObjectName) -> String {
@@ -63,7 +67,20 @@ pub fn height_at(cluster: ClusterId, key: &str) -> Option<AppliedIndex> {
     (height(cluster, found) == key).then_some(found)
 }
 
-/// The folder of heights.
+/// The key of a claim. It is among the heights, whose readers skip it.
+pub fn claim(cluster: ClusterId, number: u64) -> String {
+    format!("{}/claim-{number:020}", height_folder(cluster))
+}
+
+/// The number of the claim under a key; `None` for a key that [`claim`] never returns, and for a number that no
+/// chain reaches.
+pub fn claim_at(cluster: ClusterId, key: &str) -> Option<u64> {
+    let (_, last) = key.rsplit_once("/claim-")?;
+    let found = u64::try_from(last.parse::<i64>().ok()?).ok()?;
+    (claim(cluster, found) == key).then_some(found)
+}
+
+/// The folder of heights and claims.
 pub fn height_folder(cluster: ClusterId) -> String {
     format!("{cluster}/height")
 }
@@ -154,6 +171,15 @@ mod tests {
         assert_eq!(height_at(ClusterId(2), &key), None);
         assert_eq!(height_at(CLUSTER, &key.replace("/000", "/+00")), None);
         assert_eq!(height_at(CLUSTER, &object(CLUSTER, &wal(4, 2))), None);
+    }
+
+    #[test]
+    fn a_claim_is_parsed_and_is_no_height() {
+        let key = claim(CLUSTER, 42);
+        assert_eq!(key, "AAAAAAAAAAAAAAAAAAAAAQ/height/claim-00000000000000000042");
+        assert_eq!((claim_at(CLUSTER, &key), height_at(CLUSTER, &key)), (Some(42), None));
+        assert_eq!(claim_at(ClusterId(2), &key), None);
+        assert_eq!(claim_at(CLUSTER, &claim(CLUSTER, u64::MAX)), None);
     }
 
     #[test]
