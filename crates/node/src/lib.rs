@@ -12,7 +12,7 @@
 //! 3. The object store is opened, and compared with a controller's files (`stale_copy`).
 //! 4. The controller replays its log and catches up with the others.
 //! 5. The controller serves other nodes. It may lead since it takes part in elections.
-//! 6. The object store is claimed for the cluster (`bucket`), and gets a height of this start (`stale_copy`).
+//! 6. The leader claims the object store; other nodes prove that theirs is the same (`bucket`). It gets a height of this start (`stale_copy`).
 //! 7. The broker registers, catches up with the metadata, and opens its listener.
 //! 8. The sweep starts, and the node is ready.
 //!
@@ -37,6 +37,7 @@ mod environment;
 mod find_cluster;
 mod limits;
 mod listener_options;
+mod loss_cost;
 mod node;
 mod node_end;
 mod node_rpc;
@@ -45,6 +46,7 @@ mod options_error;
 mod stale_copy;
 mod start_context;
 mod start_error;
+mod store_proof;
 #[cfg(test)]
 mod tests;
 mod time_text;
@@ -59,5 +61,6 @@ pub use options::{NodeOptions, WriteSettings, object_store};
 pub use options_error::OptionsError;
 pub use stale_copy::{StaleCopyCheck, StaleCopyError};
 pub use start_error::NodeStartError;
+pub use store_proof::{StoreProofError, prove_store};
 pub use time_text::{parse_time, utc};
 pub use unfinished_copy::{UnfinishedCopy, UnfinishedCopyError};

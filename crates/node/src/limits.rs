@@ -52,3 +52,9 @@ const fn open_files_max(store: u64) -> u64 {
 const _: () = assert!(open_files_max(STORE_REQUESTS_MAX) <= FILES_KEPT);
 const _: () =
     assert!(open_files_max(ottla_object_io::limits::DIRECTORY_OPEN_FILES_MAX) <= FILES_KEPT);
+
+/// How long the original of a copied data directory has to answer. A start waits this long for an address that is gone.
+pub const ORIGINAL_ANSWER_MAX: Duration = Duration::from_secs(1);
+
+/// How long the proof of a store waits for the leader's claim: an election, a lease of another owner and a hand-over.
+pub const STORE_PROOF_WAIT_MAX: Duration = Duration::from_secs(30);

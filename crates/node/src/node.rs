@@ -21,7 +21,7 @@ use ottla_telemetry::Metrics;
 
 use crate::bucket;
 use crate::controller::{
-    StartedController, archive_options, start_controller, until_files_unlocked,
+    StartedController, archive_options, bucket_options, start_controller, until_files_unlocked,
 };
 use crate::environment::{NodeEnvironment, Wrapper};
 use crate::find_cluster::find_cluster;
@@ -148,11 +148,13 @@ impl Node {
         let control = self.rpc.control_plane(local, &context.random);
         if let Some((controller, stale_copy)) = &mut controller {
             stale_copy.accept_loss(controller, &*control, &*store, &context.random).await?;
+            controller.own_bucket(bucket_options(context, &store));
             // It may lead already. The others must not wait for this node's object store then.
             self.rpc.services.offer_control(Arc::new(ControlPlaneService(controller.api())));
         }
         let (url, cluster) = (&context.options.store_url, self.cluster_id());
-        bucket::claim((&*store, url), &*control, cluster, &context.random).await?;
+        let local = controller.as_ref().map(|(controller, _)| *controller);
+        bucket::claim((&*store, url), (&*control, local), cluster, &context.random).await?;
         if let Some(admin) = &self.admin {
             admin.set_reporter(self.rpc.reporter(Arc::clone(&control)));
         }

@@ -12,6 +12,7 @@ use tokio::task::JoinError;
 
 use crate::node_end::NodeEnd;
 use crate::stale_copy::StaleCopyError;
+use crate::store_proof::StoreProofError;
 use crate::time_text::utc;
 use crate::unfinished_copy::UnfinishedCopyError;
 
@@ -102,6 +103,9 @@ pub enum NodeStartError {
     /// The controller's log cannot be compared with the object store.
     #[error(transparent)]
     StaleCopy(#[from] StaleCopyError),
+    /// The object store is not the leader's, or that cannot be checked.
+    #[error(transparent)]
+    StoreProof(#[from] StoreProofError),
     /// A call to the control plane failed for good.
     #[error(transparent)]
     Control(#[from] CallError),

@@ -310,6 +310,11 @@ impl State {
         self.brokers.infos()
     }
 
+    /// The newest epoch of each broker, with the first of its objects that no command has decided.
+    pub fn undecided_uploads(&self) -> impl Iterator<Item = (BrokerEpoch, ottla_model::ObjectSeq)> {
+        self.brokers.iter().map(|(_, broker)| (broker.entry().epoch, broker.entry().next))
+    }
+
     /// The brokers whose epochs are not fenced: each has a session.
     pub fn unfenced_brokers(&self) -> impl Iterator<Item = BrokerAuthor> {
         self.brokers.infos().map(|info| info.author)

@@ -31,6 +31,7 @@ pub fn of_start(error: NodeStartError) -> Error {
         NodeStartError::Control(cause) => Error::new(cause),
         NodeStartError::RestoreNote(cause) => of_note(cause),
         NodeStartError::StaleCopy(cause) => of_stale_copy(cause),
+        NodeStartError::StoreProof(cause) => Error::new(cause),
         NodeStartError::KafkaListen(_)
         | NodeStartError::DataDirectory(_)
         | NodeStartError::Controller(_)
@@ -47,7 +48,7 @@ pub fn of_stale_copy(error: StaleCopyError) -> Error {
         StaleCopyError::Read(cause) | StaleCopyError::Write(cause) => {
             Error::new(cause).context(context)
         }
-        StaleCopyError::AcceptLoss(_) => Error::msg(context),
+        StaleCopyError::AcceptLoss(_) | StaleCopyError::Refused(_) => Error::msg(context),
     }
 }
 
