@@ -57,6 +57,8 @@ pub(crate) struct Accumulator {
     /// `Some`: no batch is accepted any more.
     end: Option<WriterEnd>,
     pub is_draining: bool,
+    /// No batch is accepted meanwhile.
+    pub is_session_overdue: bool,
     failed: SharedFailedProducers,
     open: Buffer,
     /// Oldest first. Bounded by the byte budget.
@@ -101,6 +103,7 @@ impl Accumulator {
             linger,
             end: None,
             is_draining: false,
+            is_session_overdue: false,
             failed,
             open: Buffer::default(),
             full: VecDeque::new(),
@@ -120,13 +123,15 @@ impl Accumulator {
         let mut appended = Appended::default();
         let failed = self.failed.clone();
         let mut failed = failed.lock();
+        let overdue = self.is_session_overdue.then_some(AppendError::NotStored);
+        let refusal = self.end.map(WriterEnd::error).or(overdue);
         for (batch, sender) in batches.into_iter().zip(senders) {
             let AppendBatch { partition, batch, linger } = batch;
             let producer = batch.producer();
             let bytes = batch.bytes().clone();
-            if let Some(end) = self.end {
+            if let Some(error) = refusal {
                 failed.record_rejected(partition, producer, now);
-                appended.rejected.push((sender, end.error()));
+                appended.rejected.push((sender, error));
                 continue;
             }
             if !failed.admit(partition, producer, now) {

@@ -51,6 +51,17 @@
 //! without a clear reply is sent again, unchanged, until the outcome is known. Once the commit of
 //! an object was handed over, this broker never abandons the object.
 //!
+//! # Without a session
+//!
+//! A commit that is applied long after its client gave up stores records that the client has sent again, maybe under
+//! another producer epoch. So while the broker's session is overdue ([`BatchWriter::set_session_overdue`]):
+//!
+//! * New batches are rejected as not stored, and their successors with them.
+//! * The writer *gives up* once the client of an undecided batch has stopped waiting. It hands over nothing more, and
+//!   its owner ends the broker epoch. That abandons all undecided objects in one step, also those whose commit was
+//!   handed over and never arrived. Their batches stay "may or may not be stored": a commit may have been applied, and
+//!   a restore commits the uploaded objects of an epoch that has not ended.
+//!
 //! # Stop and crash
 //!
 //! [`BatchWriter::drain`] seals all buffers and waits until everything is decided. When the task

@@ -59,6 +59,8 @@ pub(super) struct WriterLoop {
     calls: FuturesUnordered<BoxFuture<'static, (CommandId, CommitReply)>>,
     back_off: BackOff,
     paused_until: Option<Instant>,
+    /// The session was overdue at the last step.
+    was_session_overdue: bool,
 }
 
 impl WriterMetrics {
@@ -115,12 +117,14 @@ impl WriterLoop {
             calls: FuturesUnordered::new(),
             back_off: BackOff::new(random),
             paused_until: None,
+            was_session_overdue: false,
         }
     }
 
     pub(super) async fn run(mut self, mut stopped: oneshot::Receiver<()>) {
         loop {
             let wake_at = self.seal_due_buffers();
+            self.give_up_when_stale();
             self.hand_over_commands();
             self.report_drained();
             let wake_at = [wake_at, self.paused_until].into_iter().flatten().min();
@@ -217,6 +221,25 @@ impl WriterLoop {
         let bytes: usize = self.uploading.values().map(|(_, bytes)| bytes).sum();
         self.uploading.clear();
         self.inner.buffered.sub(bytes as i64);
+    }
+
+    /// Ends the pipeline when a request has timed out while the session was overdue.
+    fn give_up_when_stale(&mut self) {
+        let is_overdue = self.inner.accumulator.lock().is_session_overdue;
+        // Once more after the renewal: the request may have timed out since the last step.
+        let was_overdue = std::mem::replace(&mut self.was_session_overdue, is_overdue);
+        let is_running = || *self.status.borrow() == WriterStatus::Running;
+        if !((is_overdue || was_overdue) && is_running() && self.pipeline.has_timed_out_batch()) {
+            return;
+        }
+        tracing::warn!(
+            objects = self.pipeline.undecided(),
+            "requests have timed out without a session; abandoning all undecided objects"
+        );
+        let now = Instant::now();
+        let progress = self.pipeline.stop(now);
+        self.record_progress(&progress, now);
+        self.status.send_replace(WriterStatus::GivenUp);
     }
 
     /// Hands over commits and abandons, in order.

@@ -47,6 +47,8 @@ pub(super) enum WriterStatus {
     Drained,
     /// Its broker epoch is over.
     Fenced,
+    /// It commits nothing more, and its broker epoch has to be ended.
+    GivenUp,
     /// The task has ended.
     Ended,
 }
@@ -160,12 +162,25 @@ impl BatchWriter {
         let _ = self.0.status.clone().wait_for(|status| *status != WriterStatus::Running).await;
     }
 
-    /// Waits until the control plane says that this writer's broker epoch is over. `false`: the
-    /// writer ended without that.
+    /// Tells the writer whether the broker's session is overdue. The module's essay has the effects.
+    pub fn set_session_overdue(&self, is_overdue: bool) {
+        self.0.accumulator.lock().is_session_overdue = is_overdue;
+        self.0.wake.notify_one();
+    }
+
+    /// Whether the writer has given up its undecided objects. The caller must end its broker epoch before it starts
+    /// a successor.
+    pub fn has_given_up(&self) -> bool {
+        *self.0.status.borrow() == WriterStatus::GivenUp
+    }
+
+    /// Waits until the control plane says that this writer's broker epoch is over, or the writer
+    /// [has given up](Self::has_given_up). `false`: the writer ended without either.
     pub async fn fenced(&self) -> bool {
         let mut status = self.0.status.clone();
-        let is_over =
-            |status: &WriterStatus| matches!(status, WriterStatus::Fenced | WriterStatus::Ended);
-        status.wait_for(is_over).await.is_ok_and(|status| *status == WriterStatus::Fenced)
+        let is_over = |status: &WriterStatus| {
+            !matches!(status, WriterStatus::Running | WriterStatus::Drained)
+        };
+        status.wait_for(is_over).await.is_ok_and(|status| *status != WriterStatus::Ended)
     }
 }

@@ -1,0 +1,66 @@
+//! A writer whose broker's session is overdue.
+
+use ottla_env::delay;
+
+use super::world::{World, all_stored, ms};
+use crate::write::AppendError;
+use crate::write::testing::producer;
+
+#[tokio::test(start_paused = true)]
+async fn new_batches_are_not_stored_and_take_their_successors() {
+    let world = World::on_free_store(|_| {});
+    assert!(all_stored(&world.append_one(Some(producer(1, 0))).await));
+    world.writer.set_session_overdue(true);
+    for batch in [None, Some(producer(1, 1))] {
+        assert_eq!(world.append_one(batch).await, [Err(AppendError::NotStored)]);
+    }
+    assert_eq!(world.store.puts().len(), 1, "a restore finds nothing of them");
+    world.writer.set_session_overdue(false);
+    assert_eq!(world.append_one(Some(producer(1, 2))).await, [Err(AppendError::NotStored)]);
+    for sequence in [1, 2] {
+        assert!(all_stored(&world.append_one(Some(producer(1, sequence))).await));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_batch_whose_request_still_waits_is_committed() {
+    let world = World::on_free_store(|_| {});
+    world.control.set_unavailable(true);
+    let waiting = world.append_one(None);
+    world.writer.set_session_overdue(true);
+    delay(ms(15_000)).await;
+    world.control.set_unavailable(false);
+    assert!(all_stored(&waiting.await));
+    assert!(!world.writer.has_given_up());
+}
+
+#[tokio::test(start_paused = true)]
+async fn nothing_is_committed_after_a_request_has_timed_out() {
+    // The renewal may come before the writer's next step.
+    for is_renewed_at_once in [false, true] {
+        let world = World::on_free_store(|_| {});
+        world.control.set_unavailable(true);
+        let timed_out = world.append_one(Some(producer(1, 0)));
+        delay(ms(8_000)).await;
+        let successor = world.append_one(Some(producer(1, 1)));
+        delay(ms(1_000)).await;
+        world.writer.set_session_overdue(true);
+        assert_eq!(timed_out.await, [Err(AppendError::OutcomeUnknown)]);
+        world.control.set_unavailable(false);
+        world.writer.set_session_overdue(!is_renewed_at_once);
+        assert!(world.writer.fenced().await && world.writer.has_given_up());
+        assert_eq!(successor.await, [Err(AppendError::OutcomeUnknown)], "it is in the bucket");
+        delay(ms(10_000)).await;
+        assert!(world.control.objects().attempts.is_empty());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn with_a_session_a_batch_is_decided_after_its_time_out() {
+    let world = World::on_free_store(|_| {});
+    world.control.set_unavailable(true);
+    assert_eq!(world.append_one(None).await, [Err(AppendError::OutcomeUnknown)]);
+    world.control.set_unavailable(false);
+    world.writer.drain().await;
+    assert_eq!(world.control.objects().attempts.len(), 1);
+}
