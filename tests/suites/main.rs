@@ -11,6 +11,7 @@ mod disk;
 mod ecosystem;
 mod edge;
 mod faults;
+mod half_broken;
 mod harness;
 mod kill;
 mod metrics;

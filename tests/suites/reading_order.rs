@@ -36,6 +36,7 @@ const READING_ORDER: &[(&str, &[&str])] = &[
             "producer_ids",
             "record_check",
             "registration",
+            "session_status",
             "caller",
             "options",
             "limits",

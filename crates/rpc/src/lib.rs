@@ -41,4 +41,5 @@ pub use peers::{Peers, RpcStream};
 pub use server::RpcServer;
 pub use services::{
     BlocksService, ControlService, MessageStream, RaftService, ReplyStream, Services,
+    WitnessService,
 };

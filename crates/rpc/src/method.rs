@@ -74,6 +74,8 @@ methods! {
         Quorum = Raft "quorum",
         /// A read-only question to the control plane.
         Query = Control "query",
+        /// A question of a broker to another one: whether that has the same fault.
+        Witness = Blocks "witness",
     }
 }
 

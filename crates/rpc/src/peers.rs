@@ -140,6 +140,11 @@ impl Peers {
         identity.await.map_err(|error| error.of(peer))
     }
 
+    /// The metrics of this node.
+    pub fn metrics(&self) -> &Arc<Metrics> {
+        &self.0.metrics
+    }
+
     /// Forgets a peer that left the cluster. Its connections close when their calls have ended.
     pub fn forget(&self, peer: &HostPort) {
         self.0.links().retain(|(address, _), _| address != peer);

@@ -13,6 +13,7 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::Instant;
 
 use super::controllers::KnownControllers;
+use super::lag::LagGuard;
 use super::leader::{ControllerRoute, LeaderGuess};
 use super::limits::{COMMAND_BYTES_MIN, COMMANDS_BYTES_MAX, QUERY_ATTEMPT_TIMEOUT, QUERY_TIMEOUT};
 use super::proposals::{PendingProposal, propose_to};
@@ -65,6 +66,11 @@ impl ClusterControlPlane {
         let leader = Arc::new(LeaderGuess::new(local, clients.controllers.clone()));
         let room = Arc::new(Semaphore::new(COMMANDS_BYTES_MAX));
         Self { clients, leader, proposals: Mutex::default(), room }
+    }
+
+    /// The controller that is taken for the leader.
+    pub(super) fn leader(&self) -> ControllerRoute {
+        self.leader.present()
     }
 
     /// Proposes to the controller in this process.
@@ -202,11 +208,13 @@ impl ControlPlane for ClusterControlPlane {
     }
 
     fn watch(&self, start: WatchStart) -> Box<dyn Watch> {
+        let clients = self.clients.clone();
         match &self.clients.local {
             Some(local) => {
-                Box::new(LocalWatch::new(local.plane.clone(), self.clients.clone(), start))
+                let watch = LocalWatch::new(local.plane.clone(), clients.clone(), start);
+                Box::new(LagGuard::new(watch, clients))
             }
-            None => Box::new(RemoteWatch::new(self.clients.clone(), start)),
+            None => Box::new(LagGuard::new(RemoteWatch::new(clients.clone(), start), clients)),
         }
     }
 }

@@ -32,6 +32,17 @@ pub const WATCH_LATE: Duration = Duration::from_secs(1);
 /// tick. One that is silent for longer than this is cut off, and its state is old.
 pub const WATCH_SILENCE_MAX: Duration = Duration::from_secs(25);
 
+/// The pause between two questions of a watch for the leader's applied index. Each costs a round of heartbeats.
+pub const WATCH_LAG_POLL: Duration = Duration::from_secs(1);
+
+/// The time that the watched controller has to show that index. A follower needs milliseconds.
+pub const WATCH_LAG_MAX: Duration = Duration::from_millis(700);
+
+const _: () = assert!(
+    WATCH_LAG_POLL.as_millis() + WATCH_LAG_MAX.as_millis() < 2_000,
+    "a watch that has fallen behind is left within two seconds"
+);
+
 /// The size of the pieces of an event. The whole state of a large cluster is some ten MB.
 pub const WATCH_PIECE_BYTES: usize = 1 << 20;
 

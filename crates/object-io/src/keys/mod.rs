@@ -4,6 +4,7 @@
 //! ottla-cluster                                       the marker with the id of the bucket's cluster
 //! ottla-restore                                       instead of it, while a cluster is copied into the bucket
 //! <cluster>/wal/<2 hex>/<broker>-<broker epoch>-<nonce>-<seq>.<attempt>
+//! <cluster>/wal/probe/<broker>/<16 hex>               a broker's test of its access, for seconds
 //! <cluster>/merged/<1 hex>/job<job>-<nonce>-<output>.<attempt>
 //! <cluster>/height/<applied index, 20 digits>         an applied index of the cluster's state
 //! <cluster>/height/claim-<number, 20 digits>          a claim of the bucket by a control plane
@@ -19,7 +20,7 @@
 
 mod archive;
 
-use ottla_model::{AppliedIndex, ClusterId, ObjectName, ObjectOrigin};
+use ottla_model::{AppliedIndex, BrokerId, ClusterId, ObjectName, ObjectOrigin};
 
 use crate::limits::{MERGED_FOLDERS, WAL_FOLDERS};
 pub use archive::{
@@ -47,6 +48,11 @@ pub fn object(cluster: ClusterId, name: &ObjectName) -> String {
 pub fn object_name(cluster: ClusterId, key: &str) -> Option<ObjectName> {
     let (_, last) = key.rsplit_once('/')?;
     ObjectName::parse(last).filter(|name| object(cluster, name) == key)
+}
+
+/// The folder in which a broker tests its access. It is none of [`object_folders`].
+pub fn probe_folder(cluster: ClusterId, broker: BrokerId) -> String {
+    format!("{cluster}/wal/probe/{broker}")
 }
 
 /// The folders of all objects.
