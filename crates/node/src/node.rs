@@ -96,7 +96,8 @@ impl Node {
             merge: None,
             metrics,
         };
-        match node.start_roles(&context, disk, (wrap_store, wrap_control)).await {
+        // Boxed, so that the futures of callers stay within the compiler's limit of nesting.
+        match Box::pin(node.start_roles(&context, disk, (wrap_store, wrap_control))).await {
             Ok(()) => {
                 node.set_phase(Phase::Ready);
                 Ok(node)
@@ -123,7 +124,7 @@ impl Node {
             let store = context.open_store(wrap_store).await?;
             return self.start_others(context, None, store, wrap_control).await;
         };
-        let started = start_controller(context, disk, &self.rpc, wrap_store).await?;
+        let started = Box::pin(start_controller(context, disk, &self.rpc, wrap_store)).await?;
         let StartedController { controller, store, stale_copy } = started;
         let others =
             self.start_others(context, Some((&controller, stale_copy)), store, wrap_control);
