@@ -387,8 +387,10 @@ impl NodeChecker {
     }
 
     /// O3: the bucket holds referenced objects only.
-    pub fn no_orphans(&self, bucket: &Bucket) -> Result<(), Violation> {
-        self.checker.as_ref().map_or(Ok(()), |checker| checker.bucket_is_clean(bucket))
+    pub fn no_orphans(&mut self, bucket: &Bucket) -> Result<(), Violation> {
+        let Some(checker) = &mut self.checker else { return Ok(()) };
+        checker.allow_doubted_uploads(bucket);
+        checker.bucket_is_clean(bucket)
     }
 
     /// O1: the bucket holds all referenced objects, unchanged.
