@@ -23,7 +23,13 @@ pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "clone_of_idle_node",
         layout: lone_node,
-        run: World::clone_idle_node,
+        run: World::clone_idle_nodes,
+        defect: Some((RuleDefect::ProofNotRepeated, "I-OWNER")),
+    },
+    Scenario {
+        name: "clone_of_idle_cluster",
+        layout: open_cluster,
+        run: World::clone_idle_nodes,
         defect: Some((RuleDefect::ProofNotRepeated, "I-OWNER")),
     },
     Scenario {
@@ -78,7 +84,7 @@ impl World {
     }
 
     /// Nothing tells the clone from a restart, so either may own the bucket. Then clients write to both.
-    fn clone_idle_node(&mut self) -> Result<(), Violation> {
+    fn clone_idle_nodes(&mut self) -> Result<(), Violation> {
         self.begin()?;
         self.client().set_idle(true);
         self.pass(IDLE_MS)?;
@@ -86,14 +92,14 @@ impl World {
             let machine = self.servers[0].address();
             self.shared.diversions.divert(machine, KeySet::Control, self.copy_bucket());
         }
-        let clone = self.start_clone(0);
-        self.until_stray_is_decided(clone)?;
-        self.add_producer_of_stray(clone);
+        let clones: Vec<_> = (0..self.servers.len()).map(|at| self.start_clone(at)).collect();
+        let (controller, broker) = (clones[0], clones[clones.len() - 1]);
+        self.until_stray_is_decided(controller)?;
+        self.add_producer_of_stray(broker);
         self.client().set_idle(false);
         self.pass(HARM_MS)?;
-        let clone = &self.operator.strays[clone];
-        match clone.server.is_running() {
-            true => self.read_acknowledged(clone.place.kafka_address()),
+        match self.operator.strays[controller].server.is_running() {
+            true => self.read_from_stray(broker),
             false => self.end(),
         }
     }

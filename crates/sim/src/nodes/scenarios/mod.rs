@@ -3,6 +3,8 @@
 //! A scenario takes less than a minute of a small cluster, and draws no faults. It must pass as it is. With its planted
 //! defect it must break the promise that its row names, at the first seed.
 //!
+//! A long run also runs them with its own seeds.
+//!
 //! `OTTLA_SIM_SCENARIO=name` selects one, and `OTTLA_SIM_SEED=n` another seed. `OTTLA_SIM_TRACE=file` writes the
 //! trace without the defect to that file, and the one with it to `file.defect`.
 
@@ -14,6 +16,8 @@ mod identities;
 mod restores;
 mod rule_defect;
 mod steps;
+
+use std::process::Command;
 
 pub(super) use rule_defect::{BrokenRule, RuleDefect};
 
@@ -63,9 +67,12 @@ impl Subject {
     }
 }
 
+fn all() -> impl Iterator<Item = &'static Scenario> {
+    Subject::ALL.iter().flat_map(|subject| subject.scenarios())
+}
+
 fn named(name: &str) -> &'static Scenario {
-    let mut all = Subject::ALL.iter().flat_map(|subject| subject.scenarios());
-    all.find(|scenario| scenario.name == name).expect("a scenario has this name")
+    all().find(|scenario| scenario.name == name).expect("a scenario has this name")
 }
 
 /// Runs a scenario in this process.
@@ -77,18 +84,26 @@ pub(super) fn run_here(name: &str, seed: u64, trace: Trace) -> Result<Report, Vi
     Ok(world.report())
 }
 
+/// Runs the scenario whose turn it is in a long run, with that run's seed and without a defect.
+pub(super) fn run_one_of(seed: u64) -> Result<Report, String> {
+    let scenario = all().nth((seed % all().count() as u64) as usize).expect("there are so many");
+    report_of(scenario.process(seed))
+        .map_err(|broken| format!("{SCENARIO}={}: {broken}", scenario.name))
+}
+
 impl Scenario {
+    fn process(&self, seed: u64) -> Command {
+        let mut command = process(Machines::Cluster, seed);
+        command.env(SCENARIO, self.name);
+        command
+    }
+
     /// Runs it without its defect and with it, each in a process of its own.
     fn check(&self, seed: u64) -> Result<(), String> {
-        let command = || {
-            let mut command = process(Machines::Cluster, seed);
-            command.env(SCENARIO, self.name);
-            command
-        };
-        let report = report_of(command())?;
+        let report = report_of(self.process(seed))?;
         println!("{}: passes in {} ms", self.name, report.simulated_ms());
         let Some((defect, promise)) = self.defect else { return Ok(()) };
-        let mut planted = command();
+        let mut planted = self.process(seed);
         planted.env(PLANTED, "1");
         if let Ok(trace) = std::env::var(TRACE) {
             planted.env(TRACE, trace + ".defect");

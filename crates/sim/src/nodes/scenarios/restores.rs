@@ -94,10 +94,6 @@ impl World {
         })
     }
 
-    fn read_from_stray(&mut self, stray: usize) -> Result<(), Violation> {
-        self.read_acknowledged(self.operator.strays[stray].place.kafka_address())
-    }
-
     /// The bucket does not show that an idle cluster lives. Its controller does.
     fn restore_beside_idle_node(&mut self) -> Result<(), Violation> {
         self.begin()?;

@@ -137,6 +137,11 @@ impl World {
         self.owner.all_are_found()
     }
 
+    /// The same from the broker of a stray.
+    pub(super) fn read_from_stray(&mut self, stray: usize) -> Result<(), Violation> {
+        self.read_acknowledged(self.operator.strays[stray].place.kafka_address())
+    }
+
     /// All clients make progress, and the last broker has every acknowledged batch.
     pub(super) fn end(&mut self) -> Result<(), Violation> {
         self.until_all_progress(RETURN_MS_MAX)?;
