@@ -29,8 +29,9 @@ pub struct CheckArgs {
     deep: bool,
     /// Skip lost records permanently, so that consumers can continue; asks for confirmation.
     ///
-    /// Also rewrite objects with intact records but a wrong size or a damaged index, and abort
-    /// incomplete multipart uploads older than a day.
+    /// Every batch with a right checksum is saved, and each damaged object is kept in the bucket's
+    /// folder `damaged`. Also rewrite a lost or damaged marker, and abort incomplete multipart
+    /// uploads older than a day.
     #[arg(long)]
     repair: bool,
     /// Skip the confirmation prompt.
@@ -106,9 +107,14 @@ fn counts_text(findings: &Findings) -> String {
     findings.all_counts().iter().map(line).chain(warnings).chain(notes).collect()
 }
 
-fn repair_text(Repaired { trimmed, replaced, rewritten }: Repaired) -> String {
-    format!(
+fn repair_text(Repaired { trimmed, replaced, rewritten, saved, kept }: Repaired) -> String {
+    let mut text = format!(
         "{trimmed} partitions now start after their lost records; {replaced} ranges of lost \
          records were replaced by empty batches; {rewritten} objects were rewritten\n"
-    )
+    );
+    if saved > 0 {
+        text.push_str(&format!("{saved} records were saved from damaged objects\n"));
+    }
+    text.extend(kept.iter().map(|key| format!("a damaged object is kept as {key}\n")));
+    text
 }
