@@ -11,7 +11,7 @@
 //! 4. Copy the objects.
 //! 5. Claim the store for the new cluster, and delete the note.
 //!
-//! Then the new cluster is one whose controllers are lost, and [`restore`](super::restore) writes their files.
+//! Then the new cluster is one whose controllers are lost, and a [`RestorePlan`](super::RestorePlan) writes their files.
 //!
 //! # Crash
 //!
