@@ -51,6 +51,33 @@ async fn a_repair_loses_only_the_damaged_batch_and_keeps_the_object() -> Result<
     Ok(())
 }
 
+#[tokio::test]
+async fn a_repair_and_a_restore_write_the_marker_again() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("recovery-marker")?;
+    let mut server = Ottla::start_new(&scratch).await?;
+    topic::create(&server.bootstrap(), "orders", 1).await?;
+    write(&server, "orders", "kept").await?;
+    server.stop().await?;
+    let marker = server.data().join("objects/ottla-cluster");
+    let whole = fs::read(&marker)?;
+
+    fs::write(&marker, "noise")?;
+    let (code, said) = run(&server, "fsck").await?;
+    ensure!(code == Some(10) && said.contains("'ottla-cluster' is damaged"), "{said}");
+    let said = succeed(&server, "fsck --repair").await?;
+    ensure!(fs::read(&marker)? == whole, "{said}");
+
+    fs::remove_file(&marker)?;
+    fs::remove_dir_all(server.data().join("controller"))?;
+    let said = succeed(&server, "controller restore").await?;
+    ensure!(fs::read(&marker)? == whole, "{said}");
+    server.start().await?;
+    ensure!(topic::read(&server.bootstrap(), "orders", 0).await?.records.len() == 1);
+    scratch.done();
+    Ok(())
+}
+
 /// Waits until the server reports missing objects, or stops to.
 async fn until_fault_is(server: &Ottla, line: &str) -> Result<()> {
     let wait = Wait::new("a line about missing objects", SOON);

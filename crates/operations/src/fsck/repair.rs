@@ -24,7 +24,7 @@ use ottla_control_api::view::ObjectRef;
 use ottla_control_api::{KnownObject, MergePlan, PlannedExtent, retain_unmoved, trims_behind};
 use ottla_env::Clock;
 use ottla_model::{BrokerAuthor, ClusterId, JobId, ObjectId, Offset, PartitionId, TimestampMs};
-use ottla_object_io::{BucketRules, HiddenRules, StoreOptions, StoreUrl};
+use ottla_object_io::{BucketRules, HiddenRules, StoreOptions, StoreUrl, repair_marker};
 use ottla_storage::merge::{MergeLease, SalvagedPart};
 
 use super::damaged_object::{DamagedObject, by_object};
@@ -47,6 +47,8 @@ pub struct Repaired {
     pub rewritten: u64,
     /// Records that were saved from damaged extents.
     pub saved: i64,
+    /// The marker was lost or damaged, and is written again.
+    pub has_new_marker: bool,
     /// The keys of the copies of damaged objects.
     pub kept: Vec<String>,
 }
@@ -62,7 +64,7 @@ struct RepairRun<'a> {
 }
 
 /// Saves the intact batches of the extents that are still damaged, gives up their other records, and writes unsound
-/// objects anew.
+/// objects and a damaged marker anew.
 ///
 /// # Errors
 /// When the control plane or the store does not answer. What was done stays, and the command can be repeated.
@@ -73,6 +75,7 @@ pub async fn repair(
 ) -> Result<Repaired, OperationError> {
     let (starts, salvageable) = (BTreeMap::new(), BTreeSet::new());
     let mut run = RepairRun { access, done: Repaired::default(), starts, salvageable };
+    run.done.has_new_marker = repair_marker(&*access.store, access.cluster, &access.random).await?;
     let (mut lost, mut present) = (Vec::new(), BTreeSet::new());
     for plan in &mut damaged {
         retain_lost(access, plan).await?;

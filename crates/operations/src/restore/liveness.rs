@@ -1,6 +1,6 @@
 //! Signs that the cluster of a bucket still runs.
 //!
-//! An idle cluster writes nothing, so the bucket cannot show it. A restore therefore asks every address that the archive
+//! An idle cluster writes nothing, so the bucket cannot show it. A restore therefore asks every address that the bucket
 //! knows for a leader of that cluster. Brokers without controllers, and controllers without a quorum, acknowledge nothing:
 //! they are what a disaster leaves, and do not count.
 //!
@@ -14,8 +14,9 @@ use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use ottla_control_api::remote::{ClusterControlPlane, ControlPlaneClients, KnownControllers};
 use ottla_control_api::{ControlPlane, Query};
-use ottla_control_plane::archive::{ArchiveListing, ArchivedState};
+use ottla_control_plane::archive::{ArchiveListing, ArchivedState, newest_claim};
 use ottla_env::{Random, VitalTasks, delay};
+use ottla_format::claim::ClaimKind;
 use ottla_model::{BrokerId, ClusterId, HostPort};
 use ottla_object_io::Store;
 use ottla_rpc::{LocalNode, Peers};
@@ -62,14 +63,21 @@ pub async fn find_life_sign(
 ) -> Result<Option<LifeSign>, RestoreError> {
     let cluster = archived.state.cluster();
     let brokers = archived.state.living_brokers().map(|broker| broker.profile.internal.clone());
+    let claim = newest_claim(store, cluster).await?;
+    let leader: Option<HostPort> = claim.as_ref().and_then(|claim| claim.address.parse().ok());
+    let controllers = leader.iter().chain(known).chain(&archived.controllers).cloned();
     let mut addresses: Vec<HostPort> = Vec::new();
-    for address in known.iter().chain(&archived.controllers).cloned().chain(brokers) {
+    for address in controllers.chain(brokers) {
         if address.port != 0 && addresses.len() < ADDRESSES_MAX && !addresses.contains(&address) {
             addresses.push(address);
         }
     }
     if let Some(address) = find_leader(cluster, &addresses, random).await {
         return Ok(Some(LifeSign::Answers(address)));
+    }
+    // The fence watches a lease for longer.
+    if claim.is_some_and(|claim| claim.kind == ClaimKind::Held) {
+        return Ok(None);
     }
     Ok(is_archive_growing(store, archived).await?.then_some(LifeSign::Writes))
 }

@@ -11,8 +11,9 @@
 //! [`RestorePlan::carry_out`] cannot be undone:
 //!
 //! 4. Lock the data directory, which must have no controller's files.
-//! 5. End the archive's line. A leader of the old cluster that still runs finds that out with its next write
-//!    to the archive, and its process ends.
+//! 5. Wait out the bucket's lease, and write a claim that ends every present history (I-OWNER). A leader that renews its
+//!    lease meanwhile still stops the restore. Then end the archive's line, which is how a leader of a release without
+//!    claims learns of the restore. A lost marker is written again.
 //! 6. Commit the objects again that brokers wrote after the end of the archive, and keep the records that have no
 //!    place (`recommit`).
 //! 7. Give up the rest of the lost time, as `controller.accept_loss_up_to` does: every broker of the old
@@ -43,7 +44,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use ottla_control_plane::archive::{
-    ArchiveError, ArchivedState, LineWriter, line_of, read_archive,
+    ArchiveError, ArchivedState, LineWriter, fence_for_restore, line_of, read_archive,
 };
 use ottla_control_plane::controller::restored_files::{EmptyDirectory, RestoredFiles};
 use ottla_control_plane::limits::ARCHIVE_INDEXES_SKIPPED;
@@ -51,7 +52,9 @@ use ottla_env::disk::Disk;
 use ottla_env::{Random, spawn_blocking};
 use ottla_format::command::CommandBody;
 use ottla_model::{AppliedIndex, BrokerId, ClusterId, HostPort, ObjectName};
-use ottla_object_io::{Store, bucket_owner, read_heights, write_height};
+use ottla_object_io::{
+    Store, bucket_cluster, bucket_owner, read_heights, repair_marker, write_height,
+};
 
 pub use backup::{BackupReport, back_up};
 pub use error::RestoreError;
@@ -182,7 +185,7 @@ impl RestorePlan {
         addresses: &[HostPort],
         random: &Random,
     ) -> Result<Self, RestoreError> {
-        let mut plan = Self::of_copy(store).await?;
+        let mut plan = Self::read(store, bucket_cluster(&**store).await?).await?;
         plan.life_sign = find_life_sign(&**store, &plan.archived, addresses, random).await?;
         plan.gaps = ArchiveGaps::find(&**store, &plan.archived).await?;
         Ok(plan)
@@ -193,7 +196,14 @@ impl RestorePlan {
     /// # Errors
     /// As for [`Self::examine`].
     pub async fn of_copy(store: &Arc<dyn Store>) -> Result<Self, RestoreError> {
-        let cluster = bucket_owner(&**store).await?.ok_or(RestoreError::NoCluster(None))?;
+        Self::read(store, bucket_owner(&**store).await?).await
+    }
+
+    async fn read(
+        store: &Arc<dyn Store>,
+        cluster: Option<ClusterId>,
+    ) -> Result<Self, RestoreError> {
+        let cluster = cluster.ok_or(RestoreError::NoCluster(None))?;
         let archived = read_newest(&**store, cluster).await?;
         let (store, gaps) = (Arc::clone(store), ArchiveGaps::default());
         Ok(Self { store, archived, life_sign: None, gaps })
@@ -250,8 +260,16 @@ impl RestorePlan {
         drop(self.archived);
         let opening = move || EmptyDirectory::open(&*disk, &data_dir, node);
         let directory = spawn_blocking(opening).await??;
-        // The operator may have taken hours to confirm.
+        let line = match fence_for_restore(&*store, cluster, random).await {
+            Err(ArchiveError::StillHeld { .. }) => {
+                Err(RestoreError::StillRunning(LifeSign::Writes))
+            }
+            fenced => Ok(fenced?),
+        }?;
+        // The archive may have grown until the fence, and the operator may have taken hours to confirm.
         let mut archived = read_newest(&*store, cluster).await?;
+        archived.unused_line = archived.unused_line.max(line);
+        repair_marker(&*store, cluster, random).await?;
         end_line(&store, &mut archived).await?;
         let (mut outcome, unplaced) = rebuild(&*store, archived).await?;
         for name in &unplaced {

@@ -83,7 +83,9 @@ async fn check_and_repair(
         return Ok(());
     }
     let failure = Failure::new(errors.join("\n")).with_code(UNHEALTHY);
-    if !args.repair || (damaged.is_empty() && findings.unsound.is_empty()) {
+    if !args.repair
+        || (damaged.is_empty() && findings.unsound.is_empty() && findings.marker.is_none())
+    {
         return Err(failure);
     }
     failure.report();
@@ -107,11 +109,15 @@ fn counts_text(findings: &Findings) -> String {
     findings.all_counts().iter().map(line).chain(warnings).chain(notes).collect()
 }
 
-fn repair_text(Repaired { trimmed, replaced, rewritten, saved, kept }: Repaired) -> String {
+fn repair_text(repaired: Repaired) -> String {
+    let Repaired { trimmed, replaced, rewritten, saved, has_new_marker, kept } = repaired;
     let mut text = format!(
         "{trimmed} partitions now start after their lost records; {replaced} ranges of lost \
          records were replaced by empty batches; {rewritten} objects were rewritten\n"
     );
+    if has_new_marker {
+        text.push_str("the marker was written again\n");
+    }
     if saved > 0 {
         text.push_str(&format!("{saved} records were saved from damaged objects\n"));
     }

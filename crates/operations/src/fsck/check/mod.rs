@@ -19,7 +19,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_control_api::{KnownObject, MergePlan, ObjectStanding, PlannedExtent};
 use ottla_model::{ClusterId, ObjectName, Offset, PartitionId, TopicId, TopicName};
-use ottla_object_io::{ListedObject, keys};
+use ottla_object_io::{ClaimError, ListedObject, bucket_owner, keys};
 use ottla_storage::merge::{DamagedExtent, SalvagedPart};
 use serde::Serialize;
 
@@ -47,6 +47,7 @@ pub async fn check(
     let listing = Listing::new(access.cluster, &listed, &known);
     let standings = access.standings(&listing.unknown).await?;
     let mut findings = Findings::new(&listing, &known, &standings);
+    findings.marker = marker_damage(access).await?;
     let suspects: Vec<KnownObject> = known
         .into_iter()
         .filter(|object| object.extents > 0)
@@ -79,6 +80,17 @@ pub async fn check(
     }
     findings.counts.splice(0..0, counts);
     Ok((findings, damaged))
+}
+
+/// The line about a marker that is lost or damaged.
+async fn marker_damage(access: &ClusterAccess) -> Result<Option<String>, ClaimError> {
+    let damage = match bucket_owner(&*access.store).await {
+        Ok(Some(owner)) if owner == access.cluster => return Ok(None),
+        Ok(None) => "missing",
+        Ok(Some(_)) | Err(ClaimError::NotAMarker(_)) => "damaged",
+        Err(error) => return Err(error),
+    };
+    Ok(Some(format!("the marker '{}' is {damage}; --repair writes it again", keys::MARKER)))
 }
 
 /// Reads the records in these objects, and adds the lost ones to the findings. Returns their extents.
@@ -183,6 +195,8 @@ impl LostRecords {
 pub struct Findings {
     /// Name and value of each count, in the printed order.
     counts: Vec<(&'static str, String)>,
+    /// The damage of the bucket's marker.
+    pub marker: Option<String>,
     /// Invariants that the state breaks.
     violations: Vec<String>,
     /// Objects with records that are not in the bucket.
@@ -330,7 +344,7 @@ impl Findings {
 
     /// A line for each problem. Beyond the first twenty of a kind, problems are only counted.
     pub fn errors(&self) -> Vec<String> {
-        let mut errors = Vec::new();
+        let mut errors = Vec::from_iter(self.marker.clone());
         list(self.violations.iter().cloned(), &mut errors);
         let damaged = [
             ("is missing from the bucket", &self.missing),

@@ -7,7 +7,7 @@ use ottla_config::Config;
 use ottla_env::{Clock, Random};
 use ottla_model::TimestampMs;
 use ottla_node::{object_store, parse_time, utc};
-use ottla_object_io::{StoreUrl, bucket_owner};
+use ottla_object_io::{StoreUrl, bucket_cluster};
 use ottla_operations::{CopyProgress, OldCluster, OldState, RestoreError, RestorePlan};
 use tokio::time::Instant;
 
@@ -89,7 +89,7 @@ async fn store_warning(config: &Config, random: &Random) -> Result<Option<String
         return Ok(None);
     }
     let (new, _) = open_store(config, None, random, true)?;
-    Ok(match bucket_owner(&*new.store).await {
+    Ok(match bucket_cluster(&*new.store).await {
         Ok(owner) => owner.map(|owner| RestoreError::StoreInUse(url, owner).to_string()),
         Err(error) => Some(error.to_string()),
     })
