@@ -17,6 +17,7 @@ mod kill;
 mod metrics;
 mod objects;
 mod protocol;
+mod recovery;
 mod restart;
 mod stores;
 mod tools;

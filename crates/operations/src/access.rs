@@ -22,7 +22,7 @@ use ottla_env::{Clock, Random, VitalTasks};
 use ottla_model::{BrokerId, ClusterId, HostPort, ObjectId, ObjectName};
 use ottla_node::{NodeOptions, OptionsError, StaleCopyCheck, StaleCopyError, object_store};
 use ottla_object_io::{
-    ClaimError, ListedObject, OpenError, Store, StoreOptions, StoreUrl, bucket_owner, keys,
+    ClaimError, ListedObject, OpenError, Store, StoreOptions, StoreUrl, bucket_cluster, keys,
 };
 use ottla_rpc::{LocalNode, Peers};
 use ottla_storage::merge::{MergeParts, Merger};
@@ -129,7 +129,7 @@ impl ClusterAccess {
         let draws = random.clone();
         let store = ottla_object_io::open(&url.to_string(), &options, draws, Arc::clone(&metrics))
             .map_err(AccessError::OpenStore)?;
-        let cluster = bucket_owner(&*store).await?;
+        let cluster = bucket_cluster(&*store).await?;
         let cluster = cluster.ok_or_else(|| AccessError::NoCluster(url.clone()))?;
 
         let node = LocalNode::new(BrokerId(config.node.id), None);

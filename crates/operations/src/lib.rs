@@ -25,6 +25,7 @@ pub mod fsck;
 pub mod jobs;
 mod lease;
 mod lost_extents;
+mod object_copies;
 pub mod objects;
 mod offset_gaps;
 mod restore;
@@ -34,6 +35,7 @@ pub use access::{AccessError, ClusterAccess};
 pub use bucket_settings::BucketSettings;
 pub use error::OperationError;
 pub use restore::{
-    BackupReport, CopyProgress, OldCluster, OldState, Recommitted, RestoreError, RestoreReport,
-    RestoredDirectory, back_up, restore,
+    ArchiveGaps, BackupReport, CopyProgress, LifeSign, OldCluster, OldState, Recommitted,
+    RestoreError, RestoreOutcome, RestorePlan, RestoreReport, RestoredDirectory, back_up, restore,
+    restore_without_missing,
 };

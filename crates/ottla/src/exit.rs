@@ -9,7 +9,7 @@ use ottla_object_io::{StoreError, StoreErrorKind};
 use ottla_operations::cost::CostError;
 use ottla_operations::objects::InspectError;
 use ottla_operations::store_check::StoreCheckError;
-use ottla_operations::{AccessError, OperationError};
+use ottla_operations::{AccessError, OperationError, RestoreError};
 use ottla_telemetry::logs;
 
 /// All exit codes with their meanings.
@@ -25,7 +25,8 @@ pub const EXIT_CODES: [(u8, &str); 8] = [
 ];
 
 const FAILED: u8 = 1;
-const WRONG_USAGE: u8 = 2;
+/// The arguments contradict each other.
+pub const WRONG_USAGE: u8 = 2;
 /// Some of what the command is for was done.
 pub const PARTLY_DONE: u8 = 3;
 /// The object store refuses the credentials.
@@ -120,5 +121,6 @@ failure_from!(
     NodeStartError,
     OperationError,
     OptionsError,
+    RestoreError,
     StoreCheckError
 );

@@ -6,6 +6,7 @@
 //! <cluster>/wal/<2 hex>/<broker>-<broker epoch>-<nonce>-<seq>.<attempt>
 //! <cluster>/wal/probe/<broker>/<16 hex>               a broker's test of its access, for seconds
 //! <cluster>/merged/<1 hex>/job<job>-<nonce>-<output>.<attempt>
+//! <cluster>/damaged/<name of an object>               its bytes, as `ottla fsck --repair` found them
 //! <cluster>/height/<applied index, 20 digits>         an applied index of the cluster's state
 //! <cluster>/height/claim-<number, 20 digits>          a claim of the bucket by a control plane
 //! <cluster>/archive/log/<line>-<first entry>          a piece of the control plane's log
@@ -36,12 +37,21 @@ pub const UNFINISHED_COPY: &str = "ottla-restore";
 
 /// The key of an object.
 pub fn object(cluster: ClusterId, name: &ObjectName) -> String {
+    format!("{}/{name}", object_folder(cluster, name))
+}
+
+/// The key under which a repair keeps the bytes of a damaged object. No sweep lists its folder.
+pub fn damaged(cluster: ClusterId, name: &ObjectName) -> String {
+    format!("{cluster}/damaged/{name}")
+}
+
+/// The folder of an object.
+pub fn object_folder(cluster: ClusterId, name: &ObjectName) -> String {
     let spread = spread(name);
-    let folder = match name.origin {
+    match name.origin {
         ObjectOrigin::Wal { .. } => wal_folder(cluster, spread % WAL_FOLDERS),
         ObjectOrigin::Merged { .. } => merged_folder(cluster, spread % MERGED_FOLDERS),
-    };
-    format!("{folder}/{name}")
+    }
 }
 
 /// The name of the object under a key; `None` for a key that [`object`] never returns.

@@ -9,7 +9,7 @@ use ottla_format::command::{
 };
 use ottla_model::{JobId, ObjectId};
 use ottla_storage::merge::{MergeError, MergeLease, MergeResult};
-use ottla_storage::sweep::{CondemnedPass, SweepOptions, SweepParts, Sweeper};
+use ottla_storage::sweep::{CondemnedPass, SweepError, SweepOptions, SweepParts, Sweeper};
 use serde::Serialize;
 
 use crate::access::ClusterAccess;
@@ -151,6 +151,9 @@ pub async fn sweep_all(
         Ok((last, sweeper.sweep_orphans().await?))
     })
     .await?;
+    if orphans.missing > 0 {
+        return Err(SweepError::ObjectsMissing(orphans.missing).into());
+    }
     if orphans.refused {
         return Err(OperationError::TooManyOrphans {
             orphans: orphans.orphans,

@@ -67,7 +67,8 @@ pub fn of_restore(error: RestoreError) -> Error {
         RestoreError::NoCluster(_)
         | RestoreError::NoArchive(_)
         | RestoreError::DamagedArchive(_)
-        | RestoreError::StillRunning
+        | RestoreError::StillRunning(_)
+        | RestoreError::Incomplete(_)
         | RestoreError::TooOld { .. }
         | RestoreError::DamagedState { .. }
         | RestoreError::MissingObjects { .. }
