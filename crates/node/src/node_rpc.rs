@@ -8,7 +8,8 @@ use ottla_control_api::remote::{
 };
 use ottla_env::net::Bound;
 use ottla_env::{Random, VitalTasks};
-use ottla_http::ClusterReporter;
+use ottla_http::health::NodeReporter;
+use ottla_http::{ClusterReporter, ControllerRoll};
 use ottla_model::{Az, ClusterId, HostPort};
 use ottla_rpc::{LocalNode, Peers, RpcServer, Services};
 use ottla_storage::zone::ZoneMember;
@@ -23,7 +24,7 @@ use crate::start_error::NodeStartError;
 #[derive(Debug)]
 pub struct NodeRpc {
     /// This node as its peers know it.
-    local: LocalNode,
+    pub local: LocalNode,
     /// Answers other nodes. Each role offers its own service when it can answer.
     pub services: Services,
     /// Calls other nodes.
@@ -112,9 +113,18 @@ impl NodeRpc {
     }
 
     /// Reports about the cluster, for its operators.
-    pub fn reporter(&self, control: Arc<dyn ControlPlane>) -> ClusterReporter {
-        let (peers, controllers) = (self.peers.clone(), self.controllers.clone());
-        ClusterReporter { cluster: self.cluster_id(), control, peers, controllers }
+    pub fn reporter(
+        &self,
+        control: Arc<dyn ControlPlane>,
+        own: Arc<dyn NodeReporter>,
+    ) -> ClusterReporter {
+        let own = (self.address.clone(), own);
+        ClusterReporter { cluster: self.cluster_id(), control, roll: self.roll(), own }
+    }
+
+    /// The controllers, to ask which of them answer.
+    pub fn roll(&self) -> ControllerRoll {
+        ControllerRoll { peers: self.peers.clone(), controllers: self.controllers.clone() }
     }
 
     /// Waits until a task has panicked, and returns its name. Never returns otherwise.

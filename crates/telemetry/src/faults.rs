@@ -55,6 +55,7 @@ fault_kinds! {
     MissingObjects = "missing_objects", "live objects are missing from the bucket";
     SteppedAside = "stepped_aside", "the broker has stepped aside";
     NoSession = "no_session", "the broker has no session";
+    NoLeader = "no_leader", "the node has no contact with a leader";
     WatchBehind = "watch_behind", "the broker's view of the metadata is behind";
     WrongNode = "wrong_node", "another node answers at the address of a peer";
     SettingsDiffer = "settings_differ", "settings differ between nodes";
