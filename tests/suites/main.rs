@@ -13,6 +13,7 @@ mod edge;
 mod faults;
 mod half_broken;
 mod harness;
+mod health;
 mod kill;
 mod metrics;
 mod objects;

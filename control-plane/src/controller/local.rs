@@ -135,6 +135,10 @@ impl LocalControlPlane {
             {
                 Err(CallError::ShuttingDown)
             }
+            // Raft's own text is a dump of its membership.
+            Err(RaftError::APIError(LinearizableReadError::QuorumNotEnough(_))) => {
+                Err(CallError::Unavailable("the leader reaches no majority".to_owned()))
+            }
             Err(error) => Err(CallError::Unavailable(error.to_string())),
         }
     }

@@ -48,5 +48,5 @@ pub use settings::{
     Rpc, Sweep, settings,
 };
 pub use topology::{ControllerList, ListedController, Role, Roles};
-pub use units::ByteSize;
+pub use units::{ByteSize, show_duration};
 pub use value::Secret;

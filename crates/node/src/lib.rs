@@ -35,6 +35,7 @@ mod cluster_options;
 mod controller;
 mod environment;
 mod find_cluster;
+mod health;
 mod limits;
 mod listener_options;
 mod loss_cost;

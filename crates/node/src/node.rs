@@ -25,6 +25,7 @@ use crate::controller::{
 };
 use crate::environment::{NodeEnvironment, Wrapper};
 use crate::find_cluster::find_cluster;
+use crate::health::start_health;
 use crate::node_end::NodeEnd;
 use crate::node_rpc::NodeRpc;
 use crate::options::NodeOptions;
@@ -40,6 +41,7 @@ pub struct Node {
     rpc: NodeRpc,
     /// The parts of the roles; `None` without the role.
     controller: Option<Controller>,
+    health: Option<StoppableTask>,
     broker: Option<Broker>,
     /// `None` with a broker: its session holds the leases of this node's jobs.
     job_session: Option<JobSession>,
@@ -90,6 +92,7 @@ impl Node {
             admin,
             rpc,
             controller: None,
+            health: None,
             broker: None,
             job_session: None,
             sweep: None,
@@ -156,8 +159,10 @@ impl Node {
         let (url, cluster) = (&context.options.store_url, self.cluster_id());
         let local = controller.as_ref().map(|(controller, _)| *controller);
         bucket::claim((&*store, url), (&*control, local), cluster, &context.random).await?;
+        let (health, own) = start_health(context, &self.rpc, store.clone(), control.clone());
+        self.health = Some(health);
         if let Some(admin) = &self.admin {
-            admin.set_reporter(self.rpc.reporter(Arc::clone(&control)));
+            admin.set_reporter(self.rpc.reporter(Arc::clone(&control), own));
         }
         if let Some((controller, stale_copy)) = controller {
             stale_copy.write_height(controller, &*store, &context.random).await?;
@@ -281,6 +286,7 @@ impl Node {
             }
             task = if_some(self.sweep.as_ref().map(StoppableTask::failed)) => NodeEnd::Task(task),
             task = if_some(self.merge.as_ref().map(StoppableTask::failed)) => NodeEnd::Task(task),
+            task = if_some(self.health.as_ref().map(StoppableTask::failed)) => NodeEnd::Task(task),
             task = self.rpc.failed() => NodeEnd::Task(task),
             task = if_some(self.admin.as_ref().map(Admin::failed)) => NodeEnd::Task(task),
         }
@@ -307,6 +313,9 @@ impl Node {
         }
         if let Some(session) = self.job_session {
             session.leave().await;
+        }
+        if let Some(health) = self.health {
+            health.stop().await;
         }
         if let Some(controller) = self.controller {
             // A leader hands over first, for which the other controllers have to reach it.
@@ -341,5 +350,9 @@ fn open_listeners(context: &StartContext<'_>) -> Result<(Option<Admin>, NodeRpc)
             .map_err(|source| NodeStartError::AdminListen { address, source })
     };
     let admin = options.admin_listen.map(start_admin).transpose()?;
-    Ok((admin, NodeRpc::start(&options.cluster, random, metrics)?))
+    let rpc = NodeRpc::start(&options.cluster, random, metrics)?;
+    if let Some(admin) = &admin {
+        admin.set_roll(rpc.roll());
+    }
+    Ok((admin, rpc))
 }

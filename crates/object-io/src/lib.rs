@@ -37,6 +37,7 @@ mod accounting;
 mod advice;
 mod backend;
 mod bucket_rules;
+mod condition;
 pub mod conformance;
 mod congestion;
 mod copy;
@@ -57,8 +58,9 @@ mod store;
 mod temporary;
 mod url;
 
-pub use advice::advice;
+pub use advice::{advice, known_remedy};
 pub use bucket_rules::{BucketRules, BucketWarning, HiddenRules, LifecycleAction, LifecycleRule};
+pub use condition::{STORE_FAULTS, probe_store};
 pub use congestion::CongestionWindow;
 pub use copy::{ObjectCopier, StoreAt};
 pub use decoded::get_decoded;

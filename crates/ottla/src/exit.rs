@@ -12,6 +12,8 @@ use ottla_operations::store_check::StoreCheckError;
 use ottla_operations::{AccessError, OperationError, RestoreError};
 use ottla_telemetry::logs;
 
+use crate::output::printable;
+
 /// All exit codes with their meanings.
 pub const EXIT_CODES: [(u8, &str); 8] = [
     (0, "Success"),
@@ -56,6 +58,11 @@ impl Failure {
         Self { code, ..self }
     }
 
+    /// Whether the subject of the command does not exist.
+    pub fn is_not_found(&self) -> bool {
+        self.code == NOT_FOUND
+    }
+
     /// The same with what to do about it.
     pub fn with_advice(self, advice: &str) -> Self {
         Self { text: format!("{}; {advice}", self.text), ..self }
@@ -64,7 +71,7 @@ impl Failure {
     /// Writes the errors to standard error and returns the exit code.
     pub fn report(self) -> ExitCode {
         for line in self.text.lines() {
-            logs::write_last_line(&format!("ottla: {line}"));
+            logs::write_last_line(&format!("ottla: {}", printable(line)));
         }
         ExitCode::from(self.code)
     }

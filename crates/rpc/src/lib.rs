@@ -40,6 +40,6 @@ pub use method::{Method, StreamMethod};
 pub use peers::{Peers, RpcStream};
 pub use server::RpcServer;
 pub use services::{
-    BlocksService, ControlService, MessageStream, RaftService, ReplyStream, Services,
-    WitnessService,
+    BlocksService, ControlService, HealthService, MessageStream, RaftService, ReplyStream,
+    Services, WitnessService,
 };

@@ -6,6 +6,7 @@ pub(crate) enum ServiceKind {
     Raft,
     Control,
     Blocks,
+    Health,
 }
 
 /// The first call of a connection.
@@ -76,6 +77,8 @@ methods! {
         Query = Control "query",
         /// A question of a broker to another one: whether that has the same fault.
         Witness = Blocks "witness",
+        /// A node's report about its own health.
+        Report = Health "report",
     }
 }
 

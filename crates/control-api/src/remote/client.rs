@@ -13,6 +13,7 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::Instant;
 
 use super::controllers::KnownControllers;
+use super::failed_controllers::FailedControllers;
 use super::lag::LagGuard;
 use super::leader::{ControllerRoute, LeaderGuess};
 use super::limits::{COMMAND_BYTES_MIN, COMMANDS_BYTES_MAX, QUERY_ATTEMPT_TIMEOUT, QUERY_TIMEOUT};
@@ -170,7 +171,7 @@ impl ControlPlane for ClusterControlPlane {
         let deadline = Instant::now() + QUERY_TIMEOUT;
         let encoded = Bytes::from(query.encode());
         let mut back_off = BackOff::new(self.clients.random.clone());
-        let mut attempts = 0;
+        let (mut attempts, mut failures) = (0, FailedControllers::default());
         loop {
             let controller = self.leader.present();
             let error = match self.ask(&controller, &query, &encoded).await {
@@ -181,6 +182,11 @@ impl ControlPlane for ClusterControlPlane {
                 Ok(result) => {
                     if let QueryResult::Session(Ok(session)) = &result {
                         self.clients.controllers.learn(&session.controllers);
+                    }
+                    // A node that is only a controller has no session.
+                    if let QueryResult::Quorum(status) = &result {
+                        let members = status.members.iter().map(|one| one.address.clone());
+                        self.clients.controllers.learn(&members.collect::<Vec<_>>());
                     }
                     return Ok(result);
                 }
@@ -195,11 +201,12 @@ impl ControlPlane for ClusterControlPlane {
                 return Err(error);
             }
             self.leader.was_wrong(&controller, &error);
+            failures.add(&controller, &error);
             attempts += 1;
             let has_asked_all = attempts % self.leader.candidates() == 0;
             let pause = if has_asked_all { back_off.next_pause() } else { Default::default() };
             if Instant::now() + pause >= deadline {
-                return Err(error);
+                return Err(failures.explain(&error));
             }
             if has_asked_all {
                 ottla_env::delay(pause).await;

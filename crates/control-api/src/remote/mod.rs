@@ -35,6 +35,7 @@
 
 mod client;
 mod controllers;
+mod failed_controllers;
 mod lag;
 mod leader;
 mod limits;

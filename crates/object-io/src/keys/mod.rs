@@ -9,6 +9,7 @@
 //! <cluster>/damaged/<name of an object>               its bytes, as `ottla fsck --repair` found them
 //! <cluster>/height/<applied index, 20 digits>         an applied index of the cluster's state
 //! <cluster>/height/claim-<number, 20 digits>          a claim of the bucket by a control plane
+//! <cluster>/probe/<node>                              for a moment, while a health check probes the store
 //! <cluster>/archive/log/<line>-<first entry>          a piece of the control plane's log
 //! <cluster>/archive/snapshot/<line>-<applied index>-<upload>.<part>-<parts>
 //! ```
@@ -101,12 +102,18 @@ pub fn height_folder(cluster: ClusterId) -> String {
     format!("{cluster}/height")
 }
 
+/// The key of a node's probe in a health check.
+pub fn health_probe(cluster: ClusterId, node: BrokerId) -> String {
+    format!("{cluster}/probe/{node}")
+}
+
 /// The kind of a key, as a label of metrics.
 pub fn area(key: &str) -> &'static str {
     match key.split('/').nth(1) {
         Some("wal") => "wal",
         Some("merged") => "merged",
         Some("height") => "height",
+        Some("probe") => "probe",
         Some("archive") => "archive",
         _ if key == MARKER => "marker",
         _ => "other",

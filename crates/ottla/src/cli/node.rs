@@ -111,8 +111,18 @@ pub fn run_node(command: &NodeCommand) -> Result<(), Failure> {
 }
 
 fn dry_run(order: &'static str, BrokerArgs { node, asked }: &BrokerArgs) -> Result<(), Failure> {
-    let message = without_broker(&block_on(asked.address.cluster())?, *node)?;
+    let message = match without_broker(&block_on(asked.address.cluster())?, *node) {
+        Err(_) if order == "forget" && has_vanished(asked, *node)? => {
+            format!("broker {node} has vanished, and would be forgotten; nothing was changed")
+        }
+        message => message?,
+    };
     ChangeReport::dry_run(order, node, message).print(asked.output)
+}
+
+fn has_vanished(asked: &NodeArgs, node: i32) -> Result<bool, Failure> {
+    let findings = block_on(async { asked.address.admin().await?.health().await })?;
+    Ok(findings.iter().any(|one| one.id == "broker_vanished" && one.node == Some(node)))
 }
 
 /// Says how many brokers serve clients without one of them.

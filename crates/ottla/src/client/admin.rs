@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use ottla_env::net;
+use ottla_http::health::{Finding, HealthReport, findings};
 use ottla_http::{COMMAND_HEADER, ClusterReport};
 use ottla_model::HostPort;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -28,6 +29,22 @@ impl NodeClient {
     pub async fn cluster(&self) -> Result<ClusterReport, Failure> {
         let body = self.request("GET", "/cluster").await?;
         serde_json::from_str(&body).map_err(|error| Failure::new(format!("{}: {error}", self.0)))
+    }
+
+    /// Asks for the problems of the cluster.
+    ///
+    /// # Errors
+    /// One line that says why there is no answer.
+    pub async fn health(&self) -> Result<Vec<Finding>, Failure> {
+        let body = match self.request("GET", "/cluster/health").await {
+            // A node of an earlier release knows only controllers and brokers.
+            Err(failure) if failure.is_not_found() => {
+                return Ok(findings(&self.cluster().await?.into()));
+            }
+            answer => answer?,
+        };
+        let report = serde_json::from_str::<HealthReport>(&body);
+        Ok(report.map_err(|error| Failure::new(format!("{}: {error}", self.0)))?.findings)
     }
 
     /// Asks for the metrics, in Prometheus's text format.
