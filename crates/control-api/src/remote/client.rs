@@ -141,9 +141,14 @@ impl ClusterControlPlane {
         };
         let peers = &self.clients.peers;
         let reply = peers.call(address, Method::Query, encoded.clone(), QUERY_ATTEMPT_TIMEOUT);
-        decode_result(&reply.await?).unwrap_or_else(|error| {
+        let result = decode_result(&reply.await?).unwrap_or_else(|error| {
             Err(CallError::Internal(format!("the result is damaged: {error}")))
-        })
+        });
+        if matches!(result, Err(CallError::NotLeader { .. })) {
+            // The leader's name may lead to a follower.
+            peers.doubt(address);
+        }
+        result
     }
 
     fn local(&self) -> &dyn ControlPlane {
