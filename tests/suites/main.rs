@@ -14,6 +14,7 @@ mod faults;
 mod half_broken;
 mod harness;
 mod health;
+mod identity;
 mod kill;
 mod metrics;
 mod objects;

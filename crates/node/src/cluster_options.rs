@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
-use ottla_config::{Config, Role, Roles};
+use ottla_config::{Config, NODE_ID_AUTO, Role, Roles};
 use ottla_format::feature_level::{FeatureLevel, NEWEST};
 use ottla_format::limits::HOST_BYTES_MAX;
 use ottla_model::{BrokerId, HostPort};
@@ -19,7 +19,7 @@ const LISTEN_DEFAULT: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOS
 pub struct ClusterOptions {
     /// The roles of this node.
     pub roles: Roles,
-    /// The node's id.
+    /// The node's id; [`BrokerId::UNASSIGNED`] for `auto`.
     pub node_id: BrokerId,
     /// The controllers of the first start, ordered by node id. Empty: this node is a cluster of its
     /// own.
@@ -119,6 +119,11 @@ fn check_list(config: &Config) -> Result<(), OptionsError> {
     let (id, controllers) = (config.node.id, &config.node.controllers);
     let is_controller = config.node.roles.has(Role::Controller);
     let is_listed = controllers.0.iter().any(|listed| listed.node_id == id);
+    require!(
+        id != NODE_ID_AUTO || !is_controller,
+        "node.id (--node-id) is auto, but a controller needs a fixed id: set one, or run this node \
+         with --roles broker,compactor"
+    );
     if controllers.0.is_empty() {
         require!(
             is_controller,

@@ -13,7 +13,7 @@
 //! 4. The controller replays its log and catches up with the others.
 //! 5. The controller serves other nodes. It may lead since it takes part in elections.
 //! 6. The leader claims the object store; other nodes prove that theirs is the same (`bucket`). It gets a height of this start (`stale_copy`).
-//! 7. The broker registers, catches up with the metadata, and opens its listener.
+//! 7. The broker claims its id (`node_id`), registers, catches up with the metadata, and opens its listener.
 //! 8. The sweep starts, and the node is ready.
 //!
 //! A node skips the steps of roles that it does not have. One with all of them is the smallest cluster.
@@ -41,6 +41,7 @@ mod listener_options;
 mod loss_cost;
 mod node;
 mod node_end;
+mod node_id;
 mod node_rpc;
 mod options;
 mod options_error;

@@ -14,6 +14,17 @@ pub const FIND_CLUSTER_PAUSE: Duration = Duration::from_millis(100);
 /// The time between two lines in the log about a node that waits for its controllers.
 pub const FIND_CLUSTER_REPORTED: Duration = Duration::from_secs(10);
 
+/// The time that the process with a starting node's id has to answer. A start waits this long when the machine of
+/// its predecessor is gone.
+pub const HOLDER_ANSWER: Duration = Duration::from_secs(1);
+
+/// How long a start waits for a process that answers with its id, unless that one drains. It may have got its signal
+/// to stop just now.
+pub const HOLDER_WAIT: Duration = Duration::from_secs(2);
+
+/// The pause before that process is asked again.
+pub const HOLDER_PAUSE: Duration = Duration::from_millis(100);
+
 /// How long a controller whose log is too short waits for a leader. It is tried again by its supervisor. After a
 /// failure of all nodes the others are there within seconds.
 pub const LEADER_WAIT_MAX: Duration = Duration::from_secs(30);

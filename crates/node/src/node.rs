@@ -6,13 +6,13 @@ use std::sync::Arc;
 
 use ottla_broker::{Broker, BrokerParts, BrokerStartError, JobSession};
 use ottla_config::Role;
-use ottla_control_api::ControlPlane;
 use ottla_control_api::remote::ControlPlaneService;
+use ottla_control_api::{ControlPlane, retry};
 use ottla_control_plane::controller::Controller;
 use ottla_env::disk::{Disk, LocalDisk};
 use ottla_env::{StoppableTask, net};
 use ottla_http::{Admin, Phase};
-use ottla_model::{BrokerProfile, ClusterId};
+use ottla_model::{BrokerId, BrokerProfile, ClusterId};
 use ottla_object_io::Store;
 use ottla_storage::cache::Cache;
 use ottla_storage::merge::{MergeParts, start_merging};
@@ -27,6 +27,7 @@ use crate::environment::{NodeEnvironment, Wrapper};
 use crate::find_cluster::find_cluster;
 use crate::health::start_health;
 use crate::node_end::NodeEnd;
+use crate::node_id::claim_node_id;
 use crate::node_rpc::NodeRpc;
 use crate::options::NodeOptions;
 use crate::stale_copy::StaleCopyCheck;
@@ -170,6 +171,7 @@ impl Node {
                 controller.archive_to(archive);
             }
         }
+        claim_node_id(context, &self.rpc, &*control).await?;
         let control = wrap_control(control);
         self.start_broker(context, &store, Arc::clone(&control)).await?;
         self.start_jobs(context, store, control).await
@@ -186,7 +188,7 @@ impl Node {
             return Ok(());
         }
         let parts = BrokerParts {
-            control,
+            control: Arc::clone(&control),
             cluster: self.cluster_id(),
             write: options.write.for_store(&**store),
             cache: Cache::new(options.cache_bytes, &self.metrics),
@@ -197,10 +199,13 @@ impl Node {
             metrics: Arc::clone(&self.metrics),
         };
         let mut broker = options.broker.clone();
+        broker.node_id = self.node_id();
         broker.internal = self.rpc.address.clone();
         broker.admin = self.admin_address();
-        self.broker = Some(Broker::start(broker, parts).await?);
-        Ok(())
+        let author = self.broker.insert(Broker::start(broker, parts).await?).author();
+        let retention = options.broker.groups.offsets_retention;
+        let declare = || control.declare_offsets_retention(*author.borrow(), retention);
+        Ok(retry(&context.random, None, declare).await?)
     }
 
     /// Starts the work of a compactor.
@@ -224,7 +229,7 @@ impl Node {
                 };
                 let sessions = Arc::clone(&control);
                 let session =
-                    JobSession::start(sessions, options.node_id, profile, context.random.clone());
+                    JobSession::start(sessions, self.node_id(), profile, context.random.clone());
                 self.job_session.insert(session.await.map_err(BrokerStartError::from)?).author()
             }
         };
@@ -255,6 +260,11 @@ impl Node {
     /// The address of the admin listener; `None` without one.
     pub fn admin_address(&self) -> Option<SocketAddr> {
         self.admin.as_ref().map(Admin::address)
+    }
+
+    /// The node's id: with `node.id = auto`, the one that it has chosen.
+    pub fn node_id(&self) -> BrokerId {
+        self.rpc.local.id()
     }
 
     /// The node's cluster.

@@ -58,7 +58,7 @@ impl NodeRpc {
         let own = options.controllers.is_empty().then(|| address.clone());
         let controllers = KnownControllers::new(listed.chain(own));
         let (vital, services) = (VitalTasks::default(), Services::default());
-        let local = LocalNode::new(options.node_id, None);
+        let local = LocalNode::new(options.node_id, None).with_process(random.u64());
         let local = local.with_feature_level(options.feature_level_max);
         let server = RpcServer {
             local: local.clone(),
@@ -73,6 +73,7 @@ impl NodeRpc {
         });
         let task = vital.spawn("the listener for other nodes", serving);
         let peers = Peers::new(local.clone(), Arc::clone(metrics), vital.clone(), random.clone());
+        peers.list_controllers(&options.controllers);
         Ok(Self { local, services, peers, address, controllers, stop, task, vital })
     }
 

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use ottla_broker::BrokerStartError;
 use ottla_control_api::CallError;
 use ottla_control_plane::controller::StartError;
-use ottla_model::{ClusterId, TimestampMs};
+use ottla_model::{BrokerId, ClusterId, HostPort, TimestampMs};
 use ottla_object_io::{ClaimError, OpenError, StoreError};
 use tokio::task::JoinError;
 
@@ -109,6 +109,17 @@ pub enum NodeStartError {
     /// A call to the control plane failed for good.
     #[error(transparent)]
     Control(#[from] CallError),
+    /// Another living process has this node's id.
+    #[error(
+        "node id {id} is in use by a running node at {address}: stop that node, or set node.id \
+         (--node-id) to an unused id, or to auto on a node that is no controller"
+    )]
+    NodeIdInUse {
+        /// The id.
+        id: BrokerId,
+        /// The other process's address for other nodes.
+        address: HostPort,
+    },
     /// The broker or the compactor cannot join the cluster.
     #[error("{0}")]
     Broker(BrokerStartError),

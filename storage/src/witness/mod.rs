@@ -94,12 +94,10 @@ impl ZoneMember {
         let mut replies = FuturesUnordered::new();
         for broker in brokers {
             let question = Bytes::from_static(question);
-            replies.push(self.peers.call(
-                &broker.profile.internal,
-                Method::Witness,
-                question,
-                within,
-            ));
+            let peers = self.peers.expecting(broker.author.broker);
+            replies.push(async move {
+                peers.call(&broker.profile.internal, Method::Witness, question, within).await
+            });
         }
         while let Some(reply) = replies.next().await {
             if let Some(yes) = reply.ok().and_then(&read) {

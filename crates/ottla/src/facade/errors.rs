@@ -36,6 +36,7 @@ pub fn of_start(error: NodeStartError) -> Error {
         | NodeStartError::DataDirectory(_)
         | NodeStartError::Controller(_)
         | NodeStartError::CatchUp(_)
+        | NodeStartError::NodeIdInUse { .. }
         | NodeStartError::WrongStore { .. }
         | NodeStartError::UnfinishedCopy { .. }
         | NodeStartError::Broker(_) => Error::msg(context),

@@ -96,7 +96,7 @@ fn banner<'a>(node: &Node, options: &'a NodeOptions) -> Banner<'a> {
         data_dir: options.cluster.roles.has(Role::Controller).then_some(&options.data_dir),
         object_store: &options.store_url,
         cluster: node.cluster_id(),
-        node: options.cluster.node_id,
+        node: node.node_id(),
         roles: &options.cluster.roles,
     }
 }
