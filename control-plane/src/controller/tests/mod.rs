@@ -11,6 +11,7 @@ mod first_start;
 mod harness;
 mod members;
 mod older_copies;
+mod owner;
 mod restart;
 mod sessions;
 mod simulated;
