@@ -10,16 +10,18 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
 use ottla_env::{Random, delay};
 use ottla_format::claim::{Claim, ClaimKind, EntryMark};
 use ottla_model::{AppliedIndex, ArchiveLine, ClusterId, ObjectId};
 use ottla_object_io::{Store, StoreErrorKind, get_decoded, keys};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::{ArchiveError, ArchiveListing};
 use crate::limits::{
-    CLAIM_LEASE, CLAIM_LEASE_MARGIN_PERCENT, CLAIM_LEASE_MAX, CLAIM_WATCH_STEP, CLAIMS_KEPT,
-    FENCE_ATTEMPTS_MAX,
+    CLAIM_LEASE, CLAIM_LEASE_MARGIN_PERCENT, CLAIM_LEASE_MAX, CLAIM_REQUESTS_AT_ONCE,
+    CLAIM_WATCH_STEP, CLAIMS_KEPT, FENCE_ATTEMPTS_MAX,
 };
 
 /// The object under the key of a claim.
@@ -31,7 +33,7 @@ pub(crate) enum StoredClaim {
 }
 
 /// The end of the chain.
-#[derive(Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct ChainEnd {
     /// The highest number; 0 in a bucket without claims.
     pub number: u64,
@@ -55,6 +57,15 @@ impl ChainEnd {
             }
         }
         Ok(Self { number, claim: None })
+    }
+
+    /// Puts a claim that this node wrote in the place of one that cannot be read.
+    pub fn with_own(mut self, own: Option<&Claim>) -> Self {
+        let readable = self.claim.as_ref().map_or(0, |claim| claim.number);
+        if let Some(own) = own.filter(|own| readable < own.number && own.number <= self.number) {
+            self.claim = Some(own.clone());
+        }
+        self
     }
 
     /// The highest claim, unless it is damaged.
@@ -125,10 +136,28 @@ pub(crate) async fn read_claim(
     }
 }
 
-/// Writes a claim. `false`: its number is taken.
+/// Writes a claim. `false`: another one has its number. It can be repeated.
 pub(crate) async fn write_claim(store: &dyn Store, claim: &Claim) -> Result<bool, ArchiveError> {
     let key = keys::claim(claim.cluster, claim.number);
-    Ok(store.put_if_absent(&key, Bytes::from(claim.encode())).await?)
+    if store.put_if_absent(&key, Bytes::from(claim.encode())).await? {
+        return Ok(true);
+    }
+    let found = read_claim(store, claim.cluster, claim.number).await?;
+    Ok(matches!(found, StoredClaim::Whole(found) if found == *claim))
+}
+
+/// Runs an idempotent request, and another one beside it each time that none has answered within `patience`. The first
+/// answer counts. Every commit waits for a late claim, so one slow request must not decide its time.
+pub(crate) async fn hedged<F: Future>(patience: Duration, request: impl Fn() -> F) -> F::Output {
+    let mut running = FuturesUnordered::new();
+    loop {
+        if running.len() < CLAIM_REQUESTS_AT_ONCE {
+            running.push(request());
+        }
+        if let Ok(Some(answer)) = timeout(patience, running.next()).await {
+            return answer;
+        }
+    }
 }
 
 /// The newest claim in a bucket. `None`: only releases without claims have used it.
@@ -311,6 +340,15 @@ mod tests {
         store.put_if_absent(&keys::claim(CLUSTER, 2), Bytes::from_static(b"x")).await.unwrap();
         let end = ChainEnd::read(&*store, CLUSTER).await.unwrap();
         assert_eq!((end.number, end.lease()), (2, Some(CLAIM_LEASE)));
-        assert_eq!(end.claim.unwrap().number, 1);
+        let own = Claim { number: 2, ..end.claim.clone().unwrap() };
+        assert_eq!(end.claim.as_ref().unwrap().number, 1);
+        assert_eq!(end.with_own(Some(&own)).whole(), Some(&own));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_request_is_overtaken_by_its_hedge() {
+        let (began, seconds) = (Instant::now(), std::cell::Cell::new(60));
+        hedged(Duration::from_secs(1), || delay(Duration::from_secs(seconds.replace(1)))).await;
+        assert_eq!(began.elapsed(), Duration::from_secs(2));
     }
 }

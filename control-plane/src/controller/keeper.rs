@@ -1,6 +1,6 @@
 //! A leader's task that keeps its claim of the bucket, and with it the lease of the [gate](super::proof).
 //!
-//! The keeper claims when its term begins. Half a lease later it renews if the log has more than ticks, and releases
+//! The keeper claims when its term begins. After half of the shortest lease it renews if the log has more than ticks, and releases
 //! otherwise. So an idle cluster sends no requests, and the newest claim names an entry that older copies lack.
 //!
 //! # Taking over
@@ -32,12 +32,12 @@ use super::own_history::{Divergence, OwnHistory};
 use super::parts::ControllerParts;
 use super::proof::{ClaimLease, ProofGate};
 use super::start_raft::hand_over;
-use crate::archive::claims::{ChainEnd, StoredClaim, list_claims, read_claim, write_claim};
+use crate::archive::claims::{ChainEnd, StoredClaim, hedged, list_claims, read_claim, write_claim};
 use crate::archive::{ArchiveError, line_of};
 use crate::limits::{
-    CALL_DEADLINE, CLAIM_FAILURES_MAX, CLAIM_LEASE, CLAIM_LEASE_MAX, CLAIM_LEASE_WRITES,
-    CLAIM_RELEASE_MAX, CLAIM_STEP, CLAIMS_KEPT, DOUBTED_BROKERS_MAX, HAND_OVER_AFTER,
-    NEWEST_OBJECTS_CHECKED,
+    CALL_DEADLINE, CLAIM_FAILURES_MAX, CLAIM_HEDGE_AFTER, CLAIM_LEASE, CLAIM_LEASE_MAX,
+    CLAIM_LEASE_WRITES, CLAIM_RELEASE_MAX, CLAIM_STEP, CLAIMS_KEPT, DOUBTED_BROKERS_MAX,
+    HAND_OVER_AFTER, NEWEST_OBJECTS_CHECKED,
 };
 use crate::state::State;
 
@@ -71,15 +71,15 @@ pub(super) struct Keeper {
     own: Option<Claim>,
     /// The number of another holder's claim whose lease is over.
     outlasted: Option<u64>,
-    /// The time that the last claim took.
-    took: Duration,
+    /// The times that the last two claims took. The shorter one is the store's usual speed.
+    took: [Duration; 2],
 }
 
 impl Keeper {
     pub fn new(parts: &ControllerParts, gate: ProofGate, term: u64, address: String) -> Self {
         let (cluster, undecided) =
             parts.machine.with(|state| (state.cluster(), state.undecided_uploads().collect()));
-        let (parts, took) = (parts.clone(), Duration::ZERO);
+        let (parts, took) = (parts.clone(), [Duration::ZERO; 2]);
         Self {
             parts,
             gate,
@@ -172,7 +172,8 @@ impl Keeper {
                 let proof = proof.borrow_and_update();
                 proof.is_wanted || proof.asked > proof.answered
             };
-            let is_young = self.lease_left() > Duration::from_millis(own.lease_ms.into()) / 2;
+            let length = Duration::from_millis(own.lease_ms.into());
+            let is_young = length.saturating_sub(self.lease_left()) < CLAIM_LEASE / 2;
             let has_news = self.parts.machine.last_non_tick().0 > own.entry.id.index;
             if is_demanded || (has_news && !is_young) {
                 return ClaimKind::Held;
@@ -191,35 +192,36 @@ impl Keeper {
             self.gate.proof.send_modify(|proof| proof.lease = None);
         }
         let attempted = Instant::now();
+        let (cluster, usual) = (self.cluster, self.took[0].min(self.took[1]));
+        let patience = usual.max(CLAIM_HEDGE_AFTER);
         let end = match self.own.clone() {
-            // A bucket that was put back lacks it.
-            Some(own) => match read_claim(store, self.cluster, own.number).await? {
-                StoredClaim::Whole(found) if found == own => {
-                    ChainEnd { number: own.number, claim: Some(own) }
-                }
-                _ => return Err(ClaimFailure::Overtaken),
+            Some(own) => match hedged(patience, || read_claim(store, cluster, own.number)).await? {
+                // A bucket that was put back lacks it.
+                StoredClaim::Missing => return Err(ClaimFailure::Overtaken),
+                StoredClaim::Whole(found) if found != own => return Err(ClaimFailure::Overtaken),
+                _ => ChainEnd { number: own.number, claim: Some(own) },
             },
             None => self.take_over(store).await?,
         };
         let asked = self.gate.proof.borrow().asked;
         // An attempt without an answer may become the newest claim, so it covers the present lease.
-        let length = (self.took * CLAIM_LEASE_WRITES).clamp(CLAIM_LEASE, CLAIM_LEASE_MAX);
+        let length = (usual * CLAIM_LEASE_WRITES).clamp(CLAIM_LEASE, CLAIM_LEASE_MAX);
         let length = length.max(self.lease_left());
         let lease =
             ClaimLease { began: Instant::now(), began_wall: self.parts.clock.now(), length };
         let claim = self.next_claim(&end, kind, length).await?;
-        if !write_claim(store, &claim).await? {
+        if !hedged(patience, || write_claim(store, &claim)).await? {
             return Err(ClaimFailure::Overtaken);
         }
         let mut older: Vec<u64> = claim.number.checked_sub(CLAIMS_KEPT).into_iter().collect();
         // Without a lease, others may have used this number and deleted it.
         if kind == ClaimKind::Held && self.lease_left().is_zero() {
-            older = list_claims(store, self.cluster).await?;
+            older = hedged(patience, || list_claims(store, cluster)).await?;
             if older.last() > Some(&claim.number) {
                 return Err(ClaimFailure::Overtaken);
             }
         }
-        self.took = lease.began.elapsed();
+        self.took = [lease.began.elapsed(), self.took[0]];
         self.own = Some(claim.clone());
         self.parts.metrics.faults.end(FaultKind::BucketUnproven);
         self.gate.proof.send_modify(|proof| {
@@ -227,7 +229,7 @@ impl Keeper {
             if kind == ClaimKind::Held {
                 (proof.lease, proof.claim) = (Some(lease), Some((claim.number, claim.holder)));
                 (proof.is_wanted, proof.blocked_since, proof.answered) = (false, None, asked);
-                proof.note_duration(attempted.elapsed().min(self.took * 2));
+                proof.note_duration(attempted.elapsed().min(self.took[0] * 2));
             }
         });
         self.parts.bucket.record(&claim).await;
@@ -277,7 +279,8 @@ impl Keeper {
 
     /// Reads the end of the chain, and returns it once this leader may continue it.
     async fn take_over(&mut self, store: &dyn Store) -> Result<ChainEnd, ClaimFailure> {
-        let end = ChainEnd::read(store, self.cluster).await?;
+        let last_claim = self.parts.bucket.last_claim();
+        let end = ChainEnd::read(store, self.cluster).await?.with_own(last_claim.as_ref());
         if let Some(divergence) = self.compare(store, end.claim.as_ref()).await? {
             // A leader that was deposed lacks the entries of its successor.
             let leads = self.parts.raft.ensure_linearizable(ReadPolicy::ReadIndex);
@@ -356,7 +359,8 @@ async fn lacks_newest_objects(
     let later = state.objects().after(from.0.checked_sub(1).map(ObjectId));
     let live = later.filter(|(_, object)| object.references > 0);
     let names: Vec<_> = live.map(|(_, object)| object.name).collect();
-    for name in names.iter().rev().take(NEWEST_OBJECTS_CHECKED) {
+    // A few objects are read several times: one wrong answer must not end the controller.
+    for name in names.iter().rev().cycle().take(NEWEST_OBJECTS_CHECKED) {
         let key = keys::object(state.cluster(), name);
         match store.get_range(&key, 0..1, ReadCause::Inspect).await {
             Err(error) if error.kind() == StoreErrorKind::NotFound => {}

@@ -13,7 +13,8 @@ use ottla_model::{AppliedIndex, ArchiveLine, ClusterId};
 use ottla_object_io::{Store, StoreError};
 use thiserror::Error;
 
-use crate::archive::{ArchiveError, ArchiveListing, line_of, newest_claim, read_piece};
+use crate::archive::claims::ChainEnd;
+use crate::archive::{ArchiveError, ArchiveListing, line_of, read_piece};
 use crate::limits::ARCHIVE_PIECE_BYTES;
 use crate::raft_log::RaftLog;
 use crate::state::State;
@@ -47,7 +48,7 @@ pub enum Divergence {
 /// The entries that a bucket names.
 #[derive(Clone, Debug, Default)]
 pub struct BucketMarks {
-    claim: Option<Claim>,
+    end: ChainEnd,
     /// The last archived entry, unless the claim has ended its line.
     archived: Option<(ArchiveLine, EntryMark)>,
     /// The first line without an archive.
@@ -60,13 +61,14 @@ impl BucketMarks {
     /// # Errors
     /// When the store does not answer, or a later release wrote the claim.
     pub async fn read(store: &dyn Store, cluster: ClusterId) -> Result<Self, ArchiveError> {
-        let claim = newest_claim(store, cluster).await?;
+        let end = ChainEnd::read(store, cluster).await?;
         let listing = match ArchiveListing::read(store, cluster).await {
             // Too long to be listed.
             Err(StoreError::Invalid { .. }) => ArchiveListing::default(),
             listing => listing?,
         };
-        let is_current = |line: &ArchiveLine| claim.as_ref().is_none_or(|own| own.line <= *line);
+        let is_current =
+            |line: &ArchiveLine| end.claim.as_ref().is_none_or(|own| own.line <= *line);
         let mut archived = None;
         if let Some(line) = listing.newest_line().filter(is_current)
             && let Some(first) = listing.last_piece(line)
@@ -77,17 +79,18 @@ impl BucketMarks {
                 Err(error) => return Err(error),
             };
         }
-        Ok(Self { claim, archived, unused_line: listing.unused_line() })
+        Ok(Self { end, archived, unused_line: listing.unused_line() })
     }
 
     /// The address of the last leader that claimed the bucket.
     pub fn holder_address(&self) -> Option<&str> {
-        self.claim.as_ref().map(|claim| claim.address.as_str())
+        self.end.claim.as_ref().map(|claim| claim.address.as_str())
     }
 
     /// The highest entry that a history of this line must have.
     pub fn height(&self, line: ArchiveLine) -> AppliedIndex {
-        let claim = self.claim.iter().filter(|claim| !claim.kind.is_fence() || claim.line > line);
+        let claim =
+            self.end.claim.iter().filter(|claim| !claim.kind.is_fence() || claim.line > line);
         let archived = self.archived.filter(|(of, _)| *of >= line).map(|(_, mark)| mark);
         let marks = claim.map(|claim| claim.entry).chain(archived);
         AppliedIndex(marks.map(|mark| mark.id.index).max().unwrap_or(0))
@@ -95,7 +98,7 @@ impl BucketMarks {
 
     /// The line in which a history of the line `own` continues after an accepted loss. No other history has used it.
     pub fn line_after_loss(&self, own: ArchiveLine) -> ArchiveLine {
-        match &self.claim {
+        match &self.end.claim {
             // The acceptance was cut off, or another controller is at it.
             Some(claim) if claim.kind == ClaimKind::Loss && claim.line >= own => claim.line,
             claim => {
@@ -171,7 +174,7 @@ impl OwnHistory {
         line: ArchiveLine,
         marks: &BucketMarks,
     ) -> io::Result<HistoryComparison> {
-        let mut divergence = match &marks.claim {
+        let mut divergence = match &marks.end.clone().with_own(self.last_claim.as_ref()).claim {
             Some(claim) => self.compare_claim(line, claim).await?,
             None => None,
         };

@@ -72,16 +72,17 @@ impl fmt::Display for LossCost {
         write!(
             f,
             "Continuing from this data directory loses {earlier_records} of its own records, whose \
-             objects are not in the object store, and "
+             objects are not in the object store"
         )?;
         match later_records {
+            None | Some(0) if *later_objects == 0 => Ok(()),
             Some(records) => write!(
                 f,
-                "at least {records} later records ({later_objects} objects are unknown to it)"
+                ", and at least {records} later records ({later_objects} objects are unknown to it)"
             ),
             None => write!(
                 f,
-                "the later records in {later_objects} objects, which cannot be counted or restored \
+                ", and the later records in {later_objects} objects, which cannot be counted or restored \
                  because the object store has no readable archive"
             ),
         }
