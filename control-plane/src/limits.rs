@@ -314,7 +314,7 @@ pub const ARCHIVE_RETRY_MIN: std::time::Duration = std::time::Duration::from_mil
 /// The shortest lease of a claim. A busy leader writes a claim after half of it, and a restore waits for all of it.
 pub const CLAIM_LEASE: std::time::Duration = std::time::Duration::from_secs(5);
 
-/// On a slow store a lease lasts this many times as long as the last claim took, so that renewals come in time.
+/// On a slow store a lease lasts this many times as long as a claim takes, so that renewals come in time.
 pub const CLAIM_LEASE_WRITES: u32 = 6;
 
 /// The longest lease. Other releases rely on it, as on the shortest one.
@@ -328,6 +328,12 @@ pub const CLAIM_WATCH_STEP: std::time::Duration = std::time::Duration::from_mill
 
 /// The interval at which a leader checks whether a claim is due.
 pub const CLAIM_STEP: std::time::Duration = std::time::Duration::from_millis(250);
+
+/// A request for a claim is hedged after this time, or after that of a whole claim on a slow store.
+pub const CLAIM_HEDGE_AFTER: std::time::Duration = std::time::Duration::from_millis(500);
+
+/// A request for a claim with its hedges.
+pub const CLAIM_REQUESTS_AT_ONCE: usize = 3;
 
 /// Claims that stay in the bucket. A listing may be stale by as many, which is 20 seconds of a busy leader.
 pub const CLAIMS_KEPT: u64 = 8;

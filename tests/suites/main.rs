@@ -15,6 +15,7 @@ mod half_broken;
 mod harness;
 mod health;
 mod identity;
+mod history;
 mod kill;
 mod metrics;
 mod objects;
