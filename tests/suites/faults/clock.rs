@@ -154,11 +154,17 @@ async fn f70_a_cluster_that_began_with_a_wrong_clock_is_set_right_by_a_setting()
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn f70_a_step_forward_expires_no_fresh_record() -> Result<()> {
     ottla_tests::isolate!(Light);
-    let scratch = Scratch::new("f70-forward")?;
+    // Below level 8 only the leader that steps remembers it.
+    step_forward("7", &["after-the-step"]).await?;
+    step_forward("8", &["after-the-step", "after-a-restart"]).await
+}
+
+async fn step_forward(level: &str, starts: &[&str]) -> Result<()> {
+    let scratch = Scratch::new(&format!("f70-forward-{level}"))?;
     let server = Ottla::new(&scratch, "ottla")?;
     let wrong = Clock::movable();
     wrong.advance(-7 * 86_400_000);
-    let (node, bootstrap) = node_in(server.data(), wrong).await?;
+    let (node, bootstrap) = node_at_level(server.data(), wrong, Some(level)).await?;
     let configs = [("message.timestamp.type", "LogAppendTime"), ("retention.ms", "3600000")];
     topic::create_with(&bootstrap, STAMPED, 1, &configs).await?;
     stamp(&bootstrap).await?;
@@ -166,7 +172,7 @@ async fn f70_a_step_forward_expires_no_fresh_record() -> Result<()> {
 
     let now = (Clock::system().now().0 / 1_000).to_string();
     let mut server = server.env("OTTLA__CONTROLLER__ACCEPT_CLOCK_STEP_AT", &now);
-    for witness in ["after-the-step", "after-a-restart"] {
+    for witness in starts {
         server.start().await?;
         until_retention_ran(&server.bootstrap(), witness).await?;
         let mut client = RawClient::connect(&server.bootstrap()).await?;
@@ -186,7 +192,7 @@ async fn f70_a_clock_that_is_set_back_expires_no_fresh_record() -> Result<()> {
     let mut server = Ottla::new(&scratch, "ottla")?;
     let wrong = Clock::movable();
     wrong.advance(YEARS_MS);
-    let (node, bootstrap) = node_in(server.data(), wrong).await?;
+    let (node, bootstrap) = node_at_level(server.data(), wrong, Some("7")).await?;
     topic::create_with(&bootstrap, "fresh", 1, &[("retention.ms", "3600000")]).await?;
     within("the stop of the node", SOON, node.stop()).await?;
 
@@ -268,6 +274,12 @@ async fn f70_an_empty_cluster_follows_its_clock_and_one_with_topics_does_not() -
 
 /// A node in this process on a server's data, with a clock of its own.
 async fn node_in(data: &Path, clock: Clock) -> Result<(Node, String)> {
+    node_at_level(data, clock, None).await
+}
+
+/// The same with the feature level of a new cluster.
+async fn node_at_level(data: &Path, clock: Clock, level: Option<&str>) -> Result<(Node, String)> {
+    let level = level.map(|level| ("OTTLA__NODE__FEATURE_LEVEL_MAX".into(), level.into()));
     let bootstrap = format!("127.0.0.1:{}", ports::free()?);
     let sources = Sources {
         flags: vec![
@@ -276,6 +288,7 @@ async fn node_in(data: &Path, clock: Clock) -> Result<(Node, String)> {
             ("admin-listen", "127.0.0.1:0".to_owned()),
             ("rpc-listen", "127.0.0.1:0".to_owned()),
         ],
+        environment: level.into_iter().collect(),
         ..Sources::default()
     };
     let options = NodeOptions::new(&sources.load()?.config)?;
