@@ -34,7 +34,7 @@ pub(super) async fn let_first_controller_lead(cluster: &Cluster) -> Result<()> {
 }
 
 /// Restarts the first controller with the order to raise the level, and lets it lead. Returns its decision.
-pub(super) async fn raise_level(cluster: &mut Cluster) -> Result<String> {
+async fn raise_level(cluster: &mut Cluster) -> Result<String> {
     let before = cluster.controllers[0].output().len();
     cluster.controllers[0]
         .set_env("OTTLA__CONTROLLER__RAISE_FEATURE_LEVEL_TO", &NEWEST.to_string());

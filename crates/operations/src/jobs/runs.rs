@@ -12,7 +12,7 @@ use ottla_storage::merge::{MergeError, MergeLease, MergeResult};
 use ottla_storage::sweep::{CondemnedPass, SweepError, SweepOptions, SweepParts, Sweeper};
 use serde::Serialize;
 
-use crate::access::ClusterAccess;
+use crate::access::{ClusterAccess, ControlAccess};
 use crate::error::OperationError;
 use crate::lease::{as_compactor, end_lease, take_lease};
 
@@ -21,7 +21,7 @@ use crate::lease::{as_compactor, end_lease, take_lease};
 /// # Errors
 /// When the control plane does not answer, or keeps no configs yet.
 pub async fn set_paused(
-    access: &ClusterAccess,
+    access: &ControlAccess,
     job: JobId,
     is_paused: bool,
 ) -> Result<(), OperationError> {

@@ -1,0 +1,16 @@
+//! The bounds of an operator's commands.
+
+use std::time::Duration;
+
+/// The time that a controller has to say which cluster it belongs to.
+pub const IDENTIFY_WITHIN: Duration = Duration::from_secs(2);
+
+/// The time for which a call is repeated while no leader answers. Several elections fit into it.
+pub const LEADER_WITHIN: Duration = Duration::from_secs(15);
+
+/// The time that a command waits for another one on the same data directory, and for a node that holds the directory
+/// but does not answer: it is starting, or was just killed.
+pub const DIRECTORY_WITHIN: Duration = Duration::from_secs(5);
+
+/// The pause between two looks at such a directory.
+pub const DIRECTORY_PAUSE: Duration = Duration::from_millis(20);
