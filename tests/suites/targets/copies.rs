@@ -1,8 +1,7 @@
 //! A single node beside copies of itself and another cluster, and as a stopped node.
 
-use std::time::Duration;
-
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
+use ottla_control_plane::limits::HOUSEKEEPING_STEP;
 use ottla_env::delay;
 use ottla_tests::Scratch;
 use ottla_tests::ottla::Ottla;
@@ -40,6 +39,10 @@ async fn a_command_for_a_copy_never_reaches_the_running_node() -> Result<()> {
     shell
         .refuses(&format!("merge run {copy} {rpc} {store}"), "holds the original's records")
         .await?;
+    let copied = format!("--object-store file://{}/ottla-data/objects", scratch.path().display());
+    for command in ["merge run", "fsck", "controller backup backups"] {
+        shell.refuses(&format!("{command} {admin} {copied}"), "or a copy").await?;
+    }
     shell.refuses(&format!("topic delete lines --yes {copy} {rpc}"), "no node runs on").await?;
     shell.refuses(&format!("sweep pause {copy} {admin}"), "two targets").await?;
     // The copy has recorded the node's port, so no default port is asked.
@@ -135,14 +138,19 @@ async fn a_stopped_node_has_the_delays_of_its_server() -> Result<()> {
     while due(&admin).await? < 3 {
         wait.pause().await?;
     }
-    // The leader writes down that their delay has begun within a step of its housekeeping.
-    delay(Duration::from_secs(2)).await;
-    node.stop().await?;
-
+    // Only a delay whose begin the leader has written down counts without an archiver.
+    loop {
+        delay(HOUSEKEEPING_STEP * 2).await;
+        node.stop().await?;
+        if due(&own).await? == 3 {
+            break;
+        }
+        wait.pause().await.context("the server's delay is ignored")?;
+        node.start().await?;
+    }
     let longer = scratch.path().join("longer.toml");
     std::fs::write(&longer, "[sweep]\ncondemned_delay = \"1d\"\n")?;
     ensure!(due(&format!("{own} --config longer.toml")).await? == 0, "a given delay is ignored");
-    ensure!(due(&own).await? == 3, "the server's delay is ignored");
     scratch.done();
     Ok(())
 }

@@ -1,5 +1,6 @@
 //! Commands act on the cluster that was meant, however it is named.
 
+mod backup_page;
 mod copies;
 mod several_controllers;
 

@@ -66,9 +66,17 @@ impl RunningControllers {
 
 /// Asks who is at an address, whatever its cluster. `None`: nobody answers.
 pub async fn node_at(address: &HostPort) -> Option<PeerNode> {
-    let node = LocalNode::new(COMMAND, None);
-    let peers = Peers::new(node, Metrics::new(), VitalTasks::default(), Random::system());
-    peers.identify(address, IDENTIFY_WITHIN).await.ok()
+    unjoined_peers().identify(address, IDENTIFY_WITHIN).await.ok()
+}
+
+/// Connections of a process that belongs to no cluster.
+pub fn unjoined_peers() -> Peers {
+    Peers::new(
+        LocalNode::new(COMMAND, None),
+        Metrics::new(),
+        VitalTasks::default(),
+        Random::system(),
+    )
 }
 
 /// The cluster of a controller, or the reason why it names none.

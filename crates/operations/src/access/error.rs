@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use ottla_control_plane::controller::StartError;
 use ottla_model::{BrokerId, ClusterId, HostPort};
-use ottla_node::{OptionsError, StaleCopyError};
+use ottla_node::{OptionsError, StaleCopyError, StoreProofError};
 use ottla_object_io::{ClaimError, OpenError, StoreUrl};
 
 /// The reason why a cluster cannot be opened.
@@ -131,6 +131,23 @@ pub enum AccessError {
         /// The controllers' cluster.
         cluster: ClusterId,
     },
+    /// The store is a copy of the running cluster's, or that cannot be ruled out.
+    #[error(transparent)]
+    StoreProof(#[from] StoreProofError),
+    /// A stopped node would be changed on another store than it ran on.
+    #[error(
+        "the node last ran on {recorded}, and {url} may be a copy of it: correct --object-store, \
+         or start the node once if its store has moved"
+    )]
+    StoreOfOtherStart {
+        /// The store of the last start.
+        recorded: StoreUrl,
+        /// The store in the settings.
+        url: StoreUrl,
+    },
+    /// The controller of a stopped node has ended by itself.
+    #[error("{0}")]
+    ControllerFailed(String),
     /// The controller of a stopped node cannot start.
     #[error(transparent)]
     Controller(#[from] StartError),

@@ -32,10 +32,11 @@ use ottla_control_api::{
 };
 use ottla_env::Random;
 use ottla_model::{ClusterId, ObjectId, ObjectName};
-use ottla_node::object_store;
-use ottla_object_io::{ListedObject, Store, StoreAt, StoreOptions, bucket_owner, keys};
+use ottla_node::{StoreProofError, object_store, prove_store};
+use ottla_object_io::{ListedObject, Store, StoreAt, StoreOptions, bucket_cluster, keys};
 use ottla_storage::merge::{MergeParts, Merger};
 use ottla_telemetry::Metrics;
+use tokio::time::timeout;
 
 pub use controllers::RunningControllers;
 pub(crate) use controllers::node_at;
@@ -45,6 +46,7 @@ pub use stopped::{StoppedDirectory, StoppedNode};
 pub use target::{ClusterPlace, FoundCluster, TargetSettings, on_this_machine};
 
 use crate::error::OperationError;
+use crate::limits::LEADER_WITHIN;
 
 /// Objects in one answer of the control plane.
 const OBJECT_PAGE: usize = 10_000;
@@ -85,7 +87,7 @@ impl ControlAccess {
     ///
     /// # Errors
     /// As for [`ClusterAccess::with_store`].
-    pub async fn without_store(found: FoundCluster) -> Result<Self, AccessError> {
+    pub async fn without_store(found: FoundCluster, intent: Intent) -> Result<Self, AccessError> {
         match found.place {
             ClusterPlace::Running(RunningControllers {
                 cluster, control, random, metrics, ..
@@ -96,7 +98,8 @@ impl ControlAccess {
                 Ok(Self { cluster, control, store: (), random, metrics, stopped: None })
             }
             place => {
-                let access = ClusterAccess::with_store(FoundCluster { place, ..found }).await?;
+                let access =
+                    ClusterAccess::with_store(FoundCluster { place, ..found }, intent).await?;
                 let ClusterAccess { cluster, control, random, metrics, stopped, .. } = access;
                 Ok(Self { cluster, control, store: (), random, metrics, stopped })
             }
@@ -174,11 +177,11 @@ impl<S> ClusterAccess<S> {
 }
 
 impl ClusterAccess {
-    /// Connects to the control plane, and opens the cluster's own object store.
+    /// Connects to the control plane, and opens the object store, which must be the cluster's own and no copy.
     ///
     /// # Errors
     /// When the store is unreachable or not the cluster's, or the files of a stopped node cannot be used.
-    pub async fn with_store(found: FoundCluster) -> Result<Self, AccessError> {
+    pub async fn with_store(found: FoundCluster, intent: Intent) -> Result<Self, AccessError> {
         if !found.names_store() {
             return Err(AccessError::NoStore);
         }
@@ -188,12 +191,13 @@ impl ClusterAccess {
             }) => {
                 let at = open_store(&found.config, &random, &metrics)?;
                 check_owner(&at, cluster).await?;
+                prove_store(&*at.store, &at.url.to_string(), &*control, cluster, &random).await?;
                 Ok(Self { cluster, control, store: at.store, random, metrics, stopped: None })
             }
             ClusterPlace::Stopped(directory) => {
                 let (random, metrics) = (Random::system(), Metrics::new());
                 let at = open_store(&found.config, &random, &metrics)?;
-                let node = directory.start(&found.config, &at, &random, &metrics).await?;
+                let node = directory.start(&found.config, &at, intent, &random, &metrics).await?;
                 let (cluster, control) = (node.cluster_id(), node.api());
                 Ok(Self { cluster, control, store: at.store, random, metrics, stopped: Some(node) })
             }
@@ -248,6 +252,26 @@ pub async fn check_marker(config: &Config, cluster: ClusterId) -> Result<(), Acc
     check_owner(&open_store(config, &Random::system(), &Metrics::new())?, cluster).await
 }
 
+/// Fails when the object store of the settings is not the one that these controllers use. A leader that does not answer
+/// in time proves nothing: the commands that only read the store must work while the cluster does not.
+///
+/// # Errors
+/// Also when the store is unreachable.
+pub async fn refuse_other_store(
+    config: &Config,
+    running: &RunningControllers,
+) -> Result<(), AccessError> {
+    let RunningControllers { cluster, control, random, metrics, .. } = running;
+    let at = open_store(config, random, metrics)?;
+    check_owner(&at, *cluster).await?;
+    let url = at.url.to_string();
+    match timeout(LEADER_WITHIN, prove_store(&*at.store, &url, &**control, *cluster, random)).await
+    {
+        Ok(Ok(_) | Err(StoreProofError::Leader(_))) | Err(_) => Ok(()),
+        Ok(Err(error)) => Err(error.into()),
+    }
+}
+
 fn open_store(
     config: &Config,
     random: &Random,
@@ -261,10 +285,10 @@ fn open_store(
     Ok(StoreAt { url, store: store.map_err(AccessError::OpenStore)? })
 }
 
-/// Fails unless the store's marker names the cluster.
+/// Fails unless the store's marker names the cluster. Its objects stand in for a lost marker.
 async fn check_owner(at: &StoreAt, cluster: ClusterId) -> Result<(), AccessError> {
     let url = at.url.clone();
-    match bucket_owner(&*at.store).await? {
+    match bucket_cluster(&*at.store).await? {
         None => Err(AccessError::NoCluster(url)),
         Some(owner) if owner == cluster => Ok(()),
         Some(owner) => Err(AccessError::OtherCluster { url, owner, cluster }),

@@ -8,16 +8,17 @@ use std::path::Path;
 use std::sync::Arc;
 
 use ottla_config::Config;
-use ottla_control_plane::controller::{Controller, OpenedController};
+use ottla_control_plane::controller::{BucketOptions, Controller, OpenedController};
 use ottla_env::{Clock, Random};
 use ottla_model::HostPort;
-use ottla_node::{NodeOptions, StaleCopyCheck, controller_settings};
+use ottla_node::{NodeOptions, StaleCopyCheck, StaleCopyError, controller_settings};
 use ottla_object_io::{StoreAt, StoreUrl};
 use ottla_telemetry::Metrics;
 
-use super::check_owner;
+use super::controllers::unjoined_peers;
 use super::directory::NodeDirectory;
 use super::error::AccessError;
+use super::{Intent, check_owner};
 
 /// The data directory of a stopped node that is a cluster of its own. It keeps other commands out.
 #[derive(Debug)]
@@ -46,20 +47,45 @@ impl StoppedDirectory {
         self,
         config: &Config,
         at: &StoreAt,
+        intent: Intent,
         random: &Random,
         metrics: &Arc<Metrics>,
     ) -> Result<StoppedNode, AccessError> {
         self.refuse_store_of_original(&at.url)?;
+        if intent == Intent::Change {
+            self.refuse_store_of_other_start(&at.url)?;
+        }
         let node = NodeOptions::new(config)?;
         // This process writes no archive, so it only deletes what the last one has confirmed.
         let options = controller_settings(&node);
         let opened = OpenedController::open(options, random, Arc::clone(metrics)).await?;
-        if let Err(error) = compare(&opened, &node, at).await {
+        if let Err(error) = compare(&opened, &node, at, intent).await {
             opened.close().await;
             return Err(error);
         }
         let controller = opened.start(Clock::system()).await?;
+        if intent == Intent::Change
+            && let Err(error) = own_bucket(&controller, at, random).await
+        {
+            controller.stop().await;
+            return Err(error);
+        }
         Ok(StoppedNode { controller, _directory: self.directory })
+    }
+
+    fn recorded_store(&self) -> Option<StoreUrl> {
+        Some(place(&self.directory.last_start.as_ref()?.store.parse().ok()?))
+    }
+
+    /// Refuses to change a node on a copy of its store, which would hold its new objects alone. A copy that is as new
+    /// as the store has the same claims.
+    pub(super) fn refuse_store_of_other_start(&self, url: &StoreUrl) -> Result<(), AccessError> {
+        match self.recorded_store().filter(|_| self.directory.came_from().is_none()) {
+            Some(recorded) if recorded != place(url) => {
+                Err(AccessError::StoreOfOtherStart { recorded, url: url.clone() })
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Refuses a copy that would work on the records of its original. The bucket cannot tell the two apart while
@@ -70,15 +96,9 @@ impl StoppedDirectory {
             (None, Some(path)) => path.display().to_string(),
             (None, None) => return Ok(()),
         };
-        let place = |url: &StoreUrl| match url {
-            StoreUrl::File(path) => StoreUrl::File(path.canonicalize().unwrap_or(path.clone())),
-            other => other.clone(),
-        };
         let given = place(url);
         let is_inside = matches!(&given, StoreUrl::File(path) if path.starts_with(self.path()));
-        let recorded =
-            self.directory.last_start.as_ref().and_then(|start| start.store.parse().ok());
-        if is_inside || recorded.is_some_and(|recorded| place(&recorded) != given) {
+        if is_inside || self.recorded_store().is_some_and(|recorded| recorded != given) {
             return Ok(());
         }
         let (directory, url) = (self.path().to_owned(), url.clone());
@@ -91,16 +111,47 @@ async fn compare(
     opened: &OpenedController,
     node: &NodeOptions,
     at: &StoreAt,
+    intent: Intent,
 ) -> Result<(), AccessError> {
     check_owner(at, opened.cluster_id()).await?;
     let accepted = node.accept_loss_up_to();
     let mut copy = StaleCopyCheck::read(&*at.store, opened.cluster_id(), accepted).await?;
-    copy.compare(opened.last_entry())?;
+    if intent == Intent::Change {
+        copy.refuse_living_original(&unjoined_peers(), None, node.cluster.node_id).await?;
+    }
+    copy.verify(opened, &*at.store).await?;
     // Only a server gives up the lost time. This command would hide it.
     if copy.is_loss_accepted() {
         return Err(AccessError::LossNotApplied);
     }
     Ok(())
+}
+
+/// Claims the bucket, as a leader does before it changes anything there.
+async fn own_bucket(
+    controller: &Controller,
+    at: &StoreAt,
+    random: &Random,
+) -> Result<(), AccessError> {
+    controller.own_bucket(BucketOptions::new(Arc::clone(&at.store), random.clone()));
+    tokio::select! {
+        biased;
+        reason = controller.failed() => Err(AccessError::ControllerFailed(reason)),
+        owned = controller.until_owner() => match owned.map_err(StaleCopyError::Write)? {
+            true => Ok(()),
+            false => Err(AccessError::ControllerFailed(
+                "this directory is that of one of several controllers: pass its --controllers".to_owned(),
+            )),
+        },
+    }
+}
+
+/// The place of a store, whatever links lead to it.
+fn place(url: &StoreUrl) -> StoreUrl {
+    match url {
+        StoreUrl::File(path) => StoreUrl::File(path.canonicalize().unwrap_or(path.clone())),
+        other => other.clone(),
+    }
 }
 
 impl StoppedNode {

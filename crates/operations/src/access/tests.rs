@@ -52,7 +52,8 @@ async fn may_use(data_dir: &Path, store: &str) -> bool {
     let ClusterPlace::Stopped(stopped) = find(data_dir, &[]).await.unwrap().place else {
         panic!("no node runs");
     };
-    stopped.refuse_store_of_original(&store.parse().unwrap()).is_ok()
+    let url = store.parse().unwrap();
+    stopped.refuse_store_of_original(&url).and(stopped.refuse_store_of_other_start(&url)).is_ok()
 }
 
 #[tokio::test]
@@ -87,11 +88,12 @@ async fn restored_files_inherit_nothing_and_a_damaged_record_is_named() {
 }
 
 #[tokio::test]
-async fn a_copy_is_kept_from_the_store_of_its_original_and_a_moved_directory_is_not() {
+async fn copies_and_originals_do_not_mix_and_a_moved_directory_is_no_copy() {
     let root = TempDir::new().unwrap();
     let node = stopped_node(&root, &[("OBJECT_STORE__URL", "s3://records")]);
     let copy = copy_of(&node);
     assert!(may_use(&node, "s3://records").await);
+    assert!(!may_use(&node, "s3://copy-of-records").await);
     assert!(!may_use(&copy, "s3://records").await);
     assert!(may_use(&copy, "s3://copy-of-records").await);
     assert!(may_use(&copy, &format!("file://{}/objects", copy.display())).await);

@@ -1,5 +1,7 @@
 //! `ottla object`: the objects of a cluster.
 
+use std::path::Path;
+
 use clap::Subcommand;
 use ottla_config::Config;
 use ottla_operations::objects::{
@@ -84,7 +86,10 @@ pub enum StoredObjectCommand {
 pub fn run_object(command: StoredObjectCommand) -> Result<(), Failure> {
     match command {
         StoredObjectCommand::Inspect { object, args } => {
-            let config = args.target.store_settings()?;
+            let config = match Path::new(&object).exists() {
+                true => args.target.without_cluster()?,
+                false => args.target.store_settings()?,
+            };
             block_on_threads(inspect(&config, &object, args.output))
         }
         StoredObjectCommand::Verify { sample, args } => {

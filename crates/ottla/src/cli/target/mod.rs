@@ -21,7 +21,7 @@ mod tests;
 
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, Command, FromArgMatches};
-use ottla_config::Log;
+use ottla_config::{Config, Log};
 use ottla_model::{ClusterId, HostPort};
 use ottla_operations::{Intent, TargetSettings};
 
@@ -109,6 +109,14 @@ impl TargetArgs {
     fn note_server_flags(&self) {
         // The roles say whether the data directory must exist.
         self.settings.note_server_flags(&[&PLACE_FLAGS[..], &["roles"]].concat());
+    }
+
+    /// The settings of a command that turns out to need no cluster.
+    pub fn without_cluster(&self) -> Result<Config, Failure> {
+        if self.has_address_flag() || self.has_setting_flags() {
+            print_error("note: a local file needs no cluster, so the target is not used");
+        }
+        Ok(self.load()?.config().clone())
     }
 
     /// The settings of the log, for a command that has one.

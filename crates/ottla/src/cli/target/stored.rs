@@ -5,6 +5,7 @@ use ottla_model::{ClusterId, HostPort};
 use ottla_node::{is_loopback, object_store};
 use ottla_operations::{
     AccessError, ClusterPlace, FoundCluster, RunningControllers, TargetSettings, check_marker,
+    refuse_other_store,
 };
 
 use super::TargetArgs;
@@ -85,27 +86,44 @@ impl TargetArgs {
         }
     }
 
-    /// The settings of a command that reads the object store alone, so that no node has to run.
+    /// The settings of a command that reads the object store alone, so that no node has to run. A cluster that does run
+    /// must use that store.
     ///
     /// # Errors
-    /// When an address names a cluster whose store the settings do not name.
+    /// When parts of the target disagree, or an address is all of it.
     pub fn store_settings(&self) -> Result<Config, Failure> {
         let settings = self.load()?;
-        if self.given_addresses().is_none() {
-            self.note_server_flags();
-            return Ok(settings.config().clone());
-        }
+        let has_url = settings.is_given("object_store.url");
         block_on(async {
-            let Some((_, seen)) = self.answering_listeners(&settings).await? else {
-                return Ok(settings.config().clone());
+            let seen = match self.given_addresses() {
+                Some(_) => self.answering_listeners(&settings).await?,
+                None => None,
             };
-            let config = match self.agreeing_settings(&settings, &seen).await? {
-                Some(found) if found.names_store() => found.config,
-                _ if settings.is_given("object_store.url") => settings.config().clone(),
-                _ => return Err(AccessError::NoStore.into()),
+            let found = if seen.is_some() {
+                self.find().await?
+            } else {
+                self.note_server_flags();
+                if has_url && !names_node(&settings) {
+                    return Ok(settings.config().clone());
+                }
+                match settings.find().await {
+                    Ok(found) => found,
+                    Err(
+                        error @ (AccessError::TwoDefaults { .. }
+                        | AccessError::TwoClusters { .. }
+                        | AccessError::OtherPort { .. }),
+                    ) => return Err(error.into()),
+                    // The store outlives its nodes and their files.
+                    Err(_) => return Ok(settings.config().clone()),
+                }
             };
-            check_store_of(&config, &seen).await?;
-            Ok(config)
+            if !found.names_store() {
+                return Err(AccessError::NoStore.into());
+            }
+            if let ClusterPlace::Running(running) = &found.place {
+                refuse_other_store(&found.config, running).await?;
+            }
+            Ok(found.config)
         })
     }
 
