@@ -59,7 +59,9 @@ impl StoppedDirectory {
         // This process writes no archive, so it only deletes what the last one has confirmed.
         let options = controller_settings(&node);
         let opened = OpenedController::open(options, random, Arc::clone(metrics)).await?;
-        if let Err(error) = compare(&opened, &node, at, intent).await {
+        // The claims in a copy of the store name the original too, which does not use that copy.
+        let may_displace = intent == Intent::Change && !self.has_separate_store(&at.url);
+        if let Err(error) = compare(&opened, &node, at, may_displace).await {
             opened.close().await;
             return Err(error);
         }
@@ -88,6 +90,13 @@ impl StoppedDirectory {
         }
     }
 
+    /// Whether no original of this directory can use the store.
+    fn has_separate_store(&self, url: &StoreUrl) -> bool {
+        let given = place(url);
+        let is_inside = matches!(&given, StoreUrl::File(path) if path.starts_with(self.path()));
+        is_inside || self.recorded_store().is_some_and(|recorded| recorded != given)
+    }
+
     /// Refuses a copy that would work on the records of its original. The bucket cannot tell the two apart while
     /// their logs are equal, and the copy's first command would make the original the older one.
     pub(super) fn refuse_store_of_original(&self, url: &StoreUrl) -> Result<(), AccessError> {
@@ -96,9 +105,7 @@ impl StoppedDirectory {
             (None, Some(path)) => path.display().to_string(),
             (None, None) => return Ok(()),
         };
-        let given = place(url);
-        let is_inside = matches!(&given, StoreUrl::File(path) if path.starts_with(self.path()));
-        if is_inside || self.recorded_store().is_some_and(|recorded| recorded != given) {
+        if self.has_separate_store(url) {
             return Ok(());
         }
         let (directory, url) = (self.path().to_owned(), url.clone());
@@ -106,17 +113,17 @@ impl StoppedDirectory {
     }
 }
 
-/// Compares the files with the bucket.
+/// Compares the files with the bucket. `may_displace`: the command would take the bucket from a node that uses it.
 async fn compare(
     opened: &OpenedController,
     node: &NodeOptions,
     at: &StoreAt,
-    intent: Intent,
+    may_displace: bool,
 ) -> Result<(), AccessError> {
     check_owner(at, opened.cluster_id()).await?;
     let accepted = node.accept_loss_up_to();
     let mut copy = StaleCopyCheck::read(&*at.store, opened.cluster_id(), accepted).await?;
-    if intent == Intent::Change {
+    if may_displace {
         copy.refuse_living_original(&unjoined_peers(), None, node.cluster.node_id).await?;
     }
     copy.verify(opened, &*at.store).await?;
