@@ -29,7 +29,7 @@ pub fn with_access(
     block_on_threads(async {
         let found = target.find().await?;
         let (config, place) = (found.config.clone(), TargetArgs::place_text(&found));
-        let access = ClusterAccess::with_store(found, intent).await?;
+        let access = Box::pin(ClusterAccess::with_store(found, intent)).await?;
         TargetArgs::announce(intent, access.cluster, &place);
         let done = command(&access, &config).await;
         access.close().await;
@@ -46,7 +46,7 @@ pub fn with_control(
     block_on_threads(async {
         let found = target.find().await?;
         let place = TargetArgs::place_text(&found);
-        let access = ControlAccess::without_store(found, intent).await?;
+        let access = Box::pin(ControlAccess::without_store(found, intent)).await?;
         TargetArgs::announce(intent, access.cluster, &place);
         let done = command(&access).await;
         access.close().await;
