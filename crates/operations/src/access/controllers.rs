@@ -14,7 +14,7 @@ use super::error::AccessError;
 use super::leader_calls::LeaderCalls;
 use crate::limits::IDENTIFY_WITHIN;
 
-/// The id by which a command introduces itself to nodes. No node has it.
+/// The id by which a command introduces itself to nodes. They use it only in messages.
 const COMMAND: BrokerId = BrokerId(i32::MAX);
 
 /// The controllers of a running cluster.
