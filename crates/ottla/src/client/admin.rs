@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use ottla_http::health::{Finding, HealthReport, findings};
 use ottla_env::{delay, net};
+use ottla_http::health::{Finding, HealthReport, findings};
 use ottla_http::{COMMAND_HEADER, ClusterReport};
 use ottla_model::HostPort;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
