@@ -153,18 +153,24 @@ fn controller_options(
     rpc: &NodeRpc,
 ) -> ControllerOptions {
     let options = context.options;
-    let mut controller = ControllerOptions::new(&options.data_dir, options.cluster.node_id);
+    let mut controller = controller_settings(options);
     controller.address = Some(rpc.address.clone());
     controller.voters = options.cluster.controllers.iter().cloned().collect();
     controller.peers = Some(rpc.peers.clone());
-    controller.offsets_retention = options.offsets_retention;
-    controller.condemned_delay =
-        CondemnedDelay { time: options.condemned_delay, after_archive: has_archive(options) };
-    controller.feature_level_max = options.cluster.feature_level_max;
     let raise_to = options.controller.raise_feature_level_to;
     controller.raise_feature_level_to = raise_to.map(FeatureLevel);
     controller.accept_clock_step_at = options.controller.accept_clock_step_at;
     controller.disk = disk;
+    controller
+}
+
+/// The options of a node's controller that hold wherever it runs: in the server, or in a command on the stopped node.
+pub fn controller_settings(options: &NodeOptions) -> ControllerOptions {
+    let mut controller = ControllerOptions::new(&options.data_dir, options.cluster.node_id);
+    controller.offsets_retention = options.offsets_retention;
+    controller.condemned_delay =
+        CondemnedDelay { time: options.condemned_delay, after_archive: has_archive(options) };
+    controller.feature_level_max = options.cluster.feature_level_max;
     controller.log.segment_bytes = options.controller.log_file_size.0;
     controller.snapshot_entries = u64::from(options.controller.snapshot_entries);
     controller

@@ -54,12 +54,14 @@ mod tests;
 mod time_text;
 mod unfinished_copy;
 
+pub use advertised_address::{is_loopback, unusable_addresses};
 pub use cluster_options::ClusterOptions;
+pub use controller::controller_settings;
 pub use environment::{ControllerObserver, NodeEnvironment, Wrapper};
 pub use limits::DRAIN_MAX;
 pub use node::Node;
 pub use node_end::NodeEnd;
-pub use options::{NodeOptions, WriteSettings, object_store};
+pub use options::{NodeOptions, WriteSettings, object_store, sweep_options};
 pub use options_error::OptionsError;
 pub use stale_copy::{StaleCopyCheck, StaleCopyError};
 pub use start_error::NodeStartError;

@@ -61,7 +61,7 @@ pub async fn take_lease<L>(
 ///
 /// # Errors
 /// When the control plane does not answer.
-pub async fn end_lease(access: &ClusterAccess, job: JobId) -> Result<(), OperationError> {
+pub async fn end_lease<S>(access: &ClusterAccess<S>, job: JobId) -> Result<(), OperationError> {
     match access.control.query(Query::Lease(job)).await? {
         QueryResult::Lease(Some(held)) => {
             let release = ReleaseLease { job, lease: held.epoch };

@@ -9,6 +9,7 @@ use ottla_object_io::{StoreError, StoreErrorKind};
 use ottla_operations::cost::CostError;
 use ottla_operations::objects::InspectError;
 use ottla_operations::store_check::StoreCheckError;
+use ottla_operations::upgrade::UpgradeError;
 use ottla_operations::{AccessError, OperationError, RestoreError};
 use ottla_telemetry::logs;
 
@@ -129,5 +130,6 @@ failure_from!(
     OperationError,
     OptionsError,
     RestoreError,
-    StoreCheckError
+    StoreCheckError,
+    UpgradeError
 );

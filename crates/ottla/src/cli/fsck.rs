@@ -3,13 +3,13 @@
 use clap::Args;
 use ottla_node::object_store;
 use ottla_operations::fsck::{Findings, Repaired, abort_old_uploads, check, repair};
-use ottla_operations::{BucketSettings, ClusterAccess};
+use ottla_operations::{BucketSettings, ClusterAccess, Intent};
 
-use crate::cli::args::SettingArgs;
 use crate::cli::examples::Examples;
+use crate::cli::storage::with_access;
+use crate::cli::target::TargetArgs;
 use crate::exit::{Failure, UNHEALTHY};
 use crate::output::{OutputFormat, confirm, print, print_json};
-use crate::runtime::block_on_threads;
 
 /// The examples in the help of `ottla fsck`.
 pub const EXAMPLES: &[Examples] = &[(
@@ -41,21 +41,18 @@ pub struct CheckArgs {
     #[arg(short, long, value_enum, default_value_t = OutputFormat::Table)]
     output: OutputFormat,
     #[command(flatten)]
-    settings: SettingArgs,
+    target: TargetArgs,
 }
 
 /// Checks a cluster and prints the findings. Fails on damage that is not repaired.
 pub fn run_fsck(args: CheckArgs) -> Result<(), Failure> {
-    let config = args.settings.clone().load()?.config;
-    block_on_threads(async {
-        let access = ClusterAccess::open(&config).await?;
-        let (url, options) = object_store(&config, None)?;
+    let intent = if args.repair { Intent::Change } else { Intent::Read };
+    with_access(&args.target, intent, async |access, config| {
+        let (url, options) = object_store(config, None)?;
         let settings = BucketSettings::read(&url, &options).await;
-        let done = check_and_repair(&access, &args, settings).await;
-        let cluster = access.cluster;
-        access.close().await;
+        let done = check_and_repair(access, &args, settings).await;
         if args.repair && done.is_ok() {
-            match abort_old_uploads(&url, &options, cluster).await {
+            match abort_old_uploads(&url, &options, access.cluster).await {
                 Ok(0) => {}
                 Ok(aborted) => {
                     print(&format!("{aborted} incomplete multipart uploads were aborted\n"))?

@@ -2,6 +2,7 @@
 
 mod cost;
 mod health;
+mod upgrade;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,6 +19,8 @@ use crate::output::{OutputFormat, print, print_json, printable, table};
 use crate::runtime::block_on;
 use cost::{CostArgs, run_cost};
 use health::{check_health, findings_of};
+pub use upgrade::EXAMPLES as UPGRADE_EXAMPLES;
+use upgrade::{UpgradeCommand, run_upgrade};
 
 /// The examples in the help of `ottla cluster`.
 pub const EXAMPLES: &[Examples] = &[
@@ -74,12 +77,15 @@ pub enum ClusterCommand {
     },
     /// Estimate the monthly cost of object store requests, storage and cross-zone traffic.
     ///
-    /// Pass the settings of any node. Rates are averages since each node started. A listing counts
-    /// as one request, however many pages it has.
+    /// List all nodes in --admin: each reports its own requests. Rates are averages since each node
+    /// started. A listing counts as one request, however many pages it has.
     ///
     /// FOR names the cause: `wal` is produced records, `archive` is the metadata archive, and
     /// `height` is the last Raft log index, which the cluster records in the bucket.
     Cost(CostArgs),
+    /// Show the nodes' versions, and raise the feature level after an upgrade.
+    #[command(subcommand)]
+    Upgrade(UpgradeCommand),
 }
 
 /// Runs a command about the cluster.
@@ -115,6 +121,7 @@ pub fn run_cluster(command: &ClusterCommand) -> Result<(), Failure> {
             }
         }
         ClusterCommand::Cost(args) => run_cost(args.clone()),
+        ClusterCommand::Upgrade(command) => run_upgrade(command),
         ClusterCommand::Health { node, wait } => check_health(node, wait.map(Duration::from_secs)),
     }
 }

@@ -16,6 +16,7 @@ use ottla_operations::{BackupReport, back_up};
 
 use crate::cli::args::SettingArgs;
 use crate::cli::examples::Examples;
+use crate::cli::target::TargetArgs;
 use crate::exit::Failure;
 use crate::output::{human_bytes, print, table};
 use new_cluster::{NewClusterArgs, restore_as_new};
@@ -61,7 +62,7 @@ pub enum ControllerCommand {
         /// Destination, in the form of `object_store.url`. Earlier backups there are kept.
         url: String,
         #[command(flatten)]
-        settings: SettingArgs,
+        target: TargetArgs,
     },
     /// Rebuild lost controllers from the bucket, or restore a point in time as a new cluster.
     ///
@@ -90,8 +91,8 @@ pub fn run_controller(command: ControllerCommand) -> Result<(), Failure> {
         .build()
         .context("cannot start the runtime")?;
     let text = match command {
-        ControllerCommand::Backup { url, settings } => {
-            let config = settings.load()?.config;
+        ControllerCommand::Backup { url, target } => {
+            let config = target.store_settings()?;
             runtime.block_on(back_up_to(&config, &url))?
         }
         ControllerCommand::Restore { args, new_cluster, settings } => {
