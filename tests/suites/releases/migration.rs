@@ -1,0 +1,104 @@
+//! The migration from format 1 in a real process: interrupted, refused, and followed by operations.
+
+use std::fs;
+
+use anyhow::{Result, ensure};
+use ottla_tests::Scratch;
+use ottla_tests::killed::files_below;
+use ottla_tests::ottla::Ottla;
+use ottla_tests::wait::{SOON, Wait};
+
+use super::data_set::{DataSet, run};
+
+/// The number of objects in the store whose key has this part.
+fn objects(server: &Ottla, part: &str) -> Result<usize> {
+    let (store, mut files) = (server.data().join("objects"), Vec::new());
+    files_below(&store, &mut files)?;
+    let keys = files.iter().filter_map(|file| file.strip_prefix(&store).ok());
+    Ok(keys.filter(|key| key.to_string_lossy().contains(part)).count())
+}
+
+/// The unit tests of `ottla-format-1` cut the power at every operation of the disk.
+#[tokio::test]
+async fn a_migration_that_is_killed_after_each_of_its_log_lines_is_completed() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let lines = [
+        "migrating the data directory",
+        "loaded the state of format 1",
+        "writing the new files",
+        "verified the new files",
+        "migrated the data directory",
+    ];
+    for (at, line) in lines.into_iter().enumerate() {
+        let scratch = Scratch::new(&format!("releases-killed-{at}"))?;
+        let (data, mut server) = DataSet::unpack(&scratch, "0.1.0", "killed").await?;
+        server.spawn()?;
+        let begin = tokio::time::Instant::now();
+        // The pause of a `Wait` would outlast the migration.
+        while !server.output().contains(line) {
+            ensure!(begin.elapsed() < SOON, "the server does not log {line:?}");
+            ottla_env::delay(std::time::Duration::from_millis(1)).await;
+        }
+        server.kill().await?;
+        server.start().await?;
+        data.check(&server).await?;
+        server.kill().await?;
+        scratch.done();
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn commands_and_a_wrong_store_leave_a_directory_of_format_1_as_it_is() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("releases-refused")?;
+    let (data, server) = DataSet::unpack(&scratch, "0.1.0", "stopped").await?;
+    let identity = server.data().join("controller/identity");
+    let before = fs::read(&identity)?;
+    for command in ["fsck", "merge run", "sweep run", "controller restore"] {
+        let (status, _, errors) = server.run(command).await?;
+        let is_helpful = errors.contains("0.1.0") && errors.contains("`ottla server`");
+        ensure!(!status.success() && is_helpful, "{command}: {status}: {errors}");
+    }
+    let own = format!("file://{}/objects", server.data().display());
+    let mut server = server.flag("--object-store", &format!("{own}-mistyped"));
+    let (status, output) = server.start_refused().await?;
+    ensure!(status.code() == Some(1) && output.contains("--object-store"), "{output}");
+    ensure!(fs::read(&identity)? == before, "the directory has changed");
+    let mut server = server.flag("--object-store", &own);
+    server.start().await?;
+    data.check(&server).await?;
+    server.stop().await?;
+    scratch.done();
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_migrated_cluster_is_merged_swept_and_restored_from_its_archive() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("releases-operated")?;
+    let (mut data, server) = DataSet::unpack(&scratch, "0.1.0", "killed").await?;
+    let mut server = server
+        .env("OTTLA__SWEEP__INTERVAL", "200ms")
+        .env("OTTLA__SWEEP__CONDEMNED_DELAY", "1s")
+        .env("OTTLA__SWEEP__SHARE_PERCENT", "100");
+    let written = objects(&server, "/wal/")?;
+    server.start().await?;
+    run(&server, "merge run").await?;
+    let wait = Wait::new("the sweep to delete the merged objects of 0.1.0", SOON);
+    // A listing fails when the sweep deletes a file under it.
+    while !objects(&server, "/wal/").is_ok_and(|left| left < written / 2) {
+        wait.pause().await?;
+    }
+    data.continue_producers(&server).await?;
+    server.stop().await?;
+    ensure!(objects(&server, "/merged/")? > 0);
+    fs::remove_dir_all(server.data().join("controller"))?;
+    run(&server, "controller restore").await?;
+    server.start().await?;
+    data.check(&server).await?;
+    server.stop().await?;
+    run(&server, "fsck --deep").await?;
+    scratch.done();
+    Ok(())
+}
