@@ -30,7 +30,7 @@ pub async fn open_or_migrate(
         accept_loss_up_to: context.options.controller.accept_loss_up_to,
     };
     let store = context.open_store(Box::new(|store| store)).await?;
-    let migrated = migration.run(&*store).await;
+    let migrated = Box::pin(migration.run(&*store)).await;
     migrated.map_err(|error| NodeStartError::Migration { data_dir, error: Box::new(error) })?;
     Ok(open().await?)
 }
