@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 
 use anyhow::{Context, Result, ensure};
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::{
     DescribeConfigsRequest, DescribeGroupsRequest, GroupId, InitProducerIdRequest, MetadataRequest,
@@ -88,7 +88,8 @@ impl DataSet {
                 let content = topic::read(&server.bootstrap(), name, partition).await?;
                 let mut records = (0..).zip(&content.records);
                 ensure!(records.all(|(offset, record)| record.0 == offset), "{content:?}");
-                let found = content.records.iter().map(|(_, time, value)| json!([time, value]));
+                let records = timestamps(&content.bytes).into_iter().zip(&content.records);
+                let found = records.map(|(time, (_, _, value))| json!([time, value]));
                 let found = Value::Array(found.collect());
                 ensure!(found == *expected, "{name}-{partition}: {found} instead of {expected}");
             }
@@ -125,6 +126,20 @@ impl DataSet {
         }
         Ok(())
     }
+}
+
+/// The timestamp of each record. The records of one batch have the same one here, which is the largest
+/// in its header. The decoder of records ignores log-append time.
+fn timestamps(mut batches: &[u8]) -> Vec<i64> {
+    let mut timestamps = Vec::new();
+    while !batches.is_empty() {
+        let field = |at: usize| &batches[at..];
+        let (length, largest, records) =
+            (field(8).get_u32(), field(35).get_i64(), field(57).get_u32());
+        timestamps.extend(std::iter::repeat_n(largest, records as usize));
+        batches = &batches[12 + length as usize..];
+    }
+    timestamps
 }
 
 async fn check_configs(client: &mut RawClient, topic: &str, expected: &Value) -> Result<()> {
