@@ -21,6 +21,7 @@ mod metrics;
 mod objects;
 mod protocol;
 mod recovery;
+mod releases;
 mod restart;
 mod stores;
 mod targets;

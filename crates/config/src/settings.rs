@@ -141,12 +141,12 @@ section! {
     pub struct Rpc in "rpc" {
         /// Address to listen on for other nodes. Not set: a controller uses its address in
         /// `node.controllers` (that port on all interfaces if the host is a name); any other node
-        /// uses 127.0.0.1:9093. Connections have no authentication yet: keep the address off public
+        /// uses 127.0.0.1:9093, and a single node a free port if that is in use. Connections have no authentication yet: keep the address off public
         /// networks.
         listen: Option<SocketAddr> = "", flag "rpc-listen";
         /// Host and port advertised to other nodes. Not set: a controller uses its address in
-        /// `node.controllers`; any other node uses `listen`, and needs this setting when `listen`
-        /// is a wildcard address such as 0.0.0.0.
+        /// `node.controllers`; any other node uses `listen`. When that is a wildcard address such
+        /// as 0.0.0.0, a single node uses loopback, and a node of a cluster needs this setting.
         advertise: Option<HostPort> = "", flag "rpc-advertise";
     }
 }

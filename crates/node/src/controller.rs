@@ -18,6 +18,7 @@ use tokio::time::{Instant, timeout};
 use crate::bucket;
 use crate::environment::Wrapper;
 use crate::limits::LEADER_WAIT_MAX;
+use crate::migration::open_or_migrate;
 use crate::node_rpc::NodeRpc;
 use crate::options::NodeOptions;
 use crate::stale_copy::StaleCopyCheck;
@@ -40,9 +41,7 @@ pub async fn start_controller(
 ) -> Result<StartedController, NodeStartError> {
     let options = controller_options(context, disk, rpc);
     rpc.services.offer_raft(Arc::new(options.raft_server.clone()));
-    let metrics = Arc::clone(&context.metrics);
-    let opened = OpenedController::open(options, &context.random, metrics).await;
-    let mut opened = opened?;
+    let mut opened = Box::pin(open_or_migrate(context, options)).await?;
     let is_alone = context.options.cluster.is_alone();
     if !is_alone {
         rpc.join(opened.cluster_id());

@@ -7,7 +7,7 @@
 //! # Order
 //!
 //! 1. The listeners for operators and for other nodes open. The node is alive and not ready.
-//! 2. A controller opens its files, which locks the data directory. At the first start of a cluster it
+//! 2. A controller opens its files, which locks the data directory; those of 0.1.0 it migrates first. At the first start of a cluster it
 //!    waits for the other controllers. A node without files asks them for its cluster.
 //! 3. The object store is opened, and compared with a controller's files (`stale_copy`).
 //! 4. The controller replays its log and catches up with the others.
@@ -38,7 +38,9 @@ mod find_cluster;
 mod health;
 mod limits;
 mod listener_options;
+mod lone_rpc;
 mod loss_cost;
+mod migration;
 mod node;
 mod node_end;
 mod node_id;

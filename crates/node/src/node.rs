@@ -26,6 +26,7 @@ use crate::controller::{
 use crate::environment::{NodeEnvironment, Wrapper};
 use crate::find_cluster::find_cluster;
 use crate::health::start_health;
+use crate::lone_rpc::{StartRpc, start_rpc_anywhere};
 use crate::node_end::NodeEnd;
 use crate::node_id::claim_node_id;
 use crate::node_rpc::NodeRpc;
@@ -79,14 +80,14 @@ impl Node {
         let is_controller = options.cluster.roles.has(Role::Controller);
         let disk =
             is_controller.then(|| wrap_disk(Arc::new(LocalDisk::new(options.store.disk.clone()))));
-        let (admin, rpc) = match (open_listeners(&context), &disk) {
+        let (admin, rpc) = match (open_listeners(&context, NodeRpc::start), &disk) {
             (Ok(listeners), _) => listeners,
             (Err(error), None) => return Err(error),
             (Err(_), Some(disk)) => {
                 // Of two processes on one directory, the second reports the first, not its ports. A
                 // killed process has its ports for as long as its files.
                 until_files_unlocked(&context, Arc::clone(disk)).await?;
-                open_listeners(&context)?
+                open_listeners(&context, start_rpc_anywhere)?
             }
         };
         let mut node = Self {
@@ -352,15 +353,19 @@ async fn if_some<T>(part: Option<impl Future<Output = T>>) -> T {
     }
 }
 
-fn open_listeners(context: &StartContext<'_>) -> Result<(Option<Admin>, NodeRpc), NodeStartError> {
+fn open_listeners(
+    context: &StartContext<'_>,
+    start_rpc: StartRpc,
+) -> Result<(Option<Admin>, NodeRpc), NodeStartError> {
     let StartContext { options, random, metrics, .. } = context;
-    let start_admin = |address| {
-        net::listen(address)
-            .and_then(|listener| Admin::start(listener, Arc::clone(metrics)))
-            .map_err(|source| NodeStartError::AdminListen { address, source })
-    };
-    let admin = options.admin_listen.map(start_admin).transpose()?;
-    let rpc = NodeRpc::start(&options.cluster, random, metrics)?;
+    let failed = |address| move |source| NodeStartError::AdminListen { address, source };
+    let listen = |address| Ok((address, net::listen(address).map_err(failed(address))?));
+    // No task has the socket yet: after a failure its port is free at once for the next attempt.
+    let socket: Result<_, NodeStartError> = options.admin_listen.map(listen).transpose();
+    let (socket, rpc) = (socket?, start_rpc(&options.cluster, random, metrics)?);
+    let serve =
+        |(address, socket)| Admin::start(socket, Arc::clone(metrics)).map_err(failed(address));
+    let admin = socket.map(serve).transpose()?;
     if let Some(admin) = &admin {
         admin.set_roll(rpc.roll());
     }

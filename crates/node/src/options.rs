@@ -313,7 +313,7 @@ mod tests {
         let advertised = |flags: &[(&'static str, &str)]| options(flags).map(|o| o.broker.internal);
         assert_eq!(advertised(&[]).unwrap(), HostPort::new("127.0.0.1", 9093));
         let wildcard = ("rpc-listen", "[::]:9093");
-        assert!(advertised(&[wildcard]).unwrap_err().to_string().contains("--rpc-advertise"));
+        assert_eq!(advertised(&[wildcard]).unwrap(), HostPort::new("::1", 9093));
         let named = advertised(&[wildcard, ("rpc-advertise", "node-1.example:19093")]).unwrap();
         assert_eq!(named, HostPort::new("node-1.example", 19093));
     }

@@ -48,6 +48,14 @@ pub enum NodeStartError {
     /// The controller refuses its files or its settings.
     #[error("{0}")]
     Controller(StartError),
+    /// The data directory has format 1, and cannot be migrated.
+    #[error("cannot migrate {}, a data directory of ottla 0.1.0: {error}", data_dir.display())]
+    Migration {
+        /// The directory.
+        data_dir: std::path::PathBuf,
+        /// The reason.
+        error: Box<ottla_format_1::MigrationError>,
+    },
     /// The controller failed before it had caught up with the others.
     #[error("{0}")]
     CatchUp(String),

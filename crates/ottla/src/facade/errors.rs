@@ -35,6 +35,7 @@ pub fn of_start(error: NodeStartError) -> Error {
         NodeStartError::KafkaListen(_)
         | NodeStartError::DataDirectory(_)
         | NodeStartError::Controller(_)
+        | NodeStartError::Migration { .. }
         | NodeStartError::CatchUp(_)
         | NodeStartError::NodeIdInUse { .. }
         | NodeStartError::WrongStore { .. }
