@@ -123,13 +123,11 @@ impl Accumulator {
         let mut appended = Appended::default();
         let failed = self.failed.clone();
         let mut failed = failed.lock();
-        let overdue = self.is_session_overdue.then_some(AppendError::NotStored);
-        let refusal = self.end.map(WriterEnd::error).or(overdue);
         for (batch, sender) in batches.into_iter().zip(senders) {
             let AppendBatch { partition, batch, linger } = batch;
             let producer = batch.producer();
             let bytes = batch.bytes().clone();
-            if let Some(error) = refusal {
+            if let Some(error) = self.refusal(producer.is_some()) {
                 failed.record_rejected(partition, producer, now);
                 appended.rejected.push((sender, error));
                 continue;
@@ -173,6 +171,17 @@ impl Accumulator {
         appended.wakes_writer |= self.open.bytes >= self.size_max;
         appended.wakes_writer |= self.finds_full_pipelines(&pending_produces);
         appended
+    }
+
+    /// The error of every new batch, while none is accepted.
+    fn refusal(&self, is_idempotent: bool) -> Option<AppendError> {
+        match (self.is_session_overdue, is_idempotent) {
+            // librdkafka counts a retry for each "not stored", and its back-off overflows at the 26th. An idempotent
+            // producer then fails for good. It counts none for an error that sends it to another broker.
+            (true, true) => Some(AppendError::Fenced),
+            (true, false) => Some(AppendError::NotStored),
+            (false, _) => self.end.map(WriterEnd::error),
+        }
     }
 
     /// Looks at all connections only when the one that just appended has a full pipeline itself.

@@ -21,7 +21,7 @@
 //!
 //! * [`AppendError::NotStored`]: the batch can never be stored. Its object was abandoned by a
 //!   replicated decision, or it was never part of a commit.
-//! * [`AppendError::Fenced`]: the same, because the broker epoch is over.
+//! * [`AppendError::Fenced`]: the same, because the broker epoch is over, or its session is overdue.
 //! * [`AppendError::OutcomeUnknown`]: everything between.
 //!
 //! These three are no variants of the state machine's outcome, because that one is stored.

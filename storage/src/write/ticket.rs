@@ -31,7 +31,7 @@ pub enum AppendError {
     /// It may or may not be stored; an idempotent producer finds out by sending it again.
     #[error("the batch may or may not be stored")]
     OutcomeUnknown,
-    /// Certainly not stored: this broker epoch is over. Send it again, to any broker.
+    /// Certainly not stored: this broker epoch is over, or may be. Send it again, to any broker.
     #[error("the batch is not stored: this broker is fenced")]
     Fenced,
 }

@@ -11,9 +11,8 @@ async fn new_batches_are_not_stored_and_take_their_successors() {
     let world = World::on_free_store(|_| {});
     assert!(all_stored(&world.append_one(Some(producer(1, 0))).await));
     world.writer.set_session_overdue(true);
-    for batch in [None, Some(producer(1, 1))] {
-        assert_eq!(world.append_one(batch).await, [Err(AppendError::NotStored)]);
-    }
+    assert_eq!(world.append_one(None).await, [Err(AppendError::NotStored)]);
+    assert_eq!(world.append_one(Some(producer(1, 1))).await, [Err(AppendError::Fenced)]);
     assert_eq!(world.store.puts().len(), 1, "a restore finds nothing of them");
     world.writer.set_session_overdue(false);
     assert_eq!(world.append_one(Some(producer(1, 2))).await, [Err(AppendError::NotStored)]);
