@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::Args;
-use ottla_config::Config;
+use ottla_config::{Config, NODE_ID_AUTO};
 use ottla_env::{Clock, Random};
 use ottla_model::TimestampMs;
 use ottla_node::{object_store, parse_time, utc};
@@ -15,7 +15,7 @@ use super::places::{directory_warning, dry_run_text, new_directory, open_store};
 use super::rebuild::{RestoreArgs, require_controller_role};
 use super::start_command::start_command;
 use crate::cli::args::SettingArgs;
-use crate::exit::Failure;
+use crate::exit::{Failure, WRONG_USAGE};
 use crate::output::{human_bytes, print_error, table};
 
 /// The time between two lines about the progress of a copy.
@@ -44,10 +44,7 @@ pub async fn restore_as_new(
     NewClusterArgs { backup, .. }: &NewClusterArgs,
     args: &RestoreArgs,
 ) -> Result<String, Failure> {
-    let config = &settings.clone().load()?.config;
-    if settings.flags.iter().any(|(flag, _)| *flag == "roles") {
-        require_controller_role(config)?;
-    }
+    let config = &new_node_settings(settings)?;
     let random = Random::system();
     let (objects, _) = open_store(config, Some(from), &random, true)?;
     let archive = match backup {
@@ -80,6 +77,22 @@ pub async fn restore_as_new(
         text(&made),
         start_command(settings, config, &new.url, true)
     ))
+}
+
+/// The settings of the new cluster's controller. It needs a fixed id, which the file of an old broker may lack.
+fn new_node_settings(settings: &SettingArgs) -> Result<Config, Failure> {
+    let mut config = settings.clone().load()?.config;
+    if settings.has_flag("roles") {
+        require_controller_role(&config)?;
+    }
+    if config.node.id == NODE_ID_AUTO {
+        if settings.has_flag("node-id") {
+            let text = "--node-id is auto, but a controller needs a fixed id: pass a number";
+            return Err(Failure::new(text).with_code(WRONG_USAGE));
+        }
+        config.node.id = 1;
+    }
+    Ok(config)
 }
 
 /// The warning of a dry run about a destination that belongs to a cluster.
