@@ -71,7 +71,7 @@ impl LeaderTerm {
             archived: after_archive.then(|| parts.archive.archived()),
             offsets_retention: options.offsets_retention,
         };
-        let gate = ProofGate::new(parts);
+        let gate = ProofGate::new(parts, options.node_id);
         let address = options.address.as_ref().map(ToString::to_string).unwrap_or_default();
         let keeper = Keeper::new(parts, gate.clone(), leader.term, address);
         let tasks = vec![

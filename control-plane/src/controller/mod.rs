@@ -10,7 +10,7 @@
 //! | `tasks`, `snapshot_schedule`, `parts` | the tasks of every controller, and the parts that they share |
 //! | `leadership`, `leader_term` | the terms in which this node leads, and the tasks of one |
 //! | `archiver`, `archive_control` | the leader's archive of log and snapshots in the bucket |
-//! | `keeper`, `proof`, `bucket_control` | the leader's claim of the bucket, and the calls that need its lease |
+//! | `keeper`, `proof`, `earlier_brokers`, `bucket_control` | the leader's claim of the bucket, and the calls that need its lease |
 //! | `own_history`, `bucket_steps` | the comparison of log and bucket, and the steps of a start that use the bucket |
 //! | `start_commands` | the commands that a leader writes first |
 //! | [`local`] | the [`ControlPlane`](ottla_control_api::ControlPlane) in process |
@@ -23,6 +23,7 @@ mod archiver;
 mod bucket_control;
 mod bucket_steps;
 pub mod data_dir;
+mod earlier_brokers;
 mod error;
 mod founding;
 mod gone_brokers;

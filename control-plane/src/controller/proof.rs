@@ -15,7 +15,7 @@ use std::time::Duration;
 use ottla_control_api::{AppliedCommand, CallError, CallFuture, ObjectStanding};
 use ottla_env::Clock;
 use ottla_format::command::CommandBody;
-use ottla_model::{BrokerEpoch, ObjectName, ObjectOrigin, ObjectSeq, TimestampMs};
+use ottla_model::{BrokerEpoch, BrokerId, ObjectName, ObjectOrigin, ObjectSeq, TimestampMs};
 use ottla_object_io::StoreError;
 use ottla_telemetry::{FaultKind, Metrics};
 use tokio::sync::watch;
@@ -23,6 +23,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::archive_control::ArchiveControl;
 use super::bucket_control::BucketOptions;
+use super::earlier_brokers::EarlierBrokers;
 use super::parts::ControllerParts;
 use super::proposer::Proposer;
 use crate::limits::{CLAIM_FAILURES_MAX, DOUBTED_UPLOADS, FRESH_CLAIM_WAIT_MAX, PROOF_WAIT_MAX};
@@ -96,17 +97,19 @@ pub(super) struct ProofGate {
     pub proof: watch::Sender<Proof>,
     options: watch::Receiver<Option<BucketOptions>>,
     archive: ArchiveControl,
+    earlier: EarlierBrokers,
     machine: StateMachine,
     clock: Clock,
     metrics: Arc<Metrics>,
 }
 
 impl ProofGate {
-    pub fn new(parts: &ControllerParts) -> Self {
+    pub fn new(parts: &ControllerParts, node: BrokerId) -> Self {
         Self {
             proof: watch::Sender::default(),
             options: parts.bucket.options.subscribe(),
             archive: parts.archive.clone(),
+            earlier: parts.machine.with(|state| EarlierBrokers::new(state, node)),
             machine: parts.machine.clone(),
             clock: parts.clock.clone(),
             metrics: Arc::clone(&parts.metrics),
@@ -139,7 +142,8 @@ impl ProofGate {
     fn commit(self, proposer: &Proposer, command: CommandBody) -> CallFuture<AppliedCommand> {
         let is_open =
             self.is_proven() && self.is_placed(&command, self.archive.state.borrow().as_ref());
-        if is_open {
+        let is_unchecked = matches!(&command, CommandBody::CommitObjects(commit) if self.earlier.contains(commit.author));
+        if is_open && !is_unchecked {
             return Box::pin(self.confirm(proposer.propose(command)));
         }
         // Later commits can pass it. The state machine answers those with "not yet".
@@ -148,6 +152,11 @@ impl ProofGate {
             let deadline = Instant::now() + PROOF_WAIT_MAX;
             self.until_unblocked().await.map_err(CallError::Unavailable)?;
             self.until_placed(&command, deadline).await?;
+            let options = self.options.borrow().clone();
+            if let (CommandBody::CommitObjects(commit), Some(options)) = (&command, options) {
+                let state = self.machine.state();
+                self.earlier.check((&*options.store, &state), commit, deadline).await?;
+            }
             self.confirm(proposer.propose(command)).await
         })
     }
