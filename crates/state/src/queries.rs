@@ -315,6 +315,17 @@ impl State {
         self.brokers.iter().map(|(_, broker)| (broker.entry().epoch, broker.entry().next))
     }
 
+    /// The name of an upload of a broker that is not fenced, unless a command has decided its object.
+    pub fn undecided_upload(
+        &self,
+        author: BrokerAuthor,
+        seq: ottla_model::ObjectSeq,
+        attempt: ottla_model::Attempt,
+    ) -> Option<ottla_model::ObjectName> {
+        let entry = self.brokers.unfenced(author)?.entry();
+        (seq >= entry.next).then(|| ottla_model::ObjectName::wal(author, entry.nonce, seq, attempt))
+    }
+
     /// The brokers whose epochs are not fenced: each has a session.
     pub fn unfenced_brokers(&self) -> impl Iterator<Item = BrokerAuthor> {
         self.brokers.infos().map(|info| info.author)
