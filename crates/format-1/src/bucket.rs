@@ -1,6 +1,6 @@
 //! The comparison of the old state with the object store. It only reads.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::{StreamExt, stream};
 use ottla_format::state::ObjectStatus;
@@ -56,13 +56,12 @@ async fn missing_objects(
 ) -> Result<Option<(usize, String)>, MigrationError> {
     let live = state.objects.values().filter(|object| object.status == ObjectStatus::Live);
     let mut unseen: BTreeMap<ObjectName, u64> = live.map(|one| (one.name, one.size)).collect();
-    let folders = keys::object_folders(cluster);
+    let folder_of = |name| Some(keys::object(cluster, name).rsplit_once('/')?.0.to_owned());
+    let folders: BTreeSet<String> = unseen.keys().filter_map(folder_of).collect();
     let listings: Vec<_> = folders.iter().map(|folder| store.list(folder)).collect();
     let mut listings = stream::iter(listings).buffered(LISTINGS_AT_ONCE).enumerate();
     let mut of_another_length = None;
-    while !unseen.is_empty()
-        && let Some((at, listing)) = listings.next().await
-    {
+    while let Some((at, listing)) = listings.next().await {
         if at % FOLDERS_PER_LOG_LINE == 0 {
             tracing::info!(remaining = unseen.len(), "looking for the objects in the store");
         }
