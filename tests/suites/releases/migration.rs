@@ -40,7 +40,7 @@ async fn a_migration_that_is_killed_after_each_of_its_log_lines_is_completed() -
             ottla_env::delay(std::time::Duration::from_millis(1)).await;
         }
         server.kill().await?;
-        server.start().await?;
+        server.start_within(SOON).await?;
         data.check(&server).await?;
         server.kill().await?;
         scratch.done();
@@ -66,7 +66,7 @@ async fn commands_and_a_wrong_store_leave_a_directory_of_format_1_as_it_is() -> 
     ensure!(status.code() == Some(1) && output.contains("--object-store"), "{output}");
     ensure!(fs::read(&identity)? == before, "the directory has changed");
     let mut server = server.flag("--object-store", &own);
-    server.start().await?;
+    server.start_within(SOON).await?;
     data.check(&server).await?;
     server.stop().await?;
     scratch.done();
@@ -83,7 +83,7 @@ async fn a_migrated_cluster_is_merged_swept_and_restored_from_its_archive() -> R
         .env("OTTLA__SWEEP__CONDEMNED_DELAY", "1s")
         .env("OTTLA__SWEEP__SHARE_PERCENT", "100");
     let written = objects(&server, "/wal/")?;
-    server.start().await?;
+    server.start_within(SOON).await?;
     run(&server, "merge run").await?;
     let wait = Wait::new("the sweep to delete the merged objects of 0.1.0", SOON);
     // A listing fails when the sweep deletes a file under it.
@@ -95,7 +95,7 @@ async fn a_migrated_cluster_is_merged_swept_and_restored_from_its_archive() -> R
     ensure!(objects(&server, "/merged/")? > 0);
     fs::remove_dir_all(server.data().join("controller"))?;
     run(&server, "controller restore").await?;
-    server.start().await?;
+    server.start_within(SOON).await?;
     data.check(&server).await?;
     server.stop().await?;
     run(&server, "fsck --deep").await?;

@@ -7,6 +7,7 @@ use anyhow::{Result, ensure};
 use ottla_tests::Scratch;
 use ottla_tests::ottla::Ottla;
 use ottla_tests::versitygw::Versitygw;
+use ottla_tests::wait::SOON;
 
 use data_set::{DataSet, run};
 
@@ -19,12 +20,12 @@ async fn open_data_sets(release: &str, is_on_s3: bool) -> Result<()> {
         if let Some(s3) = &s3 {
             server = DataSet::move_to_s3(&scratch, server, s3)?;
         }
-        server.start().await?;
+        server.start_within(SOON).await?;
         data.check(&server).await?;
         data.continue_producers(&server).await?;
         server.stop().await?;
         run(&server, "fsck --deep").await?;
-        server.start().await?;
+        server.start_within(SOON).await?;
         data.check(&server).await?;
         server.stop().await?;
         scratch.done();
@@ -76,7 +77,7 @@ async fn commands_leave_a_node_with_one_of_the_highest_ids_running() -> Result<(
     let scratch = Scratch::new("releases-node-ids")?;
     for id in [i32::MAX, i32::MAX - 1].map(|id| id.to_string()) {
         let mut server = Ottla::new(&scratch, &id)?.flag("--node-id", &id);
-        server.start().await?;
+        server.start_within(SOON).await?;
         ottla_tests::topic::create(&server.bootstrap(), "before", 1).await?;
         run(&server, "merge run").await?;
         run(&server, "sweep run").await?;
