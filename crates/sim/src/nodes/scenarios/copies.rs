@@ -1,5 +1,8 @@
 //! An operator clones a volume, puts an older data directory or bucket back, or gives a broker the wrong bucket.
 
+use std::sync::atomic::Ordering;
+
+use super::rule_defect::HAS_FAULT_BEGUN;
 use super::steps::{HARM_MS, IDLE_MS, lone_node, small_cluster};
 use super::{RuleDefect, Scenario};
 use crate::nodes::failures::RETURN_MS_MAX;
@@ -151,8 +154,11 @@ impl World {
         self.within(RETURN_MS_MAX, "the objects of the copy are not merged", |world| {
             saved.iter().all(|key| lock(&world.shared.bucket).get(key).is_none())
         })?;
+        // The state forgets them.
+        self.pass(COPY_AGE_MS)?;
         self.shut_down(0)?;
         self.put_back(KeySet::Records, older);
+        HAS_FAULT_BEGUN.store(true, Ordering::SeqCst);
         self.run_for_harm()
     }
 

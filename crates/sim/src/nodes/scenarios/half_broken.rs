@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 
 use ottla_model::Offset;
 
-use super::rule_defect::IS_WATCH_BEHIND;
+use super::rule_defect::HAS_FAULT_BEGUN;
 use super::steps::small_cluster;
 use super::{RuleDefect, Scenario};
 use crate::nodes::client::{Client, PARTITIONS, TOPIC};
@@ -195,7 +195,7 @@ impl World {
         self.within(RETURN_MS_MAX, "the follower is a member", |world| {
             world.members_are_settled().is_ok()
         })?;
-        IS_WATCH_BEHIND.store(true, Ordering::SeqCst);
+        HAS_FAULT_BEGUN.store(true, Ordering::SeqCst);
         // A broker sees its own commits without the watch. A consumer that arrives needs those of the other one, too.
         self.until_all_progress(RETURN_MS_MAX)?;
         let began_ms = self.now_ms;

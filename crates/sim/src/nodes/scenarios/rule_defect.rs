@@ -64,8 +64,8 @@ pub enum RuleDefect {
     StepAgesRecords,
 }
 
-/// Whether the controller that the brokers watch has fallen behind.
-pub static IS_WATCH_BEHIND: AtomicBool = AtomicBool::new(false);
+/// Whether the scenario's fault has begun. Some defects would break the cluster before it, in another way.
+pub static HAS_FAULT_BEGUN: AtomicBool = AtomicBool::new(false);
 
 /// A control plane behind the defect of a scenario.
 pub struct BrokenRule {
@@ -123,7 +123,9 @@ impl ControlPlane for BrokenRule {
             (RuleDefect::SessionAssumed, renewal @ Query::RenewSession(_)) => {
                 self.renew_or_assume(renewal).await
             }
-            (RuleDefect::MissingObjectsNotNoticed, Query::Objects { .. }) => {
+            (RuleDefect::MissingObjectsNotNoticed, Query::Objects { .. })
+                if HAS_FAULT_BEGUN.load(Ordering::SeqCst) =>
+            {
                 Ok(QueryResult::Objects(Vec::new()))
             }
             (RuleDefect::UnplacedRecordsDeleted, query @ Query::Standings(_)) => {
@@ -148,7 +150,7 @@ struct FaithfulWatch(Box<dyn Watch>);
 #[async_trait]
 impl Watch for FaithfulWatch {
     async fn next(&mut self) -> Option<WatchEvent> {
-        if IS_WATCH_BEHIND.load(Ordering::SeqCst) {
+        if HAS_FAULT_BEGUN.load(Ordering::SeqCst) {
             std::future::pending::<()>().await;
         }
         self.0.next().await
