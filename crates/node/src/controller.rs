@@ -104,7 +104,14 @@ async fn open_store(
     let mut stale_copy = StaleCopyCheck::read(&*store, opened.cluster_id(), accepted).await?;
     if context.options.cluster.is_alone() {
         let node = context.options.cluster.node_id;
-        stale_copy.refuse_living_original(&rpc.peers, Some(&rpc.address), node).await?;
+        stale_copy
+            .refuse_living_original(
+                &rpc.peers,
+                Some(&rpc.address),
+                node,
+                (&*store, &context.random),
+            )
+            .await?;
         stale_copy.verify(opened, &*store).await?;
     }
     let is_short = stale_copy.prepare(opened).await?;

@@ -39,6 +39,7 @@ use ottla_rpc::Peers;
 
 use crate::limits::{HEIGHT_ATTEMPTS_MAX, HEIGHT_PAUSE_FIRST, ORIGINAL_ANSWER_MAX};
 use crate::loss_cost::LossCost;
+use crate::store_proof::uses_another_store;
 
 /// The name by which `log.filter` selects these lines.
 const LOG_TARGET: &str = "ottla::server::stale_copy";
@@ -167,7 +168,7 @@ impl StaleCopyCheck {
 
     /// Refuses a copy of the only controller whose original answers at its address. An idle original holds no lease,
     /// so the copy would take the bucket and end it. `peers` must not have joined the cluster yet: the address may be
-    /// another name of this process.
+    /// another name of this process. A copy of the store has the original's claims too, and may be used.
     ///
     /// # Errors
     /// When the original answers.
@@ -176,6 +177,7 @@ impl StaleCopyCheck {
         peers: &Peers,
         own_address: Option<&HostPort>,
         node: BrokerId,
+        (store, random): (&dyn Store, &Random),
     ) -> Result<(), StaleCopyError> {
         let address = self.marks.holder_address().and_then(|text| text.parse::<HostPort>().ok());
         let Some(address) = address.filter(|address| Some(address) != own_address) else {
@@ -183,6 +185,9 @@ impl StaleCopyCheck {
         };
         match peers.identify(&address, ORIGINAL_ANSWER_MAX).await {
             Ok(peer) if peer.cluster == Some(self.cluster) && peer.id == node => {
+                if uses_another_store(&address, &peer, store, random).await {
+                    return Ok(());
+                }
                 Err(StaleCopyError::Refused(format!(
                     "the data directory is a copy of node {node}, which runs at {address} on the \
                      same object store. To make a second cluster, run `ottla controller restore \

@@ -3,11 +3,14 @@
 //! A copy of a bucket has the marker and every older object. It lacks a claim that the leader writes on request.
 //! The proof only reads the store.
 
+use ottla_control_api::remote::{ClusterControlPlane, ControlPlaneClients, KnownControllers};
 use ottla_control_api::{CallError, ControlPlane, Query, QueryResult, retry};
 use ottla_control_plane::archive::has_claim;
-use ottla_env::Random;
-use ottla_model::ClusterId;
+use ottla_env::{Random, VitalTasks};
+use ottla_model::{ClusterId, HostPort};
 use ottla_object_io::{Store, StoreError, keys};
+use ottla_rpc::{LocalNode, PeerNode, Peers};
+use ottla_telemetry::Metrics;
 use tokio::time::Instant;
 
 use crate::limits::STORE_PROOF_WAIT_MAX;
@@ -60,4 +63,25 @@ pub async fn prove_store(
             Err(StoreProofError::Read(error.into_store_error(keys::claim(cluster, claim.0))))
         }
     }
+}
+
+/// Whether the leader at an address proves that `store` is not its own.
+pub(crate) async fn uses_another_store(
+    address: &HostPort,
+    leader: &PeerNode,
+    store: &dyn Store,
+    random: &Random,
+) -> bool {
+    let Some(cluster) = leader.cluster else { return false };
+    let (caller, tasks) = (LocalNode::new(leader.id, Some(cluster)), VitalTasks::default());
+    let control = ClusterControlPlane::new(ControlPlaneClients {
+        controllers: KnownControllers::new([address.clone()]),
+        local: None,
+        peers: Peers::new(caller, Metrics::new(), tasks.clone(), random.clone()),
+        random: random.clone(),
+        tasks,
+    });
+    // Only the kind of the error counts, so it needs no URL.
+    let proof = Box::pin(prove_store(store, "", &control, cluster, random)).await;
+    matches!(proof, Err(StoreProofError::OtherStore { .. }))
 }

@@ -61,7 +61,7 @@ impl StoppedDirectory {
         let opened = OpenedController::open(options, random, Arc::clone(metrics)).await?;
         // The claims in a copy of the store name the original too, which does not use that copy.
         let may_displace = intent == Intent::Change && !self.has_separate_store(&at.url);
-        if let Err(error) = compare(&opened, &node, at, may_displace).await {
+        if let Err(error) = compare(&opened, &node, at, may_displace, random).await {
             opened.close().await;
             return Err(error);
         }
@@ -119,12 +119,19 @@ async fn compare(
     node: &NodeOptions,
     at: &StoreAt,
     may_displace: bool,
+    random: &Random,
 ) -> Result<(), AccessError> {
     check_owner(at, opened.cluster_id()).await?;
     let accepted = node.accept_loss_up_to();
     let mut copy = StaleCopyCheck::read(&*at.store, opened.cluster_id(), accepted).await?;
     if may_displace {
-        copy.refuse_living_original(&unjoined_peers(), None, node.cluster.node_id).await?;
+        copy.refuse_living_original(
+            &unjoined_peers(),
+            None,
+            node.cluster.node_id,
+            (&*at.store, random),
+        )
+        .await?;
     }
     copy.verify(opened, &*at.store).await?;
     // Only a server gives up the lost time. This command would hide it.
