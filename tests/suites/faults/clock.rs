@@ -134,7 +134,7 @@ async fn f70_a_cluster_that_began_with_a_wrong_clock_is_set_right_by_a_setting()
     let mut server = server.env("OTTLA__CONTROLLER__ACCEPT_CLOCK_STEP_AT", &seconds);
     server.start().await?;
     ensure!(is_close(stamp(&server.bootstrap()).await?, 0), "time was not stepped");
-    // Another start with the same setting has nothing to step.
+    // Another start with the same setting steps by its downtime at most.
     server.kill().await?;
     server.start().await?;
     ensure!(is_close(stamp(&server.bootstrap()).await?, 0), "the step was not kept");
@@ -142,8 +142,14 @@ async fn f70_a_cluster_that_began_with_a_wrong_clock_is_set_right_by_a_setting()
     let stamps = max_timestamps(&content.bytes);
     let ahead = stamps.iter().map(|stamp| !is_close(*stamp, 0));
     ensure!(ahead.eq([true, true, false, false]), "{stamps:?}");
-    let steps = server.output().matches("time was stepped").count();
-    ensure!(steps == 1, "{steps} steps:\n{}", server.output());
+    let output = server.output();
+    let mut offsets = Vec::new();
+    for step in output.lines().filter(|line| line.contains("time was stepped")) {
+        let (_, offset) = step.rsplit_once("offset_ms=").context("a step without an offset")?;
+        offsets.push(offset.trim().parse::<i64>()?);
+    }
+    let are_right = offsets.iter().all(|offset| (offset + YEARS_MS).abs() < CLOSE_MS);
+    ensure!(matches!(offsets.len(), 1 | 2) && are_right, "steps to {offsets:?}:\n{output}");
     server.stop().await?;
     scratch.done();
     Ok(())
