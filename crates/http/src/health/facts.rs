@@ -3,14 +3,16 @@
 //! The leader is asked first, and then all nodes at once. Each step has one bound, so any number of
 //! hanging nodes delays the result by `NODE_REPORT_TIME_MAX`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use futures_util::future::{join_all, try_join3};
 use ottla_control_api::CallError;
-use ottla_model::{HostPort, JobId};
+use ottla_model::{BrokerId, HostPort, JobId};
 
 use super::node_report::{NodeQuestion, NodeReport, ask_node};
-use crate::cluster_report::{BrokerReport, ClusterReport, ClusterReporter, broker, in_time};
+use crate::cluster_report::{
+    BrokerReport, ClusterReport, ClusterReporter, ControllerReport, broker, in_time,
+};
 
 /// The jobs that an operator can pause, by the names of their commands.
 const JOBS: [(JobId, &str); 2] = [(JobId::MERGE, "merge"), (JobId::SWEEP, "sweep")];
@@ -73,25 +75,32 @@ impl ClusterReporter {
         let leader = in_time(self.leader_facts()).await.map_err(|error| error.to_string());
         let known_controllers: Vec<String> =
             self.roll.controllers.all().iter().map(HostPort::to_string).collect();
-        let mut addresses: BTreeSet<String> = known_controllers.iter().cloned().collect();
-        addresses.insert(self.own.0.to_string());
+        let listed = known_controllers.iter().cloned().chain([self.own.0.to_string()]);
+        let mut nodes: BTreeMap<String, Option<i32>> = listed.map(|at| (at, None)).collect();
         if let Ok(LeaderFacts { cluster, .. }) = &leader {
-            addresses.extend(cluster.controllers.iter().map(|one| one.address.clone()));
-            addresses.extend(cluster.brokers.iter().map(|one| one.address.clone()));
+            // The address of a controller that the leader misses may be another node's by now.
+            let id = |one: &ControllerReport| one.missing_entries.and(one.node);
+            for one in &cluster.controllers {
+                let node = nodes.entry(one.address.clone()).or_default();
+                *node = node.or(id(one));
+            }
+            nodes.extend(cluster.brokers.iter().map(|one| (one.address.clone(), Some(one.node))));
         }
-        let answers = join_all(addresses.iter().map(|address| self.answer_at(address))).await;
-        let answers = addresses.into_iter().zip(answers).collect();
+        let answers = join_all(nodes.iter().map(|(at, node)| self.answer_at(at, *node))).await;
+        let answers = nodes.into_keys().zip(answers).collect();
         ClusterFacts { leader, known_controllers, answers }
     }
 
-    async fn answer_at(&self, address: &str) -> NodeAnswer {
+    async fn answer_at(&self, address: &str, node: Option<i32>) -> NodeAnswer {
         let (question, (own_address, own)) = (NodeQuestion { probes_store: true }, &self.own);
         // A node need not reach the address that it advertises.
         if address == own_address.to_string() {
             return NodeAnswer::Report(own.report(question).await);
         }
         match address.parse() {
-            Ok(address) => ask_node(&self.roll.peers, &address, question).await,
+            Ok(address) => {
+                ask_node(&self.roll.peers, (node.map(BrokerId), &address), question).await
+            }
             Err(_) => NodeAnswer::Silent("its address is invalid".to_owned()),
         }
     }

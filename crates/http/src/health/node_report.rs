@@ -9,7 +9,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use ottla_model::HostPort;
+use ottla_model::{BrokerId, HostPort};
 use ottla_rpc::{HealthService, Method, Peers, RpcError};
 use ottla_telemetry::ActiveFault;
 use serde::{Deserialize, Serialize};
@@ -88,8 +88,14 @@ impl HealthService for NodeReportService {
     }
 }
 
-/// Asks the node at an address for its report, for at most [`NODE_REPORT_TIME_MAX`].
-pub async fn ask_node(peers: &Peers, address: &HostPort, question: NodeQuestion) -> NodeAnswer {
+/// Asks the node at an address for its report, for at most [`NODE_REPORT_TIME_MAX`]. With a
+/// node id, a name that leads to another node is resolved again.
+pub async fn ask_node(
+    peers: &Peers,
+    (node, address): (Option<BrokerId>, &HostPort),
+    question: NodeQuestion,
+) -> NodeAnswer {
+    let peers = node.map_or_else(|| peers.clone(), |node| peers.expecting(node));
     let request = serde_json::to_vec(&question).expect("a struct of flags is valid JSON");
     answer_of(peers.call(address, Method::Report, request.into(), NODE_REPORT_TIME_MAX).await)
 }

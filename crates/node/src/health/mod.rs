@@ -69,7 +69,8 @@ pub fn start_health(
                 watch_leader_contact(control, member, faults).await;
             }
         };
-        let comparison = SettingsComparison { own: &own.fixed, control, peers: &peers };
+        let comparison =
+            SettingsComparison { own: &own.fixed, local: &own.local, control, peers: &peers };
         let checks = join3(own.probe.run(faults), contact, comparison.run(faults));
         tokio::select! {
             biased;

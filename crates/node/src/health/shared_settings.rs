@@ -16,7 +16,7 @@ use ottla_control_api::{CallError, ControlPlane, MemberRole, Query, QueryResult}
 use ottla_env::delay;
 use ottla_http::health::{NodeAnswer, NodeQuestion, NodeReport, ask_node};
 use ottla_model::{BrokerId, HostPort, JobId};
-use ottla_rpc::Peers;
+use ottla_rpc::{LocalNode, Peers};
 use ottla_telemetry::{FaultKind, Faults};
 
 use super::limits::{COMPARISON_PAUSE_FIRST, COMPARISON_PAUSE_MAX};
@@ -78,6 +78,7 @@ fn of_compactor(NodeOptions { merge, sweep, .. }: &NodeOptions) -> Vec<(&'static
 /// Compares this node's settings with those of others.
 pub struct SettingsComparison<'a> {
     pub own: &'a NodeReport,
+    pub local: &'a LocalNode,
     pub control: &'a dyn ControlPlane,
     pub peers: &'a Peers,
 }
@@ -91,8 +92,9 @@ impl SettingsComparison<'_> {
             pause = (pause * 2).min(COMPARISON_PAUSE_MAX);
             // Without a leader the last result stays.
             let Ok(others) = self.one_of_each_role().await else { continue };
-            let ask = |address| ask_node(self.peers, address, NodeQuestion::default());
-            let answers = join_all(others.iter().map(ask)).await;
+            let (peers, question) = (self.peers, NodeQuestion::default());
+            let asked = others.iter().map(|(node, at)| ask_node(peers, (*node, at), question));
+            let answers = join_all(asked).await;
             let found: Vec<String> =
                 answers.iter().flat_map(|answer| differences(self.own, answer)).collect();
             if !found.is_empty() {
@@ -103,8 +105,8 @@ impl SettingsComparison<'_> {
         }
     }
 
-    /// The addresses of the nodes to compare with, without this one.
-    async fn one_of_each_role(&self) -> Result<BTreeSet<HostPort>, CallError> {
+    /// The ids and addresses of the nodes to compare with, without this one.
+    async fn one_of_each_role(&self) -> Result<BTreeSet<(Option<BrokerId>, HostPort)>, CallError> {
         let members = self.control.quorum().await?.members;
         let brokers = self.control.registered_brokers().await?;
         let holder = match self.control.query(Query::Lease(JobId::SWEEP)).await? {
@@ -117,8 +119,7 @@ impl SettingsComparison<'_> {
         let registered = broker.into_iter().chain(compactor);
         let nodes = registered.map(|one| (Some(one.author.broker), one.profile.internal.clone()));
         let nodes = nodes.chain(leader.map(|leader| (leader.node, leader.address)));
-        let others = nodes.filter(|(node, _)| *node != Some(BrokerId(self.own.node)));
-        Ok(others.map(|(_, address)| address).collect())
+        Ok(nodes.filter(|(node, _)| *node != Some(self.local.id())).collect())
     }
 }
 
