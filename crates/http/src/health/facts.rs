@@ -39,6 +39,20 @@ pub struct LeaderFacts {
     pub paused_jobs: Vec<&'static str>,
 }
 
+impl LeaderFacts {
+    /// Leaves out commands such as `ottla sweep run`, which register without a host to hold a lease.
+    pub fn new(
+        mut cluster: ClusterReport,
+        mut vanished: Vec<BrokerReport>,
+        paused_jobs: Vec<&'static str>,
+    ) -> Self {
+        let is_node = |one: &BrokerReport| !one.address.starts_with(':');
+        cluster.brokers.retain(is_node);
+        vanished.retain(is_node);
+        Self { cluster, vanished, paused_jobs }
+    }
+}
+
 /// A node's answer to a [`NodeQuestion`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum NodeAnswer {
@@ -53,7 +67,7 @@ pub enum NodeAnswer {
 impl From<ClusterReport> for ClusterFacts {
     /// The facts that a node of an earlier release has.
     fn from(cluster: ClusterReport) -> Self {
-        let leader = LeaderFacts { cluster, vanished: Vec::new(), paused_jobs: Vec::new() };
+        let leader = LeaderFacts::new(cluster, Vec::new(), Vec::new());
         Self { leader: Ok(leader), known_controllers: Vec::new(), answers: BTreeMap::new() }
     }
 }
@@ -108,7 +122,7 @@ impl ClusterReporter {
     async fn leader_facts(&self) -> Result<LeaderFacts, CallError> {
         let (cluster, vanished, paused_jobs) =
             try_join3(self.leader_report(), self.vanished(), self.paused_jobs()).await?;
-        Ok(LeaderFacts { cluster, vanished: vanished.iter().map(broker).collect(), paused_jobs })
+        Ok(LeaderFacts::new(cluster, vanished.iter().map(broker).collect(), paused_jobs))
     }
 
     async fn paused_jobs(&self) -> Result<Vec<&'static str>, CallError> {

@@ -149,6 +149,16 @@ fn a_vanished_broker_no_compactor_and_a_paused_job_are_problems() {
 }
 
 #[test]
+fn a_command_that_holds_a_lease_is_no_node() {
+    let mut facts = healthy();
+    let mut cluster = leader(&mut facts).cluster.clone();
+    let address = ottla_model::HostPort::default().to_string();
+    let command = BrokerReport { node: i32::MAX, address, ..cluster.brokers[0].clone() };
+    cluster.brokers.push(command.clone());
+    assert_eq!(Ok(LeaderFacts::new(cluster, vec![command], Vec::new())), facts.leader);
+}
+
+#[test]
 fn every_fault_of_a_node_is_a_finding_with_the_id_of_its_kind() {
     for &kind in FaultKind::ALL.iter().filter(|kind| **kind != FaultKind::SettingsDiffer) {
         let mut facts = healthy();

@@ -116,6 +116,8 @@ impl SettingsComparison<'_> {
         let leader = members.into_iter().find(|member| member.role == MemberRole::Leader);
         let broker = brokers.iter().find(|one| one.profile.serves_clients());
         let compactor = brokers.iter().find(|one| Some(one.author) == holder);
+        // A command that holds the lease has no address.
+        let compactor = compactor.filter(|one| !one.profile.internal.host.is_empty());
         let registered = broker.into_iter().chain(compactor);
         let nodes = registered.map(|one| (Some(one.author.broker), one.profile.internal.clone()));
         let nodes = nodes.chain(leader.map(|leader| (leader.node, leader.address)));

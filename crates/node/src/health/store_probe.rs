@@ -79,7 +79,7 @@ impl StoreProbe {
 mod tests {
     use ottla_env::Random;
     use ottla_model::BrokerId;
-    use ottla_object_io::faults::{FaultStore, WriteFault};
+    use ottla_object_io::faults::{FaultStore, ReadFault, WriteFault};
     use ottla_object_io::{StoreOptions, claim_bucket, memory, reliable};
     use ottla_telemetry::Metrics;
 
@@ -143,7 +143,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_caller_does_not_wait_for_a_hanging_store() {
         with_probe(async |probe, store, _| {
-            store.script_write(WriteFault::Slow(HOUR));
+            store.script_read(ReadFault::AnswerLost);
             assert_eq!(probe.request().await, Some(PROBE_WAIT_MAX));
             assert_eq!(probe.request().await, Some(2 * PROBE_WAIT_MAX));
         })
