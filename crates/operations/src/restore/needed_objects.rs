@@ -13,6 +13,9 @@ use super::error::RestoreError;
 /// Objects that are copied at the same time: 550 MiB with the largest ones, when they pass this process.
 const COPIES_AT_ONCE: usize = 8;
 
+/// Folders that are listed at the same time. The cluster is down while a restore lists hundreds of them.
+const LISTINGS_AT_ONCE: usize = 16;
+
 /// An object with records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NeededObject {
@@ -69,8 +72,10 @@ pub async fn list_objects(
     cluster: ClusterId,
 ) -> Result<BTreeMap<ObjectName, ListedObject>, RestoreError> {
     let mut listed = BTreeMap::new();
-    for folder in keys::object_folders(cluster) {
-        let entries = store.list(&folder).await;
+    let folders = keys::object_folders(cluster).into_iter();
+    let listings = folders.map(|folder| async move { store.list(&folder).await });
+    let mut listings = stream::iter(listings).buffered(LISTINGS_AT_ONCE);
+    while let Some(entries) = listings.next().await {
         let entries = entries.map_err(|error| RestoreError::Store("list the objects", error))?;
         let named = |entry: ListedObject| Some((keys::object_name(cluster, &entry.key)?, entry));
         listed.extend(entries.into_iter().filter_map(named));
