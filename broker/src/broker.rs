@@ -68,7 +68,7 @@ use crate::routing::cut_off::CutOffWatch;
 use crate::routing::placement::{self, Placements};
 use crate::service::{AdmissionPolicy, AdmitAll, Service};
 use crate::session::{
-    AsideWatch, BrokerEnd, HeldSession, SessionHolder, SessionWriter, report_overdue,
+    AsideWatch, BrokerEnd, HeldSession, OverdueEffects, SessionHolder, SessionWriter,
 };
 
 /// The parts of a broker.
@@ -182,7 +182,13 @@ impl Broker {
         let vital = VitalTasks::default();
         let peers =
             parts.zone.map(|member| peer_watches(member, &context, store, session.author()));
-        let detection = detect_faults(context.clone(), session.renewed(), session_length, peers);
+        let detection = detect_faults(
+            context.clone(),
+            session.author(),
+            session.renewed(),
+            session_length,
+            peers,
+        );
         drop(vital.spawn("the fault detector", detection));
         let session = session.start(Some(writer));
         // Before the first client: with Kafka's defaults, this broker would refuse records that the others take. A
@@ -308,6 +314,7 @@ fn peer_watches(
 /// Acts on an overdue session and on a lost store, until the broker stops or its session's task ends.
 async fn detect_faults(
     context: Arc<Context>,
+    author: AuthorSource,
     renewed: watch::Receiver<Instant>,
     session_length: Duration,
     peers: Option<(CutOffWatch, AsideWatch)>,
@@ -318,8 +325,11 @@ async fn detect_faults(
             tokio::join!(cut_off.run(session), aside.run());
         }
     };
+    let Context { writer, control, random, metrics, .. } = &*context;
+    let overdue =
+        OverdueEffects { session, writer, commits: &**control, author: &author, random, metrics };
     let effects = async {
-        tokio::join!(report_overdue(session, &context.writer, &context.metrics), among_others);
+        tokio::join!(overdue.run(), among_others);
     };
     tokio::select! {
         biased;

@@ -43,7 +43,7 @@ use crate::registration::{self, AuthorSource, RegisterError};
 
 pub(crate) use aside::AsideWatch;
 pub use job::JobSession;
-pub(crate) use overdue::report_overdue;
+pub(crate) use overdue::OverdueEffects;
 pub(crate) use writer::SessionWriter;
 
 /// Why a running broker, or a node without clients, ended by itself.

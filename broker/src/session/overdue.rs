@@ -1,26 +1,57 @@
 //! The effects of an overdue session on the write path and on health.
 //!
 //! Groups and routing read the [`SessionStatus`] themselves.
+//!
+//! Writes stay refused after the renewal, until a commit without objects is applied. A new leader renews sessions at
+//! once, and commits only when it has proved that it owns the bucket, which can take seconds. The oldest records of a
+//! producer expire meanwhile, so it sends the others again and again, each time under a new producer epoch.
 
+use ottla_control_api::{ObjectCommits, retry};
+use ottla_env::Random;
+use ottla_format::command::CommitObjects;
+use ottla_model::ObjectSeq;
 use ottla_telemetry::{FaultKind, Metrics};
 
 use crate::context::CurrentWriter;
+use crate::registration::AuthorSource;
 use crate::session_status::SessionStatus;
 
-/// Tells the writer and the faults whenever the session becomes overdue or is renewed. Never returns.
-pub(crate) async fn report_overdue(
-    session: &SessionStatus,
-    writer: &CurrentWriter,
-    metrics: &Metrics,
-) {
-    loop {
-        session.until_overdue_is(true).await;
-        let detail = "no leader has renewed it in time, so the broker refuses writes and groups";
-        metrics.faults.begin(FaultKind::NoSession, detail);
-        writer.get().set_session_overdue(true);
-        session.until_overdue_is(false).await;
-        // The writer of a new registration begins with a session, whether it is this one already or not.
-        writer.get().set_session_overdue(false);
-        metrics.faults.end(FaultKind::NoSession);
+/// See the module.
+pub(crate) struct OverdueEffects<'a> {
+    pub session: &'a SessionStatus,
+    pub writer: &'a CurrentWriter,
+    pub commits: &'a dyn ObjectCommits,
+    pub author: &'a AuthorSource,
+    pub random: &'a Random,
+    pub metrics: &'a Metrics,
+}
+
+impl OverdueEffects<'_> {
+    /// Tells the writer and the faults whenever the session becomes overdue or is renewed. Never returns.
+    pub async fn run(self) {
+        loop {
+            self.session.until_overdue_is(true).await;
+            let detail =
+                "no leader has renewed it in time, so the broker refuses writes and groups";
+            self.metrics.faults.begin(FaultKind::NoSession, detail);
+            self.writer.set_session_overdue(true);
+            self.session.until_overdue_is(false).await;
+            self.metrics.faults.end(FaultKind::NoSession);
+            tokio::select! {
+                biased;
+                () = self.session.until_overdue_is(true) => {}
+                () = self.until_commits_pass() => self.writer.set_session_overdue(false),
+            }
+        }
+    }
+
+    async fn until_commits_pass(&self) {
+        let commit_nothing = || {
+            // A frontier never goes back, so this one changes nothing.
+            let (author, frontier) = (self.author.author(), ObjectSeq(0));
+            self.commits.commit_objects(CommitObjects { author, frontier, objects: Vec::new() })
+        };
+        // The writer meets an error that stays by itself.
+        let _ = retry(self.random, None, commit_nothing).await;
     }
 }
