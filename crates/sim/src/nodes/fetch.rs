@@ -89,6 +89,10 @@ async fn fetch_from(
             "D3: nothing before the end is ever deleted"
         );
         client.check("fetch", topic, found.error_code)?;
+        if found.preferred_read_replica.0 >= 0 {
+            // The consumer's zone has a broker again (KIP-392). Such a response has no offsets.
+            return Err(io::Error::other("turns to its own zone"));
+        }
         let Some(position) = positions.get_mut(&found.partition_index) else {
             return Err(refused("fetch of another partition", 0));
         };

@@ -187,11 +187,6 @@ impl Producer {
         };
         let topic = self.client.topic(&mut connection, self.topic).await?;
         self.begin_topic(topic);
-        if leader.is_none()
-            && let Some(leader) = self.other_leader(&mut connection, topic).await?
-        {
-            connection = self.client.open(leader).await?;
-        }
         if self.kind == ProducerKind::Idempotent && self.identity.is_none() {
             let request = InitProducerIdRequest::default().with_transactional_id(None);
             let response = connection.call(4, &request).await?;
@@ -200,6 +195,11 @@ impl Producer {
             }
             let epoch = ProducerEpoch(response.producer_epoch);
             self.identity = Some((ProducerId(response.producer_id.0), epoch));
+        }
+        if leader.is_none()
+            && let Some(leader) = self.other_leader(&mut connection, topic).await?
+        {
+            connection = self.client.open(leader).await?;
         }
         loop {
             if self.in_flight.is_empty() {
