@@ -99,15 +99,6 @@ impl SessionStatus {
             }
         }
     }
-
-    /// A status that follows a session of nine seconds, with the sender of its renewals.
-    #[cfg(test)]
-    pub fn followed() -> (Self, watch::Sender<Instant>) {
-        let (status, renewed) = (Self::default(), watch::Sender::new(Instant::now()));
-        let (follower, renewals) = (status.clone(), renewed.subscribe());
-        tokio::spawn(async move { follower.follow(renewals, Duration::from_secs(9)).await });
-        (status, renewed)
-    }
 }
 
 #[cfg(test)]
@@ -117,6 +108,16 @@ mod tests {
     use super::*;
 
     const SECOND: Duration = Duration::from_secs(1);
+
+    impl SessionStatus {
+        /// A status that follows a session of nine seconds, with the sender of its renewals.
+        pub fn followed() -> (Self, watch::Sender<Instant>) {
+            let (status, renewed) = (Self::default(), watch::Sender::new(Instant::now()));
+            let (follower, renewals) = (status.clone(), renewed.subscribe());
+            tokio::spawn(async move { follower.follow(renewals, Duration::from_secs(9)).await });
+            (status, renewed)
+        }
+    }
 
     #[tokio::test(start_paused = true)]
     async fn a_session_is_overdue_from_its_end_until_the_next_renewal() {

@@ -46,6 +46,7 @@ const READING_ORDER: &[(&str, &[&str])] = &[
         "crates/format/src",
         &[
             "archive",
+            "claim",
             "checkpoint",
             "snapshot",
             "raft_log",

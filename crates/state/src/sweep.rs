@@ -19,7 +19,7 @@
 //! processes. Below their epochs the number alone decides, so that no crash loop leaves objects
 //! behind for ever. That holds within one history. From feature level 7 on, an accepted loss begins another one,
 //! and objects of the earlier ones are foreign, whichever process wrote them. A broker id that is forgotten leaves
-//! its processes in [`Departures`](crate::tables::departures::Departures), under the same rules.
+//! its processes in [`DepartedBrokers`](crate::tables::departures::DepartedBrokers), under the same rules.
 
 use std::collections::BTreeSet;
 

@@ -36,13 +36,13 @@ pub(super) struct LocalWatch {
     /// Of the controller in this process.
     local: Box<dyn Watch>,
     /// `Some`: that controller was left, and its watch only shows when it has entries again.
-    absence: Option<Absence>,
+    absence: Option<WatchOutage>,
     remote: RemoteWatch,
 }
 
 /// A look at a controller that was left.
 #[derive(Clone, Copy)]
-struct Absence {
+struct WatchOutage {
     since: Instant,
     /// The last entry that was seen by then, from any controller.
     after: Option<AppliedIndex>,
@@ -76,12 +76,12 @@ impl LocalWatch {
     fn look_for_entries(&mut self) {
         let after = self.remote.start.after;
         self.local = self.plane.watch(WatchStart { after, ..WatchStart::default() });
-        self.absence = Some(Absence { since: Instant::now(), after });
+        self.absence = Some(WatchOutage { since: Instant::now(), after });
     }
 
     /// Follows the controller in this process again, unless it needed so long for its entries that it would be
     /// left at once.
-    fn has_entries(&mut self, absence: Absence) {
+    fn has_entries(&mut self, absence: WatchOutage) {
         if absence.since.elapsed() > WATCH_SILENCE_MAX {
             return self.look_for_entries();
         }

@@ -21,12 +21,12 @@ use crate::semantics::FORGOTTEN_NONCES_MAX;
 
 /// See the module. Cheap to clone.
 #[derive(Clone, Debug, Default)]
-pub struct Departures {
+pub struct DepartedBrokers {
     absent: OrdMap<BrokerId, DepartureEntry>,
     forgotten: Option<Arc<ForgottenEntry>>,
 }
 
-impl Departures {
+impl DepartedBrokers {
     /// The departure of an id whose newest epoch is fenced.
     pub fn get(&self, broker: BrokerId) -> Option<DepartureEntry> {
         self.absent.get(&broker).copied()
@@ -89,7 +89,7 @@ impl Departures {
     }
 }
 
-impl Table for Departures {
+impl Table for DepartedBrokers {
     const KINDS: &[StateKeyKind] = &[StateKeyKind::Departure, StateKeyKind::Forgotten];
 
     fn load(&mut self, record: StateRecord, _: &mut ChangeTracker) -> Result<(), Contradiction> {

@@ -114,7 +114,7 @@ tables! {
     /// Since when condemned objects wait, and the hour in which the bucket shrinks.
     sweep_times: sweep_times::SweepTimes,
     /// Why brokers are absent, and the processes of forgotten ids.
-    departures: departures::Departures,
+    departures: departures::DepartedBrokers,
     /// The last step of time, and the offsets retention of brokers.
     expiry_delays: expiry_delays::ExpiryDelays,
 }
