@@ -152,6 +152,7 @@ async fn run_child(test: &str) -> Result<()> {
 fn record_failure(test: &str, output: &str, error: &anyhow::Error) -> Result<()> {
     let is_cause = |line: &&str| line.starts_with("Error: ") || line.contains(" panicked at ");
     let lines = output.lines().skip_while(|line| !is_cause(line)).filter(|line| !line.is_empty());
+    let lines = lines.take_while(|line| !line.eq_ignore_ascii_case("stack backtrace:"));
     let cause: Vec<&str> = lines.take(CAUSE_LINES).collect();
     let cause = if cause.is_empty() { error.to_string() } else { cause.join("\n") };
     let folder = tools::folder().join("failed");

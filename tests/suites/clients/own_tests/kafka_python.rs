@@ -31,7 +31,7 @@ async fn kafka_pythons_own_tests_pass() -> Result<()> {
     let tests = tool("kafka-python-tests")?;
     let mut command = Command::new(tool("python/bin/python")?);
     command.current_dir(&tests);
-    command.args(["-m", "pytest", "--config-file=/dev/null", "--rootdir=.", "--tb=native", "-q"]);
+    command.args(["-m", "pytest", "--config-file=/dev/null", "--rootdir=.", "--tb=short", "-q"]);
     command.args(["-p", "no:cacheprovider", "test/integration"]);
     for suite in ["sasl", "ssl"] {
         command.arg(format!("--ignore=test/integration/test_{suite}_integration.py"));
