@@ -29,8 +29,7 @@ async fn upgrade(node: &mut Ottla) -> Result<()> {
 
 /// Makes the first controller the leader.
 pub(super) async fn let_first_controller_lead(cluster: &Cluster) -> Result<()> {
-    let id = cluster.raft_id(1, false).await?;
-    cluster.ask(&format!("quorum transfer-leader {id}")).await.map(drop)
+    cluster.lead_with(1).await
 }
 
 /// Restarts the first controller with the order to raise the level, and lets it lead. Returns its decision.

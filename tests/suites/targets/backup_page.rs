@@ -53,8 +53,7 @@ async fn serve(directory: &Path, block: &str, (kafka, admin): (u16, u16)) -> Res
 /// A cluster whose first controller does not lead. `old.toml` has its broker's settings.
 async fn old_cluster(scratch: &Scratch) -> Result<Cluster> {
     let cluster = Cluster::start_new(scratch, &["a"]).await?;
-    let second = cluster.raft_id(2, false).await?;
-    cluster.ask(&format!("quorum transfer-leader {second}")).await?;
+    cluster.lead_with(2).await?;
     let listed = (1..).zip(&cluster.controllers);
     let listed: Vec<String> =
         listed.map(|(id, node)| format!("{id}@{}", node.rpc_address())).collect();

@@ -14,8 +14,7 @@ async fn commands_follow_the_leader_whichever_controller_is_listed_first() -> Re
     let scratch = Scratch::new("targets-leader")?;
     let shell = Shell::new(scratch.path());
     let mut cluster = Cluster::start_new(&scratch, &["a"]).await?;
-    let third = cluster.raft_id(3, false).await?;
-    cluster.ask(&format!("quorum transfer-leader {third}")).await?;
+    cluster.lead_with(3).await?;
     for command in ["sweep pause", "merge pause"] {
         let (status, _, errors) = cluster.brokers[0].run_beside(command).await?;
         ensure!(status.success(), "{command}: {errors}");
