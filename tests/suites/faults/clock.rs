@@ -161,8 +161,8 @@ async fn f70_a_cluster_that_began_with_a_wrong_clock_is_set_right_by_a_setting()
 async fn f70_a_step_forward_expires_no_fresh_record() -> Result<()> {
     ottla_tests::isolate!(Light);
     // Below level 8 only the leader that steps remembers it.
-    step_forward("7", &["after-the-step"]).await?;
-    step_forward("8", &["after-the-step", "after-a-restart"]).await
+    Box::pin(step_forward("7", &["after-the-step"])).await?;
+    Box::pin(step_forward("8", &["after-the-step", "after-a-restart"])).await
 }
 
 async fn step_forward(level: &str, starts: &[&str]) -> Result<()> {
