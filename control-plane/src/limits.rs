@@ -359,8 +359,8 @@ pub const HAND_OVER_AFTER: std::time::Duration = std::time::Duration::from_secs(
 /// The time between two such hand-overs of a process. When no controller reaches the store, leadership comes to rest.
 pub const HAND_OVER_INTERVAL_MIN: std::time::Duration = std::time::Duration::from_secs(60);
 
-/// The newest live objects that must all be missing before a new leader calls its bucket an older copy.
-pub const NEWEST_OBJECTS_CHECKED: usize = 4;
+/// Consecutive live objects that must all be missing before a new leader calls its bucket an older copy.
+pub const MISSING_RUN_OBJECTS: usize = 4;
 
 /// Uploads of a broker that another history may have acknowledged under its last lease: more than a broker writes
 /// in that time.

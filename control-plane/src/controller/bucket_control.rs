@@ -18,6 +18,8 @@ pub struct BucketOptions {
     pub store: Arc<dyn Store>,
     /// The cluster has an archive: a commit waits until its partitions are in it.
     pub has_archive: bool,
+    /// `controller.accept_loss_up_to`: the number in a refusal for missing objects that the operator accepts.
+    pub accepted_loss: Option<u64>,
     /// Names holders, and spreads retries.
     pub random: Random,
 }
@@ -25,7 +27,7 @@ pub struct BucketOptions {
 impl BucketOptions {
     /// A bucket to which this process writes no archive.
     pub fn new(store: Arc<dyn Store>, random: Random) -> Self {
-        Self { store, has_archive: false, random }
+        Self { store, has_archive: false, accepted_loss: None, random }
     }
 }
 

@@ -23,11 +23,12 @@ use ottla_control_api::BackOff;
 use ottla_env::delay;
 use ottla_format::claim::{Claim, ClaimKind, EntryMark};
 use ottla_model::{BrokerEpoch, ClusterId, ObjectId, ObjectSeq};
-use ottla_object_io::{ReadCause, Store, StoreError, StoreErrorKind, keys};
+use ottla_object_io::{Store, keys};
 use ottla_telemetry::FaultKind;
 use tokio::time::{Instant, timeout};
 
 use super::bucket_control::BucketOptions;
+use super::later_objects::find_missing_run;
 use super::own_history::{Divergence, OwnHistory};
 use super::parts::ControllerParts;
 use super::proof::{ClaimLease, ProofGate};
@@ -37,9 +38,8 @@ use crate::archive::{ArchiveError, line_of};
 use crate::limits::{
     CALL_DEADLINE, CLAIM_FAILURES_MAX, CLAIM_HEDGE_AFTER, CLAIM_LEASE, CLAIM_LEASE_MAX,
     CLAIM_LEASE_WRITES, CLAIM_RELEASE_MAX, CLAIM_STEP, CLAIMS_KEPT, DOUBTED_BROKERS_MAX,
-    HAND_OVER_AFTER, NEWEST_OBJECTS_CHECKED,
+    HAND_OVER_AFTER,
 };
-use crate::state::State;
 
 /// The reason why a claim was not written.
 #[derive(Debug)]
@@ -318,25 +318,24 @@ impl Keeper {
         let ControllerParts { machine, log, bucket, .. } = &self.parts;
         let (log, state, last_claim) = (log.clone(), machine.state(), bucket.last_claim());
         let history = OwnHistory { log, state, last_claim };
-        let unseen_from = match newest {
-            // A lifecycle rule may have deleted the claims of an idle cluster.
-            None => history.last_claim.as_ref().map(|_| ObjectId(0)),
-            Some(claim) if claim.holder != self.holder && claim.term >= self.term => {
+        if let Some(claim) = newest {
+            if claim.holder != self.holder && claim.term >= self.term {
                 return Ok(Some(Divergence::OtherHistory));
             }
-            Some(claim) => {
-                let divergence = history.compare_claim(line_of(&history.state), claim).await?;
-                if divergence.is_some() {
-                    return Ok(divergence);
-                }
-                // Only its holder knows whether later claims existed.
-                let is_own = history.last_claim.is_some_and(|own| own.holder == claim.holder);
-                (!is_own && !claim.kind.is_fence()).then_some(claim.next_object)
+            let divergence = history.compare_claim(line_of(&history.state), claim).await?;
+            if divergence.is_some() || claim.kind.is_fence() || history.knows_as_last(claim) {
+                return Ok(divergence);
             }
-        };
-        let Some(from) = unseen_from else { return Ok(None) };
-        let is_older = lacks_newest_objects(store, &history.state, from).await?;
-        Ok(is_older.then_some(Divergence::OlderBucket))
+        }
+        let accepted = bucket.options.borrow().as_ref().and_then(|options| options.accepted_loss);
+        // A migration accepts missing objects by another number, just before the first claim.
+        if newest.is_none() && history.last_claim.is_none() && accepted.is_some() {
+            return Ok(None);
+        }
+        let from = newest.map(|claim| claim.next_object);
+        let missing = find_missing_run(store, &history.state, from).await?;
+        let up_to = missing.map(|object| object.0).filter(|up_to| Some(*up_to) != accepted);
+        Ok(up_to.map(|up_to| Divergence::MissingObjects { up_to }))
     }
 
     /// Whether the holder of a claim is this keeper, or cannot commit any more.
@@ -348,27 +347,6 @@ impl Keeper {
             || (directory.is_some() && directory == claim.directory)
             || before_term.is_some_and(|id| id.term == claim.term && id.index > bucket.last_at_open)
     }
-}
-
-/// Whether the state has live objects from a number on, and the store lacks all of the newest.
-async fn lacks_newest_objects(
-    store: &dyn Store,
-    state: &State,
-    from: ObjectId,
-) -> Result<bool, StoreError> {
-    let later = state.objects().after(from.0.checked_sub(1).map(ObjectId));
-    let live = later.filter(|(_, object)| object.references > 0);
-    let names: Vec<_> = live.map(|(_, object)| object.name).collect();
-    // A few objects are read several times: one wrong answer must not end the controller.
-    for name in names.iter().rev().cycle().take(NEWEST_OBJECTS_CHECKED) {
-        let key = keys::object(state.cluster(), name);
-        match store.get_range(&key, 0..1, ReadCause::Inspect).await {
-            Err(error) if error.kind() == StoreErrorKind::NotFound => {}
-            Ok(_) | Err(StoreError::Corrupt { .. }) => return Ok(false),
-            Err(error) => return Err(error),
-        }
-    }
-    Ok(!names.is_empty())
 }
 
 /// Hands leadership over when commits wait for a claim. Their brokers reach the store, so another controller may too.

@@ -11,7 +11,7 @@
 //! | `leadership`, `leader_term` | the terms in which this node leads, and the tasks of one |
 //! | `archiver`, `archive_control` | the leader's archive of log and snapshots in the bucket |
 //! | `keeper`, `proof`, `earlier_brokers`, `bucket_control` | the leader's claim of the bucket, and the calls that need its lease |
-//! | `own_history`, `bucket_steps` | the comparison of log and bucket, and the steps of a start that use the bucket |
+//! | `own_history`, `later_objects`, `bucket_steps` | the comparison of log and bucket, and the steps of a start that use the bucket |
 //! | `start_commands` | the commands that a leader writes first |
 //! | [`local`] | the [`ControlPlane`](ottla_control_api::ControlPlane) in process |
 //! | [`proposer`] | the one way into the log |
@@ -29,6 +29,7 @@ mod founding;
 mod gone_brokers;
 mod housekeeper;
 mod keeper;
+mod later_objects;
 mod leader_term;
 mod leadership;
 pub mod local;

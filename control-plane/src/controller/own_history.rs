@@ -43,6 +43,18 @@ pub enum Divergence {
          Otherwise set object_store.url (--object-store) to the current store"
     )]
     OlderBucket,
+    /// The bucket lacks objects that were committed after its newest claim.
+    #[error(
+        "the object store is an older copy, or has lost objects: it lacks recent records of this \
+         cluster. To continue from that copy, run `ottla controller restore` with an empty \
+         --data-dir. Otherwise set object_store.url (--object-store) to the current store. To \
+         start without those records, and skip them with `ottla fsck --repair`, set \
+         controller.accept_loss_up_to = {up_to}"
+    )]
+    MissingObjects {
+        /// The number of the newest live object. It stays the same until the next commit.
+        up_to: u64,
+    },
 }
 
 /// The entries that a bucket names.
@@ -210,6 +222,15 @@ impl OwnHistory {
         } else {
             None
         })
+    }
+
+    /// Whether this leader knows that no claim followed this one: it wrote the claim, and no other node has led since.
+    pub(super) fn knows_as_last(&self, claim: &Claim) -> bool {
+        let mut since = self.log.ids(claim.entry.id.index);
+        since.retain(|id| id.term >= claim.term);
+        self.last_claim.as_ref().is_some_and(|own| own.holder == claim.holder)
+            && self.log.ends().0.is_none_or(|purged| purged.term <= claim.term)
+            && since.iter().all(|id| id.node == since[0].node)
     }
 
     /// Whether the log has an entry of the line `of`. For a purged one, only lines and terms can tell.

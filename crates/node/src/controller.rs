@@ -130,8 +130,12 @@ async fn until_given_up(controller: &Controller) {
 
 /// The bucket that the controller claims.
 pub fn bucket_options(context: &StartContext<'_>, store: &Arc<dyn Store>) -> BucketOptions {
-    let has_archive = has_archive(context.options);
-    BucketOptions { store: Arc::clone(store), has_archive, random: context.random.clone() }
+    BucketOptions {
+        store: Arc::clone(store),
+        has_archive: has_archive(context.options),
+        accepted_loss: context.options.controller.accept_loss_up_to,
+        random: context.random.clone(),
+    }
 }
 
 /// The archive of the control plane. A store in memory needs none: nobody can read it after a failure.

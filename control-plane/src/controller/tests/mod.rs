@@ -10,6 +10,7 @@ mod feature_level;
 mod first_start;
 mod harness;
 mod members;
+mod older_bucket;
 mod older_copies;
 mod owner;
 mod restart;

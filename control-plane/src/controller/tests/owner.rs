@@ -28,12 +28,12 @@ use crate::limits::{ARCHIVE_TAIL_PIECES_MAX, CLAIM_LEASE, CLAIMS_KEPT, HAND_OVER
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
-fn bucket(store: &Arc<dyn Store>, seed: u64) -> BucketOptions {
+pub(super) fn bucket(store: &Arc<dyn Store>, seed: u64) -> BucketOptions {
     BucketOptions::new(Arc::clone(store), Random::seeded(seed))
 }
 
 /// Starts the only controller of a cluster, which claims a bucket.
-async fn start(disk: &MemoryDisk, bucket: BucketOptions, clock: &Clock) -> Controller {
+pub(super) async fn start(disk: &MemoryDisk, bucket: BucketOptions, clock: &Clock) -> Controller {
     let mut options = options(Path::new("data"));
     options.disk = Arc::new(disk.clone());
     let starting = Controller::start(options, clock.clone(), Random::seeded(1), Metrics::new());
@@ -104,7 +104,7 @@ async fn expect_divergence(controller: &Controller, divergence: Divergence) {
 }
 
 /// Replaces the content of a store by that of another.
-async fn copy_store(from: &dyn Store, to: &dyn Store) {
+pub(super) async fn copy_store(from: &dyn Store, to: &dyn Store) {
     for object in to.list("").await.unwrap() {
         to.delete(&object.key).await.unwrap();
     }

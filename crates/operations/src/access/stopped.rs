@@ -67,7 +67,7 @@ impl StoppedDirectory {
         }
         let controller = opened.start(Clock::system()).await?;
         if intent == Intent::Change
-            && let Err(error) = own_bucket(&controller, at, random).await
+            && let Err(error) = own_bucket(&controller, &node, at, random).await
         {
             controller.stop().await;
             return Err(error);
@@ -144,10 +144,13 @@ async fn compare(
 /// Claims the bucket, as a leader does before it changes anything there.
 async fn own_bucket(
     controller: &Controller,
+    node: &NodeOptions,
     at: &StoreAt,
     random: &Random,
 ) -> Result<(), AccessError> {
-    controller.own_bucket(BucketOptions::new(Arc::clone(&at.store), random.clone()));
+    let bucket = BucketOptions::new(Arc::clone(&at.store), random.clone());
+    let accepted_loss = node.accept_loss_up_to().map(|accepted| accepted.0);
+    controller.own_bucket(BucketOptions { accepted_loss, ..bucket });
     tokio::select! {
         biased;
         reason = controller.failed() => Err(AccessError::ControllerFailed(reason)),
