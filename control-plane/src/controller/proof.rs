@@ -142,7 +142,7 @@ impl ProofGate {
     fn commit(self, proposer: &Proposer, command: CommandBody) -> CallFuture<AppliedCommand> {
         let is_open =
             self.is_proven() && self.is_placed(&command, self.archive.state.borrow().as_ref());
-        let is_unchecked = matches!(&command, CommandBody::CommitObjects(commit) if self.earlier.contains(commit.author));
+        let is_unchecked = self.earlier.unchecked(&command).is_some();
         if is_open && !is_unchecked {
             return Box::pin(self.confirm(proposer.propose(command)));
         }
@@ -153,9 +153,11 @@ impl ProofGate {
             self.until_unblocked().await.map_err(CallError::Unavailable)?;
             self.until_placed(&command, deadline).await?;
             let options = self.options.borrow().clone();
-            if let (CommandBody::CommitObjects(commit), Some(options)) = (&command, options) {
-                let state = self.machine.state();
-                self.earlier.check((&*options.store, &state), commit, deadline).await?;
+            if let Some(options) = options {
+                // The lease grows with the store's latency.
+                let patience = self.proof.borrow().lease.map(|lease| lease.length / 2);
+                let (state, patience) = (self.machine.state(), patience.unwrap_or(PROOF_WAIT_MAX));
+                self.earlier.check((&*options.store, &state), &command, patience).await?;
             }
             self.confirm(proposer.propose(command)).await
         })

@@ -5,6 +5,7 @@ mod calls;
 mod cluster;
 mod damage;
 mod data_dir;
+mod earlier_brokers;
 mod expiry;
 mod feature_level;
 mod first_start;

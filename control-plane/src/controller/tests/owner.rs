@@ -8,10 +8,9 @@ use ottla_control_api::{CallError, ObjectStanding, Query, QueryResult};
 use ottla_env::disk::{MemoryDisk, PowerLoss};
 use ottla_env::{Clock, Random, delay};
 use ottla_format::claim::ClaimKind;
-use ottla_format::command::{CommandBody, CreatePartitions, RegisterBroker};
+use ottla_format::command::{CommandBody, CreatePartitions};
 use ottla_model::{
-    Attempt, BrokerAuthor, BrokerId, ObjectName, ObjectSeq, PartitionIndex, ProcessNonce,
-    TimestampMs,
+    Attempt, BrokerAuthor, ObjectName, ObjectSeq, PartitionIndex, ProcessNonce, TimestampMs,
 };
 use ottla_object_io::faults::FaultStore;
 use ottla_object_io::{Payload, Store, keys, memory};
@@ -273,27 +272,6 @@ async fn a_copy_of_the_bucket_lacks_a_fresh_claim() {
     let cluster = owner.controller.cluster_id();
     assert!(has_claim(&*owner.store, cluster, claim).await.unwrap());
     assert!(!has_claim(&*copy, cluster, claim).await.unwrap());
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_controller_that_restarts_on_a_copy_commits_nothing_that_brokers_upload_elsewhere() {
-    let _entered = TestNetwork::default().enter();
-    let (Owner { disk, store, clock, controller, .. }, copy) =
-        (Owner::new(memory()).await, memory());
-    let nonce = ProcessNonce(7);
-    let request = RegisterBroker { broker: BrokerId(5), nonce, profile: Default::default() };
-    let author = controller.api().register_broker(request).await.unwrap().author;
-    controller.stop().await;
-    copy_store(&*store, &*copy).await;
-
-    let controller = start(&disk.after(PowerLoss::Random(1)), bucket(&copy, 2), &clock).await;
-    assert_eq!(controller.until_owner().await, Ok(true));
-    let refused = controller.api().commit_objects(commit(author, 0, 0)).await.unwrap_err();
-    assert!(refused.to_string().contains("broker 5 has uploaded"), "{refused}");
-    let name = ObjectName::wal(author, nonce, ObjectSeq(0), Attempt(0));
-    let key = keys::object(controller.cluster_id(), &name);
-    copy.put_if_absent(&key, "records".into()).await.unwrap();
-    controller.api().commit_objects(commit(author, 0, 0)).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
