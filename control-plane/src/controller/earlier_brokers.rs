@@ -4,6 +4,7 @@
 //! bucket would archive there what the brokers upload elsewhere. So a leader looks for the first new upload of each
 //! such broker, and commits nothing of that broker until it has found one.
 //!
+//! A compactor counts as a broker, and a merged object as its upload.
 //! A process that is fenced registers again without a proof. So the check goes by id, and includes fenced brokers.
 
 use std::collections::BTreeSet;
@@ -11,8 +12,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use ottla_control_api::CallError;
-use ottla_format::command::CommandBody;
-use ottla_model::{BrokerId, ObjectName};
+use ottla_format::command::{Command, CommandBody};
+use ottla_model::{AppliedIndex, BrokerId, JobId, ObjectName};
 use ottla_object_io::{Store, keys};
 use tokio::time::timeout;
 
@@ -34,9 +35,10 @@ impl EarlierBrokers {
     }
 
     /// The broker that has uploaded the objects of a command, unless it is checked.
-    pub fn unchecked(&self, command: &CommandBody) -> Option<BrokerId> {
+    pub fn unchecked(&self, state: &State, command: &CommandBody) -> Option<BrokerId> {
         let uploader = match command {
             CommandBody::CommitObjects(commit) => commit.author,
+            CommandBody::CommitMerge(_) => state.lease(JobId::MERGE)?.holder,
             _ => return None,
         };
         self.lock().get(&uploader.broker).copied()
@@ -50,7 +52,7 @@ impl EarlierBrokers {
         command: &CommandBody,
         patience: Duration,
     ) -> Result<(), CallError> {
-        let Some(broker) = self.unchecked(command) else { return Ok(()) };
+        let Some(broker) = self.unchecked(state, command) else { return Ok(()) };
         let Some(name) = new_upload(state, command) else { return Ok(()) };
         let key = keys::object(state.cluster(), &name);
         let read = timeout(patience, hedged(CLAIM_HEDGE_AFTER, || has_object(store, &key))).await;
@@ -87,6 +89,13 @@ fn new_upload(state: &State, command: &CommandBody) -> Option<ObjectName> {
         CommandBody::CommitObjects(commit) => {
             let last = commit.objects.last()?;
             state.undecided_upload(commit.author, last.seq, last.attempt)
+        }
+        CommandBody::CommitMerge(_) => {
+            // Only the state machine knows the nonce in the name, and whether the lease still counts.
+            let known = state.objects().after(None).last().map(|(id, _)| id);
+            let (mut trial, index) = (state.clone(), AppliedIndex(state.applied().0 + 1));
+            trial.apply(index, &Command { time: state.time(), body: command.clone() });
+            trial.objects().after(known).next().map(|(_, object)| object.name)
         }
         _ => None,
     }

@@ -142,7 +142,8 @@ impl ProofGate {
     fn commit(self, proposer: &Proposer, command: CommandBody) -> CallFuture<AppliedCommand> {
         let is_open =
             self.is_proven() && self.is_placed(&command, self.archive.state.borrow().as_ref());
-        let is_unchecked = self.earlier.unchecked(&command).is_some();
+        let is_unchecked =
+            self.machine.with(|state| self.earlier.unchecked(state, &command).is_some());
         if is_open && !is_unchecked {
             return Box::pin(self.confirm(proposer.propose(command)));
         }

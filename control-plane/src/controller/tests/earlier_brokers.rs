@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use ottla_env::disk::{MemoryDisk, PowerLoss};
 use ottla_env::{Clock, Random};
-use ottla_format::command::{CommandBody, RegisterBroker};
+use ottla_format::command::{AcquireLease, CommandBody, CommitMerge, RegisterBroker};
 use ottla_model::{
-    Attempt, BrokerAuthor, BrokerId, ObjectName, ObjectSeq, ProcessNonce, TimestampMs,
+    Attempt, BrokerAuthor, BrokerId, JobId, JobOutput, LeaseNonce, ObjectName, ObjectSeq,
+    ProcessNonce, TimestampMs,
 };
 use ottla_object_io::faults::{FaultStore, ReadFault};
 use ottla_object_io::{Store, keys, memory};
@@ -81,4 +82,22 @@ async fn a_new_epoch_clears_no_broker() {
     let author = register_other(&controller).await;
     assert_ne!(author, before);
     expect_refusal(&controller, author, "store lacks").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_merge_is_committed_that_a_compactor_uploads_elsewhere() {
+    let _entered = TestNetwork::default().enter();
+    let (controller, copy, author) = restart_on_copy().await;
+    let (api, job, nonce) = (controller.api(), JobId::MERGE, LeaseNonce(9));
+    let lease = api.acquire_lease(AcquireLease { author, job, nonce: Some(nonce) }).await.unwrap();
+    let (output, attempt) = (JobOutput(0), Attempt(0));
+    let (inputs, extents) = (Vec::new(), Vec::new());
+    let merge = CommitMerge { lease, output, attempt, size: 7, level: 1, inputs, extents };
+    let key =
+        keys::object(controller.cluster_id(), &ObjectName::merged(job, nonce, output, attempt));
+    let refused = api.propose(CommandBody::CommitMerge(merge.clone())).await.unwrap_err();
+    assert!(refused.to_string().contains(&format!("lacks '{key}'")), "{refused}");
+    copy.put_if_absent(&key, "records".into()).await.unwrap();
+    api.propose(CommandBody::CommitMerge(merge)).await.unwrap();
+    assert_eq!(controller.state().objects().after(None).count(), 1);
 }
