@@ -15,7 +15,9 @@ use std::time::Duration;
 use ottla_control_api::{AppliedCommand, CallError, CallFuture, ObjectStanding};
 use ottla_env::Clock;
 use ottla_format::command::CommandBody;
-use ottla_model::{BrokerEpoch, BrokerId, ObjectName, ObjectOrigin, ObjectSeq, TimestampMs};
+use ottla_model::{
+    ArchiveLine, BrokerEpoch, BrokerId, ObjectName, ObjectOrigin, ObjectSeq, TimestampMs,
+};
 use ottla_object_io::StoreError;
 use ottla_telemetry::{FaultKind, Metrics};
 use tokio::sync::watch;
@@ -26,6 +28,7 @@ use super::bucket_control::BucketOptions;
 use super::earlier_brokers::EarlierBrokers;
 use super::parts::ControllerParts;
 use super::proposer::Proposer;
+use crate::archive::line_of;
 use crate::limits::{CLAIM_FAILURES_MAX, DOUBTED_UPLOADS, FRESH_CLAIM_WAIT_MAX, PROOF_WAIT_MAX};
 use crate::raft::StateMachine;
 use crate::state::State;
@@ -70,6 +73,8 @@ pub(super) struct Proof {
     pub is_outlasting: bool,
     /// The number of attempts that failed in a row, and the last error.
     pub failure: Option<(u32, StoreError)>,
+    /// A commit has waited for the archive in vain.
+    pub is_archive_late: bool,
     /// No lease follows in this term.
     pub is_over: bool,
 }
@@ -97,6 +102,8 @@ pub(super) struct ProofGate {
     pub proof: watch::Sender<Proof>,
     options: watch::Receiver<Option<BucketOptions>>,
     archive: ArchiveControl,
+    /// The line of the archive when the term began.
+    line: ArchiveLine,
     earlier: EarlierBrokers,
     machine: StateMachine,
     clock: Clock,
@@ -109,6 +116,7 @@ impl ProofGate {
             proof: watch::Sender::default(),
             options: parts.bucket.options.subscribe(),
             archive: parts.archive.clone(),
+            line: parts.machine.with(line_of),
             earlier: parts.machine.with(|state| EarlierBrokers::new(state, node)),
             machine: parts.machine.clone(),
             clock: parts.clock.clone(),
@@ -174,16 +182,25 @@ impl ProofGate {
     }
 
     /// Whether the archived state has every partition that a command adds records to.
+    ///
+    /// That state is unknown until the archiver of this term has caught up. When it is late, a partition's records
+    /// stand in for it: the first of them passed this check, unless an accepted loss has begun another line since.
     fn is_placed(&self, command: &CommandBody, archived: Option<&State>) -> bool {
         let CommandBody::CommitObjects(commit) = command else { return true };
         if !self.options.borrow().as_ref().is_some_and(|options| options.has_archive) {
             return true;
         }
+        let records_suffice = archived.is_none()
+            && self.proof.borrow().is_archive_late
+            && self.machine.with(line_of) == self.line;
         let batches = commit.objects.iter().flat_map(|object| &object.batches);
         batches.map(|batch| batch.partition).all(|partition| {
-            archived.is_some_and(|archived| archived.bounds(partition).is_some())
-                // The state machine refuses such a batch.
-                || self.machine.with(|state| state.bounds(partition).is_none())
+            if archived.is_some_and(|archived| archived.bounds(partition).is_some()) {
+                return true;
+            }
+            // The state machine refuses a batch for a partition that it lacks.
+            let bounds = self.machine.with(|state| state.bounds(partition));
+            bounds.is_none_or(|bounds| records_suffice && bounds.high_watermark.0 > 0)
         })
     }
 
@@ -202,7 +219,14 @@ impl ProofGate {
         if !is_failing && timeout_at(deadline, placed).await.is_ok() {
             return Ok(());
         }
-        Err(CallError::Unavailable("a new topic or partition is not archived yet".to_owned()))
+        self.proof.send_modify(|proof| proof.is_archive_late = true);
+        if self.is_placed(command, self.archive.state.borrow().as_ref()) {
+            return Ok(());
+        }
+        Err(CallError::Unavailable(
+            "the archive of the Raft log is behind, and may lack a partition of these records"
+                .to_owned(),
+        ))
     }
 
     fn has_bucket(&self) -> bool {

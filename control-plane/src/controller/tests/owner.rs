@@ -102,6 +102,17 @@ async fn expect_divergence(controller: &Controller, divergence: Divergence) {
     controller.api().propose(CommandBody::Tick).await.unwrap_err();
 }
 
+/// Has a controller archive only when commits wait for it.
+fn archive_to(controller: &Controller, store: &Arc<FaultStore>) {
+    controller.archive_to(ArchiveOptions {
+        store: Arc::clone(store) as _,
+        interval: Duration::from_secs(3_600),
+        kept: Duration::ZERO,
+        tail_pieces_max: ARCHIVE_TAIL_PIECES_MAX,
+        random: Random::seeded(2),
+    });
+}
+
 /// Replaces the content of a store by that of another.
 pub(super) async fn copy_store(from: &dyn Store, to: &dyn Store) {
     for object in to.list("").await.unwrap() {
@@ -281,13 +292,7 @@ async fn a_record_is_acknowledged_only_once_its_partition_is_archived() {
     let options = BucketOptions { has_archive: true, ..bucket(&store, 1) };
     let controller = start(&MemoryDisk::default(), options, &clock).await;
     let faults = FaultStore::new(Arc::clone(&store), Random::seeded(1));
-    controller.archive_to(ArchiveOptions {
-        store: Arc::clone(&faults) as _,
-        interval: Duration::from_secs(3_600),
-        kept: Duration::ZERO,
-        tail_pieces_max: ARCHIVE_TAIL_PIECES_MAX,
-        random: Random::seeded(2),
-    });
+    archive_to(&controller, &faults);
     commit_many(&controller, 1, 1).await;
     let api = controller.api();
     let author = register(&api, 2).await.author;
@@ -302,6 +307,31 @@ async fn a_record_is_acknowledged_only_once_its_partition_is_archived() {
     api.commit_objects(to_new.clone()).await.unwrap();
     let archived = read_archive(&*store, controller.cluster_id()).await.unwrap();
     assert!(archived.state.bounds(to_new.objects[0].batches[0].partition).is_some());
+}
+
+#[tokio::test(start_paused = true)]
+async fn partitions_with_records_accept_more_when_the_archive_fails_from_the_start_of_a_term() {
+    let _entered = TestNetwork::default().enter();
+    let mut owner = Owner::new(memory()).await;
+    owner.write().await.unwrap();
+    let Owner { disk, store, clock, controller, .. } = owner;
+    controller.stop().await;
+
+    let options = BucketOptions { has_archive: true, ..bucket(&store, 2) };
+    let controller = start(&disk.after(PowerLoss::Random(1)), options, &clock).await;
+    let faults = FaultStore::new(store, Random::seeded(1));
+    faults.set_outage(true);
+    archive_to(&controller, &faults);
+    let api = controller.api();
+    let author = register(&api, 3).await.author;
+    api.commit_objects(commit(author, 0, 0)).await.unwrap();
+    let began = Instant::now();
+    api.commit_objects(commit(author, 1, 1)).await.unwrap();
+    assert!(began.elapsed() < Duration::from_millis(100), "later commits do not wait");
+    let mut to_empty = commit(author, 2, 2);
+    to_empty.objects[0].batches[0].partition.index = PartitionIndex(1);
+    let refused = api.commit_objects(to_empty).await.unwrap_err();
+    assert!(refused.to_string().contains("archive"), "{refused}");
 }
 
 #[tokio::test(start_paused = true)]
