@@ -191,7 +191,7 @@ pub async fn has_claim(
 /// anything. Returns the lowest line that the restored state can have. It can be repeated.
 ///
 /// # Errors
-/// When a leader renews its lease; nothing was written then. When the store does not answer.
+/// When a leader renews or releases its lease meanwhile; nothing was written then. When the store does not answer.
 pub async fn fence_for_restore(
     store: &dyn Store,
     cluster: ClusterId,
@@ -242,7 +242,9 @@ async fn fence(
         let end = ChainEnd::read(store, cluster).await?;
         let Some((kind, line, index)) = next(end.claim.as_ref())? else { return Ok(None) };
         address = end.claim.as_ref().map(|claim| claim.address.clone()).unwrap_or_default();
-        if attempt > 0 && end.lease().is_some() {
+        // A claim that overtook the last attempt shows a living leader, even if it is a release.
+        let has_written = end.whole().is_some_and(|claim| !claim.kind.is_fence());
+        if attempt > 0 && (end.lease().is_some() || (kind == ClaimKind::Restore && has_written)) {
             break;
         }
         let fence = Claim {
@@ -319,6 +321,20 @@ mod tests {
         let (fenced, ()) = tokio::join!(fence_for_restore(&*store, CLUSTER, &random), renewal);
         assert!(fenced.unwrap_err().to_string().contains("leader:9093"));
         assert_eq!(list_claims(&*store, CLUSTER).await.unwrap(), [1, 2]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_holder_that_releases_during_the_wait_is_fenced_only_by_a_repetition() {
+        let (store, random) = (ottla_object_io::memory(), Random::seeded(1));
+        write(&*store, 1, ClaimKind::Held, 5_000).await;
+        let release = async {
+            delay(CLAIM_LEASE / 2).await;
+            write(&*store, 2, ClaimKind::Released, 5_000).await;
+        };
+        let (fenced, ()) = tokio::join!(fence_for_restore(&*store, CLUSTER, &random), release);
+        assert!(matches!(fenced, Err(ArchiveError::StillHeld { .. })), "{fenced:?}");
+        assert_eq!(list_claims(&*store, CLUSTER).await.unwrap(), [1, 2]);
+        fence_for_restore(&*store, CLUSTER, &random).await.unwrap();
     }
 
     #[tokio::test(start_paused = true)]

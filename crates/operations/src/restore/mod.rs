@@ -11,8 +11,8 @@
 //! [`RestorePlan::carry_out`] cannot be undone:
 //!
 //! 4. Lock the data directory, which must have no controller's files.
-//! 5. Wait out the bucket's lease, and write a claim that ends every present history (I-OWNER). A leader that renews its
-//!    lease meanwhile still stops the restore. Then end the archive's line, which is how a leader of a release without
+//! 5. Wait out the bucket's lease, and write a claim that ends every present history (I-OWNER). A leader that writes a
+//!    claim meanwhile still stops the restore. Then end the archive's line, which is how a leader of a release without
 //!    claims learns of the restore. A lost marker is written again.
 //! 6. Commit the objects again that brokers wrote after the end of the archive, and keep the records that have no
 //!    place (`recommit`).
