@@ -2,7 +2,7 @@
 //!
 //! | Evidence | Meaning | A restore |
 //! | --- | --- | --- |
-//! | a height above the archive's end | metadata changes are lost, as after most crashes | reports it |
+//! | a height or a claim above the archive's end | metadata changes are lost, as after most crashes | reports it |
 //! | a live object of the state is gone | its records are unreadable | stops |
 //! | a merged object has records beyond the archive's end, and no broker's object has them | they cannot be committed again | stops |
 //!
@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use ottla_control_api::ObjectStanding;
-use ottla_control_plane::archive::ArchivedState;
+use ottla_control_plane::archive::{ArchivedState, newest_claim};
 use ottla_control_plane::state::State;
 use ottla_format::object::decode_object;
 use ottla_model::{
@@ -57,11 +57,14 @@ impl ArchiveGaps {
         let (state, cluster) = (&archived.state, archived.state.cluster());
         let heights = read_heights(store, cluster).await;
         let heights = heights.map_err(|error| RestoreError::Store("list the heights", error))?;
+        // The entry of a fence is of a history that has ended.
+        let claim = newest_claim(store, cluster).await?.filter(|claim| !claim.kind.is_fence());
+        let claimed = claim.map(|claim| AppliedIndex(claim.entry.id.index));
         let listed = list_objects(store, cluster).await?;
         let failed = |error| RestoreError::Store("check the objects", error);
         let missing = find_missing(store, state, &listed).await.map_err(failed)?;
         Ok(Self {
-            height: heights.last().copied().filter(|height| *height > state.applied()),
+            height: heights.last().copied().max(claimed).filter(|height| *height > state.applied()),
             missing_objects: missing.len(),
             missing_records: records_in(state, &missing, NAMED_MAX),
             unplaced_records: count_unplaced(store, archived, &listed).await.map_err(failed)?,

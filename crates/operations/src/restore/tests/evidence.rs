@@ -1,7 +1,8 @@
 //! The reasons for which a restore refuses, and the records that it keeps without a place.
 
 use ottla_control_api::ObjectStanding;
-use ottla_model::{JobId, JobOutput, LeaseNonce};
+use ottla_format::claim::{Claim, ClaimKind, EntryMark};
+use ottla_model::{JobId, JobOutput, LeaseNonce, ObjectId};
 
 use super::*;
 
@@ -58,6 +59,31 @@ async fn a_height_above_the_archive_is_a_gap_that_alone_loses_no_records() {
     write_height(&*cluster.store, CLUSTER, AppliedIndex(50), &[]).await.unwrap();
     let gaps = cluster.gaps().await;
     assert_eq!((gaps.height, gaps.loses_records()), (Some(AppliedIndex(50)), false));
+}
+
+#[tokio::test]
+async fn a_leaders_claim_above_the_archive_is_a_gap_and_a_fence_is_none() {
+    let cluster = LostCluster::with_brokers(&[1]).await;
+    let kinds = [(ClaimKind::Released, Some(AppliedIndex(50))), (ClaimKind::Loss, None)];
+    for (number, (kind, height)) in (1..).zip(kinds) {
+        let claim = Claim {
+            cluster: CLUSTER,
+            number,
+            kind,
+            holder: 1,
+            term: 1,
+            line: ArchiveLine(0),
+            entry: EntryMark::at(50),
+            next_object: ObjectId(0),
+            lease_ms: 0,
+            directory: None,
+            address: String::new(),
+            doubted: Vec::new(),
+        };
+        let key = keys::claim(CLUSTER, number);
+        cluster.store.put_if_absent(&key, Bytes::from(claim.encode())).await.unwrap();
+        assert_eq!(cluster.gaps().await.height, height);
+    }
 }
 
 #[tokio::test]
