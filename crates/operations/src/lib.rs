@@ -37,7 +37,7 @@ pub mod upgrade;
 pub use access::{
     AccessError, ClusterAccess, ClusterPlace, ControlAccess, FoundCluster, Intent,
     RunningControllers, StoppedDirectory, StoppedNode, TargetSettings, check_marker,
-    on_this_machine, record_start, refuse_other_store,
+    check_unused_store, on_this_machine, record_start, refuse_other_store,
 };
 pub use bucket_settings::BucketSettings;
 pub use error::OperationError;

@@ -212,6 +212,8 @@ async fn a_broker_with_another_store_or_a_copy_does_not_join() -> Result<()> {
         wait.pause().await?;
     }
     expect_refusal(&mut odd, &["is not the one that cluster"]).await?;
+    let (status, _, complaints) = odd.run("sweep pause").await?;
+    ensure!(!status.success() && complaints.contains("or a copy"), "{status}: {complaints}");
     scratch.done();
     Ok(())
 }

@@ -24,6 +24,7 @@ mod target;
 mod tests;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use ottla_config::Config;
 use ottla_control_api::{
@@ -46,7 +47,7 @@ pub use stopped::{StoppedDirectory, StoppedNode};
 pub use target::{ClusterPlace, FoundCluster, TargetSettings, on_this_machine};
 
 use crate::error::OperationError;
-use crate::limits::LEADER_WITHIN;
+use crate::limits::{LEADER_WITHIN, UNUSED_STORE_PROOF_WITHIN};
 
 /// Objects in one answer of the control plane.
 const OBJECT_PAGE: usize = 10_000;
@@ -89,12 +90,9 @@ impl ControlAccess {
     /// As for [`ClusterAccess::with_store`].
     pub async fn without_store(found: FoundCluster, intent: Intent) -> Result<Self, AccessError> {
         match found.place {
-            ClusterPlace::Running(RunningControllers {
-                cluster, control, random, metrics, ..
-            }) => {
-                if found.config.object_store.url.is_some() {
-                    check_marker(&found.config, cluster).await?;
-                }
+            ClusterPlace::Running(running) => {
+                check_unused_store(&found.config, &running).await?;
+                let RunningControllers { cluster, control, random, metrics, .. } = running;
                 Ok(Self { cluster, control, store: (), random, metrics, stopped: None })
             }
             place => {
@@ -261,12 +259,33 @@ pub async fn refuse_other_store(
     config: &Config,
     running: &RunningControllers,
 ) -> Result<(), AccessError> {
+    refuse_other_store_within(config, running, LEADER_WITHIN).await
+}
+
+/// The same for a command that does not use the store, if the settings name one. Its own calls wait for a leader.
+///
+/// # Errors
+/// As for [`refuse_other_store`].
+pub async fn check_unused_store(
+    config: &Config,
+    running: &RunningControllers,
+) -> Result<(), AccessError> {
+    if config.object_store.url.is_none() {
+        return Ok(());
+    }
+    refuse_other_store_within(config, running, UNUSED_STORE_PROOF_WITHIN).await
+}
+
+async fn refuse_other_store_within(
+    config: &Config,
+    running: &RunningControllers,
+    patience: Duration,
+) -> Result<(), AccessError> {
     let RunningControllers { cluster, control, random, metrics, .. } = running;
     let at = open_store(config, random, metrics)?;
     check_owner(&at, *cluster).await?;
     let url = at.url.to_string();
-    match timeout(LEADER_WITHIN, prove_store(&*at.store, &url, &**control, *cluster, random)).await
-    {
+    match timeout(patience, prove_store(&*at.store, &url, &**control, *cluster, random)).await {
         Ok(Ok(_) | Err(StoreProofError::Leader(_))) | Err(_) => Ok(()),
         Ok(Err(error)) => Err(error.into()),
     }

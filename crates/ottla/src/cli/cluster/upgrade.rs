@@ -4,7 +4,7 @@ use std::io::{IsTerminal as _, stdin};
 
 use clap::Subcommand;
 use ottla_operations::upgrade::{NodeVersion, UpgradeStatus, finalize};
-use ottla_operations::{ClusterPlace, Intent, RunningControllers, check_marker};
+use ottla_operations::{ClusterPlace, Intent, RunningControllers, check_unused_store};
 
 use crate::cli::args::NodeArgs;
 use crate::cli::change_report::ChangeReport;
@@ -93,9 +93,7 @@ async fn controllers(node: &NodeArgs, intent: Intent) -> Result<RunningControlle
     let ClusterPlace::Running(running) = found.place else {
         return Err(Failure::new(format!("the node {place} has no version to check: start it")));
     };
-    if found.config.object_store.url.is_some() {
-        check_marker(&found.config, running.cluster).await?;
-    }
+    check_unused_store(&found.config, &running).await?;
     TargetArgs::announce(intent, running.cluster, &place);
     Ok(running)
 }
