@@ -192,7 +192,7 @@ impl Keeper {
             self.gate.proof.send_modify(|proof| proof.lease = None);
         }
         let attempted = Instant::now();
-        let (cluster, usual) = (self.cluster, self.took[0].min(self.took[1]));
+        let (cluster, mut usual) = (self.cluster, self.took[0].min(self.took[1]));
         let patience = usual.max(CLAIM_HEDGE_AFTER);
         let end = match self.own.clone() {
             Some(own) => match hedged(patience, || read_claim(store, cluster, own.number)).await? {
@@ -203,6 +203,10 @@ impl Keeper {
             },
             None => self.take_over(store).await?,
         };
+        if self.own.is_some() {
+            // A slow read after a slow claim shows a slow store, one claim earlier.
+            usual = usual.max(self.took[0].min(attempted.elapsed()));
+        }
         let asked = self.gate.proof.borrow().asked;
         // An attempt without an answer may become the newest claim, so it covers the present lease.
         let length = (usual * CLAIM_LEASE_WRITES).clamp(CLAIM_LEASE, CLAIM_LEASE_MAX);

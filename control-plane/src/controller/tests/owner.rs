@@ -12,7 +12,7 @@ use ottla_format::command::{CommandBody, CreatePartitions};
 use ottla_model::{
     Attempt, BrokerAuthor, ObjectName, ObjectSeq, PartitionIndex, ProcessNonce, TimestampMs,
 };
-use ottla_object_io::faults::FaultStore;
+use ottla_object_io::faults::{FaultRates, FaultStore, Latency};
 use ottla_object_io::{Payload, Store, keys, memory};
 use ottla_telemetry::Metrics;
 use ottla_test_kit::TestNetwork;
@@ -20,7 +20,7 @@ use tokio::time::{Instant, timeout};
 
 use super::cluster::{START, TestCluster, propose};
 use super::harness::{TOPIC, commit, commit_many, options, register};
-use crate::archive::claims::list_claims;
+use crate::archive::claims::{StoredClaim, list_claims, read_claim};
 use crate::archive::{fence_for_restore, has_claim, newest_claim, read_archive};
 use crate::controller::{ArchiveOptions, BucketOptions, Controller, Divergence};
 use crate::limits::{ARCHIVE_TAIL_PIECES_MAX, CLAIM_LEASE, CLAIMS_KEPT, HAND_OVER_AFTER};
@@ -138,6 +138,26 @@ async fn a_busy_leader_renews_ahead_and_an_idle_one_writes_nothing() {
     delay(PATIENCE).await;
     assert_eq!(owner.controller.api().condemned(10).await.unwrap().due, []);
     assert_eq!(list_claims(&*owner.store, cluster).await.unwrap(), idle);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_lease_grows_after_one_slow_claim_when_the_store_stays_slow() {
+    let _entered = TestNetwork::default().enter();
+    let store = memory();
+    let faults = FaultStore::new(Arc::clone(&store), Random::seeded(1));
+    let mut owner = Owner::new(Arc::clone(&faults) as _).await;
+    owner.write().await.unwrap();
+    let cluster = owner.controller.cluster_id();
+    let fast = *list_claims(&*store, cluster).await.unwrap().last().unwrap();
+    let latency = Latency { usual: Duration::from_secs(4), ..Latency::default() };
+    faults.set_rates(FaultRates { latency, ..FaultRates::default() });
+    for nonce in 3..33 {
+        register(&owner.controller.api(), nonce).await;
+        delay(Duration::from_secs(1)).await;
+    }
+    let second = read_claim(&*store, cluster, fast + 2).await.unwrap();
+    let StoredClaim::Whole(second) = second else { panic!("{second:?}") };
+    assert!(Duration::from_millis(second.lease_ms.into()) > 2 * CLAIM_LEASE, "{second:?}");
 }
 
 #[tokio::test(start_paused = true)]
