@@ -6,10 +6,9 @@
 //! once, and commits only when it has proved that it owns the bucket, which can take seconds. The oldest records of a
 //! producer expire meanwhile, so it sends the others again and again, each time under a new producer epoch.
 
-use ottla_control_api::{ObjectCommits, retry};
+use ottla_control_api::ObjectCommits;
 use ottla_env::Random;
-use ottla_format::command::CommitObjects;
-use ottla_model::ObjectSeq;
+use ottla_storage::write::until_commits_pass;
 use ottla_telemetry::{FaultKind, Metrics};
 
 use crate::context::CurrentWriter;
@@ -37,21 +36,13 @@ impl OverdueEffects<'_> {
             self.writer.set_session_overdue(true);
             self.session.until_overdue_is(false).await;
             self.metrics.faults.end(FaultKind::NoSession);
+            let commits_pass =
+                until_commits_pass(self.commits, || self.author.author(), self.random);
             tokio::select! {
                 biased;
                 () = self.session.until_overdue_is(true) => {}
-                () = self.until_commits_pass() => self.writer.set_session_overdue(false),
+                () = commits_pass => self.writer.set_session_overdue(false),
             }
         }
-    }
-
-    async fn until_commits_pass(&self) {
-        let commit_nothing = || {
-            // A frontier never goes back, so this one changes nothing.
-            let (author, frontier) = (self.author.author(), ObjectSeq(0));
-            self.commits.commit_objects(CommitObjects { author, frontier, objects: Vec::new() })
-        };
-        // The writer meets an error that stays by itself.
-        let _ = retry(self.random, None, commit_nothing).await;
     }
 }

@@ -59,6 +59,8 @@ pub(crate) struct Accumulator {
     pub is_draining: bool,
     /// No batch is accepted meanwhile.
     pub is_session_overdue: bool,
+    /// Commits keep failing. No batch is accepted meanwhile.
+    pub is_stalled: bool,
     failed: SharedFailedProducers,
     open: Buffer,
     /// Oldest first. Bounded by the byte budget.
@@ -104,6 +106,7 @@ impl Accumulator {
             end: None,
             is_draining: false,
             is_session_overdue: false,
+            is_stalled: false,
             failed,
             open: Buffer::default(),
             full: VecDeque::new(),
@@ -173,9 +176,14 @@ impl Accumulator {
         appended
     }
 
+    /// Whether a batch would be committed only after its client has given up.
+    pub(crate) fn is_blocked(&self) -> bool {
+        self.is_session_overdue || self.is_stalled
+    }
+
     /// The error of every new batch, while none is accepted.
     fn refusal(&self, is_idempotent: bool) -> Option<AppendError> {
-        match (self.is_session_overdue, is_idempotent) {
+        match (self.is_blocked(), is_idempotent) {
             // librdkafka counts a retry for each "not stored", and its back-off overflows at the 26th. An idempotent
             // producer then fails for good. It counts none for an error that sends it to another broker.
             (true, true) => Some(AppendError::Fenced),

@@ -24,6 +24,7 @@ use super::options::{WriteOptions, WriteParts};
 use super::pipeline::CommitPipeline;
 use super::progress::{CommitProgress, CommitTimes, OutcomeCounts, WriterEnd};
 use super::seal::{SealDecision, SealFacts, SealOptions, SealPolicy, SealReason};
+use super::stall::StallDetector;
 use super::upload::{UploadMetrics, UploadedObject, Uploader};
 use super::upload_pace::UploadPace;
 use super::writer::{WriterInner, WriterStatus};
@@ -59,8 +60,9 @@ pub(super) struct WriterLoop {
     calls: FuturesUnordered<BoxFuture<'static, (CommandId, CommitReply)>>,
     back_off: BackOff,
     paused_until: Option<Instant>,
-    /// The session was overdue at the last step.
-    was_session_overdue: bool,
+    stall: StallDetector,
+    /// The session was overdue at the last step, or the writer was stalled.
+    was_blocked: bool,
 }
 
 impl WriterMetrics {
@@ -117,7 +119,8 @@ impl WriterLoop {
             calls: FuturesUnordered::new(),
             back_off: BackOff::new(random),
             paused_until: None,
-            was_session_overdue: false,
+            stall: StallDetector::default(),
+            was_blocked: false,
         }
     }
 
@@ -223,18 +226,18 @@ impl WriterLoop {
         self.inner.buffered.sub(bytes as i64);
     }
 
-    /// Ends the pipeline when a request has timed out while the session was overdue.
+    /// Ends the pipeline when a request has timed out while the session was overdue, or the writer was stalled.
     fn give_up_when_stale(&mut self) {
-        let is_overdue = self.inner.accumulator.lock().is_session_overdue;
-        // Once more after the renewal: the request may have timed out since the last step.
-        let was_overdue = std::mem::replace(&mut self.was_session_overdue, is_overdue);
+        let is_blocked = self.inner.accumulator.lock().is_blocked();
+        // Once more after the recovery: the request may have timed out since the last step.
+        let was_blocked = std::mem::replace(&mut self.was_blocked, is_blocked);
         let is_running = || *self.status.borrow() == WriterStatus::Running;
-        if !((is_overdue || was_overdue) && is_running() && self.pipeline.has_timed_out_batch()) {
+        if !((is_blocked || was_blocked) && is_running() && self.pipeline.has_timed_out_batch()) {
             return;
         }
         tracing::warn!(
             objects = self.pipeline.undecided(),
-            "requests have timed out without a session; abandoning all undecided objects"
+            "requests have timed out while nothing can be committed; abandoning all undecided objects"
         );
         let now = Instant::now();
         let progress = self.pipeline.stop(now);
@@ -271,6 +274,11 @@ impl WriterLoop {
     fn apply_reply(&mut self, id: CommandId, reply: CommitReply) {
         let now = Instant::now();
         let progress = self.pipeline.apply_reply(id, reply, now);
+        let is_stalled = self.stall.note_reply(self.pipeline.frontier(), progress.call_failed, now);
+        // The replies that arrive after the end say nothing. A successor inherits the stall.
+        if *self.status.borrow() == WriterStatus::Running {
+            self.set_stalled(is_stalled);
+        }
         if !progress.call_failed {
             self.back_off.reset();
         } else if self.paused_until.is_none_or(|until| until <= now) {
@@ -281,6 +289,14 @@ impl WriterLoop {
         self.metrics.answer.time(now.elapsed());
         for CommitTimes { verified, .. } in &progress.committed {
             self.metrics.overhead.time(verified.elapsed());
+        }
+    }
+
+    fn set_stalled(&self, is_stalled: bool) {
+        let was_stalled =
+            std::mem::replace(&mut self.inner.accumulator.lock().is_stalled, is_stalled);
+        if is_stalled && !was_stalled {
+            tracing::warn!("commits keep failing; refusing writes until one is applied");
         }
     }
 

@@ -4,7 +4,9 @@ mod session;
 mod store;
 mod watch;
 
-use anyhow::{Context, Result};
+use std::collections::BTreeSet;
+
+use anyhow::{Context, Result, ensure};
 use ottla_tests::ottla::Ottla;
 use ottla_tests::raw::{RawClient, version};
 use ottla_tests::topic;
@@ -29,6 +31,20 @@ async fn produce_until(broker: &Ottla, value: &str, code: i16) -> Result<()> {
     while produce(broker, value).await? != code {
         wait.pause().await?;
     }
+    Ok(())
+}
+
+/// Expects these values in partition 0, each once or more, and no others. They are in the order of the alphabet.
+async fn expect_values(broker: &Ottla, expected: &[&str]) -> Result<()> {
+    let wait = Wait::new("the records", SOON);
+    let content = loop {
+        match topic::read(&broker.bootstrap(), TOPIC, 0).await {
+            Ok(content) => break content,
+            Err(error) => wait.pause().await.map_err(|late| error.context(late))?,
+        }
+    };
+    let values: BTreeSet<&str> = content.records.iter().map(|(.., value)| &**value).collect();
+    ensure!(values.iter().eq(expected), "{:?}", content.records);
     Ok(())
 }
 

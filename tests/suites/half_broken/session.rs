@@ -9,10 +9,9 @@ use ottla_tests::cluster::{Cluster, FIRST_BROKER};
 use ottla_tests::member::{Member, coordinator};
 use ottla_tests::node_network::{Cut, NodeNetwork};
 use ottla_tests::raw::{RawClient, version};
-use ottla_tests::wait::{SOON, Wait};
 use ottla_tests::{Scratch, topic};
 
-use super::{TOPIC, fetch, produce, produce_until, until_fault_is, until_shown};
+use super::{TOPIC, expect_values, fetch, produce, produce_until, until_fault_is, until_shown};
 
 /// Joins a group that the second broker coordinates.
 async fn join_at_second_broker(client: &mut RawClient) -> Result<Member> {
@@ -78,15 +77,7 @@ async fn records_that_timed_out_without_controllers_are_not_stored_later() -> Re
 
     cluster.controllers[0].start().await?;
     produce_until(&cluster.brokers[0], "after", 0).await?;
-    let wait = Wait::new("the records", SOON);
-    let content = loop {
-        match topic::read(&cluster.bootstrap(), TOPIC, 0).await {
-            Ok(content) => break content,
-            Err(error) => wait.pause().await.map_err(|late| error.context(late))?,
-        }
-    };
-    let values: BTreeSet<&str> = content.records.iter().map(|(.., value)| &**value).collect();
-    ensure!(values == BTreeSet::from(["after", "before"]), "{:?}", content.records);
+    expect_values(&cluster.brokers[0], &["after", "before"]).await?;
     scratch.done();
     Ok(())
 }

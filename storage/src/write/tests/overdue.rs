@@ -1,10 +1,13 @@
-//! A writer whose broker's session is overdue.
+//! A writer whose broker's session is overdue, or whose commits keep failing.
+
+use std::sync::Arc;
 
 use ottla_env::delay;
 
 use super::world::{World, all_stored, ms};
+use crate::limits::COMMITS_STALLED_AFTER;
 use crate::write::AppendError;
-use crate::write::testing::producer;
+use crate::write::testing::{append_batch, partition, producer};
 
 #[tokio::test(start_paused = true)]
 async fn new_batches_are_not_stored_and_take_their_successors() {
@@ -55,11 +58,44 @@ async fn nothing_is_committed_after_a_request_has_timed_out() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn with_a_session_a_batch_is_decided_after_its_time_out() {
+async fn after_a_short_failure_a_batch_is_decided_after_its_time_out() {
     let world = World::on_free_store(|_| {});
     world.control.set_unavailable(true);
-    assert_eq!(world.append_one(None).await, [Err(AppendError::OutcomeUnknown)]);
+    let batches = vec![append_batch(partition(0), None, 100)];
+    let impatient = world.append_as(0, ms(1), Arc::default(), None, batches);
+    assert_eq!(impatient.await, [Err(AppendError::OutcomeUnknown)]);
     world.control.set_unavailable(false);
     world.writer.drain().await;
     assert_eq!(world.control.objects().attempts.len(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn new_batches_are_refused_while_commits_keep_failing() {
+    let world = World::on_free_store(|_| {});
+    world.control.set_unavailable(true);
+    let waiting = world.append_one(None);
+    delay(COMMITS_STALLED_AFTER + ms(3_000)).await;
+    assert_eq!(world.append_one(None).await, [Err(AppendError::NotStored)]);
+    world.control.set_unavailable(false);
+    assert!(all_stored(&waiting.await));
+    assert!(all_stored(&world.append_one(None).await));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stalled_writer_gives_up_and_its_successor_waits_for_a_commit() {
+    let mut world = World::on_free_store(|_| {});
+    world.control.set_unavailable(true);
+    assert_eq!(world.append_one(None).await, [Err(AppendError::OutcomeUnknown)]);
+    delay(ms(2_000)).await;
+    assert!(world.writer.has_given_up());
+    let task = world.task.take().unwrap();
+    let (writer, task) =
+        world.writer.start_successor(task, world.parts.clone(), &world.options).await;
+    (world.writer, world.task) = (writer, Some(task));
+    delay(ms(60_000)).await;
+    assert_eq!(world.append_one(None).await, [Err(AppendError::NotStored)]);
+    world.control.set_unavailable(false);
+    delay(ms(2_000)).await;
+    assert!(world.control.objects().attempts.is_empty());
+    assert!(all_stored(&world.append_one(None).await));
 }
