@@ -115,8 +115,10 @@ pub trait BrokerSessions: Send + Sync + 'static {
     /// Ends the broker's epoch at once. An [absent](AbsentBroker) one counts as [`Absence::Left`] afterwards.
     async fn fence_broker(&self, author: BrokerAuthor) -> Result<(), CallError>;
 
-    /// Records how long the broker keeps committed offsets: no node expires them earlier. Has no effect
-    /// below feature level 8.
+    /// Records how long the broker keeps committed offsets: no node expires them earlier.
+    ///
+    /// # Errors
+    /// [`CallError::FeatureLevel`] below feature level 8.
     async fn declare_offsets_retention(
         &self,
         author: BrokerAuthor,
@@ -196,10 +198,7 @@ impl<C: ControlPlane> BrokerSessions for C {
     ) -> Result<(), CallError> {
         let retention_ms = i64::try_from(retention.as_millis()).unwrap_or(i64::MAX);
         let command = CommandBody::DeclareOffsetsRetention { author, retention_ms };
-        match propose_new_command(self, command).await {
-            Err(CallError::FeatureLevel { .. }) => Ok(()),
-            declared => declared,
-        }
+        propose_new_command(self, command).await
     }
 
     async fn step_aside(&self, author: BrokerAuthor) -> Result<(), CallError> {

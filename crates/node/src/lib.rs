@@ -45,6 +45,7 @@ mod node;
 mod node_end;
 mod node_id;
 mod node_rpc;
+mod offsets_retention;
 mod options;
 mod options_error;
 mod stale_copy;

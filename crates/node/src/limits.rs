@@ -69,3 +69,6 @@ pub const ORIGINAL_ANSWER_MAX: Duration = Duration::from_secs(1);
 
 /// How long the proof of a store waits for the leader's claim: an election, a lease of another owner and a hand-over.
 pub const STORE_PROOF_WAIT_MAX: Duration = Duration::from_secs(30);
+
+/// The pause between two looks at the feature level, while a broker cannot declare its offsets retention.
+pub const DECLARATION_PAUSE: Duration = Duration::from_secs(2);

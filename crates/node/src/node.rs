@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use ottla_broker::{Broker, BrokerParts, BrokerStartError, JobSession};
 use ottla_config::Role;
+use ottla_control_api::ControlPlane;
 use ottla_control_api::remote::ControlPlaneService;
-use ottla_control_api::{ControlPlane, retry};
 use ottla_control_plane::controller::Controller;
 use ottla_env::disk::{Disk, LocalDisk};
 use ottla_env::{StoppableTask, net};
@@ -30,6 +30,7 @@ use crate::lone_rpc::{StartRpc, start_rpc_anywhere};
 use crate::node_end::NodeEnd;
 use crate::node_id::claim_node_id;
 use crate::node_rpc::NodeRpc;
+use crate::offsets_retention::RetentionDeclaration;
 use crate::options::NodeOptions;
 use crate::stale_copy::StaleCopyCheck;
 use crate::start_context::StartContext;
@@ -45,6 +46,7 @@ pub struct Node {
     controller: Option<Controller>,
     health: Option<StoppableTask>,
     broker: Option<Broker>,
+    declaration: Option<StoppableTask>,
     /// `None` with a broker: its session holds the leases of this node's jobs.
     job_session: Option<JobSession>,
     sweep: Option<StoppableTask>,
@@ -96,6 +98,7 @@ impl Node {
             controller: None,
             health: None,
             broker: None,
+            declaration: None,
             job_session: None,
             sweep: None,
             merge: None,
@@ -205,8 +208,10 @@ impl Node {
         broker.admin = self.admin_address();
         let author = self.broker.insert(Broker::start(broker, parts).await?).author();
         let retention = options.broker.groups.offsets_retention;
-        let declare = || control.declare_offsets_retention(*author.borrow(), retention);
-        Ok(retry(&context.random, None, declare).await?)
+        let declaration =
+            RetentionDeclaration { control, author, retention, random: context.random.clone() };
+        self.declaration = Some(declaration.start().await?);
+        Ok(())
     }
 
     /// Starts the work of a compactor.
@@ -298,6 +303,7 @@ impl Node {
             task = if_some(self.sweep.as_ref().map(StoppableTask::failed)) => NodeEnd::Task(task),
             task = if_some(self.merge.as_ref().map(StoppableTask::failed)) => NodeEnd::Task(task),
             task = if_some(self.health.as_ref().map(StoppableTask::failed)) => NodeEnd::Task(task),
+            task = if_some(self.declaration.as_ref().map(StoppableTask::failed)) => NodeEnd::Task(task),
             task = self.rpc.failed() => NodeEnd::Task(task),
             task = if_some(self.admin.as_ref().map(Admin::failed)) => NodeEnd::Task(task),
         }
@@ -313,6 +319,9 @@ impl Node {
 
     async fn stop_parts(self) {
         self.set_phase(Phase::Draining);
+        if let Some(declaration) = self.declaration {
+            declaration.stop().await;
+        }
         if let Some(broker) = self.broker {
             broker.drain().await;
         }

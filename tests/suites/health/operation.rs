@@ -1,15 +1,24 @@
 //! Mistakes and omissions of operators.
 
+use std::time::Duration;
+
 use anyhow::{Result, ensure};
-use ottla_tests::Scratch;
+use kafka_protocol::messages::OffsetFetchRequest;
+use ottla_env::delay;
 use ottla_tests::cluster::{Cluster, FIRST_BROKER};
+use ottla_tests::member::{Member, group_id};
+use ottla_tests::ottla::Ottla;
+use ottla_tests::raw::{RawClient, version};
+use ottla_tests::wait::{SOON, Wait};
+use ottla_tests::{Scratch, topic};
 
 use super::{run, until_found, until_healthy, until_logged};
+
+const RETENTION: &str = "OTTLA__KAFKA__OFFSETS_RETENTION";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_differing_setting_is_reported_and_logged() -> Result<()> {
     ottla_tests::isolate!(Light);
-    const RETENTION: &str = "OTTLA__KAFKA__OFFSETS_RETENTION";
     let scratch = Scratch::new("health-settings")?;
     let mut cluster = Cluster::new(&scratch, 1, &["a"], None)?;
     cluster.brokers[0].set_env(RETENTION, "90d");
@@ -75,6 +84,61 @@ async fn a_broker_that_hangs_and_then_vanishes_is_reported_until_it_is_forgotten
     until_found(asked, "broker_vanished", Some(gone)).await?;
     asked.ask(&format!("{forget} --yes")).await?;
     until_healthy(asked).await?;
+    scratch.done();
+    Ok(())
+}
+
+/// Commits an offset of a group without members.
+async fn commit_offset(broker: &Ottla, group: &str) -> Result<()> {
+    let mut client = RawClient::connect(&broker.bootstrap()).await?;
+    let wait = Wait::new("a committed offset", SOON);
+    while let Err(error) = Member::outside(group).commit(&mut client, "t", 7).await {
+        wait.pause().await.map_err(|late| error.context(late))?;
+    }
+    Ok(())
+}
+
+async fn has_offset(broker: &Ottla, group: &str) -> Result<bool> {
+    let mut client = RawClient::connect(&broker.bootstrap()).await?;
+    let request = OffsetFetchRequest::default().with_group_id(group_id(group)).with_topics(None);
+    let wait = Wait::new("the offsets of a group", SOON);
+    loop {
+        match client.call(version::OFFSET_FETCH, &request).await? {
+            fetched if fetched.error_code == 0 => return Ok(!fetched.topics.is_empty()),
+            _ => wait.pause().await?,
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_running_brokers_longer_offsets_retention_applies_once_the_upgrade_is_finalized()
+-> Result<()> {
+    ottla_tests::isolate!(Light);
+    const LEVEL_MAX: &str = "OTTLA__NODE__FEATURE_LEVEL_MAX";
+    let scratch = Scratch::new("health-retention")?;
+    let mut cluster = Cluster::new(&scratch, 1, &["a"], None)?;
+    cluster.brokers[0].set_env(RETENTION, "90d");
+    let controller = &mut cluster.controllers[0];
+    controller.set_env(RETENTION, "1s");
+    controller.set_env(LEVEL_MAX, "7");
+    controller.start_within(SOON).await?;
+    controller.stop().await?;
+    controller.set_env(LEVEL_MAX, "8");
+    cluster.start().await?;
+    let broker = &cluster.brokers[0];
+    topic::create(&broker.bootstrap(), "t", 1).await?;
+    commit_offset(broker, "before").await?;
+    let wait = Wait::new("the expiry of an offset at feature level 7", SOON);
+    while has_offset(broker, "before").await? {
+        wait.pause().await?;
+    }
+
+    cluster.ask("cluster upgrade finalize --yes").await?;
+    until_logged(broker, &["declared kafka.offsets_retention"]).await?;
+    commit_offset(broker, "after").await?;
+    // The controller's retention, and several of its looks for expired groups.
+    delay(Duration::from_secs(4)).await;
+    ensure!(has_offset(broker, "after").await?, "the controller's retention has applied");
     scratch.done();
     Ok(())
 }
