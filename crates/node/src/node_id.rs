@@ -5,7 +5,8 @@
 //! A registration fences the earlier process of its id. That makes a restart fast, and would let two processes with
 //! one id end each other for ever. So a node first asks the address that is registered for its id. It refuses to
 //! start only if another process answers there with that id. A killed process refuses the connection, and a frozen
-//! or unreachable one costs [`HOLDER_ANSWER`].
+//! or unreachable one costs [`HOLDER_ANSWER`]. A process that has answered once is only busy when it misses an answer:
+//! its silence has to last [`HOLDER_WAIT`].
 //!
 //! Two processes that start at the same moment both register, and the later one ends the other. That one is refused
 //! at its next start.
@@ -21,6 +22,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use ottla_config::Role;
 use ottla_control_api::{BrokerInfo, ControlPlane, retry};
@@ -70,25 +72,27 @@ struct IdClaim<'a> {
 impl IdClaim<'_> {
     /// Waits briefly for a process that has the id and is about to stop.
     async fn until_free(&self, id: BrokerId) -> Result<(), NodeStartError> {
-        let mut first_answer = None;
+        let mut answers = HolderAnswers::default();
         loop {
             let registered = self.registered().await?;
             let Some(holder) = registered.iter().find(|one| one.author.broker == id) else {
                 return Ok(());
             };
             let address = &holder.profile.internal;
-            if !self.is_held(id, address).await {
-                return Ok(());
-            }
-            let since = *first_answer.get_or_insert_with(|| {
+            let is_holder = self.ask(id, address).await;
+            if is_holder == Some(true) && answers.first.is_none() {
                 tracing::info!(
                     target: LOG_TARGET, node_id = id.0, %address,
                     "another process has this node id; waiting briefly for it to stop"
                 );
-                Instant::now()
-            });
-            if since.elapsed() >= if holder.draining { DRAIN_MAX } else { HOLDER_WAIT } {
-                return Err(NodeStartError::NodeIdInUse { id, address: address.clone() });
+            }
+            let wait_max = if holder.draining { DRAIN_MAX } else { HOLDER_WAIT };
+            match answers.judge(is_holder, wait_max, Instant::now()) {
+                IdVerdict::Free => return Ok(()),
+                IdVerdict::InUse => {
+                    return Err(NodeStartError::NodeIdInUse { id, address: address.clone() });
+                }
+                IdVerdict::Undecided => {}
             }
             delay(HOLDER_PAUSE).await;
         }
@@ -101,7 +105,7 @@ impl IdClaim<'_> {
             living.chain(absent.into_iter().map(|one| (one.author, one.profile))).collect();
         // Nodes that advertise one address by mistake must not take each other's id.
         if let Some(id) = predecessor(&known, &self.rpc.address)
-            && !self.is_held(id, &self.rpc.address).await
+            && self.ask(id, &self.rpc.address).await != Some(true)
         {
             return Ok(id);
         }
@@ -126,10 +130,42 @@ impl IdClaim<'_> {
         Ok(asked.await?)
     }
 
-    /// Whether another process answers with this id at an address.
-    async fn is_held(&self, id: BrokerId, address: &HostPort) -> bool {
+    /// Whether another process answers with this id at an address. `None`: nothing answers.
+    async fn ask(&self, id: BrokerId, address: &HostPort) -> Option<bool> {
         let found = self.rpc.peers.identify(address, HOLDER_ANSWER).await;
-        found.is_ok_and(|peer| self.rpc.local.is_rival(&peer, id))
+        found.ok().map(|peer| self.rpc.local.is_rival(&peer, id))
+    }
+}
+
+/// The answers of the process that is registered with an id.
+#[derive(Default)]
+struct HolderAnswers {
+    first: Option<Instant>,
+    /// The first missed answer since the last one.
+    silent_since: Option<Instant>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum IdVerdict {
+    Free,
+    InUse,
+    Undecided,
+}
+
+impl HolderAnswers {
+    /// Adds the result of [`IdClaim::ask`]. A holder has `wait_max` to stop.
+    fn judge(&mut self, is_holder: Option<bool>, wait_max: Duration, now: Instant) -> IdVerdict {
+        let (since, wait, verdict) = match is_holder {
+            Some(true) => {
+                self.silent_since = None;
+                (*self.first.get_or_insert(now), wait_max, IdVerdict::InUse)
+            }
+            None if self.first.is_some() => {
+                (*self.silent_since.get_or_insert(now), HOLDER_WAIT, IdVerdict::Free)
+            }
+            Some(false) | None => return IdVerdict::Free,
+        };
+        if now >= since + wait { verdict } else { IdVerdict::Undecided }
     }
 }
 
@@ -154,6 +190,24 @@ mod tests {
     use ottla_model::BrokerEpoch;
 
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_holder_that_has_answered_keeps_its_id_through_a_short_silence() {
+        use IdVerdict::{Free, InUse, Undecided};
+        const HOLDER: Option<bool> = Some(true);
+        // One result per second.
+        let check = |results: &[Option<bool>], expected: &[IdVerdict]| {
+            let (mut answers, start) = (HolderAnswers::default(), Instant::now());
+            let judged = (0..).zip(results).map(|(second, result)| {
+                answers.judge(*result, HOLDER_WAIT, start + Duration::from_secs(second))
+            });
+            assert_eq!(judged.collect::<Vec<_>>(), expected, "{results:?}");
+        };
+        check(&[None], &[Free]);
+        check(&[HOLDER, Some(false)], &[Undecided, Free]);
+        check(&[HOLDER, None, None, HOLDER], &[Undecided, Undecided, Undecided, InUse]);
+        check(&[HOLDER, None, None, None], &[Undecided, Undecided, Undecided, Free]);
+    }
 
     #[test]
     fn equal_draws_give_different_ids_once_the_first_is_taken() {
