@@ -36,6 +36,7 @@ mod controller;
 mod environment;
 mod find_cluster;
 mod health;
+mod job_leases;
 mod limits;
 mod listener_options;
 mod lone_rpc;

@@ -72,3 +72,6 @@ pub const STORE_PROOF_WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// The pause between two looks at the feature level, while a broker cannot declare its offsets retention.
 pub const DECLARATION_PAUSE: Duration = Duration::from_secs(2);
+
+/// The interval at which a node with jobs looks whether its broker has stepped aside.
+pub const JOB_LEASE_STEP: Duration = Duration::from_secs(1);

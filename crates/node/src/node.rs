@@ -26,6 +26,7 @@ use crate::controller::{
 use crate::environment::{NodeEnvironment, Wrapper};
 use crate::find_cluster::find_cluster;
 use crate::health::start_health;
+use crate::job_leases::start_job_leases;
 use crate::lone_rpc::{StartRpc, start_rpc_anywhere};
 use crate::node_end::NodeEnd;
 use crate::node_id::claim_node_id;
@@ -49,6 +50,8 @@ pub struct Node {
     declaration: Option<StoppableTask>,
     /// `None` with a broker: its session holds the leases of this node's jobs.
     job_session: Option<JobSession>,
+    /// `None` without a broker.
+    job_leases: Option<StoppableTask>,
     sweep: Option<StoppableTask>,
     merge: Option<StoppableTask>,
     metrics: Arc<Metrics>,
@@ -100,6 +103,7 @@ impl Node {
             broker: None,
             declaration: None,
             job_session: None,
+            job_leases: None,
             sweep: None,
             merge: None,
             metrics,
@@ -225,7 +229,15 @@ impl Node {
             return Ok(());
         }
         let author = match &self.broker {
-            Some(broker) => broker.author(),
+            Some(broker) => {
+                let (holder, task) = start_job_leases(
+                    Arc::clone(&control),
+                    broker.author(),
+                    Arc::clone(&self.metrics),
+                );
+                self.job_leases = Some(task);
+                holder
+            }
             None => {
                 let options = &context.options.broker;
                 let profile = BrokerProfile {
@@ -304,6 +316,7 @@ impl Node {
             task = if_some(self.merge.as_ref().map(StoppableTask::failed)) => NodeEnd::Task(task),
             task = if_some(self.health.as_ref().map(StoppableTask::failed)) => NodeEnd::Task(task),
             task = if_some(self.declaration.as_ref().map(StoppableTask::failed)) => NodeEnd::Task(task),
+            task = if_some(self.job_leases.as_ref().map(StoppableTask::failed)) => NodeEnd::Task(task),
             task = self.rpc.failed() => NodeEnd::Task(task),
             task = if_some(self.admin.as_ref().map(Admin::failed)) => NodeEnd::Task(task),
         }
@@ -325,11 +338,8 @@ impl Node {
         if let Some(broker) = self.broker {
             broker.drain().await;
         }
-        if let Some(sweep) = self.sweep {
-            sweep.stop().await;
-        }
-        if let Some(merge) = self.merge {
-            merge.stop().await;
+        for task in [self.sweep, self.merge, self.job_leases].into_iter().flatten() {
+            task.stop().await;
         }
         if let Some(session) = self.job_session {
             session.leave().await;

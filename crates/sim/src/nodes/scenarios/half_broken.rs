@@ -4,7 +4,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
 
-use ottla_model::Offset;
+use ottla_model::{JobId, Offset};
 
 use super::rule_defect::HAS_FAULT_BEGUN;
 use super::steps::small_cluster;
@@ -46,6 +46,12 @@ pub(super) const SCENARIOS: &[Scenario] = &[
         layout: || small_cluster(1, ClientSet::Group),
         run: |world| world.break_broker(|world, at| world.lose_store(at, StoreLoss::Unreachable)),
         defect: Some((RuleDefect::StepAsideLost, "L4")),
+    },
+    Scenario {
+        name: "lease_holder_without_store",
+        layout: || small_cluster(1, ClientSet::Producers),
+        run: World::take_store_from_lease_holder,
+        defect: Some((RuleDefect::LeaseKept, "L3")),
     },
     Scenario {
         name: "broker_without_controllers",
@@ -148,6 +154,35 @@ impl World {
             }
             self.pass(500)?;
         }
+        self.end()
+    }
+
+    /// The merge and the sweep must continue on the other broker.
+    fn take_store_from_lease_holder(&mut self) -> Result<(), Violation> {
+        let holder = |world: &Self, job| {
+            let lease = world.servers[0].controller()?.controller().state().lease(job)?;
+            world.servers.iter().position(|server| server.node_id() == lease.holder.broker)
+        };
+        self.begin()?;
+        // Only a broker with producers notices its loss. It gets both leases while it is alone.
+        let address = self.leaders_at(self.layout.first_broker())?[&0];
+        let (mut broken, mut sound) = (self.layout.first_broker(), self.layout.last_broker());
+        if self.layout.servers[sound].kafka_address() == address {
+            (broken, sound) = (sound, broken);
+        }
+        self.shut_down(sound)?;
+        for job in [JobId::MERGE, JobId::SWEEP] {
+            self.until_found("a lease", |world| holder(world, job).filter(|at| *at == broken))?;
+        }
+        self.start_again(sound);
+        self.begin()?;
+        self.lose_store(broken, StoreLoss::Unreachable);
+        self.within(MOVED_MS_MAX, "a broker without the store has a lease", |world| {
+            [JobId::MERGE, JobId::SWEEP]
+                .into_iter()
+                .all(|job| holder(world, job).is_some_and(|at| at != broken))
+        })?;
+        self.repair(Repair::EndOutage);
         self.end()
     }
 

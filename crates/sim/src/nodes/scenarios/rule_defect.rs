@@ -46,6 +46,8 @@ pub enum RuleDefect {
     UnplacedRecordsDeleted,
     /// The cluster does not hear that a broker steps aside.
     StepAsideLost,
+    /// A broker that has stepped aside keeps its leases.
+    LeaseKept,
     /// A broker takes a renewal without a reply for granted.
     SessionAssumed,
     /// A broker stays with a controller that has fallen behind.
@@ -107,6 +109,7 @@ impl ControlPlane for BrokenRule {
     fn propose(&self, command: CommandBody) -> CallFuture<AppliedCommand> {
         match (self.defect, &command) {
             (RuleDefect::StepAsideLost, CommandBody::StepAside(_))
+            | (RuleDefect::LeaseKept, CommandBody::ReleaseLease(_))
             | (RuleDefect::RetentionNotDeclared, CommandBody::DeclareOffsetsRetention { .. }) => {
                 let done = AppliedCommand { index: AppliedIndex(0), reply: CommandReply::Done };
                 Box::pin(std::future::ready(Ok(done)))
