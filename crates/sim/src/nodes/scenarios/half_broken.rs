@@ -4,6 +4,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
 
+use ottla_control_plane::raft::messages::quorum::QuorumRequest;
 use ottla_model::{JobId, Offset};
 
 use super::rule_defect::HAS_FAULT_BEGUN;
@@ -29,6 +30,9 @@ const MOVED_MS_MAX: u64 = ASIDE_MS_MAX + 10_000;
 const OVERDUE_MS: u64 = 10_000;
 /// The time without controllers: longer than a session and the delivery time-out together.
 const AWAY_MS: u64 = 30_000;
+/// Brokers refuse batches this long after the leader's loss of the store: its lease, a producer's pause, the wait of the
+/// first commit, and ten seconds of failures, of which the last one follows a pause.
+const STALLED_MS: u64 = 5_000 + PRODUCER_MS_MAX + 2_000 + 11_000;
 /// A broker leaves a watch within two seconds. A consumer then fetches from two brokers.
 const WATCH_MS_MAX: u64 = 2_000 + 1_000;
 /// The moves of a consumer between two brokers.
@@ -69,7 +73,13 @@ pub(super) const SCENARIOS: &[Scenario] = &[
         name: "leader_without_store",
         layout: || small_cluster(3, ClientSet::Producers),
         run: World::take_store_from_leader,
-        defect: None,
+        defect: Some((RuleDefect::LeadershipKept, "L4")),
+    },
+    Scenario {
+        name: "controllers_without_store",
+        layout: impatient_producers,
+        run: World::take_store_from_controllers,
+        defect: Some((RuleDefect::CommitsAssumed, "D8")),
     },
     Scenario {
         name: "watched_controller_removed",
@@ -205,11 +215,48 @@ impl World {
     /// A leader that cannot prove its history must leave the work to a controller that can.
     fn take_store_from_leader(&mut self) -> Result<(), Violation> {
         self.begin()?;
-        self.lose_store(self.leader().ok_or("there is no leader")?, StoreLoss::Unreachable);
+        let leader = self.leader().ok_or("there is no leader")?;
+        self.lose_store(leader, StoreLoss::Unreachable);
         // Its last proof has expired then.
         self.pass(OVERDUE_MS)?;
+        if self.has(RuleDefect::LeadershipKept) {
+            self.undo_hand_over(leader)?;
+        }
         self.until_all_progress(ASIDE_MS_MAX)?;
         self.end()
+    }
+
+    /// Returns leadership to a controller that has handed it over. It does that once a minute only.
+    fn undo_hand_over(&mut self, former: usize) -> Result<(), Violation> {
+        let next =
+            self.until_found("a hand-over", |world| world.leader().filter(|at| *at != former))?;
+        let node = self.servers[next].controller().ok_or("the leader has ended")?;
+        let (control, quorum) = (node.controller().api(), node.controller().quorum().clone());
+        let id = Some(self.servers[former].node_id());
+        self.servers[next].spawn(async move {
+            let members = control.quorum().await.map(|status| status.members).unwrap_or_default();
+            if let Some(member) = members.iter().find(|member| member.node == id) {
+                let _ = quorum.answer(QuorumRequest::TransferLeadership(member.raft_id)).await;
+            }
+        });
+        self.within(RETURN_MS_MAX, "leadership has not returned", |world| {
+            world.leader() == Some(former)
+        })
+    }
+
+    /// D8: the leader renews sessions and commits nothing. Brokers must refuse batches as if they had no session.
+    fn take_store_from_controllers(&mut self) -> Result<(), Violation> {
+        self.begin()?;
+        let stalled_ms = self.now_ms + STALLED_MS;
+        self.lose_store(0, StoreLoss::Denied);
+        self.pass(STALLED_MS + AWAY_MS)?;
+        self.checker.count("D8");
+        if self.progress.last_unknown_ms > stalled_ms {
+            return Err("D8: a broker whose commits keep failing has taken a batch".to_owned());
+        }
+        self.repair(Repair::EndOutage);
+        self.end()?;
+        self.owner.none_is_found_twice()
     }
 
     /// The brokers start with one follower in their list, so they watch that one.

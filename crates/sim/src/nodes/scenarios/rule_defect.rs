@@ -50,6 +50,10 @@ pub enum RuleDefect {
     LeaseKept,
     /// A broker takes a renewal without a reply for granted.
     SessionAssumed,
+    /// A leader without the store stays the leader.
+    LeadershipKept,
+    /// A broker whose commits kept failing accepts batches before one has passed.
+    CommitsAssumed,
     /// A broker stays with a controller that has fallen behind.
     WatchNotLeft,
     /// A broker shows its view to a consumer that comes from another broker.
@@ -113,6 +117,12 @@ impl ControlPlane for BrokenRule {
             | (RuleDefect::RetentionNotDeclared, CommandBody::DeclareOffsetsRetention { .. }) => {
                 let done = AppliedCommand { index: AppliedIndex(0), reply: CommandReply::Done };
                 Box::pin(std::future::ready(Ok(done)))
+            }
+            (RuleDefect::CommitsAssumed, CommandBody::CommitObjects(commit))
+                if commit.objects.is_empty() =>
+            {
+                let reply = CommandReply::ObjectOutcomes(Vec::new());
+                Box::pin(std::future::ready(Ok(AppliedCommand { index: AppliedIndex(0), reply })))
             }
             _ => self.inner.propose(command),
         }
