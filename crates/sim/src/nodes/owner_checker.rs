@@ -162,6 +162,11 @@ impl OwnerChecker {
         bucket.objects.keys().for_each(|key| self.add_object(key, bucket));
     }
 
+    /// The operator accepts the loss of all batches so far.
+    pub fn accept_loss(&mut self) {
+        self.acknowledged.clear();
+    }
+
     /// Readers that start from now on must find every acknowledged batch.
     pub fn expect_last_reader(&mut self) {
         self.found = Some(BTreeMap::new());

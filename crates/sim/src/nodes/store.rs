@@ -6,12 +6,13 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::ops::Range;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
 use ottla_env::Random;
-use ottla_object_io::{ListedObject, Payload, PutResult, ReadCause, Store, StoreError};
+use ottla_object_io::{ListedObject, Payload, PutResult, ReadCause, Store, StoreError, keys};
 
 use super::defects::Defect;
 use super::layout::FIRST_BROKER;
@@ -27,13 +28,20 @@ pub enum KeySet {
     Records,
     /// The rest: the marker, the archive, and every proof of who owns the bucket.
     Control,
+    /// All but the marker.
+    Unmarked,
 }
 
 impl KeySet {
     /// Whether a key, or a folder, is among them.
     pub fn includes(self, key: &str) -> bool {
         let has_records = key.contains("/wal/") || key.contains("/merged/");
-        self == Self::All || has_records == (self == Self::Records)
+        match self {
+            Self::All => true,
+            Self::Records => has_records,
+            Self::Control => !has_records,
+            Self::Unmarked => key != keys::MARKER,
+        }
     }
 }
 
@@ -78,6 +86,12 @@ impl BucketStore {
         bucket.clone()
     }
 
+    /// Counts a request for an object, and returns its bucket.
+    fn request(&self, key: &str) -> Arc<Mutex<Bucket>> {
+        self.shared.store_requests.fetch_add(1, Ordering::SeqCst);
+        self.bucket_of(key)
+    }
+
     /// Stores an object with the planted defect. `false`: the defect does not apply to this object.
     fn put_with_defect(&self, bucket: &mut Bucket, key: &str, bytes: &Bytes) -> bool {
         let is_merged = key.contains("/merged/") && self.random.chance(0.3);
@@ -120,7 +134,7 @@ impl Store for BucketStore {
         let mut bytes = BytesMut::with_capacity(payload.length as usize);
         payload.chunks.iter().for_each(|chunk| bytes.extend_from_slice(chunk));
         self.shared.trace.note(format_args!("put {key} {} {:08x}", bytes.len(), payload.crc32c));
-        let bucket = self.bucket_of(key);
+        let bucket = self.request(key);
         let (mut bucket, bytes) = (lock(&bucket), bytes.freeze());
         if !self.put_with_defect(&mut bucket, key, &bytes) {
             bucket.put(key, bytes);
@@ -129,7 +143,7 @@ impl Store for BucketStore {
     }
 
     async fn put_if_absent(&self, key: &str, body: Bytes) -> Result<bool, StoreError> {
-        let bucket = self.bucket_of(key);
+        let bucket = self.request(key);
         let mut bucket = lock(&bucket);
         let is_absent = bucket.get(key).is_none();
         self.shared.trace.note(format_args!("put {key} if absent: {is_absent}"));
@@ -146,14 +160,14 @@ impl Store for BucketStore {
         _: ReadCause,
     ) -> Result<Bytes, StoreError> {
         self.shared.trace.note(format_args!("get {key} {range:?}"));
-        let bytes = lock(&self.bucket_of(key)).get(key).cloned().ok_or_else(|| missing(key))?;
+        let bytes = lock(&self.request(key)).get(key).cloned().ok_or_else(|| missing(key))?;
         let end = bytes.len().min(range.end as usize);
         Ok(bytes.slice(end.min(range.start as usize)..end))
     }
 
     async fn get(&self, key: &str) -> Result<Bytes, StoreError> {
         self.shared.trace.note(format_args!("get {key}"));
-        lock(&self.bucket_of(key)).get(key).cloned().ok_or_else(|| missing(key))
+        lock(&self.request(key)).get(key).cloned().ok_or_else(|| missing(key))
     }
 
     async fn list(&self, prefix: &str) -> Result<Vec<ListedObject>, StoreError> {
@@ -168,7 +182,7 @@ impl Store for BucketStore {
         self.shared.trace.note(format_args!("delete {key}"));
         let is_kept = crc32c::crc32c(key.as_bytes()).is_multiple_of(8);
         if !(is_kept && self.shared.defect == Some(Defect::DeleteWithoutEffect)) {
-            lock(&self.bucket_of(key)).delete(key);
+            lock(&self.request(key)).delete(key);
         }
         Ok(())
     }

@@ -168,6 +168,7 @@ impl World {
         let shared = Surroundings {
             bucket: Arc::new(Mutex::new(Bucket::default())),
             diversions: Diversions::default(),
+            store_requests: Arc::default(),
             network: Network::new(part(), trace.clone()),
             trace: trace.clone(),
             defect,

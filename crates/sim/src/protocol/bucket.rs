@@ -63,7 +63,7 @@ impl Bucket {
 
     /// The objects in a folder, with times in whole seconds, as S3 tells them. Faults make the listing stale.
     pub fn list(&self, prefix: &str, random: &Random) -> Vec<ListedObject> {
-        let folder = format!("{prefix}/");
+        let folder = if prefix.is_empty() { String::new() } else { format!("{prefix}/") };
         let there =
             self.objects.range(folder.clone()..).take_while(|(k, _)| k.starts_with(&folder));
         let there = there.map(|(key, (bytes, modified_ms))| ListedObject {

@@ -2,8 +2,11 @@
 
 use std::sync::atomic::Ordering;
 
+use ottla_env::disk::MemoryDisk;
+use ottla_object_io::keys;
+
 use super::rule_defect::HAS_FAULT_BEGUN;
-use super::steps::{HARM_MS, IDLE_MS, lone_node, small_cluster};
+use super::steps::{HARM_MS, IDLE_MS, lone_node, small_cluster, sweeping_cluster};
 use super::{RuleDefect, Scenario};
 use crate::nodes::failures::RETURN_MS_MAX;
 use crate::nodes::layout::{ClientSet, Layout};
@@ -15,6 +18,10 @@ use crate::protocol::checker::Violation;
 
 /// The age of an older copy: each producer has written since.
 const COPY_AGE_MS: u64 = 4_000;
+/// A cluster without requests for this time is at rest: it has written two ticks, and looked for work many times.
+const QUIET_MS: u64 = 25_000;
+/// In this time an idle cluster has merged and swept its last objects.
+const SETTLED_MS_MAX: u64 = 60_000;
 
 pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
@@ -36,10 +43,28 @@ pub(super) const SCENARIOS: &[Scenario] = &[
         defect: Some((RuleDefect::ProofNotRepeated, "I-OWNER")),
     },
     Scenario {
+        name: "idle_cluster",
+        layout: sweeping_cluster,
+        run: World::leave_idle,
+        defect: Some((RuleDefect::RenewalLogged, "L6")),
+    },
+    Scenario {
         name: "older_directory",
         layout: lone_node,
         run: World::put_older_directory_back,
         defect: Some((RuleDefect::NewerHistoryNotNoticed, "I-OWNER")),
+    },
+    Scenario {
+        name: "accepted_loss",
+        layout: lone_node,
+        run: World::return_after_accepted_loss,
+        defect: Some((RuleDefect::NewerHistoryNotNoticed, "I-OWNER")),
+    },
+    Scenario {
+        name: "lost_marker",
+        layout: lone_node,
+        run: World::lose_marker,
+        defect: Some((RuleDefect::ObjectsNotNoticed, "I-OWNER")),
     },
     Scenario {
         name: "older_bucket",
@@ -107,23 +132,112 @@ impl World {
         }
     }
 
+    /// L6: the proof of ownership costs an idle cluster no requests, and writes resume afterwards. Listings do not
+    /// count: the sweep looks for late uploads for longer than a scenario lasts.
+    fn leave_idle(&mut self) -> Result<(), Violation> {
+        self.begin()?;
+        self.client().set_idle(true);
+        self.checker.count("L6");
+        let requests = |world: &Self| world.shared.store_requests.load(Ordering::SeqCst);
+        let (deadline_ms, mut last_ms) = (self.now_ms + SETTLED_MS_MAX, self.now_ms);
+        while self.now_ms < last_ms + QUIET_MS {
+            let before = requests(self);
+            self.pass(1_000)?;
+            if requests(self) != before {
+                last_ms = self.now_ms;
+            }
+            if last_ms > deadline_ms {
+                return Err(format!(
+                    "L6: an idle cluster sends requests after {SETTLED_MS_MAX} ms"
+                ));
+            }
+        }
+        self.client().set_idle(false);
+        self.end()
+    }
+
     /// The older directory must do no harm until the operator has found the newest one.
     fn put_older_directory_back(&mut self) -> Result<(), Violation> {
         self.begin()?;
         let (older, older_bucket) = (self.servers[0].copy_disk(), self.copy_bucket());
         self.pass(COPY_AGE_MS)?;
         self.shut_down(0)?;
+        self.try_directory(older, older_bucket)
+    }
+
+    /// Runs the stopped node on a directory that must be refused, and then on its own again. `known` is the bucket as
+    /// that directory last saw it.
+    fn try_directory(&mut self, directory: MemoryDisk, known: Bucket) -> Result<(), Violation> {
         let (newest, machine) = (self.servers[0].copy_disk(), self.servers[0].address());
         if self.has(RuleDefect::NewerHistoryNotNoticed) {
-            self.shared.diversions.divert(machine, KeySet::Control, older_bucket);
+            self.shared.diversions.divert(machine, KeySet::Control, known);
         }
-        self.servers[0].set_disk(older);
+        self.servers[0].set_disk(directory);
         self.run_for_harm()?;
         self.shared.diversions.end(machine);
         self.servers[0].set_disk(newest);
         self.start_again(0);
         self.until_nodes_run()?;
         self.read_acknowledged(self.layout.servers[0].kafka_address())
+    }
+
+    /// The operator continues from a directory without records. The history that is given up must not return.
+    fn return_after_accepted_loss(&mut self) -> Result<(), Violation> {
+        self.client().set_idle(true);
+        self.start_all();
+        self.until_nodes_run()?;
+        let older = self.servers[0].copy_disk();
+        self.client().set_idle(false);
+        self.begin()?;
+        self.pass(COPY_AGE_MS)?;
+        self.shut_down(0)?;
+        let (given_up, known) = (self.servers[0].copy_disk(), self.copy_bucket());
+        self.servers[0].set_disk(older);
+        self.start_again(0);
+        let height = self.until_found("a refusal that names the loss", |world| {
+            world
+                .operator
+                .error
+                .as_ref()?
+                .rsplit_once("accept_loss_up_to = ")?
+                .1
+                .parse::<u64>()
+                .ok()
+        })?;
+        self.shut_down(0)?;
+        // The last responses arrive.
+        self.pass(1_000)?;
+        self.owner.accept_loss();
+        self.servers[0].accept_loss(Some(height));
+        self.start_again(0);
+        self.begin()?;
+        self.shut_down(0)?;
+        self.servers[0].accept_loss(None);
+        self.try_directory(given_up, known)
+    }
+
+    /// A lifecycle rule deletes the marker. A new cluster must not take the bucket, and its owner marks it again.
+    fn lose_marker(&mut self) -> Result<(), Violation> {
+        let marker = |world: &Self| lock(&world.shared.bucket).get(keys::MARKER).cloned();
+        self.begin()?;
+        self.shut_down(0)?;
+        let before = marker(self).ok_or("the bucket has no marker")?;
+        lock(&self.shared.bucket).delete(keys::MARKER);
+        let place = self.elsewhere(0);
+        if self.has(RuleDefect::ObjectsNotNoticed) {
+            self.shared.diversions.divert(place.address, KeySet::Unmarked, Bucket::default());
+        }
+        let stray = self.add_stray(place);
+        self.until_stray_is_decided(stray)?;
+        if marker(self).is_some() {
+            return Err("I-OWNER: a new cluster has taken a bucket with records".to_owned());
+        }
+        self.start_again(0);
+        self.until_nodes_run()?;
+        if marker(self) != Some(before) {
+            return Err("I-OWNER: the owner has not written its marker again".to_owned());
+        }
+        self.end()
     }
 
     /// The node must neither write to the older bucket nor delete from it, until the operator has found the newest one.

@@ -17,6 +17,8 @@ const STALE_MS: u64 = 5_000;
 const RIGHT_NAMES_MS_MAX: u64 = 25_000;
 /// In this time the sessions of members end, and the leader looks for offsets that have expired.
 const GROUP_PAUSE_MS: u64 = 30_000;
+/// The cluster forgets an automatic id ten seconds after its broker has left.
+const FORGOTTEN_MS: u64 = 15_000;
 /// A step of the clocks: longer than the default retention.
 const STEP_MS: i64 = 30 * 86_400_000;
 
@@ -38,6 +40,12 @@ pub(super) const SCENARIOS: &[Scenario] = &[
         layout: automatic_ids,
         run: World::start_with_automatic_ids,
         defect: Some((RuleDefect::AutomaticIdFixed, "L5")),
+    },
+    Scenario {
+        name: "forgotten_id",
+        layout: automatic_ids,
+        run: World::forget_automatic_id,
+        defect: Some((RuleDefect::DepartureLost, "L5")),
     },
     Scenario {
         name: "other_offsets_retention",
@@ -126,6 +134,27 @@ impl World {
                 "L5: two brokers run, the first one as {ids:?}, and {now:?} are registered"
             )),
         }
+    }
+
+    /// L5: the id of a broker that has left is forgotten. Its records stay, and the broker can return.
+    fn forget_automatic_id(&mut self) -> Result<(), Violation> {
+        self.begin()?;
+        let leaving = self.layout.last_broker();
+        self.shut_down(leaving)?;
+        self.pass(FORGOTTEN_MS)?;
+        self.checker.count("L5");
+        let node = self.servers[0].controller().ok_or("the controller has ended")?;
+        let (absent, registered) =
+            (node.controller().state().absent_brokers(), self.registered_ids());
+        drop(node);
+        if !absent.is_empty() || registered.len() != 1 {
+            return Err(format!(
+                "L5: one broker runs, {registered:?} are registered, and {absent:?} are absent"
+            ));
+        }
+        self.start_again(leaving);
+        self.until_nodes_run()?;
+        self.end()
     }
 
     /// The ids that the first controller has as registered.

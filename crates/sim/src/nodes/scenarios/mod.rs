@@ -1,6 +1,6 @@
 //! Directed scenarios: one for each rule against an operator's mistake or a half-broken node.
 //!
-//! A scenario takes less than a minute of a small cluster, and draws no faults. It must pass as it is. With its planted
+//! A scenario takes about a minute of a small cluster, and draws no faults. It must pass as it is. With its planted
 //! defect it must break the promise that its row names, at the first seed.
 //!
 //! A long run also runs them with its own seeds.

@@ -30,6 +30,10 @@ pub enum RuleDefect {
     NewerHistoryNotNoticed,
     /// A start does not notice that the bucket is older than the data directory.
     OlderBucketNotNoticed,
+    /// A start takes a bucket without a marker for an empty one.
+    ObjectsNotNoticed,
+    /// Each renewal of a session writes a log entry.
+    RenewalLogged,
     /// A control plane trusts its last proof for good.
     ProofNotRepeated,
     /// A broker does not prove that its store is the cluster's.
@@ -64,6 +68,8 @@ pub enum RuleDefect {
     HolderNotAsked,
     /// All automatic ids are the same.
     AutomaticIdFixed,
+    /// The cluster does not hear that a broker leaves.
+    DepartureLost,
     /// The controller does not hear how long a broker keeps committed offsets.
     RetentionNotDeclared,
     /// The ages of records grow by a step of the clock.
@@ -114,6 +120,7 @@ impl ControlPlane for BrokenRule {
         match (self.defect, &command) {
             (RuleDefect::StepAsideLost, CommandBody::StepAside(_))
             | (RuleDefect::LeaseKept, CommandBody::ReleaseLease(_))
+            | (RuleDefect::DepartureLost, CommandBody::FenceBroker(_))
             | (RuleDefect::RetentionNotDeclared, CommandBody::DeclareOffsetsRetention { .. }) => {
                 let done = AppliedCommand { index: AppliedIndex(0), reply: CommandReply::Done };
                 Box::pin(std::future::ready(Ok(done)))
@@ -135,6 +142,10 @@ impl ControlPlane for BrokenRule {
             }
             (RuleDefect::SessionAssumed, renewal @ Query::RenewSession(_)) => {
                 self.renew_or_assume(renewal).await
+            }
+            (RuleDefect::RenewalLogged, Query::RenewSession(author)) => {
+                self.inner.propose(CommandBody::UndrainBroker(author)).await?;
+                self.inner.query(Query::RenewSession(author)).await
             }
             (RuleDefect::MissingObjectsNotNoticed, Query::Objects { .. })
                 if HAS_FAULT_BEGUN.load(Ordering::SeqCst) =>

@@ -39,6 +39,15 @@ pub fn lone_node() -> Layout {
     Layout { has_one_history: false, ..layout }
 }
 
+/// Three controllers and two brokers that delete unused objects within seconds.
+pub fn sweeping_cluster() -> Layout {
+    let mut layout = small_cluster(3, ClientSet::Producers);
+    for server in &mut layout.servers {
+        EAGER_SWEEP.into_iter().for_each(|setting| server.set(setting));
+    }
+    layout
+}
+
 /// Some controllers, and two brokers with their clients in one zone.
 pub fn small_cluster(controllers: usize, set: ClientSet) -> Layout {
     let mut layout = Layout::cluster_of((controllers, 0), 2, 1);

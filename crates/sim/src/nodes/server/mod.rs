@@ -4,6 +4,7 @@ mod volume;
 
 use std::io;
 use std::net::IpAddr;
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
@@ -84,6 +85,8 @@ pub struct SnapshotCounts {
 pub struct Surroundings {
     pub bucket: Arc<Mutex<Bucket>>,
     pub diversions: Diversions,
+    /// The number of requests that have reached a bucket, without listings.
+    pub store_requests: Arc<AtomicU64>,
     pub network: Network,
     pub trace: Trace,
     pub defect: Option<Defect>,
@@ -304,6 +307,11 @@ impl Server {
     /// Accepts a step of the wall clock to this time, from the next start on.
     pub fn accept_clock_step(&mut self, at: TimestampMs) {
         self.options.controller.accept_clock_step_at = Some(at.0.unsigned_abs() / 1_000);
+    }
+
+    /// Accepts the loss of the log up to an entry, or none, from the next start on.
+    pub fn accept_loss(&mut self, up_to: Option<u64>) {
+        self.options.controller.accept_loss_up_to = up_to;
     }
 
     /// Keeps the controller at one place of the list, from the next start on.
