@@ -73,6 +73,12 @@ pub(super) const SCENARIOS: &[Scenario] = &[
         defect: Some((RuleDefect::OlderBucketNotNoticed, "I-OWNER")),
     },
     Scenario {
+        name: "older_bucket_of_cluster",
+        layout: || Layout { has_one_history: false, ..sweeping_cluster() },
+        run: World::put_bucket_of_earlier_leader_back,
+        defect: Some((RuleDefect::OlderBucketNotNoticed, "I-OWNER")),
+    },
+    Scenario {
         name: "older_objects",
         layout: lone_node,
         run: World::put_older_objects_back,
@@ -257,6 +263,46 @@ impl World {
         self.start_again(0);
         self.until_nodes_run()?;
         self.read_acknowledged(self.layout.servers[0].kafka_address())
+    }
+
+    /// Only one of three controllers has written a later claim than the copy's. The other two have a quorum, and one of
+    /// them wrote the copy's last claim.
+    fn put_bucket_of_earlier_leader_back(&mut self) -> Result<(), Violation> {
+        self.begin()?;
+        self.client().set_idle(true);
+        self.pass(IDLE_MS)?;
+        let (older, earlier) = (self.copy_bucket(), self.leader().ok_or("there is no leader")?);
+        self.shut_down(earlier)?;
+        self.client().set_idle(false);
+        self.until_all_progress(RETURN_MS_MAX)?;
+        self.start_again(earlier);
+        self.begin()?;
+        self.pass(COPY_AGE_MS)?;
+        self.kill_for_good()?;
+        let (newest, acknowledged) = (self.copy_bucket(), self.owner.acknowledged());
+        let keys =
+            if self.has(RuleDefect::OlderBucketNotNoticed) { KeySet::Records } else { KeySet::All };
+        self.put_back(keys, older);
+        (0..self.servers.len()).for_each(|at| self.start_again(at));
+        // Several controllers lead in turn.
+        self.pass(2 * HARM_MS)?;
+        self.kill_for_good()?;
+        if self.owner.acknowledged() > acknowledged {
+            return Err("I-OWNER: records are acknowledged on an older bucket".to_owned());
+        }
+        self.put_back(KeySet::All, newest);
+        (0..self.servers.len()).for_each(|at| self.start_again(at));
+        self.until_nodes_run()?;
+        self.end()
+    }
+
+    /// Kills all nodes, so that no leader hands over, and lets their last responses arrive.
+    fn kill_for_good(&mut self) -> Result<(), Violation> {
+        for server in &mut self.servers {
+            server.is_wanted = false;
+            server.kill(false);
+        }
+        self.pass(1_000)
     }
 
     /// Only the objects with records are older, so the bucket's proof holds. Their records were merged since: to the
