@@ -16,13 +16,10 @@ const TOPIC: &str = "t";
 
 /// Sends one record to partition 0 with the shortest time-out, and returns the error code.
 async fn produce(broker: &Ottla, value: &str) -> Result<i16> {
-    let mut client = RawClient::connect(&broker.bootstrap()).await?;
     // Without a timestamp of its own, the record is as old as its commit.
     let batch = topic::batch(&[value.to_owned()], -1, None)?;
     let request = topic::produce_request(TOPIC, 0, batch).with_timeout_ms(1);
-    let response = client.call(version::PRODUCE, &request).await?;
-    let partition = response.responses.first().and_then(|topic| topic.partition_responses.first());
-    Ok(partition.context("no partition in the response")?.error_code)
+    Ok(topic::produce_one(&broker.bootstrap(), &request).await?.0)
 }
 
 /// Repeats [`produce`] until it has this error code.

@@ -5,7 +5,6 @@ use kafka_protocol::ResponseError as Kafka;
 use ottla_tests::cluster::Cluster;
 use ottla_tests::fault_proxy::{FaultProxy, ProxyFaults};
 use ottla_tests::versitygw::Versitygw;
-use ottla_tests::wait::{SOON, Wait};
 use ottla_tests::{Scratch, topic};
 
 use super::{TOPIC, expect_values, produce, produce_until, until_fault_is, until_shown};
@@ -65,10 +64,7 @@ async fn records_that_timed_out_while_the_leader_had_no_store_are_not_stored_lat
     produce_until(broker, "late", Kafka::NotEnoughReplicas.code()).await?;
     until_fault_is(&cluster.controllers[0], "bucket_unproven", true).await?;
     // A commit that waits at the leader is applied if the store returns before the epoch ends.
-    let wait = Wait::new("the end of the broker's epoch", SOON);
-    while !broker.output().contains("registering again") {
-        wait.pause().await?;
-    }
+    broker.until_logged(&["registering again"]).await?;
 
     proxy.set(ProxyFaults::default());
     produce_until(broker, "after", 0).await?;

@@ -66,15 +66,6 @@ async fn until_healthy(asked: &Ottla) -> Result<()> {
     Ok(())
 }
 
-/// Waits until a line of a node's log has all these parts.
-async fn until_logged(node: &Ottla, parts: &[&str]) -> Result<()> {
-    let wait = Wait::new("a line in the log", SOON);
-    while !node.output().lines().any(|line| parts.iter().all(|part| line.contains(part))) {
-        wait.pause().await.with_context(|| format!("no line has {parts:?}"))?;
-    }
-    Ok(())
-}
-
 /// The status and the body of `/readyz`.
 async fn readiness(node: &Ottla) -> Result<(u16, String)> {
     http::get(node.admin_port(), "/readyz").await

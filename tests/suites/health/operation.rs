@@ -12,7 +12,7 @@ use ottla_tests::raw::{RawClient, version};
 use ottla_tests::wait::{SOON, Wait};
 use ottla_tests::{Scratch, topic};
 
-use super::{run, until_found, until_healthy, until_logged};
+use super::{run, until_found, until_healthy};
 
 const RETENTION: &str = "OTTLA__KAFKA__OFFSETS_RETENTION";
 
@@ -26,7 +26,7 @@ async fn a_differing_setting_is_reported_and_logged() -> Result<()> {
     let line = until_found(&cluster.controllers[0], "settings_differ", None).await?;
     let values = r#"kafka.offsets_retention differs: "7d" on node 1, "90d" on node 11"#;
     ensure!(line.contains(values), "{line}");
-    until_logged(&cluster.brokers[0], &["fault began", "kafka.offsets_retention", "90d"]).await?;
+    cluster.brokers[0].until_logged(&["fault began", "kafka.offsets_retention", "90d"]).await?;
 
     cluster.brokers[0].stop().await?;
     cluster.brokers[0].set_env(RETENTION, "168h");
@@ -46,8 +46,7 @@ async fn paused_jobs_and_a_lack_of_compactors_are_reported() -> Result<()> {
     cluster.start().await?;
     let asked = &cluster.brokers[0];
     for job in ["merge", "sweep"] {
-        let (status, _, errors) = asked.run_beside(&format!("{job} pause")).await?;
-        ensure!(status.success(), "{errors}");
+        asked.succeed(&format!("{job} pause")).await?;
         let line = until_found(asked, "job_paused", None).await?;
         ensure!(line == format!("the {job} is paused; run `ottla {job} resume`"), "{line}");
         asked.run_beside(&format!("{job} resume")).await?;
@@ -134,7 +133,7 @@ async fn a_running_brokers_longer_offsets_retention_applies_once_the_upgrade_is_
     }
 
     cluster.ask("cluster upgrade finalize --yes").await?;
-    until_logged(broker, &["declared kafka.offsets_retention"]).await?;
+    broker.until_logged(&["declared kafka.offsets_retention"]).await?;
     commit_offset(broker, "after").await?;
     // The controller's retention, and several of its looks for expired groups.
     delay(Duration::from_secs(4)).await;

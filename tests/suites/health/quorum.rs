@@ -7,7 +7,7 @@ use ottla_tests::ottla::Ottla;
 use ottla_tests::wait::{SOON, Wait};
 use tokio::task::JoinSet;
 
-use super::{readiness, run, run_at, until_found, until_healthy, until_logged};
+use super::{readiness, run, run_at, until_found, until_healthy};
 
 const STATUS_COMMANDS: [&str; 5] =
     ["cluster health", "cluster status", "cluster nodes", "cluster zones", "quorum status"];
@@ -58,7 +58,7 @@ async fn without_a_quorum_commands_name_the_silent_controllers_and_no_node_is_re
 
     cluster.start().await?;
     until_healthy(&cluster.brokers[0]).await?;
-    until_logged(&cluster.controllers[leader], &["fault ended after", "no_leader"]).await?;
+    cluster.controllers[leader].until_logged(&["fault ended after", "no_leader"]).await?;
     scratch.done();
     Ok(())
 }

@@ -11,7 +11,7 @@ use ottla_tests::raw::{RawClient, version};
 use ottla_tests::versitygw::Versitygw;
 use ottla_tests::{Scratch, topic};
 
-use super::{readiness, run, until_found, until_healthy, until_logged};
+use super::{readiness, run, until_found, until_healthy};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_idle_broker_whose_store_fails_is_named_with_the_kind_of_failure() -> Result<()> {
@@ -36,8 +36,8 @@ async fn an_idle_broker_whose_store_fails_is_named_with_the_kind_of_failure() ->
         proxy.set(none);
         until_healthy(asked).await?;
     }
-    until_logged(odd, &["WARN", "fault began", "store_denied", "AccessDenied"]).await?;
-    until_logged(odd, &["INFO", "fault ended after", "store_denied"]).await?;
+    odd.until_logged(&["WARN", "fault began", "store_denied", "AccessDenied"]).await?;
+    odd.until_logged(&["INFO", "fault ended after", "store_denied"]).await?;
     scratch.done();
     Ok(())
 }

@@ -5,7 +5,6 @@ mod stale_names;
 
 use anyhow::Result;
 use ottla_env::Clock;
-use ottla_tests::raw::{RawClient, version};
 use ottla_tests::topic;
 use ottla_tests::wait::{SOON, Wait};
 
@@ -16,13 +15,8 @@ async fn until_written(bootstrap: &str) -> Result<()> {
     let batch = topic::batch(&["v".to_owned()], Clock::system().now().0, None)?;
     let request = topic::produce_request(TOPIC, 0, batch);
     let wait = Wait::new("an acknowledged record", SOON);
-    loop {
-        let response =
-            RawClient::connect(bootstrap).await?.call(version::PRODUCE, &request).await?;
-        let mut partitions = response.responses.iter().flat_map(|topic| &topic.partition_responses);
-        if partitions.any(|partition| partition.error_code == 0) {
-            return Ok(());
-        }
+    while topic::produce_one(bootstrap, &request).await?.0 != 0 {
         wait.pause().await?;
     }
+    Ok(())
 }

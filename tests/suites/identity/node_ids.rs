@@ -80,10 +80,7 @@ async fn automatic_ids_are_unique_survive_a_restart_and_are_forgotten() -> Resul
     topic::create(&cluster.brokers[0].bootstrap(), TOPIC, 1).await?;
     until_written(&cluster.brokers[0].bootstrap()).await?;
 
-    let wait = Wait::new("the end of the stopped broker's id", SOON);
-    while !cluster.controllers[0].output().contains("forgetting the id of an absent broker") {
-        wait.pause().await?;
-    }
+    cluster.controllers[0].until_logged(&["forgetting the id of an absent broker"]).await?;
     drop(cluster);
     scratch.done();
     Ok(())

@@ -4,7 +4,6 @@ use std::net::SocketAddr;
 
 use anyhow::Result;
 use ottla_tests::cluster::Cluster;
-use ottla_tests::wait::{SOON, Wait};
 use ottla_tests::{Scratch, ports, topic};
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
@@ -54,9 +53,8 @@ async fn a_cluster_recovers_from_names_that_led_to_other_controllers() -> Result
         names[at].0.send_replace(names[(at + 1) % 3].1);
         controller.spawn()?;
     }
-    let wait = Wait::new("a line about the wrong node from every node", SOON);
-    while !cluster.nodes().all(|node| node.output().contains("another node answers")) {
-        wait.pause().await?;
+    for node in cluster.nodes() {
+        node.until_logged(&["another node answers"]).await?;
     }
     for (target, own) in &names {
         target.send_replace(*own);

@@ -23,19 +23,9 @@ use tokio::process::Command;
 /// Everything that was acknowledged: the content of `expected.json`.
 pub struct DataSet(Value);
 
-/// Runs a command with the settings of a server; returns what it prints.
-pub async fn run(server: &Ottla, command: &str) -> Result<String> {
-    let (status, printed, errors) = server.run_beside(command).await?;
-    ensure!(status.success(), "ottla {command}: {status}\n{printed}{errors}");
-    Ok(printed)
-}
-
 /// Writes a batch to partition 0; returns the error code and the base offset.
 pub async fn produce(server: &Ottla, topic: &str, batch: Bytes) -> Result<(i16, i64)> {
-    let mut client = RawClient::connect(&server.bootstrap()).await?;
-    let response = client.call(version::PRODUCE, &topic::produce_request(topic, 0, batch)).await?;
-    let partition = &response.responses[0].partition_responses[0];
-    Ok((partition.error_code, partition.base_offset))
+    topic::produce_one(&server.bootstrap(), &topic::produce_request(topic, 0, batch)).await
 }
 
 fn entries(value: &Value) -> impl Iterator<Item = (&String, &Value)> {

@@ -8,7 +8,7 @@ use ottla_tests::killed::files_below;
 use ottla_tests::ottla::Ottla;
 use ottla_tests::wait::{SOON, Wait};
 
-use super::data_set::{DataSet, run};
+use super::data_set::DataSet;
 
 /// The number of objects in the store whose key has this part.
 fn objects(server: &Ottla, part: &str) -> Result<usize> {
@@ -84,7 +84,7 @@ async fn a_migrated_cluster_is_merged_swept_and_restored_from_its_archive() -> R
         .env("OTTLA__SWEEP__SHARE_PERCENT", "100");
     let written = objects(&server, "/wal/")?;
     server.start_within(SOON).await?;
-    run(&server, "merge run").await?;
+    server.succeed("merge run").await?;
     let wait = Wait::new("the sweep to delete the merged objects of 0.1.0", SOON);
     // A listing fails when the sweep deletes a file under it.
     while !objects(&server, "/wal/").is_ok_and(|left| left < written / 2) {
@@ -94,11 +94,11 @@ async fn a_migrated_cluster_is_merged_swept_and_restored_from_its_archive() -> R
     server.stop().await?;
     ensure!(objects(&server, "/merged/")? > 0);
     fs::remove_dir_all(server.data().join("controller"))?;
-    run(&server, "controller restore").await?;
+    server.succeed("controller restore").await?;
     server.start_within(SOON).await?;
     data.check(&server).await?;
     server.stop().await?;
-    run(&server, "fsck --deep").await?;
+    server.succeed("fsck --deep").await?;
     scratch.done();
     Ok(())
 }

@@ -9,7 +9,7 @@ use ottla_tests::ottla::Ottla;
 use ottla_tests::versitygw::Versitygw;
 use ottla_tests::wait::SOON;
 
-use data_set::{DataSet, run};
+use data_set::DataSet;
 
 /// Opens both data sets of a release, writes to them, and opens them again.
 async fn open_data_sets(release: &str, is_on_s3: bool) -> Result<()> {
@@ -24,7 +24,7 @@ async fn open_data_sets(release: &str, is_on_s3: bool) -> Result<()> {
         data.check(&server).await?;
         data.continue_producers(&server).await?;
         server.stop().await?;
-        run(&server, "fsck --deep").await?;
+        server.succeed("fsck --deep").await?;
         server.start_within(SOON).await?;
         data.check(&server).await?;
         server.stop().await?;
@@ -79,8 +79,8 @@ async fn commands_leave_a_node_with_one_of_the_highest_ids_running() -> Result<(
         let mut server = Ottla::new(&scratch, &id)?.flag("--node-id", &id);
         server.start_within(SOON).await?;
         ottla_tests::topic::create(&server.bootstrap(), "before", 1).await?;
-        run(&server, "merge run").await?;
-        run(&server, "sweep run").await?;
+        server.succeed("merge run").await?;
+        server.succeed("sweep run").await?;
         let batch = ottla_tests::topic::batch(&["kept".to_owned()], 1, None)?;
         ensure!(data_set::produce(&server, "before", batch).await? == (0, 0));
         server.stop().await?;
