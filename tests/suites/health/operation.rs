@@ -132,7 +132,7 @@ async fn a_running_brokers_longer_offsets_retention_applies_once_the_upgrade_is_
         wait.pause().await?;
     }
 
-    cluster.ask("cluster upgrade finalize --yes").await?;
+    cluster.ask("cluster upgrade finalize --level 8 --yes").await?;
     broker.until_logged(&["declared kafka.offsets_retention"]).await?;
     commit_offset(broker, "after").await?;
     // The controller's retention, and several of its looks for expired groups.

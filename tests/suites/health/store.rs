@@ -9,6 +9,7 @@ use ottla_tests::killed::files_below;
 use ottla_tests::ottla::Ottla;
 use ottla_tests::raw::{RawClient, version};
 use ottla_tests::versitygw::Versitygw;
+use ottla_tests::wait::SOON;
 use ottla_tests::{Scratch, topic};
 
 use super::{readiness, run, until_found, until_healthy};
@@ -95,6 +96,30 @@ async fn a_missing_object_is_reported_until_it_is_back() -> Result<()> {
     ensure!(line.contains("ottla fsck"), "{line}");
     std::fs::rename(&aside, object)?;
     until_healthy(&node).await?;
+    scratch.done();
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_whose_bucket_another_history_has_taken_reports_that_and_exits() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("health-diverged")?;
+    let store = format!("file://{}", scratch.path().join("objects").display());
+    let node = |name| anyhow::Ok(Ottla::new(&scratch, name)?.flag("--object-store", &store));
+    let (mut old, restored) = (node("old")?, node("restored")?);
+    old.start_within(SOON).await?;
+    topic::create(&old.bootstrap(), "t", 1).await?;
+    // An acknowledged record shows that the archive has begun.
+    let request = topic::produce_request("t", 0, topic::batch(&["one".to_owned()], 1, None)?);
+    ensure!(topic::produce_one(&old.bootstrap(), &request).await?.0 == 0);
+    old.process()?.signal("STOP").await?;
+    restored.succeed("controller restore").await?;
+    old.process()?.signal("CONT").await?;
+    // An idle node looks at the bucket with its next commit.
+    let written = topic::produce_one(&old.bootstrap(), &request).await;
+    ensure!(!matches!(written, Ok((0, _))), "a record is acknowledged after the restore");
+    old.until_logged(&["fault began", "history_diverged"]).await?;
+    ensure!(!old.wait_for_exit().await?.success());
     scratch.done();
     Ok(())
 }

@@ -102,3 +102,30 @@ async fn a_migrated_cluster_is_merged_swept_and_restored_from_its_archive() -> R
     scratch.done();
     Ok(())
 }
+
+/// 0.1.0 accepted every id that is not negative, also those that later versions choose for nodes and commands.
+#[tokio::test]
+async fn a_node_with_any_id_of_0_1_0_is_migrated() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    for id in [0, 100_000_000, i32::MAX.unsigned_abs()] {
+        let scratch = Scratch::new(&format!("releases-migrated-{id}"))?;
+        let (mut data, server) = DataSet::unpack(&scratch, "0.1.0", "stopped").await?;
+        // Both headers have the node id at byte 24, and end with their checksum.
+        for (file, checked) in [("identity", 32), ("raft/0000000000000000.log", 40)] {
+            let path = server.data().join("controller").join(file);
+            let mut bytes = fs::read(&path)?;
+            bytes[24..32].copy_from_slice(&u64::from(id).to_le_bytes());
+            let checksum = crc32c::crc32c(&bytes[..checked]);
+            bytes[checked..checked + 4].copy_from_slice(&checksum.to_le_bytes());
+            fs::write(&path, bytes)?;
+        }
+        let mut server = server.flag("--node-id", &id.to_string());
+        server.start_within(SOON).await?;
+        server.succeed("sweep run").await?;
+        data.continue_producers(&server).await?;
+        data.check(&server).await?;
+        server.stop().await?;
+        scratch.done();
+    }
+    Ok(())
+}
