@@ -5,6 +5,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
 use ottla_env::{Random, VitalTasks};
 use ottla_format::command::{Command, CommandBody};
 use ottla_model::{HostPort, TimestampMs};
@@ -16,7 +18,10 @@ use super::controllers::KnownControllers;
 use super::failed_controllers::FailedControllers;
 use super::lag::LagGuard;
 use super::leader::{ControllerRoute, LeaderGuess};
-use super::limits::{COMMAND_BYTES_MIN, COMMANDS_BYTES_MAX, QUERY_ATTEMPT_TIMEOUT, QUERY_TIMEOUT};
+use super::limits::{
+    COMMAND_BYTES_MIN, COMMANDS_BYTES_MAX, QUERY_ATTEMPT_TIMEOUT, QUERY_TIMEOUT,
+    RENEWAL_HEDGE_AFTER,
+};
 use super::proposals::{PendingProposal, propose_to};
 use super::watch::{LocalWatch, RemoteWatch};
 use crate::codec::{TransportMessage, decode_result};
@@ -151,6 +156,33 @@ impl ClusterControlPlane {
         result
     }
 
+    /// Renews a session at the other controllers while `asked` hangs, until one of them leads. Followers name a leader
+    /// that is cut off until its successor is elected, and each attempt there takes seconds: the session would be
+    /// overdue by then. `None`: the query is no renewal, or there is no other controller.
+    async fn hedge_renewal(
+        &self,
+        asked: &ControllerRoute,
+        query: &Query,
+        encoded: &Bytes,
+    ) -> Option<QueryResult> {
+        if !matches!(query, Query::RenewSession(_)) {
+            return None;
+        }
+        let mut renewals = FuturesUnordered::new();
+        for other in self.leader.others(asked) {
+            renewals.push(async move {
+                loop {
+                    ottla_env::delay(RENEWAL_HEDGE_AFTER).await;
+                    if let Ok(result) = self.ask(&other, query, encoded).await {
+                        self.leader.found(other);
+                        return result;
+                    }
+                }
+            });
+        }
+        renewals.next().await
+    }
+
     fn local(&self) -> &dyn ControlPlane {
         let local = self.clients.local.as_ref();
         &*local.expect("only a client with a local controller has a route to it").plane
@@ -179,7 +211,12 @@ impl ControlPlane for ClusterControlPlane {
         let (mut attempts, mut failures) = (0, FailedControllers::default());
         loop {
             let controller = self.leader.present();
-            let error = match self.ask(&controller, &query, &encoded).await {
+            let answer = tokio::select! {
+                biased;
+                answer = self.ask(&controller, &query, &encoded) => answer,
+                Some(result) = self.hedge_renewal(&controller, &query, &encoded) => Ok(result),
+            };
+            let error = match answer {
                 Err(CallError::ShuttingDown) => {
                     CallError::Unavailable("the controller is shutting down".to_owned())
                 }

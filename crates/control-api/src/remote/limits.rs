@@ -8,6 +8,9 @@ pub const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 /// One attempt of a query: a leader that hangs leaves time for its successor.
 pub const QUERY_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// A renewal of a session without a reply after this time also goes to the other controllers, and again at this interval.
+pub const RENEWAL_HEDGE_AFTER: Duration = Duration::from_millis(250);
+
 /// A leader replies to a command within milliseconds. One that is silent for this long hangs, or was cut off
 /// from the other controllers and does not know it: they have another leader by then.
 pub const REPLY_TIMEOUT: Duration = Duration::from_secs(3);
