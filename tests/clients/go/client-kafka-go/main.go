@@ -49,12 +49,24 @@ func produce(ctx context.Context) {
 		for _, h := range r.Headers {
 			message.Headers = append(message.Headers, kafka.Header{Key: h.Name, Value: h.Value})
 		}
-		if err := writer.WriteMessages(ctx, message); err != nil {
+		if err := enqueue(ctx, writer, message); err != nil {
 			log.Fatal(err)
 		}
 	})
 	if err := writer.Close(); err != nil {
 		log.Fatal(err)
+	}
+}
+
+// enqueue retries while the topic is unknown. The library caches one broker's list of all topics, and fails a write at
+// once if a new topic has not reached that broker yet. It has accepted nothing then.
+func enqueue(ctx context.Context, writer *kafka.Writer, message kafka.Message) error {
+	for attempt := 1; ; attempt++ {
+		err := writer.WriteMessages(ctx, message)
+		if !errors.Is(err, kafka.UnknownTopicOrPartition) || attempt == attempts {
+			return err
+		}
+		time.Sleep(time.Second)
 	}
 }
 
