@@ -12,8 +12,8 @@ use crate::ottla::Ottla;
 use crate::versitygw::Versitygw;
 use crate::wait::{SOON, Wait};
 
-/// Time of a start of all nodes, at most.
-const READY_WITHIN: Duration = Duration::from_secs(20);
+/// The bound of the wait for all nodes. On a busy machine, starting their processes alone can take ten seconds.
+const READY_WITHIN: Duration = Duration::from_secs(60);
 /// Time until there is a leader, at most.
 const LED_WITHIN: Duration = Duration::from_secs(10);
 /// Time between two looks at the controllers.
