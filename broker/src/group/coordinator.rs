@@ -29,7 +29,6 @@ use super::topic_catalog::TopicCatalog;
 use super::{limits, sizes, validation};
 use crate::options::GroupOptions;
 use crate::registration::AuthorSource;
-use crate::session_status::SessionStatus;
 
 /// Returns the brokers that serve clients, as this broker sees them now: alive and not draining.
 pub type ServingBrokers = Arc<dyn Fn() -> Vec<BrokerInfo> + Send + Sync>;
@@ -48,7 +47,6 @@ pub struct GroupSurroundings {
 pub struct GroupCoordinator {
     pub(super) control: Arc<dyn GroupStore>,
     pub(super) author: AuthorSource,
-    pub(super) session: SessionStatus,
     pub(super) cluster: GroupSurroundings,
     pub(super) random: Random,
     pub(super) options: GroupOptions,
@@ -78,7 +76,6 @@ impl GroupCoordinator {
         Self {
             control,
             author,
-            session: SessionStatus::default(),
             cluster,
             random,
             options,
@@ -90,19 +87,9 @@ impl GroupCoordinator {
         }
     }
 
-    /// The same coordinator, which serves groups only while this session is not overdue.
-    pub(crate) fn within(self, session: SessionStatus) -> Self {
-        Self { session, ..self }
-    }
-
-    /// The brokers that can coordinate groups now. There are none while this broker is among them with an overdue
-    /// session: it knows of no other broker that has one.
+    /// The brokers that can coordinate groups now.
     pub fn coordinators(&self) -> Coordinators {
-        let (mut brokers, own) = ((self.cluster.brokers)(), self.author.author().broker);
-        if self.session.is_overdue() && brokers.iter().any(|broker| broker.author.broker == own) {
-            brokers.clear();
-        }
-        Coordinators(brokers)
+        Coordinators((self.cluster.brokers)())
     }
 
     /// JoinGroup. Returns when the next generation begins, which can take the longest rebalance

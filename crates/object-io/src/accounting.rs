@@ -1,5 +1,4 @@
-//! The metrics of requests: each attempt is counted by operation, cause and outcome, and
-//! counts for the store's condition.
+//! The metrics of requests: each attempt is counted by operation, cause and outcome.
 
 use std::sync::Arc;
 
@@ -7,7 +6,6 @@ use ottla_telemetry::Metrics;
 use tokio::time::Instant;
 
 use crate::StoreError;
-use crate::condition::{RequestEnd, StoreCondition};
 
 /// The operation of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,18 +32,13 @@ impl Operation {
 }
 
 #[derive(Clone)]
-pub(crate) struct Accounting(Arc<Metrics>, Arc<StoreCondition>);
+pub(crate) struct Accounting(pub(crate) Arc<Metrics>);
 
 impl Accounting {
-    pub(crate) fn new(metrics: Arc<Metrics>) -> Self {
-        Self(metrics, Arc::default())
-    }
-
     pub(crate) fn start(&self, operation: Operation, cause: &'static str) -> RequestInFlight {
         self.0.object_store.inflight.inc();
         RequestInFlight {
             metrics: Arc::clone(&self.0),
-            condition: Arc::clone(&self.1),
             operation,
             cause,
             started: Instant::now(),
@@ -72,7 +65,6 @@ impl Accounting {
 /// timeout of its caller: the request was sent and costs money.
 pub(crate) struct RequestInFlight {
     metrics: Arc<Metrics>,
-    condition: Arc<StoreCondition>,
     operation: Operation,
     cause: &'static str,
     started: Instant,
@@ -82,21 +74,19 @@ pub(crate) struct RequestInFlight {
 impl RequestInFlight {
     /// Counts the end of the request; `bytes` returns the transferred bytes of a success.
     pub(crate) fn end<T>(mut self, done: &Result<T, StoreError>, bytes: impl FnOnce(&T) -> u64) {
-        let (outcome, end) = match done {
+        let outcome = match done {
             Ok(done) => {
-                let bytes = bytes(done);
                 let labels = [self.operation.direction(), self.cause];
-                self.metrics.object_store.bytes.with(labels).add(bytes);
-                ("ok", RequestEnd::Done(bytes))
+                self.metrics.object_store.bytes.with(labels).add(bytes(done));
+                "ok"
             }
-            Err(error) => (error.kind().label(), RequestEnd::Failed(error)),
+            Err(error) => error.kind().label(),
         };
-        self.close(outcome, end);
+        self.close(outcome);
     }
 
-    fn close(&mut self, outcome: &'static str, end: RequestEnd<'_>) {
+    fn close(&mut self, outcome: &'static str) {
         self.open = false;
-        self.condition.observe(&self.metrics.faults, self.operation, self.started, end);
         let metrics = &self.metrics.object_store;
         metrics.inflight.dec();
         metrics.requests.with([self.operation.label(), self.cause, outcome]).inc();
@@ -107,7 +97,7 @@ impl RequestInFlight {
 impl Drop for RequestInFlight {
     fn drop(&mut self) {
         if self.open {
-            self.close("cancelled", RequestEnd::Cancelled);
+            self.close("cancelled");
         }
     }
 }

@@ -2,10 +2,8 @@
 
 mod objects;
 mod read;
-mod witness;
 mod write;
 
 pub use objects::*;
 pub use read::*;
-pub use witness::*;
 pub use write::*;

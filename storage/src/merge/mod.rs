@@ -37,7 +37,6 @@ mod input;
 mod lease;
 mod merger;
 mod output;
-mod replacement;
 mod task;
 #[cfg(test)]
 mod tests;
@@ -58,7 +57,6 @@ use crate::limits::{MERGE_AGE_DEFAULT, MERGE_INTERVAL_DEFAULT};
 
 pub use lease::MergeLease;
 pub use merger::{MergeResult, Merger};
-pub use replacement::SalvagedPart;
 pub use task::start_merging;
 pub use verification::DamagedExtent;
 

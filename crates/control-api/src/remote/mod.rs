@@ -35,8 +35,6 @@
 
 mod client;
 mod controllers;
-mod failed_controllers;
-mod lag;
 mod leader;
 mod limits;
 mod proposals;

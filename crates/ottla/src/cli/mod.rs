@@ -19,7 +19,6 @@ mod quorum;
 mod server;
 mod storage;
 mod sweep;
-mod target;
 #[cfg(test)]
 mod tests;
 mod topic;
@@ -159,7 +158,6 @@ fn all_examples() -> Vec<Examples> {
         topic::EXAMPLES,
         group::EXAMPLES,
         cluster::EXAMPLES,
-        cluster::UPGRADE_EXAMPLES,
         node::EXAMPLES,
         quorum::EXAMPLES,
         controller::EXAMPLES,

@@ -1,53 +1,32 @@
 //! The arguments and the cluster of the commands that work on stored data.
 //!
-//! These commands work on a running cluster, and on the files of a stopped node.
+//! These commands take the settings of any node of the cluster, and work while it runs.
 
-use ottla_config::Config;
-use ottla_operations::{ClusterAccess, ControlAccess, Intent};
+use ottla_operations::ClusterAccess;
 
-use crate::cli::target::TargetArgs;
+use crate::cli::args::SettingArgs;
 use crate::exit::Failure;
 use crate::output::OutputFormat;
 use crate::runtime::block_on_threads;
 
-/// The cluster, and the form of the output.
+/// The settings of the cluster, and the form of the output.
 #[derive(Clone, Debug, clap::Args)]
 pub struct StorageArgs {
     /// Output format.
     #[arg(short, long, value_enum, default_value_t = OutputFormat::Table)]
     pub output: OutputFormat,
     #[command(flatten)]
-    pub target: TargetArgs,
+    pub settings: SettingArgs,
 }
 
-/// Runs a command with the target's control plane, its object store, and the settings that apply to it.
+/// Runs a command with the cluster of these settings.
 pub fn with_access(
-    target: &TargetArgs,
-    intent: Intent,
-    command: impl AsyncFnOnce(&ClusterAccess, &Config) -> Result<(), Failure>,
+    settings: SettingArgs,
+    command: impl AsyncFnOnce(&ClusterAccess) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
+    let config = settings.load()?.config;
     block_on_threads(async {
-        let found = target.find().await?;
-        let (config, place) = (found.config.clone(), TargetArgs::place_text(&found));
-        let access = Box::pin(ClusterAccess::with_store(found, intent)).await?;
-        TargetArgs::announce(intent, access.cluster, &place);
-        let done = command(&access, &config).await;
-        access.close().await;
-        done
-    })
-}
-
-/// Runs a command that needs only the target's control plane.
-pub fn with_control(
-    target: &TargetArgs,
-    intent: Intent,
-    command: impl AsyncFnOnce(&ControlAccess) -> Result<(), Failure>,
-) -> Result<(), Failure> {
-    block_on_threads(async {
-        let found = target.find().await?;
-        let place = TargetArgs::place_text(&found);
-        let access = Box::pin(ControlAccess::without_store(found, intent)).await?;
-        TargetArgs::announce(intent, access.cluster, &place);
+        let access = ClusterAccess::open(&config).await?;
         let done = command(&access).await;
         access.close().await;
         done

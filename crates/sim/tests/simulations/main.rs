@@ -4,6 +4,5 @@ mod clusters;
 mod commit_protocol;
 mod groups;
 mod node;
-mod scenarios;
 mod sweep;
 mod watch;

@@ -1,7 +1,5 @@
 //! Tests of the state machine: tables of its rules, and random commands against a naive model.
 
-mod absent_brokers;
-mod ages;
 mod assertions;
 mod brokers;
 mod commit;

@@ -28,7 +28,6 @@ use super::*;
 use crate::limits::SWEEP_BATCH;
 
 mod foreign;
-mod inventory;
 mod missing;
 mod share;
 mod task;

@@ -5,7 +5,6 @@ mod commits;
 mod ending;
 mod faults;
 mod outcomes;
-mod overdue;
 mod sealing;
 mod uploading;
 mod world;

@@ -1,10 +1,9 @@
 //! `ottla topic describe --storage`: the places of a topic's records.
 
-use ottla_operations::Intent;
 use ottla_operations::objects::{TopicLevel, topic_storage};
 
-use crate::cli::storage::with_control;
-use crate::cli::target::TargetArgs;
+use crate::cli::args::SettingArgs;
+use crate::cli::storage::with_access;
 use crate::exit::{Failure, NOT_FOUND};
 use crate::output::{OutputFormat, human_bytes, print_json, print_rows};
 
@@ -12,9 +11,9 @@ use crate::output::{OutputFormat, human_bytes, print_json, print_rows};
 pub fn describe_storage(
     name: &str,
     output: OutputFormat,
-    target: &TargetArgs,
+    settings: SettingArgs,
 ) -> Result<(), Failure> {
-    with_control(target, Intent::Read, async |access| {
+    with_access(settings, async |access| {
         let missing = || Failure::new(format!("topic {name} does not exist")).with_code(NOT_FOUND);
         let levels = topic_storage(access, name).await?.ok_or_else(missing)?;
         if output == OutputFormat::Json {
