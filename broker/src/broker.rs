@@ -15,10 +15,10 @@
 //! | --- | --- |
 //! | loading of groups | `group` |
 //! | refresh of the cluster's settings, which other brokers change, too | `context` |
+//! | fault detection: an overdue session, a cut network, a lost store | `session`, `routing::cut_off` |
 //! | listener, which owns the tasks of the connections | `listener` |
 //! | writer | `session` |
 //! | session | `session` |
-//! | watch for a cut network, for a member of a zone's cache; it ends when the session's task has ended | `routing::cut_off` |
 //! | view | `ottla_storage::view` |
 //!
 //! Read-ahead of the read path ends after the listener, when nobody fetches any more.
@@ -44,12 +44,13 @@ use ottla_object_io::Store;
 use ottla_storage::cache::Cache;
 use ottla_storage::read::{Reader, ReaderParts};
 use ottla_storage::view::{View, ViewEnded, ViewTask};
+use ottla_storage::witness::StoreAccess;
 use ottla_storage::write::{WriteOptions, WriteParts};
 use ottla_storage::zone::ZoneMember;
 use ottla_telemetry::Metrics;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use crate::budgets::Budgets;
 use crate::cluster_settings::ClusterSettings;
@@ -66,7 +67,9 @@ use crate::registration::{self, AuthorSource, RegisterError};
 use crate::routing::cut_off::CutOffWatch;
 use crate::routing::placement::{self, Placements};
 use crate::service::{AdmissionPolicy, AdmitAll, Service};
-use crate::session::{BrokerEnd, HeldSession, SessionHolder, SessionWriter};
+use crate::session::{
+    AsideWatch, BrokerEnd, HeldSession, OverdueEffects, SessionHolder, SessionWriter,
+};
 
 /// The parts of a broker.
 pub struct BrokerParts {
@@ -144,12 +147,15 @@ impl Broker {
     /// Starts a broker whose requests `policy` admits, throttles or refuses.
     pub async fn start_with_policy(
         mut options: BrokerOptions,
-        parts: BrokerParts,
+        mut parts: BrokerParts,
         policy: Arc<dyn AdmissionPolicy>,
     ) -> Result<Self, BrokerStartError> {
         let bound = bind(&mut options.listeners)?;
         let local_addresses: Vec<_> = bound.iter().map(|bound| bound.local_address).collect();
 
+        let store =
+            StoreAccess::new(parts.store, parts.cluster, options.node_id, parts.random.clone());
+        parts.store = store.clone();
         let watch = parts.control.watch(WatchStart::default());
         let (view, view_task) = View::start(watch, &parts.metrics);
         // Before the registration: others of its zone ask this broker for blocks as soon as they see it.
@@ -174,12 +180,16 @@ impl Broker {
         let context = Arc::new(context);
 
         let vital = VitalTasks::default();
-        if let Some(member) = parts.zone {
-            let cut_off = context.placements.cut_off.clone();
-            let watch = CutOffWatch::new(member, context.view.clone(), cut_off);
-            let watching = watch.run(session.renewed(), session_length);
-            drop(vital.spawn("the network partition detector", watching));
-        }
+        let peers =
+            parts.zone.map(|member| peer_watches(member, &context, store, session.author()));
+        let detection = detect_faults(
+            context.clone(),
+            session.author(),
+            session.renewed(),
+            session_length,
+            peers,
+        );
+        drop(vital.spawn("the fault detector", detection));
         let session = session.start(Some(writer));
         // Before the first client: with Kafka's defaults, this broker would refuse records that the others take. A
         // control plane that refuses to tell has no settings.
@@ -272,6 +282,60 @@ impl Broker {
         context.reader.stop().await;
         self.session.leave().await;
         self.view.stop().await;
+    }
+}
+
+/// Makes this broker a witness for others, and returns the watches for which it asks them.
+fn peer_watches(
+    member: ZoneMember,
+    context: &Context,
+    store: Arc<StoreAccess>,
+    author: AuthorSource,
+) -> (CutOffWatch, AsideWatch) {
+    let (view, session) = (context.view.clone(), context.placements.session.clone());
+    member
+        .offer_witness(store.clone(), Box::new(move || session.vouches().then(|| view.brokers())));
+    let Placements { own, cut_off, .. } = &context.placements;
+    let cut_off = CutOffWatch::new(&member, own.clone(), context.view.clone(), cut_off.clone());
+    let aside = AsideWatch {
+        store,
+        view: context.view.clone(),
+        sessions: context.control.clone(),
+        author,
+        metrics: context.metrics.clone(),
+        any_can_write: Box::new(move |brokers| {
+            let member = member.clone();
+            Box::pin(async move { member.any_can_write(&brokers).await })
+        }),
+    };
+    (cut_off, aside)
+}
+
+/// Acts on an overdue session and on a lost store, until the broker stops or its session's task ends.
+async fn detect_faults(
+    context: Arc<Context>,
+    author: AuthorSource,
+    renewed: watch::Receiver<Instant>,
+    session_length: Duration,
+    peers: Option<(CutOffWatch, AsideWatch)>,
+) {
+    let session = &context.placements.session;
+    let among_others = async {
+        if let Some((cut_off, aside)) = &peers {
+            tokio::join!(cut_off.run(session), aside.run());
+        }
+    };
+    let Context { writer, control, random, metrics, .. } = &*context;
+    let overdue =
+        OverdueEffects { session, writer, commits: &**control, author: &author, random, metrics };
+    let effects = async {
+        tokio::join!(overdue.run(), among_others);
+    };
+    tokio::select! {
+        biased;
+        () = context.until_draining() => {}
+        () = session.follow(renewed, session_length) => {}
+        () = effects => {}
     }
 }
 
@@ -371,7 +435,8 @@ fn context(
         parts.random.clone(),
         options.groups,
         GroupMemory::new(&parts.metrics),
-    );
+    )
+    .within(placements.session.clone());
     let (control, random) = (parts.control.clone(), parts.random.clone());
     Context {
         cluster: ClusterSettings::new(parts.cluster, options.feature_level_max),

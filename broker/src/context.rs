@@ -126,18 +126,34 @@ impl Context {
 
 /// The writer of the current registration. Cheap to clone; clones share it.
 #[derive(Clone, Debug)]
-pub(crate) struct CurrentWriter(Arc<RwLock<BatchWriter>>);
+pub(crate) struct CurrentWriter(Arc<RwLock<InstalledWriter>>);
+
+#[derive(Debug)]
+struct InstalledWriter {
+    writer: BatchWriter,
+    /// Passes to the writer of the next registration.
+    is_session_overdue: bool,
+}
 
 impl CurrentWriter {
     pub fn new(writer: BatchWriter) -> Self {
-        Self(Arc::new(RwLock::new(writer)))
+        Self(Arc::new(RwLock::new(InstalledWriter { writer, is_session_overdue: false })))
     }
 
     pub fn get(&self) -> BatchWriter {
-        self.0.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.0.read().unwrap_or_else(PoisonError::into_inner).writer.clone()
     }
 
     pub fn replace(&self, writer: BatchWriter) {
-        *self.0.write().unwrap_or_else(PoisonError::into_inner) = writer;
+        let mut installed = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        writer.set_session_overdue(installed.is_session_overdue);
+        installed.writer = writer;
+    }
+
+    /// [`BatchWriter::set_session_overdue`] for this writer and its successors.
+    pub fn set_session_overdue(&self, is_overdue: bool) {
+        let mut installed = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        installed.is_session_overdue = is_overdue;
+        installed.writer.set_session_overdue(is_overdue);
     }
 }

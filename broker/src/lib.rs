@@ -10,7 +10,7 @@
 //! | Module | Task |
 //! | --- | --- |
 //! | [`broker`] | start and drain |
-//! | `session` | the registration of a node, renewed and replaced; a node without clients |
+//! | `session` | the registration of a node, renewed and replaced; a broker that steps aside; a node without clients |
 //! | `listener` | accepts connections |
 //! | `connection` | frames, the order of requests, responses |
 //! | `api` | the handlers, one file per API |
@@ -27,6 +27,7 @@
 //! | `offsets_topic` | `__consumer_offsets`, made from the committed offsets |
 //! | `routing` | the broker that a client should use |
 //! | `producer_ids`, `record_check`, [`registration`] | services with one task each |
+//! | `session_status` | whether the session is overdue |
 //! | `caller`, [`options`], [`limits`] | the identity of a client; settings; bounds |
 
 mod api;
@@ -55,6 +56,7 @@ mod security;
 pub mod service;
 mod service_error;
 mod session;
+mod session_status;
 
 #[cfg(test)]
 mod testing;

@@ -279,6 +279,10 @@ pub const REQUEST_WAIT_MAX: Duration = Duration::from_secs(20);
 /// the client sets no time.
 pub const CHANGE_WAIT_MAX: Duration = Duration::from_secs(5);
 
+/// The longest wait of a description of topics for the changes that other brokers have made. Without a leader it shows
+/// the view as it is: clients need Metadata most during faults.
+pub const VIEW_REFRESH_MAX: Duration = Duration::from_secs(1);
+
 /// The longest time that a client can set for a change.
 pub const CHANGE_TIMEOUT_MAX: Duration = Duration::from_secs(60);
 
@@ -318,7 +322,40 @@ pub const METRICS_PER_PUSH_MAX: usize = 10_000;
 /// Renewals of a session within its length: two may be lost.
 pub const RENEWALS_PER_SESSION: u32 = 3;
 
-/// Other brokers that are asked when a session is overdue. One answer is enough.
+/// A failed renewal is repeated after this part of the time between two renewals.
+pub const RENEWAL_RETRIES_PER_PERIOD: u32 = 10;
+
+/// A session is overdue no earlier than this after its renewal, however short it is: an election alone makes none so.
+pub const SESSION_OVERDUE_MIN: Duration = Duration::from_secs(6);
+
+/// The time for one more renewal after the end of a session. Requests about groups wait meanwhile.
+pub const SESSION_GRACE: Duration = Duration::from_millis(500);
+
+/// The pause between two looks at the access to the store, and between the probes of a broker that has lost it.
+pub const PROBE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Probes that must succeed in a row before a broker that has stepped aside returns.
+pub const RETURN_PROBES_MIN: u32 = 5;
+
+/// The same after repeated relapses, each of which doubles the number: two minutes.
+pub const RETURN_PROBES_MAX: u32 = 120;
+
+/// A broker that steps aside within this time after its return has a relapse.
+pub const ASIDE_RELAPSE_WITHIN: Duration = Duration::from_secs(300);
+
+/// The wait for the reply to a command that steps aside or returns. It is repeated afterwards.
+pub const ASIDE_COMMAND_MAX: Duration = Duration::from_secs(3);
+
+const _: () = assert!(
+    PROBE_INTERVAL.as_secs()
+        + ottla_storage::limits::STORE_DOUBT_AFTER.as_secs()
+        + 2 * ottla_storage::limits::PROBE_TIME_MAX.as_secs()
+        + ottla_storage::limits::WITNESS_ANSWER_TIME_MAX.as_secs()
+        < 15,
+    "a broker whose store hangs leaves the metadata within 15 s"
+);
+
+/// Other brokers that are asked when a session is overdue or the store fails. One answer is enough.
 pub const CUT_OFF_ASKED_MAX: usize = 8;
 
 /// The time for their answers.

@@ -142,7 +142,7 @@ fn is_continued(registration: &Registration, (last, seen): (BrokerAuthor, Applie
     registration.applied > seen && registration.author.epoch.history() == last.epoch.history()
 }
 
-/// Keeps a session alive until it is fenced, and sends the time of each renewal to `renewed`.
+/// Keeps a session alive until it is fenced, and sends the time at which each renewal began to `renewed`.
 /// `fenced_elsewhere` ends when something else learns that the epoch is over.
 pub(crate) async fn hold_session(
     sessions: &dyn BrokerSessions,
@@ -152,15 +152,22 @@ pub(crate) async fn hold_session(
 ) {
     let period = Duration::from_millis(registration.session_ms) / limits::RENEWALS_PER_SESSION;
     let mut fenced_elsewhere = pin!(fenced_elsewhere);
+    let mut pause = period;
     loop {
         tokio::select! {
             biased;
             () = &mut fenced_elsewhere => return,
-            () = ottla_env::delay(period) => {}
+            () = ottla_env::delay(pause) => {}
         }
+        // An overdue broker refuses work, so a renewal has to follow an election closely.
+        pause = period / limits::RENEWAL_RETRIES_PER_PERIOD;
+        let began = Instant::now();
         // One call that hangs must not cost the renewals after it.
         match timeout(period, sessions.renew_session(registration.author)).await {
-            Ok(Ok(_)) => drop(renewed.send_replace(Instant::now())),
+            Ok(Ok(_)) => {
+                renewed.send_replace(began);
+                pause = period;
+            }
             Ok(Err(OpError::Refused(_))) => return,
             Ok(Err(OpError::Call(error))) => tracing::debug!(%error, "a session was not renewed"),
             Err(_) => tracing::debug!("a session's renewal was not answered in time"),

@@ -291,7 +291,7 @@ impl From<AppendError> for ServiceError {
         match error {
             AppendError::NotStored => ServiceError::new(
                 Kind::NotStored,
-                "the batch could not be written to the object store",
+                "the batch is not stored: the broker cannot reach the object store or the controllers",
             ),
             AppendError::OutcomeUnknown => Kind::TimedOut.into(),
             // Certainly not stored; another broker can store it.

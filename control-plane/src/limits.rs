@@ -304,3 +304,67 @@ pub const ARCHIVE_RETRY_MAX: std::time::Duration = std::time::Duration::from_sec
 /// How long a controller that stops writes the rest of its log to the archive: a slow request, and little
 /// of the time that a stop may take.
 pub const ARCHIVE_LAST_MAX: std::time::Duration = std::time::Duration::from_secs(2);
+
+/// An archive that has lacked entries for this long, and whose last write failed, is a fault.
+pub const ARCHIVE_BEHIND_REPORTED: std::time::Duration = std::time::Duration::from_secs(5);
+
+/// The shortest pause of the archiver after a failure, when commits wait for it.
+pub const ARCHIVE_RETRY_MIN: std::time::Duration = std::time::Duration::from_millis(100);
+
+/// The shortest lease of a claim. A busy leader writes a claim after half of it, and a restore waits for all of it.
+pub const CLAIM_LEASE: std::time::Duration = std::time::Duration::from_secs(5);
+
+/// On a slow store a lease lasts this many times as long as a claim takes, so that renewals come in time.
+pub const CLAIM_LEASE_WRITES: u32 = 6;
+
+/// The longest lease. Other releases rely on it, as on the shortest one.
+pub const CLAIM_LEASE_MAX: std::time::Duration = std::time::Duration::from_secs(60);
+
+/// The next owner waits this much longer than a lease, in percent: clocks run at different speeds.
+pub const CLAIM_LEASE_MARGIN_PERCENT: u32 = 10;
+
+/// The interval at which the next owner looks for a renewal meanwhile.
+pub const CLAIM_WATCH_STEP: std::time::Duration = std::time::Duration::from_millis(500);
+
+/// The interval at which a leader checks whether a claim is due.
+pub const CLAIM_STEP: std::time::Duration = std::time::Duration::from_millis(250);
+
+/// A request for a claim is hedged after this time, or after that of a whole claim on a slow store.
+pub const CLAIM_HEDGE_AFTER: std::time::Duration = std::time::Duration::from_millis(500);
+
+/// A request for a claim with its hedges.
+pub const CLAIM_REQUESTS_AT_ONCE: usize = 3;
+
+/// Claims that stay in the bucket. A listing may be stale by as many, which is 20 seconds of a busy leader.
+pub const CLAIMS_KEPT: u64 = 8;
+
+/// How long the release of a claim at the end of a term, or the deletion of old claims, may take. Neither is needed.
+pub const CLAIM_RELEASE_MAX: std::time::Duration = std::time::Duration::from_secs(1);
+
+/// Failed claims in a row that are a fault, and end a start. Their pauses outlast a refusal of two seconds.
+pub const CLAIM_FAILURES_MAX: u32 = 12;
+
+/// Attempts to write a fence. A leader that falls idle overtakes one, and another writer of a fence one more.
+pub const FENCE_ATTEMPTS_MAX: u32 = 4;
+
+/// How long a call waits for a lease, or for the archive of its partitions: three requests of a slow store.
+pub const PROOF_WAIT_MAX: std::time::Duration = std::time::Duration::from_secs(2);
+
+/// How long the proof of a node's store waits for a fresh claim: less than a caller waits for an answer.
+pub const FRESH_CLAIM_WAIT_MAX: std::time::Duration = std::time::Duration::from_millis(2_500);
+
+/// A leader whose commits have waited for a claim for this long hands leadership over.
+pub const HAND_OVER_AFTER: std::time::Duration = std::time::Duration::from_secs(4);
+
+/// The time between two such hand-overs of a process. When no controller reaches the store, leadership comes to rest.
+pub const HAND_OVER_INTERVAL_MIN: std::time::Duration = std::time::Duration::from_secs(60);
+
+/// Consecutive live objects that must all be missing before a new leader calls its bucket an older copy.
+pub const MISSING_RUN_OBJECTS: usize = 4;
+
+/// Uploads of a broker that another history may have acknowledged under its last lease: more than a broker writes
+/// in that time.
+pub const DOUBTED_UPLOADS: u64 = 10_000;
+
+/// Broker epochs with such uploads that a claim lists; the oldest go first. Some ten kilobytes.
+pub const DOUBTED_BROKERS_MAX: usize = 1_024;

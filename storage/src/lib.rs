@@ -5,6 +5,7 @@
 //! * [`view`]: the broker's view of topics and partitions, fed by the control plane's watch.
 //! * [`cache`]: recently written objects, and blocks read from the store.
 //! * [`zone`]: the brokers of a zone as one cache.
+//! * [`witness`]: whether this broker can write to the store, and whether others share its fault.
 //! * [`read`]: from a fetch to byte ranges of objects, and back to record batches.
 //! * [`merge`]: moves the records of many small objects into few large ones.
 //! * [`sweep`]: deletes objects that no extent refers to any more.
@@ -24,5 +25,6 @@ pub mod read;
 pub mod sweep;
 mod time_index;
 pub mod view;
+pub mod witness;
 pub mod write;
 pub mod zone;

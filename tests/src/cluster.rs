@@ -10,6 +10,7 @@ use tokio::time::Instant;
 use crate::Scratch;
 use crate::ottla::Ottla;
 use crate::versitygw::Versitygw;
+use crate::wait::{SOON, Wait};
 
 /// The bound of the wait for all nodes. On a busy machine, starting their processes alone can take ten seconds.
 const READY_WITHIN: Duration = Duration::from_secs(60);
@@ -168,6 +169,16 @@ impl Cluster {
     pub async fn promote(&self, node: usize) -> Result<()> {
         let id = self.raft_id(node, true).await?;
         self.ask(&format!("quorum promote {id}")).await.map(drop)
+    }
+
+    /// Makes the controller of a node the leader. A transfer fails when that one is slow for two seconds.
+    pub async fn lead_with(&self, node: usize) -> Result<()> {
+        let transfer = format!("quorum transfer-leader {}", self.raft_id(node, false).await?);
+        let wait = Wait::new("a transfer of leadership", SOON);
+        while let Err(error) = self.ask(&transfer).await {
+            wait.pause().await.context(error)?;
+        }
+        Ok(())
     }
 
     /// Removes the controller of a node, and stops the node.

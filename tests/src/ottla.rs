@@ -16,6 +16,7 @@ use crate::google_storage::{self, GoogleStorage};
 use crate::process::{self, Process};
 use crate::scrape::Scrape;
 use crate::versitygw::{ACCESS_KEY, BUCKET, SECRET_KEY, Versitygw};
+use crate::wait::{SOON, Wait};
 use crate::{Scratch, http, ports, root};
 
 /// Time of a start, at most.
@@ -322,6 +323,13 @@ impl Ottla {
         Ok((output.status, text(&output.stdout), text(&output.stderr)))
     }
 
+    /// The same for a command that has to succeed; returns its standard output.
+    pub async fn succeed(&self, command: &str) -> Result<String> {
+        let (status, printed, errors) = self.run_beside(command).await?;
+        ensure!(status.success(), "ottla {command}: {status}\n{printed}{errors}");
+        Ok(printed)
+    }
+
     /// Runs a command of the binary about the cluster of this running node; returns what it prints.
     pub async fn ask(&self, command: &str) -> Result<String> {
         run_command(command, "--admin", &format!("127.0.0.1:{}", self.admin)).await
@@ -345,6 +353,15 @@ impl Ottla {
     /// The output of all its runs.
     pub fn output(&self) -> String {
         String::from_utf8_lossy(&std::fs::read(&self.log).unwrap_or_default()).into_owned()
+    }
+
+    /// Waits until a line of its output has all these parts.
+    pub async fn until_logged(&self, parts: &[&str]) -> Result<()> {
+        let wait = Wait::new("a line in the log", SOON);
+        while !self.output().lines().any(|line| parts.iter().all(|part| line.contains(part))) {
+            wait.pause().await.with_context(|| format!("no line has {parts:?}"))?;
+        }
+        Ok(())
     }
 
     /// Its data folder.

@@ -196,6 +196,14 @@ pub fn produce_request(topic: &str, partition: i32, batch: Bytes) -> ProduceRequ
         .with_topic_data(vec![topic])
 }
 
+/// Sends a request of [`produce_request`] on a new connection. Returns the error code and the base offset.
+pub async fn produce_one(bootstrap: &str, request: &ProduceRequest) -> Result<(i16, i64)> {
+    let response = RawClient::connect(bootstrap).await?.call(version::PRODUCE, request).await?;
+    let partition = response.responses.first().and_then(|topic| topic.partition_responses.first());
+    let partition = partition.context("no partition in the response")?;
+    Ok((partition.error_code, partition.base_offset))
+}
+
 /// A fetch of one partition that does not wait.
 pub fn fetch_request(topic: &str, partition: i32, offset: i64) -> FetchRequest {
     let partition = FetchPartition::default()

@@ -35,11 +35,12 @@ const MAY_USE: &[(&str, &str)] = &[
     ("storage", "model env telemetry format wire object-io rpc control-api test-kit"),
     ("control-plane", "model env telemetry format object-io rpc control-api state test-kit"),
     ("broker", "model env telemetry format wire object-io control-api storage test-kit"),
+    ("format-1", "model env format object-io control-api control-plane"),
     ("http", "model env telemetry rpc control-api control-plane"),
     (
         "node",
         "model env telemetry config format object-io rpc control-api control-plane storage broker \
-         http",
+         format-1 http",
     ),
     (
         "operations",
@@ -48,7 +49,7 @@ const MAY_USE: &[(&str, &str)] = &[
     ),
     ("test-kit", "model env format control-api state"),
     ("simulated-system", ""),
-    ("fuzz", "model env format wire control-api"),
+    ("fuzz", "model env format format-1 wire control-api"),
     (
         "sim",
         "model env telemetry config format wire object-io control-api control-plane storage broker \
@@ -59,7 +60,7 @@ const MAY_USE: &[(&str, &str)] = &[
 /// Dependencies with few owners, and these.
 const OWNERS: &[(&str, &[&str])] = &[
     ("openraft", &["ottla-control-plane"]),
-    ("sled", &["ottla-control-plane"]),
+    ("sled", &["ottla-control-plane", "ottla-format-1"]),
     ("object_store", &["ottla-object-io"]),
     ("aws-sdk-s3", &["ottla-object-io"]),
     (

@@ -36,6 +36,7 @@ const READING_ORDER: &[(&str, &[&str])] = &[
             "producer_ids",
             "record_check",
             "registration",
+            "session_status",
             "caller",
             "options",
             "limits",
@@ -45,6 +46,7 @@ const READING_ORDER: &[(&str, &[&str])] = &[
         "crates/format/src",
         &[
             "archive",
+            "claim",
             "checkpoint",
             "snapshot",
             "raft_log",

@@ -53,7 +53,7 @@ async fn handle(
         return DescribeTopicPartitionsResponse::default().with_topics(refused.collect());
     }
     let topics = if is_for_all {
-        let all = service.list_topics(caller).into_iter();
+        let all = service.list_topics(caller).await.into_iter();
         all.map(|topic| (WireName(kafka_text(topic.name.as_str())), Ok(topic))).collect()
     } else {
         let keys = named.iter().map(|name| TopicKey::Name(name)).collect();

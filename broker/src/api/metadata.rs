@@ -130,7 +130,7 @@ pub(crate) async fn find_topics(
         on_cluster: request.include_cluster_authorized_operations,
     };
     let topics = if wants_all {
-        service.list_topics(caller).into_iter().map(FoundTopic::Topic).collect()
+        service.list_topics(caller).await.into_iter().map(FoundTopic::Topic).collect()
     } else {
         find_named(service, caller, request.topics.unwrap_or_default(), may_create).await
     };

@@ -1,11 +1,11 @@
 //! UpdateFeatures (key 57), versions 0–2.
 //!
 //! The features in ApiVersions say what clients can rely on. They follow from the feature level of the
-//! cluster, which an operator raises after an upgrade: `controller.raise_feature_level_to`. So a request can
+//! cluster, which an operator raises after an upgrade: `ottla cluster upgrade finalize`. So a request can
 //! only ask for the present levels. The refusal of a higher one says what to set.
 //!
-//! A request does not raise the feature level. A raise ends every controller of an older version, and only a
-//! leader that starts asks all of them first. Kafka's levels are too coarse, too: several of Ottla's share one.
+//! A request does not raise the feature level. A raise ends every controller of an older version, so the
+//! command asks all of them first. Kafka's levels are too coarse, too: several of Ottla's share one.
 //!
 //! - v1: types of changes, and a request that only checks. v2: no results for single features.
 //!
@@ -85,7 +85,8 @@ fn check(update: &FeatureUpdateKey, of_cluster: FeatureLevel) -> Result<(), Serv
         Some(known) => match known.comes_with(level).filter(|needed| *needed > of_cluster) {
             Some(needed) => format!(
                 "It requires cluster feature level {needed}, but the cluster has {of_cluster}: \
-                 restart the controllers with `controller.raise_feature_level_to = {needed}`."
+                 run `ottla cluster upgrade finalize`, or restart the controllers with \
+                 `controller.raise_feature_level_to = {needed}`."
             ),
             None => format!(
                 "Its version is fixed at {} for cluster feature level {of_cluster}.",

@@ -29,6 +29,7 @@ use super::topic_catalog::TopicCatalog;
 use super::{limits, sizes, validation};
 use crate::options::GroupOptions;
 use crate::registration::AuthorSource;
+use crate::session_status::SessionStatus;
 
 /// Returns the brokers that serve clients, as this broker sees them now: alive and not draining.
 pub type ServingBrokers = Arc<dyn Fn() -> Vec<BrokerInfo> + Send + Sync>;
@@ -47,6 +48,7 @@ pub struct GroupSurroundings {
 pub struct GroupCoordinator {
     pub(super) control: Arc<dyn GroupStore>,
     pub(super) author: AuthorSource,
+    pub(super) session: SessionStatus,
     pub(super) cluster: GroupSurroundings,
     pub(super) random: Random,
     pub(super) options: GroupOptions,
@@ -76,6 +78,7 @@ impl GroupCoordinator {
         Self {
             control,
             author,
+            session: SessionStatus::default(),
             cluster,
             random,
             options,
@@ -87,9 +90,19 @@ impl GroupCoordinator {
         }
     }
 
-    /// The brokers that can coordinate groups now.
+    /// The same coordinator, which serves groups only while this session is not overdue.
+    pub(crate) fn within(self, session: SessionStatus) -> Self {
+        Self { session, ..self }
+    }
+
+    /// The brokers that can coordinate groups now. There are none while this broker is among them with an overdue
+    /// session: it knows of no other broker that has one.
     pub fn coordinators(&self) -> Coordinators {
-        Coordinators((self.cluster.brokers)())
+        let (mut brokers, own) = ((self.cluster.brokers)(), self.author.author().broker);
+        if self.session.is_overdue() && brokers.iter().any(|broker| broker.author.broker == own) {
+            brokers.clear();
+        }
+        Coordinators(brokers)
     }
 
     /// JoinGroup. Returns when the next generation begins, which can take the longest rebalance

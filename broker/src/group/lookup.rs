@@ -62,6 +62,9 @@ impl GroupCoordinator {
         request: GroupRequest,
     ) -> Result<GroupResponse, GroupError> {
         validation::check(group, &request)?;
+        if !self.session.is_held().await {
+            return Err(GroupError::NotCoordinator);
+        }
         let author = self.author.author();
         let client = request.client().unwrap_or(NO_CLIENT);
         let memory = self.reserve(client, sizes::request(&request));
@@ -144,9 +147,10 @@ impl GroupCoordinator {
         Err(GroupError::NotAvailable)
     }
 
-    /// Whether another broker coordinates a group.
+    /// Whether another broker coordinates a group, or may do so without this one's knowledge.
     pub(super) fn is_coordinated_elsewhere(&self, group: &GroupId, author: BrokerAuthor) -> bool {
-        self.coordinators().of(group).is_ok_and(|other| other.author.broker != author.broker)
+        self.session.is_overdue()
+            || self.coordinators().of(group).is_ok_and(|other| other.author.broker != author.broker)
     }
 
     /// The handle of a group; starts its task if it has none.

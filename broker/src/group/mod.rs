@@ -70,6 +70,9 @@
 //! earlier ones. A broker that is refused drops the group and answers "not the coordinator". Each
 //! write also has a sequence in its epoch, so a command that was delayed never undoes a later one.
 //!
+//! A heartbeat writes nothing, so the fence cannot refuse it. A broker whose session is overdue therefore serves no
+//! group, whatever the cause: another broker may be giving the same partitions to other members (G2).
+//!
 //! A group moves as it is stored: its members keep ids, generation and assignment. The former
 //! coordinator finishes the writes in flight, or the fence refuses them. A broker that drains stops
 //! being a coordinator before it stops serving.

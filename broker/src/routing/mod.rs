@@ -9,8 +9,10 @@
 //! | `client_zone` | the zone of a client |
 //! | `placement` | the leader and the replicas of a partition, as clients see them |
 //! | `cut_off` | a broker that is cut off from the cluster |
+//! | `witnesses` | the brokers to ask whether a fault is this one's own |
 
 pub(crate) mod client_zone;
 pub(crate) mod cut_off;
 pub(crate) mod departures;
 pub(crate) mod placement;
+pub(crate) mod witnesses;

@@ -23,20 +23,24 @@ use ottla_model::{Az, BrokerId, RendezvousKey, TopicId};
 
 use super::cut_off::CutOffBrokers;
 use crate::limits::PLACED_REPLICAS_MAX;
+use crate::session_status::SessionStatus;
 
 /// The placements for the present membership, by listener.
 pub(crate) struct Placements {
     /// This broker. Its clients see it also while no broker is registered: a topic that exists has
     /// a leader at all times.
-    own: BrokerInfo,
+    pub own: BrokerInfo,
     /// What clients see instead while this broker is cut off.
     pub cut_off: CutOffBrokers,
+    /// Whether this broker's session is overdue.
+    pub session: SessionStatus,
     by_listener: Mutex<BTreeMap<Arc<str>, Arc<Placement>>>,
 }
 
 impl Placements {
     pub fn new(own: BrokerInfo) -> Self {
-        Self { own, cut_off: CutOffBrokers::default(), by_listener: Mutex::default() }
+        let (cut_off, session) = (CutOffBrokers::default(), SessionStatus::default());
+        Self { own, cut_off, session, by_listener: Mutex::default() }
     }
 
     /// The placement for the clients of a listener while these brokers are registered.

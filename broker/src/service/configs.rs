@@ -159,7 +159,9 @@ impl Service {
         };
         let is_missing =
             resources.iter().any(|one| lacks(resolver, AclOperation::DescribeConfigs, *one));
-        resolver.catch_up(is_missing).await;
+        if resources.iter().any(|resource| resource.kind == ResourceKind::TOPIC) {
+            resolver.refresh(is_missing).await;
+        }
         ConfigReader { context, resolver, set }
     }
 
@@ -185,7 +187,7 @@ impl Service {
             resources.extend(brokers.map(|broker| (kind, broker.author.broker.to_string())));
         }
         if kinds.contains(&ResourceKind::TOPIC) {
-            let topics = self.list_topics(caller).into_iter();
+            let topics = self.list_topics(caller).await.into_iter();
             resources.extend(topics.map(|topic| (ResourceKind::TOPIC, topic.name.to_string())));
         }
         Ok(resources)

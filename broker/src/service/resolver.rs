@@ -15,6 +15,7 @@ use ottla_model::{GroupId, LEADER_EPOCH, PartitionId, PartitionIndex, TopicId, T
 use super::{Caller, PartitionsOf};
 use crate::context::Context;
 use crate::group::GroupError;
+use crate::limits::VIEW_REFRESH_MAX;
 use crate::offsets_topic;
 use crate::service_error::{NamedBy, ServiceError, ServiceErrorKind as Kind};
 
@@ -76,7 +77,11 @@ impl TopicLookup for Context {
     }
 
     fn catch_up(&self) -> BoxFuture<'_, ()> {
-        Box::pin(async { _ = self.reader.reach_leader().await })
+        Box::pin(async {
+            if !self.placements.session.is_overdue() {
+                let _ = self.reader.reach_leader().await;
+            }
+        })
     }
 }
 
@@ -194,6 +199,16 @@ impl Resolver<'_> {
     pub async fn catch_up(self, is_missing: bool) {
         if is_missing {
             self.topics.catch_up().await;
+        }
+    }
+
+    /// Catches up before topics are described: another broker may have created, grown, configured or deleted one a
+    /// moment ago. Unless something that the request names is missing, this waits for [`VIEW_REFRESH_MAX`] at most.
+    pub async fn refresh(self, is_missing: bool) {
+        if is_missing {
+            self.topics.catch_up().await;
+        } else {
+            let _ = tokio::time::timeout(VIEW_REFRESH_MAX, self.topics.catch_up()).await;
         }
     }
 }

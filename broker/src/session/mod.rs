@@ -14,18 +14,24 @@
 //! 4. The new writer starts.
 //! 5. The other parts of the broker see the new registration, and then requests reach the new writer.
 //!
+//! A writer that gives up its objects leads to the same steps: the node first ends the old registration itself.
+//!
 //! | File | Task |
 //! | --- | --- |
+//! | `aside` | a broker without the store leaves the metadata, and returns |
+//! | `overdue` | the effects of an overdue session |
 //! | `job` | the session of a node without clients |
 //! | `writer` | the writer of the present registration, and the start of its successor |
 
+mod aside;
 mod job;
+mod overdue;
 mod writer;
 
 use std::future::pending;
 use std::sync::Arc;
 
-use ottla_control_api::{BrokerSessions, Registration};
+use ottla_control_api::{BrokerSessions, Registration, retry};
 use ottla_env::{Random, StoppableTask};
 use ottla_format::command::RegisterBroker;
 use ottla_model::BrokerAuthor;
@@ -35,7 +41,9 @@ use tokio::time::{Instant, timeout};
 use crate::limits;
 use crate::registration::{self, AuthorSource, RegisterError};
 
+pub(crate) use aside::AsideWatch;
 pub use job::JobSession;
+pub(crate) use overdue::OverdueEffects;
 pub(crate) use writer::SessionWriter;
 
 /// Why a running broker, or a node without clients, ended by itself.
@@ -186,6 +194,11 @@ impl SessionHolder {
         registration::hold_session(sessions, last, &self.renewed, fenced_at_commit).await;
         if writer_died {
             return Err(BrokerEnd::Writer);
+        }
+        if writer.is_some_and(SessionWriter::has_given_up) {
+            // Until this is applied, a registration would return the same epoch to a writer that begins anew.
+            let ended = retry(&self.random, None, || sessions.fence_broker(last.author)).await;
+            ended.map_err(RegisterError::Call)?;
         }
         tracing::warn!(author = ?last.author, "this broker is fenced; registering again");
         let (random, request) = (&self.random, &self.request);

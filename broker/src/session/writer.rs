@@ -38,10 +38,15 @@ impl SessionWriter {
         self.view.applied()
     }
 
-    /// Waits until the control plane refuses a commit because the registration is fenced. `false`: the writer ended
-    /// without that.
+    /// Waits until the control plane refuses a commit because the registration is fenced, or the writer gives up.
+    /// `false`: the writer ended without either.
     pub async fn fenced(&self) -> bool {
         self.writer.fenced().await
+    }
+
+    /// Whether the writer has given up its objects, so that its registration has to be ended.
+    pub fn has_given_up(&self) -> bool {
+        self.writer.has_given_up()
     }
 
     /// Ends the writer of a fenced registration, and starts that of `author`. Requests do not reach it yet: see

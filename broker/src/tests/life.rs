@@ -35,6 +35,37 @@ async fn a_fenced_broker_registers_again_and_continues() {
     assert_eq!(stored.base_offset, 1);
 }
 
+/// The session lasts for its shortest time, six seconds.
+#[tokio::test]
+async fn after_an_overdue_session_writes_are_refused_until_a_commit_passes() {
+    let world = World::start().await;
+    let mut client = world.client().await;
+    create(&mut client, "t").await;
+    let session = &world.broker.context().placements.session;
+    world.control.set_unavailable(true);
+    session.until_overdue_is(true).await;
+    world.control.hold_commits();
+    // The writer of the next registration refuses them, too.
+    world.control.end_session();
+    let mut author = world.broker.author();
+    author.mark_unchanged();
+    world.control.set_unavailable(false);
+    timeout(Duration::from_secs(60), author.changed()).await.unwrap().unwrap();
+    session.until_overdue_is(false).await;
+    assert_eq!(produced(&mut client, "t", batch(&["early"])).await.error_code, 19);
+
+    world.control.release_commits();
+    let stored = async {
+        loop {
+            match produced(&mut client, "t", batch(&["v"])).await {
+                stored if stored.error_code == 0 => return stored.base_offset,
+                _ => delay(Duration::from_millis(10)).await,
+            }
+        }
+    };
+    assert_eq!(timeout(Duration::from_secs(60), stored).await, Ok(0));
+}
+
 #[tokio::test]
 async fn a_broker_replaced_by_another_process_ends() {
     let world = World::start().await;

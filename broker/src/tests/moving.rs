@@ -157,6 +157,61 @@ async fn a_topic_that_another_broker_created_is_found() {
     assert_eq!(found.topics[0].error_code, 0);
 }
 
+/// The response of the broker that is behind, whose watch continues after the request has arrived.
+async fn asked_behind<Q: Request>(behind: &World, version: i16, request: &Q) -> Q::Response {
+    let mut client = behind.client().await;
+    let sent = client.send(version, request).await;
+    delay(Duration::from_millis(20)).await;
+    behind.control.release_watch(0);
+    client.receive::<Q>(version, sent).await
+}
+
+/// Some clients only ever ask for all topics, and fail a write to one that is not among them.
+#[tokio::test]
+async fn a_list_of_all_topics_has_one_that_another_broker_created() {
+    let (behind, ahead) = behind_and_ahead().await;
+    create(&mut ahead.client().await, "new").await;
+    let all = asked_behind(&behind, 12, &MetadataRequest::default().with_topics(None)).await;
+    assert!(all.topics.iter().any(|topic| topic.name == Some(name("new"))));
+}
+
+#[tokio::test]
+async fn a_topic_is_described_as_another_broker_has_grown_and_configured_it() {
+    let (behind, ahead) = behind_and_ahead().await;
+    let grown = CreatePartitionsTopic::default().with_name(name("t")).with_count(9);
+    let grow = CreatePartitionsRequest::default()
+        .with_topics(vec![grown.with_assignments(None)])
+        .with_timeout_ms(5_000);
+    assert_eq!(ahead.client().await.call(3, &grow).await.results[0].error_code, 0);
+    assert_eq!(asked_behind(&behind, 12, &metadata("t")).await.topics[0].partitions.len(), 9);
+
+    behind.control.hold_watch(0);
+    let config = incremental::AlterableConfig::default().with_name(text("retention.ms"));
+    let resource = incremental::AlterConfigsResource::default()
+        .with_resource_type(2)
+        .with_resource_name(text("t"))
+        .with_configs(vec![config.with_value(Some(text("77")))]);
+    let alter = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
+    assert_eq!(ahead.client().await.call(1, &alter).await.responses[0].error_code, 0);
+    let resource = DescribeConfigsResource::default()
+        .with_resource_type(2)
+        .with_resource_name(text("t"))
+        .with_configuration_keys(Some(vec![text("retention.ms")]));
+    let describe = DescribeConfigsRequest::default().with_resources(vec![resource]);
+    let described = asked_behind(&behind, 4, &describe).await;
+    assert_eq!(described.results[0].configs[0].value, Some(text("77")));
+}
+
+#[tokio::test]
+async fn a_broker_that_stays_behind_lists_the_topics_that_it_knows() {
+    let (behind, ahead) = behind_and_ahead().await;
+    create(&mut ahead.client().await, "new").await;
+    let request = MetadataRequest::default().with_topics(None);
+    let all = behind.client().await.call(12, &request).await;
+    let has = |topic| all.topics.iter().any(|listed| listed.name == Some(name(topic)));
+    assert!(has("t") && !has("new"));
+}
+
 /// It need not wait for the next refresh of its metadata.
 #[tokio::test]
 async fn a_client_moves_to_a_broker_that_joins_in_its_zone() {

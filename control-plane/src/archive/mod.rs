@@ -4,8 +4,9 @@
 //! # Contract
 //!
 //! The leader writes each applied entry to the bucket, usually within a second after it was applied. Snapshots follow
-//! now and then, so that a restore reads one of them and a bounded rest of the log. Nothing waits for the
-//! archive. It is outside of the replicated state: no command and no digest knows it.
+//! now and then, so that a restore reads one of them and a bounded rest of the log. Only the first records of a
+//! new partition wait for the archive. It is outside of the replicated state: no command and no digest knows it.
+//! A leader writes to it only under the lease of a claim (`claims`).
 //!
 //! # Layout
 //!
@@ -19,8 +20,9 @@
 //!
 //! # Restores
 //!
-//! A restore puts a piece without entries at the end of the line that it reads. The leader of the old
-//! cluster, if one still runs, finds it with its next write, and ends. The restored cluster has another line.
+//! A restore writes a fence into the chain of claims, which stops the old cluster. It also puts a piece without entries
+//! at the end of the line that it reads. A leader of a release without claims finds that with its next write, and ends.
+//! The restored cluster has another line.
 //!
 //! The newest snapshot can be ahead of the last piece. A leader continues behind the one or the other, so the line gets
 //! two ends. One alone would not do: a piece that begins before it can reach beyond it.
@@ -46,10 +48,12 @@
 //! Purging the log no further than the archive: a store that is away for days would fill the disk. One
 //! object that is overwritten: no key is written twice, and an old leader could undo a new one's work.
 
+pub(crate) mod claims;
 mod line_writer;
 mod listing;
 mod replay;
 
+use ottla_control_api::CallError;
 use ottla_format::codec::DecodeError;
 use ottla_model::{ArchiveLine, ClusterId, TimestampMs};
 use ottla_object_io::StoreError;
@@ -57,8 +61,10 @@ use thiserror::Error;
 
 use crate::snapshot::SnapshotError;
 use crate::state::State;
+pub use claims::{fence_for_loss, fence_for_restore, has_claim, newest_claim};
 pub use line_writer::LineWriter;
 pub use listing::{ArchiveListing, LogTail};
+pub(crate) use replay::read_piece;
 pub use replay::{ArchivedState, read_archive, read_archive_at};
 
 /// Why the archive cannot be written or read.
@@ -71,7 +77,7 @@ pub enum ArchiveError {
     #[error(
         "the object store has no archive of cluster {0}: check the URL. No archive exists if \
          controller.archive_interval = 0, if the cluster has not written one yet, or if it was \
-         deleted"
+         deleted. Ottla 0.1.0 wrote none: start `ottla server` on its data directory instead"
     )]
     Empty(ClusterId),
     /// A restore wants a state from before the archive.
@@ -108,18 +114,42 @@ pub enum ArchiveError {
     /// Somebody else continues the cluster.
     #[error(
         "this cluster was restored from its object store and continues elsewhere (see archive \
-         object '{0}'): this process and its data directory are no longer part of it"
+         object '{0}'): this process and its data directory are no longer part of it. If the \
+         restored controller is lost too, run `ottla controller restore` with an empty --data-dir"
     )]
     Continued(String),
     /// The archive has entries that are not in the log.
     #[error(
         "archive object '{0}' conflicts with this node's Raft log, which has lost its end or is an \
-         older copy. To start a new archive, delete that object's folder and its sibling folder"
+         older copy or a clone. Keep the archive. If no other control plane uses this object \
+         store, run `ottla controller restore` with an empty --data-dir"
     )]
     Diverged(String),
+    /// A control plane renews its claim of the bucket.
+    #[error(
+        "a running control plane owns the object store (its leader's address is '{address}'): stop \
+         all its controllers first"
+    )]
+    StillHeld {
+        /// The address of its leader; may be empty.
+        address: String,
+    },
+    /// The leader has no lease of the bucket.
+    #[error(transparent)]
+    Unproven(CallError),
     /// The node's own files cannot be read.
     #[error("cannot read this node's files for the archive: {0}")]
     Files(#[from] std::io::Error),
+}
+
+impl ArchiveError {
+    /// The error as one of the store. Other errors become an invalid request for `key`.
+    pub fn into_store_error(self, key: String) -> StoreError {
+        match self {
+            Self::Store(error) => error,
+            other => StoreError::Invalid { key, reason: other.to_string() },
+        }
+    }
 }
 
 /// The line that a state belongs to.

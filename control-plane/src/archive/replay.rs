@@ -7,14 +7,15 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use ottla_format::archive::ArchivePiece;
 use ottla_format::codec::{DecodeError, check_feature_level};
 use ottla_format::command::{Command, CommandBody, CommandReply};
-use ottla_format::raft_entry::{AppliedPosition, Entry, EntryContent};
-use ottla_model::{AppliedIndex, ArchiveLine, ClusterId, TimestampMs};
+use ottla_format::raft_entry::{AppliedPosition, Entry, EntryContent, Membership};
+use ottla_model::{AppliedIndex, ArchiveLine, ClusterId, HostPort, TimestampMs};
 use ottla_object_io::keys::{self, ArchivedSnapshot};
 use ottla_object_io::limits::DECODE_READS_MAX;
 use ottla_object_io::{Store, get_decoded};
 
 use super::{ArchiveError, ArchiveListing};
 use crate::limits::ARCHIVE_READS_AT_ONCE;
+use crate::raft::MemberAddress;
 use crate::snapshot::{SnapshotError, load_bytes};
 use crate::state::State;
 
@@ -41,6 +42,8 @@ pub struct ArchivedState {
     pub next: u64,
     /// The index behind the last piece of the log. It is smaller than `next` when the snapshot is ahead of the log.
     pub next_piece: u64,
+    /// The addresses of the controllers in the last membership.
+    pub controllers: Vec<HostPort>,
     /// The state.
     pub state: State,
 }
@@ -91,7 +94,7 @@ async fn read_listed(
 }
 
 /// Reads the piece of a line that begins with the entry `first`.
-pub(super) async fn read_piece(
+pub(crate) async fn read_piece(
     store: &dyn Store,
     cluster: ClusterId,
     line: ArchiveLine,
@@ -125,12 +128,14 @@ async fn read_newest_snapshot(
         line_begin: listing.line_begin(line),
         next: 0,
         next_piece: 0,
+        controllers: Vec::new(),
         state: State::new(cluster),
     };
     let mut last_error = None;
     for snapshot in listing.snapshots(line) {
         match read_snapshot(store, cluster, snapshot).await {
-            Ok(state) => {
+            Ok((state, membership)) => {
+                archived.controllers = addresses(&membership);
                 archived.next = state.applied().0 + 1;
                 archived.next_piece = archived.next;
                 archived.snapshot = Some(state.applied());
@@ -158,7 +163,7 @@ pub(super) async fn read_snapshot(
     store: &dyn Store,
     cluster: ClusterId,
     snapshot: &ArchivedSnapshot,
-) -> Result<State, ArchiveError> {
+) -> Result<(State, Membership), ArchiveError> {
     let mut reads = 1;
     loop {
         let read = read_snapshot_once(store, cluster, snapshot).await;
@@ -175,7 +180,7 @@ async fn read_snapshot_once(
     store: &dyn Store,
     cluster: ClusterId,
     snapshot: &ArchivedSnapshot,
-) -> Result<State, ArchiveError> {
+) -> Result<(State, Membership), ArchiveError> {
     let mut bytes = Vec::new();
     for part in 0..snapshot.parts {
         bytes.extend_from_slice(
@@ -190,7 +195,12 @@ async fn read_snapshot_once(
     if position.last.map(|last| last.index) != Some(snapshot.applied.0) {
         return Err(ArchiveError::Misplaced(info.name));
     }
-    Ok(state)
+    Ok((state, position.membership))
+}
+
+fn addresses(membership: &Membership) -> Vec<HostPort> {
+    let members = membership.members.values().filter_map(|text| text.parse::<MemberAddress>().ok());
+    members.map(|member| member.address).collect()
 }
 
 impl ArchivedState {
@@ -231,7 +241,11 @@ impl ArchivedState {
     fn apply_entry(&mut self, entry: &Entry) -> Result<(), DecodeError> {
         let index = AppliedIndex(entry.id.index);
         match &entry.payload {
-            EntryContent::Blank | EntryContent::Membership(_) => self.state.skip_to(index),
+            EntryContent::Blank => self.state.skip_to(index),
+            EntryContent::Membership(membership) => {
+                self.controllers = addresses(membership);
+                self.state.skip_to(index);
+            }
             EntryContent::Command(bytes) => {
                 let command = Command::decode(bytes)?;
                 if let CommandBody::RaiseFeatureLevel { to } = command.body {

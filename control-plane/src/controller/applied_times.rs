@@ -18,6 +18,7 @@ use std::time::Duration;
 use ottla_format::state::Confirmation;
 use ottla_model::TimestampMs;
 
+use crate::state::ages::ClockObservations;
 use crate::state::semantics::CONFIRMATIONS_MAX;
 
 /// Notes that are kept for one delay: a delay is longer by at most this part.
@@ -32,6 +33,8 @@ const _: () = assert!(
 #[derive(Debug)]
 pub(super) struct AppliedTimes {
     delay_ms: i64,
+    /// The replicated time that one delay of real time may have taken.
+    waited_ms: i64,
     notes: VecDeque<Confirmation>,
 }
 
@@ -39,7 +42,12 @@ impl AppliedTimes {
     /// Continues from the confirmations of earlier leaders.
     pub fn new(delay: Duration, confirmed: &[Confirmation]) -> Self {
         let delay_ms = i64::try_from(delay.as_millis()).unwrap_or(i64::MAX);
-        Self { delay_ms, notes: confirmed.iter().copied().collect() }
+        Self { delay_ms, waited_ms: delay_ms, notes: confirmed.iter().copied().collect() }
+    }
+
+    /// Extends the delay by what replicated time has gained on real time.
+    pub fn adjust_to(&mut self, clocks: &ClockObservations) {
+        self.waited_ms = clocks.replicated_ms(self.delay_ms);
     }
 
     /// Notes that every command of an earlier time than `before` is applied and archived.
@@ -64,7 +72,7 @@ impl AppliedTimes {
 
     /// Forgets all notes from one delay ago but the last. Returns that time.
     fn forget_old(&mut self, now: TimestampMs) -> TimestampMs {
-        let until = TimestampMs(now.0.saturating_sub(self.delay_ms));
+        let until = TimestampMs(now.0.saturating_sub(self.waited_ms));
         while self.notes.get(1).is_some_and(|second| second.at <= until) {
             self.notes.pop_front();
         }
@@ -117,5 +125,14 @@ mod tests {
         times.note(TimestampMs(MINUTE), TimestampMs(MINUTE));
         assert_eq!(times.due_before(TimestampMs(10 * MINUTE)), None);
         assert_eq!(times.due_before(TimestampMs(11 * MINUTE)), Some(TimestampMs(MINUTE)));
+    }
+
+    #[test]
+    fn time_that_was_gained_does_not_shorten_the_delay() {
+        let first = Confirmation { before: TimestampMs(0), at: TimestampMs(0) };
+        let mut times = AppliedTimes::new(Duration::from_secs(600), &[first]);
+        times.adjust_to(&ClockObservations { gained_ms: 4 * MINUTE, ..Default::default() });
+        assert_eq!(times.due_before(TimestampMs(14 * MINUTE - 1)), None);
+        assert_eq!(times.due_before(TimestampMs(14 * MINUTE)), Some(first.before));
     }
 }

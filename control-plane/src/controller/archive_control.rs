@@ -1,14 +1,17 @@
 //! The options of the archive, and the values that its archivers share with the controller.
 
+use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_env::Random;
 use ottla_model::TimestampMs;
 use ottla_object_io::Store;
-use tokio::sync::watch;
+use ottla_telemetry::{FaultKind, Metrics};
+use tokio::sync::{Notify, watch};
 
 use crate::limits::ARCHIVE_PIECES_KEPT_MAX;
+use crate::state::State;
 
 /// Where and how often the archive is written.
 #[derive(Clone, Debug)]
@@ -40,10 +43,13 @@ impl ArchiveOptions {
 #[derive(Clone, Debug, Default)]
 pub(super) struct ArchiveControl {
     pub options: watch::Sender<Option<ArchiveOptions>>,
-    /// The reason to end, once a restore has replaced this cluster.
-    pub continued: watch::Sender<Option<String>>,
+    /// The reason to end, once this history is known not to own the bucket.
+    diverged: watch::Sender<Option<String>>,
     /// The archive has every command of an earlier time.
     pub archived: watch::Sender<Option<TimestampMs>>,
+    /// A state that the archive has, while this node leads.
+    pub state: watch::Sender<Option<State>>,
+    hurried: Arc<Notify>,
 }
 
 impl ArchiveControl {
@@ -57,10 +63,31 @@ impl ArchiveControl {
         self.archived.subscribe()
     }
 
-    /// Waits until a restore from the bucket has replaced this cluster, and returns the reason to end.
-    pub async fn continued_elsewhere(&self) -> String {
-        let mut continued = self.continued.subscribe();
-        let reason = continued.wait_for(Option::is_some).await;
+    /// Has the archiver ship without waiting for its interval.
+    pub fn hurry(&self) {
+        self.hurried.notify_one();
+    }
+
+    /// Waits for [`Self::hurry`].
+    pub async fn until_hurried(&self) {
+        self.hurried.notified().await;
+    }
+
+    /// Stops all commands and deletions, and ends the controller.
+    pub fn diverge(&self, metrics: &Metrics, reason: &impl Display) {
+        metrics.faults.begin(FaultKind::HistoryDiverged, reason);
+        self.diverged.send_replace(Some(reason.to_string()));
+    }
+
+    /// The reason of [`Self::diverge`], once it is called.
+    pub fn divergence(&self) -> Option<String> {
+        self.diverged.borrow().clone()
+    }
+
+    /// Waits for that reason.
+    pub async fn until_diverged(&self) -> String {
+        let mut diverged = self.diverged.subscribe();
+        let reason = diverged.wait_for(Option::is_some).await;
         // The sender lives as long as this.
         reason.ok().and_then(|reason| reason.clone()).unwrap_or_default()
     }

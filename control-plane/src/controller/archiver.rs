@@ -1,7 +1,8 @@
 //! A leader's task that writes the log and snapshots to the [archive](crate::archive).
 //!
 //! Two loops run beside each other. One ships new entries, at most one piece per interval while it keeps up,
-//! and nothing while only ticks are written. The other one ships a snapshot when the log behind the last one
+//! and nothing while only ticks are written. A new topic or partition hurries it, because the first
+//! records wait for the archive. The other one ships a snapshot when the log behind the last one
 //! has become long.
 //!
 //! The task only reads files of this node. While the store is away the entries stay on disk; when the log is
@@ -10,6 +11,7 @@
 use std::io;
 use std::ops::ControlFlow;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use openraft::ReadPolicy;
 use ottla_control_api::{CallError, pause_config};
@@ -19,22 +21,24 @@ use ottla_format::command::{ConfigEntity, EntityKind};
 use ottla_format::raft_entry::{Entry, EntryContent, LogId};
 use ottla_model::{AppliedIndex, ArchiveLine, JobId};
 use ottla_object_io::keys;
-use ottla_telemetry::Metrics;
+use ottla_telemetry::{FaultKind, Metrics};
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
 use super::archive_control::{ArchiveControl, ArchiveOptions};
 use super::parts::ControllerParts;
+use super::proof::ProofGate;
 use super::proposer::TermEnd;
 use crate::archive::{ArchiveError, ArchiveListing, LineWriter, LogTail, line_of};
 use crate::limits::{
-    ARCHIVE_LAST_MAX, ARCHIVE_PIECE_BYTES, ARCHIVE_RETRY_MAX, ARCHIVE_SNAPSHOTS_KEPT, CALL_DEADLINE,
+    ARCHIVE_BEHIND_REPORTED, ARCHIVE_LAST_MAX, ARCHIVE_PIECE_BYTES, ARCHIVE_RETRY_MAX,
+    ARCHIVE_RETRY_MIN, ARCHIVE_SNAPSHOTS_KEPT, CALL_DEADLINE,
 };
 use crate::raft::{Raft, StateMachine};
 use crate::raft_log::RaftLog;
 use crate::state::State;
 
 /// The task of a term. It begins when the archive does, and ends with the term.
-pub(super) async fn archive(parts: ControllerParts, mut ended: TermEnd) {
+pub(super) async fn archive(parts: &ControllerParts, gate: &ProofGate, mut ended: TermEnd) {
     let mut begun = parts.archive.options.subscribe();
     let options = tokio::select! {
         biased;
@@ -42,8 +46,10 @@ pub(super) async fn archive(parts: ControllerParts, mut ended: TermEnd) {
         options = begun.wait_for(Option::is_some) => options.ok().and_then(|options| options.clone()),
     };
     let Some(options) = options else { return };
-    while Archiver::new(&parts, options.clone()).run(&mut ended).await.is_continue() {}
+    while Archiver::new(parts, gate, options.clone()).run(&mut ended).await.is_continue() {}
+    parts.archive.state.send_replace(None);
     parts.metrics.archive.behind_seconds.set(0);
+    parts.metrics.faults.end(FaultKind::ArchiveBehind);
 }
 
 /// Writes to one line of the archive.
@@ -57,15 +63,17 @@ struct Archiver {
     since: AppliedIndex,
     options: ArchiveOptions,
     control: ArchiveControl,
+    gate: ProofGate,
 }
 
 impl Archiver {
-    fn new(parts: &ControllerParts, options: ArchiveOptions) -> Self {
+    fn new(parts: &ControllerParts, gate: &ProofGate, options: ArchiveOptions) -> Self {
         let ControllerParts { raft, machine, log, metrics, archive: control, .. } = parts.clone();
         let (cluster, line, since) =
             machine.with(|state| (state.cluster(), line_of(state), state.applied()));
         let writer = LineWriter { store: options.store.clone(), cluster, line };
-        Self { raft, machine, log, metrics, writer, since, options, control }
+        control.state.send_replace(None);
+        Self { raft, machine, log, metrics, writer, since, options, control, gate: gate.clone() }
     }
 
     /// Runs until the term has ended, or until another cluster continues this one. Continues when the state
@@ -83,7 +91,7 @@ impl Archiver {
             error = self.ship_snapshots(&tail) => Some(error),
         };
         if let Some(error) = continued {
-            self.control.continued.send_replace(Some(error.to_string()));
+            self.control.diverge(&self.metrics, &error);
         } else if *ended.borrow() == Some(CallError::ShuttingDown) && self.is_behind(next) {
             // No other leader follows at once, and the disk may go with the process.
             let shipped = timeout(ARCHIVE_LAST_MAX, self.ship_entries(&mut next, &tail)).await;
@@ -112,7 +120,11 @@ impl Archiver {
         let mut complete = Instant::now();
         let mut pause = self.options.interval;
         loop {
-            steps.tick().await;
+            tokio::select! {
+                biased;
+                _ = steps.tick() => {}
+                () = self.control.until_hurried() => {}
+            }
             let now = Instant::now();
             // Read first: the archive has all that is applied now when one of the next steps is done.
             let (time, line) = self.machine.with(|state| (state.time(), line_of(state)));
@@ -128,22 +140,42 @@ impl Archiver {
                 Ok(()) => {
                     self.control.archived.send_replace(Some(time));
                     self.metrics.archive.lag_seconds.time(complete.elapsed());
+                    self.metrics.faults.end(FaultKind::ArchiveBehind);
                     (complete, pause) = (now, self.options.interval);
                 }
-                Err(error @ ArchiveError::Continued(_)) => return Some(error),
+                Err(error @ (ArchiveError::Continued(_) | ArchiveError::Diverged(_))) => {
+                    return Some(error);
+                }
                 Err(error) => {
                     tracing::warn!(
                         %error,
                         "the Raft log is not archived to the object store; retrying. Unreferenced \
                          objects are not deleted until it succeeds"
                     );
+                    if complete.elapsed() >= ARCHIVE_BEHIND_REPORTED {
+                        self.metrics.faults.begin(FaultKind::ArchiveBehind, &error);
+                    }
                     pause = (pause * 2).min(ARCHIVE_RETRY_MAX);
-                    delay(pause).await;
+                    self.rest(pause).await;
                 }
             }
             let behind = if complete == now { 0 } else { complete.elapsed().as_secs() };
             self.metrics.archive.behind_seconds.set(i64::try_from(behind).unwrap_or(i64::MAX));
         }
+    }
+
+    /// Pauses after a failure. Commits that wait for the archive cut the pause short.
+    async fn rest(&self, pause: Duration) {
+        let least = pause.min(ARCHIVE_RETRY_MIN);
+        delay(least).await;
+        if timeout(pause.saturating_sub(least), self.control.until_hurried()).await.is_ok() {
+            self.control.hurry();
+        }
+    }
+
+    /// Waits for the lease under which the archive is changed.
+    async fn until_proven(&self) -> Result<(), ArchiveError> {
+        self.gate.until_proven().await.map_err(ArchiveError::Unproven)
     }
 
     /// Ships all entries that are applied now. `next` is the first one that the archive lacks, once that is
@@ -153,13 +185,15 @@ impl Archiver {
         next: &mut Option<u64>,
         tail: &Mutex<LogTail>,
     ) -> Result<(), ArchiveError> {
-        let AppliedIndex(last) = self.machine.with(|state| state.applied());
+        let state = self.machine.state();
+        let AppliedIndex(last) = state.applied();
         loop {
             let first = match *next {
                 Some(next) => next,
                 None => *next.insert(self.find_end(tail).await?),
             };
             if first > last {
+                self.control.state.send_replace(Some(state));
                 return Ok(());
             }
             let entries = self.log.read_up_to(first..last + 1, ARCHIVE_PIECE_BYTES).await?;
@@ -169,6 +203,7 @@ impl Archiver {
             }
             let entries: Vec<Entry> = entries.iter().map(|entry| entry.entry.clone()).collect();
             let bytes: usize = entries.iter().map(command_bytes).sum();
+            self.until_proven().await?;
             let piece = self.writer.write_piece(first, entries).await?;
             self.check_own(&piece).await?;
             *next = Some(piece.end());
@@ -221,7 +256,8 @@ impl Archiver {
         };
         let own = self.log.read(index..index + 1).await?;
         let is_own = match own.first() {
-            Some(own) => Some(own.entry.id) == piece.entries.last().map(|last| last.id),
+            // Two copies can write different entries under one id.
+            Some(own) => Some(&own.entry) == piece.entries.last(),
             None => self.log.ends().0.is_some_and(|purged| index <= purged.index),
         };
         if is_own {
@@ -337,10 +373,12 @@ impl Archiver {
         let reach = self.options.reach(self.machine.with(is_sweep_paused));
         let unneeded = self.writer.unneeded(&listing, reach).await;
         let upload = self.options.random.u64().max(1);
+        self.until_proven().await?;
         let written = self.writer.write_snapshot(file.snapshots(), file.info(), upload).await;
         // The snapshots in the listing may all be damaged, and the new one is whole. Without it, a full store needs the
         // room.
         if written.is_ok() || (!unneeded.is_empty() && self.has_readable(&listing).await?) {
+            self.until_proven().await?;
             self.writer.delete(unneeded).await;
         }
         written?;

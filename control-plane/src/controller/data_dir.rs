@@ -5,6 +5,7 @@
 //!   lock          held by the process that uses the directory; contains its process id
 //!   identity      the owner of the data: cluster, node and Raft id (written once, before all data)
 //!   draft         the same without a cluster; deleted when the other controllers know this one as a member
+//!   claim         the last claim of the bucket that this node wrote; it shows an older copy of the bucket
 //!   raft/         the Raft log and the vote
 //!   snapshots/    the snapshots
 //!   incoming/     a snapshot that another controller sends; emptied at a start
@@ -17,6 +18,7 @@ use std::sync::Arc;
 
 use ottla_env::Random;
 use ottla_env::disk::{Directory, Disk};
+use ottla_format::claim::Claim;
 use ottla_format::node_identity::NodeIdentity;
 use ottla_model::{BrokerId, ClusterId};
 
@@ -25,6 +27,7 @@ use super::error::StartError;
 const LOCK: &str = "lock";
 const IDENTITY: &str = "identity";
 const DRAFT: &str = "draft";
+const CLAIM: &str = "claim";
 const RAFT: &str = "raft";
 const SNAPSHOTS: &str = "snapshots";
 const INCOMING: &str = "incoming";
@@ -89,6 +92,22 @@ impl DataDirectory {
     pub fn delete_draft(&self) -> Result<(), StartError> {
         let deleted = self.root.remove(DRAFT).and_then(|()| self.root.sync());
         deleted.map_err(failed(&*self.root, "delete", DRAFT))
+    }
+
+    /// The last claim that this node wrote. A file that cannot be read counts as none: the bucket has the claims.
+    pub(super) fn last_claim(&self, cluster: ClusterId) -> Option<Claim> {
+        let claim = Claim::decode(&self.root.read(CLAIM).ok()?).ok();
+        claim.filter(|claim| claim.cluster == cluster)
+    }
+
+    /// Replaces it. Durable when this returns.
+    pub(super) fn write_claim(&self, claim: &Claim) -> Result<(), StartError> {
+        self.root.replace(CLAIM, &claim.encode()).map_err(failed(&*self.root, "write", CLAIM))
+    }
+
+    /// See [`Directory::lock_identity`].
+    pub(super) fn lock_identity(&self) -> Option<u128> {
+        self.root.lock_identity()
     }
 
     fn write(&self, name: &str, identity: &NodeIdentity) -> Result<(), StartError> {

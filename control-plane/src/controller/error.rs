@@ -43,9 +43,10 @@ pub enum StartError {
     /// The data directory is an older copy of itself.
     #[error(
         "the data directory is an older copy: its Raft log ends at entry {last}, but the object \
-         store has seen entry {height}. Restore the newest files, or start the controllers that \
-         have them. To discard everything acknowledged since this copy instead, set \
-         controller.accept_loss_up_to = {height}"
+         store has seen entry {height}. Run `ottla controller restore` with an empty --data-dir, \
+         put the newest files back, or start the controllers that have them. To discard \
+         everything acknowledged since this copy instead, and earlier records that were merged \
+         since, set controller.accept_loss_up_to = {height}"
     )]
     OlderCopy {
         /// The last entry of its log.

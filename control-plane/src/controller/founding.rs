@@ -3,7 +3,8 @@
 //! # Contract
 //!
 //! The settings of all of them have the same list of node ids and addresses. One cluster id is minted, whatever
-//! crashes and restarts there are, and no controller joins two clusters.
+//! crashes and restarts there are, and no controller joins two clusters. An address at which another node answers
+//! counts as one without an answer: its name may be stale.
 //!
 //! # Order
 //!
@@ -287,7 +288,10 @@ async fn ask_for_introduction(
     let request = encode_request(0, &IntroductionRequest);
     let reply = match &options.peers {
         Some(peers) => {
-            peers.call(&address, Method::Bootstrap, request, INTRODUCTION_DEADLINE).await
+            peers
+                .expecting(node)
+                .call(&address, Method::Bootstrap, request, INTRODUCTION_DEADLINE)
+                .await
         }
         None => Err(RpcError::Unreachable("this node has no RPC client".to_owned())),
     };
@@ -319,10 +323,6 @@ impl Survey {
                 Err(error) => Err(error.to_string()),
             };
             match introduction {
-                Ok(found) if found.node != node => {
-                    let reason = format!("this address belongs to node {}", found.node);
-                    return Err(StartError::Refused { node, address, reason });
-                }
                 Ok(found) => survey.found.push((node, address, found)),
                 Err(reason) => survey.missing.push((node, reason)),
             }

@@ -1,5 +1,5 @@
 //! A leader's task for everything that is due as time passes: the ends of sessions, ticks, the expiry of
-//! records, producers and groups, the begin of the delay of condemned objects. It makes a step every half
+//! records, producers, groups and broker ids, the begin of the delay of condemned objects. It makes a step every half
 //! second. An idle cluster costs next to nothing, and no log but a tick every [`TICK_INTERVAL`].
 //!
 //! One command expires a bounded number of records, producers or groups, so that no apply takes long. While more
@@ -11,7 +11,7 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use futures_util::future::join4;
+use futures_util::future::join5;
 use ottla_control_api::BrokerInfo;
 use ottla_format::command::{CommandBody, StepTime};
 use ottla_model::{AppliedIndex, BrokerId, PartitionId, TimestampMs};
@@ -28,7 +28,8 @@ use crate::limits::{
     TICK_INTERVAL,
 };
 use crate::raft::StateMachine;
-use crate::state::semantics::PRODUCER_EXPIRY_MS;
+use crate::state::ages::ClockObservations;
+use crate::state::semantics::{DEPARTURES_FROM, PRODUCER_EXPIRY_MS};
 
 /// See the module.
 pub struct Housekeeper {
@@ -48,11 +49,12 @@ pub struct Housekeeper {
 impl Housekeeper {
     /// Runs until the term has ended.
     pub(super) async fn run(self, mut ended: TermEnd) {
-        let work = join4(
+        let work = join5(
             self.make_steps(),
             self.expire_records(),
             self.expire(|time| self.expired_producers(time)),
             self.expire(|time| self.expired_groups(time)),
+            self.expire(|_| self.expired_brokers()),
         );
         tokio::select! {
             biased;
@@ -93,20 +95,28 @@ impl Housekeeper {
                     gone.ask(author, profile.internal.clone());
                 }
             }
-            ended
+            let with_epoch = |author| (author, sessions.newest_epoch_at_renewal(author));
+            ended.into_iter().map(with_epoch).collect::<Vec<_>>()
         };
-        for author in ended {
+        for (author, newest_epoch) in ended {
             tracing::info!(
                 broker = author.broker.0,
                 epoch = author.epoch.0,
                 "a session is over: fencing the broker"
             );
-            drop(self.proposer.propose(CommandBody::FenceBroker(author)));
+            let command = if self.machine.with(|state| state.feature_level()) >= DEPARTURES_FROM {
+                CommandBody::ExpireSession { author, newest_epoch }
+            } else {
+                CommandBody::FenceBroker(author)
+            };
+            drop(self.proposer.propose(command));
         }
     }
 
     /// Begins the delay of condemned objects, for this leader and the next ones.
     fn confirm_condemned(&self, time: TimestampMs) {
+        let clocks = self.clocks();
+        self.applied.lock().unwrap_or_else(PoisonError::into_inner).adjust_to(&clocks);
         // A later command can have the same time as the last one.
         let before = match &self.archived {
             None => Some(self.machine.with(|state| state.time())),
@@ -136,6 +146,12 @@ impl Housekeeper {
         (clock.observe(now), clock.wall_when_off())
     }
 
+    /// The clocks now. They include every step of time in a state that was read before the call.
+    fn clocks(&self) -> ClockObservations {
+        self.observe_clock(Instant::now());
+        self.clock.lock().unwrap_or_else(PoisonError::into_inner).observations()
+    }
+
     /// Steps time to a wall clock that was corrected before the first topic, object or group. The state
     /// refuses the step when there is one by now.
     fn step_time_of_new_cluster(&self, wall_when_off: Option<TimestampMs>) {
@@ -162,7 +178,10 @@ impl Housekeeper {
     /// Trims expired records in the next partitions from `from` on, and moves it to where to continue. Returns
     /// whether to continue at once: the trims are applied, and more records are probably expired.
     async fn trim_partitions(&self, from: &mut Option<PartitionId>) -> bool {
-        let found = self.machine.state().expired_records(*from, RETENTION_PARTITIONS);
+        let found = {
+            let state = self.machine.state();
+            state.expired_records_by(&self.clocks(), *from, RETENTION_PARTITIONS)
+        };
         *from = found.next;
         if found.trims.is_empty() {
             return false;
@@ -186,10 +205,11 @@ impl Housekeeper {
 
     /// The command that expires producers after their time, or before it when there are too many.
     fn expired_producers(&self, time: TimestampMs) -> Option<CommandBody> {
+        let clocks = self.clocks();
         self.machine.with(|state| {
             let is_crowded = state.size().producers > PRODUCERS_KEPT_MAX;
             let kept_ms = if is_crowded { PRODUCERS_CROWDED_MS } else { PRODUCER_EXPIRY_MS };
-            let until = TimestampMs(time.0.saturating_sub(kept_ms));
+            let until = TimestampMs(time.0.saturating_sub(clocks.replicated_ms(kept_ms)));
             let is_due = state.has_producers_used_until(until);
             is_due.then_some(CommandBody::ExpireProducers { until })
         })
@@ -198,9 +218,21 @@ impl Housekeeper {
     /// The command that expires groups without members after their time.
     fn expired_groups(&self, time: TimestampMs) -> Option<CommandBody> {
         let retention_ms = i64::try_from(self.offsets_retention.as_millis()).unwrap_or(i64::MAX);
-        let until = TimestampMs(time.0.saturating_sub(retention_ms));
-        let is_due = self.machine.with(|state| state.has_idle_groups(until));
-        is_due.then_some(CommandBody::ExpireGroups { until })
+        let clocks = self.clocks();
+        self.machine.with(|state| {
+            let age_ms = state.offsets_age_ms(retention_ms, &clocks);
+            let until = TimestampMs(time.0.saturating_sub(age_ms));
+            state.has_idle_groups(until).then_some(CommandBody::ExpireGroups { until })
+        })
+    }
+
+    /// The command that forgets brokers that have been absent for long.
+    fn expired_brokers(&self) -> Option<CommandBody> {
+        let authors = self.machine.with(|state| state.brokers_to_forget());
+        for author in &authors {
+            tracing::info!(broker = author.broker.0, "forgetting the id of an absent broker");
+        }
+        (!authors.is_empty()).then_some(CommandBody::ForgetBrokers(authors))
     }
 }
 

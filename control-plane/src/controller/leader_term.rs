@@ -18,9 +18,11 @@ use tokio::time::Instant;
 use super::applied_times::AppliedTimes;
 use super::archiver::archive;
 use super::housekeeper::Housekeeper;
+use super::keeper::Keeper;
 use super::options::{CondemnedDelay, ControllerOptions};
 use super::parts::ControllerParts;
-use super::proposer::Proposer;
+use super::proof::ProofGate;
+use super::proposer::{Proposer, TermEnd};
 use super::replicated_clock::ReplicatedClock;
 use super::sessions::Sessions;
 use crate::raft::TypeConfig;
@@ -30,6 +32,7 @@ use crate::state::State;
 #[derive(Debug)]
 pub(super) struct LeaderTerm {
     pub proposer: Proposer,
+    pub gate: ProofGate,
     pub sessions: Arc<Mutex<Sessions>>,
     applied: Arc<Mutex<AppliedTimes>>,
     clock: Arc<Mutex<ReplicatedClock>>,
@@ -68,13 +71,16 @@ impl LeaderTerm {
             archived: after_archive.then(|| parts.archive.archived()),
             offsets_retention: options.offsets_retention,
         };
+        let gate = ProofGate::new(parts, options.node_id);
+        let address = options.address.as_ref().map(ToString::to_string).unwrap_or_default();
+        let keeper = Keeper::new(parts, gate.clone(), leader.term, address);
         let tasks = vec![
             proposing,
             vital.spawn("the housekeeper", housekeeper.run(ended.clone())),
-            vital.spawn("the archiver", archive(parts.clone(), ended)),
+            vital.spawn("the archiver", use_bucket(parts.clone(), gate.clone(), keeper, ended)),
         ];
         let (tasks, missing) = (Mutex::new(tasks), Mutex::default());
-        Self { proposer, sessions, applied, clock, end, tasks, missing }
+        Self { proposer, gate, sessions, applied, clock, end, tasks, missing }
     }
 
     /// The last time of condemnation whose objects have stayed for as long as they have to.
@@ -115,4 +121,14 @@ impl LeaderTerm {
             let _ = task.await;
         }
     }
+}
+
+/// Claims the bucket and writes the archive. The claim outlasts the archiver, whose last write needs its lease.
+async fn use_bucket(parts: ControllerParts, gate: ProofGate, mut keeper: Keeper, ended: TermEnd) {
+    tokio::select! {
+        biased;
+        never = keeper.run() => match never {},
+        () = archive(&parts, &gate, ended) => {}
+    }
+    keeper.end().await;
 }

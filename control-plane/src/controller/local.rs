@@ -16,7 +16,7 @@ use ottla_control_api::{
 };
 use ottla_env::spawn_blocking;
 use ottla_format::command::{CommandBody, Fenced};
-use ottla_model::{AppliedIndex, BrokerAuthor, ClusterId, ObjectId, TimestampMs};
+use ottla_model::{AppliedIndex, BrokerAuthor, ClusterId, ObjectId, ObjectName, TimestampMs};
 use ottla_rpc::Peers;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
@@ -44,7 +44,7 @@ pub struct LocalControlPlane {
 impl ControlPlane for LocalControlPlane {
     fn propose(&self, command: CommandBody) -> CallFuture<AppliedCommand> {
         match self.term() {
-            Ok(term) => Box::pin(term.proposer.propose(command)),
+            Ok(term) => term.gate.propose(&term.proposer, command),
             Err(error) => Box::pin(std::future::ready(Err(error))),
         }
     }
@@ -58,6 +58,14 @@ impl ControlPlane for LocalControlPlane {
             Query::Condemned { max } => QueryResult::Condemned(self.condemned(max).await?),
             Query::ReportMissing(object) => QueryResult::Applied(self.report_missing(object)?),
             Query::TakeMissingObjects => QueryResult::Objects(self.take_missing().await?),
+            Query::OldOffsets { groups, after, age_ms } => {
+                let clocks = self.term()?.clock().observations();
+                let age_ms = self.machine.with(|state| state.offsets_age_ms(age_ms, &clocks));
+                self.answer_from_state(Query::OldOffsets { groups, after, age_ms }).await?
+            }
+            Query::Standings(names) => self.standings(names).await?,
+            Query::TrimsBehindLost(_) => self.trims_behind_lost(query).await?,
+            Query::ProveStore => QueryResult::StoreProof(self.term()?.gate.fresh_claim().await?),
             Query::Quorum => {
                 // Only a leader knows how far the others are.
                 self.current_state().await?;
@@ -74,7 +82,7 @@ impl ControlPlane for LocalControlPlane {
 
 impl LocalControlPlane {
     /// The term in which this node leads.
-    fn term(&self) -> Result<Arc<LeaderTerm>, CallError> {
+    pub(super) fn term(&self) -> Result<Arc<LeaderTerm>, CallError> {
         match &*self.role.borrow() {
             ControllerRole::Leading(term) => Ok(term.clone()),
             ControllerRole::Stopping => Err(CallError::ShuttingDown),
@@ -127,6 +135,10 @@ impl LocalControlPlane {
             {
                 Err(CallError::ShuttingDown)
             }
+            // Raft's own text is a dump of its membership.
+            Err(RaftError::APIError(LinearizableReadError::QuorumNotEnough(_))) => {
+                Err(CallError::Unavailable("the leader reaches no majority".to_owned()))
+            }
             Err(error) => Err(CallError::Unavailable(error.to_string())),
         }
     }
@@ -176,7 +188,27 @@ impl LocalControlPlane {
         let applied = self.machine.last_non_tick();
         let state = self.current_state().await?;
         let until = self.term()?.condemned_until().unwrap_or(TimestampMs(i64::MIN));
-        Ok(CondemnedPage { applied, ..state.condemned(until, max) })
+        let page = CondemnedPage { applied, ..state.condemned(until, max) };
+        if !page.due.is_empty() {
+            self.term()?.gate.until_proven().await?;
+        }
+        Ok(page)
+    }
+
+    async fn standings(&self, names: Vec<ObjectName>) -> Result<QueryResult, CallError> {
+        let judged = self.scan(move |state| (state.standings(&names), names));
+        let (mut standings, names) = judged.await?;
+        self.term()?.gate.judge(&names, &mut standings).await?;
+        Ok(QueryResult::Standings(standings))
+    }
+
+    /// Objects also look lost in a bucket that was put back.
+    async fn trims_behind_lost(&self, query: Query) -> Result<QueryResult, CallError> {
+        let result = self.answer_from_state(query).await?;
+        if matches!(&result, QueryResult::Trims(trims) if !trims.is_empty()) {
+            self.term()?.gate.until_proven().await?;
+        }
+        Ok(result)
     }
 
     /// A page of the offsets topic. The last commits show once time in the log is past them, and the log of an

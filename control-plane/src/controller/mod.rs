@@ -10,6 +10,8 @@
 //! | `tasks`, `snapshot_schedule`, `parts` | the tasks of every controller, and the parts that they share |
 //! | `leadership`, `leader_term` | the terms in which this node leads, and the tasks of one |
 //! | `archiver`, `archive_control` | the leader's archive of log and snapshots in the bucket |
+//! | `keeper`, `proof`, `earlier_brokers`, `bucket_control` | the leader's claim of the bucket, and the calls that need its lease |
+//! | `own_history`, `later_objects`, `bucket_steps` | the comparison of log and bucket, and the steps of a start that use the bucket |
 //! | `start_commands` | the commands that a leader writes first |
 //! | [`local`] | the [`ControlPlane`](ottla_control_api::ControlPlane) in process |
 //! | [`proposer`] | the one way into the log |
@@ -18,17 +20,24 @@
 mod applied_times;
 mod archive_control;
 mod archiver;
+mod bucket_control;
+mod bucket_steps;
 pub mod data_dir;
+mod earlier_brokers;
 mod error;
 mod founding;
 mod gone_brokers;
 mod housekeeper;
+mod keeper;
+mod later_objects;
 mod leader_term;
 mod leadership;
 pub mod local;
 mod open_files;
 pub mod options;
+mod own_history;
 mod parts;
+mod proof;
 pub mod proposer;
 pub mod replicated_clock;
 pub mod restored_files;
@@ -45,8 +54,10 @@ mod power_loss_tests;
 mod tests;
 
 pub use archive_control::ArchiveOptions;
+pub use bucket_control::BucketOptions;
 pub use error::StartError;
 pub use founding::ListedMember;
 pub use options::{CondemnedDelay, ControllerOptions};
+pub use own_history::{BucketMarks, Divergence, HistoryComparison, OwnHistory};
 pub use start_commands::StartCommandError;
 pub use start_stop::{Controller, OpenedController};

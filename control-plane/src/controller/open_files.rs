@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use ottla_env::VitalTasks;
 use ottla_env::disk::Directory;
+use ottla_format::claim::Claim;
 use ottla_format::node_identity::NodeIdentity;
 use ottla_format::raft_entry::{AppliedPosition, LogId};
 use ottla_telemetry::Metrics;
@@ -26,6 +27,8 @@ pub struct OpenedFiles {
     pub identity: LogIdentity,
     pub state: State,
     pub position: AppliedPosition,
+    /// The last claim of the bucket that this node wrote.
+    pub last_claim: Option<Claim>,
     /// The last entry of log and state.
     pub last_entry: u64,
     pub log: RaftLog,
@@ -68,6 +71,7 @@ pub fn open_files(
     let last_entry = log.ends().1.max(position.last).map_or(0, |id| id.index);
     let (log, writer) = RaftLog::resume(files, log, metrics, vital)?;
     Ok(OpenedFiles {
+        last_claim: directory.last_claim(identity.cluster),
         directory,
         identity,
         state,

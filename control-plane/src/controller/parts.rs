@@ -6,6 +6,7 @@ use ottla_env::{Clock, VitalTasks};
 use ottla_telemetry::Metrics;
 
 use super::archive_control::ArchiveControl;
+use super::bucket_control::BucketControl;
 use crate::raft::{Raft, StateMachine};
 use crate::raft_log::RaftLog;
 
@@ -19,4 +20,5 @@ pub(super) struct ControllerParts {
     pub metrics: Arc<Metrics>,
     pub vital: VitalTasks,
     pub archive: ArchiveControl,
+    pub bucket: BucketControl,
 }

@@ -5,8 +5,8 @@
 //! observations, and the housekeeper observes twice a second.
 //!
 //! A wall clock that jumps ahead leaves replicated time behind. So does a process that was frozen for an
-//! hour, and a node that was down for a day. Replicated time then catches up at twice real speed: nothing
-//! expires at once because of them.
+//! hour, and a node that was down for a day. Replicated time then catches up at twice real speed. The
+//! clock counts what it gains, and [expiry](crate::state::ages) waits that much longer.
 //!
 //! A wall clock behind it was set back, or is that of another controller than before. Replicated time then waits
 //! for it at half real speed. If it stood still, nothing would expire and no object be deleted, for as long as
@@ -23,6 +23,7 @@
 use std::time::Duration;
 
 use ottla_env::Clock;
+use ottla_format::state::TimeStepEntry;
 use ottla_model::TimestampMs;
 use tokio::time::Instant;
 
@@ -30,10 +31,14 @@ use crate::limits::{
     CLOCK_STEP_ACCEPTED_FOR, CLOCK_STEP_REPORTED_MS, HOUSEKEEPING_LATE, HOUSEKEEPING_STEP,
 };
 use crate::state::State;
+use crate::state::ages::ClockObservations;
 
 /// The most real time that lies between two observations of a process that lives.
 const OBSERVED_MAX: Duration =
     Duration::from_millis((HOUSEKEEPING_STEP.as_millis() + HOUSEKEEPING_LATE.as_millis()) as u64);
+
+/// Replicated time is catching up while it lags by more than this. Less is the rounding of the two clocks.
+const LAG_TOLERATED_MS: i64 = 100;
 
 /// See the module.
 #[derive(Debug)]
@@ -49,12 +54,18 @@ pub struct ReplicatedClock {
     half_rest_ms: i64,
     /// The wall clock is far from replicated time, and that was logged.
     is_off: bool,
+    observations: ClockObservations,
+    /// The time of day when this term began or time was stepped, and that moment. A wall clock that has run
+    /// faster since then has jumped.
+    steady: (TimestampMs, Instant),
 }
 
 impl ReplicatedClock {
     /// Continues from the state's time, or from the wall clock's when the state never had one.
     pub fn new(clock: Clock, state: &State, now: Instant) -> Self {
         let mut replicated = Self {
+            steady: (clock.now().max(state.append_time()), now),
+            observations: ClockObservations::default(),
             clock,
             wall_offset_ms: state.wall_offset_ms(),
             time: state.time(),
@@ -82,7 +93,24 @@ impl ReplicatedClock {
 
     /// Adopts the state's wall offset, which a step of time has changed.
     pub fn set_wall_offset(&mut self, offset_ms: i64) {
+        if offset_ms > self.wall_offset_ms {
+            let earlier = self.observations.step.map(|step| step.lowest_offset_ms);
+            let lowest_offset_ms = self.wall_offset_ms.min(earlier.unwrap_or(i64::MAX));
+            self.observations.step = Some(TimeStepEntry { at: self.time, lowest_offset_ms });
+        }
+        if offset_ms != self.wall_offset_ms {
+            self.steady = (TimestampMs(self.time.0.saturating_add(offset_ms)), self.observed);
+        }
         self.wall_offset_ms = offset_ms;
+    }
+
+    /// The clocks as of the last observation, for decisions about expiry.
+    pub fn observations(&self) -> ClockObservations {
+        let (began, at) = self.steady;
+        let passed = self.observed.saturating_duration_since(at).as_millis();
+        let steady = began.0.saturating_add(i64::try_from(passed).unwrap_or(i64::MAX));
+        let wall = self.clock.now().min(TimestampMs(steady));
+        ClockObservations { wall: Some(wall), ..self.observations }
     }
 
     /// The time of the machine's clock, when it is far enough from replicated time for a step.
@@ -113,8 +141,21 @@ impl ReplicatedClock {
         self.half_rest_ms = waited_ms % 2;
         let slowest = TimestampMs(self.time.0.saturating_add(waited_ms / 2));
         self.time = wall.clamp(slowest, fastest);
+        self.count_gain(wall, lived_ms);
         self.report(wall);
         self.time
+    }
+
+    fn count_gain(&mut self, wall: TimestampMs, lived_ms: i64) {
+        let seen = &mut self.observations;
+        if wall.0.saturating_sub(self.time.0) > LAG_TOLERATED_MS {
+            seen.gained_ms = seen.gained_ms.saturating_add(lived_ms);
+            seen.catching_up_ms = seen.catching_up_ms.saturating_add(lived_ms);
+            seen.since_gain_ms = 0;
+        } else {
+            seen.catching_up_ms = 0;
+            seen.since_gain_ms = seen.since_gain_ms.saturating_add(lived_ms);
+        }
     }
 
     fn report(&mut self, wall: TimestampMs) {
@@ -229,6 +270,33 @@ mod tests {
         clock.advance(3_600_000);
         assert_eq!(time.observe(t0 + at(500)).0, START + 1_000);
         assert_eq!(time.observe(t0 + at(1_000)).0, START + 2_000);
+    }
+
+    #[test]
+    fn the_gain_of_a_catch_up_is_counted_and_a_jump_is_not_believed() {
+        let (clock, t0) = (Clock::manual(TimestampMs(START)), Instant::now());
+        let mut time = ReplicatedClock::new(clock.clone(), &state_at(START), t0);
+        clock.advance(10_000);
+        let mut seen = Vec::new();
+        for step in 1..=40 {
+            clock.advance(500);
+            time.observe(t0 + at(500 * step));
+            let now = time.observations();
+            assert_eq!(now.wall, Some(TimestampMs(START + 500 * step as i64)));
+            seen.push((now.gained_ms, now.catching_up_ms, now.since_gain_ms));
+        }
+        assert_eq!((seen[9], seen[39]), ((5_000, 5_000, 0), (9_500, 0, 10_500)));
+    }
+
+    #[test]
+    fn a_step_forward_is_remembered_and_believed() {
+        let (clock, t0) = (Clock::manual(TimestampMs(START)), Instant::now());
+        let mut time = ReplicatedClock::new(clock.clone(), &state_at(START), t0);
+        clock.advance(60_000);
+        time.set_wall_offset(60_000);
+        let step = TimeStepEntry { at: TimestampMs(START), lowest_offset_ms: 0 };
+        let seen = time.observations();
+        assert_eq!((seen.step, seen.wall), (Some(step), Some(clock.now())));
     }
 
     #[test]

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use ottla_model::BrokerAuthor;
+use ottla_model::{BrokerAuthor, BrokerEpoch};
 use tokio::time::Instant;
 
 use crate::limits::{FENCE_RETRY, HOUSEKEEPING_LATE, HOUSEKEEPING_STEP, SESSION_SILENCE_PERCENT};
@@ -18,6 +18,8 @@ struct GrantedSession {
     end: Instant,
     /// It has ended, and its broker still lives by the state: until `end` its fence has time.
     is_over: bool,
+    /// The newest broker epoch of the cluster at its last renewal.
+    newest_epoch: BrokerEpoch,
 }
 
 /// See the module.
@@ -26,12 +28,14 @@ pub struct Sessions {
     period: Duration,
     of_brokers: BTreeMap<BrokerAuthor, GrantedSession>,
     last_step: Instant,
+    /// The newest broker epoch that has had a session.
+    newest_epoch: BrokerEpoch,
 }
 
 impl Sessions {
     /// No sessions yet: the first step grants every living broker one.
     pub fn new(period: Duration, now: Instant) -> Self {
-        Self { period, of_brokers: BTreeMap::new(), last_step: now }
+        Self { period, of_brokers: BTreeMap::new(), last_step: now, newest_epoch: BrokerEpoch(0) }
     }
 
     /// How long a session lasts.
@@ -41,11 +45,17 @@ impl Sessions {
 
     /// Grants a broker a fresh session.
     pub fn renew(&mut self, author: BrokerAuthor, now: Instant) {
+        self.newest_epoch = self.newest_epoch.max(author.epoch);
         self.of_brokers.insert(author, self.fresh(now));
     }
 
     fn fresh(&self, now: Instant) -> GrantedSession {
-        GrantedSession { end: now + self.period, is_over: false }
+        GrantedSession { end: now + self.period, is_over: false, newest_epoch: self.newest_epoch }
+    }
+
+    /// The newest broker epoch of the cluster when a broker last renewed its session.
+    pub fn newest_epoch_at_renewal(&self, author: BrokerAuthor) -> BrokerEpoch {
+        self.of_brokers.get(&author).map_or(self.newest_epoch, |session| session.newest_epoch)
     }
 
     /// Whether a broker that has a session should have renewed it by now.
@@ -82,11 +92,14 @@ impl Sessions {
         }
         let mut known = std::mem::take(&mut self.of_brokers);
         let mut ended = Vec::new();
+        let living: Vec<BrokerAuthor> = living.collect();
+        let epochs = living.iter().map(|author| author.epoch);
+        self.newest_epoch = epochs.fold(self.newest_epoch, BrokerEpoch::max);
         for author in living {
             let mut session = known.remove(&author).unwrap_or(self.fresh(now));
             if session.end <= now {
                 ended.push(author);
-                session = GrantedSession { end: now + FENCE_RETRY, is_over: true };
+                session = GrantedSession { end: now + FENCE_RETRY, is_over: true, ..session };
             }
             self.of_brokers.insert(author, session);
         }
@@ -163,6 +176,18 @@ mod tests {
         let frozen = t0 + Duration::from_secs(3_600);
         assert!(sessions.step([broker(1)].into_iter(), frozen).is_empty());
         assert_eq!(run(&mut sessions, frozen, 9, &[broker(1)]), [(9, 1)]);
+    }
+
+    #[test]
+    fn an_expired_session_knows_who_registered_before_its_last_renewal() {
+        let t0 = Instant::now();
+        let mut sessions = Sessions::new(Duration::from_secs(9), t0);
+        let other = |epoch| BrokerAuthor { broker: BrokerId(2), epoch: BrokerEpoch(epoch) };
+        for author in [other(5), broker(1), other(6)] {
+            sessions.renew(author, t0);
+        }
+        assert_eq!(run(&mut sessions, t0, 9, &[broker(1)]), [(9, 1)]);
+        assert_eq!(sessions.newest_epoch_at_renewal(broker(1)), BrokerEpoch(5));
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! Raft's settings, and the moments when this node asks for leadership or gives it away.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -156,7 +157,10 @@ pub(super) async fn hand_over(raft: &Raft) {
         let voters: Vec<u64> = metrics.membership_config.voter_ids().collect();
         let followers = metrics.replication.iter().flatten();
         let others = followers.filter(|(id, _)| **id != own && voters.contains(id));
-        others.max_by_key(|(_, matched)| matched.map(|id| id.index)).map(|(id, _)| *id)
+        // Among equals the next in a ring, so that repeated hand-overs reach every voter.
+        let ranked = others
+            .map(|(id, matched)| (matched.map(|id| id.index), Reverse(id.wrapping_sub(own)), *id));
+        ranked.max().map(|(_, _, id)| id)
     };
     let Some(successor) = successor else { return };
     tracing::info!(successor, "transferring leadership");

@@ -21,17 +21,16 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::metrics::WaitError;
-use ottla_control_api::{CallError, ControlPlane};
+use ottla_control_api::ControlPlane;
 use ottla_env::{Clock, Random, VitalTasks, spawn_blocking};
-use ottla_format::command::{CommandBody, CommandReply};
 use ottla_format::feature_level::FeatureLevel;
 use ottla_format::raft_entry::{LogId, Membership};
-use ottla_format::vote::VoteRecord;
 use ottla_model::{AppliedIndex, ClusterId};
 use ottla_telemetry::Metrics;
 use tokio::time::Instant;
 
-use super::archive_control::{ArchiveControl, ArchiveOptions};
+use super::archive_control::ArchiveControl;
+use super::bucket_control::BucketControl;
 use super::data_dir::DataDirectory;
 use super::error::StartError;
 use super::founding::find_or_make_identity;
@@ -44,7 +43,6 @@ use super::tasks::ControllerTasks;
 use crate::checkpoint::CheckpointWriter;
 use crate::limits::{
     LOCK_PAUSE, LOCK_WAIT_MAX, READ_INDEX_PAUSE, SNAPSHOT_ASKED_AGAIN, SNAPSHOT_DEADLINE,
-    TERMS_AFTER_LOSS,
 };
 use crate::raft::messages::introduction::Introduction;
 use crate::raft::raft_server::RunningRaft;
@@ -53,7 +51,7 @@ use crate::raft::{
     LogStore, MemberAddress, QuorumService, Raft, RaftProgress, RaftServer, StateMachine,
     StateMachineStore,
 };
-use crate::raft_log::{LogIdentity, LogWriter, RaftLog};
+use crate::raft_log::{LogWriter, RaftLog};
 
 /// A controller whose files are open and read, before it writes anything.
 #[derive(Debug)]
@@ -63,9 +61,9 @@ pub struct OpenedController {
     metrics: Arc<Metrics>,
     vital: VitalTasks,
     introduction: Introduction,
-    files: OpenedFiles,
+    pub(super) files: OpenedFiles,
     /// An entry that the cluster is known to have had.
-    height: AppliedIndex,
+    pub(super) height: AppliedIndex,
 }
 
 /// A running controller.
@@ -73,12 +71,12 @@ pub struct OpenedController {
 pub struct Controller {
     cluster: ClusterId,
     raft: Raft,
-    log: RaftLog,
+    pub(super) log: RaftLog,
     machine: StateMachine,
-    control: Arc<LocalControlPlane>,
+    pub(super) control: Arc<LocalControlPlane>,
     raft_server: RaftServer,
     quorum: QuorumService,
-    tasks: ControllerTasks,
+    pub(super) tasks: ControllerTasks,
     /// Notices when one of the tasks, or the checkpoint's, panics.
     vital: VitalTasks,
     /// `None` on a disk that has no place for it.
@@ -202,27 +200,12 @@ impl Controller {
         }
     }
 
-    /// Has this controller write an archive from now on, whenever it leads. Not before an older copy of its
-    /// files is refused or accepted: the archive would be that of another history.
-    pub fn archive_to(&self, archive: ArchiveOptions) {
-        self.tasks.archive.begin(archive);
-    }
-
-    /// Keeps this state although it is an older copy; whatever the cluster did after the copy is lost for
-    /// good. To be called before the first broker registers; may be repeated.
-    ///
-    /// # Errors
-    /// When the outcome is unknown.
-    pub async fn accept_loss(&self) -> Result<(), CallError> {
-        match self.control.propose(CommandBody::AcceptLoss).await?.reply {
-            CommandReply::Done => Ok(()),
-            other => Err(CallError::unexpected(&other)),
-        }
-    }
-
     /// Puts a command into the log as if another leader had.
     #[cfg(test)]
-    pub(super) async fn propose_unchecked(&self, body: CommandBody) -> Result<(), CallError> {
+    pub(super) async fn propose_unchecked(
+        &self,
+        body: ottla_format::command::CommandBody,
+    ) -> Result<(), ottla_control_api::CallError> {
         self.control.propose(body).await.map(|_| ())
     }
 
@@ -236,7 +219,7 @@ impl Controller {
             fatal = self.raft_failed() => self.log.failure().unwrap_or(fatal),
             task = self.machine.failed() => format!("{task} failed; see the log above"),
             task = self.vital.failed() => format!("{task} failed; see the log above"),
-            reason = self.tasks.archive.continued_elsewhere() => reason,
+            reason = self.tasks.archive.until_diverged() => reason,
         }
     }
 
@@ -344,32 +327,6 @@ impl OpenedController {
         AppliedIndex(self.files.last_entry)
     }
 
-    /// The losses that the state in these files has accepted.
-    pub fn accepted_losses(&self) -> u32 {
-        self.files.state.accepted_losses()
-    }
-
-    /// Notes an entry that the cluster is known to have had. A controller whose log ends before it is an older copy, or
-    /// was away. It can follow, and cannot lead: it would write other entries in the place of those that are missing,
-    /// and each start of such a cluster would add some, until nobody can tell that any are missing. So the only voter
-    /// does not start, and none of several votes for such a controller.
-    pub fn set_height(&mut self, height: AppliedIndex) {
-        self.height = height;
-    }
-
-    /// Puts this controller's term above all terms of the time that is given up. A controller that still has files of
-    /// that time can then never lead those that continue without it.
-    ///
-    /// # Errors
-    /// Those of the disk.
-    pub async fn begin_after_loss(&self) -> Result<(), StartError> {
-        let OpenedFiles { log, identity, .. } = &self.files;
-        let term = log.vote().map_or(0, |vote| vote.term) + TERMS_AFTER_LOSS;
-        let LogIdentity { cluster, node } = *identity;
-        let vote = VoteRecord { cluster, node, term, candidate: node, committed: false };
-        log.save_vote(vote).await.map_err(|error| StartError::Raft(error.to_string()))
-    }
-
     /// Closes the files again, unchanged.
     pub async fn close(self) {
         close(&self.options, self.files.writer).await;
@@ -388,10 +345,10 @@ impl OpenedController {
         let Self { options, random, metrics, vital, introduction, files, height } = self;
         let last = AppliedIndex(files.last_entry);
         let OpenedFiles { directory, identity, state, position, log, writer, .. } = files;
-        let OpenedFiles { snapshots, receiver, newest, checkpoint, .. } = files;
+        let OpenedFiles { snapshots, receiver, newest, checkpoint, last_claim, .. } = files;
         let machine = StateMachine::new(state, position);
         let store = LogStore::new(log.clone(), identity);
-        let segments_filled = log.segments_filled();
+        let filled = log.segments_filled();
         let state_machine = StateMachineStore::new(
             machine.clone(),
             log.clone(),
@@ -421,10 +378,10 @@ impl OpenedController {
         });
         let start = |copy| CheckpointWriter::start(copy, machine.clone(), log.clone(), &vital);
         let checkpoint = checkpoint.map(start);
+        let bucket = BucketControl::new(directory.clone(), last.0, last_claim);
         let archive = ArchiveControl::default();
-        let parts = ControllerParts { raft, machine, log, clock, metrics, vital, archive };
-        let own = (introduction, directory.clone());
-        let tasks = ControllerTasks::start(&parts, &options, own, (snapshots, segments_filled));
+        let parts = ControllerParts { raft, machine, log, clock, metrics, vital, archive, bucket };
+        let tasks = ControllerTasks::start(&parts, &options, introduction, (snapshots, filled));
         let ControllerParts { raft, machine, log, vital, .. } = parts;
         let control = Arc::new(LocalControlPlane {
             cluster: identity.cluster,

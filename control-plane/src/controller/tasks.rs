@@ -5,7 +5,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use super::archive_control::ArchiveControl;
-use super::data_dir::DataDirectory;
+use super::bucket_control::BucketControl;
 use super::founding::form_group;
 use super::leadership::{ControllerRole, Leadership};
 use super::options::ControllerOptions;
@@ -21,6 +21,8 @@ pub(super) struct ControllerTasks {
     leadership: Leadership,
     /// The archive that a leader writes.
     pub archive: ArchiveControl,
+    /// The bucket that a leader claims.
+    pub bucket: BucketControl,
     stop: watch::Sender<bool>,
     others: Vec<JoinHandle<()>>,
 }
@@ -30,7 +32,7 @@ impl ControllerTasks {
     pub fn start(
         parts: &ControllerParts,
         options: &ControllerOptions,
-        own: (Introduction, DataDirectory),
+        introduction: Introduction,
         (snapshots, segments_filled): (Snapshots, watch::Receiver<u64>),
     ) -> Self {
         let ControllerParts { raft, machine, metrics, vital, .. } = parts;
@@ -51,12 +53,19 @@ impl ControllerTasks {
             metrics: metrics.clone(),
         };
         let (stop, stopping) = watch::channel(false);
+        let own = (introduction, parts.bucket.directory.clone());
         let forming = form_group(raft.clone(), options.clone(), own);
         let others = vec![
             vital.spawn("the snapshot scheduler", schedule.run(stopping.clone())),
             spawn_until("the cluster bootstrap", forming, stopping, vital),
         ];
-        Self { leadership, archive: parts.archive.clone(), stop, others }
+        Self {
+            leadership,
+            archive: parts.archive.clone(),
+            bucket: parts.bucket.clone(),
+            stop,
+            others,
+        }
     }
 
     /// Follows the part of this node in the control plane.

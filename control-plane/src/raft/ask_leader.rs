@@ -29,6 +29,7 @@ pub async fn ask_leader(
         let reply = reply.map_err(|error| error.to_string());
         match reply.and_then(|reply| decode_reply(&reply).map_err(|error| error.to_string())) {
             Ok(QuorumReply::NotLeader(leader)) => {
+                peers.doubt(&address);
                 last = format!("{address} is not the leader, and knows no reachable leader");
                 let leader = leader.and_then(|leader| leader.parse::<HostPort>().ok());
                 if let Some(leader) = leader.filter(|_| redirects < QUORUM_REDIRECTS_MAX) {

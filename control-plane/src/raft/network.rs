@@ -11,7 +11,8 @@
 //!
 //! The membership has the address that each member had last. Only a leader can change it, so it is of no use
 //! when a majority moved while the cluster was down. A member is therefore also looked for at the address that
-//! the settings name for its node: the two take turns as long as calls fail.
+//! the settings name for its node: the two take turns as long as calls fail. Each call names the node, so
+//! that no connection stays with another one that has answered at its address.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -64,10 +65,13 @@ impl RaftNetworkFactory<TypeConfig> for ControllerNetwork {
     async fn new_client(&mut self, target: u64, node: &BasicNode) -> MemberConnection {
         let member = node.addr.parse::<MemberAddress>().ok();
         let listed = member.as_ref().and_then(|member| self.listed.get(&member.node?)).cloned();
+        let node = member.as_ref().and_then(|member| member.node);
+        let expecting =
+            |peers: &Peers| node.map_or_else(|| peers.clone(), |id| peers.expecting(id));
         let known = member.map(|member| member.address);
         let listed = listed.filter(|listed| known.as_ref() != Some(listed));
         MemberConnection {
-            peers: self.peers.clone(),
+            peers: self.peers.as_ref().map(expecting),
             raft_id: target,
             addresses: known.into_iter().chain(listed).collect(),
             failed: self.failed.entry(target).or_default().clone(),

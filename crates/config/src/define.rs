@@ -35,7 +35,8 @@ impl SettingInfo {
     }
 }
 
-/// Defines a section: a struct with public fields, `read` and `SETTINGS`.
+/// Defines a section: a struct with public fields, `read` and `SETTINGS`. After the range, `or "word" as CONSTANT`
+/// allows a word for a value outside it.
 ///
 /// ```text
 /// section! {
@@ -54,6 +55,7 @@ macro_rules! section {
                 $(#[doc = $doc:literal])+
                 $field:ident: $type:ty = $default:literal
                     $(, range $low:literal to $high:literal)?
+                    $(, or $word:literal as $meaning:ident)?
                     $(, flag $flag:literal)?;
             )+
         }
@@ -85,8 +87,12 @@ macro_rules! section {
                 let mut settings = Self::SETTINGS.iter();
                 $(
                     let setting = settings.next().expect("one setting per field, in order");
-                    let $field: $type = reader.read(setting);
-                    $(reader.check_range(setting, &$field, $low, $high);)?
+                    let word: Option<(&str, $type)> = $crate::define::optional!($(($word, $meaning))?);
+                    let $field: $type = reader.read_word(setting, word).unwrap_or_else(|| {
+                        let $field: $type = reader.read(setting);
+                        $(reader.check_range(setting, &$field, $low, $high);)?
+                        $field
+                    });
                 )+
                 Self { $($field),+ }
             }

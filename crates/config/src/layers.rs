@@ -135,6 +135,19 @@ impl SettingReader<'_> {
         value
     }
 
+    /// The meaning of a word, if the setting allows one and is set to it.
+    pub fn read_word<T>(
+        &mut self,
+        setting: &'static SettingInfo,
+        word: Option<(&str, T)>,
+    ) -> Option<T> {
+        let ((word, meaning), key) = (word?, (setting.section, setting.key));
+        self.merged.get(&key).filter(|given| given.value.text() == word)?;
+        let LayerValue { origin, value, .. } = self.merged.remove(&key)?;
+        self.effective.push(EffectiveSetting { setting, origin, value });
+        Some(meaning)
+    }
+
     /// Checks that `value`, which was read last, is from `low` to `high`. "Not set" is in every
     /// range.
     pub fn check_range<T: SettingValue + PartialOrd>(

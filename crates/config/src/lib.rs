@@ -47,6 +47,6 @@ pub use settings::{
     Admin, Cache, Config, Controller, Fetch, Kafka, Log, LogFormat, Node, ObjectStore, Produce,
     Rpc, Sweep, settings,
 };
-pub use topology::{ControllerList, ListedController, Role, Roles};
-pub use units::ByteSize;
+pub use topology::{ControllerList, ListedController, NODE_ID_AUTO, Role, Roles};
+pub use units::{ByteSize, show_duration};
 pub use value::Secret;

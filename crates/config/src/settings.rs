@@ -10,7 +10,7 @@ use ottla_model::{ClientZones, GroupMigration, HostPort};
 use crate::define::section;
 use crate::layers::SettingReader;
 use crate::listeners::ListenerAddresses;
-use crate::topology::{ControllerList, Roles};
+use crate::topology::{ControllerList, NODE_ID_AUTO, Roles};
 use crate::value::{RawValue, Secret, SettingValue};
 use crate::{ByteSize, SettingInfo};
 
@@ -21,8 +21,9 @@ section! {
         /// stores the metadata, and a `compactor` merges small objects and deletes unused ones.
         /// Only a controller writes local files.
         roles: Roles = "broker,controller,compactor", flag "roles";
-        /// Node id, unique in the cluster. Clients see it as the broker id.
-        id: i32 = "1", range "0" to "2147480000", flag "node-id";
+        /// Node id, unique in the cluster. Clients see it as the broker id. With `auto`, a node
+        /// that is no controller chooses a free id at each start.
+        id: i32 = "1", range "0" to "2147483647", or "auto" as NODE_ID_AUTO, flag "node-id";
         /// The cluster's controllers, each as `id@host:port` with its RPC address. Use the same
         /// list on all nodes. The listed controllers bootstrap the cluster at their first start,
         /// and a starting node discovers the others through them. Not set: a single-node cluster.
@@ -140,12 +141,12 @@ section! {
     pub struct Rpc in "rpc" {
         /// Address to listen on for other nodes. Not set: a controller uses its address in
         /// `node.controllers` (that port on all interfaces if the host is a name); any other node
-        /// uses 127.0.0.1:9093. Connections have no authentication yet: keep the address off public
+        /// uses 127.0.0.1:9093, and a single node a free port if that is in use. Connections have no authentication yet: keep the address off public
         /// networks.
         listen: Option<SocketAddr> = "", flag "rpc-listen";
         /// Host and port advertised to other nodes. Not set: a controller uses its address in
-        /// `node.controllers`; any other node uses `listen`, and needs this setting when `listen`
-        /// is a wildcard address such as 0.0.0.0.
+        /// `node.controllers`; any other node uses `listen`. When that is a wildcard address such
+        /// as 0.0.0.0, a single node uses loopback, and a node of a cluster needs this setting.
         advertise: Option<HostPort> = "", flag "rpc-advertise";
     }
 }

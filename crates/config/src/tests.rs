@@ -163,7 +163,7 @@ fn a_variable_that_is_not_utf8_is_refused() {
 
 #[test]
 fn values_out_of_range_or_without_unit_are_refused() {
-    assert_eq!(errors("[node]\nid = -1"), "node.id: -1 is out of range; expected 0 to 2147480000");
+    assert_eq!(errors("[node]\nid = -1"), "node.id: -1 is out of range; expected 0 to 2147483647");
     assert_eq!(
         errors("[produce]\nlinger = \"2h\""),
         "produce.linger: 2h is out of range; expected 0ms to 10s"

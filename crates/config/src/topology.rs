@@ -4,9 +4,12 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
 
-use ottla_model::HostPort;
+use ottla_model::{BrokerId, HostPort};
 
 use crate::value::{RawValue, SettingValue};
+
+/// The value of `node.id = auto`.
+pub const NODE_ID_AUTO: i32 = BrokerId::UNASSIGNED.0;
 
 /// A role of a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -142,6 +145,19 @@ mod tests {
 
     fn text(text: &str) -> RawValue {
         RawValue::Text(text.to_owned())
+    }
+
+    #[test]
+    fn a_node_id_is_a_number_or_auto() {
+        let load = |id: &str| {
+            let flags = vec![("node-id", id.to_owned())];
+            crate::Sources { flags, ..Default::default() }.load()
+        };
+        let auto = load("auto").unwrap();
+        assert_eq!(auto.config.node.id, NODE_ID_AUTO);
+        assert!(auto.effective.iter().any(|one| one.setting.key == "id" && one.value() == "auto"));
+        assert_eq!(load("2147483647").unwrap().config.node.id, i32::MAX);
+        assert!(load("-1").is_err() && load("automatic").is_err());
     }
 
     #[test]

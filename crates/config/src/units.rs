@@ -81,7 +81,7 @@ impl fmt::Display for ByteSize {
 }
 
 /// In the largest unit that divides it: `250ms`, `90s`, `7d`.
-pub(crate) fn show_duration(duration: Duration) -> String {
+pub fn show_duration(duration: Duration) -> String {
     if duration == Duration::MAX {
         return FOREVER.to_owned();
     }

@@ -43,8 +43,8 @@ pub enum CallError {
     /// The call needs a higher feature level than the cluster has: some of its nodes may run a version
     /// that does not know it.
     #[error(
-        "this needs feature level {needed}, but the cluster has {level}: raise it \
-         (controller.raise_feature_level_to) once all nodes run a version that supports it"
+        "this needs feature level {needed}, but the cluster has {level}: run `ottla cluster \
+         upgrade finalize` once all nodes run a version that supports it"
     )]
     FeatureLevel {
         /// The level that the call needs.

@@ -11,7 +11,7 @@ use ottla_model::{
     TimestampMs, TopicId,
 };
 
-use crate::{CallError, ControlPlane, OpError, Query, QueryResult};
+use crate::{AbsentBroker, BrokerInfo, CallError, ControlPlane, OpError, Query, QueryResult};
 
 /// The members of the control plane, as the leader sees them.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -85,6 +85,12 @@ pub trait Inspection: Send + Sync + 'static {
     /// The members of the control plane.
     async fn quorum(&self) -> Result<QuorumStatus, CallError>;
 
+    /// The registered brokers and compactors that are not fenced, by id.
+    async fn registered_brokers(&self) -> Result<Vec<BrokerInfo>, CallError>;
+
+    /// The fenced ones that are not forgotten yet, by id. None with a leader of an earlier version.
+    async fn absent_brokers(&self) -> Result<Vec<AbsentBroker>, CallError>;
+
     /// The bytes of each partition of these topics, in order. A topic that does not exist has none.
     async fn topic_sizes(&self, topics: Vec<TopicId>) -> Result<Vec<Vec<u64>>, CallError>;
 
@@ -118,6 +124,22 @@ impl<C: ControlPlane> Inspection for C {
         match self.query(Query::Quorum).await? {
             QueryResult::Quorum(status) => Ok(status),
             other => Err(CallError::unexpected(&other)),
+        }
+    }
+
+    async fn registered_brokers(&self) -> Result<Vec<BrokerInfo>, CallError> {
+        match self.query(Query::Brokers).await? {
+            QueryResult::Brokers(brokers) => Ok(brokers),
+            other => Err(CallError::unexpected(&other)),
+        }
+    }
+
+    async fn absent_brokers(&self) -> Result<Vec<AbsentBroker>, CallError> {
+        match self.query(Query::AbsentBrokers).await {
+            Ok(QueryResult::AbsentBrokers(brokers)) => Ok(brokers),
+            Ok(other) => Err(CallError::unexpected(&other)),
+            Err(CallError::Internal(_)) => Ok(Vec::new()),
+            Err(error) => Err(error),
         }
     }
 

@@ -74,7 +74,7 @@ pub use plane::{AppliedCommand, CallFuture, ControlPlane};
 pub use producer_ids::ProducerIdAllocation;
 pub use query::{Query, QueryResult};
 pub use retry::{BackOff, Retriable, retry};
-pub use sessions::{BrokerInfo, BrokerSessions, Registration, Session};
+pub use sessions::{Absence, AbsentBroker, BrokerInfo, BrokerSessions, Registration, Session};
 pub use storage::{ExtentTotals, KnownObject, TopicStorage};
 pub use sweep::{
     BucketHour, CondemnedObject, CondemnedPage, MISSING_OBJECTS_MAX, ObjectStanding,

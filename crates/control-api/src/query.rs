@@ -14,10 +14,10 @@ use ottla_model::{
 };
 
 use crate::{
-    BrokerInfo, BucketHour, CondemnedPage, ExtentPage, FindExtents, GroupState, GroupSummary,
-    HeldLease, KnownObject, MergePlan, ObjectStanding, OffsetsTopicPage, OffsetsTopicRead,
-    OldOffsets, PartitionBounds, PlanMerge, ProducerStatus, QuorumStatus, Session, TimestampQuery,
-    TopicStorage,
+    AbsentBroker, BrokerInfo, BucketHour, CondemnedPage, ExtentPage, FindExtents, GroupState,
+    GroupSummary, HeldLease, KnownObject, MergePlan, ObjectStanding, OffsetsTopicPage,
+    OffsetsTopicRead, OldOffsets, PartitionBounds, PlanMerge, ProducerStatus, QuorumStatus,
+    Session, TimestampQuery, TopicStorage,
 };
 
 /// Defines [`Query`] with its encoding.
@@ -188,6 +188,12 @@ queries! {
 
     /// [`OffsetsTopicQueries::read_offsets_topic`](crate::OffsetsTopicQueries::read_offsets_topic).
     32 OffsetsTopic(reads: Vec<OffsetsTopicRead>) -> OffsetsTopic;
+
+    /// [`Inspection::absent_brokers`](crate::Inspection::absent_brokers).
+    33 AbsentBrokers -> AbsentBrokers;
+
+    /// The leader writes a new claim to its object store, and names it. A caller that finds it has the same store.
+    34 ProveStore -> StoreProof;
 }
 
 wire_messages! {
@@ -246,4 +252,8 @@ wire_messages! {
     25 Trims(trims: Vec<PartitionTrim>);
     /// To [`Query::OffsetsTopic`].
     26 OffsetsTopic(page: OffsetsTopicPage);
+    /// To [`Query::AbsentBrokers`], in the order of their ids.
+    27 AbsentBrokers(brokers: Vec<AbsentBroker>);
+    /// To [`Query::ProveStore`]: the claim's number and holder; `None`: this leader has no store.
+    28 StoreProof(claim: Option<(u64, u64)>);
 }

@@ -1,10 +1,11 @@
 //! A broker's registration and the session that keeps it.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use ottla_format::command::{CommandBody, CommandReply, Fenced, RegisterBroker, RegisterRefusal};
-use ottla_format::wire_value::wire_struct;
+use ottla_format::wire_value::{wire_enum, wire_struct};
 use ottla_model::{AppliedIndex, BrokerAuthor, BrokerProfile, ClusterId, FeatureLevel, HostPort};
 
 use crate::{CallError, ControlPlane, OpError, Query, QueryResult};
@@ -48,6 +49,38 @@ pub struct BrokerInfo {
 
 wire_struct!(BrokerInfo { author, profile, draining });
 
+/// A broker id whose newest epoch is fenced, and that is not forgotten yet.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AbsentBroker {
+    /// Id and last epoch.
+    pub author: BrokerAuthor,
+    /// Where it was and what it ran.
+    pub profile: Arc<BrokerProfile>,
+    /// The milliseconds of replicated time since it was fenced; `None`: that was below feature level 8.
+    pub absent_ms: Option<u64>,
+    /// Why it is absent.
+    pub reason: Absence,
+}
+
+wire_struct!(AbsentBroker { author, profile, absent_ms, reason });
+
+/// Why a broker is absent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Absence {
+    /// It stopped in order, the operator removed it, or it was fenced below feature level 8.
+    Left,
+    /// Its session expired.
+    Vanished,
+    /// It had an automatic id and vanished, and another node with an automatic id has registered since.
+    Replaced,
+}
+
+wire_enum!(Absence, "absence", {
+    0 Left,
+    1 Vanished,
+    2 Replaced,
+});
+
 /// The life of a broker epoch.
 #[async_trait]
 pub trait BrokerSessions: Send + Sync + 'static {
@@ -67,8 +100,30 @@ pub trait BrokerSessions: Send + Sync + 'static {
     /// Returns a draining broker to the metadata that clients see.
     async fn undrain_broker(&self, author: BrokerAuthor) -> Result<(), CallError>;
 
-    /// Ends the broker's epoch at once.
+    /// Removes a broker that cannot work from the metadata that clients see, unless it is the last one there.
+    ///
+    /// # Errors
+    /// [`CallError::FeatureLevel`] below feature level 8.
+    async fn step_aside(&self, author: BrokerAuthor) -> Result<(), CallError>;
+
+    /// Reverses [`Self::step_aside`], and no drain.
+    ///
+    /// # Errors
+    /// [`CallError::FeatureLevel`] below feature level 8.
+    async fn step_back_in(&self, author: BrokerAuthor) -> Result<(), CallError>;
+
+    /// Ends the broker's epoch at once. An [absent](AbsentBroker) one counts as [`Absence::Left`] afterwards.
     async fn fence_broker(&self, author: BrokerAuthor) -> Result<(), CallError>;
+
+    /// Records how long the broker keeps committed offsets: no node expires them earlier.
+    ///
+    /// # Errors
+    /// [`CallError::FeatureLevel`] below feature level 8.
+    async fn declare_offsets_retention(
+        &self,
+        author: BrokerAuthor,
+        retention: Duration,
+    ) -> Result<(), CallError>;
 }
 
 #[async_trait]
@@ -134,5 +189,42 @@ impl<C: ControlPlane> BrokerSessions for C {
             CommandReply::Done => Ok(()),
             other => Err(CallError::unexpected(&other)),
         }
+    }
+
+    async fn declare_offsets_retention(
+        &self,
+        author: BrokerAuthor,
+        retention: Duration,
+    ) -> Result<(), CallError> {
+        let retention_ms = i64::try_from(retention.as_millis()).unwrap_or(i64::MAX);
+        let command = CommandBody::DeclareOffsetsRetention { author, retention_ms };
+        propose_new_command(self, command).await
+    }
+
+    async fn step_aside(&self, author: BrokerAuthor) -> Result<(), CallError> {
+        propose_new_command(self, CommandBody::StepAside(author)).await
+    }
+
+    async fn step_back_in(&self, author: BrokerAuthor) -> Result<(), CallError> {
+        propose_new_command(self, CommandBody::StepBackIn(author)).await
+    }
+}
+
+/// Proposes a command that a leader of an earlier version cannot decode. Its error then names the feature level.
+async fn propose_new_command(
+    control: &impl ControlPlane,
+    command: CommandBody,
+) -> Result<(), CallError> {
+    let needed = command.needed_level();
+    match control.propose(command).await.map(|applied| applied.reply) {
+        Ok(CommandReply::Done) => Ok(()),
+        Ok(other) => Err(CallError::unexpected(&other)),
+        Err(error @ CallError::Internal(_)) => match control.feature_level().await? {
+            level if level < needed => {
+                Err(CallError::FeatureLevel { needed: needed.0, level: level.0 })
+            }
+            _ => Err(error),
+        },
+        Err(error) => Err(error),
     }
 }

@@ -462,3 +462,19 @@ async fn repeated_calls_take_effect_through_every_fault() {
         other => panic!("{other:?}"),
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_renewal_reaches_the_successor_of_a_leader_that_hangs_soon_after_its_election() {
+    let network = TestNetwork::default();
+    let _network = network.enter();
+    let controllers = Controllers::start(3, network, CallFaults::default());
+    let (client, author) = (controllers.client(None), controllers.state.register(BrokerId(9)));
+    controllers.network.hang(controllers.addresses[2]);
+    let election = async {
+        ottla_env::delay(Duration::from_millis(600)).await;
+        controllers.leader.store(1, Ordering::Relaxed);
+    };
+    let renewal = timeout(Duration::from_secs(1), client.renew_session(author));
+    tokio::join!(renewal, election).0.unwrap().unwrap();
+    client.propose(create(1)).await.unwrap();
+}

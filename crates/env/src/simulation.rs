@@ -11,7 +11,7 @@
 use std::cell::RefCell;
 use std::fmt::Debug;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -31,6 +31,14 @@ pub trait Machine: Debug {
 
     /// Connects to an address.
     fn connect(&self, address: SocketAddr) -> ConnectFuture;
+
+    /// Resolves a name.
+    ///
+    /// # Errors
+    /// When the name is unknown. By default all names are.
+    fn resolve(&self, host: &str) -> io::Result<IpAddr> {
+        Err(io::Error::new(io::ErrorKind::NotFound, format!("{host} has no address")))
+    }
 }
 
 thread_local! {

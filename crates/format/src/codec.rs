@@ -57,10 +57,16 @@ pub enum DecodeError {
         /// The highest readable version.
         supported: u16,
     },
-    /// Written by an unreleased version of Ottla, in a format that is not supported any more.
+    /// The data directory is that of Ottla 0.1.0, or its migration was interrupted.
     #[error(
-        "{what} has format version {found}, which was never released; this version of ottla reads \
-         {oldest} and later. Start with an empty data directory"
+        "this is a data directory of ottla 0.1.0 (format 1): start `ottla server` on it once, with \
+         the node's usual settings, to migrate it"
+    )]
+    NotMigrated,
+    /// Written by an earlier version of Ottla, in a format that this reader does not support.
+    #[error(
+        "{what} has format version {found}; this version of ottla reads {oldest} and later. Files \
+         of ottla 0.1.0 are migrated only as a whole data directory"
     )]
     OutdatedVersion {
         /// The format.
@@ -127,6 +133,7 @@ impl DecodeError {
     pub fn is_of_another_version(&self) -> bool {
         match self {
             Self::UnsupportedVersion { .. }
+            | Self::NotMigrated
             | Self::OutdatedVersion { .. }
             | Self::Unknown { .. }
             | Self::FeatureLevel { .. } => true,

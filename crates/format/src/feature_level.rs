@@ -32,6 +32,7 @@
 //! | 5 | clusters with consumer groups |
 //! | 6 | clusters that know when an offset was committed, and since when an object is condemned |
 //! | 7 | clusters with the rules below |
+//! | 8 | clusters whose brokers step aside, vanish, are forgotten and declare their offsets retention; steps of time are recorded |
 //!
 //! # Additions
 //!
@@ -42,7 +43,7 @@
 pub use ottla_model::FeatureLevel;
 
 /// The newest level that this version of Ottla knows.
-pub const NEWEST: FeatureLevel = FeatureLevel(7);
+pub const NEWEST: FeatureLevel = FeatureLevel(8);
 
 /// From this level on, an accepted loss begins a new history of broker epochs.
 pub const HISTORIES_FROM: FeatureLevel = FeatureLevel(7);
@@ -52,6 +53,12 @@ pub const LOADS_ARE_USES_FROM: FeatureLevel = FeatureLevel(7);
 
 /// From this level on, a batch of a producer that was stored long ago is known for a duplicate.
 pub const OLD_DUPLICATES_FROM: FeatureLevel = FeatureLevel(7);
+
+/// From this level on, the end of a broker epoch is recorded with its time.
+pub const DEPARTURES_FROM: FeatureLevel = FeatureLevel(8);
+
+/// From this level on, a step of time forward is recorded, and a tick expires no producer early.
+pub const REAL_AGES_FROM: FeatureLevel = FeatureLevel(8);
 
 /// The level that a version needs, from the `levels` of its kind; `None` when this version of Ottla
 /// does not know it.

@@ -19,6 +19,7 @@
 pub mod archive;
 pub mod checkpoint;
 pub mod checksum;
+pub mod claim;
 pub mod codec;
 pub mod command;
 pub mod feature_level;

@@ -1,5 +1,5 @@
 //! The identity file of a controller's data directory. The first start writes it before anything
-//! else, and nothing changes it.
+//! else, and only a migration changes it.
 //!
 //! ```text
 //!   0   4  magic "OTND"
@@ -24,9 +24,12 @@ use crate::codec::{ByteReader, DecodeError, Result, check_crc, check_version};
 
 /// The first bytes of an identity file.
 pub const IDENTITY_MAGIC: [u8; 4] = *b"OTND";
-/// The version of the directory layout, the only one that is written and read. Earlier ones were
-/// never released; the same commands led to another state in them.
+/// The version of the directory layout, the only one that a controller opens.
 pub const IDENTITY_VERSION: u16 = 3;
+/// The layout of Ottla 0.1.0, which `ottla-format-1` migrates.
+pub const LAYOUT_FORMAT_1: u16 = 1;
+/// The layout while that migration replaces the files. No version of Ottla starts on it.
+pub const LAYOUT_MIGRATING: u16 = 0;
 /// Length of an identity file.
 pub const IDENTITY_BYTES: usize = 40;
 
@@ -71,6 +74,9 @@ impl NodeIdentity {
         }
         check_crc("identity", covered, stored)?;
         let version = head.u16("version")?;
+        if matches!(version, LAYOUT_FORMAT_1 | LAYOUT_MIGRATING) {
+            return Err(DecodeError::NotMigrated);
+        }
         check_version("the controller's data directory", version, IDENTITY_VERSION)?;
         let reserved = head.u16("reserved")?;
         if reserved != 0 {
@@ -113,6 +119,7 @@ mod tests {
             NodeIdentity::decode(&bytes).unwrap_err()
         };
         let what = "the controller's data directory";
+        assert_eq!([of_version(0), of_version(1)], [const { DecodeError::NotMigrated }; 2]);
         assert_eq!(of_version(2), DecodeError::OutdatedVersion { what, found: 2, oldest: 3 });
         assert_eq!(of_version(4), DecodeError::UnsupportedVersion { what, found: 4, supported: 3 });
     }

@@ -45,8 +45,7 @@ use crate::software_version::SoftwareVersion;
 
 /// The first bytes of a snapshot.
 pub const SNAPSHOT_MAGIC: [u8; 4] = *b"OTSN";
-/// The only version that is written and read. Earlier ones were never released, and did not name
-/// the version of Ottla that wrote them.
+/// The only version that is written and read. `ottla-format-1` migrates those of Ottla 0.1.0.
 pub const SNAPSHOT_VERSION: u16 = 4;
 /// Length of the header without its meta. The length and the place of the checksum are the same in
 /// all versions.
@@ -368,7 +367,7 @@ mod tests {
             assert!(line.ends_with("(written by ottla 1.2.3)"), "{line}");
             line
         };
-        assert!(with(4, 3).contains("version 3, which was never released"));
+        assert!(with(4, 3).contains("version 3; this version of ottla reads 4 and later"));
         assert!(with(4, 5).contains("format version 5"));
         let newest = crate::feature_level::NEWEST.0;
         let line = with(6, newest + 1);

@@ -15,7 +15,7 @@ use std::sync::{Arc, OnceLock};
 use axum::Router;
 use axum::extract::{Path, State};
 use axum::http::{HeaderMap, StatusCode, header};
-use axum::response::IntoResponse;
+use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use hyper::server::conn::http1;
 use hyper_util::rt::TokioIo;
@@ -25,11 +25,14 @@ use ottla_env::net::{Listener, Socket};
 use ottla_env::{VitalTasks, delay};
 use ottla_model::BrokerId;
 use ottla_telemetry::Metrics;
+use serde::Serialize;
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinHandle, JoinSet};
 use tokio::time::timeout;
 
 use crate::cluster_report::{BrokerOrder, ClusterReporter};
+use crate::controller_roll::ControllerRoll;
+use crate::health::{HealthReport, findings, unready_reason};
 use crate::limits::{ADMIN_ACCEPT_PAUSE, ADMIN_CONNECTION_TIME_MAX, ADMIN_CONNECTIONS_MAX};
 
 /// The name by which `log.filter` selects these lines.
@@ -40,7 +43,7 @@ const LOG_TARGET: &str = "ottla::admin";
 pub enum Phase {
     /// Not open to clients yet.
     Starting,
-    /// Open to clients.
+    /// Started. It is ready unless a fault keeps it from its job.
     Ready,
     /// Stopping: clients use other nodes.
     Draining,
@@ -50,7 +53,7 @@ pub enum Phase {
 pub struct Admin {
     address: SocketAddr,
     phase: watch::Sender<Phase>,
-    reporter: Arc<OnceLock<ClusterReporter>>,
+    sources: Arc<ReportSources>,
     task: JoinHandle<()>,
     /// Reports a panic of the task.
     vital: VitalTasks,
@@ -60,7 +63,14 @@ pub struct Admin {
 struct Shared {
     metrics: Arc<Metrics>,
     phase: watch::Receiver<Phase>,
-    reporter: Arc<OnceLock<ClusterReporter>>,
+    sources: Arc<ReportSources>,
+}
+
+/// The parts that the node passes in during its start.
+#[derive(Default)]
+struct ReportSources {
+    roll: OnceLock<ControllerRoll>,
+    reporter: OnceLock<ClusterReporter>,
 }
 
 /// The header of a request that changes something.
@@ -72,10 +82,10 @@ impl Admin {
         let address = listener.local_addr()?;
         let (phase, seen) = watch::channel(Phase::Starting);
         let vital = VitalTasks::default();
-        let reporter = Arc::default();
-        let router = router(Shared { metrics, phase: seen, reporter: Arc::clone(&reporter) });
+        let sources = Arc::default();
+        let router = router(Shared { metrics, phase: seen, sources: Arc::clone(&sources) });
         let task = vital.spawn("the admin listener", serve(listener, router));
-        Ok(Self { address, phase, reporter, task, vital })
+        Ok(Self { address, phase, sources, task, vital })
     }
 
     /// Waits until the task has panicked, and returns its name. Never returns otherwise.
@@ -93,9 +103,14 @@ impl Admin {
         self.phase.send_replace(phase);
     }
 
+    /// Names the silent controllers while the node starts: it may be waiting for them.
+    pub fn set_roll(&self, roll: ControllerRoll) {
+        self.sources.roll.get_or_init(|| roll);
+    }
+
     /// Answers questions about the cluster from now on.
     pub fn set_reporter(&self, reporter: ClusterReporter) {
-        self.reporter.get_or_init(|| reporter);
+        self.sources.reporter.get_or_init(|| reporter);
     }
 
     /// Closes the listener and its connections.
@@ -168,6 +183,7 @@ fn router(shared: Shared) -> Router {
         .route("/readyz", get(readyz))
         .route("/metrics", get(metrics))
         .route("/cluster", get(cluster))
+        .route("/cluster/health", get(health))
         .route("/quorum/{order}/{raft_id}", post(quorum))
         .route("/nodes/{order}/{node}", post(node))
         .fallback(async || {
@@ -176,30 +192,52 @@ fn router(shared: Shared) -> Router {
         .with_state(shared)
 }
 
-async fn readyz(State(shared): State<Shared>) -> (StatusCode, &'static str) {
+async fn readyz(State(shared): State<Shared>) -> (StatusCode, String) {
     let phase = *shared.phase.borrow();
-    match phase {
-        Phase::Starting => (StatusCode::SERVICE_UNAVAILABLE, "starting\n"),
-        Phase::Ready => (StatusCode::OK, "ready\n"),
-        Phase::Draining => (StatusCode::SERVICE_UNAVAILABLE, "draining\n"),
+    let reason = match phase {
+        Phase::Starting => Some("starting"),
+        Phase::Ready => unready_reason(&shared.metrics.faults),
+        Phase::Draining => Some("draining"),
+    };
+    match reason {
+        Some(reason) => (StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")),
+        None => (StatusCode::OK, "ready\n".to_owned()),
     }
 }
 
 /// The reason why a request has no result, with its status.
 type HttpRefusal = (StatusCode, String);
 
-fn reporter(shared: &Shared) -> Result<&ClusterReporter, HttpRefusal> {
-    let starting =
-        || (StatusCode::SERVICE_UNAVAILABLE, "this node is starting; retry shortly\n".to_owned());
-    shared.reporter.get().ok_or_else(starting)
+async fn reporter(Shared { sources, .. }: &Shared) -> Result<&ClusterReporter, HttpRefusal> {
+    if let Some(reporter) = sources.reporter.get() {
+        return Ok(reporter);
+    }
+    let silent = match sources.roll.get() {
+        Some(roll) => roll.silent().await,
+        None => None,
+    };
+    let silent = silent.map(|silent| format!(", and {silent}")).unwrap_or_default();
+    Err((
+        StatusCode::SERVICE_UNAVAILABLE,
+        format!("this node is starting{silent}; retry shortly\n"),
+    ))
 }
 
-async fn cluster(State(shared): State<Shared>) -> Result<impl IntoResponse, HttpRefusal> {
-    let report = reporter(&shared)?.report().await;
-    let report = report.map_err(|reason| (StatusCode::SERVICE_UNAVAILABLE, reason + "\n"))?;
-    let body = serde_json::to_string(&report)
+async fn cluster(State(shared): State<Shared>) -> Result<Response, HttpRefusal> {
+    let report = reporter(&shared).await?.report().await;
+    json(&report.map_err(|reason| (StatusCode::SERVICE_UNAVAILABLE, reason + "\n"))?)
+}
+
+/// Succeeds in an unhealthy cluster too: this is no probe of one node.
+async fn health(State(shared): State<Shared>) -> Result<Response, HttpRefusal> {
+    let facts = reporter(&shared).await?.facts().await;
+    json(&HealthReport { findings: findings(&facts) })
+}
+
+fn json(value: &impl Serialize) -> Result<Response, HttpRefusal> {
+    let body = serde_json::to_string(value)
         .map_err(|error| (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))?;
-    Ok(([(header::CONTENT_TYPE, "application/json")], body))
+    Ok(([(header::CONTENT_TYPE, "application/json")], body).into_response())
 }
 
 fn check_command(headers: &HeaderMap) -> Result<(), HttpRefusal> {
@@ -228,7 +266,7 @@ async fn node(
         "forget" => BrokerOrder::Forget,
         _ => return Err(unknown_action(&order, "drain, undrain or forget")),
     };
-    match reporter(&shared)?.order_broker(BrokerId(node), order).await {
+    match reporter(&shared).await?.order_broker(BrokerId(node), order).await {
         Ok(true) => Ok("done\n"),
         Ok(false) => Err((
             StatusCode::NOT_FOUND,
@@ -250,13 +288,16 @@ async fn quorum(
         "transfer-leader" => QuorumRequest::TransferLeadership(raft_id),
         _ => return Err(unknown_action(&order, "promote, remove or transfer-leader")),
     };
-    let reporter = reporter(&shared)?;
+    let reporter = reporter(&shared).await?;
     match reporter.ask_leader(request).await {
         Ok(QuorumReply::Done) => Ok("done\n"),
         Ok(QuorumReply::Refused(reason)) => {
             Err((refusal_status(reporter, raft_id).await, reason + "\n"))
         }
-        Ok(other) => Err((StatusCode::INTERNAL_SERVER_ERROR, format!("{other:?}\n"))),
+        Ok(_) => {
+            let reason = "the leader's reply does not fit the request; see `ottla quorum status`\n";
+            Err((StatusCode::INTERNAL_SERVER_ERROR, reason.to_owned()))
+        }
         Err(reason) => Err((StatusCode::SERVICE_UNAVAILABLE, reason + "\n")),
     }
 }
@@ -278,6 +319,7 @@ async fn metrics(State(shared): State<Shared>) -> impl IntoResponse {
 
 #[cfg(test)]
 mod tests {
+    use ottla_telemetry::FaultKind;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
     use super::*;
@@ -306,6 +348,27 @@ mod tests {
             admin.set_phase(phase);
             assert!(ask(&admin, "/readyz").await.starts_with(&format!("HTTP/1.1 {ready} ")));
             assert!(ask(&admin, "/livez").await.starts_with("HTTP/1.1 200 "));
+        }
+        admin.stop().await;
+    }
+
+    #[tokio::test]
+    async fn a_node_is_unready_for_its_own_faults_and_not_for_those_of_the_store() {
+        let metrics = Metrics::new();
+        let listener = ottla_env::net::listen(SocketAddr::from(([127, 0, 0, 1], 0))).unwrap();
+        let admin = Admin::start(listener, Arc::clone(&metrics)).unwrap();
+        admin.set_phase(Phase::Ready);
+        for kind in
+            [FaultKind::StoreUnreachable, FaultKind::BucketUnproven, FaultKind::ArchiveBehind]
+        {
+            metrics.faults.begin(kind, "");
+        }
+        for kind in [FaultKind::SteppedAside, FaultKind::NoSession, FaultKind::NoLeader] {
+            metrics.faults.begin(kind, "");
+            let answer = ask(&admin, "/readyz").await;
+            assert!(answer.starts_with("HTTP/1.1 503 ") && answer.contains(kind.summary()));
+            metrics.faults.end(kind);
+            assert!(ask(&admin, "/readyz").await.starts_with("HTTP/1.1 200 "));
         }
         admin.stop().await;
     }

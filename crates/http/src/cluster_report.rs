@@ -3,16 +3,20 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_control_api::remote::KnownControllers;
 use ottla_control_api::{
-    BrokerInfo, CallError, ControlPlane, MemberRole, MemberStatus, Query, QueryResult, QuorumStatus,
+    Absence, AbsentBroker, BrokerInfo, CallError, ControlPlane, MemberRole, MemberStatus,
+    QuorumStatus,
 };
 use ottla_control_plane::limits::MEMBER_SILENT;
 use ottla_control_plane::raft::ask_leader;
 use ottla_control_plane::raft::messages::quorum::{QuorumReply, QuorumRequest};
-use ottla_model::{BrokerId, ClusterId};
-use ottla_rpc::Peers;
+use ottla_model::{BrokerId, ClusterId, HostPort};
 use serde::{Deserialize, Serialize};
+use tokio::time::timeout;
+
+use crate::controller_roll::ControllerRoll;
+use crate::health::NodeReporter;
+use crate::limits::LEADER_ANSWER_TIME_MAX;
 
 /// The state of a cluster at one moment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -66,7 +70,7 @@ pub enum BrokerOrder {
     Drain,
     /// It serves clients again.
     Undrain,
-    /// Its session ends.
+    /// Its session ends, and it does not count as vanished.
     Forget,
 }
 
@@ -77,10 +81,10 @@ pub struct ClusterReporter {
     pub cluster: ClusterId,
     /// The control plane.
     pub control: Arc<dyn ControlPlane>,
-    /// The way to the controllers.
-    pub peers: Peers,
-    /// Their addresses.
-    pub controllers: KnownControllers,
+    /// The controllers, and the way to all other nodes.
+    pub roll: ControllerRoll,
+    /// This node's address for other nodes, and its own reports.
+    pub own: (HostPort, Arc<dyn NodeReporter>),
 }
 
 impl ClusterReporter {
@@ -89,9 +93,23 @@ impl ClusterReporter {
     /// # Errors
     /// When no leader answers, with the reason.
     pub async fn report(&self) -> Result<ClusterReport, String> {
-        let QuorumStatus { term, last_entry, members, .. } =
-            self.control.quorum().await.map_err(|error| error.to_string())?;
-        let brokers = self.brokers().await?;
+        self.explained(self.leader_report()).await
+    }
+
+    /// Bounds calls to the leader, and names the silent controllers if they fail.
+    async fn explained<T>(
+        &self,
+        calls: impl Future<Output = Result<T, CallError>>,
+    ) -> Result<T, String> {
+        match in_time(calls).await {
+            Ok(answer) => Ok(answer),
+            Err(error) => Err(self.roll.explain(error.to_string()).await),
+        }
+    }
+
+    pub(crate) async fn leader_report(&self) -> Result<ClusterReport, CallError> {
+        let QuorumStatus { term, last_entry, members, .. } = self.control.quorum().await?;
+        let brokers = self.control.registered_brokers().await?;
         Ok(ClusterReport {
             cluster: self.cluster.to_string(),
             term,
@@ -100,12 +118,13 @@ impl ClusterReporter {
         })
     }
 
-    async fn brokers(&self) -> Result<Vec<BrokerInfo>, String> {
-        match self.control.query(Query::Brokers).await {
-            Ok(QueryResult::Brokers(brokers)) => Ok(brokers),
-            Ok(other) => Err(CallError::unexpected(&other).to_string()),
-            Err(error) => Err(error.to_string()),
-        }
+    /// The brokers whose registration ended although they did not leave.
+    pub(crate) async fn vanished(&self) -> Result<Vec<BrokerInfo>, CallError> {
+        let absent = self.control.absent_brokers().await?.into_iter();
+        let vanished = absent.filter(|one| one.reason == Absence::Vanished);
+        let info =
+            |AbsentBroker { author, profile, .. }| BrokerInfo { author, profile, draining: false };
+        Ok(vanished.map(info).collect())
     }
 
     /// Gives an order about a broker; `false` when none is registered with this id.
@@ -113,7 +132,14 @@ impl ClusterReporter {
     /// # Errors
     /// When no leader answers, with the reason. The order may have been executed then.
     pub async fn order_broker(&self, node: BrokerId, order: BrokerOrder) -> Result<bool, String> {
-        let brokers = self.brokers().await?;
+        let known = async {
+            let mut brokers = self.control.registered_brokers().await?;
+            if order == BrokerOrder::Forget {
+                brokers.extend(self.vanished().await?);
+            }
+            Ok(brokers)
+        };
+        let brokers = self.explained(known).await?;
         let Some(broker) = brokers.iter().find(|broker| broker.author.broker == node) else {
             return Ok(false);
         };
@@ -131,8 +157,21 @@ impl ClusterReporter {
     /// # Errors
     /// When no leader answers, with the reason. An order may have been executed then.
     pub async fn ask_leader(&self, request: QuorumRequest) -> Result<QuorumReply, String> {
-        ask_leader(&self.peers, self.controllers.all(), &request).await
+        match ask_leader(&self.roll.peers, self.roll.controllers.all(), &request).await {
+            Ok(reply) => Ok(reply),
+            Err(reason) => Err(self.roll.explain(reason).await),
+        }
     }
+}
+
+/// Applies [`LEADER_ANSWER_TIME_MAX`] to queries.
+pub(crate) async fn in_time<T>(
+    queries: impl Future<Output = Result<T, CallError>>,
+) -> Result<T, CallError> {
+    timeout(LEADER_ANSWER_TIME_MAX, queries).await.unwrap_or_else(|_| {
+        let seconds = LEADER_ANSWER_TIME_MAX.as_secs();
+        Err(CallError::Unavailable(format!("no majority confirmed a leader within {seconds} s")))
+    })
 }
 
 fn controller(member: MemberStatus, last_entry: u64) -> ControllerReport {
@@ -153,7 +192,7 @@ fn controller(member: MemberStatus, last_entry: u64) -> ControllerReport {
     }
 }
 
-fn broker(info: &BrokerInfo) -> BrokerReport {
+pub(crate) fn broker(info: &BrokerInfo) -> BrokerReport {
     let profile = &info.profile;
     BrokerReport {
         node: info.author.broker.0,

@@ -1,7 +1,7 @@
 //! A node's HTTP interface.
 //!
-//! [`Admin`] is the listener for operators. It serves health checks, metrics and the
-//! [`ClusterReport`], and accepts actions on brokers and controllers.
+//! [`Admin`] is the listener for operators. It serves probes, metrics, the [`ClusterReport`] and the
+//! cluster's [`health`], and accepts actions on brokers and controllers.
 //!
 //! # Absent knowledge
 //!
@@ -10,9 +10,12 @@
 
 mod admin;
 mod cluster_report;
+mod controller_roll;
+pub mod health;
 pub mod limits;
 
 pub use admin::{Admin, COMMAND_HEADER, Phase};
 pub use cluster_report::{
     BrokerOrder, BrokerReport, ClusterReport, ClusterReporter, ControllerReport,
 };
+pub use controller_roll::ControllerRoll;

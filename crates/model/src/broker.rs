@@ -42,6 +42,19 @@ impl fmt::Debug for ClusterId {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BrokerId(pub i32);
 
+impl BrokerId {
+    /// The id of a node with `node.id = auto`, until it has chosen one.
+    pub const UNASSIGNED: Self = Self(-1);
+
+    /// The ids that nodes choose by themselves: those with nine digits, far from the ones that people choose.
+    pub const AUTOMATIC: std::ops::Range<i32> = 100_000_000..1_000_000_000;
+
+    /// Whether it is among [`Self::AUTOMATIC`].
+    pub fn is_automatic(self) -> bool {
+        Self::AUTOMATIC.contains(&self.0)
+    }
+}
+
 impl fmt::Display for BrokerId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.fmt(f)

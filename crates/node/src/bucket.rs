@@ -1,34 +1,111 @@
 //! The claim of the object store for this cluster, before clients are served.
+//!
+//! A node writes nothing to its store before it knows that the store is the cluster's. The leader's store is the
+//! cluster's once the leader has claimed it. Every other node proves that it has the same one.
 
-use ottla_control_api::{CallError, ControlPlane, Query, QueryResult, retry};
+use ottla_control_api::{CallError, ControlPlane, Query, QueryResult, Retriable, retry};
+use ottla_control_plane::controller::{Controller, OpenedController, StartError};
 use ottla_env::Random;
 use ottla_model::ClusterId;
-use ottla_object_io::{Store, StoreErrorKind, claim_bucket, keys};
+use ottla_object_io::{ClaimError, Store, check_bucket, claim_bucket, keys};
 
+use crate::stale_copy::StaleCopyError;
 use crate::start_error::NodeStartError;
+use crate::store_proof::{StoreProofError, prove_store};
 use crate::unfinished_copy::UnfinishedCopy;
 
-/// Claims the store for the cluster, or checks that it is the cluster's.
+/// Refuses a store that a controller must not claim, before it can lead.
 ///
 /// # Errors
-/// When the store belongs to another cluster, or is new although the cluster has records. Those are
-/// in another store then, and every fetch of them would fail here. Also when another cluster is being
+/// As [`claim`].
+pub async fn check(
+    (store, url): (&dyn Store, &str),
+    opened: &OpenedController,
+) -> Result<(), NodeStartError> {
+    let history = opened.history();
+    let partitions = async {
+        let state = history.state_at_end().await;
+        let state = state.map_err(|error| StartError::Raft(error.to_string()))?;
+        let bounds = state.all_offsets().map(|partition| partition.bounds);
+        Ok(bounds.filter(|bounds| bounds.high_watermark > bounds.log_start).count() as u64)
+    };
+    refuse_wrong((store, url), opened.cluster_id(), partitions).await
+}
+
+/// Claims the store for the cluster, or checks that it is the cluster's. A lost marker is written again.
+///
+/// # Errors
+/// When the store belongs to another cluster, is not the leader's, or is new although the cluster has records. Those
+/// are in another store then, and every fetch of them would fail here. Also when another cluster is being
 /// copied into it.
 pub async fn claim(
+    (store, url): (&dyn Store, &str),
+    (control, controller): (&dyn ControlPlane, Option<&Controller>),
+    cluster: ClusterId,
+    random: &Random,
+) -> Result<(), NodeStartError> {
+    refuse_wrong((store, url), cluster, partitions_with_records(control, random)).await?;
+    let is_owner = match controller {
+        Some(controller) => controller.until_owner().await.map_err(StaleCopyError::Write)?,
+        None => false,
+    };
+    if !is_owner {
+        until_proven((store, url), control, cluster, random).await?;
+    }
+    let claimed = claim_bucket(store, cluster, random).await;
+    claimed.map_err(|source| NodeStartError::Claim { url: url.to_owned(), source })
+}
+
+/// Proves that the store is the leader's. A node waits for a leader without a bound, and says so.
+async fn until_proven(
     (store, url): (&dyn Store, &str),
     control: &dyn ControlPlane,
     cluster: ClusterId,
     random: &Random,
-) -> Result<(), NodeStartError> {
-    if !has_marker(store).await? {
-        refuse_unfinished((store, url)).await?;
-        let partitions = partitions_with_records(control, random).await?;
-        if partitions > 0 {
-            return Err(NodeStartError::WrongStore { url: url.to_owned(), cluster, partitions });
+) -> Result<(), StoreProofError> {
+    loop {
+        match prove_store(store, url, control, cluster, random).await {
+            Err(StoreProofError::Leader(error)) if error.is_retriable() => {
+                tracing::warn!(%error, "waiting for the leader to name its object store");
+            }
+            proven => return proven.map(drop),
         }
     }
-    let claimed = claim_bucket(store, cluster, random).await;
-    claimed.map_err(|source| NodeStartError::Claim { url: url.to_owned(), source })
+}
+
+/// Refuses a store by its content. `partitions` counts the cluster's partitions with records.
+async fn refuse_wrong(
+    (store, url): (&dyn Store, &str),
+    cluster: ClusterId,
+    partitions: impl Future<Output = Result<u64, NodeStartError>>,
+) -> Result<(), NodeStartError> {
+    let failed = |source| match source {
+        ClaimError::Store(error) => NodeStartError::ReadMarker(error),
+        source => NodeStartError::Claim { url: url.to_owned(), source },
+    };
+    let checked = check_bucket(store, cluster).await;
+    if checked == Ok(true) {
+        return Ok(());
+    }
+    if !matches!(checked, Err(ClaimError::Store(_))) {
+        refuse_unfinished((store, url)).await?;
+    }
+    checked.map_err(failed)?;
+    let partitions = partitions.await?;
+    if partitions > 0 && !has_objects(store, cluster).await? {
+        return Err(NodeStartError::WrongStore { url: url.to_owned(), cluster, partitions });
+    }
+    Ok(())
+}
+
+/// Whether the store has an object with records of the cluster.
+async fn has_objects(store: &dyn Store, cluster: ClusterId) -> Result<bool, NodeStartError> {
+    for folder in keys::object_folders(cluster) {
+        if !store.list(&folder).await.map_err(NodeStartError::ReadMarker)?.is_empty() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Refuses the store of a new cluster whose objects are not all there.
@@ -50,14 +127,6 @@ async fn partitions_with_records(
         }
     };
     Ok(retry(random, None, query).await?)
-}
-
-async fn has_marker(store: &dyn Store) -> Result<bool, NodeStartError> {
-    match store.get(keys::MARKER).await {
-        Ok(_) => Ok(true),
-        Err(error) if error.kind() == StoreErrorKind::NotFound => Ok(false),
-        Err(error) => Err(NodeStartError::ReadMarker(error)),
-    }
 }
 
 #[cfg(test)]

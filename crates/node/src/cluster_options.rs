@@ -1,8 +1,9 @@
 //! This node's place in its cluster: its roles, its address for other nodes, and the controllers.
 
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-use ottla_config::{Config, Role, Roles};
+use ottla_config::{Config, NODE_ID_AUTO, Role, Roles};
 use ottla_format::feature_level::{FeatureLevel, NEWEST};
 use ottla_format::limits::HOST_BYTES_MAX;
 use ottla_model::{BrokerId, HostPort};
@@ -14,12 +15,16 @@ use crate::options_error::{OptionsError, require};
 /// The address for other nodes when no setting has one.
 const LISTEN_DEFAULT: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 9093);
 
+/// The address of a single node that cannot have the one of its settings. Ottla 0.1.0 opened no
+/// listener for other nodes, so its settings can name any.
+const ANY_LOCAL_PORT: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
+
 /// The node's place in its cluster.
 #[derive(Clone, Debug)]
 pub struct ClusterOptions {
     /// The roles of this node.
     pub roles: Roles,
-    /// The node's id.
+    /// The node's id; [`BrokerId::UNASSIGNED`] for `auto`.
     pub node_id: BrokerId,
     /// The controllers of the first start, ordered by node id. Empty: this node is a cluster of its
     /// own.
@@ -48,9 +53,16 @@ impl ClusterOptions {
                 node.id
             );
         }
-        let listen = rpc.listen.unwrap_or_else(|| listed.map_or(LISTEN_DEFAULT, listen_at));
+        let mut listen = rpc.listen.unwrap_or_else(|| listed.map_or(LISTEN_DEFAULT, listen_at));
         let advertised = listed.or(rpc.advertise.as_ref());
-        let advertise = advertise("rpc", "other nodes", listen, advertised)?;
+        let advertise = if node.controllers.0.is_empty() && advertised.is_none() {
+            if [config.kafka.listen, config.admin.listen].iter().any(|own| overlap(*own, listen)) {
+                listen = ANY_LOCAL_PORT;
+            }
+            local_address(listen)
+        } else {
+            advertise("rpc", "other nodes", listen, advertised)?
+        };
         let host_bytes = advertise.host.len();
         require!(
             host_bytes <= HOST_BYTES_MAX,
@@ -86,6 +98,15 @@ impl ClusterOptions {
         self.controllers.iter().all(|(node, _)| *node == self.node_id)
     }
 
+    /// The options of a single node whose listener has failed with `error`, on a port that the system
+    /// chooses. `None` when other nodes need the address, or the operator chose a port that is in use.
+    pub(super) fn on_any_port(&self, error: io::ErrorKind) -> Option<Self> {
+        let is_unusable = self.listen == LISTEN_DEFAULT || error == io::ErrorKind::AddrNotAvailable;
+        let is_single = self.controllers.is_empty() && self.advertise == local_address(self.listen);
+        let (listen, advertise) = (ANY_LOCAL_PORT, local_address(ANY_LOCAL_PORT));
+        (is_single && is_unusable).then(|| Self { listen, advertise, ..self.clone() })
+    }
+
     /// Checks that all nodes of the cluster reach the object store.
     pub(super) fn check_store(
         &self,
@@ -119,6 +140,11 @@ fn check_list(config: &Config) -> Result<(), OptionsError> {
     let (id, controllers) = (config.node.id, &config.node.controllers);
     let is_controller = config.node.roles.has(Role::Controller);
     let is_listed = controllers.0.iter().any(|listed| listed.node_id == id);
+    require!(
+        id != NODE_ID_AUTO || !is_controller,
+        "node.id (--node-id) is auto, but a controller needs a fixed id: set one, or run this node \
+         with --roles broker,compactor"
+    );
     if controllers.0.is_empty() {
         require!(
             is_controller,
@@ -149,6 +175,22 @@ fn listen_at(listed: &HostPort) -> SocketAddr {
     // A name can stand for an address that this machine does not see, as in containers.
     let ip = listed.host.parse().unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
     SocketAddr::new(ip, listed.port)
+}
+
+/// The address at which a process on this machine reaches a listener.
+fn local_address(listen: SocketAddr) -> HostPort {
+    let ip = match listen.ip() {
+        IpAddr::V4(Ipv4Addr::UNSPECIFIED) => Ipv4Addr::LOCALHOST.into(),
+        IpAddr::V6(Ipv6Addr::UNSPECIFIED) => Ipv6Addr::LOCALHOST.into(),
+        ip => ip,
+    };
+    HostPort::new(ip.to_string(), listen.port())
+}
+
+/// Whether two listeners would need the same port.
+fn overlap(one: SocketAddr, other: SocketAddr) -> bool {
+    let has_wildcard = one.ip().is_unspecified() || other.ip().is_unspecified();
+    one.port() == other.port() && one.port() != 0 && (has_wildcard || one.ip() == other.ip())
 }
 
 /// Whether only processes on the same machine can reach the address.
@@ -198,6 +240,38 @@ mod tests {
         assert_eq!(alone.advertise, HostPort::new("127.0.0.1", 9093));
         assert!(alone.controllers.is_empty());
         assert_refused(&[("roles", "broker")], &["--roles", "--controllers", "1@10.0.0.1:9093"]);
+    }
+
+    #[test]
+    fn only_a_single_node_listens_on_a_wildcard_without_advertising_an_address() {
+        for (listen, host) in [("0.0.0.0:9093", "127.0.0.1"), ("[::]:9093", "::1")] {
+            let single = options(&[("rpc-listen", listen)]).unwrap();
+            assert_eq!(single.listen.to_string(), listen);
+            assert_eq!(single.advertise, HostPort::new(host, 9093));
+        }
+        let broker = [("roles", "broker"), ("node-id", "11"), ("rpc-listen", "0.0.0.0:9093")];
+        let cluster = [("controllers", LIST), ("object-store", "s3://bucket")];
+        assert_refused(&[&broker[..], &cluster].concat(), &["wildcard", "--rpc-advertise"]);
+    }
+
+    #[test]
+    fn a_single_node_leaves_its_port_to_its_other_listeners() {
+        for flag in [("kafka-listen", "127.0.0.1:9093"), ("admin-listen", "0.0.0.0:9093")] {
+            assert_eq!(options(&[flag]).unwrap().listen, ANY_LOCAL_PORT);
+        }
+        assert_eq!(options(&[("kafka-listen", "127.0.0.2:9093")]).unwrap().listen, LISTEN_DEFAULT);
+    }
+
+    #[test]
+    fn only_a_single_node_gives_up_an_address_and_never_a_chosen_port_that_is_in_use() {
+        use io::ErrorKind::{AddrInUse, AddrNotAvailable};
+        let moves = |flags: &[_], error| options(flags).unwrap().on_any_port(error).is_some();
+        assert!(moves(&[], AddrInUse));
+        assert!(moves(&[("rpc-listen", "10.0.0.9:9093")], AddrNotAvailable));
+        assert!(!moves(&[("rpc-listen", "127.0.0.1:7000")], AddrInUse));
+        assert!(!moves(&[("rpc-advertise", "10.0.0.9:9093")], AddrInUse));
+        let listed = [("controllers", "1@127.0.0.1:9093"), ("object-store", "s3://bucket")];
+        assert!(!moves(&listed, AddrInUse));
     }
 
     #[test]

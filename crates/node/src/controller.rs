@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use ottla_control_plane::controller::data_dir::DataDirectory;
 use ottla_control_plane::controller::{
-    ArchiveOptions, CondemnedDelay, Controller, ControllerOptions, OpenedController, StartError,
+    ArchiveOptions, BucketOptions, CondemnedDelay, Controller, ControllerOptions, OpenedController,
+    StartError,
 };
 use ottla_control_plane::limits::{LOCK_PAUSE, LOCK_WAIT_MAX};
 use ottla_env::disk::Disk;
@@ -14,8 +15,10 @@ use ottla_format::feature_level::FeatureLevel;
 use ottla_object_io::{Store, StoreUrl};
 use tokio::time::{Instant, timeout};
 
+use crate::bucket;
 use crate::environment::Wrapper;
 use crate::limits::LEADER_WAIT_MAX;
+use crate::migration::open_or_migrate;
 use crate::node_rpc::NodeRpc;
 use crate::options::NodeOptions;
 use crate::stale_copy::StaleCopyCheck;
@@ -38,11 +41,12 @@ pub async fn start_controller(
 ) -> Result<StartedController, NodeStartError> {
     let options = controller_options(context, disk, rpc);
     rpc.services.offer_raft(Arc::new(options.raft_server.clone()));
-    let metrics = Arc::clone(&context.metrics);
-    let opened = OpenedController::open(options, &context.random, metrics).await;
-    let mut opened = opened?;
-    rpc.join(opened.cluster_id());
-    let compared = open_store(context, &mut opened, wrap_store).await;
+    let mut opened = Box::pin(open_or_migrate(context, options)).await?;
+    let is_alone = context.options.cluster.is_alone();
+    if !is_alone {
+        rpc.join(opened.cluster_id());
+    }
+    let compared = open_store(context, &mut opened, rpc, wrap_store).await;
     let ComparedStore { store, mut stale_copy, is_short } = match compared {
         Ok(compared) => compared,
         Err(error) => {
@@ -50,10 +54,14 @@ pub async fn start_controller(
             return Err(error);
         }
     };
+    if is_alone {
+        // Not earlier: it would take itself for its original.
+        rpc.join(opened.cluster_id());
+    }
     let last = opened.last_entry();
     let controller = opened.start(context.clock.clone()).await?;
     (context.observe_controller)(&controller);
-    if !context.options.cluster.is_alone() {
+    if !is_alone {
         let caught_up = tokio::select! {
             biased;
             // Its disk, for example. It would never catch up.
@@ -61,8 +69,11 @@ pub async fn start_controller(
             () = controller.until_caught_up() => Ok(controller.digest().0),
             () = until_given_up(&controller), if is_short => Ok(last),
         };
-        let compared = caught_up.and_then(|last| Ok(stale_copy.compare(last)?));
-        if let Err(error) = compared {
+        let compared = async {
+            let (last, history) = (caught_up?, controller.history());
+            Ok(stale_copy.verify_history(&history, last, &*store).await?)
+        };
+        if let Err(error) = compared.await {
             // A log that is cut off in a write would report a failed disk.
             controller.stop().await;
             return Err(error);
@@ -84,15 +95,29 @@ struct ComparedStore {
 async fn open_store(
     context: &StartContext<'_>,
     opened: &mut OpenedController,
+    rpc: &NodeRpc,
     wrap_store: Wrapper<dyn Store>,
 ) -> Result<ComparedStore, NodeStartError> {
     let store = context.open_store(wrap_store).await?;
+    bucket::check((&*store, &context.options.store_url), opened).await?;
     let accepted = context.options.accept_loss_up_to();
     let mut stale_copy = StaleCopyCheck::read(&*store, opened.cluster_id(), accepted).await?;
     if context.options.cluster.is_alone() {
-        stale_copy.compare(opened.last_entry())?;
+        let node = context.options.cluster.node_id;
+        stale_copy
+            .refuse_living_original(
+                &rpc.peers,
+                Some(&rpc.address),
+                node,
+                (&*store, &context.random),
+            )
+            .await?;
+        stale_copy.verify(opened, &*store).await?;
     }
     let is_short = stale_copy.prepare(opened).await?;
+    if stale_copy.is_bucket_older() {
+        stale_copy.verify(opened, &*store).await?;
+    }
     Ok(ComparedStore { store, stale_copy, is_short })
 }
 
@@ -100,6 +125,16 @@ async fn open_store(
 async fn until_given_up(controller: &Controller) {
     if timeout(LEADER_WAIT_MAX, controller.until_led()).await.is_ok() {
         pending().await
+    }
+}
+
+/// The bucket that the controller claims.
+pub fn bucket_options(context: &StartContext<'_>, store: &Arc<dyn Store>) -> BucketOptions {
+    BucketOptions {
+        store: Arc::clone(store),
+        has_archive: has_archive(context.options),
+        accepted_loss: context.options.controller.accept_loss_up_to,
+        random: context.random.clone(),
     }
 }
 
@@ -128,18 +163,24 @@ fn controller_options(
     rpc: &NodeRpc,
 ) -> ControllerOptions {
     let options = context.options;
-    let mut controller = ControllerOptions::new(&options.data_dir, options.cluster.node_id);
+    let mut controller = controller_settings(options);
     controller.address = Some(rpc.address.clone());
     controller.voters = options.cluster.controllers.iter().cloned().collect();
     controller.peers = Some(rpc.peers.clone());
-    controller.offsets_retention = options.offsets_retention;
-    controller.condemned_delay =
-        CondemnedDelay { time: options.condemned_delay, after_archive: has_archive(options) };
-    controller.feature_level_max = options.cluster.feature_level_max;
     let raise_to = options.controller.raise_feature_level_to;
     controller.raise_feature_level_to = raise_to.map(FeatureLevel);
     controller.accept_clock_step_at = options.controller.accept_clock_step_at;
     controller.disk = disk;
+    controller
+}
+
+/// The options of a node's controller that hold wherever it runs: in the server, or in a command on the stopped node.
+pub fn controller_settings(options: &NodeOptions) -> ControllerOptions {
+    let mut controller = ControllerOptions::new(&options.data_dir, options.cluster.node_id);
+    controller.offsets_retention = options.offsets_retention;
+    controller.condemned_delay =
+        CondemnedDelay { time: options.condemned_delay, after_archive: has_archive(options) };
+    controller.feature_level_max = options.cluster.feature_level_max;
     controller.log.segment_bytes = options.controller.log_file_size.0;
     controller.snapshot_entries = u64::from(options.controller.snapshot_entries);
     controller

@@ -7,13 +7,13 @@
 //! # Order
 //!
 //! 1. The listeners for operators and for other nodes open. The node is alive and not ready.
-//! 2. A controller opens its files, which locks the data directory. At the first start of a cluster it
+//! 2. A controller opens its files, which locks the data directory; those of 0.1.0 it migrates first. At the first start of a cluster it
 //!    waits for the other controllers. A node without files asks them for its cluster.
 //! 3. The object store is opened, and compared with a controller's files (`stale_copy`).
 //! 4. The controller replays its log and catches up with the others.
 //! 5. The controller serves other nodes. It may lead since it takes part in elections.
-//! 6. The object store is claimed for the cluster (`bucket`), and gets a height of this start (`stale_copy`).
-//! 7. The broker registers, catches up with the metadata, and opens its listener.
+//! 6. The leader claims the object store; other nodes prove that theirs is the same (`bucket`). It gets a height of this start (`stale_copy`).
+//! 7. The broker claims its id (`node_id`), registers, catches up with the metadata, and opens its listener.
 //! 8. The sweep starts, and the node is ready.
 //!
 //! A node skips the steps of roles that it does not have. One with all of them is the smallest cluster.
@@ -35,29 +35,40 @@ mod cluster_options;
 mod controller;
 mod environment;
 mod find_cluster;
+mod health;
+mod job_leases;
 mod limits;
 mod listener_options;
+mod lone_rpc;
+mod loss_cost;
+mod migration;
 mod node;
 mod node_end;
+mod node_id;
 mod node_rpc;
+mod offsets_retention;
 mod options;
 mod options_error;
 mod stale_copy;
 mod start_context;
 mod start_error;
+mod store_proof;
 #[cfg(test)]
 mod tests;
 mod time_text;
 mod unfinished_copy;
 
+pub use advertised_address::{is_loopback, unusable_addresses};
 pub use cluster_options::ClusterOptions;
+pub use controller::controller_settings;
 pub use environment::{ControllerObserver, NodeEnvironment, Wrapper};
 pub use limits::DRAIN_MAX;
 pub use node::Node;
 pub use node_end::NodeEnd;
-pub use options::{NodeOptions, WriteSettings, object_store};
+pub use options::{NodeOptions, WriteSettings, object_store, sweep_options};
 pub use options_error::OptionsError;
 pub use stale_copy::{StaleCopyCheck, StaleCopyError};
 pub use start_error::NodeStartError;
+pub use store_proof::{StoreProofError, prove_store};
 pub use time_text::{parse_time, utc};
 pub use unfinished_copy::{UnfinishedCopy, UnfinishedCopyError};

@@ -14,6 +14,17 @@ pub const FIND_CLUSTER_PAUSE: Duration = Duration::from_millis(100);
 /// The time between two lines in the log about a node that waits for its controllers.
 pub const FIND_CLUSTER_REPORTED: Duration = Duration::from_secs(10);
 
+/// The time that the process with a starting node's id has to answer. A start waits this long when the machine of
+/// its predecessor is gone.
+pub const HOLDER_ANSWER: Duration = Duration::from_secs(1);
+
+/// How long a start waits for a process that answers with its id, unless that one drains. It may have got its signal
+/// to stop just now.
+pub const HOLDER_WAIT: Duration = Duration::from_secs(2);
+
+/// The pause before that process is asked again.
+pub const HOLDER_PAUSE: Duration = Duration::from_millis(100);
+
 /// How long a controller whose log is too short waits for a leader. It is tried again by its supervisor. After a
 /// failure of all nodes the others are there within seconds.
 pub const LEADER_WAIT_MAX: Duration = Duration::from_secs(30);
@@ -52,3 +63,15 @@ const fn open_files_max(store: u64) -> u64 {
 const _: () = assert!(open_files_max(STORE_REQUESTS_MAX) <= FILES_KEPT);
 const _: () =
     assert!(open_files_max(ottla_object_io::limits::DIRECTORY_OPEN_FILES_MAX) <= FILES_KEPT);
+
+/// How long the original of a copied data directory has to answer. A start waits this long for an address that is gone.
+pub const ORIGINAL_ANSWER_MAX: Duration = Duration::from_secs(1);
+
+/// How long the proof of a store waits for the leader's claim: an election, a lease of another owner and a hand-over.
+pub const STORE_PROOF_WAIT_MAX: Duration = Duration::from_secs(30);
+
+/// The pause between two looks at the feature level, while a broker cannot declare its offsets retention.
+pub const DECLARATION_PAUSE: Duration = Duration::from_secs(2);
+
+/// The interval at which a node with jobs looks whether its broker has stepped aside.
+pub const JOB_LEASE_STEP: Duration = Duration::from_secs(1);

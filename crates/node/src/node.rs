@@ -12,7 +12,7 @@ use ottla_control_plane::controller::Controller;
 use ottla_env::disk::{Disk, LocalDisk};
 use ottla_env::{StoppableTask, net};
 use ottla_http::{Admin, Phase};
-use ottla_model::{BrokerProfile, ClusterId};
+use ottla_model::{BrokerId, BrokerProfile, ClusterId};
 use ottla_object_io::Store;
 use ottla_storage::cache::Cache;
 use ottla_storage::merge::{MergeParts, start_merging};
@@ -21,12 +21,17 @@ use ottla_telemetry::Metrics;
 
 use crate::bucket;
 use crate::controller::{
-    StartedController, archive_options, start_controller, until_files_unlocked,
+    StartedController, archive_options, bucket_options, start_controller, until_files_unlocked,
 };
 use crate::environment::{NodeEnvironment, Wrapper};
 use crate::find_cluster::find_cluster;
+use crate::health::start_health;
+use crate::job_leases::start_job_leases;
+use crate::lone_rpc::{StartRpc, start_rpc_anywhere};
 use crate::node_end::NodeEnd;
+use crate::node_id::claim_node_id;
 use crate::node_rpc::NodeRpc;
+use crate::offsets_retention::RetentionDeclaration;
 use crate::options::NodeOptions;
 use crate::stale_copy::StaleCopyCheck;
 use crate::start_context::StartContext;
@@ -40,9 +45,13 @@ pub struct Node {
     rpc: NodeRpc,
     /// The parts of the roles; `None` without the role.
     controller: Option<Controller>,
+    health: Option<StoppableTask>,
     broker: Option<Broker>,
+    declaration: Option<StoppableTask>,
     /// `None` with a broker: its session holds the leases of this node's jobs.
     job_session: Option<JobSession>,
+    /// `None` without a broker.
+    job_leases: Option<StoppableTask>,
     sweep: Option<StoppableTask>,
     merge: Option<StoppableTask>,
     metrics: Arc<Metrics>,
@@ -76,27 +85,31 @@ impl Node {
         let is_controller = options.cluster.roles.has(Role::Controller);
         let disk =
             is_controller.then(|| wrap_disk(Arc::new(LocalDisk::new(options.store.disk.clone()))));
-        let (admin, rpc) = match (open_listeners(&context), &disk) {
+        let (admin, rpc) = match (open_listeners(&context, NodeRpc::start), &disk) {
             (Ok(listeners), _) => listeners,
             (Err(error), None) => return Err(error),
             (Err(_), Some(disk)) => {
                 // Of two processes on one directory, the second reports the first, not its ports. A
                 // killed process has its ports for as long as its files.
                 until_files_unlocked(&context, Arc::clone(disk)).await?;
-                open_listeners(&context)?
+                open_listeners(&context, start_rpc_anywhere)?
             }
         };
         let mut node = Self {
             admin,
             rpc,
             controller: None,
+            health: None,
             broker: None,
+            declaration: None,
             job_session: None,
+            job_leases: None,
             sweep: None,
             merge: None,
             metrics,
         };
-        match node.start_roles(&context, disk, (wrap_store, wrap_control)).await {
+        // Boxed, so that the futures of callers stay within the compiler's limit of nesting.
+        match Box::pin(node.start_roles(&context, disk, (wrap_store, wrap_control))).await {
             Ok(()) => {
                 node.set_phase(Phase::Ready);
                 Ok(node)
@@ -123,7 +136,7 @@ impl Node {
             let store = context.open_store(wrap_store).await?;
             return self.start_others(context, None, store, wrap_control).await;
         };
-        let started = start_controller(context, disk, &self.rpc, wrap_store).await?;
+        let started = Box::pin(start_controller(context, disk, &self.rpc, wrap_store)).await?;
         let StartedController { controller, store, stale_copy } = started;
         let others =
             self.start_others(context, Some((&controller, stale_copy)), store, wrap_control);
@@ -148,13 +161,17 @@ impl Node {
         let control = self.rpc.control_plane(local, &context.random);
         if let Some((controller, stale_copy)) = &mut controller {
             stale_copy.accept_loss(controller, &*control, &*store, &context.random).await?;
+            controller.own_bucket(bucket_options(context, &store));
             // It may lead already. The others must not wait for this node's object store then.
             self.rpc.services.offer_control(Arc::new(ControlPlaneService(controller.api())));
         }
         let (url, cluster) = (&context.options.store_url, self.cluster_id());
-        bucket::claim((&*store, url), &*control, cluster, &context.random).await?;
+        let local = controller.as_ref().map(|(controller, _)| *controller);
+        bucket::claim((&*store, url), (&*control, local), cluster, &context.random).await?;
+        let (health, own) = start_health(context, &self.rpc, store.clone(), control.clone());
+        self.health = Some(health);
         if let Some(admin) = &self.admin {
-            admin.set_reporter(self.rpc.reporter(Arc::clone(&control)));
+            admin.set_reporter(self.rpc.reporter(Arc::clone(&control), own));
         }
         if let Some((controller, stale_copy)) = controller {
             stale_copy.write_height(controller, &*store, &context.random).await?;
@@ -162,6 +179,7 @@ impl Node {
                 controller.archive_to(archive);
             }
         }
+        claim_node_id(context, &self.rpc, &*control).await?;
         let control = wrap_control(control);
         self.start_broker(context, &store, Arc::clone(&control)).await?;
         self.start_jobs(context, store, control).await
@@ -178,7 +196,7 @@ impl Node {
             return Ok(());
         }
         let parts = BrokerParts {
-            control,
+            control: Arc::clone(&control),
             cluster: self.cluster_id(),
             write: options.write.for_store(&**store),
             cache: Cache::new(options.cache_bytes, &self.metrics),
@@ -189,9 +207,14 @@ impl Node {
             metrics: Arc::clone(&self.metrics),
         };
         let mut broker = options.broker.clone();
+        broker.node_id = self.node_id();
         broker.internal = self.rpc.address.clone();
         broker.admin = self.admin_address();
-        self.broker = Some(Broker::start(broker, parts).await?);
+        let author = self.broker.insert(Broker::start(broker, parts).await?).author();
+        let retention = options.broker.groups.offsets_retention;
+        let declaration =
+            RetentionDeclaration { control, author, retention, random: context.random.clone() };
+        self.declaration = Some(declaration.start().await?);
         Ok(())
     }
 
@@ -206,7 +229,15 @@ impl Node {
             return Ok(());
         }
         let author = match &self.broker {
-            Some(broker) => broker.author(),
+            Some(broker) => {
+                let (holder, task) = start_job_leases(
+                    Arc::clone(&control),
+                    broker.author(),
+                    Arc::clone(&self.metrics),
+                );
+                self.job_leases = Some(task);
+                holder
+            }
             None => {
                 let options = &context.options.broker;
                 let profile = BrokerProfile {
@@ -216,7 +247,7 @@ impl Node {
                 };
                 let sessions = Arc::clone(&control);
                 let session =
-                    JobSession::start(sessions, options.node_id, profile, context.random.clone());
+                    JobSession::start(sessions, self.node_id(), profile, context.random.clone());
                 self.job_session.insert(session.await.map_err(BrokerStartError::from)?).author()
             }
         };
@@ -249,6 +280,11 @@ impl Node {
         self.admin.as_ref().map(Admin::address)
     }
 
+    /// The node's id: with `node.id = auto`, the one that it has chosen.
+    pub fn node_id(&self) -> BrokerId {
+        self.rpc.local.id()
+    }
+
     /// The node's cluster.
     pub fn cluster_id(&self) -> ClusterId {
         self.rpc.cluster_id()
@@ -278,6 +314,9 @@ impl Node {
             }
             task = if_some(self.sweep.as_ref().map(StoppableTask::failed)) => NodeEnd::Task(task),
             task = if_some(self.merge.as_ref().map(StoppableTask::failed)) => NodeEnd::Task(task),
+            task = if_some(self.health.as_ref().map(StoppableTask::failed)) => NodeEnd::Task(task),
+            task = if_some(self.declaration.as_ref().map(StoppableTask::failed)) => NodeEnd::Task(task),
+            task = if_some(self.job_leases.as_ref().map(StoppableTask::failed)) => NodeEnd::Task(task),
             task = self.rpc.failed() => NodeEnd::Task(task),
             task = if_some(self.admin.as_ref().map(Admin::failed)) => NodeEnd::Task(task),
         }
@@ -293,17 +332,20 @@ impl Node {
 
     async fn stop_parts(self) {
         self.set_phase(Phase::Draining);
+        if let Some(declaration) = self.declaration {
+            declaration.stop().await;
+        }
         if let Some(broker) = self.broker {
             broker.drain().await;
         }
-        if let Some(sweep) = self.sweep {
-            sweep.stop().await;
-        }
-        if let Some(merge) = self.merge {
-            merge.stop().await;
+        for task in [self.sweep, self.merge, self.job_leases].into_iter().flatten() {
+            task.stop().await;
         }
         if let Some(session) = self.job_session {
             session.leave().await;
+        }
+        if let Some(health) = self.health {
+            health.stop().await;
         }
         if let Some(controller) = self.controller {
             // A leader hands over first, for which the other controllers have to reach it.
@@ -330,13 +372,21 @@ async fn if_some<T>(part: Option<impl Future<Output = T>>) -> T {
     }
 }
 
-fn open_listeners(context: &StartContext<'_>) -> Result<(Option<Admin>, NodeRpc), NodeStartError> {
+fn open_listeners(
+    context: &StartContext<'_>,
+    start_rpc: StartRpc,
+) -> Result<(Option<Admin>, NodeRpc), NodeStartError> {
     let StartContext { options, random, metrics, .. } = context;
-    let start_admin = |address| {
-        net::listen(address)
-            .and_then(|listener| Admin::start(listener, Arc::clone(metrics)))
-            .map_err(|source| NodeStartError::AdminListen { address, source })
-    };
-    let admin = options.admin_listen.map(start_admin).transpose()?;
-    Ok((admin, NodeRpc::start(&options.cluster, random, metrics)?))
+    let failed = |address| move |source| NodeStartError::AdminListen { address, source };
+    let listen = |address| Ok((address, net::listen(address).map_err(failed(address))?));
+    // No task has the socket yet: after a failure its port is free at once for the next attempt.
+    let socket: Result<_, NodeStartError> = options.admin_listen.map(listen).transpose();
+    let (socket, rpc) = (socket?, start_rpc(&options.cluster, random, metrics)?);
+    let serve =
+        |(address, socket)| Admin::start(socket, Arc::clone(metrics)).map_err(failed(address));
+    let admin = socket.map(serve).transpose()?;
+    if let Some(admin) = &admin {
+        admin.set_roll(rpc.roll());
+    }
+    Ok((admin, rpc))
 }

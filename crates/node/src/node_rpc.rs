@@ -8,7 +8,8 @@ use ottla_control_api::remote::{
 };
 use ottla_env::net::Bound;
 use ottla_env::{Random, VitalTasks};
-use ottla_http::ClusterReporter;
+use ottla_http::health::NodeReporter;
+use ottla_http::{ClusterReporter, ControllerRoll};
 use ottla_model::{Az, ClusterId, HostPort};
 use ottla_rpc::{LocalNode, Peers, RpcServer, Services};
 use ottla_storage::zone::ZoneMember;
@@ -23,7 +24,7 @@ use crate::start_error::NodeStartError;
 #[derive(Debug)]
 pub struct NodeRpc {
     /// This node as its peers know it.
-    local: LocalNode,
+    pub local: LocalNode,
     /// Answers other nodes. Each role offers its own service when it can answer.
     pub services: Services,
     /// Calls other nodes.
@@ -57,7 +58,7 @@ impl NodeRpc {
         let own = options.controllers.is_empty().then(|| address.clone());
         let controllers = KnownControllers::new(listed.chain(own));
         let (vital, services) = (VitalTasks::default(), Services::default());
-        let local = LocalNode::new(options.node_id, None);
+        let local = LocalNode::new(options.node_id, None).with_process(random.u64());
         let local = local.with_feature_level(options.feature_level_max);
         let server = RpcServer {
             local: local.clone(),
@@ -72,6 +73,7 @@ impl NodeRpc {
         });
         let task = vital.spawn("the listener for other nodes", serving);
         let peers = Peers::new(local.clone(), Arc::clone(metrics), vital.clone(), random.clone());
+        peers.list_controllers(&options.controllers);
         Ok(Self { local, services, peers, address, controllers, stop, task, vital })
     }
 
@@ -112,9 +114,18 @@ impl NodeRpc {
     }
 
     /// Reports about the cluster, for its operators.
-    pub fn reporter(&self, control: Arc<dyn ControlPlane>) -> ClusterReporter {
-        let (peers, controllers) = (self.peers.clone(), self.controllers.clone());
-        ClusterReporter { cluster: self.cluster_id(), control, peers, controllers }
+    pub fn reporter(
+        &self,
+        control: Arc<dyn ControlPlane>,
+        own: Arc<dyn NodeReporter>,
+    ) -> ClusterReporter {
+        let own = (self.address.clone(), own);
+        ClusterReporter { cluster: self.cluster_id(), control, roll: self.roll(), own }
+    }
+
+    /// The controllers, to ask which of them answer.
+    pub fn roll(&self) -> ControllerRoll {
+        ControllerRoll { peers: self.peers.clone(), controllers: self.controllers.clone() }
     }
 
     /// Waits until a task has panicked, and returns its name. Never returns otherwise.

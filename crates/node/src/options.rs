@@ -103,17 +103,22 @@ impl NodeOptions {
             write: WriteSettings(config.produce.clone()),
             cache_bytes: config.cache.bytes.as_usize(),
             merge: MergeOptions { interval: config.merge.interval, age: config.merge.age },
-            sweep: SweepOptions {
-                interval: config.sweep.interval,
-                orphan_age: config.sweep.orphan_age,
-                missing_age: config.sweep.missing_age,
-                share_percent: config.sweep.share_percent,
-            },
+            sweep: sweep_options(config),
             controller: config.controller.clone(),
             archive_tail_pieces_max: ARCHIVE_TAIL_PIECES_MAX,
             offsets_retention: config.kafka.offsets_retention,
             condemned_delay: config.sweep.condemned_delay,
         })
+    }
+}
+
+/// The options of the sweep.
+pub fn sweep_options(config: &Config) -> SweepOptions {
+    SweepOptions {
+        interval: config.sweep.interval,
+        orphan_age: config.sweep.orphan_age,
+        missing_age: config.sweep.missing_age,
+        share_percent: config.sweep.share_percent,
     }
 }
 
@@ -308,7 +313,7 @@ mod tests {
         let advertised = |flags: &[(&'static str, &str)]| options(flags).map(|o| o.broker.internal);
         assert_eq!(advertised(&[]).unwrap(), HostPort::new("127.0.0.1", 9093));
         let wildcard = ("rpc-listen", "[::]:9093");
-        assert!(advertised(&[wildcard]).unwrap_err().to_string().contains("--rpc-advertise"));
+        assert_eq!(advertised(&[wildcard]).unwrap(), HostPort::new("::1", 9093));
         let named = advertised(&[wildcard, ("rpc-advertise", "node-1.example:19093")]).unwrap();
         assert_eq!(named, HostPort::new("node-1.example", 19093));
     }

@@ -1,17 +1,17 @@
-//! Detects controllers whose files are an older copy of themselves.
+//! Detects, at a start, files that are an older copy of themselves, and a bucket that is one.
 //!
-//! The files of such a copy are valid, so they do not show it. The bucket does: its highest
-//! *height* is an entry that the log once had. A log that ends below it was replaced by an earlier
+//! The files of such a copy are valid, so they do not show it. The bucket does: its newest claim, its archive and its
+//! highest *height* name entries that the log once had. A log that lacks one of them was replaced by an earlier
 //! copy. The objects of the missing entries are still in the bucket, and this state would delete
-//! them as orphans.
+//! them as orphans. A leader repeats the comparison with every claim that it writes.
 //!
 //! A controller that is alone compares the end of its log before it writes anything. One of several
 //! may have been down for a week: it catches up with the others first. Until then it does not lead, and votes for no
 //! controller whose log ends below the height. When all that are there have older copies, none leads, and nothing is
 //! written.
 //!
-//! So the start is refused. The operator restores the newest files, of one controller at least, or accepts the loss by
-//! its number.
+//! So the start is refused. The operator restores the control plane from the archive, puts the newest files of one
+//! controller back, or accepts the loss by its number.
 //!
 //! # Before other nodes are served
 //!
@@ -21,18 +21,25 @@
 //!
 //! The new height is written afterwards: the others do not wait for this node's object store when it leads.
 //!
-//! After an accepted loss the height is written first. Other controllers may have compared older copies at the same
-//! time. They see by it that the loss is accepted already. A second acceptance would end all brokers that have
-//! registered since the first.
+//! An accepted loss first fences the history that it gives up. Other controllers may have compared older copies at the
+//! same time. All of them aim at the same line, so the loss is accepted once. A second acceptance would end all
+//! brokers that have registered since the first.
 
 use ottla_control_api::{CallError, ControlPlane, retry};
-use ottla_control_plane::controller::{Controller, OpenedController, StartError};
+use ottla_control_plane::archive::{ArchiveError, fence_for_loss, line_of};
+use ottla_control_plane::controller::{
+    BucketMarks, Controller, Divergence, HistoryComparison, OpenedController, OwnHistory,
+    StartError,
+};
 use ottla_env::{Random, delay};
 use ottla_format::command::{CommandBody, CommandReply};
-use ottla_model::{AppliedIndex, ClusterId};
-use ottla_object_io::{Store, StoreError, read_heights, write_height};
+use ottla_model::{AppliedIndex, ArchiveLine, BrokerId, ClusterId, HostPort};
+use ottla_object_io::{Store, StoreError, keys, read_heights, write_height};
+use ottla_rpc::Peers;
 
-use crate::limits::{HEIGHT_ATTEMPTS_MAX, HEIGHT_PAUSE_FIRST};
+use crate::limits::{HEIGHT_ATTEMPTS_MAX, HEIGHT_PAUSE_FIRST, ORIGINAL_ANSWER_MAX};
+use crate::loss_cost::LossCost;
+use crate::store_proof::uses_another_store;
 
 /// The name by which `log.filter` selects these lines.
 const LOG_TARGET: &str = "ottla::server::stale_copy";
@@ -49,24 +56,30 @@ pub enum StaleCopyError {
     /// The control plane did not apply the accepted loss.
     #[error("cannot apply controller.accept_loss_up_to: {0}")]
     AcceptLoss(CallError),
+    /// The files must not use the bucket. The text has the reason and the ways out.
+    #[error("{0}")]
+    Refused(String),
 }
 
 /// The comparison of a controller's log with the cluster's bucket.
 #[derive(Debug)]
 pub struct StaleCopyCheck {
+    cluster: ClusterId,
     /// The heights in the bucket.
     heights: Vec<AppliedIndex>,
+    marks: BucketMarks,
+    /// The last comparison of a history with the marks.
+    compared: Option<HistoryComparison>,
     /// The height up to which the operator accepts a loss.
     accepted: Option<AppliedIndex>,
     /// The log is an older copy, and the operator accepts the loss.
     is_loss_accepted: bool,
-    /// The losses that the control plane had accepted before this controller took part, when others may accept this
-    /// one.
-    losses_before: Option<u32>,
+    /// The line of the files before this controller took part in elections: others may accept the loss meanwhile.
+    line_before: Option<ArchiveLine>,
 }
 
 impl StaleCopyCheck {
-    /// Reads the heights in the bucket. `accepted` is the height up to which a loss is accepted.
+    /// Reads the entries that the bucket names. `accepted` is the height up to which a loss is accepted.
     ///
     /// # Errors
     /// When the store does not answer.
@@ -76,7 +89,113 @@ impl StaleCopyCheck {
         accepted: Option<AppliedIndex>,
     ) -> Result<Self, StaleCopyError> {
         let heights = read_heights(store, cluster).await.map_err(StaleCopyError::Read)?;
-        Ok(Self { heights, accepted, is_loss_accepted: false, losses_before: None })
+        let marks = BucketMarks::read(store, cluster).await.map_err(|error| {
+            StaleCopyError::Read(error.into_store_error(keys::height_folder(cluster)))
+        })?;
+        let (compared, is_loss_accepted, line_before) = (None, false, None);
+        Ok(Self { cluster, heights, marks, compared, accepted, is_loss_accepted, line_before })
+    }
+
+    /// The highest entry that the bucket has seen.
+    fn height(&self) -> AppliedIndex {
+        let unknown_line = || self.marks.height(ArchiveLine(0));
+        let marked = self.compared.map_or_else(unknown_line, |compared| compared.height);
+        self.heights.last().map_or(marked, |highest| marked.max(*highest))
+    }
+
+    fn divergence(&self) -> Option<Divergence> {
+        self.compared?.divergence
+    }
+
+    async fn examine(&mut self, history: &OwnHistory) -> Result<(), StartError> {
+        let compared = history.compare(&self.marks).await;
+        let compared = compared.map_err(|error| StartError::Raft(error.to_string()))?;
+        self.line_before.get_or_insert(compared.line);
+        self.compared = Some(compared);
+        Ok(())
+    }
+
+    /// Compares the files of the only controller with the bucket, by content and in both directions.
+    ///
+    /// # Errors
+    /// The message for the operator, with the cost of an accepted loss, when one of the two is an older copy.
+    pub async fn verify(
+        &mut self,
+        opened: &OpenedController,
+        store: &dyn Store,
+    ) -> Result<(), StaleCopyError> {
+        self.verify_history(&opened.history(), opened.last_entry(), store).await
+    }
+
+    /// The same for a history whose log ends with the entry `last`.
+    pub(crate) async fn verify_history(
+        &mut self,
+        history: &OwnHistory,
+        last: AppliedIndex,
+        store: &dyn Store,
+    ) -> Result<(), StaleCopyError> {
+        self.examine(history).await.map_err(|error| StaleCopyError::Refused(error.to_string()))?;
+        if self.compare(last).is_ok() {
+            return Ok(());
+        }
+        let height = self.height();
+        let reason = match self.divergence() {
+            None | Some(Divergence::OtherHistory) if last < height => format!(
+                "the data directory is an older copy: its Raft log ends at entry {last}, but the \
+                 object store has seen entry {height}. Run `ottla controller restore` with an empty \
+                 --data-dir, which rebuilds the newest state from the archive; or put the newest \
+                 files back, or start the controllers that have them"
+            ),
+            divergence => divergence.unwrap_or(Divergence::OtherHistory).to_string(),
+        };
+        let cost = match history.state_at_end().await {
+            Ok(copy) => LossCost::count(store, &copy).await.map_err(|error| error.to_string()),
+            Err(error) => Err(error.to_string()),
+        };
+        let cost = cost.map_or_else(
+            |error| format!("The loss of continuing from these files is not counted ({error})"),
+            |cost| cost.to_string(),
+        );
+        Err(StaleCopyError::Refused(format!(
+            "{reason}. {cost}. To accept that loss, set controller.accept_loss_up_to = {height}"
+        )))
+    }
+
+    /// Whether the bucket is the older one. Catching up with other controllers does not change that.
+    pub(crate) fn is_bucket_older(&self) -> bool {
+        self.divergence() == Some(Divergence::OlderBucket)
+    }
+
+    /// Refuses a copy of the only controller whose original answers at its address. An idle original holds no lease,
+    /// so the copy would take the bucket and end it. `peers` must not have joined the cluster yet: the address may be
+    /// another name of this process. A copy of the store has the original's claims too, and may be used.
+    ///
+    /// # Errors
+    /// When the original answers.
+    pub async fn refuse_living_original(
+        &self,
+        peers: &Peers,
+        own_address: Option<&HostPort>,
+        node: BrokerId,
+        (store, random): (&dyn Store, &Random),
+    ) -> Result<(), StaleCopyError> {
+        let address = self.marks.holder_address().and_then(|text| text.parse::<HostPort>().ok());
+        let Some(address) = address.filter(|address| Some(address) != own_address) else {
+            return Ok(());
+        };
+        match peers.identify(&address, ORIGINAL_ANSWER_MAX).await {
+            Ok(peer) if peer.cluster == Some(self.cluster) && peer.id == node => {
+                if uses_another_store(&address, &peer, store, random).await {
+                    return Ok(());
+                }
+                Err(StaleCopyError::Refused(format!(
+                    "the data directory is a copy of node {node}, which runs at {address} on the \
+                     same object store. To make a second cluster, run `ottla controller restore \
+                     --at` with another store. To move the node, stop it first"
+                )))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Compares them with the `last` entry of the log.
@@ -84,8 +203,8 @@ impl StaleCopyCheck {
     /// # Errors
     /// The message for the operator, when the log is an older copy.
     pub fn compare(&mut self, last: AppliedIndex) -> Result<(), StartError> {
-        let highest = self.heights.last().copied();
-        let missing = highest.filter(|highest| *highest > last);
+        let missing =
+            Some(self.height()).filter(|height| *height > last || self.divergence().is_some());
         // An accepted height means nothing for a log that has passed it.
         self.is_loss_accepted = missing.is_some() && missing == self.accepted;
         match missing {
@@ -105,16 +224,17 @@ impl StaleCopyCheck {
     /// # Errors
     /// Those of the disk.
     pub async fn prepare(&mut self, opened: &mut OpenedController) -> Result<bool, StartError> {
-        self.losses_before = Some(opened.accepted_losses());
+        self.examine(&opened.history()).await?;
         let last = opened.last_entry();
-        let is_short = self.compare(last).is_err() && last > AppliedIndex(0);
+        let is_short =
+            self.compare(last).is_err() && last > AppliedIndex(0) && last < self.height();
         if self.is_loss_accepted {
             // Files without an entry have no term to continue from.
             if last > AppliedIndex(0) {
                 opened.begin_after_loss().await?;
             }
-        } else if let Some(height) = self.heights.last() {
-            opened.set_height(*height);
+        } else {
+            opened.set_height(self.height());
         }
         Ok(is_short)
     }
@@ -124,7 +244,8 @@ impl StaleCopyCheck {
     /// make before.
     ///
     /// # Errors
-    /// When the control plane or the store does not answer. The next start can repeat it.
+    /// When the control plane or the store does not answer, or the history that is given up still runs. The next
+    /// start can repeat it.
     pub async fn accept_loss(
         &mut self,
         controller: &Controller,
@@ -132,25 +253,32 @@ impl StaleCopyCheck {
         store: &dyn Store,
         random: &Random,
     ) -> Result<(), StaleCopyError> {
-        let Some(lost) = self.heights.last().copied().filter(|_| self.is_loss_accepted) else {
+        let Some(lost) = self.accepted.filter(|_| self.is_loss_accepted) else {
             return Ok(());
         };
         tracing::warn!(
-        target: LOG_TARGET,
-                    up_to = lost.0,
-                    "accepting data loss: discarding the Raft log entries that this data \
-                     directory lacks"
-                );
+            target: LOG_TARGET,
+            up_to = lost.0,
+            "accepting data loss: discarding the Raft log entries that this data directory lacks"
+        );
         let cluster = controller.cluster_id();
-        let losses_before = self.losses_before;
+        let own_line = || line_of(&controller.state());
+        let line = self.marks.line_after_loss(self.line_before.unwrap_or_else(own_line));
+        fence_for_loss(store, cluster, (line, lost), random).await.map_err(
+            |error| match error {
+                ArchiveError::Store(error) => StaleCopyError::Write(error),
+                other => StaleCopyError::Refused(format!("cannot accept the loss: {other}")),
+            },
+        )?;
+        // Each loss begins a line, and other copies may have used some.
         let accepted = retry(random, None, || async {
-            // A node of the lost time that still runs replaces the height, too.
-            let is_accepted =
-                losses_before.is_some_and(|before| controller.state().accepted_losses() > before);
-            if is_accepted && is_given_up(store, cluster, lost).await {
-                return Ok(());
+            loop {
+                controller.until_caught_up().await;
+                if own_line() >= line {
+                    return Ok(());
+                }
+                accept_loss(control).await?;
             }
-            accept_loss(control).await
         });
         accepted.await.map_err(StaleCopyError::AcceptLoss)?;
         let height = controller.digest().0;
@@ -173,13 +301,6 @@ impl StaleCopyCheck {
         let (cluster, height) = (controller.cluster_id(), controller.digest().0);
         write_with_retries(store, cluster, height, &self.heights, random).await
     }
-}
-
-/// Whether another controller has given up the entries below a height: it has replaced the height by its own. When the
-/// store does not answer, the loss is accepted once more, which costs no more than restarts of brokers.
-async fn is_given_up(store: &dyn Store, cluster: ClusterId, lost: AppliedIndex) -> bool {
-    let heights = read_heights(store, cluster).await;
-    heights.is_ok_and(|heights| !heights.is_empty() && !heights.contains(&lost))
 }
 
 /// Gives up the missing entries. In a cluster, the leader does it for all.

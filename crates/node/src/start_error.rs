@@ -6,12 +6,13 @@ use std::net::SocketAddr;
 use ottla_broker::BrokerStartError;
 use ottla_control_api::CallError;
 use ottla_control_plane::controller::StartError;
-use ottla_model::{ClusterId, TimestampMs};
+use ottla_model::{BrokerId, ClusterId, HostPort, TimestampMs};
 use ottla_object_io::{ClaimError, OpenError, StoreError};
 use tokio::task::JoinError;
 
 use crate::node_end::NodeEnd;
 use crate::stale_copy::StaleCopyError;
+use crate::store_proof::StoreProofError;
 use crate::time_text::utc;
 use crate::unfinished_copy::UnfinishedCopyError;
 
@@ -47,6 +48,14 @@ pub enum NodeStartError {
     /// The controller refuses its files or its settings.
     #[error("{0}")]
     Controller(StartError),
+    /// The data directory has format 1, and cannot be migrated.
+    #[error("cannot migrate {}, a data directory of ottla 0.1.0: {error}", data_dir.display())]
+    Migration {
+        /// The directory.
+        data_dir: std::path::PathBuf,
+        /// The reason.
+        error: Box<ottla_format_1::MigrationError>,
+    },
     /// The controller failed before it had caught up with the others.
     #[error("{0}")]
     CatchUp(String),
@@ -102,9 +111,23 @@ pub enum NodeStartError {
     /// The controller's log cannot be compared with the object store.
     #[error(transparent)]
     StaleCopy(#[from] StaleCopyError),
+    /// The object store is not the leader's, or that cannot be checked.
+    #[error(transparent)]
+    StoreProof(#[from] StoreProofError),
     /// A call to the control plane failed for good.
     #[error(transparent)]
     Control(#[from] CallError),
+    /// Another living process has this node's id.
+    #[error(
+        "node id {id} is in use by a running node at {address}: stop that node, or set node.id \
+         (--node-id) to an unused id, or to auto on a node that is no controller"
+    )]
+    NodeIdInUse {
+        /// The id.
+        id: BrokerId,
+        /// The other process's address for other nodes.
+        address: HostPort,
+    },
     /// The broker or the compactor cannot join the cluster.
     #[error("{0}")]
     Broker(BrokerStartError),

@@ -6,10 +6,10 @@
 
 use bytes::Bytes;
 use ottla_model::{ClusterId, TimestampMs};
-use ottla_object_io::{Store, StoreError, StoreErrorKind, get_decoded};
+use ottla_object_io::{Store, StoreError, StoreErrorKind, get_decoded, keys};
 
 /// The key of the note.
-const KEY: &str = "ottla-restore";
+const KEY: &str = keys::UNFINISHED_COPY;
 
 /// Its first line.
 const HEADING: &str = "ottla unfinished restore 1";

@@ -1,4 +1,5 @@
-//! The metrics of requests: each attempt is counted by operation, cause and outcome.
+//! The metrics of requests: each attempt is counted by operation, cause and outcome, and
+//! counts for the store's condition.
 
 use std::sync::Arc;
 
@@ -6,6 +7,7 @@ use ottla_telemetry::Metrics;
 use tokio::time::Instant;
 
 use crate::StoreError;
+use crate::condition::{RequestEnd, StoreCondition};
 
 /// The operation of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,13 +34,18 @@ impl Operation {
 }
 
 #[derive(Clone)]
-pub(crate) struct Accounting(pub(crate) Arc<Metrics>);
+pub(crate) struct Accounting(Arc<Metrics>, Arc<StoreCondition>);
 
 impl Accounting {
+    pub(crate) fn new(metrics: Arc<Metrics>) -> Self {
+        Self(metrics, Arc::default())
+    }
+
     pub(crate) fn start(&self, operation: Operation, cause: &'static str) -> RequestInFlight {
         self.0.object_store.inflight.inc();
         RequestInFlight {
             metrics: Arc::clone(&self.0),
+            condition: Arc::clone(&self.1),
             operation,
             cause,
             started: Instant::now(),
@@ -65,6 +72,7 @@ impl Accounting {
 /// timeout of its caller: the request was sent and costs money.
 pub(crate) struct RequestInFlight {
     metrics: Arc<Metrics>,
+    condition: Arc<StoreCondition>,
     operation: Operation,
     cause: &'static str,
     started: Instant,
@@ -74,19 +82,21 @@ pub(crate) struct RequestInFlight {
 impl RequestInFlight {
     /// Counts the end of the request; `bytes` returns the transferred bytes of a success.
     pub(crate) fn end<T>(mut self, done: &Result<T, StoreError>, bytes: impl FnOnce(&T) -> u64) {
-        let outcome = match done {
+        let (outcome, end) = match done {
             Ok(done) => {
+                let bytes = bytes(done);
                 let labels = [self.operation.direction(), self.cause];
-                self.metrics.object_store.bytes.with(labels).add(bytes(done));
-                "ok"
+                self.metrics.object_store.bytes.with(labels).add(bytes);
+                ("ok", RequestEnd::Done(bytes))
             }
-            Err(error) => error.kind().label(),
+            Err(error) => (error.kind().label(), RequestEnd::Failed(error)),
         };
-        self.close(outcome);
+        self.close(outcome, end);
     }
 
-    fn close(&mut self, outcome: &'static str) {
+    fn close(&mut self, outcome: &'static str, end: RequestEnd<'_>) {
         self.open = false;
+        self.condition.observe(&self.metrics.faults, self.operation, self.started, end);
         let metrics = &self.metrics.object_store;
         metrics.inflight.dec();
         metrics.requests.with([self.operation.label(), self.cause, outcome]).inc();
@@ -97,7 +107,7 @@ impl RequestInFlight {
 impl Drop for RequestInFlight {
     fn drop(&mut self) {
         if self.open {
-            self.close("cancelled");
+            self.close("cancelled", RequestEnd::Cancelled);
         }
     }
 }

@@ -69,10 +69,14 @@ const REMEDIES: &[(&str, &str)] = &[
     ("No space left", "free space on the disk that holds the objects"),
 ];
 
+/// The remedy for an error code or message in this text, if one is known.
+pub fn known_remedy(text: &str) -> Option<&'static str> {
+    REMEDIES.iter().find(|(known, _)| text.contains(known)).map(|(_, remedy)| *remedy)
+}
+
 /// What an operator can do about the error, as an instruction.
 pub fn advice(error: &StoreError) -> &'static str {
-    let text = error.to_string();
-    if let Some((_, remedy)) = REMEDIES.iter().find(|(known, _)| text.contains(known)) {
+    if let Some(remedy) = known_remedy(&error.to_string()) {
         return remedy;
     }
     match error.kind() {

@@ -15,8 +15,8 @@
 //! Copies of objects have fixed keys, because all their attempts write the same bytes ([`ObjectCopier`]).
 //! There are three other exceptions, all created once by [`Store::put_if_absent`]. The bucket's marker has a
 //! fixed key and is read back ([`claim_bucket`]). Heights only have to exist ([`write_height`]). The
-//! pieces of the control plane's archive follow each other by their keys; a writer that finds a
-//! piece reads it.
+//! claims of a control plane and the pieces of its archive follow each other by their keys; a writer that finds
+//! one reads it.
 //!
 //! # Durable means durable
 //!
@@ -37,6 +37,7 @@ mod accounting;
 mod advice;
 mod backend;
 mod bucket_rules;
+mod condition;
 pub mod conformance;
 mod congestion;
 mod copy;
@@ -57,14 +58,17 @@ mod store;
 mod temporary;
 mod url;
 
-pub use advice::advice;
+pub use advice::{advice, known_remedy};
 pub use bucket_rules::{BucketRules, BucketWarning, HiddenRules, LifecycleAction, LifecycleRule};
+pub use condition::{STORE_FAULTS, probe_store};
 pub use congestion::CongestionWindow;
 pub use copy::{ObjectCopier, StoreAt};
 pub use decoded::get_decoded;
 pub use error::{StoreError, StoreErrorKind};
 pub use height::{read_heights, write_height};
-pub use marker::{ClaimError, bucket_owner, claim_bucket};
+pub use marker::{
+    ClaimError, bucket_cluster, bucket_owner, check_bucket, claim_bucket, repair_marker,
+};
 pub use open::{
     OpenError, S3Credentials, S3Options, StoreOptions, memory, open, open_backend, reliable,
 };

@@ -50,6 +50,13 @@ pub const WRITE_TIME_MAX: Duration = Duration::from_secs(
     WRITE_TIMEOUT.as_secs() + WHOLE_OBJECT_BYTES_MAX / UPLOAD_BYTES_PER_SECOND_MIN,
 );
 
+/// A read or write that takes longer, without the time for its bytes, is slow: five times the 99th
+/// percentile of S3.
+pub const SLOW_REQUEST: Duration = Duration::from_secs(1);
+
+/// Consecutive requests that begin or end a fault of the store. Single ones fail on every store.
+pub const CONDITION_STREAK: u32 = 3;
+
 /// The writes of a copied object. They outlast a failure of some seconds.
 pub const COPY_ATTEMPTS_MAX: u32 = 6;
 

@@ -163,5 +163,5 @@ pub fn reliable(
 ) -> Arc<dyn Store> {
     let default = store.charges_for_requests().then_some(HEDGE_AFTER);
     let hedge_after = options.hedge_after.or(default);
-    Arc::new(ReliableStore::new(store, hedge_after, random, Accounting(metrics)))
+    Arc::new(ReliableStore::new(store, hedge_after, random, Accounting::new(metrics)))
 }

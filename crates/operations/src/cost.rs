@@ -10,7 +10,7 @@ use ottla_env::Clock;
 use ottla_model::HostPort;
 use serde::Serialize;
 
-use crate::access::ClusterAccess;
+use crate::access::ControlAccess;
 use crate::error::OperationError;
 
 const MONTH_SECONDS: f64 = 30.0 * 86_400.0;
@@ -93,7 +93,7 @@ pub enum CostError {
 /// # Errors
 /// When a node has no rates yet, or no leader answers.
 pub async fn estimate(
-    access: &ClusterAccess,
+    access: &ControlAccess,
     nodes: &[NodeMetrics],
     overrides: &[Price],
 ) -> Result<Vec<CostLine>, CostError> {
@@ -139,7 +139,7 @@ fn counted(nodes: &[NodeMetrics]) -> Result<Vec<CostLine>, CostError> {
 }
 
 /// The stored bytes of each topic, and what else is in the objects.
-async fn stored(access: &ClusterAccess) -> Result<Vec<CostLine>, OperationError> {
+async fn stored(access: &ControlAccess) -> Result<Vec<CostLine>, OperationError> {
     let in_objects: u64 = access.objects().await?.iter().map(|object| object.size).sum();
     let mut lines = Vec::new();
     let mut needed = 0;

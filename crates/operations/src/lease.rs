@@ -4,15 +4,18 @@
 //! the compactor that holds it, and gives it back with its registration.
 
 use ottla_broker::JobSession;
-use ottla_control_api::{CallError, Query, QueryResult};
+use ottla_control_api::{CallError, ControlPlane, Query, QueryResult};
 use ottla_format::command::ReleaseLease;
 use ottla_model::{BrokerAuthor, BrokerId, BrokerProfile, JobId};
 
 use crate::access::ClusterAccess;
 use crate::error::OperationError;
 
-/// The id under which a command registers, less the number of its job. No node has one of these.
+/// The id under which a command registers, less the number of its job.
 const COMMAND_ID: i32 = i32::MAX;
+
+/// The distance to the next id for the same job, when a node has one. Above the number of every job.
+const COMMAND_ID_STEP: i32 = 1_000;
 
 /// How often the lease is taken from the compactor.
 const LEASE_ATTEMPTS_MAX: u32 = 10;
@@ -29,13 +32,28 @@ pub async fn as_compactor<T>(
 ) -> Result<T, OperationError> {
     let control = access.control.clone() as _;
     let profile = BrokerProfile::default();
-    let id = BrokerId(COMMAND_ID - (job.0 % 1_000) as i32);
+    let id = command_id(&*access.control, job).await?;
     let session = JobSession::start(control, id, profile, access.random.clone()).await;
     let session = session.map_err(|error| OperationError::Register(error.into()))?;
     let author = *session.author().borrow();
     let done = work(author).await;
     session.leave().await;
     done
+}
+
+/// The id of the commands that do a job. It is never that of a running node, which the registration would
+/// fence. Only a node has an address for other nodes.
+async fn command_id(control: &dyn ControlPlane, job: JobId) -> Result<BrokerId, CallError> {
+    let registered = match control.query(Query::Brokers).await? {
+        QueryResult::Brokers(registered) => registered,
+        other => return Err(CallError::unexpected(&other)),
+    };
+    let nodes = || registered.iter().filter(|one| !one.profile.internal.host.is_empty());
+    let mut id = BrokerId(COMMAND_ID - (job.0 % COMMAND_ID_STEP as u64) as i32);
+    while nodes().any(|node| node.author.broker == id) {
+        id.0 -= COMMAND_ID_STEP;
+    }
+    Ok(id)
 }
 
 /// Takes the lease of a job with `acquire`, which returns `None` while another process holds it. That one ends
@@ -61,7 +79,7 @@ pub async fn take_lease<L>(
 ///
 /// # Errors
 /// When the control plane does not answer.
-pub async fn end_lease(access: &ClusterAccess, job: JobId) -> Result<(), OperationError> {
+pub async fn end_lease<S>(access: &ClusterAccess<S>, job: JobId) -> Result<(), OperationError> {
     match access.control.query(Query::Lease(job)).await? {
         QueryResult::Lease(Some(held)) => {
             let release = ReleaseLease { job, lease: held.epoch };

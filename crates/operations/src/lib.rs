@@ -7,6 +7,7 @@
 //! | list, inspect and verify objects | [`objects`] |
 //! | show, run and pause merge and sweep | [`jobs`] |
 //! | estimate the cost of a month | [`cost`] |
+//! | show versions, raise the feature level | [`upgrade`] |
 //! | check an object store | [`store_check`] |
 //!
 //! Most of them work on a [`ClusterAccess`]: the control plane and the bucket of a running cluster, or
@@ -24,16 +25,24 @@ mod error;
 pub mod fsck;
 pub mod jobs;
 mod lease;
+mod limits;
 mod lost_extents;
+mod object_copies;
 pub mod objects;
 mod offset_gaps;
 mod restore;
 pub mod store_check;
+pub mod upgrade;
 
-pub use access::{AccessError, ClusterAccess};
+pub use access::{
+    AccessError, ClusterAccess, ClusterPlace, ControlAccess, FoundCluster, Intent,
+    RunningControllers, StoppedDirectory, StoppedNode, TargetSettings, check_marker,
+    check_unused_store, on_this_machine, record_start, refuse_other_store,
+};
 pub use bucket_settings::BucketSettings;
 pub use error::OperationError;
 pub use restore::{
-    BackupReport, CopyProgress, OldCluster, OldState, Recommitted, RestoreError, RestoreReport,
-    RestoredDirectory, back_up, restore,
+    ArchiveGaps, BackupReport, CopyProgress, LifeSign, OldCluster, OldState, Recommitted,
+    RestoreError, RestoreOutcome, RestorePlan, RestoreReport, RestoredDirectory, back_up, restore,
+    restore_without_missing,
 };

@@ -6,7 +6,7 @@
 
 use ottla_control_api::{KnownObject, MergePlan, PlannedExtent, retain_unmoved};
 use ottla_model::ObjectName;
-use ottla_object_io::bucket_owner;
+use ottla_object_io::bucket_cluster;
 use ottla_storage::merge::DamagedExtent;
 
 use crate::access::{ClusterAccess, pages};
@@ -70,7 +70,7 @@ pub async fn retain_lost(
         }
     }
     // A store that refuses everything, as with credentials that have expired, says nothing of an object.
-    let owner = bucket_owner(&*access.store).await?;
+    let owner = bucket_cluster(&*access.store).await?;
     if owner != Some(access.cluster) {
         return Err(OperationError::MarkerLost);
     }

@@ -9,8 +9,11 @@ use ottla_object_io::{StoreError, StoreErrorKind};
 use ottla_operations::cost::CostError;
 use ottla_operations::objects::InspectError;
 use ottla_operations::store_check::StoreCheckError;
-use ottla_operations::{AccessError, OperationError};
+use ottla_operations::upgrade::UpgradeError;
+use ottla_operations::{AccessError, OperationError, RestoreError};
 use ottla_telemetry::logs;
+
+use crate::output::printable;
 
 /// All exit codes with their meanings.
 pub const EXIT_CODES: [(u8, &str); 8] = [
@@ -25,7 +28,8 @@ pub const EXIT_CODES: [(u8, &str); 8] = [
 ];
 
 const FAILED: u8 = 1;
-const WRONG_USAGE: u8 = 2;
+/// The arguments contradict each other.
+pub const WRONG_USAGE: u8 = 2;
 /// Some of what the command is for was done.
 pub const PARTLY_DONE: u8 = 3;
 /// The object store refuses the credentials.
@@ -55,6 +59,11 @@ impl Failure {
         Self { code, ..self }
     }
 
+    /// Whether the subject of the command does not exist.
+    pub fn is_not_found(&self) -> bool {
+        self.code == NOT_FOUND
+    }
+
     /// The same with what to do about it.
     pub fn with_advice(self, advice: &str) -> Self {
         Self { text: format!("{}; {advice}", self.text), ..self }
@@ -63,7 +72,7 @@ impl Failure {
     /// Writes the errors to standard error and returns the exit code.
     pub fn report(self) -> ExitCode {
         for line in self.text.lines() {
-            logs::write_last_line(&format!("ottla: {line}"));
+            logs::write_last_line(&format!("ottla: {}", printable(line)));
         }
         ExitCode::from(self.code)
     }
@@ -120,5 +129,7 @@ failure_from!(
     NodeStartError,
     OperationError,
     OptionsError,
-    StoreCheckError
+    RestoreError,
+    StoreCheckError,
+    UpgradeError
 );

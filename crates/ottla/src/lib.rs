@@ -11,7 +11,7 @@ mod facade;
 
 pub use facade::{
     Node, NodeOptions, OldCluster, RestoredDirectory, StaleCopyCheck, back_up, object_store,
-    restore,
+    restore, restore_without_missing,
 };
 pub use ottla_http::{BrokerReport, COMMAND_HEADER, ClusterReport, ControllerReport};
 pub use ottla_node::{

@@ -80,6 +80,19 @@ pub fn print_error(line: &str) {
     logs::write_last_line(line);
 }
 
+/// A text of another process, with escapes for the characters that a terminal would act on.
+pub fn printable(text: &str) -> String {
+    let mut printed = String::with_capacity(text.len());
+    for char in text.chars() {
+        let reorders = matches!(char, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+        match char.is_control() || reorders {
+            true => printed.extend(char.escape_default()),
+            false => printed.push(char),
+        }
+    }
+    printed
+}
+
 /// Marks the first cell of a column that is aligned at the right, as numbers are.
 const AT_THE_RIGHT: char = '>';
 
@@ -89,6 +102,8 @@ pub fn table<const COLUMNS: usize>(rows: &[[String; COLUMNS]]) -> String {
     let is_at_the_right = heads.each_ref().map(|head| head.starts_with(AT_THE_RIGHT));
     let heads =
         heads.each_ref().map(|head| head.strip_prefix(AT_THE_RIGHT).unwrap_or(head.as_str()));
+    let below: Vec<_> =
+        below.iter().map(|row| row.each_ref().map(|cell| printable(cell))).collect();
     let below = below.iter().map(|row| row.each_ref().map(String::as_str));
     let rows: Vec<[&str; COLUMNS]> = [heads].into_iter().chain(below).collect();
     let widths: [usize; COLUMNS] =
@@ -116,15 +131,22 @@ pub fn print_rows<const COLUMNS: usize>(
 /// The form of all output for programs.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-struct JsonOutput<'a, T> {
+pub struct JsonOutput<'a, T> {
     kind: &'static str,
     api_version: &'static str,
     items: &'a [T],
 }
 
+impl<'a, T> JsonOutput<'a, T> {
+    /// Items of a kind.
+    pub fn new(kind: &'static str, items: &'a [T]) -> Self {
+        Self { kind, api_version: "ottla/v1", items }
+    }
+}
+
 /// Writes the result of a command for programs.
 pub fn print_json<T: Serialize>(kind: &'static str, items: &[T]) -> Result<(), Failure> {
-    let output = JsonOutput { kind, api_version: "ottla/v1", items };
+    let output = JsonOutput::new(kind, items);
     let text = serde_json::to_string_pretty(&output).context("cannot encode the output as JSON")?;
     print(&format!("{text}\n"))
 }

@@ -24,7 +24,13 @@ use tokio::time::timeout;
 /// Less than the time after which a request to the store is given up.
 const ANSWERED_WITHIN: Duration = Duration::from_secs(8);
 
-async fn start(disk: MemoryDisk, port: u16, store: Arc<FaultStore>) -> anyhow::Result<Node> {
+/// Starts a node. The store does not answer the first `lost_reads` reads after the controller has begun to run.
+async fn start(
+    disk: MemoryDisk,
+    port: u16,
+    store: Arc<FaultStore>,
+    lost_reads: usize,
+) -> anyhow::Result<Node> {
     let flags = vec![
         ("data-dir", "/data".to_owned()),
         ("kafka-listen", "127.0.0.1:0".to_owned()),
@@ -33,7 +39,11 @@ async fn start(disk: MemoryDisk, port: u16, store: Arc<FaultStore>) -> anyhow::R
         ("object-store", "memory:".to_owned()),
     ];
     let options = NodeOptions::new(&Sources { flags, ..Sources::default() }.load()?.config)?;
+    let faults = Arc::clone(&store);
     let environment = NodeEnvironment {
+        observe_controller: Box::new(move |_| {
+            (0..lost_reads).for_each(|_| faults.script_read(ReadFault::AnswerLost));
+        }),
         wrap_disk: Box::new(move |_| Arc::new(disk)),
         wrap_store: Box::new(move |_| store),
         ..NodeEnvironment::default()
@@ -64,13 +74,12 @@ impl WaitingStart {
         let port = free.local_addr().unwrap().port();
         drop(free);
         let store = FaultStore::new(ottla_object_io::memory(), Random::seeded(2));
-        let node = start(disk.clone(), port, Arc::clone(&store)).await.unwrap();
+        let node = start(disk.clone(), port, Arc::clone(&store), 0).await.unwrap();
         let cluster = node.cluster_id();
         node.stop().await;
 
-        // The read behind the comparison with the heights, which needs a listing alone.
-        store.script_read(ReadFault::AnswerLost);
-        let start = start(disk.clone(), port, store);
+        // The reads behind the comparison with the bucket: those of the marker and of the newest claim.
+        let start = start(disk.clone(), port, store, 2);
         let starting = tokio::spawn(async move { start.await.map(drop) });
         let (control, random) = (client(cluster, port), Random::seeded(3));
         let answer = timeout(ANSWERED_WITHIN, retry(&random, None, || control.applied())).await;

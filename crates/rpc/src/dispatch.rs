@@ -140,7 +140,9 @@ impl AcceptedConnection {
             Method::SnapshotChunk => self.services.raft()?.snapshot_chunk(&peer, request).await,
             Method::TransferLeader => self.services.raft()?.transfer_leader(&peer, request).await,
             Method::Quorum => self.services.raft()?.quorum(&peer, request).await,
+            Method::Report => self.services.health()?.report(request).await,
             Method::Query => self.services.control()?.query(&peer, request).await,
+            Method::Witness => self.services.witness()?.witness(&peer, request).await,
         }
     }
 

@@ -1,6 +1,7 @@
 //! The two nodes of a connection.
 
 use std::fmt;
+use std::sync::atomic::{AtomicI32, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use ottla_model::{BrokerId, ClusterId, FeatureLevel, SOFTWARE_VERSION};
@@ -9,10 +10,11 @@ use crate::RpcError;
 use crate::limits::VERSION_BYTES_MAX;
 use crate::messages::NodeMessage;
 
-/// This node as its peers know it. Clones share the cluster.
+/// This node as its peers know it. Clones share the id and the cluster.
 #[derive(Clone, Debug)]
 pub struct LocalNode {
-    id: BrokerId,
+    id: Arc<AtomicI32>,
+    process: u64,
     feature_level: FeatureLevel,
     cluster: Arc<OnceLock<ClusterId>>,
 }
@@ -24,7 +26,8 @@ impl LocalNode {
         if let Some(cluster) = cluster {
             known.get_or_init(|| cluster);
         }
-        Self { id, feature_level: FeatureLevel::NONE, cluster: Arc::new(known) }
+        let id = Arc::new(AtomicI32::new(id.0));
+        Self { id, process: 0, feature_level: FeatureLevel::NONE, cluster: Arc::new(known) }
     }
 
     /// The same node, which says that it knows no higher feature level than this.
@@ -33,9 +36,29 @@ impl LocalNode {
         Self { feature_level, ..self }
     }
 
-    /// Its node id.
+    /// The same node with a random number, which tells it from another process with its id.
+    #[must_use]
+    pub fn with_process(self, process: u64) -> Self {
+        Self { process, ..self }
+    }
+
+    /// Its node id; [`BrokerId::UNASSIGNED`] until an automatic one is chosen.
     pub fn id(&self) -> BrokerId {
-        self.id
+        BrokerId(self.id.load(Ordering::Relaxed))
+    }
+
+    /// Sets the id of a node that has started without one.
+    ///
+    /// # Panics
+    /// When it has one.
+    pub fn assign(&self, id: BrokerId) {
+        let before = self.id.swap(id.0, Ordering::Relaxed);
+        assert_eq!(before, BrokerId::UNASSIGNED.0, "a process has one node id");
+    }
+
+    /// Whether a peer is another process of this cluster with this id.
+    pub fn is_rival(&self, peer: &PeerNode, id: BrokerId) -> bool {
+        peer.id == id && peer.cluster == self.cluster() && peer.process != self.process
     }
 
     /// Its cluster, once it has one.
@@ -56,7 +79,7 @@ impl LocalNode {
     pub(crate) fn check(&self, peer: &PeerNode) -> Result<bool, RpcError> {
         match (self.cluster(), peer.cluster) {
             (Some(ours), Some(theirs)) if ours != theirs => {
-                let (us, them) = (self.id, peer.id);
+                let (us, them) = (self.id(), peer.id);
                 Err(RpcError::Refused(format!(
                     "node {us} belongs to cluster {ours}, node {them} to cluster {theirs}"
                 )))
@@ -68,10 +91,11 @@ impl LocalNode {
     pub(crate) fn to_message(&self) -> NodeMessage {
         let cluster_id = self.cluster().map(|cluster| cluster.0.to_be_bytes().to_vec());
         NodeMessage {
-            node_id: self.id.0,
+            node_id: self.id().0,
             cluster_id: cluster_id.unwrap_or_default().into(),
             software_version: SOFTWARE_VERSION.to_owned(),
             feature_level: self.feature_level.0.into(),
+            process: self.process,
         }
     }
 }
@@ -87,11 +111,13 @@ pub struct PeerNode {
     pub version: String,
     /// The newest feature level that it knows. [`FeatureLevel::NONE`]: it did not say.
     pub feature_level: FeatureLevel,
+    /// A random number of its process; 0: it did not say.
+    process: u64,
 }
 
 impl PeerNode {
     pub(crate) fn from_message(node: NodeMessage) -> Result<Self, RpcError> {
-        let NodeMessage { node_id, cluster_id, software_version, feature_level } = node;
+        let NodeMessage { node_id, cluster_id, software_version, feature_level, process } = node;
         let cluster = match (cluster_id.len(), <[u8; 16]>::try_from(&cluster_id[..])) {
             (0, _) => None,
             (_, Ok(id)) => Some(ClusterId(u128::from_be_bytes(id))),
@@ -101,7 +127,7 @@ impl PeerNode {
         };
         let version = software_version.chars().take(VERSION_BYTES_MAX / 4).collect();
         let feature_level = FeatureLevel(u16::try_from(feature_level).unwrap_or(u16::MAX));
-        Ok(Self { id: BrokerId(node_id), cluster, version, feature_level })
+        Ok(Self { id: BrokerId(node_id), cluster, version, feature_level, process })
     }
 }
 

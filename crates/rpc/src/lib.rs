@@ -11,8 +11,12 @@
 //! * **Identity first.** Both nodes of a connection say their node id, cluster and version before any other
 //!   call. Nodes of different clusters refuse each other. A node without a cluster asks and answers
 //!   [`Method::Bootstrap`] alone, until [`LocalNode::join`].
-//! * **An address is not a node.** Another node can get the address of one that is gone. Callers for whom this
-//!   matters name the addressee in their messages.
+//! * **An address is not a node.** Another node can get the address of one that is gone, and a name can lead
+//!   to the wrong node for a while. A caller names the node that it [expects](Peers::expecting). If another one
+//!   answers, the connection closes before any call, and the next attempt resolves the name again.
+//! * **A useless connection is replaced.** Calls that any controller may answer name no node. Their connection is
+//!   opened again when its peer is not the [listed one](Peers::list_controllers), refuses a call, or is
+//!   [doubted](Peers::doubt).
 //! * **One slow peer delays nobody else.** Each peer has connections of its own, one per service: blocks and
 //!   events never delay a heartbeat. They open when needed and close when idle. A peer that answers no ping
 //!   for seconds loses its connections, and with them all calls in flight.
@@ -32,6 +36,7 @@ mod method;
 mod peers;
 mod server;
 mod services;
+mod wrong_nodes;
 
 pub use error::RpcError;
 pub use identity::{LocalNode, PeerNode};
@@ -40,5 +45,6 @@ pub use method::{Method, StreamMethod};
 pub use peers::{Peers, RpcStream};
 pub use server::RpcServer;
 pub use services::{
-    BlocksService, ControlService, MessageStream, RaftService, ReplyStream, Services,
+    BlocksService, ControlService, HealthService, MessageStream, RaftService, ReplyStream,
+    Services, WitnessService,
 };

@@ -44,6 +44,13 @@ pub(crate) const RECONNECT_PAUSE_FIRST: Duration = Duration::from_millis(20);
 /// The longest such pause: a peer that is back is found within a second.
 pub(crate) const RECONNECT_PAUSE_MAX: Duration = Duration::from_secs(1);
 
+/// A doubted connection is replaced at this age: a peer that refuses every call costs one connection a second.
+pub(crate) const DOUBTED_LINK_KEPT: Duration = Duration::from_secs(1);
+
+/// An address at which a wrong node has answered is reported for this long after the last time. Callers try again
+/// within [`RECONNECT_PAUSE_MAX`] or an election timeout, as long as they need the expected node.
+pub(crate) const WRONG_NODE_REPORTED: Duration = Duration::from_secs(10);
+
 /// The pause after an error of `accept`, such as a lack of file descriptors.
 pub(crate) const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 

@@ -17,6 +17,7 @@ use ottla_env::{VitalTasks, net};
 use ottla_model::{FeatureLevel, HostPort};
 use ottla_telemetry::Metrics;
 use tokio::sync::{Semaphore, mpsc};
+use tokio::time::Instant;
 use tonic::Status;
 use tonic::body::Body;
 use tonic::client::{Grpc, GrpcService};
@@ -24,8 +25,9 @@ use tonic_prost::ProstCodec;
 
 use crate::connection_tasks::{ConnectionTasks, Lifeline};
 use crate::limits::{
-    CALLS_PER_CONNECTION_MAX, CONNECTION_WINDOW_BYTES, ENVELOPE_BYTES_MAX, KEEP_ALIVE_INTERVAL,
-    KEEP_ALIVE_TIMEOUT, MESSAGE_BYTES_MAX, STREAM_MESSAGES_MAX, STREAM_WINDOW_BYTES,
+    CALLS_PER_CONNECTION_MAX, CONNECTION_WINDOW_BYTES, DOUBTED_LINK_KEPT, ENVELOPE_BYTES_MAX,
+    KEEP_ALIVE_INTERVAL, KEEP_ALIVE_TIMEOUT, MESSAGE_BYTES_MAX, STREAM_MESSAGES_MAX,
+    STREAM_WINDOW_BYTES,
 };
 use crate::messages::Message;
 use crate::metered_socket::MeteredSocket;
@@ -48,6 +50,9 @@ pub(crate) struct Link {
     in_flight: Arc<Semaphore>,
     /// How many calls there were.
     calls: AtomicU64,
+    opened: Instant,
+    /// Its name may lead to a better peer by now.
+    is_doubted: AtomicBool,
     _lifeline: Lifeline,
 }
 
@@ -58,7 +63,7 @@ impl Link {
         local: LocalNode,
         metrics: &Metrics,
         vital: VitalTasks,
-    ) -> Result<Self, RpcError> {
+    ) -> Result<(Self, PeerNode), RpcError> {
         let broken = |error: &dyn std::error::Error| RpcError::Unreachable(error.to_string());
         let socket = net::connect_host(&address.host, address.port).await;
         let socket = MeteredSocket::new(socket.map_err(|error| broken(&error))?, metrics, "out");
@@ -84,15 +89,31 @@ impl Link {
             peer_level: AtomicU16::new(FeatureLevel::NONE.0),
             in_flight: Arc::new(Semaphore::new(CALLS_PER_CONNECTION_MAX as usize)),
             calls: AtomicU64::new(0),
+            opened: Instant::now(),
+            is_doubted: AtomicBool::new(false),
             _lifeline: lifeline,
         };
-        link.hello().await?;
-        Ok(link)
+        let peer = link.hello().await?;
+        Ok((link, peer))
     }
 
     /// Whether new calls can be made.
     pub fn is_open(&self) -> bool {
-        !self.sender.is_closed()
+        let is_doubted = self.is_doubted.load(Ordering::Relaxed);
+        let is_retired = is_doubted && self.opened.elapsed() >= DOUBTED_LINK_KEPT;
+        !is_retired && !self.sender.is_closed()
+    }
+
+    /// Has the connection replaced soon. Its calls and streams continue.
+    pub fn doubt(&self) {
+        self.is_doubted.store(true, Ordering::Relaxed);
+    }
+
+    /// Doubts the connection when its peer has not handled a call.
+    pub fn doubt_if_unhandled<T>(&self, result: &Result<T, RpcError>) {
+        if matches!(result, Err(RpcError::Unreachable(_) | RpcError::Refused(_))) {
+            self.doubt();
+        }
     }
 
     /// The number of calls since it was opened.

@@ -25,6 +25,9 @@ pub(crate) struct NodeMessage {
     /// The newest feature level that the node supports; 0 if it reports none.
     #[prost(uint32, tag = "4")]
     pub feature_level: u32,
+    /// A random number of the process; 0 if it reports none.
+    #[prost(uint64, tag = "5")]
+    pub process: u64,
 }
 
 #[cfg(test)]
@@ -45,6 +48,7 @@ mod tests {
             "bytes cluster_id = 2",
             "string software_version = 3",
             "uint32 feature_level = 4",
+            "uint64 process = 5",
         ];
         assert_eq!(fields, expected);
     }
@@ -58,7 +62,9 @@ mod tests {
             cluster_id: Bytes::from_static(b"c"),
             software_version: "0.2.0".to_owned(),
             feature_level: 7,
+            process: 0,
         };
         assert_eq!(node.encode_to_vec(), b"\x08\xac\x02\x12\x01c\x1a\x050.2.0\x20\x07");
+        assert!(NodeMessage { process: 9, ..node }.encode_to_vec().ends_with(b"\x20\x07\x28\x09"));
     }
 }

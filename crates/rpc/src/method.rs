@@ -6,6 +6,7 @@ pub(crate) enum ServiceKind {
     Raft,
     Control,
     Blocks,
+    Health,
 }
 
 /// The first call of a connection.
@@ -74,6 +75,10 @@ methods! {
         Quorum = Raft "quorum",
         /// A read-only question to the control plane.
         Query = Control "query",
+        /// A question of a broker to another one: whether that has the same fault.
+        Witness = Blocks "witness",
+        /// A node's report about its own health.
+        Report = Health "report",
     }
 }
 

@@ -6,14 +6,17 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ottla_env::{Random, VitalTasks};
-use ottla_model::{FeatureLevel, HostPort};
+use ottla_model::{BrokerId, FeatureLevel, HostPort};
 use ottla_telemetry::Metrics;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, timeout, timeout_at};
 
-use crate::limits::{CONNECT_TIMEOUT, IDLE_TIMEOUT, RECONNECT_PAUSE_FIRST, RECONNECT_PAUSE_MAX};
+use crate::limits::{
+    CONNECT_TIMEOUT, IDLE_TIMEOUT, RECONNECT_PAUSE_FIRST, RECONNECT_PAUSE_MAX, WRONG_NODE_REPORTED,
+};
 use crate::link::Link;
 use crate::method::ServiceKind;
+use crate::wrong_nodes::WrongNodes;
 use crate::{LocalNode, Method, PeerNode, ReplyStream, RpcError, StreamMethod};
 
 /// An open stream to a peer.
@@ -27,12 +30,12 @@ pub struct RpcStream {
     pub replies: ReplyStream,
 }
 
-/// The other nodes of the cluster, by address; cheap to clone. See the crate's essay.
+/// The other nodes of the cluster, by address, and the one that its calls expect; cheap to clone. See the crate's essay.
 #[derive(Clone, Debug)]
-pub struct Peers(Arc<PeerLinks>);
+pub struct Peers(Arc<PeerLinks>, Option<BrokerId>);
 
-/// One connection for each service of a peer.
-type LinkKey = (HostPort, ServiceKind);
+/// One connection for each service of a peer, and for each node that is expected there.
+type LinkKey = (HostPort, ServiceKind, Option<BrokerId>);
 
 #[derive(Debug)]
 struct PeerLinks {
@@ -41,6 +44,9 @@ struct PeerLinks {
     tasks: VitalTasks,
     random: Random,
     links: Mutex<BTreeMap<LinkKey, watch::Receiver<LinkState>>>,
+    /// The controllers in the settings.
+    listed: Mutex<BTreeMap<HostPort, BrokerId>>,
+    wrong_nodes: WrongNodes,
 }
 
 #[derive(Clone, Debug)]
@@ -72,7 +78,40 @@ impl LinkState {
 impl Peers {
     /// No connection yet. `local` is shown to every peer.
     pub fn new(local: LocalNode, metrics: Arc<Metrics>, tasks: VitalTasks, random: Random) -> Self {
-        Self(Arc::new(PeerLinks { local, metrics, tasks, random, links: Mutex::default() }))
+        let (links, listed) = (Mutex::default(), Mutex::default());
+        let wrong_nodes = WrongNodes::new(Arc::clone(&metrics));
+        let links = PeerLinks { local, metrics, tasks, random, links, listed, wrong_nodes };
+        Self(Arc::new(links), None)
+    }
+
+    /// The same peers, for calls that only this node may answer. With another node at the address they fail as
+    /// [`RpcError::Unreachable`].
+    #[must_use]
+    pub fn expecting(&self, node: BrokerId) -> Self {
+        Self(Arc::clone(&self.0), Some(node))
+    }
+
+    /// Names the nodes for calls that any controller may answer. Another node at such an address is logged, and
+    /// its connection soon replaced. It still gets the calls: the list may be outdated.
+    pub fn list_controllers(&self, controllers: &[(BrokerId, HostPort)]) {
+        let listed = controllers.iter().map(|(node, address)| (address.clone(), *node)).collect();
+        *self.0.listed.lock().unwrap_or_else(PoisonError::into_inner) = listed;
+    }
+
+    /// Reports that the node at an address was of no use, such as a follower in place of the leader. Calls that
+    /// name no node resolve the name again within a second.
+    pub fn doubt(&self, peer: &HostPort) {
+        let links = self.0.links();
+        let keys = [ServiceKind::Raft, ServiceKind::Control].map(|kind| (peer.clone(), kind, None));
+        for state in keys.iter().filter_map(|key| links.get(key)) {
+            if let LinkState::Open(link) = &*state.borrow() {
+                link.doubt();
+            }
+        }
+    }
+
+    fn key(&self, peer: &HostPort, service: ServiceKind) -> LinkKey {
+        (peer.clone(), service, self.1)
     }
 
     /// Calls a method of a peer. After `within` the call is given up.
@@ -91,9 +130,11 @@ impl Peers {
         let result = async {
             RpcError::check_length(request.len())?;
             let is_alone = method == Method::Bootstrap;
-            let link = self.0.link(peer, method.service(), is_alone, deadline).await?;
+            let link = self.0.link(self.key(peer, method.service()), is_alone, deadline).await?;
             let reply = timeout_at(deadline, link.call(method.path(), request)).await;
-            reply.unwrap_or_else(|_| Err(late(within)))
+            let reply = reply.unwrap_or_else(|_| Err(late(within)));
+            link.doubt_if_unhandled(&reply);
+            reply
         };
         let result = result.await.map_err(|error| error.of(peer));
         let metrics = &self.0.metrics.rpc;
@@ -117,9 +158,14 @@ impl Peers {
         let deadline = Instant::now() + within;
         let result = async {
             RpcError::check_length(opening.len())?;
-            let link = self.0.link(peer, method.service(), false, deadline).await?;
-            let stream = timeout_at(deadline, link.open_stream(method.path(), opening)).await;
-            stream.unwrap_or_else(|_| Err(late(within)))
+            let link = self.0.link(self.key(peer, method.service()), false, deadline).await?;
+            let opening = Arc::clone(&link).open_stream(method.path(), opening);
+            let stream = timeout_at(deadline, opening).await.unwrap_or_else(|_| Err(late(within)));
+            // The owner of blocks refuses requests whenever it is busy.
+            if method != StreamMethod::ReadBlocks {
+                link.doubt_if_unhandled(&stream);
+            }
+            stream
         };
         let result = result.await.map_err(|error| error.of(peer));
         self.0.metrics.rpc.calls.with(["out", method.name(), outcome(&result)]).inc();
@@ -133,16 +179,26 @@ impl Peers {
     pub async fn identify(&self, peer: &HostPort, within: Duration) -> Result<PeerNode, RpcError> {
         let deadline = Instant::now() + within;
         let identity = async {
-            let link = self.0.link(peer, ServiceKind::Raft, true, deadline).await?;
+            let link = self.0.link(self.key(peer, ServiceKind::Raft), true, deadline).await?;
             let identity = timeout_at(deadline, link.hello()).await;
-            identity.unwrap_or_else(|_| Err(RpcError::Unreachable(no_answer(within))))
+            let identity =
+                identity.unwrap_or_else(|_| Err(RpcError::Unreachable(no_answer(within))));
+            if !identity.as_ref().is_ok_and(|peer| peer.cluster.is_some()) {
+                link.doubt();
+            }
+            identity
         };
         identity.await.map_err(|error| error.of(peer))
     }
 
+    /// The metrics of this node.
+    pub fn metrics(&self) -> &Arc<Metrics> {
+        &self.0.metrics
+    }
+
     /// Forgets a peer that left the cluster. Its connections close when their calls have ended.
     pub fn forget(&self, peer: &HostPort) {
-        self.0.links().retain(|(address, _), _| address != peer);
+        self.0.links().retain(|(address, ..), _| address != peer);
     }
 }
 
@@ -172,17 +228,18 @@ impl PeerLinks {
     /// A connection that is ready for calls. `is_alone`: also when a node belongs to no cluster.
     async fn link(
         self: &Arc<Self>,
-        peer: &HostPort,
-        service: ServiceKind,
+        key: LinkKey,
         is_alone: bool,
         deadline: Instant,
     ) -> Result<Arc<Link>, RpcError> {
         let ready = async {
-            let mut state = self.state((peer.clone(), service))?;
+            let mut state = self.state(key)?;
             let decided = state.wait_for(|state| !matches!(state, LinkState::Opening)).await;
             let link = decided.map_or_else(|_| Err(stopping()), |state| state.link())?;
             if !is_alone {
-                link.ensure_joined().await?;
+                let joined = link.ensure_joined().await;
+                link.doubt_if_unhandled(&joined);
+                joined?;
             }
             Ok(link)
         };
@@ -209,7 +266,7 @@ impl PeerLinks {
         links.insert(key.clone(), state.clone());
         // Not held while it opens: the last owner may be gone before.
         let connections = Arc::downgrade(self);
-        let opening = self.clone().open(key.0.clone(), failures);
+        let opening = self.clone().open(key.0.clone(), key.2, failures);
         drop(self.tasks.spawn("a connection to another node", async move {
             let opened = opening.await;
             let link = match &opened {
@@ -226,11 +283,17 @@ impl PeerLinks {
         Ok(state)
     }
 
-    async fn open(self: Arc<Self>, peer: HostPort, failures: u32) -> LinkState {
+    async fn open(
+        self: Arc<Self>,
+        peer: HostPort,
+        node: Option<BrokerId>,
+        failures: u32,
+    ) -> LinkState {
         let opening = Link::open(&peer, self.local.clone(), &self.metrics, self.tasks.clone());
         let late = || RpcError::Unreachable(no_answer(CONNECT_TIMEOUT));
         let opened = timeout(CONNECT_TIMEOUT, opening).await.unwrap_or_else(|_| Err(late()));
-        let last = match opened {
+        let checked = opened.and_then(|(link, found)| self.check(link, &peer, node, found.id));
+        let last = match checked {
             Ok(link) => return LinkState::Open(Arc::new(link)),
             Err(error) => error,
         };
@@ -241,6 +304,36 @@ impl PeerLinks {
         let pause = self.random.jitter(doubled.min(RECONNECT_PAUSE_MAX));
         let count = failures.saturating_add(1);
         LinkState::Failed(FailedAttempts { count, last, retry_at: Instant::now() + pause })
+    }
+
+    /// Compares the node that has answered with the one that the caller or the list of controllers names.
+    fn check(
+        self: &Arc<Self>,
+        link: Link,
+        address: &HostPort,
+        named: Option<BrokerId>,
+        found: BrokerId,
+    ) -> Result<Link, RpcError> {
+        let listed =
+            || self.listed.lock().unwrap_or_else(PoisonError::into_inner).get(address).copied();
+        let Some(expected) = named.or_else(listed) else { return Ok(link) };
+        self.wrong_nodes.answered(address, expected, found, named.is_some());
+        if found == expected {
+            return Ok(link);
+        }
+        let connections = Arc::downgrade(self);
+        drop(self.tasks.spawn("the report about a wrong node", async move {
+            ottla_env::delay(WRONG_NODE_REPORTED).await;
+            if let Some(connections) = connections.upgrade() {
+                connections.wrong_nodes.forget_old();
+            }
+        }));
+        if named.is_some() {
+            let reason = format!("node {found} answers in place of node {expected}");
+            return Err(RpcError::Unreachable(reason));
+        }
+        link.doubt();
+        Ok(link)
     }
 }
 

@@ -71,6 +71,20 @@ pub trait BlocksService: Send + Sync + 'static {
     async fn read_blocks(&self, peer: &PeerNode, request: Bytes) -> Result<ReplyStream, RpcError>;
 }
 
+/// A broker, for others that ask whether their fault is their own.
+#[async_trait]
+pub trait WitnessService: Send + Sync + 'static {
+    /// Answers a question.
+    async fn witness(&self, peer: &PeerNode, question: Bytes) -> Result<Bytes, RpcError>;
+}
+
+/// The health of this node.
+#[async_trait]
+pub trait HealthService: Send + Sync + 'static {
+    /// Replies with this node's report about itself.
+    async fn report(&self, request: Bytes) -> Result<Bytes, RpcError>;
+}
+
 /// The services that this node offers; cheap to clone. They can be added while the server runs. A call for a
 /// missing one is [`RpcError::Unreachable`].
 #[derive(Clone, Default)]
@@ -81,6 +95,8 @@ struct OfferedServices {
     raft: Option<Arc<dyn RaftService>>,
     control: Option<Arc<dyn ControlService>>,
     blocks: Option<Arc<dyn BlocksService>>,
+    witness: Option<Arc<dyn WitnessService>>,
+    health: Option<Arc<dyn HealthService>>,
 }
 
 impl Services {
@@ -97,6 +113,24 @@ impl Services {
     /// Offers blocks from now on.
     pub fn offer_blocks(&self, service: Arc<dyn BlocksService>) {
         self.with(|offered| offered.blocks = Some(service));
+    }
+
+    /// Offers a witness from now on.
+    pub fn offer_witness(&self, service: Arc<dyn WitnessService>) {
+        self.with(|offered| offered.witness = Some(service));
+    }
+
+    pub(crate) fn witness(&self) -> Result<Arc<dyn WitnessService>, RpcError> {
+        self.with(|offered| offered.witness.clone()).ok_or_else(|| missing("witness"))
+    }
+
+    /// Offers reports about this node from now on.
+    pub fn offer_health(&self, service: Arc<dyn HealthService>) {
+        self.with(|offered| offered.health = Some(service));
+    }
+
+    pub(crate) fn health(&self) -> Result<Arc<dyn HealthService>, RpcError> {
+        self.with(|offered| offered.health.clone()).ok_or_else(|| missing("health"))
     }
 
     pub(crate) fn raft(&self) -> Result<Arc<dyn RaftService>, RpcError> {
@@ -122,11 +156,13 @@ fn missing(service: &str) -> RpcError {
 
 impl fmt::Debug for Services {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.with(|OfferedServices { raft, control, blocks }| {
+        self.with(|OfferedServices { raft, control, blocks, witness, health }| {
             f.debug_struct("Services")
                 .field("raft", &raft.is_some())
                 .field("control", &control.is_some())
                 .field("blocks", &blocks.is_some())
+                .field("witness", &witness.is_some())
+                .field("health", &health.is_some())
                 .finish()
         })
     }

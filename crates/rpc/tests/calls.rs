@@ -18,9 +18,10 @@ use ottla_rpc::{
     ControlService, LocalNode, MESSAGE_BYTES_MAX, MessageStream, Method, PeerNode, Peers,
     RaftService, ReplyStream, RpcError, RpcServer, Services, StreamMethod,
 };
-use ottla_telemetry::Metrics;
+use ottla_telemetry::{FaultKind, Metrics};
 use ottla_test_kit::TestNetwork;
-use tokio::sync::oneshot;
+use tokio::io::copy_bidirectional;
+use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, timeout};
 
 const WITHIN: Duration = Duration::from_secs(1);
@@ -339,4 +340,83 @@ async fn connections_close_when_idle_and_open_again() {
     drop(stream);
     ottla_env::delay(Duration::from_millis(10)).await;
     assert_eq!(connections.get(), 0);
+}
+
+/// An address whose new connections lead to the server that the test chooses, as those of a name do.
+fn name_of(server: &TestServer) -> (HostPort, watch::Sender<SocketAddr>) {
+    let listener = net::listen((Ipv4Addr::LOCALHOST, 0).into()).unwrap();
+    let address = listener.local_addr().unwrap();
+    let (target, present) = watch::channel(server.address);
+    tokio::spawn(async move {
+        while let Ok((mut client, _)) = listener.accept().await {
+            let target = *present.borrow();
+            let mut server = net::connect(target).await.unwrap();
+            tokio::spawn(async move { copy_bidirectional(&mut client, &mut server).await });
+        }
+    });
+    (HostPort::new(address.ip().to_string(), address.port()), target)
+}
+
+#[tokio::test(start_paused = true)]
+async fn another_node_than_the_expected_one_gets_no_call_and_the_name_is_resolved_again() {
+    let network = TestNetwork::default();
+    let _network = network.enter();
+    let (right, wrong) = (TestServer::start(2, OURS), TestServer::start(3, OURS));
+    let (name, target) = name_of(&wrong);
+    let (local, metrics) = (LocalNode::new(BrokerId(1), OURS), Metrics::new());
+    let peers = Peers::new(local, metrics.clone(), VitalTasks::default(), Random::seeded(1));
+    let second = peers.expecting(BrokerId(2));
+    let reason = format!("{name}: node 3 answers in place of node 2");
+    assert_eq!(call(&second, &name, "a").await, Err(RpcError::Unreachable(reason)));
+    assert_eq!(wrong.echo.calls.load(Ordering::Relaxed), 0);
+    assert!(metrics.faults.is_active(FaultKind::WrongNode));
+    call(&peers.expecting(BrokerId(3)), &name, "a").await.unwrap();
+
+    target.send_replace(right.address);
+    ottla_env::delay(WITHIN).await;
+    call(&second, &name, "a").await.unwrap();
+    assert_eq!(right.echo.calls.load(Ordering::Relaxed), 1);
+    assert!(!metrics.faults.is_active(FaultKind::WrongNode));
+
+    call(&peers.expecting(BrokerId(4)), &name, "a").await.unwrap_err();
+    assert!(metrics.faults.is_active(FaultKind::WrongNode));
+    ottla_env::delay(Duration::from_secs(60)).await;
+    assert!(!metrics.faults.is_active(FaultKind::WrongNode), "nobody needs node 4 any more");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_connection_for_any_controller_is_replaced_only_when_it_is_in_doubt() {
+    let network = TestNetwork::default();
+    let _network = network.enter();
+    for doubt in ["none", "listed", "refused", "reported", "without a cluster"] {
+        let cluster = OURS.filter(|_| doubt != "without a cluster");
+        let (right, wrong) = (TestServer::start(2, OURS), TestServer::start(3, cluster));
+        let ((name, target), peers) = (name_of(&wrong), peers(1, OURS));
+        if doubt == "listed" {
+            peers.list_controllers(&[(BrokerId(2), name.clone())]);
+        }
+        let first = call(&peers, &name, if doubt == "refused" { "busy" } else { "a" }).await;
+        assert_eq!(first.is_err(), matches!(doubt, "refused" | "without a cluster"), "{doubt}");
+        if doubt == "reported" {
+            peers.doubt(&name);
+        }
+        target.send_replace(right.address);
+        ottla_env::delay(WITHIN).await;
+        call(&peers, &name, "a").await.unwrap();
+        assert_eq!(right.echo.calls.load(Ordering::Relaxed), u32::from(doubt != "none"), "{doubt}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_process_tells_itself_from_another_one_with_its_id() {
+    let network = TestNetwork::default();
+    let _network = network.enter();
+    let server = TestServer::start(BrokerId::UNASSIGNED.0, OURS);
+    server.local.assign(BrokerId(2));
+    let found = peers(1, OURS).identify(&server.host(), WITHIN).await.unwrap();
+    let other = |cluster| LocalNode::new(BrokerId(2), cluster).with_process(7);
+    assert!(other(OURS).is_rival(&found, BrokerId(2)));
+    assert!(!other(OURS).is_rival(&found, BrokerId(3)));
+    assert!(!other(Some(ClusterId(2))).is_rival(&found, BrokerId(2)));
+    assert!(!server.local.is_rival(&found, BrokerId(2)));
 }

@@ -104,7 +104,7 @@ pub fn outcomes(state: &State) -> Result<(), Violation> {
         let expected = (entry.frontier.0..entry.next.0).map(ottla_model::ObjectSeq);
         let is_right = match entry.status {
             BrokerStatus::Fenced | BrokerStatus::FencedDraining => broker.outcomes.is_empty(),
-            BrokerStatus::Live | BrokerStatus::Draining => kept.eq(expected),
+            BrokerStatus::Live | BrokerStatus::Draining | BrokerStatus::Aside => kept.eq(expected),
         };
         if !is_right || entry.epoch >= state.tracker.counters.next_broker_epoch {
             return violated("I-FENCE", format!("broker {id}: {entry:?}"));

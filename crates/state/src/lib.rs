@@ -19,7 +19,7 @@
 //! | --- | --- |
 //! | [`commands`] | [`State::apply`], and what each command does |
 //! | [`queries`] | [`State::answer`], the result of each query |
-//! | [`retention`], [`merge_plan`], `offsets_topic`, `sweep`, `storage`, [`records`], [`changed_records`], [`load`], [`size`], [`invariants`] | what others read of a state |
+//! | [`retention`], [`ages`], `absent_brokers`, [`merge_plan`], `offsets_topic`, `sweep`, `storage`, [`records`], [`changed_records`], [`load`], [`size`], [`invariants`] | what others read of a state |
 //! | [`tables`] | [`State`] and its tables: topics with their partitions, extents and producers; objects; brokers; groups; leases; configs |
 //! | [`change_tracker`] | counters, digest, keys of changed records, entry counts |
 //! | [`semantics`] | the numbers and names that decide what `apply` does |
@@ -34,7 +34,7 @@
 //! # Digest
 //!
 //! The digest is the sum (mod 2^128) of a hash of every entry: partition header, extent, producer,
-//! object, broker, outcome, topic, group, offset, lease, counters, configs, times of the sweep. Each change adjusts it. A change that
+//! object, broker, outcome, topic, group, offset, and every other record. Each change adjusts it. A change that
 //! is not recorded, and a copy that lost or doubled an entry, differ from
 //! [`State::recompute_digest`].
 //!
@@ -45,6 +45,8 @@
 //! too, scans all producers of the partitions in which one may be due. The numbers of producers and
 //! of groups that expire with one command are bounded.
 
+mod absent_brokers;
+pub mod ages;
 mod assertions;
 pub mod change_tracker;
 pub mod changed_records;

@@ -25,3 +25,17 @@ pub const EXTENT_PAGE_INLINE_BYTES_MAX: u64 = 1 << 20;
 /// How many changed keys the state remembers for the checkpoint before it gives up on telling
 /// them apart and has the whole checkpoint rewritten: a checkpoint that stalls never grows memory.
 pub const DIRTY_KEYS_MAX: usize = 1_000_000;
+
+/// How long an automatic id is remembered after its broker left, in milliseconds. A restart at the same address
+/// within this time keeps the id.
+pub const LEFT_AUTOMATIC_KEPT_MS: u64 = 10_000;
+
+/// The same after its broker vanished: health reports it for this long, unless it is replaced.
+pub const VANISHED_AUTOMATIC_KEPT_MS: u64 = 600_000;
+
+/// How long any other id is remembered after its broker left or vanished, in milliseconds.
+pub const ABSENT_KEPT_MS: u64 = 86_400_000;
+
+/// The most absent ids that are remembered, and the most that one command forgets. A crash loop with changing
+/// addresses adds one per start.
+pub const ABSENT_BROKERS_MAX: usize = 1_024;

@@ -67,6 +67,7 @@ impl State {
         let result = match query {
             Query::RenewSession(_)
             | Query::Quorum
+            | Query::ProveStore
             | Query::Condemned { .. }
             | Query::ReportMissing(_)
             | Query::TakeMissingObjects => return None,
@@ -98,6 +99,7 @@ impl State {
             Query::BucketHour => QueryResult::BucketHour(self.bucket_hour()),
             Query::Standings(names) => QueryResult::Standings(self.standings(names)),
             Query::Brokers => QueryResult::Brokers(self.living_brokers().collect()),
+            Query::AbsentBrokers => QueryResult::AbsentBrokers(self.absent_brokers()),
             Query::PartitionsWithRecords => {
                 let bounds = self.all_offsets().map(|partition| partition.bounds);
                 let with_records = bounds.filter(|b| b.high_watermark > b.log_start).count();
@@ -306,6 +308,22 @@ impl State {
     /// The brokers whose epochs are not fenced, by their ids.
     pub fn living_brokers(&self) -> impl Iterator<Item = BrokerInfo> {
         self.brokers.infos()
+    }
+
+    /// The newest epoch of each broker, with the first of its objects that no command has decided.
+    pub fn undecided_uploads(&self) -> impl Iterator<Item = (BrokerEpoch, ottla_model::ObjectSeq)> {
+        self.brokers.iter().map(|(_, broker)| (broker.entry().epoch, broker.entry().next))
+    }
+
+    /// The name of an upload of a broker that is not fenced, unless a command has decided its object.
+    pub fn undecided_upload(
+        &self,
+        author: BrokerAuthor,
+        seq: ottla_model::ObjectSeq,
+        attempt: ottla_model::Attempt,
+    ) -> Option<ottla_model::ObjectName> {
+        let entry = self.brokers.unfenced(author)?.entry();
+        (seq >= entry.next).then(|| ottla_model::ObjectName::wal(author, entry.nonce, seq, attempt))
     }
 
     /// The brokers whose epochs are not fenced: each has a session.

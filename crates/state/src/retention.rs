@@ -4,7 +4,7 @@
 //! for extents instead of segments: the oldest records go first, while all of an extent is older than
 //! `retention.ms`, or while `retention.bytes` remain without it. The age of a record follows from its
 //! timestamp and the wall clock, so one from the far future stays, and one from the far past goes at
-//! once.
+//! once. No clock step makes a record older: see [`crate::ages`].
 //!
 //! Records without a timestamp have no age. They go together with later records that are too old, or by
 //! `retention.bytes`.
@@ -21,11 +21,14 @@ use std::collections::BTreeSet;
 use ottla_control_api::topic_configs::{HOLD_GROUPS, Retention, TopicDefaults};
 use ottla_format::command::PartitionTrim;
 use ottla_format::state::ExtentEntry;
-use ottla_model::{GroupId, ObjectId, Offset, PartitionId, PartitionIndex, TimestampMs, TopicId};
+use ottla_model::{
+    ExtentFlags, GroupId, ObjectId, Offset, PartitionId, PartitionIndex, TimestampMs, TopicId,
+};
 
 use super::State;
 use super::tables::partition::Partition;
 use super::tables::topics::Topic;
+use crate::ages::{ClockObservations, OldestKept};
 use crate::limits::RETENTION_PARTITIONS;
 
 /// The most extents that the trims of one look release: some ten milliseconds of apply, for which producers
@@ -45,9 +48,19 @@ pub struct ExpiredRecords {
 }
 
 impl State {
+    /// As [`Self::expired_records_by`], when the clocks are right.
+    pub fn expired_records(&self, from: Option<PartitionId>, max: usize) -> ExpiredRecords {
+        self.expired_records_by(&ClockObservations::default(), from, max)
+    }
+
     /// Looks for expired records in at most `max` partitions, from `from` on. Ends early when enough extents
     /// are to be trimmed: no apply may take long.
-    pub fn expired_records(&self, from: Option<PartitionId>, max: usize) -> ExpiredRecords {
+    pub fn expired_records_by(
+        &self,
+        clocks: &ClockObservations,
+        from: Option<PartitionId>,
+        max: usize,
+    ) -> ExpiredRecords {
         let mut found = ExpiredRecords::default();
         let (mut left, mut extents_left) = (max, EXTENTS_TRIMMED_MAX);
         let from = from.unwrap_or(PartitionId { topic: TopicId::ZERO, index: PartitionIndex(0) });
@@ -62,7 +75,7 @@ impl State {
                 }
                 left -= 1;
                 let (log_start, extents) =
-                    self.retained_from((id, partition), retention, &holders, extents_left);
+                    self.retained_from((id, partition), retention, &holders, clocks, extents_left);
                 extents_left -= extents;
                 if log_start > partition.bounds().log_start {
                     found.trims.push(PartitionTrim { partition: id, log_start });
@@ -104,11 +117,13 @@ impl State {
         (id, partition): (PartitionId, &Partition),
         retention: Retention,
         holders: &[GroupId],
+        clocks: &ClockObservations,
         extents_max: usize,
     ) -> (Offset, usize) {
-        let now = self.append_time();
-        let expired_until =
-            |retention, end| expired_until(partition, retention, now, (end, extents_max));
+        let expired_until = |retention: Retention, end| {
+            let oldest = self.oldest_kept(retention.time_ms, clocks);
+            expired_until(partition, retention, oldest, (end, extents_max))
+        };
         let consumed = |group| self.groups.committed(group, id).unwrap_or(Offset::ZERO);
         let Some(held_from) = holders.iter().map(consumed).min() else {
             return expired_until(retention, Offset(i64::MAX));
@@ -132,10 +147,9 @@ impl State {
 fn expired_until(
     partition: &Partition,
     retention: Retention,
-    now: TimestampMs,
+    oldest: OldestKept,
     (end, extents_max): (Offset, usize),
 ) -> (Offset, usize) {
-    let oldest = retention.time_ms.map_or(i64::MIN, |ms| now.0.saturating_sub(ms));
     let bytes_min = retention.bytes.unwrap_or(u64::MAX);
     let mut bytes = partition.extents().bytes();
     let (mut expired, mut visited) = (partition.bounds().log_start, 0);
@@ -143,7 +157,9 @@ fn expired_until(
         bytes -= extent.length();
         let is_surplus = bytes >= bytes_min;
         let time = extent.max_timestamp;
-        if extent.base_offset >= end || (!is_surplus && time.0 >= oldest) {
+        let has_append_time = extent.flags.contains(ExtentFlags::LOG_APPEND_TIME);
+        let oldest = if has_append_time { oldest.append_time } else { oldest.create_time };
+        if extent.base_offset >= end || (!is_surplus && time >= oldest) {
             break;
         }
         visited += 1;

@@ -20,7 +20,9 @@
 //!
 //! The number of broker epochs in a history is in `ottla-model`: brokers compare histories, too.
 
-pub use ottla_format::feature_level::{HISTORIES_FROM, LOADS_ARE_USES_FROM, OLD_DUPLICATES_FROM};
+pub use ottla_format::feature_level::{
+    DEPARTURES_FROM, HISTORIES_FROM, LOADS_ARE_USES_FROM, OLD_DUPLICATES_FROM, REAL_AGES_FROM,
+};
 pub use ottla_format::limits::{
     AZ_BYTES_MAX, CONFIG_VALUE_BYTES_MAX, CONFIGS_BYTES_MAX, ENDPOINTS_BYTES_MAX,
     ENTITY_CONFIGS_BYTES_MAX, ENTITY_TEXT_BYTES_MAX, GROUP_ID_BYTES_MAX, GROUP_TEXT_BYTES_MAX,
@@ -90,6 +92,10 @@ pub const PRODUCER_IDS_TIMES_MAX: usize = 24;
 /// registration takes at least a process start, and a replaced process learns of it within a
 /// session.
 pub const REPLACED_NONCES_MAX: usize = 64;
+
+/// The number of processes of forgotten broker ids that are remembered: 12 KiB. The sweep finds their uncommitted
+/// objects within hours.
+pub const FORGOTTEN_NONCES_MAX: usize = 1_024;
 
 /// The number of earlier leases of a job whose nonces are remembered. Objects of older ones would be left
 /// alone for ever. The sweep finds an uncommitted object within hours, and leases follow each other so slowly that
@@ -164,6 +170,9 @@ mod tests {
             (BrokerEpoch::PER_HISTORY, 4_294_967_296),
             (u64::from(LOADS_ARE_USES_FROM.0), 7),
             (u64::from(OLD_DUPLICATES_FROM.0), 7),
+            (u64::from(DEPARTURES_FROM.0), 8),
+            (u64::from(REAL_AGES_FROM.0), 8),
+            (FORGOTTEN_NONCES_MAX as u64, 1_024),
         ];
         for (at, (value, at_level_1)) in numbers.into_iter().enumerate() {
             assert_eq!(value, at_level_1, "number {at} of the list");

@@ -12,6 +12,11 @@ use super::tables::topics::Topic;
 use crate::limits::TOPIC_STORAGE_MAX;
 
 impl State {
+    /// Whether a topic with this id exists or was deleted lately.
+    pub fn knows_topic(&self, topic: TopicId) -> bool {
+        self.topics.was_created(topic)
+    }
+
     /// The first `max` objects after the number `after`, in order.
     pub fn known_objects(&self, after: Option<ObjectId>, max: usize) -> Vec<KnownObject> {
         let objects = self.objects.after(after).take(max);

@@ -18,7 +18,8 @@
 //! of the first ones may hold acknowledged records and are left alone. A broker id remembers its last
 //! processes. Below their epochs the number alone decides, so that no crash loop leaves objects
 //! behind for ever. That holds within one history. From feature level 7 on, an accepted loss begins another one,
-//! and objects of the earlier ones are foreign, whichever process wrote them.
+//! and objects of the earlier ones are foreign, whichever process wrote them. A broker id that is forgotten leaves
+//! its processes in [`DepartedBrokers`](crate::tables::departures::DepartedBrokers), under the same rules.
 
 use std::collections::BTreeSet;
 
@@ -76,7 +77,10 @@ impl State {
             let outputs = lease.outputs.as_ref();
             outputs.map_or(0, |outputs| lease.epoch.0.wrapping_add(u64::from(outputs.next.0)))
         };
-        let outputs = self.leases.iter().map(of_lease).fold(0, u64::wrapping_add);
+        // A forgotten id lowers the other sums, which must not bring an earlier mark back.
+        let forgotten = self.departures.forgotten().and_then(|entry| entry.processes.last());
+        let forgotten = forgotten.map_or(0, |process| process.nonce.0);
+        let outputs = self.leases.iter().map(of_lease).fold(forgotten, u64::wrapping_add);
         SweepMark {
             epochs: self.tracker.counters.next_broker_epoch.0,
             fenced: entries().filter(|entry| entry.status.is_fenced()).count() as u64,
@@ -134,10 +138,8 @@ impl State {
         nonce: ProcessNonce,
         seq: ObjectSeq,
     ) -> ObjectStanding {
-        let Some(newest) = self.brokers.get(author.broker).map(|broker| broker.entry()) else {
-            return ObjectStanding::Foreign;
-        };
-        if author.epoch == newest.epoch && nonce == newest.nonce {
+        let newest = self.brokers.get(author.broker).map(|broker| broker.entry());
+        if let Some(newest) = newest.filter(|n| author.epoch == n.epoch && nonce == n.nonce) {
             let is_fenced = newest.status.is_fenced();
             return if is_fenced || seq < newest.next {
                 ObjectStanding::Orphan
@@ -145,14 +147,15 @@ impl State {
                 ObjectStanding::Undecided
             };
         }
-        let is_known_process = nonce == newest.nonce
-            || author.epoch <= newest.forgotten
-            || newest.replaced.iter().any(|process| process.nonce == nonce);
-        let is_of_this_history = author.epoch.history() == newest.epoch.history();
-        if author.epoch < newest.epoch && is_of_this_history && is_known_process {
-            ObjectStanding::Orphan
-        } else {
-            ObjectStanding::Foreign
-        }
+        let is_replaced = newest.is_some_and(|newest| {
+            let is_known_process = nonce == newest.nonce
+                || author.epoch <= newest.forgotten
+                || newest.replaced.iter().any(|process| process.nonce == nonce);
+            let is_of_this_history = author.epoch.history() == newest.epoch.history();
+            author.epoch < newest.epoch && is_of_this_history && is_known_process
+        });
+        let is_forgotten = author.epoch.history() == self.next_broker_epoch().history()
+            && self.departures.is_forgotten(author.epoch, nonce);
+        if is_replaced || is_forgotten { ObjectStanding::Orphan } else { ObjectStanding::Foreign }
     }
 }

@@ -22,6 +22,9 @@ const _: () = assert!(
 /// of stores are shorter.
 pub const VALUE_CHARS_MAX: usize = 600;
 
+/// Characters of the detail of a fault. With the summary it fits the message of a log line.
+pub const FAULT_DETAIL_CHARS_MAX: usize = VALUE_CHARS_MAX - 100;
+
 /// Lines that wait for the reader of standard error: those of a healthy node for minutes, or of a
 /// burst from all call sites.
 pub const LINES_WAITING_MAX: usize = 4_096;

@@ -2,8 +2,10 @@
 
 mod objects;
 mod read;
+mod witness;
 mod write;
 
 pub use objects::*;
 pub use read::*;
+pub use witness::*;
 pub use write::*;

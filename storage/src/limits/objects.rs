@@ -46,6 +46,12 @@ pub const MISSING_LOOKS_AT_ONCE: usize = 16;
 /// Missing objects that are looked for again and again. A store that lacks more is not given up by itself.
 pub const MISSING_OBJECTS_TRACKED_MAX: usize = 10_000;
 
+/// Objects that one pass reads to learn that they are back. The next pass continues with the others.
+pub const MISSING_READS_PER_PASS: usize = 256;
+
+/// Condemned objects that a pass keeps for a missing one, and still looks behind: 6 MB in an answer at most.
+pub const SWEEP_CONDEMNED_KEPT_MAX: usize = 65_536;
+
 /// Names in one query to the control plane, unless one folder has more: 3 MB of them.
 pub const SWEEP_NAMES_AT_ONCE: usize = 65_536;
 

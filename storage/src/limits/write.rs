@@ -117,6 +117,10 @@ pub const COMMIT_BATCHES_MAX: usize = 16_384;
 /// block a broker; a leader change takes about three seconds.
 pub const COMMIT_TIME_MAX: Duration = Duration::from_secs(5);
 
+/// A writer whose commits have failed for this long refuses new batches. An election and the wait for the last leader's
+/// lease take less together.
+pub const COMMITS_STALLED_AFTER: Duration = Duration::from_secs(10);
+
 // ---- Outcomes ----------------------------------------------------------------------------------
 
 /// The part of a request's time-out after which it is answered "may or may not be stored", in percent. The response

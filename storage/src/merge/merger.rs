@@ -104,7 +104,7 @@ impl Merger {
         Ok(result)
     }
 
-    fn begin(&self, lease: &mut MergeLease) -> (ObjectOrigin, MergedObject) {
+    pub(super) fn begin(&self, lease: &mut MergeLease) -> (ObjectOrigin, MergedObject) {
         let output = lease.take_output();
         let origin = ObjectOrigin::Merged { job: JobId::MERGE, nonce: lease.nonce, output };
         let header = ObjectHeader { cluster: self.parts.cluster, origin };
@@ -112,7 +112,7 @@ impl Merger {
     }
 
     /// Uploads an object and has the state refer to it.
-    async fn commit(
+    pub(super) async fn commit(
         &self,
         plan: &MergePlan,
         lease: &MergeLease,

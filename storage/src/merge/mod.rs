@@ -37,6 +37,7 @@ mod input;
 mod lease;
 mod merger;
 mod output;
+mod replacement;
 mod task;
 #[cfg(test)]
 mod tests;
@@ -57,6 +58,7 @@ use crate::limits::{MERGE_AGE_DEFAULT, MERGE_INTERVAL_DEFAULT};
 
 pub use lease::MergeLease;
 pub use merger::{MergeResult, Merger};
+pub use replacement::SalvagedPart;
 pub use task::start_merging;
 pub use verification::DamagedExtent;
 

@@ -17,6 +17,13 @@ pub enum SweepError {
     /// The store did not list its objects.
     #[error("cannot list objects: {0}")]
     List(#[from] StoreError),
+    /// The bucket lacks objects that hold records.
+    #[error(
+        "{0} live objects are missing from the bucket, and unused objects may hold the only copy \
+         of their records, so those are kept: restore the objects that `ottla fsck` names, or skip \
+         their records with `ottla fsck --repair`"
+    )]
+    ObjectsMissing(u64),
     /// The store did not take a height.
     #[error("cannot record the applied Raft index in the bucket: {0}")]
     Height(#[source] StoreError),

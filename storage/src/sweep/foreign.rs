@@ -69,8 +69,10 @@ impl Sweeper {
         let SweepParts { cluster, store, clock, .. } = &self.parts;
         let mut found = ForeignObjects::default();
         let mut listed = Vec::new();
+        let mut unlisted = self.live_objects().await?;
         for folder in keys::object_folders(*cluster) {
             let entries = store.list(&folder).await?;
+            unlisted.remove_listed(*cluster, &entries);
             let now = clock.now();
             listed.extend(entries.iter().filter_map(|entry| {
                 let name = keys::object_name(*cluster, &entry.key)?;
@@ -83,6 +85,7 @@ impl Sweeper {
             }
         }
         self.add_foreign(&listed, &mut found).await?;
+        self.note_listing(unlisted).await?;
         // Neighbours share an entry in the log.
         found.names.sort_unstable();
         Ok(found)
@@ -116,8 +119,13 @@ impl Sweeper {
     /// [`SWEEP_NAMES_AT_ONCE`] names fit into a call.
     ///
     /// # Errors
-    /// When the control plane does not answer. Nothing was deleted.
+    /// When the control plane does not answer, or the listing of [`Self::find_foreign`] lacked live objects. Nothing
+    /// was deleted.
     pub async fn delete_foreign(&self, names: &[ObjectName]) -> Result<ForeignPass, SweepError> {
+        let missing = self.inventory().missing();
+        if missing > 0 {
+            return Err(SweepError::ObjectsMissing(missing));
+        }
         let (next_epoch, standings) = self.next_epoch_and_standings(names.to_vec()).await?;
         let mut foreign = Vec::new();
         for (name, standing) in names.iter().zip(standings) {

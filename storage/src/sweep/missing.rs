@@ -9,12 +9,14 @@
 //! continue there. An object that is put back after that, and has no other records, is an orphan. Lost records
 //! elsewhere stay an error for their offsets, until `ottla fsck --repair` gives them up.
 //!
-//! A store that is not the cluster's, or lacks much of it, is no reason to give up anything.
+//! A store that is not the cluster's, or lacks much of it, is no reason to give up anything. The sweep checks both,
+//! and looks for the objects once more, right before it gives them up: its last look can be an hour old.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
+use ottla_control_api::KnownObject;
 use ottla_model::{ObjectId, ObjectName};
 use ottla_object_io::{ReadCause, StoreErrorKind, bucket_owner, keys};
 use tokio::time::Instant;
@@ -61,19 +63,19 @@ impl MissingObjects {
 }
 
 impl Sweeper {
-    /// Looks for the objects that brokers miss. Partitions that begin with records in lost ones begin later.
+    /// Looks for the objects that brokers have `reported`. Partitions that begin with records in lost ones begin later.
     ///
     /// # Errors
     /// When the control plane does not answer, or the store does not list its objects.
     pub(super) async fn skip_missing(
         &self,
+        reported: &[KnownObject],
         missing: &mut MissingObjects,
     ) -> Result<(), SweepError> {
         let interval = self.options.missing_age / MISSING_LOOKS;
         let due = self.drop_without_records(missing.due(interval), missing).await?;
         self.look_for(due, missing).await;
 
-        let reported = self.parts.control.take_missing_objects().await?;
         let new = reported.iter().filter(|object| !missing.objects.contains_key(&object.id));
         let new: Vec<_> = new.map(|object| (object.id, object.name)).collect();
         if !new.is_empty() && missing.refused.is_none_or(|refused| refused.elapsed() >= interval) {
@@ -84,8 +86,8 @@ impl Sweeper {
             }
         }
 
-        let lost = missing.lost();
-        if !lost.is_empty() && self.has_marker().await {
+        if !missing.lost().is_empty() {
+            let lost = self.confirm_lost(missing).await?;
             self.skip(&lost).await?;
             for (id, _) in &lost {
                 missing.objects.remove(id);
@@ -96,6 +98,16 @@ impl Sweeper {
         Ok(())
     }
 
+    /// The lost objects that a new listing lacks, too. There are none while much of the store or its marker is missing.
+    async fn confirm_lost(
+        &self,
+        missing: &mut MissingObjects,
+    ) -> Result<Vec<(ObjectId, ObjectName)>, SweepError> {
+        let unlisted = self.find_others(missing).await?;
+        missing.objects.retain(|id, looks| looks.count <= MISSING_LOOKS || unlisted.contains(id));
+        Ok(missing.lost())
+    }
+
     /// Forgets those of the objects that no records need any more: retention has deleted them, or an operator has
     /// given them up. Returns the others.
     async fn drop_without_records(
@@ -103,23 +115,21 @@ impl Sweeper {
         objects: Vec<(ObjectId, ObjectName)>,
         missing: &mut MissingObjects,
     ) -> Result<Vec<(ObjectId, ObjectName)>, SweepError> {
-        let mut with_records = Vec::new();
-        let mut unseen: BTreeMap<ObjectId, ObjectName> = objects.into_iter().collect();
-        while let Some((first, _)) = unseen.first_key_value() {
-            let page = self.parts.control.objects(first.0.checked_sub(1).map(ObjectId)).await?;
-            let end = page.last().map_or(ObjectId(u64::MAX), |last| ObjectId(last.id.0 + 1));
-            let later = unseen.split_off(&end);
-            for object in page.iter().filter(|object| object.extents > 0) {
-                with_records.extend(unseen.remove_entry(&object.id));
-            }
-            missing.objects.retain(|id, _| !unseen.contains_key(id));
-            unseen = later;
+        let live = self.still_live(objects.iter().map(|(id, _)| *id).collect()).await?;
+        let is_live = |id: &ObjectId| live.binary_search_by_key(id, |object| object.id).is_ok();
+        let (with_records, unneeded): (Vec<_>, Vec<_>) =
+            objects.into_iter().partition(|(id, _)| is_live(id));
+        for (id, _) in unneeded {
+            missing.objects.remove(&id);
         }
         Ok(with_records)
     }
 
     /// Lets partitions that begin with records in these objects begin behind them.
     async fn skip(&self, lost: &[(ObjectId, ObjectName)]) -> Result<(), SweepError> {
+        if lost.is_empty() {
+            return Ok(());
+        }
         let ids = lost.iter().map(|(id, _)| *id).collect();
         let trims = self.parts.control.skip_missing(ids).await?;
         for (_, name) in lost {
@@ -170,24 +180,23 @@ impl Sweeper {
     }
 
     /// Finds the other missing objects: they are rarely alone. Forgets all of them when there are too many.
-    async fn find_others(&self, missing: &mut MissingObjects) -> Result<(), SweepError> {
+    /// Returns the live objects that the listing lacks.
+    async fn find_others(
+        &self,
+        missing: &mut MissingObjects,
+    ) -> Result<BTreeSet<ObjectId>, SweepError> {
         let parts = &self.parts;
-        // Before the listing: it has everything that was committed by now.
-        let (mut known, mut after, mut unlisted) = (0, None, BTreeMap::new());
-        while let page = parts.control.objects(after).await?
-            && let Some(last) = page.last()
-        {
-            after = Some(last.id);
-            known += page.len();
-            let page = page.iter().filter(|object| object.extents > 0);
-            unlisted.extend(page.map(|object| (object.name, object.id)));
-        }
+        let live = self.live_objects().await?;
+        let known = live.objects().len();
+        let mut unlisted: BTreeMap<ObjectName, KnownObject> =
+            live.objects().map(|object| (object.name, *object)).collect();
         for folder in keys::object_folders(parts.cluster) {
             let entries = parts.store.list(&folder).await?;
             for name in entries.iter().filter_map(|e| keys::object_name(parts.cluster, &e.key)) {
                 unlisted.remove(&name);
             }
         }
+        self.inventory().add(unlisted.values().copied());
         let share = known * self.options.share_percent as usize / 100;
         if unlisted.len() > share.clamp(1, MISSING_OBJECTS_TRACKED_MAX) || !self.has_marker().await
         {
@@ -200,11 +209,11 @@ impl Sweeper {
                 "too many objects are missing from the store, so no records are skipped: check \
                  that this is the right store. `ottla fsck --repair` skips them permanently"
             );
-            return Ok(());
+            return Ok(BTreeSet::new());
         }
-        unlisted.retain(|_, id| !missing.objects.contains_key(id));
-        self.look_for(unlisted.into_iter().map(|(name, id)| (id, name)).collect(), missing).await;
-        Ok(())
+        let others = unlisted.values().filter(|object| !missing.objects.contains_key(&object.id));
+        self.look_for(others.map(|object| (object.id, object.name)).collect(), missing).await;
+        Ok(unlisted.values().map(|object| object.id).collect())
     }
 
     /// Whether the store is the cluster's.

@@ -41,8 +41,8 @@
 //!
 //! # Missing objects
 //!
-//! An object with records can vanish by another hand. The sweep decides what follows from that, too: see
-//! `missing`.
+//! An object with records can vanish by another hand. The sweep then keeps the unused objects that may hold the same
+//! records (`inventory`). After a day, partitions begin behind the lost records (`missing`).
 //!
 //! # Bounds
 //!
@@ -64,6 +64,7 @@
 mod deletion_log;
 mod error;
 mod foreign;
+mod inventory;
 mod lease;
 mod missing;
 mod pass;

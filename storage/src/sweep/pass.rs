@@ -12,11 +12,13 @@ use ottla_object_io::{StoreError, keys, read_heights, write_height};
 use tokio::time::Instant;
 
 use super::deletion_log::DeletionLog;
+use super::inventory::Inventory;
 use super::plan::{BucketListing, deletes_max};
 use super::shrinkage::Shrinkage;
 use super::{SweepError, SweepOptions, SweepParts};
 use crate::limits::{
-    SWEEP_BATCH, SWEEP_DELETES_PER_SECOND, SWEEP_NAMES_AT_ONCE, SWEEP_ORPHANS_MAX,
+    SWEEP_BATCH, SWEEP_CONDEMNED_KEPT_MAX, SWEEP_DELETES_PER_SECOND, SWEEP_NAMES_AT_ONCE,
+    SWEEP_ORPHANS_MAX,
 };
 
 /// Makes passes. See the module's essay.
@@ -25,6 +27,7 @@ pub struct Sweeper {
     pub(super) parts: SweepParts,
     pub(super) options: SweepOptions,
     shrinkage: Mutex<Shrinkage>,
+    pub(super) inventory: Mutex<Inventory>,
 }
 
 /// The result of a pass over condemned objects.
@@ -59,6 +62,8 @@ pub struct OrphanPass {
     pub failed: u64,
     /// No orphan was deleted because they are too large a part of the bucket.
     pub refused: bool,
+    /// Live objects that the listing lacks. While there are any, no orphan is deleted.
+    pub missing: u64,
 }
 
 impl OrphanPass {
@@ -71,12 +76,14 @@ impl OrphanPass {
 impl Sweeper {
     /// A sweeper; nothing runs until a pass is called.
     pub fn new(parts: SweepParts, options: SweepOptions) -> Self {
-        Self { parts, options, shrinkage: Mutex::new(Shrinkage::new(options.share_percent)) }
+        let shrinkage = Mutex::new(Shrinkage::new(options.share_percent));
+        Self { parts, options, shrinkage, inventory: Mutex::default() }
     }
 
     /// The lease is a new one: another process may have swept before.
     pub(super) fn begin_lease(&self) {
         self.shrinkage.lock().unwrap_or_else(PoisonError::into_inner).forget_size();
+        self.inventory().forget_listing();
     }
 
     /// Deletes and forgets condemned objects that are due, as many as one pass may. `lease` is that of
@@ -93,21 +100,28 @@ impl Sweeper {
         let mut pass = CondemnedPass::default();
         let mut failed: BTreeSet<ObjectId> = BTreeSet::new();
         let mut log = DeletionLog::new("condemned");
-        let mut left = None;
+        let (mut left, mut kept) = (None, 0);
         loop {
-            // Failed objects come first again; the others are behind them.
-            let max = SWEEP_BATCH + failed.len();
+            // Failed and kept objects come first again; the others are behind them.
+            let max = SWEEP_BATCH + failed.len() + kept;
             let page = self.parts.control.condemned(max).await?;
             metrics.condemned.set(i64::try_from(page.condemned).unwrap_or(i64::MAX));
             (pass.mark, pass.applied) = (page.mark, page.applied);
             let left =
                 left.get_or_insert_with(|| deletes_max(page.objects, self.options.share_percent));
-            let due: Vec<CondemnedObject> = page
-                .due
-                .into_iter()
-                .filter(|object| !failed.contains(&object.id))
-                .take(usize::try_from(*left).unwrap_or(usize::MAX))
-                .collect();
+            let (mut due, is_full) = (page.due.clone(), page.due.len() >= max);
+            if !due.is_empty() {
+                let kept_below = self.condemned_kept_below().await?;
+                due.retain(|object| kept_below.is_none_or(|below| object.id > below));
+            }
+            kept = page.due.len() - due.len();
+            if due.is_empty() && is_full && kept < SWEEP_CONDEMNED_KEPT_MAX {
+                // Twice as many next time, so that few queries pass them all.
+                kept *= 2;
+                continue;
+            }
+            due.retain(|object| !failed.contains(&object.id));
+            due.truncate(usize::try_from(*left).unwrap_or(usize::MAX).min(SWEEP_BATCH));
             let found = due.len();
             let due = self.within_share(due).await?;
             pass.is_held_back = due.len() < found;
@@ -189,7 +203,8 @@ impl Sweeper {
         write_height(&**store, *cluster, height, &previous).await
     }
 
-    /// Lists the bucket and deletes the orphans in it, as many as one pass may.
+    /// Lists the bucket and deletes the orphans in it, as many as one pass may. It deletes none while the listing
+    /// lacks live objects.
     ///
     /// # Errors
     /// When the listing is not complete or the control plane does not answer. Nothing was deleted.
@@ -198,8 +213,10 @@ impl Sweeper {
         let mut listing = BucketListing::default();
         let mut pass = OrphanPass::default();
         let mut orphans = Vec::new();
+        let mut unlisted = self.live_objects().await?;
         for folder in keys::object_folders(*cluster) {
             let entries = store.list(&folder).await?;
+            unlisted.remove_listed(*cluster, &entries);
             listing.add(*cluster, &entries, clock.now(), self.options.orphan_age);
             if listing.names.len() >= SWEEP_NAMES_AT_ONCE {
                 self.find_orphans(std::mem::take(&mut listing.names), &mut pass, &mut orphans)
@@ -213,6 +230,10 @@ impl Sweeper {
         metrics.sweep.orphans.set(i64::try_from(pass.orphans).unwrap_or(i64::MAX));
         metrics.sweep.foreign.set(i64::try_from(pass.foreign).unwrap_or(i64::MAX));
 
+        pass.missing = self.note_listing(unlisted).await?;
+        if pass.missing > 0 {
+            return Ok(pass);
+        }
         if pass.orphans > deletes_max(pass.listed, self.options.share_percent) {
             pass.refused = true;
             metrics.sweep.refused.inc();

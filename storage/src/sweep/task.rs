@@ -1,5 +1,6 @@
 //! The task that runs a pass whenever one is due.
 
+use ottla_control_api::KnownObject;
 use ottla_env::StoppableTask;
 use ottla_model::{AppliedIndex, BrokerAuthor, JobId, LeaseEpoch};
 use tokio::sync::{oneshot, watch};
@@ -10,6 +11,7 @@ use super::missing::MissingObjects;
 use super::pass::Sweeper;
 use super::plan::ListingSchedule;
 use super::{SweepError, SweepOptions, SweepParts};
+use crate::limits::MISSING_OBJECTS_TRACKED_MAX;
 
 /// Starts the task that sweeps. The first pass runs after one interval. `author` is this process's present
 /// registration, which holds the lease.
@@ -35,6 +37,8 @@ struct LeaseProgress {
     height: Option<AppliedIndex>,
     /// The last pass left objects because the bucket has shrunk enough for now.
     is_held_back: bool,
+    /// Objects that brokers did not find, and that `missing` does not have yet.
+    reported: Vec<KnownObject>,
     missing: MissingObjects,
 }
 
@@ -45,6 +49,7 @@ impl LeaseProgress {
             schedule: ListingSchedule::new(Instant::now()),
             height: None,
             is_held_back: false,
+            reported: Vec::new(),
             missing: MissingObjects::default(),
         }
     }
@@ -52,6 +57,16 @@ impl LeaseProgress {
 
 async fn run(
     sweeper: Sweeper,
+    author: watch::Receiver<BrokerAuthor>,
+    options: SweepOptions,
+    stopped: oneshot::Receiver<()>,
+) {
+    run_passes(&sweeper, author, options, stopped).await;
+    sweeper.clear_inventory();
+}
+
+async fn run_passes(
+    sweeper: &Sweeper,
     author: watch::Receiver<BrokerAuthor>,
     options: SweepOptions,
     mut stopped: oneshot::Receiver<()>,
@@ -70,7 +85,7 @@ async fn run(
         let done = tokio::select! {
             biased;
             _ = &mut stopped => return,
-            done = pass_with_lease(&sweeper, author, &options, &mut progress) => done,
+            done = pass_with_lease(sweeper, author, &options, &mut progress) => done,
         };
         if let Err(error) = done {
             tracing::warn!(%error, "a sweep pass failed; the next pass retries");
@@ -88,15 +103,17 @@ async fn pass_with_lease(
     let control = &*sweeper.parts.control;
     let SweepLease::Held(lease) = SweepLease::acquire(control, author).await? else {
         // Another process counts them.
-        progress.missing = MissingObjects::default();
+        (progress.reported, progress.missing) = (Vec::new(), MissingObjects::default());
         sweeper.parts.metrics.sweep.missing.set(0);
+        sweeper.clear_inventory();
         return Ok(());
     };
     if progress.lease != lease {
         tracing::info!("this node holds the sweep lease and deletes unused objects");
         // A failed pass ends the lease. The time of the missing objects goes on.
         let missing = std::mem::take(&mut progress.missing);
-        *progress = LeaseProgress { missing, ..LeaseProgress::new(lease) };
+        let reported = std::mem::take(&mut progress.reported);
+        *progress = LeaseProgress { reported, missing, ..LeaseProgress::new(lease) };
         sweeper.begin_lease();
     }
     let swept = run_pass(sweeper, options, progress).await;
@@ -111,8 +128,12 @@ async fn run_pass(
     options: &SweepOptions,
     progress: &mut LeaseProgress,
 ) -> Result<(), SweepError> {
-    let LeaseProgress { lease, schedule, height, is_held_back, missing } = progress;
+    let LeaseProgress { lease, schedule, height, is_held_back, reported, missing } = progress;
     let is_paused = sweeper.parts.control.is_paused(JobId::SWEEP).await?;
+    // Before any delete, and also while the sweep is paused.
+    reported.extend(sweeper.parts.control.take_missing_objects().await?);
+    reported.truncate(MISSING_OBJECTS_TRACKED_MAX);
+    sweeper.inventory().add(reported.iter().copied());
     let condemned = match is_paused {
         true => sweeper.look_at_condemned().await?,
         false => sweeper.sweep_condemned(*lease).await?,
@@ -132,14 +153,16 @@ async fn run_pass(
         *height = Some(condemned.applied);
     }
     if is_paused {
-        return Ok(());
+        // No time counts against a missing object meanwhile. Brokers report it again.
+        reported.clear();
+        return sweeper.review_missing().await;
     }
-    sweeper.skip_missing(missing).await?;
+    sweeper.skip_missing(&std::mem::take(reported), missing).await?;
     let began = Instant::now();
     schedule.update_mark(condemned.mark, began);
     if schedule.is_due(began) {
         let pass = sweeper.sweep_orphans().await?;
         schedule.complete(began, pass.found_nothing(), options.orphan_age);
     }
-    Ok(())
+    sweeper.review_missing().await
 }

@@ -57,6 +57,10 @@ pub(crate) struct Accumulator {
     /// `Some`: no batch is accepted any more.
     end: Option<WriterEnd>,
     pub is_draining: bool,
+    /// No batch is accepted meanwhile.
+    pub is_session_overdue: bool,
+    /// Commits keep failing. No batch is accepted meanwhile.
+    pub is_stalled: bool,
     failed: SharedFailedProducers,
     open: Buffer,
     /// Oldest first. Bounded by the byte budget.
@@ -101,6 +105,8 @@ impl Accumulator {
             linger,
             end: None,
             is_draining: false,
+            is_session_overdue: false,
+            is_stalled: false,
             failed,
             open: Buffer::default(),
             full: VecDeque::new(),
@@ -124,9 +130,9 @@ impl Accumulator {
             let AppendBatch { partition, batch, linger } = batch;
             let producer = batch.producer();
             let bytes = batch.bytes().clone();
-            if let Some(end) = self.end {
+            if let Some(error) = self.refusal(producer.is_some()) {
                 failed.record_rejected(partition, producer, now);
-                appended.rejected.push((sender, end.error()));
+                appended.rejected.push((sender, error));
                 continue;
             }
             if !failed.admit(partition, producer, now) {
@@ -168,6 +174,22 @@ impl Accumulator {
         appended.wakes_writer |= self.open.bytes >= self.size_max;
         appended.wakes_writer |= self.finds_full_pipelines(&pending_produces);
         appended
+    }
+
+    /// Whether a batch would be committed only after its client has given up.
+    pub(crate) fn is_blocked(&self) -> bool {
+        self.is_session_overdue || self.is_stalled
+    }
+
+    /// The error of every new batch, while none is accepted.
+    fn refusal(&self, is_idempotent: bool) -> Option<AppendError> {
+        match (self.is_blocked(), is_idempotent) {
+            // librdkafka counts a retry for each "not stored", and its back-off overflows at the 26th. An idempotent
+            // producer then fails for good. It counts none for an error that sends it to another broker.
+            (true, true) => Some(AppendError::Fenced),
+            (true, false) => Some(AppendError::NotStored),
+            (false, _) => self.end.map(WriterEnd::error),
+        }
     }
 
     /// Looks at all connections only when the one that just appended has a full pipeline itself.

@@ -21,7 +21,8 @@
 //!
 //! * [`AppendError::NotStored`]: the batch can never be stored. Its object was abandoned by a
 //!   replicated decision, or it was never part of a commit.
-//! * [`AppendError::Fenced`]: the same, because the broker epoch is over.
+//! * [`AppendError::Fenced`]: the same, because the broker epoch is over, its session is overdue, or
+//!   its commits keep failing.
 //! * [`AppendError::OutcomeUnknown`]: everything between.
 //!
 //! These three are no variants of the state machine's outcome, because that one is stored.
@@ -51,6 +52,19 @@
 //! without a clear reply is sent again, unchanged, until the outcome is known. Once the commit of
 //! an object was handed over, this broker never abandons the object.
 //!
+//! # Without a session, or without commits
+//!
+//! A commit that is applied long after its client gave up stores records that the client has sent again, maybe under
+//! another producer epoch. So while the broker's session is overdue ([`BatchWriter::set_session_overdue`]), or
+//! the writer's commits keep failing (`stall`):
+//!
+//! * New batches are rejected as not stored, and their successors with them.
+//! * The writer *gives up* once the client of an undecided batch has stopped waiting. It hands over nothing more, and
+//!   its owner ends the broker epoch. That abandons all undecided objects in one step, also those whose commit was
+//!   handed over and never arrived. Their batches stay "may or may not be stored": a commit may have been applied, and
+//!   a restore commits the uploaded objects of an epoch that has not ended.
+//! * The successor of a stalled writer rejects batches until a commit without objects is applied.
+//!
 //! # Stop and crash
 //!
 //! [`BatchWriter::drain`] seals all buffers and waits until everything is decided. When the task
@@ -66,6 +80,7 @@ mod options;
 mod pipeline;
 mod progress;
 mod seal;
+mod stall;
 #[cfg(feature = "step-functions")]
 pub mod step_writer;
 mod stored_elsewhere;
@@ -88,6 +103,7 @@ use ottla_model::ObjectName;
 pub use accumulator::{AppendBatch, AppendRequest};
 pub use buffer::ConnectionId;
 pub use options::{WriteOptions, WriteParts};
+pub use stall::until_commits_pass;
 pub use ticket::{AppendError, AppendResult, AppendTicket};
 pub use writer::BatchWriter;
 

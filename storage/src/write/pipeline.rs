@@ -39,6 +39,16 @@ impl CommitPipeline {
         self.committer.len()
     }
 
+    /// The sequence below which every outcome is known.
+    pub(crate) fn frontier(&self) -> ObjectSeq {
+        self.committer.frontier()
+    }
+
+    /// Whether an undecided object has a batch whose request does not wait any more.
+    pub(crate) fn has_timed_out_batch(&self) -> bool {
+        self.committer.has_timed_out_batch()
+    }
+
     /// The oldest buffer becomes an object: its sequence, and the buffer with its payloads only.
     pub(crate) fn seal(&mut self) -> Option<(ObjectSeq, Buffer)> {
         let mut buffer = self.accumulator.lock().pop_oldest()?;

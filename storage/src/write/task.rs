@@ -24,6 +24,7 @@ use super::options::{WriteOptions, WriteParts};
 use super::pipeline::CommitPipeline;
 use super::progress::{CommitProgress, CommitTimes, OutcomeCounts, WriterEnd};
 use super::seal::{SealDecision, SealFacts, SealOptions, SealPolicy, SealReason};
+use super::stall::StallDetector;
 use super::upload::{UploadMetrics, UploadedObject, Uploader};
 use super::upload_pace::UploadPace;
 use super::writer::{WriterInner, WriterStatus};
@@ -59,6 +60,9 @@ pub(super) struct WriterLoop {
     calls: FuturesUnordered<BoxFuture<'static, (CommandId, CommitReply)>>,
     back_off: BackOff,
     paused_until: Option<Instant>,
+    stall: StallDetector,
+    /// The session was overdue at the last step, or the writer was stalled.
+    was_blocked: bool,
 }
 
 impl WriterMetrics {
@@ -115,12 +119,15 @@ impl WriterLoop {
             calls: FuturesUnordered::new(),
             back_off: BackOff::new(random),
             paused_until: None,
+            stall: StallDetector::default(),
+            was_blocked: false,
         }
     }
 
     pub(super) async fn run(mut self, mut stopped: oneshot::Receiver<()>) {
         loop {
             let wake_at = self.seal_due_buffers();
+            self.give_up_when_stale();
             self.hand_over_commands();
             self.report_drained();
             let wake_at = [wake_at, self.paused_until].into_iter().flatten().min();
@@ -219,6 +226,25 @@ impl WriterLoop {
         self.inner.buffered.sub(bytes as i64);
     }
 
+    /// Ends the pipeline when a request has timed out while the session was overdue, or the writer was stalled.
+    fn give_up_when_stale(&mut self) {
+        let is_blocked = self.inner.accumulator.lock().is_blocked();
+        // Once more after the recovery: the request may have timed out since the last step.
+        let was_blocked = std::mem::replace(&mut self.was_blocked, is_blocked);
+        let is_running = || *self.status.borrow() == WriterStatus::Running;
+        if !((is_blocked || was_blocked) && is_running() && self.pipeline.has_timed_out_batch()) {
+            return;
+        }
+        tracing::warn!(
+            objects = self.pipeline.undecided(),
+            "requests have timed out while nothing can be committed; abandoning all undecided objects"
+        );
+        let now = Instant::now();
+        let progress = self.pipeline.stop(now);
+        self.record_progress(&progress, now);
+        self.status.send_replace(WriterStatus::GivenUp);
+    }
+
     /// Hands over commits and abandons, in order.
     fn hand_over_commands(&mut self) {
         let now = Instant::now();
@@ -248,6 +274,11 @@ impl WriterLoop {
     fn apply_reply(&mut self, id: CommandId, reply: CommitReply) {
         let now = Instant::now();
         let progress = self.pipeline.apply_reply(id, reply, now);
+        let is_stalled = self.stall.note_reply(self.pipeline.frontier(), progress.call_failed, now);
+        // The replies that arrive after the end say nothing. A successor inherits the stall.
+        if *self.status.borrow() == WriterStatus::Running {
+            self.set_stalled(is_stalled);
+        }
         if !progress.call_failed {
             self.back_off.reset();
         } else if self.paused_until.is_none_or(|until| until <= now) {
@@ -258,6 +289,14 @@ impl WriterLoop {
         self.metrics.answer.time(now.elapsed());
         for CommitTimes { verified, .. } in &progress.committed {
             self.metrics.overhead.time(verified.elapsed());
+        }
+    }
+
+    fn set_stalled(&self, is_stalled: bool) {
+        let was_stalled =
+            std::mem::replace(&mut self.inner.accumulator.lock().is_stalled, is_stalled);
+        if is_stalled && !was_stalled {
+            tracing::warn!("commits keep failing; refusing writes until one is applied");
         }
     }
 

@@ -31,7 +31,7 @@ pub enum AppendError {
     /// It may or may not be stored; an idempotent producer finds out by sending it again.
     #[error("the batch may or may not be stored")]
     OutcomeUnknown,
-    /// Certainly not stored: this broker epoch is over. Send it again, to any broker.
+    /// Certainly not stored: this broker epoch is over, or may be. Send it again, to any broker.
     #[error("the batch is not stored: this broker is fenced")]
     Fenced,
 }
@@ -40,7 +40,7 @@ pub enum AppendError {
 ///
 /// It resolves when all outcomes are known, or at `ticket_timeout` after the request's arrival.
 /// By then missing outcomes are [`AppendError::OutcomeUnknown`], and the writer still decides these
-/// batches. Dropping a ticket changes nothing about its batches.
+/// batches. A dropped ticket counts as timed out.
 #[derive(Debug)]
 pub struct AppendTicket {
     state: Arc<Mutex<TicketState>>,
@@ -65,6 +65,8 @@ pub(crate) struct OutcomeSender {
 struct TicketState {
     outcomes: Vec<Option<AppendResult>>,
     missing: usize,
+    /// The ticket has neither resolved nor been dropped.
+    is_awaited: bool,
     waker: Option<Waker>,
     /// The overhead of the batches in the budget, until all have their outcome.
     overhead: Option<Reservation>,
@@ -89,7 +91,8 @@ impl AppendTicket {
         overhead: Option<Reservation>,
     ) -> Self {
         let outcomes = vec![None; batches];
-        let state = TicketState { outcomes, missing: batches, waker: None, overhead };
+        let state =
+            TicketState { outcomes, missing: batches, is_awaited: true, waker: None, overhead };
         Self {
             state: Arc::new(Mutex::new(state)),
             deadline: arrival.checked_add(timeout),
@@ -146,7 +149,18 @@ impl Future for AppendTicket {
     }
 }
 
+impl Drop for AppendTicket {
+    fn drop(&mut self) {
+        lock(&self.state).is_awaited = false;
+    }
+}
+
 impl OutcomeSender {
+    /// Whether the request still waits: it has not timed out, and its client has not left.
+    pub(crate) fn is_awaited(&self) -> bool {
+        lock(&self.ticket).is_awaited
+    }
+
     pub(crate) fn send(mut self, outcome: AppendResult) {
         self.deliver(outcome);
     }
@@ -185,6 +199,7 @@ fn lock(state: &Mutex<TicketState>) -> MutexGuard<'_, TicketState> {
 impl TicketState {
     /// Outcomes that arrive later find no slot: the request has its response by then.
     fn take_outcomes(&mut self) -> Vec<AppendResult> {
+        self.is_awaited = false;
         let outcomes = std::mem::take(&mut self.outcomes);
         let unknown = Err(AppendError::OutcomeUnknown);
         outcomes.into_iter().map(|outcome| outcome.unwrap_or(unknown)).collect()

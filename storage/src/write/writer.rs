@@ -11,6 +11,7 @@ use tokio::time::Instant;
 use super::accumulator::{Accumulator, AppendRequest, SharedAccumulator};
 use super::failed_producers::SharedFailedProducers;
 use super::options::{WriteOptions, WriteParts};
+use super::stall::until_commits_pass;
 use super::stored_elsewhere::watch_refused_producers;
 use super::task::WriterLoop;
 use super::ticket::{AppendTicket, OutcomeSender, ticket_timeout};
@@ -47,6 +48,8 @@ pub(super) enum WriterStatus {
     Drained,
     /// Its broker epoch is over.
     Fenced,
+    /// It commits nothing more, and its broker epoch has to be ended.
+    GivenUp,
     /// The task has ended.
     Ended,
 }
@@ -61,7 +64,7 @@ impl BatchWriter {
             waited: parts.metrics.produce.backpressure.clone(),
         };
         let budget = Budget::new(options.budget_bytes, metrics);
-        Self::start_with(parts, &options, budget, SharedFailedProducers::default())
+        Self::start_with(parts, &options, budget, SharedFailedProducers::default(), false)
     }
 
     /// Ends this writer and starts the one of the next broker epoch, which `parts` name. Both share
@@ -74,7 +77,8 @@ impl BatchWriter {
         options: &WriteOptions,
     ) -> (Self, StoppableTask) {
         task.stop().await;
-        Self::start_with(parts, options, self.0.budget.clone(), self.0.failed.clone())
+        let is_stalled = self.0.accumulator.lock().is_stalled;
+        Self::start_with(parts, options, self.0.budget.clone(), self.0.failed.clone(), is_stalled)
     }
 
     fn start_with(
@@ -82,10 +86,12 @@ impl BatchWriter {
         options: &WriteOptions,
         budget: Budget,
         failed: SharedFailedProducers,
+        is_stalled: bool,
     ) -> (Self, StoppableTask) {
         let (status_sender, status) = watch::channel(WriterStatus::Running);
         let produce = &parts.metrics.produce;
-        let accumulator = Accumulator::new(options.size_max, options.linger, failed.clone());
+        let mut accumulator = Accumulator::new(options.size_max, options.linger, failed.clone());
+        accumulator.is_stalled = is_stalled;
         let inner = Arc::new(WriterInner {
             accumulator: SharedAccumulator::new(accumulator),
             failed,
@@ -99,13 +105,22 @@ impl BatchWriter {
             acknowledged: produce.ack_seconds.clone(),
         });
         let (control, random) = (parts.control.clone(), parts.random.clone());
-        let refused = watch_refused_producers(inner.failed.clone(), control, random);
+        let refused =
+            watch_refused_producers(inner.failed.clone(), control.clone(), random.clone());
+        let (accumulator, author) = (inner.accumulator.clone(), parts.author);
+        let beside = async move {
+            if is_stalled {
+                until_commits_pass(&*control, move || author, &random).await;
+                accumulator.lock().is_stalled = false;
+            }
+            refused.await;
+        };
         let writer = WriterLoop::new(inner.clone(), parts, options, status_sender);
         let task = StoppableTask::start("the writer", |stopped| async move {
             tokio::select! {
                 biased;
                 () = writer.run(stopped) => {}
-                () = refused => {}
+                () = beside => {}
             }
         });
         (Self(inner), task)
@@ -160,12 +175,25 @@ impl BatchWriter {
         let _ = self.0.status.clone().wait_for(|status| *status != WriterStatus::Running).await;
     }
 
-    /// Waits until the control plane says that this writer's broker epoch is over. `false`: the
-    /// writer ended without that.
+    /// Tells the writer whether the broker's session is overdue. The module's essay has the effects.
+    pub fn set_session_overdue(&self, is_overdue: bool) {
+        self.0.accumulator.lock().is_session_overdue = is_overdue;
+        self.0.wake.notify_one();
+    }
+
+    /// Whether the writer has given up its undecided objects. The caller must end its broker epoch before it starts
+    /// a successor.
+    pub fn has_given_up(&self) -> bool {
+        *self.0.status.borrow() == WriterStatus::GivenUp
+    }
+
+    /// Waits until the control plane says that this writer's broker epoch is over, or the writer
+    /// [has given up](Self::has_given_up). `false`: the writer ended without either.
     pub async fn fenced(&self) -> bool {
         let mut status = self.0.status.clone();
-        let is_over =
-            |status: &WriterStatus| matches!(status, WriterStatus::Fenced | WriterStatus::Ended);
-        status.wait_for(is_over).await.is_ok_and(|status| *status == WriterStatus::Fenced)
+        let is_over = |status: &WriterStatus| {
+            !matches!(status, WriterStatus::Running | WriterStatus::Drained)
+        };
+        status.wait_for(is_over).await.is_ok_and(|status| *status != WriterStatus::Ended)
     }
 }

@@ -163,7 +163,7 @@ impl ZonePeers {
 
     /// Reads blocks from their owner. `None`: the caller reads them from the store.
     pub async fn read(&self, owner: &BlockOwner, request: &BlocksRequest) -> Option<Bytes> {
-        let reply = timeout(OWNER_READ_TIME_MAX, self.receive(&owner.address, request)).await;
+        let reply = timeout(OWNER_READ_TIME_MAX, self.receive(owner, request)).await;
         let reply = reply.unwrap_or(Err(PeerReadError::Late));
         let outcome = reply.as_ref().err().map_or("ok", PeerReadError::label);
         self.metrics.zone.reads.with([outcome]).inc();
@@ -187,11 +187,12 @@ impl ZonePeers {
     /// follows.
     async fn receive(
         &self,
-        owner: &HostPort,
+        owner: &BlockOwner,
         request: &BlocksRequest,
     ) -> Result<Bytes, PeerReadError> {
         let (method, opening) = (StreamMethod::ReadBlocks, request.encode());
-        let opened = self.peers.open(owner, method, opening, OWNER_ANSWER_TIME_MAX).await;
+        let peers = self.peers.expecting(owner.author.broker);
+        let opened = peers.open(&owner.address, method, opening, OWNER_ANSWER_TIME_MAX).await;
         let RpcStream { mut replies, .. } = opened?;
         let length = request.length();
         let mut bytes = BytesMut::with_capacity(length);

@@ -28,6 +28,11 @@ const FROZEN: &str = "frozen";
 /// Longer than a broker is frozen while its cluster is rebuilt.
 const LONGER_THAN_A_REBUILD: Duration = Duration::from_secs(90);
 
+/// Producers that outlast a rebuild, which waits for the bucket's lease.
+fn patient() -> LoadOptions {
+    LoadOptions { response_timeout: LONGER_THAN_A_REBUILD, ..LoadOptions::default() }
+}
+
 /// Runs `ottla controller restore` with the settings of a server that does not run; returns what it prints.
 async fn restore(server: &Ottla, arguments: &str) -> Result<String> {
     let command = format!("controller restore{arguments}");
@@ -50,10 +55,10 @@ async fn lose_the_disk_under_load(mut server: Ottla) -> Result<()> {
     server.start().await?;
     let bootstrap = server.bootstrap();
     topic::create(&bootstrap, TOPIC, PARTITIONS).await?;
-    // A topic is one of the changes that the last second can lose.
+    // A topic without records is one of the changes that the last second can lose.
     delay(Duration::from_secs(3)).await;
     let kinds = [ProducerKind::Idempotent, ProducerKind::Retrying, ProducerKind::Idempotent];
-    let load = Load::start(&bootstrap, TOPIC, &kinds, random.u64());
+    let load = Load::start_with(&bootstrap, TOPIC, &kinds, random.u64(), patient());
     let (mut objects, mut records) = (0, 0);
     for round in 0..short_or(5, 40) {
         delay(Duration::from_millis(random.u64() % 3_000)).await;
@@ -219,11 +224,10 @@ async fn a_cluster_is_rebuilt_from_its_bucket() -> Result<()> {
     topic::create(&bootstrap, TOPIC, PARTITIONS).await?;
     topic::create(&bootstrap, FROZEN, 1).await?;
     delay(Duration::from_secs(3)).await;
-    let load = Load::start(&bootstrap, TOPIC, &[ProducerKind::Idempotent; 3], 7);
+    let load = Load::start_with(&bootstrap, TOPIC, &[ProducerKind::Idempotent; 3], 7, patient());
     let mut frozen = cluster.brokers.pop().context("a second broker")?;
     let both = format!("{},{bootstrap}", frozen.bootstrap());
-    let patient = LoadOptions { response_timeout: LONGER_THAN_A_REBUILD, ..LoadOptions::default() };
-    let waiting = Load::start_with(&both, FROZEN, &[ProducerKind::Idempotent], 8, patient);
+    let waiting = Load::start_with(&both, FROZEN, &[ProducerKind::Idempotent], 8, patient());
     delay(Duration::from_millis(1_500)).await;
     frozen.process()?.signal("STOP").await?;
     for node in cluster.nodes() {

@@ -29,12 +29,11 @@ async fn upgrade(node: &mut Ottla) -> Result<()> {
 
 /// Makes the first controller the leader.
 pub(super) async fn let_first_controller_lead(cluster: &Cluster) -> Result<()> {
-    let id = cluster.raft_id(1, false).await?;
-    cluster.ask(&format!("quorum transfer-leader {id}")).await.map(drop)
+    cluster.lead_with(1).await
 }
 
 /// Restarts the first controller with the order to raise the level, and lets it lead. Returns its decision.
-pub(super) async fn raise_level(cluster: &mut Cluster) -> Result<String> {
+async fn raise_level(cluster: &mut Cluster) -> Result<String> {
     let before = cluster.controllers[0].output().len();
     cluster.controllers[0]
         .set_env("OTTLA__CONTROLLER__RAISE_FEATURE_LEVEL_TO", &NEWEST.to_string());

@@ -47,13 +47,14 @@ impl Operator {
         Ok(Self { admin, bootstrap: cluster.bootstrap() })
     }
 
-    /// Runs a command with this standard input; returns its exit code, and its output with its errors.
+    /// Runs a command with this standard input; returns its exit code, and its output with its errors if it fails.
     async fn run(&self, command: &str, input: &str) -> Result<(Option<i32>, String)> {
         let mut ottla = Command::new(binary()?);
         ottla.args(command.split(' '));
         ottla.env("OTTLA_ADMIN", &self.admin).env("OTTLA_BOOTSTRAP", &self.bootstrap);
         let output = process::output(ottla, input.as_bytes(), RUN_WITHIN).await?;
-        let printed = [output.stdout, output.stderr].concat();
+        let errors = if output.status.success() { Vec::new() } else { output.stderr };
+        let printed = [output.stdout, errors].concat();
         Ok((output.status.code(), String::from_utf8_lossy(&printed).into_owned()))
     }
 

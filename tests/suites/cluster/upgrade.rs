@@ -7,6 +7,7 @@ use std::path::PathBuf;
 
 use anyhow::{Result, ensure};
 use ottla_env::delay;
+use ottla_format::feature_level::NEWEST;
 use ottla_tests::cluster::Cluster;
 use ottla_tests::real_clients::RealClients;
 use ottla_tests::{Scratch, isolation};
@@ -55,8 +56,8 @@ async fn clients_see_no_error_when_an_earlier_version_is_replaced() -> Result<()
         restart_pair(&mut cluster, pair, &format!("new-leader-{pair}")).await?;
     }
 
-    let decision = feature_level::raise_level(&mut cluster).await?;
-    ensure!(decision.contains("the cluster has a new feature level"), "{decision}");
+    let decision = cluster.ask("cluster upgrade finalize").await?;
+    ensure!(decision == format!("the cluster has feature level {NEWEST}\n"), "{decision}");
     delay(UNDISTURBED).await;
     for pair in 0..ZONES.len() {
         restart_pair(&mut cluster, pair, &format!("new-level-{pair}")).await?;

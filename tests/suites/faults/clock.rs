@@ -13,7 +13,7 @@ use ottla_tests::clients::{CALM, Clients, IDEMPOTENT_PRODUCERS};
 use ottla_tests::ottla::Ottla;
 use ottla_tests::raw::{RawClient, version};
 use ottla_tests::real_clients::{GROUP, MEMBERS};
-use ottla_tests::wait::{SOON, within};
+use ottla_tests::wait::{SOON, Wait, within};
 use ottla_tests::{Scratch, ports, short_or, topic};
 use tokio::time::Instant;
 
@@ -134,7 +134,7 @@ async fn f70_a_cluster_that_began_with_a_wrong_clock_is_set_right_by_a_setting()
     let mut server = server.env("OTTLA__CONTROLLER__ACCEPT_CLOCK_STEP_AT", &seconds);
     server.start().await?;
     ensure!(is_close(stamp(&server.bootstrap()).await?, 0), "time was not stepped");
-    // Another start with the same setting has nothing to step.
+    // Another start with the same setting steps by its downtime at most.
     server.kill().await?;
     server.start().await?;
     ensure!(is_close(stamp(&server.bootstrap()).await?, 0), "the step was not kept");
@@ -142,10 +142,92 @@ async fn f70_a_cluster_that_began_with_a_wrong_clock_is_set_right_by_a_setting()
     let stamps = max_timestamps(&content.bytes);
     let ahead = stamps.iter().map(|stamp| !is_close(*stamp, 0));
     ensure!(ahead.eq([true, true, false, false]), "{stamps:?}");
-    let steps = server.output().matches("time was stepped").count();
-    ensure!(steps == 1, "{steps} steps:\n{}", server.output());
+    let output = server.output();
+    let mut offsets = Vec::new();
+    for step in output.lines().filter(|line| line.contains("time was stepped")) {
+        let (_, offset) = step.rsplit_once("offset_ms=").context("a step without an offset")?;
+        offsets.push(offset.trim().parse::<i64>()?);
+    }
+    let are_right = offsets.iter().all(|offset| (offset + YEARS_MS).abs() < CLOSE_MS);
+    ensure!(matches!(offsets.len(), 1 | 2) && are_right, "steps to {offsets:?}:\n{output}");
     server.stop().await?;
     scratch.done();
+    Ok(())
+}
+
+/// The clock was a week behind, and the operator accepts the step to the right time. The records are seconds
+/// old, although their timestamps are older than their retention afterwards.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn f70_a_step_forward_expires_no_fresh_record() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    // Below level 8 only the leader that steps remembers it.
+    Box::pin(step_forward("7", &["after-the-step"])).await?;
+    Box::pin(step_forward("8", &["after-the-step", "after-a-restart"])).await
+}
+
+async fn step_forward(level: &str, starts: &[&str]) -> Result<()> {
+    let scratch = Scratch::new(&format!("f70-forward-{level}"))?;
+    let server = Ottla::new(&scratch, "ottla")?;
+    let wrong = Clock::movable();
+    wrong.advance(-7 * 86_400_000);
+    let (node, bootstrap) = node_at_level(server.data(), wrong, Some(level)).await?;
+    let configs = [("message.timestamp.type", "LogAppendTime"), ("retention.ms", "3600000")];
+    topic::create_with(&bootstrap, STAMPED, 1, &configs).await?;
+    stamp(&bootstrap).await?;
+    within("the stop of the node", SOON, node.stop()).await?;
+
+    let now = (Clock::system().now().0 / 1_000).to_string();
+    let mut server = server.env("OTTLA__CONTROLLER__ACCEPT_CLOCK_STEP_AT", &now);
+    for witness in starts {
+        server.start().await?;
+        until_retention_ran(&server.bootstrap(), witness).await?;
+        let mut client = RawClient::connect(&server.bootstrap()).await?;
+        ensure!(topic::log_start(&mut client, STAMPED, 0).await? == 0, "it expired {witness}");
+        ensure!(is_close(stamp(&server.bootstrap()).await?, 0), "time was not stepped");
+        server.kill().await?;
+    }
+    scratch.done();
+    Ok(())
+}
+
+/// The cluster began with a clock far ahead, so its time stays there. Producers have the right time.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn f70_a_clock_that_is_set_back_expires_no_fresh_record() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("f70-back")?;
+    let mut server = Ottla::new(&scratch, "ottla")?;
+    let wrong = Clock::movable();
+    wrong.advance(YEARS_MS);
+    let (node, bootstrap) = node_at_level(server.data(), wrong, Some("7")).await?;
+    topic::create_with(&bootstrap, "fresh", 1, &[("retention.ms", "3600000")]).await?;
+    within("the stop of the node", SOON, node.stop()).await?;
+
+    server.start().await?;
+    let mut client = RawClient::connect(&server.bootstrap()).await?;
+    write_at(&mut client, "fresh", Clock::system().now().0).await?;
+    until_retention_ran(&server.bootstrap(), "witness").await?;
+    ensure!(topic::log_start(&mut client, "fresh", 0).await? == 0, "the record expired");
+    server.stop().await?;
+    scratch.done();
+    Ok(())
+}
+
+/// Writes a record from 1970 to a new topic, and waits until it has expired.
+async fn until_retention_ran(bootstrap: &str, witness: &str) -> Result<()> {
+    topic::create_with(bootstrap, witness, 1, &[("retention.ms", "3600000")]).await?;
+    let mut client = RawClient::connect(bootstrap).await?;
+    write_at(&mut client, witness, 1).await?;
+    let wait = Wait::new("the expiry of an old record", SOON);
+    while topic::log_start(&mut client, witness, 0).await? == 0 {
+        wait.pause().await?;
+    }
+    Ok(())
+}
+
+async fn write_at(client: &mut RawClient, name: &str, timestamp: i64) -> Result<()> {
+    let batch = topic::batch(&["v".to_owned()], timestamp, None)?;
+    client.call(version::PRODUCE, &topic::produce_request(name, 0, batch)).await?;
+    ensure!(topic::end(client, name, 0).await? == 1, "the record for {name} is not stored");
     Ok(())
 }
 
@@ -198,6 +280,12 @@ async fn f70_an_empty_cluster_follows_its_clock_and_one_with_topics_does_not() -
 
 /// A node in this process on a server's data, with a clock of its own.
 async fn node_in(data: &Path, clock: Clock) -> Result<(Node, String)> {
+    node_at_level(data, clock, None).await
+}
+
+/// The same with the feature level of a new cluster.
+async fn node_at_level(data: &Path, clock: Clock, level: Option<&str>) -> Result<(Node, String)> {
+    let level = level.map(|level| ("OTTLA__NODE__FEATURE_LEVEL_MAX".into(), level.into()));
     let bootstrap = format!("127.0.0.1:{}", ports::free()?);
     let sources = Sources {
         flags: vec![
@@ -206,6 +294,7 @@ async fn node_in(data: &Path, clock: Clock) -> Result<(Node, String)> {
             ("admin-listen", "127.0.0.1:0".to_owned()),
             ("rpc-listen", "127.0.0.1:0".to_owned()),
         ],
+        environment: level.into_iter().collect(),
         ..Sources::default()
     };
     let options = NodeOptions::new(&sources.load()?.config)?;

@@ -12,6 +12,7 @@ use ottla_test_kit::{Fault, MemoryControl};
 use super::{PARTITIONS, TestCoordinator, group, offset, offset_commit, partition};
 use crate::group::classic::tests::harness::{SESSION, member, sync};
 use crate::group::{GroupError, OffsetCommit, limits};
+use crate::session_status::SessionStatus;
 
 /// The coordinators of brokers 1 and 2 over one control plane. Each sees itself alone, and therefore
 /// coordinates every group.
@@ -134,4 +135,27 @@ async fn groups_loaded_before_the_feature_level_is_raised_are_served_until_anoth
     assert_eq!(refused, Err(GroupError::NotCoordinator));
     assert_eq!(coordinator.groups.commit_offsets(&group(), commit).await, Ok(vec![]));
     assert!(control.fenced_writes().last().unwrap().is_some());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_broker_with_an_overdue_session_serves_no_group_and_expires_no_member() {
+    let (session, renewed) = SessionStatus::followed();
+    let mut first = TestCoordinator::new();
+    first.groups = first.groups.clone().within(session.clone());
+    let releasing = first.groups.clone();
+    tokio::spawn(async move { releasing.release_moved_groups().await });
+    let id = first.stable_member().await;
+    delay(Duration::from_secs(5)).await;
+    assert_eq!(first.heartbeat(&id, 1).await, Ok(()));
+
+    session.until_overdue_is(true).await;
+    assert_eq!(first.heartbeat(&id, 1).await, Err(GroupError::NotCoordinator));
+    let found = first.groups.coordinators().of(&group()).map(|broker| broker.author);
+    assert_eq!(found, Err(GroupError::NotAvailable));
+    delay(2 * SESSION).await;
+    assert_eq!(first.groups.loaded(), 0);
+
+    renewed.send_replace(tokio::time::Instant::now());
+    session.until_overdue_is(false).await;
+    assert_eq!(first.heartbeat(&id, 1).await, Ok(()), "the generation continues");
 }

@@ -45,8 +45,10 @@ impl TopicSizes {
 
 impl Service {
     /// All topics, in order of their names.
-    pub fn list_topics(&self, caller: &Caller) -> Vec<Arc<TopicInfo>> {
-        self.resolver(caller).all_topics(AclOperation::Describe)
+    pub async fn list_topics(&self, caller: &Caller) -> Vec<Arc<TopicInfo>> {
+        let resolver = self.resolver(caller);
+        resolver.refresh(false).await;
+        resolver.all_topics(AclOperation::Describe)
     }
 
     /// Looks up topics. With `may_create`, a missing one is created with the defaults when the broker's settings allow
@@ -60,7 +62,9 @@ impl Service {
         let resolver = self.resolver(caller);
         let is_missing =
             requested.iter().any(|key| resolver.topic(AclOperation::Describe, *key).is_err());
-        resolver.catch_up(is_missing).await;
+        if !requested.is_empty() {
+            resolver.refresh(is_missing).await;
+        }
         let may_create = may_create && self.context.options.auto_create_topics;
         let mut creations = if may_create { limits::TOPICS_PER_REQUEST_MAX } else { 0 };
         let deadline = Instant::now() + limits::REQUEST_WAIT_MAX;
@@ -141,6 +145,7 @@ impl Service {
         let mut topics: Vec<TopicSizes> = match requested {
             None => self
                 .list_topics(caller)
+                .await
                 .into_iter()
                 .map(|topic| without_sizes(topic, None))
                 .collect(),

@@ -66,7 +66,7 @@ async fn another_nodes_directory_and_a_lost_or_damaged_identity_are_refused() {
     assert!(matches!(error, StartError::OtherNode { found: BrokerId(1), .. }), "{error}");
     let identity = folder.path().join("controller/identity");
     let bytes = std::fs::read(&identity).unwrap();
-    for (version, why) in [(9, "format version 9"), (1, "version 1, which was never released")] {
+    for (version, why) in [(9, "format version 9"), (1, "ottla 0.1.0 (format 1)")] {
         let mut other = bytes.clone();
         other[4] = version;
         let crc = crc32c::crc32c(&other[..36]);

@@ -46,7 +46,7 @@ async fn status(members: &BTreeMap<i32, ClusterMember>) -> QuorumStatus {
 }
 
 /// Repeats an order until it is executed.
-async fn order(members: &BTreeMap<i32, ClusterMember>, request: QuorumRequest) {
+pub(super) async fn order(members: &BTreeMap<i32, ClusterMember>, request: QuorumRequest) {
     let done = async {
         while ask(members, request.clone()).await != QuorumReply::Done {
             ottla_env::delay(Duration::from_millis(200)).await;

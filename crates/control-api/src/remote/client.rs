@@ -5,6 +5,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
 use ottla_env::{Random, VitalTasks};
 use ottla_format::command::{Command, CommandBody};
 use ottla_model::{HostPort, TimestampMs};
@@ -13,8 +15,13 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::Instant;
 
 use super::controllers::KnownControllers;
+use super::failed_controllers::FailedControllers;
+use super::lag::LagGuard;
 use super::leader::{ControllerRoute, LeaderGuess};
-use super::limits::{COMMAND_BYTES_MIN, COMMANDS_BYTES_MAX, QUERY_ATTEMPT_TIMEOUT, QUERY_TIMEOUT};
+use super::limits::{
+    COMMAND_BYTES_MIN, COMMANDS_BYTES_MAX, QUERY_ATTEMPT_TIMEOUT, QUERY_TIMEOUT,
+    RENEWAL_HEDGE_AFTER,
+};
 use super::proposals::{PendingProposal, propose_to};
 use super::watch::{LocalWatch, RemoteWatch};
 use crate::codec::{TransportMessage, decode_result};
@@ -65,6 +72,11 @@ impl ClusterControlPlane {
         let leader = Arc::new(LeaderGuess::new(local, clients.controllers.clone()));
         let room = Arc::new(Semaphore::new(COMMANDS_BYTES_MAX));
         Self { clients, leader, proposals: Mutex::default(), room }
+    }
+
+    /// The controller that is taken for the leader.
+    pub(super) fn leader(&self) -> ControllerRoute {
+        self.leader.present()
     }
 
     /// Proposes to the controller in this process.
@@ -134,9 +146,41 @@ impl ClusterControlPlane {
         };
         let peers = &self.clients.peers;
         let reply = peers.call(address, Method::Query, encoded.clone(), QUERY_ATTEMPT_TIMEOUT);
-        decode_result(&reply.await?).unwrap_or_else(|error| {
+        let result = decode_result(&reply.await?).unwrap_or_else(|error| {
             Err(CallError::Internal(format!("the result is damaged: {error}")))
-        })
+        });
+        if matches!(result, Err(CallError::NotLeader { .. })) {
+            // The leader's name may lead to a follower.
+            peers.doubt(address);
+        }
+        result
+    }
+
+    /// Renews a session at the other controllers while `asked` hangs, until one of them leads. Followers name a leader
+    /// that is cut off until its successor is elected, and each attempt there takes seconds: the session would be
+    /// overdue by then. `None`: the query is no renewal, or there is no other controller.
+    async fn hedge_renewal(
+        &self,
+        asked: &ControllerRoute,
+        query: &Query,
+        encoded: &Bytes,
+    ) -> Option<QueryResult> {
+        if !matches!(query, Query::RenewSession(_)) {
+            return None;
+        }
+        let mut renewals = FuturesUnordered::new();
+        for other in self.leader.others(asked) {
+            renewals.push(async move {
+                loop {
+                    ottla_env::delay(RENEWAL_HEDGE_AFTER).await;
+                    if let Ok(result) = self.ask(&other, query, encoded).await {
+                        self.leader.found(other);
+                        return result;
+                    }
+                }
+            });
+        }
+        renewals.next().await
     }
 
     fn local(&self) -> &dyn ControlPlane {
@@ -164,10 +208,15 @@ impl ControlPlane for ClusterControlPlane {
         let deadline = Instant::now() + QUERY_TIMEOUT;
         let encoded = Bytes::from(query.encode());
         let mut back_off = BackOff::new(self.clients.random.clone());
-        let mut attempts = 0;
+        let (mut attempts, mut failures) = (0, FailedControllers::default());
         loop {
             let controller = self.leader.present();
-            let error = match self.ask(&controller, &query, &encoded).await {
+            let answer = tokio::select! {
+                biased;
+                answer = self.ask(&controller, &query, &encoded) => answer,
+                Some(result) = self.hedge_renewal(&controller, &query, &encoded) => Ok(result),
+            };
+            let error = match answer {
                 Err(CallError::ShuttingDown) => {
                     CallError::Unavailable("the controller is shutting down".to_owned())
                 }
@@ -175,6 +224,11 @@ impl ControlPlane for ClusterControlPlane {
                 Ok(result) => {
                     if let QueryResult::Session(Ok(session)) = &result {
                         self.clients.controllers.learn(&session.controllers);
+                    }
+                    // A node that is only a controller has no session.
+                    if let QueryResult::Quorum(status) = &result {
+                        let members = status.members.iter().map(|one| one.address.clone());
+                        self.clients.controllers.learn(&members.collect::<Vec<_>>());
                     }
                     return Ok(result);
                 }
@@ -189,11 +243,12 @@ impl ControlPlane for ClusterControlPlane {
                 return Err(error);
             }
             self.leader.was_wrong(&controller, &error);
+            failures.add(&controller, &error);
             attempts += 1;
             let has_asked_all = attempts % self.leader.candidates() == 0;
             let pause = if has_asked_all { back_off.next_pause() } else { Default::default() };
             if Instant::now() + pause >= deadline {
-                return Err(error);
+                return Err(failures.explain(&error));
             }
             if has_asked_all {
                 ottla_env::delay(pause).await;
@@ -202,11 +257,13 @@ impl ControlPlane for ClusterControlPlane {
     }
 
     fn watch(&self, start: WatchStart) -> Box<dyn Watch> {
+        let clients = self.clients.clone();
         match &self.clients.local {
             Some(local) => {
-                Box::new(LocalWatch::new(local.plane.clone(), self.clients.clone(), start))
+                let watch = LocalWatch::new(local.plane.clone(), clients.clone(), start);
+                Box::new(LagGuard::new(watch, clients))
             }
-            None => Box::new(RemoteWatch::new(self.clients.clone(), start)),
+            None => Box::new(LagGuard::new(RemoteWatch::new(clients.clone(), start), clients)),
         }
     }
 }

@@ -45,6 +45,18 @@ impl LeaderGuess {
         candidates(self.local.as_ref(), &self.controllers).len()
     }
 
+    /// All controllers but one.
+    pub fn others(&self, than: &ControllerRoute) -> Vec<ControllerRoute> {
+        let mut others = candidates(self.local.as_ref(), &self.controllers);
+        others.retain(|other| other != than);
+        others
+    }
+
+    /// A controller has answered as the leader.
+    pub fn found(&self, leader: ControllerRoute) {
+        *self.lock() = leader;
+    }
+
     /// `asked` does not lead, or does not answer. Does nothing when the guess has changed since it was asked.
     pub fn was_wrong(&self, asked: &ControllerRoute, error: &CallError) {
         let mut present = self.lock();

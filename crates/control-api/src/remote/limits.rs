@@ -8,6 +8,9 @@ pub const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 /// One attempt of a query: a leader that hangs leaves time for its successor.
 pub const QUERY_ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// A renewal of a session without a reply after this time also goes to the other controllers, and again at this interval.
+pub const RENEWAL_HEDGE_AFTER: Duration = Duration::from_millis(250);
+
 /// A leader replies to a command within milliseconds. One that is silent for this long hangs, or was cut off
 /// from the other controllers and does not know it: they have another leader by then.
 pub const REPLY_TIMEOUT: Duration = Duration::from_secs(3);
@@ -31,6 +34,17 @@ pub const WATCH_LATE: Duration = Duration::from_secs(1);
 /// A controller that follows a leader has something to say at least every ten seconds: the leader writes a
 /// tick. One that is silent for longer than this is cut off, and its state is old.
 pub const WATCH_SILENCE_MAX: Duration = Duration::from_secs(25);
+
+/// The pause between two questions of a watch for the leader's applied index. Each costs a round of heartbeats.
+pub const WATCH_LAG_POLL: Duration = Duration::from_secs(1);
+
+/// The time that the watched controller has to show that index. A follower needs milliseconds.
+pub const WATCH_LAG_MAX: Duration = Duration::from_millis(700);
+
+const _: () = assert!(
+    WATCH_LAG_POLL.as_millis() + WATCH_LAG_MAX.as_millis() < 2_000,
+    "a watch that has fallen behind is left within two seconds"
+);
 
 /// The size of the pieces of an event. The whole state of a large cluster is some ten MB.
 pub const WATCH_PIECE_BYTES: usize = 1 << 20;

@@ -35,6 +35,8 @@
 
 mod client;
 mod controllers;
+mod failed_controllers;
+mod lag;
 mod leader;
 mod limits;
 mod proposals;

@@ -34,7 +34,8 @@ pub(super) async fn propose_to(
 ) {
     let stream = peers.open(&controller, StreamMethod::Propose, Bytes::new(), OPEN_TIMEOUT).await;
     let route = ControllerRoute::Remote(controller);
-    let exchange = Exchange { in_flight: VecDeque::new(), leader: &leader, route: &route };
+    let (in_flight, peers) = (VecDeque::new(), &peers);
+    let exchange = Exchange { in_flight, peers, leader: &leader, route: &route };
     let (in_flight, reason) = match stream {
         Ok(stream) => match exchange.run(stream, &mut queue).await {
             Ok(()) => return,
@@ -63,6 +64,7 @@ type InFlight = VecDeque<(PendingProposal, Instant)>;
 
 struct Exchange<'a> {
     in_flight: InFlight,
+    peers: &'a Peers,
     leader: &'a LeaderGuess,
     route: &'a ControllerRoute,
 }
@@ -93,7 +95,7 @@ impl Exchange<'_> {
             tokio::select! {
                 biased;
                 reply = replies.next() => match reply {
-                    Some(Ok(reply)) => if !self.answer(&reply) {
+                    Some(Ok(reply)) => if !self.answer(&reply, queue) {
                         break broken("the controller sent a reply without a pending command");
                     },
                     Some(Err(error)) => break error.into(),
@@ -116,13 +118,22 @@ impl Exchange<'_> {
     }
 
     /// Passes a reply on. `false`: nothing was in flight.
-    fn answer(&mut self, reply: &[u8]) -> bool {
+    fn answer(
+        &mut self,
+        reply: &[u8],
+        queue: &mut mpsc::UnboundedReceiver<PendingProposal>,
+    ) -> bool {
         let Some((proposal, _)) = self.in_flight.pop_front() else { return false };
         let result = decode_result(reply).unwrap_or_else(|error| {
             Err(CallError::Internal(format!("the reply is damaged: {error}")))
         });
         let result = result.map_err(|error| match error {
             CallError::NotLeader { .. } => {
+                // The leader's name may lead to a follower. Later commands get a stream of their own.
+                if let ControllerRoute::Remote(address) = self.route {
+                    self.peers.doubt(address);
+                }
+                queue.close();
                 self.leader.was_wrong(self.route, &error);
                 error
             }

@@ -3,7 +3,9 @@
 //! A controller that gets no entries has an old copy, although it answers. Its leader would have written a
 //! tick at least. So a watch leaves a controller that has had no entry for a time. Answers about offsets do
 //! not count as entries, and neither does a change of the interest begin that time anew. The controller in the same
-//! process needs no network, so a watch returns to it when it has entries again.
+//! process needs no network, so a watch returns to it when it has caught up.
+//!
+//! This rule needs no leader. With one, `lag` moves the watch much earlier.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -16,6 +18,8 @@ use tokio::time::error::Elapsed;
 use tokio::time::{Instant, timeout_at};
 
 use super::client::ControlPlaneClients;
+use super::lag::MovableWatch;
+use super::leader::ControllerRoute;
 use super::limits::{OPEN_TIMEOUT, WATCH_EVENT_BYTES_MAX, WATCH_LATE, WATCH_SILENCE_MAX};
 use crate::codec::TransportMessage;
 use crate::view::WatchEvent;
@@ -32,13 +36,13 @@ pub(super) struct LocalWatch {
     /// Of the controller in this process.
     local: Box<dyn Watch>,
     /// `Some`: that controller was left, and its watch only shows when it has entries again.
-    absence: Option<Absence>,
+    absence: Option<WatchOutage>,
     remote: RemoteWatch,
 }
 
 /// A look at a controller that was left.
 #[derive(Clone, Copy)]
-struct Absence {
+struct WatchOutage {
     since: Instant,
     /// The last entry that was seen by then, from any controller.
     after: Option<AppliedIndex>,
@@ -72,15 +76,19 @@ impl LocalWatch {
     fn look_for_entries(&mut self) {
         let after = self.remote.start.after;
         self.local = self.plane.watch(WatchStart { after, ..WatchStart::default() });
-        self.absence = Some(Absence { since: Instant::now(), after });
+        self.absence = Some(WatchOutage { since: Instant::now(), after });
     }
 
     /// Follows the controller in this process again, unless it needed so long for its entries that it would be
     /// left at once.
-    fn has_entries(&mut self, absence: Absence) {
+    fn has_entries(&mut self, absence: WatchOutage) {
         if absence.since.elapsed() > WATCH_SILENCE_MAX {
             return self.look_for_entries();
         }
+        self.return_to_local();
+    }
+
+    fn return_to_local(&mut self) {
         tracing::info!("this node's controller is receiving Raft entries again");
         self.absence = None;
         self.local = self.plane.watch(self.remote.start.clone());
@@ -111,7 +119,7 @@ impl Watch for LocalWatch {
                 event = self.local.next() => {
                     let mut reached = WatchStart::default();
                     reached.advance(&event?);
-                    if reached.after > absence.after {
+                    if reached.after > absence.after && reached.after >= self.remote.start.after {
                         self.has_entries(absence);
                     }
                 }
@@ -128,11 +136,32 @@ impl Watch for LocalWatch {
     }
 }
 
+impl MovableWatch for LocalWatch {
+    fn position(&self) -> Option<AppliedIndex> {
+        self.remote.position()
+    }
+
+    fn move_to(&mut self, leader: ControllerRoute) -> bool {
+        match (&leader, self.absence) {
+            (ControllerRoute::Local, None) => return false,
+            (ControllerRoute::Local, Some(_)) => self.return_to_local(),
+            (ControllerRoute::Remote(_), None) => {
+                self.look_for_entries();
+                self.remote.move_to(leader);
+            }
+            (ControllerRoute::Remote(_), Some(_)) => return self.remote.move_to(leader),
+        }
+        true
+    }
+}
+
 /// Follows one controller as long as that works, and continues with another one.
 pub(super) struct RemoteWatch {
     clients: ControlPlaneClients,
     /// The controller that is followed, or was last.
     controller: Option<HostPort>,
+    /// The controller for the next stream, instead of the one behind the last.
+    preferred: Option<HostPort>,
     back_off: BackOff,
     /// Where the next stream begins.
     start: WatchStart,
@@ -150,7 +179,17 @@ impl RemoteWatch {
         let back_off = BackOff::new(clients.random.clone());
         let (unsent, pieces) = (VecDeque::new(), Vec::new());
         let silent_at = Instant::now() + WATCH_SILENCE_MAX;
-        Self { clients, controller: None, back_off, start, stream: None, unsent, pieces, silent_at }
+        Self {
+            clients,
+            controller: None,
+            preferred: None,
+            back_off,
+            start,
+            stream: None,
+            unsent,
+            pieces,
+            silent_at,
+        }
     }
 
     /// The controllers in other processes.
@@ -179,7 +218,7 @@ impl RemoteWatch {
     }
 
     async fn open(&mut self) -> Result<(), String> {
-        self.controller = self.next_controller();
+        self.controller = self.preferred.take().or_else(|| self.next_controller());
         let controller = self.controller.as_ref().ok_or("no other controller is known")?;
         let start = self.start.encode().into();
         let opening = self.clients.peers.open(controller, StreamMethod::Watch, start, OPEN_TIMEOUT);
@@ -229,6 +268,21 @@ impl RemoteWatch {
             self.open().await?;
         }
         self.receive().await
+    }
+}
+
+impl MovableWatch for RemoteWatch {
+    fn position(&self) -> Option<AppliedIndex> {
+        self.start.after
+    }
+
+    fn move_to(&mut self, leader: ControllerRoute) -> bool {
+        let ControllerRoute::Remote(leader) = leader else { return false };
+        if self.stream.is_some() && self.controller.as_ref() == Some(&leader) {
+            return false;
+        }
+        (self.stream, self.preferred) = (None, Some(leader));
+        true
     }
 }
 

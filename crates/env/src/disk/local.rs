@@ -2,9 +2,10 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read as _, Write as _};
-use std::os::unix::fs::FileExt as _;
+use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
+use std::time::UNIX_EPOCH;
 
 use super::{Directory, Disk, DiskFile};
 use crate::{DiskTurns, make_durable_directory, open_patiently};
@@ -34,7 +35,7 @@ impl Disk for LocalDisk {
 struct DirectoryTree {
     turns: DiskTurns,
     /// The lock goes with the open file.
-    lock: OnceLock<File>,
+    lock: OnceLock<(File, Option<u128>)>,
 }
 
 #[derive(Debug)]
@@ -109,9 +110,14 @@ impl Directory for LocalDirectory {
         file.try_lock()?;
         file.set_len(0)?;
         writeln!(file, "{}", std::process::id())?;
+        let identity = file_identity(&file);
         // Never set before: a second lock of the same file was refused above.
-        let _ = self.tree.lock.set(file);
+        let _ = self.tree.lock.set((file, identity));
         Ok(())
+    }
+
+    fn lock_identity(&self) -> Option<u128> {
+        self.tree.lock.get()?.1
     }
 
     fn describe(&self, name: &str) -> String {
@@ -121,6 +127,17 @@ impl Directory for LocalDirectory {
     fn system_path(&self) -> Option<&Path> {
         Some(&self.path)
     }
+}
+
+/// Mixes the machine's boot id with a file's device, inode and time of creation.
+fn file_identity(file: &File) -> Option<u128> {
+    let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
+    let boot = u128::from_str_radix(&boot.trim().replace('-', ""), 16).ok()?;
+    let metadata = file.metadata().ok()?;
+    let created = metadata.created().ok().and_then(|at| at.duration_since(UNIX_EPOCH).ok());
+    let parts =
+        [metadata.dev().into(), metadata.ino().into(), created.unwrap_or_default().as_nanos()];
+    Some(parts.into_iter().fold(boot, |mixed, part: u128| mixed.rotate_left(43) ^ part))
 }
 
 #[derive(Debug)]

@@ -63,6 +63,13 @@ pub trait Directory: Debug + Send + Sync + 'static {
     /// [`io::ErrorKind::WouldBlock`] when another process has the lock.
     fn lock(&self, name: &str) -> io::Result<()>;
 
+    /// A number for the locked file on the running machine. A copy of the file has another one, and so has the file
+    /// after a reboot. The holder of the lock therefore knows that an earlier holder of the same number has ended.
+    /// `None`: there is no lock, or the system cannot tell.
+    fn lock_identity(&self) -> Option<u128> {
+        None
+    }
+
     /// A file's path, for messages. The directory's own when the name is empty.
     fn describe(&self, name: &str) -> String;
 

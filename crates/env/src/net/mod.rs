@@ -42,9 +42,9 @@ pub async fn connect_host(host: &str, port: u16) -> io::Result<Socket> {
     if let Ok(ip) = host.parse::<IpAddr>() {
         return connect(SocketAddr::new(ip, port)).await;
     }
-    if simulation::is_simulated() {
-        let reason = format!("{host}: a simulated network has no names");
-        return Err(io::Error::new(io::ErrorKind::NotFound, reason));
+    let simulated = simulation::present().map(|machine| machine.resolve(host));
+    if let Some(ip) = simulated {
+        return connect(SocketAddr::new(ip?, port)).await;
     }
     let mut last = io::Error::new(io::ErrorKind::NotFound, format!("{host} has no address"));
     for address in tokio::net::lookup_host((host, port)).await? {

@@ -91,7 +91,7 @@ impl WireValue for Fenced {
 ///
 /// It says until when the decision of its leader stands, in case that another one has renewed the session
 /// since. That cannot happen: an entry of an earlier leader is applied before its successor renews any session, or
-/// never. Leaders therefore propose [`CommandBody::FenceBroker`](super::CommandBody::FenceBroker), and no version of Ottla proposes this command.
+/// never. Leaders therefore propose [`CommandBody::ExpireSession`](super::CommandBody::ExpireSession), and no version of Ottla proposes this command.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct EndSession {
     /// The broker whose session ended.

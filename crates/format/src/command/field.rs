@@ -89,6 +89,11 @@ impl CommandField for BrokerAuthor {
     }
 }
 
+impl ListedField for BrokerAuthor {
+    const BYTES_MIN: usize = 2;
+    const COUNT: &'static str = "broker count";
+}
+
 /// `topic u128 · index zigzag`
 impl CommandField for PartitionId {
     fn encode(&self, out: &mut Vec<u8>) {

@@ -40,8 +40,9 @@ commands! {
     /// Assigns a broker epoch, and fences the older epochs of the same broker id.
     1 RegisterBroker(register: RegisterBroker) as register_broker -> Registered, levels [1, 2];
 
-    /// Fences a broker epoch whose session ended or whose broker left: its later commands are
-    /// refused.
+    /// Fences a broker epoch whose broker left, or that the operator ends: its later commands are
+    /// refused. A broker that had vanished counts as one that left. Below feature level 8, leaders also
+    /// end sessions with it.
     2 FenceBroker(author: BrokerAuthor) as fence_broker, levels [1];
 
     /// Removes a broker from the metadata view of clients. It still commits its buffered batches.
@@ -73,8 +74,8 @@ commands! {
     /// Replaces a group's durable metadata.
     11 PutGroup(put: PutGroup) as put_group -> GroupStored, levels [1, 2, 5];
 
-    /// Advances replicated time and expires producers without a batch for a day. Their number is
-    /// bounded, as with [`CommandBody::ExpireProducers`].
+    /// Advances replicated time and expires producers without a batch for a day; from feature level 8
+    /// on, for two days. Their number is bounded, as with [`CommandBody::ExpireProducers`].
     12 Tick as tick, levels [1];
 
     /// Forgets condemned objects, which were deleted from the bucket.
@@ -156,6 +157,33 @@ commands! {
         /// In replicated time.
         before: TimestampMs,
     } as confirm_condemned, levels [6];
+
+    /// Fences a broker epoch whose session ended: its broker vanished without leaving.
+    31 ExpireSession {
+        /// The broker.
+        author: BrokerAuthor,
+        /// The newest broker epoch of the cluster when it last renewed its session. A later one may be its
+        /// replacement.
+        newest_epoch: BrokerEpoch,
+    } as expire_session, levels [8];
+
+    /// Forgets broker ids, each if this is its newest broker epoch and that is fenced.
+    32 ForgetBrokers(authors: Vec<BrokerAuthor>) as forget_brokers, levels [8];
+
+    /// Records how long a broker keeps committed offsets. The longest time of all nodes applies.
+    33 DeclareOffsetsRetention {
+        /// The broker. The command of a fenced one changes nothing.
+        author: BrokerAuthor,
+        /// Its `kafka.offsets_retention`.
+        retention_ms: i64,
+    } as declare_offsets_retention, levels [8];
+
+    /// Removes a live broker that cannot do its work from the metadata view of clients, unless no other
+    /// live one serves clients.
+    34 StepAside(author: BrokerAuthor) as step_aside, levels [8];
+
+    /// Returns a broker that stepped aside to the metadata view of clients. One that drains stays out.
+    35 StepBackIn(author: BrokerAuthor) as step_back_in, levels [8];
 }
 
 wire_messages! {

@@ -22,6 +22,8 @@ pub enum BrokerStatus {
     Fenced,
     /// Ended while it was draining. Its process drains on when it registers again.
     FencedDraining,
+    /// It cannot do its work for now, and has left the metadata that clients get by itself.
+    Aside,
 }
 
 impl BrokerStatus {
@@ -72,6 +74,8 @@ const DRAINING: u8 = 1;
 const FENCED: u8 = 2;
 /// Only in version 3.
 const FENCED_DRAINING: u8 = 3;
+/// Only in version 4.
+const ASIDE: u8 = 4;
 
 impl BrokerEntry {
     /// Appends the value's bytes.
@@ -83,8 +87,10 @@ impl BrokerEntry {
 impl StoredValue for BrokerEntry {
     fn version(&self) -> u8 {
         const NONE: BrokerEpoch = BrokerEpoch(0);
-        if self.status == BrokerStatus::FencedDraining {
-            return 3;
+        match self.status {
+            BrokerStatus::Aside => return 4,
+            BrokerStatus::FencedDraining => return 3,
+            BrokerStatus::Live | BrokerStatus::Draining | BrokerStatus::Fenced => {}
         }
         let has_epochs =
             self.forgotten != NONE || self.replaced.iter().any(|process| process.epoch != NONE);
@@ -100,6 +106,7 @@ impl StoredValue for BrokerEntry {
             BrokerStatus::Draining => DRAINING,
             BrokerStatus::Fenced => FENCED,
             BrokerStatus::FencedDraining => FENCED_DRAINING,
+            BrokerStatus::Aside => ASIDE,
         });
         put_varint(out, self.next.0);
         put_varint(out, self.frontier.0);
@@ -128,6 +135,7 @@ impl StoredValue for BrokerEntry {
                 DRAINING => BrokerStatus::Draining,
                 FENCED => BrokerStatus::Fenced,
                 FENCED_DRAINING if version >= 3 => BrokerStatus::FencedDraining,
+                ASIDE if version >= 4 => BrokerStatus::Aside,
                 other => {
                     let value = i128::from(other);
                     return Err(DecodeError::Invalid { what: "broker status", value });

@@ -30,6 +30,7 @@
 mod broker;
 mod chunk;
 mod counters;
+mod departure;
 mod entity_configs;
 mod extent;
 mod group;
@@ -40,6 +41,7 @@ mod partition;
 mod producer;
 mod producer_ids;
 mod record;
+mod retention;
 mod sweep;
 #[cfg(test)]
 mod tests;
@@ -55,6 +57,7 @@ pub use crate::stored_value::{StoredValue, check_lowest, chunk_version, put_chun
 pub use broker::{BrokerEntry, BrokerStatus, ReplacedProcess};
 pub use chunk::{CHUNK_LENGTH, put_extent_chunk, put_object_chunk};
 pub use counters::Counters;
+pub use departure::{DepartureEntry, ForgottenEntry};
 pub use extent::{EXTENT_INLINE_BYTES_MAX, ExtentEntry, ExtentLocation};
 pub use group::{GroupEntry, StoredOffset};
 pub use key::KeyPart;
@@ -64,6 +67,7 @@ pub use partition::PartitionEntry;
 pub use producer::{ProducerEntry, RECENT_BATCHES, RecentBatch};
 pub use producer_ids::ProducerIdsEntry;
 use record::records;
+pub use retention::{OffsetsRetentionEntry, TimeStepEntry};
 pub use sweep::{Confirmation, SweepEntry, SweepHour};
 pub use topic::TopicEntry;
 
@@ -91,7 +95,7 @@ records! {
     6 Objects(chunk: u64) => Vec<(u8, ObjectEntry)>, "a chunk of objects", levels [1, 3];
 
     /// A broker id.
-    7 Broker(broker: BrokerId) => BrokerEntry, "the value of a broker", levels [1, 2, 6];
+    7 Broker(broker: BrokerId) => BrokerEntry, "the value of a broker", levels [1, 2, 6, 8];
 
     /// The outcome of an object of a broker id's newest epoch.
     8 Outcome(broker: BrokerId, seq: ObjectSeq)
@@ -123,4 +127,17 @@ records! {
 
     /// The times of the sweep. Without a confirmation yet, the record does not exist.
     16 Sweep => SweepEntry, "the times of the sweep", levels [6];
+
+    /// The end of a broker id's newest epoch. An id that was fenced below feature level 8 has no such record.
+    17 Departure(broker: BrokerId) => DepartureEntry, "the departure of a broker", levels [8];
+
+    /// The processes of forgotten broker ids. Without any, the record does not exist.
+    18 Forgotten => ForgottenEntry, "the list of forgotten processes", levels [8];
+
+    /// The last step of time forward. Without one, the record does not exist.
+    19 TimeStep => TimeStepEntry, "the last step of time", levels [8];
+
+    /// The offsets retention that a broker id has declared.
+    20 OffsetsRetention(broker: BrokerId)
+        => OffsetsRetentionEntry, "the offsets retention of a broker", levels [8];
 }

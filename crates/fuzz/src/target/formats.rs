@@ -71,7 +71,7 @@ pub(super) const TARGETS: &[Target] = &[
 ];
 
 /// Writes the CRC-32C of all bytes before the last four into these.
-fn seal_end(bytes: &mut [u8]) {
+pub(super) fn seal_end(bytes: &mut [u8]) {
     if let Some((covered, crc)) = bytes.split_last_chunk_mut() {
         *crc = crc32c::crc32c(covered).to_le_bytes();
     }

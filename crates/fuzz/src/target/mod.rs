@@ -1,6 +1,7 @@
 //! The targets of fuzzing.
 
 mod batches;
+mod format_1;
 mod formats;
 mod requests;
 mod transport;
@@ -32,5 +33,6 @@ pub struct Target {
 
 /// All targets.
 pub fn all() -> Vec<Target> {
-    [requests::TARGETS, batches::TARGETS, formats::TARGETS, transport::TARGETS].concat()
+    [requests::TARGETS, batches::TARGETS, formats::TARGETS, format_1::TARGETS, transport::TARGETS]
+        .concat()
 }

@@ -4,8 +4,12 @@
 //! ottla-cluster                                       the marker with the id of the bucket's cluster
 //! ottla-restore                                       instead of it, while a cluster is copied into the bucket
 //! <cluster>/wal/<2 hex>/<broker>-<broker epoch>-<nonce>-<seq>.<attempt>
+//! <cluster>/wal/probe/<broker>/<16 hex>               a broker's test of its access, for seconds
 //! <cluster>/merged/<1 hex>/job<job>-<nonce>-<output>.<attempt>
+//! <cluster>/damaged/<name of an object>               its bytes, as `ottla fsck --repair` found them
 //! <cluster>/height/<applied index, 20 digits>         an applied index of the cluster's state
+//! <cluster>/height/claim-<number, 20 digits>          a claim of the bucket by a control plane
+//! <cluster>/probe/<node>                              for a moment, while a health check probes the store
 //! <cluster>/archive/log/<line>-<first entry>          a piece of the control plane's log
 //! <cluster>/archive/snapshot/<line>-<applied index>-<upload>.<part>-<parts>
 //! ```
@@ -18,7 +22,7 @@
 
 mod archive;
 
-use ottla_model::{AppliedIndex, ClusterId, ObjectName, ObjectOrigin};
+use ottla_model::{AppliedIndex, BrokerId, ClusterId, ObjectName, ObjectOrigin};
 
 use crate::limits::{MERGED_FOLDERS, WAL_FOLDERS};
 pub use archive::{
@@ -29,20 +33,37 @@ pub use archive::{
 /// The key of the marker, which names the cluster that owns the bucket.
 pub const MARKER: &str = "ottla-cluster";
 
+/// The key of the note in a bucket into which a cluster is being copied.
+pub const UNFINISHED_COPY: &str = "ottla-restore";
+
 /// The key of an object.
 pub fn object(cluster: ClusterId, name: &ObjectName) -> String {
+    format!("{}/{name}", object_folder(cluster, name))
+}
+
+/// The key under which a repair keeps the bytes of a damaged object. No sweep lists its folder.
+pub fn damaged(cluster: ClusterId, name: &ObjectName) -> String {
+    format!("{cluster}/damaged/{name}")
+}
+
+/// The folder of an object.
+pub fn object_folder(cluster: ClusterId, name: &ObjectName) -> String {
     let spread = spread(name);
-    let folder = match name.origin {
+    match name.origin {
         ObjectOrigin::Wal { .. } => wal_folder(cluster, spread % WAL_FOLDERS),
         ObjectOrigin::Merged { .. } => merged_folder(cluster, spread % MERGED_FOLDERS),
-    };
-    format!("{folder}/{name}")
+    }
 }
 
 /// The name of the object under a key; `None` for a key that [`object`] never returns.
 pub fn object_name(cluster: ClusterId, key: &str) -> Option<ObjectName> {
     let (_, last) = key.rsplit_once('/')?;
     ObjectName::parse(last).filter(|name| object(cluster, name) == key)
+}
+
+/// The folder in which a broker tests its access. It is none of [`object_folders`].
+pub fn probe_folder(cluster: ClusterId, broker: BrokerId) -> String {
+    format!("{cluster}/wal/probe/{broker}")
 }
 
 /// The folders of all objects.
@@ -63,9 +84,27 @@ pub fn height_at(cluster: ClusterId, key: &str) -> Option<AppliedIndex> {
     (height(cluster, found) == key).then_some(found)
 }
 
-/// The folder of heights.
+/// The key of a claim. It is among the heights, whose readers skip it.
+pub fn claim(cluster: ClusterId, number: u64) -> String {
+    format!("{}/claim-{number:020}", height_folder(cluster))
+}
+
+/// The number of the claim under a key; `None` for a key that [`claim`] never returns, and for a number that no
+/// chain reaches.
+pub fn claim_at(cluster: ClusterId, key: &str) -> Option<u64> {
+    let (_, last) = key.rsplit_once("/claim-")?;
+    let found = u64::try_from(last.parse::<i64>().ok()?).ok()?;
+    (claim(cluster, found) == key).then_some(found)
+}
+
+/// The folder of heights and claims.
 pub fn height_folder(cluster: ClusterId) -> String {
     format!("{cluster}/height")
+}
+
+/// The key of a node's probe in a health check.
+pub fn health_probe(cluster: ClusterId, node: BrokerId) -> String {
+    format!("{cluster}/probe/{node}")
 }
 
 /// The kind of a key, as a label of metrics.
@@ -74,6 +113,7 @@ pub fn area(key: &str) -> &'static str {
         Some("wal") => "wal",
         Some("merged") => "merged",
         Some("height") => "height",
+        Some("probe") => "probe",
         Some("archive") => "archive",
         _ if key == MARKER => "marker",
         _ => "other",
@@ -154,6 +194,15 @@ mod tests {
         assert_eq!(height_at(ClusterId(2), &key), None);
         assert_eq!(height_at(CLUSTER, &key.replace("/000", "/+00")), None);
         assert_eq!(height_at(CLUSTER, &object(CLUSTER, &wal(4, 2))), None);
+    }
+
+    #[test]
+    fn a_claim_is_parsed_and_is_no_height() {
+        let key = claim(CLUSTER, 42);
+        assert_eq!(key, "AAAAAAAAAAAAAAAAAAAAAQ/height/claim-00000000000000000042");
+        assert_eq!((claim_at(CLUSTER, &key), height_at(CLUSTER, &key)), (Some(42), None));
+        assert_eq!(claim_at(ClusterId(2), &key), None);
+        assert_eq!(claim_at(CLUSTER, &claim(CLUSTER, u64::MAX)), None);
     }
 
     #[test]

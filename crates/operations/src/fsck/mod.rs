@@ -1,7 +1,9 @@
 //! The consistency check of a cluster's objects, and the repair of its findings.
 
 mod check;
+mod damaged_object;
 mod repair;
+mod salvage;
 mod whole_objects;
 
 pub use check::{CheckReport, Findings, LostRecords, check};

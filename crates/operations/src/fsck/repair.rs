@@ -1,11 +1,14 @@
-//! `ottla fsck --repair`: gives up records that are lost, so that consumers get past them, and writes objects anew that
-//! are damaged elsewhere.
+//! `ottla fsck --repair`: writes damaged objects anew, and gives up the records that are lost, so that consumers get
+//! past them.
+//!
+//! Every batch with a right checksum is saved (`salvage`). Each damaged object is copied to `<cluster>/damaged/` before
+//! anything changes, because the sweep deletes it once it is replaced.
 //!
 //! A partition whose first records are lost begins behind them. Anywhere else, a batch without records takes
 //! their place: it covers the same offsets, and every client continues behind it. Kafka's log cleaner leaves
 //! such batches, too.
 //!
-//! A replacement is a merge whose inputs are not read. So it needs the lease of the merge, which this process
+//! A replacement is a merge. So it needs the lease of the merge, which this process
 //! takes from the compactor for a moment. The state machine checks it like any other: what changed since the
 //! check stays as it is.
 //!
@@ -14,14 +17,17 @@
 //! records. The moment between that answer and the trim is harmless. A merge moves only what it has read, so records
 //! that nobody can read stay where the leader has just seen them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use ottla_control_api::{KnownObject, MergePlan, PlannedExtent, trims_behind};
+use ottla_control_api::view::ObjectRef;
+use ottla_control_api::{KnownObject, MergePlan, PlannedExtent, retain_unmoved, trims_behind};
 use ottla_env::Clock;
-use ottla_model::{BrokerAuthor, ClusterId, JobId, Offset, PartitionId, TimestampMs};
-use ottla_object_io::{BucketRules, HiddenRules, StoreOptions, StoreUrl};
-use ottla_storage::merge::MergeLease;
+use ottla_model::{BrokerAuthor, ClusterId, JobId, ObjectId, Offset, PartitionId, TimestampMs};
+use ottla_object_io::{BucketRules, HiddenRules, StoreOptions, StoreUrl, repair_marker};
+use ottla_storage::merge::{MergeLease, SalvagedPart};
 
+use super::damaged_object::{DamagedObject, by_object};
 use crate::access::{ClusterAccess, pages};
 use crate::error::OperationError;
 use crate::lease::{as_compactor, take_lease};
@@ -31,17 +37,34 @@ use crate::lost_extents::retain_lost;
 const UPLOAD_AGE_MS: i64 = 86_400_000;
 
 /// The result of a repair.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Repaired {
     /// Partitions that begin later.
     pub trimmed: usize,
-    /// Extents that were replaced.
+    /// Ranges of lost records that were replaced.
     pub replaced: u64,
-    /// Objects that were written anew.
+    /// Objects that were written anew although all their remaining extents were readable.
     pub rewritten: u64,
+    /// Records that were saved from damaged extents.
+    pub saved: i64,
+    /// The marker was lost or damaged, and is written again.
+    pub has_new_marker: bool,
+    /// The keys of the copies of damaged objects.
+    pub kept: Vec<String>,
 }
 
-/// Gives up the records in the damaged extents that are still lost, and writes unsound objects anew.
+/// A repair between its steps.
+struct RepairRun<'a> {
+    access: &'a ClusterAccess,
+    done: Repaired,
+    /// The log starts that it has moved.
+    starts: BTreeMap<PartitionId, Offset>,
+    /// The objects with damaged extents that still hold intact batches.
+    salvageable: BTreeSet<ObjectId>,
+}
+
+/// Saves the intact batches of the extents that are still damaged, gives up their other records, and writes unsound
+/// objects and a damaged marker anew.
 ///
 /// # Errors
 /// When the control plane or the store does not answer. What was done stays, and the command can be repeated.
@@ -50,54 +73,132 @@ pub async fn repair(
     mut damaged: Vec<MergePlan>,
     unsound: &[KnownObject],
 ) -> Result<Repaired, OperationError> {
+    let (starts, salvageable) = (BTreeMap::new(), BTreeSet::new());
+    let mut run = RepairRun { access, done: Repaired::default(), starts, salvageable };
+    run.done.has_new_marker = repair_marker(&*access.store, access.cluster, &access.random).await?;
+    let (mut lost, mut present) = (Vec::new(), BTreeSet::new());
     for plan in &mut damaged {
         retain_lost(access, plan).await?;
+        lost.extend(run.examine(plan, &mut present).await?);
     }
-    let mut extents: Vec<PlannedExtent> =
-        damaged.iter().flat_map(|plan| plan.extents.clone()).collect();
-    extents.sort_by_key(|extent| (extent.partition, extent.base_offset));
-    let trims = trims_behind(&*access.control, &extents).await?;
-    let starts: BTreeMap<PartitionId, Offset> =
-        trims.iter().map(|trim| (trim.partition, trim.log_start)).collect();
-    if !trims.is_empty() {
-        access.control.trim_partitions(trims).await?;
+    for KnownObject { id, name, size, .. } in unsound.iter().copied() {
+        run.keep(&Arc::new(ObjectRef { id, name, size })).await?;
     }
+    run.trim(lost).await?;
     let is_left = |extent: &PlannedExtent| {
-        starts.get(&extent.partition).is_none_or(|start| extent.base_offset >= *start)
+        run.starts.get(&extent.partition).is_none_or(|start| extent.last_offset >= *start)
     };
     damaged.iter_mut().for_each(|plan| plan.extents.retain(is_left));
     damaged.retain(|plan| !plan.extents.is_empty());
-    let mut repaired = Repaired { trimmed: starts.len(), ..Repaired::default() };
-    if damaged.is_empty() && unsound.is_empty() {
-        return Ok(repaired);
+    // The readable extents of a damaged object move, too, so that the object goes.
+    let mut to_rewrite = unsound.to_vec();
+    if !present.is_empty() {
+        let known = access.objects().await?.into_iter();
+        to_rewrite
+            .extend(known.filter(|object| object.extents > 0 && present.contains(&object.id)));
     }
-    (repaired.replaced, repaired.rewritten) = as_compactor(access, JobId::MERGE, async |author| {
-        replace(access, author, (&damaged, unsound)).await
-    })
-    .await?;
-    Ok(repaired)
+    if !damaged.is_empty() || !to_rewrite.is_empty() {
+        let replace = async |author| run.replace(author, &damaged, &to_rewrite).await;
+        as_compactor(access, JobId::MERGE, replace).await?;
+    }
+    Ok(Repaired { trimmed: run.starts.len(), ..run.done })
 }
 
-/// Replaces extents by batches without records, and merges each group of unsound objects. Returns the number of extents
-/// and of objects.
-async fn replace(
-    access: &ClusterAccess,
-    author: BrokerAuthor,
-    (damaged, unsound): (&[MergePlan], &[KnownObject]),
-) -> Result<(u64, u64), OperationError> {
-    let acquire = async || Ok(MergeLease::acquire(&*access.control, author, &access.random).await?);
-    let mut lease = take_lease(access, JobId::MERGE, acquire).await?;
-    let merger = access.merger();
-    let mut replaced = 0;
-    for plan in damaged {
-        replaced += merger.give_up(plan, &mut lease).await?.replaced;
+impl RepairRun<'_> {
+    /// Reads a damaged object, and keeps a copy of it. Also returns whether there was anything to copy.
+    async fn keep(
+        &mut self,
+        object: &Arc<ObjectRef>,
+    ) -> Result<(DamagedObject, bool), OperationError> {
+        let damaged = DamagedObject::read(self.access, object).await?;
+        let kept = damaged.keep(self.access).await?;
+        let is_present = kept.is_some();
+        self.done.kept.extend(kept);
+        Ok((damaged, is_present))
     }
-    let mut rewritten = 0;
-    for objects in pages(unsound) {
-        let plan = access.extents_in(objects).await?;
-        rewritten += merger.merge(&plan, &mut lease).await?.inputs;
+
+    /// Keeps copies of the objects of damaged extents, and adds those to `present`. Returns the lost offsets.
+    async fn examine(
+        &mut self,
+        plan: &MergePlan,
+        present: &mut BTreeSet<ObjectId>,
+    ) -> Result<Vec<PlannedExtent>, OperationError> {
+        let mut lost_parts = Vec::new();
+        for (object, extents) in by_object(plan) {
+            let (damaged, is_present) = self.keep(&object).await?;
+            present.extend(is_present.then_some(object.id));
+            for extent in extents {
+                for part in damaged.salvage(&extent) {
+                    match part.batch {
+                        Some(_) => drop(self.salvageable.insert(object.id)),
+                        None => lost_parts.push((extent, part.extent)),
+                    }
+                }
+            }
+        }
+        // These reads took time, and a trim has no condition.
+        let mut lost = plan.clone();
+        retain_unmoved(&*self.access.control, &mut lost).await?;
+        let place = |extent: &PlannedExtent| (extent.partition, extent.base_offset);
+        let unmoved: BTreeSet<_> = lost.extents.iter().map(place).collect();
+        lost_parts.retain(|(whole, _)| unmoved.contains(&place(whole)));
+        Ok(lost_parts.into_iter().map(|(_, part)| part).collect())
     }
-    Ok((replaced, rewritten))
+
+    /// Moves the log starts of the partitions that begin with lost offsets.
+    async fn trim(&mut self, mut lost: Vec<PlannedExtent>) -> Result<(), OperationError> {
+        lost.sort_by_key(|extent| (extent.partition, extent.base_offset));
+        let trims = trims_behind(&*self.access.control, &lost).await?;
+        self.starts.extend(trims.iter().map(|trim| (trim.partition, trim.log_start)));
+        if !trims.is_empty() {
+            self.access.control.trim_partitions(trims).await?;
+        }
+        Ok(())
+    }
+
+    /// Replaces the damaged extents, and then merges the remaining extents of each group of objects.
+    async fn replace(
+        &mut self,
+        author: BrokerAuthor,
+        damaged: &[MergePlan],
+        to_rewrite: &[KnownObject],
+    ) -> Result<(), OperationError> {
+        let access = self.access;
+        let acquire =
+            async || Ok(MergeLease::acquire(&*access.control, author, &access.random).await?);
+        let mut lease = take_lease(access, JobId::MERGE, acquire).await?;
+        let merger = access.merger();
+        for plan in damaged {
+            let mut lost = MergePlan { extents: Vec::new(), ..plan.clone() };
+            for (object, extents) in by_object(plan) {
+                if !self.salvageable.contains(&object.id) {
+                    lost.extents.extend(extents);
+                    continue;
+                }
+                // One object at a time is in memory.
+                let damaged = DamagedObject::read(access, &object).await?;
+                let parts: Vec<_> = extents.iter().map(|extent| damaged.salvage(extent)).collect();
+                merger.replace(plan, &parts, &mut lease).await?;
+                parts.iter().flatten().for_each(|part| self.count(part));
+            }
+            lost.extents.sort_by_key(|extent| (extent.partition, extent.base_offset));
+            self.done.replaced += merger.give_up(&lost, &mut lease).await?.replaced;
+        }
+        for objects in pages(to_rewrite) {
+            let plan = access.extents_in(objects).await?;
+            self.done.rewritten += merger.merge(&plan, &mut lease).await?.inputs;
+        }
+        Ok(())
+    }
+
+    fn count(&mut self, SalvagedPart { extent, batch }: &SalvagedPart) {
+        let is_trimmed =
+            self.starts.get(&extent.partition).is_some_and(|start| extent.last_offset < *start);
+        match batch {
+            Some(_) => self.done.saved += extent.last_offset.0 - extent.base_offset.0 + 1,
+            None => self.done.replaced += u64::from(!is_trimmed),
+        }
+    }
 }
 
 /// Aborts the cluster's multipart uploads that are older than a day, and returns their number.

@@ -2,15 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use bytes::{Bytes, BytesMut};
 use ottla_control_api::KnownObject;
 use ottla_format::object::decode_object;
-use ottla_object_io::{ReadCause, StoreError, StoreErrorKind, keys};
+use ottla_object_io::{StoreError, StoreErrorKind, keys};
 
 use crate::access::ClusterAccess;
-
-/// Bytes of one read, which a slow connection returns in time, too.
-const PIECE_BYTES: u64 = 4 << 20;
+use crate::object_copies::read_whole;
 
 /// Reads of an object that looks damaged. Bytes can change on their way.
 const READS_MAX: u32 = 3;
@@ -60,23 +57,13 @@ async fn damage(
     access: &ClusterAccess,
     object: &KnownObject,
 ) -> Result<Option<String>, StoreError> {
+    let key = keys::object(access.cluster, &object.name);
     let mut reason = None;
     for _ in 0..READS_MAX {
-        match decode_object(&read(access, object).await?) {
+        match decode_object(&read_whole(&*access.store, &key, object.size).await?) {
             Ok(_) => return Ok(None),
             Err(error) => reason = Some(error.to_string()),
         }
     }
     Ok(reason)
-}
-
-async fn read(access: &ClusterAccess, object: &KnownObject) -> Result<Bytes, StoreError> {
-    let key = keys::object(access.cluster, &object.name);
-    let mut bytes = BytesMut::new();
-    while (bytes.len() as u64) < object.size {
-        let from = bytes.len() as u64;
-        let range = from..object.size.min(from + PIECE_BYTES);
-        bytes.extend_from_slice(&access.store.get_range(&key, range, ReadCause::Inspect).await?);
-    }
-    Ok(bytes.freeze())
 }

@@ -4,7 +4,7 @@ use ottla_control_api::{CallError, MergePlan, PlanMerge, Query, QueryResult};
 use ottla_model::{JobId, ObjectId};
 use serde::Serialize;
 
-use crate::access::ClusterAccess;
+use crate::access::{ClusterAccess, ControlAccess};
 use crate::error::OperationError;
 
 /// An object that a job takes next.
@@ -55,7 +55,7 @@ pub struct SweepStatus {
 ///
 /// # Errors
 /// When no leader answers.
-pub async fn merge_status(access: &ClusterAccess) -> Result<MergeStatus, OperationError> {
+pub async fn merge_status(access: &ControlAccess) -> Result<MergeStatus, OperationError> {
     let plan = next_merge(access).await?;
     Ok(MergeStatus {
         node: holder(access, JobId::MERGE).await?,
@@ -71,7 +71,7 @@ pub async fn merge_status(access: &ClusterAccess) -> Result<MergeStatus, Operati
 ///
 /// # Errors
 /// When no leader answers.
-pub async fn sweep_status(access: &ClusterAccess) -> Result<SweepStatus, OperationError> {
+pub async fn sweep_status(access: &ControlAccess) -> Result<SweepStatus, OperationError> {
     let mut condemned = access.objects().await?;
     condemned.retain(|object| object.condemned_at.is_some());
     Ok(SweepStatus {
@@ -87,7 +87,7 @@ pub async fn sweep_status(access: &ClusterAccess) -> Result<SweepStatus, Operati
 ///
 /// # Errors
 /// When no leader answers.
-pub async fn merge_plan(access: &ClusterAccess) -> Result<Vec<NextObject>, OperationError> {
+pub async fn merge_plan(access: &ControlAccess) -> Result<Vec<NextObject>, OperationError> {
     let inputs = next_merge(access).await?.inputs;
     Ok(inputs
         .iter()
@@ -99,19 +99,19 @@ pub async fn merge_plan(access: &ClusterAccess) -> Result<Vec<NextObject>, Opera
 ///
 /// # Errors
 /// When no leader answers.
-pub async fn sweep_plan(access: &ClusterAccess) -> Result<Vec<NextObject>, OperationError> {
+pub async fn sweep_plan<S>(access: &ClusterAccess<S>) -> Result<Vec<NextObject>, OperationError> {
     let due = access.control.condemned(usize::MAX).await?.due;
     Ok(due.iter().map(|one| NextObject { object: one.name.to_string(), bytes: one.size }).collect())
 }
 
 /// The next merge, whatever the age of its objects.
-async fn next_merge(access: &ClusterAccess) -> Result<MergePlan, OperationError> {
+async fn next_merge(access: &ControlAccess) -> Result<MergePlan, OperationError> {
     let request = PlanMerge { before: ObjectId(u64::MAX), except: Vec::new() };
     Ok(access.control.plan_merge(request).await?)
 }
 
 /// The node that holds the lease of a job.
-async fn holder(access: &ClusterAccess, job: JobId) -> Result<Option<i32>, OperationError> {
+async fn holder(access: &ControlAccess, job: JobId) -> Result<Option<i32>, OperationError> {
     match access.control.query(Query::Lease(job)).await? {
         QueryResult::Lease(lease) => Ok(lease.map(|lease| lease.holder.broker.0)),
         other => Err(CallError::unexpected(&other).into()),

@@ -11,7 +11,7 @@ use ottla_format::object::{ObjectHeader, Run, decode_object};
 use ottla_model::{ObjectName, ObjectOrigin};
 use ottla_node::{OptionsError, object_store};
 use ottla_object_io::{
-    ClaimError, OpenError, ReadCause, Store, StoreError, StoreOptions, bucket_owner, keys,
+    ClaimError, OpenError, ReadCause, Store, StoreError, StoreOptions, bucket_cluster, keys,
 };
 use ottla_telemetry::Metrics;
 use serde::Serialize;
@@ -88,7 +88,7 @@ async fn read_from_store(config: &Config, object: &str) -> Result<Bytes, Inspect
 /// The key of an object that is given by its key or its name.
 async fn key_of(store: &dyn Store, object: &str) -> Result<String, ClaimError> {
     let Some(name) = ObjectName::parse(object) else { return Ok(object.to_owned()) };
-    let owner = bucket_owner(store).await?;
+    let owner = bucket_cluster(store).await?;
     Ok(owner.map_or_else(|| object.to_owned(), |cluster| keys::object(cluster, &name)))
 }
 

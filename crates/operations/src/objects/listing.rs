@@ -7,7 +7,7 @@ use ottla_model::ObjectName;
 use ottla_object_io::{ListedObject, keys};
 use serde::Serialize;
 
-use crate::access::{ClusterAccess, pages};
+use crate::access::{ClusterAccess, ControlAccess, pages};
 use crate::error::OperationError;
 use crate::lost_extents::retain_lost;
 
@@ -31,7 +31,7 @@ pub struct ObjectLine {
 ///
 /// # Errors
 /// When the control plane or the store does not answer.
-pub async fn list(access: &ClusterAccess) -> Result<Vec<ObjectLine>, OperationError> {
+pub async fn list(access: &ControlAccess) -> Result<Vec<ObjectLine>, OperationError> {
     let line = |object: KnownObject| ObjectLine {
         object: object.name.to_string(),
         level: object.level,
@@ -132,7 +132,7 @@ pub struct UsageReport {
 ///
 /// # Errors
 /// When the control plane or the store does not answer.
-pub async fn usage(access: &ClusterAccess) -> Result<UsageReport, OperationError> {
+pub async fn usage(access: &ControlAccess) -> Result<UsageReport, OperationError> {
     let levels = levels(&access.objects().await?);
     let topics: Vec<TopicLine> = access.topics().await?.into_iter().map(TopicLine::new).collect();
     Ok(UsageReport { levels, topics })

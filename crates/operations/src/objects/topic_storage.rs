@@ -6,7 +6,7 @@ use ottla_control_api::{ExtentTotals, KnownObject};
 use ottla_model::{ObjectId, TopicId};
 use serde::Serialize;
 
-use crate::access::{ClusterAccess, pages};
+use crate::access::{ControlAccess, pages};
 use crate::error::OperationError;
 
 /// The records of a topic that have been through as many merges.
@@ -30,7 +30,7 @@ pub struct TopicLevel {
 /// # Errors
 /// When the control plane or the store does not answer.
 pub async fn topic_storage(
-    access: &ClusterAccess,
+    access: &ControlAccess,
     name: &str,
 ) -> Result<Option<Vec<TopicLevel>>, OperationError> {
     let mut objects = access.objects().await?;
@@ -44,7 +44,7 @@ pub async fn topic_storage(
 
 /// The extents of a topic in each object that has some.
 async fn extents_of(
-    access: &ClusterAccess,
+    access: &ControlAccess,
     topic: TopicId,
     objects: &[KnownObject],
 ) -> Result<BTreeMap<ObjectId, ExtentTotals>, OperationError> {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use ottla_control_plane::archive::{ArchiveListing, LineWriter, read_archive};
 use ottla_env::Random;
 use ottla_model::{AppliedIndex, ClusterId, TimestampMs};
-use ottla_object_io::{Store, bucket_owner};
+use ottla_object_io::{Store, bucket_cluster, bucket_owner, read_heights};
 
 use super::error::RestoreError;
 
@@ -31,8 +31,13 @@ pub async fn back_up(
     to: &Arc<dyn Store>,
     random: &Random,
 ) -> Result<BackupReport, RestoreError> {
-    let cluster = bucket_owner(store).await?.ok_or(RestoreError::NoCluster(None))?;
-    if bucket_owner(&**to).await? == Some(cluster) {
+    let cluster = bucket_cluster(store).await?.ok_or(RestoreError::NoCluster(None))?;
+    // Heights identify the cluster's own store when its marker is lost.
+    let is_own = bucket_owner(&**to).await? == Some(cluster) || {
+        let heights = read_heights(&**to, cluster).await;
+        !heights.map_err(|error| RestoreError::Store("list the destination", error))?.is_empty()
+    };
+    if is_own {
         return Err(RestoreError::BackupInOwnStore);
     }
     let archived = read_archive(store, cluster).await?;

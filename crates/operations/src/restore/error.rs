@@ -7,6 +7,9 @@ use ottla_node::{UnfinishedCopy, UnfinishedCopyError, utc};
 use ottla_object_io::{ClaimError, StoreError, StoreUrl};
 use tokio::task::JoinError;
 
+use super::gaps::ArchiveGaps;
+use super::liveness::LifeSign;
+
 /// A failed backup or restore. Both can be repeated once the cause is fixed.
 #[derive(Debug, thiserror::Error)]
 pub enum RestoreError {
@@ -50,9 +53,20 @@ pub enum RestoreError {
         .0.join("; ")
     )]
     DamagedArchive(Vec<String>),
-    /// A leader of the old cluster is still running.
-    #[error("the cluster is still writing to its metadata archive: stop all its nodes first")]
-    StillRunning,
+    /// The old cluster is still running.
+    #[error(
+        "the cluster is still running ({0}), and a restore would end it for good. Stop all its \
+         nodes first, or pass --at TIME and another --object-store to make a copy of it"
+    )]
+    StillRunning(LifeSign),
+    /// The restored cluster would lack acknowledged records.
+    #[error(
+        "the bucket cannot restore all records, so nothing was changed: {}. Put the objects back, \
+         or start from newer controller files if there are any; --without-missing continues \
+         without these records",
+        .0.losses().join("; ")
+    )]
+    Incomplete(ArchiveGaps),
     /// The archive begins after the requested time.
     #[error("the metadata archive does not reach back to {}: its first state is from {}; choose a \
          later time", utc(*at), utc(*begin))]

@@ -20,9 +20,7 @@ use ottla_control_plane::state::State;
 use ottla_model::{
     Attempt, BrokerAuthor, BrokerEpoch, BrokerId, ObjectName, ObjectOrigin, ObjectSeq, ProcessNonce,
 };
-use ottla_object_io::{ListedObject, Store, keys};
-
-use super::error::RestoreError;
+use ottla_object_io::ListedObject;
 
 /// How long before the last write to a new line a broker that the line lacks can have written records: the controllers
 /// accept commits while they write their first snapshot.
@@ -62,29 +60,15 @@ impl LateObject {
     }
 }
 
-/// Finds the objects whose commits the archive lacks, in the order of their times.
-///
-/// # Errors
-/// When the store does not answer.
-pub async fn find_late_objects(
-    store: &dyn Store,
+/// The listed objects whose commits the archive lacks, in the order of their times.
+pub fn late_objects_in(
     archived: &ArchivedState,
-) -> Result<Vec<LateObject>, RestoreError> {
-    let state = &archived.state;
-    let mut found = Vec::new();
-    for folder in keys::object_folders(state.cluster()) {
-        let listed = store
-            .list(&folder)
-            .await
-            .map_err(|error| RestoreError::Store("list the objects", error))?;
-        found.extend(listed.into_iter().filter_map(|object: ListedObject| {
-            let name = keys::object_name(state.cluster(), &object.key)?;
-            Some((name, object.modified_ms))
-        }));
-    }
+    listed: &BTreeMap<ObjectName, ListedObject>,
+) -> Vec<LateObject> {
+    let found: Vec<_> = listed.iter().map(|(name, entry)| (*name, entry.modified_ms)).collect();
     let before_last_write = archived.written.0.saturating_sub(LINE_BEGIN_MS_MAX);
     let late_from = archived.line_begin.map_or(i64::MIN, |begin| begin.0.min(before_last_write));
-    Ok(order(state, &found, late_from))
+    order(&archived.state, &found, late_from)
 }
 
 /// The objects that are not decided in `state`, in their order. `found` has names and times. Runs that the

@@ -2,25 +2,36 @@
 //!
 //! # Order
 //!
-//! 1. Lock the data directory, which must have no controller's files.
-//! 2. Read the archive: the newest snapshot, and the log behind it.
-//! 3. End the archive's line. A leader of the old cluster that still runs finds that out with its next write
-//!    to the archive, and its process ends.
-//! 4. Commit the objects again that brokers wrote after the end of the archive ([`recommit`]).
-//! 5. Give up the rest of the lost time, as `controller.accept_loss_up_to` does: every broker of the old
+//! A [`RestorePlan`] only reads, and has every reason to refuse:
+//!
+//! 1. Read the archive: the newest snapshot, and the log behind it.
+//! 2. Look for signs that the cluster still runs (`liveness`).
+//! 3. Compare the archive with the objects and the height in the bucket (`gaps`).
+//!
+//! [`RestorePlan::carry_out`] cannot be undone:
+//!
+//! 4. Lock the data directory, which must have no controller's files.
+//! 5. Wait out the bucket's lease, and write a claim that ends every present history (I-OWNER). A leader that writes a
+//!    claim meanwhile still stops the restore. Then end the archive's line, which is how a leader of a release without
+//!    claims learns of the restore. A lost marker is written again.
+//! 6. Commit the objects again that brokers wrote after the end of the archive, and keep the records that have no
+//!    place (`recommit`).
+//! 7. Give up the rest of the lost time, as `controller.accept_loss_up_to` does: every broker of the old
 //!    cluster is fenced, and no producer id is given twice.
-//! 6. Write the controller's files, the first snapshot of the next line, and a height. Old data directories
+//! 8. Write the controller's files, the first snapshot of the next line, and a height. Old data directories
 //!    end below it and are refused from now on.
-//! 7. Write the directory's identity.
+//! 9. Write the directory's identity.
 //!
 //! # Crash
 //!
 //! Until the last step no controller starts on the directory. The command can be repeated with an empty one.
-//! Without a directory, steps 2, 4 and 5 run in memory, and nothing is written anywhere.
+//! [`RestorePlan::preview`] runs steps 6 and 7 in memory, and writes nothing.
 
 mod backup;
 mod error;
+mod gaps;
 mod late_objects;
+mod liveness;
 mod needed_objects;
 mod new_cluster;
 mod recommit;
@@ -28,26 +39,32 @@ mod recommit;
 mod tests;
 mod waiting_objects;
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use ottla_control_plane::archive::{
-    ArchiveError, ArchivedState, LineWriter, line_of, read_archive,
+    ArchiveError, ArchivedState, LineWriter, fence_for_restore, line_of, read_archive,
 };
 use ottla_control_plane::controller::restored_files::{EmptyDirectory, RestoredFiles};
 use ottla_control_plane::limits::ARCHIVE_INDEXES_SKIPPED;
 use ottla_env::disk::Disk;
 use ottla_env::{Random, spawn_blocking};
 use ottla_format::command::CommandBody;
-use ottla_model::{AppliedIndex, BrokerId, ClusterId};
-use ottla_object_io::{Store, bucket_owner, read_heights, write_height};
+use ottla_model::{AppliedIndex, BrokerId, ClusterId, HostPort, ObjectName};
+use ottla_object_io::{
+    Store, bucket_cluster, bucket_owner, read_heights, repair_marker, write_height,
+};
 
 pub use backup::{BackupReport, back_up};
 pub use error::RestoreError;
+pub use gaps::ArchiveGaps;
+pub use liveness::LifeSign;
+use liveness::find_life_sign;
 pub use needed_objects::CopyProgress;
 pub use new_cluster::{OldCluster, OldState};
 pub use recommit::Recommitted;
-use recommit::recommit;
+use recommit::{keep_copy, kept_name, recommit};
 
 /// Pieces that a cluster can write to its archive while a restore wants to end it.
 const LATE_PIECES_MAX: usize = 100;
@@ -87,48 +104,211 @@ pub struct RestoreReport {
     pub recommitted: Recommitted,
 }
 
+/// The findings about a bucket before a restore.
+#[derive(Debug)]
+pub struct RestorePlan {
+    store: Arc<dyn Store>,
+    archived: ArchivedState,
+    /// The evidence that the cluster still runs.
+    pub life_sign: Option<LifeSign>,
+    /// What the archive lacks.
+    pub gaps: ArchiveGaps,
+}
+
+/// The result of a restore or of its preview.
+#[derive(Debug)]
+pub struct RestoreOutcome {
+    /// The state and the counts.
+    pub report: RestoreReport,
+    /// The foreign copies of the objects that hold records without a place.
+    pub kept: Vec<ObjectName>,
+}
+
 /// Rebuilds a control plane from its store. `None` for the directory: nothing is written.
 ///
 /// # Errors
-/// When the archive or an object cannot be read, or the directory cannot be written. The restore
-/// can be repeated with an empty directory.
+/// When the cluster still runs, records would be missing, the archive or an object cannot be read, or the directory
+/// cannot be written. The restore can be repeated with an empty directory.
 pub async fn restore(
     store: &Arc<dyn Store>,
     directory: Option<RestoredDirectory>,
     random: &Random,
 ) -> Result<RestoreReport, RestoreError> {
-    let directory = match directory {
-        None => None,
-        Some(RestoredDirectory { node, disk, data_dir }) => {
-            let opening = move || EmptyDirectory::open(&*disk, &data_dir, node);
-            Some((node, spawn_blocking(opening).await??))
-        }
+    restore_checked(store, directory, false, random).await
+}
+
+/// The same as [`restore`], but it continues when records are missing. The report has them among the objects that were
+/// left out.
+///
+/// # Errors
+/// The other errors of [`restore`].
+pub async fn restore_without_missing(
+    store: &Arc<dyn Store>,
+    directory: Option<RestoredDirectory>,
+    random: &Random,
+) -> Result<RestoreReport, RestoreError> {
+    restore_checked(store, directory, true, random).await
+}
+
+async fn restore_checked(
+    store: &Arc<dyn Store>,
+    directory: Option<RestoredDirectory>,
+    without_missing: bool,
+    random: &Random,
+) -> Result<RestoreReport, RestoreError> {
+    if let Some(directory) = &directory {
+        directory.check().await?;
+    }
+    let plan = RestorePlan::examine(store, &[], random).await?;
+    if directory.is_some() {
+        plan.refuse_running()?;
+    }
+    if !without_missing {
+        plan.refuse_incomplete()?;
+    }
+    let losses = plan.gaps.losses();
+    let RestoreOutcome { mut report, .. } = match directory {
+        Some(directory) => plan.carry_out(directory, random).await?,
+        None => plan.preview().await?,
     };
-    let cluster = bucket_owner(&**store).await?.ok_or(RestoreError::NoCluster(None))?;
-    let mut archived = match read_archive(&**store, cluster).await {
+    report.recommitted.left_out.extend(losses);
+    Ok(report)
+}
+
+impl RestorePlan {
+    /// Reads the archive and checks it. `addresses` are further ones at which the cluster may answer.
+    ///
+    /// # Errors
+    /// When the store has no archive that can be read.
+    pub async fn examine(
+        store: &Arc<dyn Store>,
+        addresses: &[HostPort],
+        random: &Random,
+    ) -> Result<Self, RestoreError> {
+        let mut plan = Self::read(store, bucket_cluster(&**store).await?).await?;
+        plan.life_sign = find_life_sign(&**store, &plan.archived, addresses, random).await?;
+        plan.gaps = ArchiveGaps::find(&**store, &plan.archived).await?;
+        Ok(plan)
+    }
+
+    /// The plan for a store that [`OldCluster::copy_to`] has just filled and checked. Its cluster has never run.
+    ///
+    /// # Errors
+    /// As for [`Self::examine`].
+    pub async fn of_copy(store: &Arc<dyn Store>) -> Result<Self, RestoreError> {
+        Self::read(store, bucket_owner(&**store).await?).await
+    }
+
+    async fn read(
+        store: &Arc<dyn Store>,
+        cluster: Option<ClusterId>,
+    ) -> Result<Self, RestoreError> {
+        let cluster = cluster.ok_or(RestoreError::NoCluster(None))?;
+        let archived = read_newest(&**store, cluster).await?;
+        let (store, gaps) = (Arc::clone(store), ArchiveGaps::default());
+        Ok(Self { store, archived, life_sign: None, gaps })
+    }
+
+    /// The cluster of the bucket.
+    pub fn cluster(&self) -> ClusterId {
+        self.archived.state.cluster()
+    }
+
+    /// The brokers and compactors that had not stopped when the archive ended. They may run out of this machine's reach.
+    pub fn unstopped_nodes(&self) -> usize {
+        self.archived.state.unfenced_brokers().count()
+    }
+
+    /// Refuses a cluster that still runs.
+    ///
+    /// # Errors
+    /// When there is a sign of life.
+    pub fn refuse_running(&self) -> Result<(), RestoreError> {
+        self.life_sign.clone().map_or(Ok(()), |sign| Err(RestoreError::StillRunning(sign)))
+    }
+
+    /// Refuses to lose records.
+    ///
+    /// # Errors
+    /// When the restored cluster would lack some.
+    pub fn refuse_incomplete(&self) -> Result<(), RestoreError> {
+        match self.gaps.loses_records() {
+            true => Err(RestoreError::Incomplete(self.gaps.clone())),
+            false => Ok(()),
+        }
+    }
+
+    /// Restores in memory, and writes nothing.
+    ///
+    /// # Errors
+    /// When an object cannot be read.
+    pub async fn preview(self) -> Result<RestoreOutcome, RestoreError> {
+        Ok(rebuild(&*self.store, self.archived).await?.0)
+    }
+
+    /// Ends the old cluster for good, and writes the files of a new controller. The caller has made the refusals.
+    ///
+    /// # Errors
+    /// When the old cluster keeps writing, or the store or the directory fails. It can be repeated with an empty
+    /// directory.
+    pub async fn carry_out(
+        self,
+        RestoredDirectory { node, disk, data_dir }: RestoredDirectory,
+        random: &Random,
+    ) -> Result<RestoreOutcome, RestoreError> {
+        let (cluster, store) = (self.cluster(), self.store);
+        drop(self.archived);
+        let opening = move || EmptyDirectory::open(&*disk, &data_dir, node);
+        let directory = spawn_blocking(opening).await??;
+        let line = match fence_for_restore(&*store, cluster, random).await {
+            Err(ArchiveError::StillHeld { .. }) => {
+                Err(RestoreError::StillRunning(LifeSign::Writes))
+            }
+            fenced => Ok(fenced?),
+        }?;
+        // The archive may have grown until the fence, and the operator may have taken hours to confirm.
+        let mut archived = read_newest(&*store, cluster).await?;
+        archived.unused_line = archived.unused_line.max(line);
+        repair_marker(&*store, cluster, random).await?;
+        end_line(&store, &mut archived).await?;
+        let (mut outcome, unplaced) = rebuild(&*store, archived).await?;
+        for name in &unplaced {
+            keep_copy(&*store, cluster, name).await?;
+        }
+        let RestoreReport { archived, archived_up_to, .. } = &mut outcome.report;
+        archived.state.skip_to(AppliedIndex(*archived_up_to + ARCHIVE_INDEXES_SKIPPED));
+        let (state, raft_id) = (archived.state.clone(), random.u64().max(1));
+        let writing = spawn_blocking(move || directory.write((node, raft_id), &state));
+        publish(&store, archived, writing.await??).await?;
+        Ok(outcome)
+    }
+}
+
+/// The state at the end of a cluster's archive.
+async fn read_newest(store: &dyn Store, cluster: ClusterId) -> Result<ArchivedState, RestoreError> {
+    let archived = match read_archive(store, cluster).await {
         Err(error @ ArchiveError::Empty(_)) => return Err(RestoreError::NoArchive(error)),
         archived => archived?,
     };
     if archived.is_outdated() {
         return Err(RestoreError::DamagedArchive(archived.damaged));
     }
-    if directory.is_some() {
-        end_line(store, &mut archived).await?;
-    }
+    Ok(archived)
+}
+
+/// Adds the late objects to the state, and gives up the lost time. Also returns the objects that need a copy.
+async fn rebuild(
+    store: &dyn Store,
+    mut archived: ArchivedState,
+) -> Result<(RestoreOutcome, BTreeSet<ObjectName>), RestoreError> {
     let archived_up_to = archived.next.saturating_sub(1);
-    let recommitted = recommit(&**store, &mut archived).await?;
+    let (recommitted, unplaced) = recommit(store, &mut archived).await?;
     // Each loss begins a line; a restore that was cut off has used up one.
     while line_of(&archived.state) < archived.unused_line {
         archived.append(CommandBody::AcceptLoss);
     }
-    if let Some((node, directory)) = directory {
-        archived.state.skip_to(AppliedIndex(archived_up_to + ARCHIVE_INDEXES_SKIPPED));
-        let state = archived.state.clone();
-        let raft_id = random.u64().max(1);
-        let writing = spawn_blocking(move || directory.write((node, raft_id), &state));
-        publish(store, &archived, writing.await??).await?;
-    }
-    Ok(RestoreReport { archived, archived_up_to, recommitted })
+    let report = RestoreReport { archived, archived_up_to, recommitted };
+    Ok((RestoreOutcome { report, kept: unplaced.iter().map(kept_name).collect() }, unplaced))
 }
 
 /// Ends the line of the archive that was read, with all pieces that were written meanwhile.
@@ -152,7 +332,7 @@ async fn end_line(
             return Ok(());
         }
     }
-    Err(RestoreError::StillRunning)
+    Err(RestoreError::StillRunning(LifeSign::Writes))
 }
 
 /// Makes the new files the cluster's own: in the bucket first, then in their directory.

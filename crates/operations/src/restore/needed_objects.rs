@@ -6,12 +6,15 @@ use futures_util::{StreamExt, stream};
 use ottla_control_plane::state::State;
 use ottla_format::state::ObjectStatus;
 use ottla_model::{ClusterId, ObjectId, ObjectName, TopicId, TopicName};
-use ottla_object_io::{ObjectCopier, Store, StoreErrorKind, keys};
+use ottla_object_io::{ListedObject, ObjectCopier, Store, StoreErrorKind, keys};
 
 use super::error::RestoreError;
 
 /// Objects that are copied at the same time: 550 MiB with the largest ones, when they pass this process.
 const COPIES_AT_ONCE: usize = 8;
+
+/// Folders that are listed at the same time. The cluster is down while a restore lists hundreds of them.
+const LISTINGS_AT_ONCE: usize = 16;
 
 /// An object with records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,20 +56,31 @@ pub async fn find_objects(
     (store, cluster): (&dyn Store, ClusterId),
     needed: Vec<NeededObject>,
 ) -> Result<(Vec<NeededObject>, Vec<NeededObject>), RestoreError> {
-    let mut listed: BTreeMap<ObjectName, u64> = BTreeMap::new();
-    for folder in keys::object_folders(cluster) {
-        let entries = store
-            .list(&folder)
-            .await
-            .map_err(|error| RestoreError::Store("list the objects", error))?;
-        listed.extend(
-            entries
-                .iter()
-                .filter_map(|entry| Some((keys::object_name(cluster, &entry.key)?, entry.size))),
-        );
-    }
-    let is_listed = |object: &NeededObject| listed.get(&object.name) == Some(&object.bytes);
+    let listed = list_objects(store, cluster).await?;
+    let is_listed = |object: &NeededObject| {
+        listed.get(&object.name).is_some_and(|entry| entry.size == object.bytes)
+    };
     Ok(needed.into_iter().partition(is_listed))
+}
+
+/// All objects in a cluster's store.
+///
+/// # Errors
+/// When the store does not answer.
+pub async fn list_objects(
+    store: &dyn Store,
+    cluster: ClusterId,
+) -> Result<BTreeMap<ObjectName, ListedObject>, RestoreError> {
+    let mut listed = BTreeMap::new();
+    let folders = keys::object_folders(cluster).into_iter();
+    let listings = folders.map(|folder| async move { store.list(&folder).await });
+    let mut listings = stream::iter(listings).buffered(LISTINGS_AT_ONCE);
+    while let Some(entries) = listings.next().await {
+        let entries = entries.map_err(|error| RestoreError::Store("list the objects", error))?;
+        let named = |entry: ListedObject| Some((keys::object_name(cluster, &entry.key)?, entry));
+        listed.extend(entries.into_iter().filter_map(named));
+    }
+    Ok(listed)
 }
 
 /// Copies objects from one cluster's folders into another's, and returns those that were missing. `copied` hears of

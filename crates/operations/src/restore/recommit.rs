@@ -1,6 +1,13 @@
 //! Commits objects again from their own contents.
+//!
+//! # Records without a place
+//!
+//! The state refuses records of topics that the archive lacks, and those behind a gap in a producer's sequence. They may
+//! have been acknowledged. Their object is committed all the same, so the sweep deletes it: at once, or after a merge of its
+//! other records. A restore therefore copies it to the key of another attempt. That attempt is foreign to the restored
+//! cluster, and only an operator deletes it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::num::TryFromIntError;
 
 use bytes::Bytes;
@@ -13,8 +20,8 @@ use ottla_format::command::{
 };
 use ottla_format::object::{Run, decode_object};
 use ottla_model::{
-    BatchProducer, BrokerAuthor, BrokerEpoch, BrokerId, BrokerProfile, BytePosition, ClusterId,
-    ObjectSeq, PartitionId, ProcessNonce, TopicId, TopicName,
+    Attempt, BatchProducer, BrokerAuthor, BrokerEpoch, BrokerId, BrokerProfile, BytePosition,
+    ClusterId, ObjectName, ObjectSeq, PartitionId, ProcessNonce, TopicId, TopicName,
 };
 use ottla_object_io::{Store, StoreError, StoreErrorKind, get_decoded, keys};
 use ottla_wire::batch::walk;
@@ -23,14 +30,19 @@ use ottla_wire::decompress::{OutputLimits, Scratch};
 use ottla_wire::verify::{ReceivedBatch, RecordRules};
 
 use super::error::RestoreError;
-use super::late_objects::{LateObject, find_late_objects};
+use super::late_objects::{LateObject, late_objects_in};
+use super::needed_objects::list_objects;
 use super::waiting_objects::WaitingObjects;
+use crate::object_copies::write_copy;
 
 /// Objects that are read at the same time: with the largest ones, 64 MiB.
 const OBJECTS_AT_ONCE: usize = 8;
 
 /// The id of runs without objects. No broker has it, and the loss that a restore accepts forgets all ids.
 const UNUSED_BROKER: BrokerId = BrokerId(-1);
+
+/// The attempt in the name of a kept copy. Brokers make far fewer attempts.
+const KEPT_ATTEMPT: Attempt = Attempt(1_000);
 
 /// The outcome of the new commits.
 #[derive(Debug, Default)]
@@ -79,16 +91,17 @@ enum UnusableObject {
     Reply(String),
 }
 
-/// Commits the objects that the archive lacks, with the time of its last entry.
+/// Commits the objects that the archive lacks, with the time of its last entry. Also returns those of them that hold
+/// records without a place.
 ///
 /// # Errors
 /// When the store does not answer.
 pub async fn recommit(
     store: &dyn Store,
     archived: &mut ArchivedState,
-) -> Result<Recommitted, RestoreError> {
+) -> Result<(Recommitted, BTreeSet<ObjectName>), RestoreError> {
     let cluster = archived.state.cluster();
-    let objects = find_late_objects(store, archived).await?;
+    let objects = late_objects_in(archived, &list_objects(store, cluster).await?);
     let mut committer = Recommitter::new(archived, &objects);
     let reads = objects.into_iter().map(|object| async move {
         let content = read_object(store, cluster, &object).await;
@@ -111,6 +124,33 @@ pub async fn recommit(
         }
     }
     Ok(committer.finish())
+}
+
+/// The name of the copy that a restore keeps of an object.
+pub fn kept_name(name: &ObjectName) -> ObjectName {
+    // An earlier restore may have left the only whole upload.
+    let attempt = KEPT_ATTEMPT.max(Attempt(name.attempt.0.saturating_add(1)));
+    ObjectName { attempt, ..*name }
+}
+
+/// Copies an object that holds records without a place. It can be repeated.
+///
+/// # Errors
+/// When the store does not return the object, or refuses the copy.
+pub async fn keep_copy(
+    store: &dyn Store,
+    cluster: ClusterId,
+    name: &ObjectName,
+) -> Result<(), RestoreError> {
+    let key = keys::object(cluster, name);
+    let whole = |bytes: Bytes| match decode_object(&bytes) {
+        Ok(_) => Ok(bytes),
+        Err(error) => Err(StoreError::Corrupt { key: key.clone(), reason: error.to_string() }),
+    };
+    let bytes = get_decoded(store, &key, whole).await;
+    let bytes = bytes.map_err(|error| RestoreError::LateObject(*name, error))?;
+    let written = write_copy(store, &keys::object(cluster, &kept_name(name)), bytes).await;
+    written.map_err(|error| RestoreError::Store("keep records that have no place", error))
 }
 
 /// Reads the first upload of an object that is whole. The inner error tells why there is none.
@@ -189,8 +229,10 @@ struct Recommitter<'a> {
     runs: BTreeMap<BrokerEpoch, (BrokerId, ProcessNonce)>,
     /// The broker that wrote to a partition; `None`: several.
     writers: BTreeMap<PartitionId, Option<BrokerAuthor>>,
-    /// Batches of idempotent producers that the state refused, with their records.
-    refused: BTreeMap<(PartitionId, BatchProducer), u64>,
+    /// Batches of idempotent producers that the state refused, with their records and their object.
+    refused: BTreeMap<(PartitionId, BatchProducer), (u64, ObjectName)>,
+    /// The objects that hold records without a place.
+    unplaced: BTreeSet<ObjectName>,
 }
 
 impl<'a> Recommitter<'a> {
@@ -202,12 +244,13 @@ impl<'a> Recommitter<'a> {
             runs: objects.iter().map(run).collect(),
             writers: BTreeMap::new(),
             refused: BTreeMap::new(),
+            unplaced: BTreeSet::new(),
         }
     }
 
     fn commit(&mut self, object: &LateObject, content: CommitObject) -> Result<(), UnusableObject> {
         self.register(object)?;
-        let author = object.author;
+        let (author, name) = (object.author, object.name(content.attempt));
         let commit = CommitObjects { author, frontier: object.seq, objects: vec![content] };
         let mut outcome = self.decide(CommandBody::CommitObjects(commit.clone()))?;
         if let ObjectOutcome::NotYet { next } = outcome {
@@ -220,12 +263,17 @@ impl<'a> Recommitter<'a> {
         self.done.objects += 1;
         let batches = commit.objects.iter().flat_map(|object| &object.batches);
         for (batch, outcome) in batches.zip(&*outcomes) {
-            self.count(author, batch, *outcome);
+            self.count((author, name), batch, *outcome);
         }
         Ok(())
     }
 
-    fn count(&mut self, author: BrokerAuthor, batch: &CommitBatch, outcome: BatchOutcome) {
+    fn count(
+        &mut self,
+        (author, name): (BrokerAuthor, ObjectName),
+        batch: &CommitBatch,
+        outcome: BatchOutcome,
+    ) {
         let records = u64::from(batch.last_offset_delta.unsigned_abs()) + 1;
         match outcome {
             BatchOutcome::Appended { .. } => {
@@ -236,10 +284,11 @@ impl<'a> Recommitter<'a> {
             BatchOutcome::Duplicate { .. } => {}
             BatchOutcome::Refused(BatchRefusal::UnknownPartition) => {
                 self.done.unknown_topic_records += records;
+                self.unplaced.insert(name);
             }
             BatchOutcome::Refused(_) => {
-                let refused = batch.producer.map(|producer| ((batch.partition, producer), records));
-                self.refused.extend(refused);
+                let key = batch.producer.map(|producer| (batch.partition, producer));
+                self.refused.extend(key.map(|key| (key, (records, name))));
             }
         }
     }
@@ -250,19 +299,20 @@ impl<'a> Recommitter<'a> {
     }
 
     /// Completes the counts. A refused batch that another object has, too, is not missing.
-    fn finish(mut self) -> Recommitted {
+    fn finish(mut self) -> (Recommitted, BTreeSet<ObjectName>) {
         let producers: Vec<_> =
             self.refused.keys().map(|(partition, batch)| (*partition, batch.id)).collect();
         let known = self.archived.state.find_producers(&producers);
-        for (((_, batch), records), known) in self.refused.iter().zip(known) {
+        for (((_, batch), (records, name)), known) in self.refused.iter().zip(known) {
             let last = known.filter(|known| known.epoch == batch.epoch);
             let last = last.and_then(|known| known.last_sequence);
             if last.is_none_or(|last| last.precedes(batch.base_sequence)) {
                 self.done.refused_records += records;
+                self.unplaced.insert(*name);
             }
         }
         self.done.shared_partitions = self.shared_partitions();
-        self.done
+        (self.done, self.unplaced)
     }
 
     fn shared_partitions(&self) -> Vec<String> {

@@ -6,9 +6,9 @@ use std::path::PathBuf;
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
 use ottla_config::{LoadedConfig, SettingInfo, Sources, settings};
 
-use crate::client::address::NodeAddress;
+use crate::cli::target::NodeAddress;
 use crate::exit::Failure;
-use crate::output::OutputFormat;
+use crate::output::{OutputFormat, print_error};
 
 /// The node that is asked, and the form of the answer.
 #[derive(Clone, Debug, Args)]
@@ -21,7 +21,7 @@ pub struct NodeArgs {
 }
 
 /// The settings file and the flags that are settings.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct SettingArgs {
     pub(super) file: Option<PathBuf>,
     pub(super) flags: Vec<(&'static str, String)>,
@@ -30,15 +30,49 @@ pub struct SettingArgs {
 impl SettingArgs {
     /// Loads the settings from all layers.
     pub fn load(self) -> Result<LoadedConfig, Failure> {
-        let environment = std::env::vars_os().collect();
-        Ok(Sources { file: self.file, environment, flags: self.flags }.load()?)
+        Ok(self.sources().load()?)
+    }
+
+    /// The layers, with the environment of this process.
+    pub fn sources(self) -> Sources {
+        Sources { file: self.file, environment: std::env::vars_os().collect(), flags: self.flags }
+    }
+
+    /// Whether this flag of a setting was given, such as `data-dir`.
+    pub fn has_flag(&self, flag: &str) -> bool {
+        self.flags.iter().any(|(given, _)| *given == flag)
+    }
+
+    /// Says which of the given flags have no effect. Commands accept them, so that a server's flags can be passed on.
+    pub fn note_server_flags(&self, used: &[&str]) {
+        let unused = self.flags.iter().filter(|(flag, _)| !used.contains(flag));
+        let unused: Vec<String> = unused.map(|(flag, _)| format!("--{flag}")).collect();
+        if !unused.is_empty() {
+            print_error(&format!("note: this command has no use for {}", unused.join(", ")));
+        }
+    }
+
+    /// Adds `--config`, unless the command has its own, and the flags of these settings.
+    pub fn add_flags(command: Command, is_offered: fn(&str) -> bool) -> Command {
+        let file = Arg::new(FILE_ID)
+            .long(FILE_FLAG)
+            .value_name("FILE")
+            .help_heading(SETTINGS_HEADING)
+            .value_parser(clap::value_parser!(PathBuf))
+            .help("Settings file in TOML, YAML or JSON; the extension selects the format.");
+        let is_free = command.get_arguments().all(|arg| arg.get_long() != Some(FILE_FLAG));
+        let flags = setting_flags().filter(|(flag, _)| is_offered(flag));
+        command
+            .args(is_free.then_some(file))
+            .args(flags.map(|(flag, setting)| setting_arg(flag, setting)))
     }
 }
 
 /// The heading of the settings' flags in the help.
 pub const SETTINGS_HEADING: &str = "Node settings";
 
-const CONFIG_FLAG: &str = "config";
+const FILE_FLAG: &str = "config";
+const FILE_ID: &str = "settings-file";
 
 fn setting_flags() -> impl Iterator<Item = (&'static str, &'static SettingInfo)> {
     settings().filter_map(|setting| Some((setting.flag?, setting)))
@@ -58,14 +92,7 @@ fn setting_arg(flag: &'static str, setting: &SettingInfo) -> Arg {
 
 impl Args for SettingArgs {
     fn augment_args(command: Command) -> Command {
-        let file = Arg::new(CONFIG_FLAG)
-            .long(CONFIG_FLAG)
-            .value_name("FILE")
-            .help_heading(SETTINGS_HEADING)
-            .value_parser(clap::value_parser!(PathBuf))
-            .help("Settings file in TOML, YAML or JSON; the extension selects the format.");
-        let flags = setting_flags().map(|(flag, setting)| setting_arg(flag, setting));
-        command.arg(file).args(flags)
+        Self::add_flags(command, |_| true)
     }
 
     fn augment_args_for_update(command: Command) -> Command {
@@ -81,9 +108,12 @@ impl FromArgMatches for SettingArgs {
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
-        self.file = matches.get_one::<PathBuf>(CONFIG_FLAG).cloned();
+        // A command may offer only some of the flags.
+        self.file = matches.try_get_one::<PathBuf>(FILE_ID).ok().flatten().cloned();
         self.flags = setting_flags()
-            .filter_map(|(flag, _)| Some((flag, matches.get_one::<String>(flag)?.clone())))
+            .filter_map(|(flag, _)| {
+                Some((flag, matches.try_get_one::<String>(flag).ok()??.clone()))
+            })
             .collect();
         Ok(())
     }

@@ -27,6 +27,11 @@ impl ChangeReport {
         Self { action, target: target.to_string(), dry_run: false, message: "done".to_owned() }
     }
 
+    /// The same with another result for people.
+    pub fn saying(self, message: String) -> Self {
+        Self { message, ..self }
+    }
+
     /// A dry run, with what it has found.
     pub fn dry_run(action: &'static str, target: impl fmt::Display, message: String) -> Self {
         Self { dry_run: true, message, ..Self::done(action, target) }

@@ -1,6 +1,7 @@
 //! `ottla config`: the settings of a node.
 
 use clap::Subcommand;
+use ottla_node::unusable_addresses;
 
 use crate::cli::args::SettingArgs;
 use crate::cli::examples::Examples;
@@ -34,6 +35,9 @@ pub enum ConfigCommand {
         settings: SettingArgs,
     },
     /// Validate the settings without starting a node.
+    ///
+    /// An advertised address that other machines cannot use is an error here, and a warning at a
+    /// server's start.
     Check(SettingArgs),
     /// Print the settings reference as Markdown.
     Reference,
@@ -44,7 +48,10 @@ pub fn run_config(command: ConfigCommand) -> Result<(), Failure> {
     match command {
         ConfigCommand::Print { origin, settings } => print(&settings.load()?.to_toml(origin)),
         ConfigCommand::Check(settings) => {
-            run::check(&settings.load()?.config)?;
+            let unusable = unusable_addresses(&run::check(&settings.load()?.config)?);
+            if !unusable.is_empty() {
+                return Err(Failure::new(unusable.join("\n")));
+            }
             print("the settings are valid\n")
         }
         ConfigCommand::Reference => print(&ottla_config::reference_markdown()),

@@ -3,13 +3,13 @@
 use clap::Args;
 use ottla_node::object_store;
 use ottla_operations::fsck::{Findings, Repaired, abort_old_uploads, check, repair};
-use ottla_operations::{BucketSettings, ClusterAccess};
+use ottla_operations::{BucketSettings, ClusterAccess, Intent};
 
-use crate::cli::args::SettingArgs;
 use crate::cli::examples::Examples;
+use crate::cli::storage::with_access;
+use crate::cli::target::TargetArgs;
 use crate::exit::{Failure, UNHEALTHY};
 use crate::output::{OutputFormat, confirm, print, print_json};
-use crate::runtime::block_on_threads;
 
 /// The examples in the help of `ottla fsck`.
 pub const EXAMPLES: &[Examples] = &[(
@@ -29,8 +29,9 @@ pub struct CheckArgs {
     deep: bool,
     /// Skip lost records permanently, so that consumers can continue; asks for confirmation.
     ///
-    /// Also rewrite objects with intact records but a wrong size or a damaged index, and abort
-    /// incomplete multipart uploads older than a day.
+    /// Every batch with a right checksum is saved, and each damaged object is kept in the bucket's
+    /// folder `damaged`. Also rewrite a lost or damaged marker, and abort incomplete multipart
+    /// uploads older than a day.
     #[arg(long)]
     repair: bool,
     /// Skip the confirmation prompt.
@@ -40,21 +41,18 @@ pub struct CheckArgs {
     #[arg(short, long, value_enum, default_value_t = OutputFormat::Table)]
     output: OutputFormat,
     #[command(flatten)]
-    settings: SettingArgs,
+    target: TargetArgs,
 }
 
 /// Checks a cluster and prints the findings. Fails on damage that is not repaired.
 pub fn run_fsck(args: CheckArgs) -> Result<(), Failure> {
-    let config = args.settings.clone().load()?.config;
-    block_on_threads(async {
-        let access = ClusterAccess::open(&config).await?;
-        let (url, options) = object_store(&config, None)?;
+    let intent = if args.repair { Intent::Change } else { Intent::Read };
+    with_access(&args.target, intent, async |access, config| {
+        let (url, options) = object_store(config, None)?;
         let settings = BucketSettings::read(&url, &options).await;
-        let done = check_and_repair(&access, &args, settings).await;
-        let cluster = access.cluster;
-        access.close().await;
+        let done = check_and_repair(access, &args, settings).await;
         if args.repair && done.is_ok() {
-            match abort_old_uploads(&url, &options, cluster).await {
+            match abort_old_uploads(&url, &options, access.cluster).await {
                 Ok(0) => {}
                 Ok(aborted) => {
                     print(&format!("{aborted} incomplete multipart uploads were aborted\n"))?
@@ -82,7 +80,9 @@ async fn check_and_repair(
         return Ok(());
     }
     let failure = Failure::new(errors.join("\n")).with_code(UNHEALTHY);
-    if !args.repair || (damaged.is_empty() && findings.unsound.is_empty()) {
+    if !args.repair
+        || (damaged.is_empty() && findings.unsound.is_empty() && findings.marker.is_none())
+    {
         return Err(failure);
     }
     failure.report();
@@ -106,9 +106,18 @@ fn counts_text(findings: &Findings) -> String {
     findings.all_counts().iter().map(line).chain(warnings).chain(notes).collect()
 }
 
-fn repair_text(Repaired { trimmed, replaced, rewritten }: Repaired) -> String {
-    format!(
+fn repair_text(repaired: Repaired) -> String {
+    let Repaired { trimmed, replaced, rewritten, saved, has_new_marker, kept } = repaired;
+    let mut text = format!(
         "{trimmed} partitions now start after their lost records; {replaced} ranges of lost \
          records were replaced by empty batches; {rewritten} objects were rewritten\n"
-    )
+    );
+    if has_new_marker {
+        text.push_str("the marker was written again\n");
+    }
+    if saved > 0 {
+        text.push_str(&format!("{saved} records were saved from damaged objects\n"));
+    }
+    text.extend(kept.iter().map(|key| format!("a damaged object is kept as {key}\n")));
+    text
 }

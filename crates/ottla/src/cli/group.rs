@@ -10,16 +10,16 @@ use kafka_protocol::messages::describe_groups_response::DescribedGroupMember;
 use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
 use kafka_protocol::messages::{
     ConsumerGroupDescribeRequest, DescribeGroupsRequest, FindCoordinatorRequest, GroupId,
-    ListGroupsRequest, MetadataRequest, OffsetFetchRequest,
+    ListGroupsRequest, OffsetFetchRequest,
 };
 use kafka_protocol::protocol::{Decodable, StrBytes};
 use serde::Serialize;
 
 use crate::cli::args::NodeArgs;
 use crate::cli::examples::Examples;
-use crate::client::address::NodeAddress;
+use crate::cli::target::NodeAddress;
 use crate::client::kafka::{KafkaClient, error_text, host_port};
-use crate::client::topics::{LATEST, METADATA_VERSION, offsets};
+use crate::client::topics::{LATEST, offsets};
 use crate::exit::{Failure, NOT_FOUND};
 use crate::output::{OutputFormat, print_json, print_rows};
 use crate::runtime::block_on;
@@ -157,8 +157,7 @@ pub fn run_group(command: &GroupCommand) -> Result<(), Failure> {
 
 /// Asks every broker for the groups that it coordinates.
 async fn list(address: &NodeAddress) -> Result<Vec<GroupRow>, Failure> {
-    let request = MetadataRequest::default().with_topics(Some(Vec::new()));
-    let metadata = address.broker().await?.call(METADATA_VERSION, &request).await;
+    let metadata = address.broker().await?.brokers().await;
     let mut listed = Vec::new();
     for broker in metadata?.brokers {
         let mut client = connect(&broker.host, broker.port).await?;

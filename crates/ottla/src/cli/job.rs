@@ -2,11 +2,12 @@
 
 use clap::Subcommand;
 use ottla_model::JobId;
+use ottla_operations::Intent;
 use ottla_operations::jobs::{NextObject, set_paused};
 use serde::Serialize;
 
-use crate::cli::args::SettingArgs;
-use crate::cli::storage::{StorageArgs, with_access};
+use crate::cli::storage::{StorageArgs, with_control};
+use crate::cli::target::TargetArgs;
 use crate::exit::{Failure, PARTLY_DONE};
 use crate::output::{OutputFormat, human_bytes, print, print_json, print_rows};
 
@@ -18,13 +19,15 @@ pub enum JobCommand {
     /// List the objects that the job processes next.
     Plan(StorageArgs),
     /// Pause the job on all nodes, including work in progress.
-    Pause(SettingArgs),
+    Pause(TargetArgs),
     /// Resume the paused job.
-    Resume(SettingArgs),
+    Resume(TargetArgs),
 }
 
-pub fn pause(settings: SettingArgs, job: JobId, is_paused: bool) -> Result<(), Failure> {
-    with_access(settings, async |access| Ok(set_paused(access, job, is_paused).await?))
+pub fn pause(target: &TargetArgs, job: JobId, is_paused: bool) -> Result<(), Failure> {
+    with_control(target, Intent::Change, async |access| {
+        Ok(set_paused(access, job, is_paused).await?)
+    })
 }
 
 /// Prints what was done. Fails when something went wrong.

@@ -2,12 +2,12 @@
 
 use clap::Subcommand;
 use ottla_model::JobId;
-use ottla_operations::ClusterAccess;
 use ottla_operations::jobs::{MergeRun, merge_all, merge_plan, merge_status};
+use ottla_operations::{ControlAccess, Intent};
 
 use crate::cli::examples::Examples;
 use crate::cli::job::{JobCommand, node_text, pause, print_objects, print_run, row};
-use crate::cli::storage::{StorageArgs, with_access};
+use crate::cli::storage::{StorageArgs, with_access, with_control};
 use crate::exit::Failure;
 use crate::output::{OutputFormat, human_bytes, print, print_json, table};
 
@@ -39,14 +39,18 @@ pub enum MergeCommand {
 pub fn run_merge(command: MergeCommand) -> Result<(), Failure> {
     match command {
         MergeCommand::Job(JobCommand::Status(args)) => {
-            with_access(args.settings, async |access| status(access, args.output).await)
+            with_control(&args.target, Intent::Read, async |access| {
+                status(access, args.output).await
+            })
         }
-        MergeCommand::Job(JobCommand::Plan(args)) => with_access(args.settings, async |access| {
-            print_objects(&merge_plan(access).await?, args.output)
-        }),
-        MergeCommand::Job(JobCommand::Pause(settings)) => pause(settings, JobId::MERGE, true),
-        MergeCommand::Job(JobCommand::Resume(settings)) => pause(settings, JobId::MERGE, false),
-        MergeCommand::Run(args) => with_access(args.settings, async |access| {
+        MergeCommand::Job(JobCommand::Plan(args)) => {
+            with_control(&args.target, Intent::Read, async |access| {
+                print_objects(&merge_plan(access).await?, args.output)
+            })
+        }
+        MergeCommand::Job(JobCommand::Pause(target)) => pause(&target, JobId::MERGE, true),
+        MergeCommand::Job(JobCommand::Resume(target)) => pause(&target, JobId::MERGE, false),
+        MergeCommand::Run(args) => with_access(&args.target, Intent::Change, async |access, _| {
             print_run("MergeRun", merge_all(access).await?, run_text, args.output)
         }),
     }
@@ -56,7 +60,7 @@ fn run_text(MergeRun { merged_objects, new_objects, bytes }: &MergeRun) -> Strin
     format!("{merged_objects} objects were merged into {new_objects}, {}\n", human_bytes(*bytes))
 }
 
-async fn status(access: &ClusterAccess, output: OutputFormat) -> Result<(), Failure> {
+async fn status(access: &ControlAccess, output: OutputFormat) -> Result<(), Failure> {
     let status = merge_status(access).await?;
     if output == OutputFormat::Json {
         return print_json("MergeStatus", &[status]);

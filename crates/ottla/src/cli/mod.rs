@@ -19,6 +19,7 @@ mod quorum;
 mod server;
 mod storage;
 mod sweep;
+mod target;
 #[cfg(test)]
 mod tests;
 mod topic;
@@ -158,6 +159,7 @@ fn all_examples() -> Vec<Examples> {
         topic::EXAMPLES,
         group::EXAMPLES,
         cluster::EXAMPLES,
+        cluster::UPGRADE_EXAMPLES,
         node::EXAMPLES,
         quorum::EXAMPLES,
         controller::EXAMPLES,

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use kafka_protocol::messages::MetadataRequest;
 use ottla_env::delay;
 use ottla_http::{BrokerReport, ClusterReport};
 use ottla_model::HostPort;
@@ -14,7 +13,6 @@ use crate::cli::change_report::ChangeReport;
 use crate::cli::examples::Examples;
 use crate::client::admin::NodeClient;
 use crate::client::kafka::KafkaClient;
-use crate::client::topics::METADATA_VERSION;
 use crate::exit::{Failure, NOT_FOUND, TIMED_OUT};
 use crate::output::confirm;
 use crate::runtime::block_on;
@@ -87,17 +85,15 @@ pub fn run_node(command: &NodeCommand) -> Result<(), Failure> {
         NodeCommand::Forget { broker, dry_run: true, .. } => return dry_run("forget", broker),
         NodeCommand::Drain { broker, wait, .. } => ("drain", broker, *wait),
         NodeCommand::Undrain(broker) => ("undrain", broker, None),
-        NodeCommand::Forget { broker, yes, .. } => {
-            if !yes {
-                let id = broker.node.to_string();
-                let question = format!("This removes broker {id} from the cluster.");
-                confirm(&question, &id, "no broker was removed")?;
-            }
-            ("forget", broker, None)
-        }
+        NodeCommand::Forget { broker, .. } => ("forget", broker, None),
     };
+    let node = block_on(broker.asked.address.announced_admin())?;
+    if matches!(command, NodeCommand::Forget { yes: false, .. }) {
+        let id = broker.node.to_string();
+        let question = format!("This removes broker {id} from the cluster.");
+        confirm(&question, &id, "no broker was removed")?;
+    }
     block_on(async {
-        let node = broker.asked.address.admin().await?;
         node.order(&format!("nodes/{order}/{}", broker.node)).await?;
         let Some(wait) = wait.map(Duration::from_secs) else { return Ok(()) };
         let sent_away = timeout(wait, until_drained(&node, broker.node)).await;
@@ -111,8 +107,18 @@ pub fn run_node(command: &NodeCommand) -> Result<(), Failure> {
 }
 
 fn dry_run(order: &'static str, BrokerArgs { node, asked }: &BrokerArgs) -> Result<(), Failure> {
-    let message = without_broker(&block_on(asked.address.cluster())?, *node)?;
+    let message = match without_broker(&block_on(asked.address.cluster())?, *node) {
+        Err(_) if order == "forget" && has_vanished(asked, *node)? => {
+            format!("broker {node} has vanished, and would be forgotten; nothing was changed")
+        }
+        message => message?,
+    };
     ChangeReport::dry_run(order, node, message).print(asked.output)
+}
+
+fn has_vanished(asked: &NodeArgs, node: i32) -> Result<bool, Failure> {
+    let findings = block_on(async { asked.address.admin().await?.health().await })?;
+    Ok(findings.iter().any(|one| one.id == "broker_vanished" && one.node == Some(node)))
 }
 
 /// Says how many brokers serve clients without one of them.
@@ -142,9 +148,8 @@ async fn until_drained(node: &NodeClient, broker: i32) -> Result<(), Failure> {
         return Ok(());
     }
     let mut client = KafkaClient::connect(&listeners).await?;
-    let request = MetadataRequest::default().with_topics(Some(Vec::new()));
     loop {
-        let metadata = client.call(METADATA_VERSION, &request).await?;
+        let metadata = client.brokers().await?;
         if metadata.brokers.iter().all(|listed| listed.node_id.0 != broker) {
             return Ok(());
         }

@@ -1,14 +1,16 @@
 //! `ottla object`: the objects of a cluster.
 
+use std::path::Path;
+
 use clap::Subcommand;
 use ottla_config::Config;
-use ottla_operations::ClusterAccess;
 use ottla_operations::objects::{
     self, LevelLine, ObjectLine, ObjectReport, OrphanLine, TopicLine, Verification,
 };
+use ottla_operations::{ClusterAccess, ControlAccess, Intent};
 
 use crate::cli::examples::Examples;
-use crate::cli::storage::{StorageArgs, with_access};
+use crate::cli::storage::{StorageArgs, with_access, with_control};
 use crate::exit::{Failure, UNHEALTHY};
 use crate::output::{OutputFormat, human_bytes, print, print_json, print_rows, table};
 use crate::runtime::block_on_threads;
@@ -84,25 +86,34 @@ pub enum StoredObjectCommand {
 pub fn run_object(command: StoredObjectCommand) -> Result<(), Failure> {
     match command {
         StoredObjectCommand::Inspect { object, args } => {
-            let config = args.settings.load()?.config;
+            let config = match Path::new(&object).exists() {
+                true => args.target.without_cluster()?,
+                false => args.target.store_settings()?,
+            };
             block_on_threads(inspect(&config, &object, args.output))
         }
         StoredObjectCommand::Verify { sample, args } => {
-            with_access(args.settings, async |access| verify(access, sample, args.output).await)
+            with_access(&args.target, Intent::Read, async |access, _| {
+                verify(access, sample, args.output).await
+            })
         }
         StoredObjectCommand::Ls(args) => {
-            with_access(args.settings, async |access| list(access, args.output).await)
+            with_control(&args.target, Intent::Read, async |access| list(access, args.output).await)
         }
         StoredObjectCommand::Usage(args) => {
-            with_access(args.settings, async |access| usage(access, args.output).await)
+            with_control(&args.target, Intent::Read, async |access| {
+                usage(access, args.output).await
+            })
         }
         StoredObjectCommand::Orphans(args) => {
-            with_access(args.settings, async |access| orphans(access, args.output).await)
+            with_access(&args.target, Intent::Read, async |access, _| {
+                orphans(access, args.output).await
+            })
         }
     }
 }
 
-async fn list(access: &ClusterAccess, output: OutputFormat) -> Result<(), Failure> {
+async fn list(access: &ControlAccess, output: OutputFormat) -> Result<(), Failure> {
     let lines = objects::list(access).await?;
     if output == OutputFormat::Json {
         return print_json("Object", &lines);
@@ -119,7 +130,7 @@ async fn list(access: &ClusterAccess, output: OutputFormat) -> Result<(), Failur
     print_rows(["OBJECT", ">LEVEL", ">SIZE", ">NEEDED", ">EXTENTS"], lines.iter().map(row))
 }
 
-async fn usage(access: &ClusterAccess, output: OutputFormat) -> Result<(), Failure> {
+async fn usage(access: &ControlAccess, output: OutputFormat) -> Result<(), Failure> {
     let report = objects::usage(access).await?;
     if output == OutputFormat::Json {
         return print_json("StorageUsage", &[report]);

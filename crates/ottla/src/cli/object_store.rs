@@ -7,7 +7,7 @@ use ottla_operations::store_check::{StoreProblem, StoreReport, check_store, cloc
 use crate::cli::args::SettingArgs;
 use crate::cli::examples::Examples;
 use crate::exit::Failure;
-use crate::output::{OutputFormat, print, print_json, table};
+use crate::output::{OutputFormat, print, print_error, print_json, table};
 use crate::run::signals::Signals;
 use crate::runtime::block_on_threads;
 
@@ -49,6 +49,10 @@ pub enum ObjectStoreCommand {
 /// Runs a command about an object store.
 pub fn run_object_store(command: ObjectStoreCommand) -> Result<(), Failure> {
     let ObjectStoreCommand::Check { url, requests, output, settings } = command;
+    if let Some(url) = url.as_ref().filter(|_| settings.has_flag("object-store")) {
+        print_error(&format!("note: checking {url}, which takes precedence over --object-store"));
+    }
+    settings.note_server_flags(&["object-store", "data-dir"]);
     let config = settings.load()?.config;
     let report = block_on_threads(async {
         let mut signals = Signals::watch().context("cannot watch for signals")?;

@@ -2,18 +2,19 @@
 
 use clap::Subcommand;
 use ottla_model::JobId;
-use ottla_node::NodeOptions;
-use ottla_operations::ClusterAccess;
+use ottla_node::sweep_options;
 use ottla_operations::jobs::{
     ForeignRun, ForeignSweep, SweepRun, sweep_all, sweep_plan, sweep_status,
 };
-use ottla_telemetry::logs::{self, LogEncoding};
+use ottla_operations::{ClusterAccess, ControlAccess, Intent};
+use ottla_telemetry::logs;
 
 use crate::cli::examples::Examples;
 use crate::cli::job::{JobCommand, node_text, pause, print_objects, print_run, row};
-use crate::cli::storage::{StorageArgs, with_access};
+use crate::cli::storage::{StorageArgs, with_access, with_control};
 use crate::exit::Failure;
 use crate::output::{OutputFormat, confirm, human_bytes, print, print_json, table};
+use crate::run::log_encoding;
 
 /// The examples in the help of `ottla sweep`.
 pub const EXAMPLES: &[Examples] = &[
@@ -23,7 +24,10 @@ pub const EXAMPLES: &[Examples] = &[
     ),
     ("ottla sweep status", &["ottla sweep status --config ottla.toml"]),
     ("ottla sweep plan", &["ottla sweep plan --config ottla.toml"]),
-    ("ottla sweep pause", &["ottla sweep pause --config ottla.toml"]),
+    (
+        "ottla sweep pause",
+        &["ottla sweep pause --config ottla.toml", "ottla sweep pause --admin 10.0.0.1:9094"],
+    ),
     ("ottla sweep resume", &["ottla sweep resume --config ottla.toml"]),
     (
         "ottla sweep run",
@@ -70,23 +74,28 @@ pub enum SweepCommand {
 pub fn run_sweep(command: SweepCommand) -> Result<(), Failure> {
     match command {
         SweepCommand::Job(JobCommand::Status(args)) => {
-            with_access(args.settings, async |access| status(access, args.output).await)
+            with_control(&args.target, Intent::Read, async |access| {
+                status(access, args.output).await
+            })
         }
-        SweepCommand::Job(JobCommand::Plan(args)) => with_access(args.settings, async |access| {
-            print_objects(&sweep_plan(access).await?, args.output)
-        }),
-        SweepCommand::Job(JobCommand::Pause(settings)) => pause(settings, JobId::SWEEP, true),
-        SweepCommand::Job(JobCommand::Resume(settings)) => pause(settings, JobId::SWEEP, false),
+        SweepCommand::Job(JobCommand::Plan(args)) => {
+            with_control(&args.target, Intent::Read, async |access| {
+                print_objects(&sweep_plan(access).await?, args.output)
+            })
+        }
+        SweepCommand::Job(JobCommand::Pause(target)) => pause(&target, JobId::SWEEP, true),
+        SweepCommand::Job(JobCommand::Resume(target)) => pause(&target, JobId::SWEEP, false),
         SweepCommand::Run { force, foreign, dry_run, yes, args } => {
-            let StorageArgs { output, settings } = args;
-            let config = settings.clone().load()?.config;
-            let mut options = NodeOptions::new(&config)?.sweep;
-            if force {
-                options.share_percent = 100;
-            }
-            let filter = sweep_filter(&config.log.filter);
-            logs::init(LogEncoding::Text, &filter).map_err(Failure::new)?;
-            let done = with_access(settings, async |access| {
+            let StorageArgs { output, mut target } = args;
+            let log = target.take_log_settings()?;
+            logs::init(log_encoding(log.format), &sweep_filter(&log.filter))
+                .map_err(Failure::new)?;
+            let intent = if dry_run { Intent::Read } else { Intent::Change };
+            let done = with_access(&target, intent, async |access, config| {
+                let mut options = sweep_options(config);
+                if force {
+                    options.share_percent = 100;
+                }
                 if !foreign {
                     if force && !yes {
                         confirm_sweep(access).await?;
@@ -166,7 +175,7 @@ fn foreign_text(ForeignRun { foreign, bytes, deleted, waiting, .. }: &ForeignRun
     text
 }
 
-async fn status(access: &ClusterAccess, output: OutputFormat) -> Result<(), Failure> {
+async fn status(access: &ControlAccess, output: OutputFormat) -> Result<(), Failure> {
     let status = sweep_status(access).await?;
     if output == OutputFormat::Json {
         return print_json("SweepStatus", &[status]);

@@ -1,15 +1,13 @@
-//! The node that a command asks: a broker by `--bootstrap`, or any node by `--admin`.
+//! The listeners that a command asks: brokers, admin listeners, or both.
 //!
 //! Commands about topics and groups speak the Kafka protocol, the others ask an admin listener. Each address leads to the
 //! other: an admin listener reports the brokers, and a broker has the address of its admin listener among its configs.
 
-use std::cmp::Ordering;
 use std::net::SocketAddr;
 
-use clap::{ArgMatches, Args, Command, FromArgMatches};
+use kafka_protocol::messages::DescribeConfigsRequest;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::metadata_response::MetadataResponseBroker;
-use kafka_protocol::messages::{DescribeConfigsRequest, MetadataRequest};
 use kafka_protocol::protocol::StrBytes;
 use ottla_broker::ADMIN_LISTEN_CONFIG;
 use ottla_http::ClusterReport;
@@ -17,11 +15,7 @@ use ottla_model::HostPort;
 
 use crate::client::admin::NodeClient;
 use crate::client::kafka::{KafkaClient, host_port};
-use crate::client::topics::METADATA_VERSION;
 use crate::exit::Failure;
-
-/// The heading of the address flags in the help.
-pub const CONNECTION_HEADING: &str = "Connection";
 
 const DESCRIBE_CONFIGS_VERSION: i16 = 4;
 /// Kafka's resource type of a broker.
@@ -30,62 +24,26 @@ const BROKER_RESOURCE: i8 = 4;
 /// Brokers whose admin listener is tried. Listeners that are closed to this machine are so on all brokers.
 const TRIED_BROKERS_MAX: usize = 3;
 
-/// Both addresses, as the command line has them.
-#[derive(Clone, Debug, Args)]
-struct AddressFlags {
-    /// Kafka bootstrap brokers.
-    #[arg(
-        short,
-        long,
-        value_name = "HOST:PORT,…",
-        env = "OTTLA_BOOTSTRAP",
-        hide_env_values = true,
-        help_heading = CONNECTION_HEADING,
-        default_value = "127.0.0.1:9092",
-        value_delimiter = ',',
-        value_parser = address
-    )]
-    bootstrap: Vec<HostPort>,
-    /// Admin HTTP address of any node. Either this or --bootstrap is enough.
-    #[arg(
-        long,
-        value_name = "HOST:PORT",
-        env = "OTTLA_ADMIN",
-        hide_env_values = true,
-        help_heading = CONNECTION_HEADING,
-        default_value = "127.0.0.1:9094",
-        value_parser = address
-    )]
-    admin: HostPort,
+/// Listeners of one cluster. A command takes the kind that it needs, or finds it by the other one.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ListenerSet {
+    /// Brokers. The first that accepts a connection is asked.
+    pub bootstrap: Vec<HostPort>,
+    /// Admin listeners, likewise.
+    pub admin: Vec<HostPort>,
 }
 
-/// The addresses that name the cluster. A flag counts before a variable, and a variable before a default: otherwise a
-/// command could reach another cluster than the one that it names.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum NodeAddress {
-    /// Brokers.
-    Bootstrap(Vec<HostPort>),
-    /// An admin listener.
-    Admin(HostPort),
-    /// Both: a command takes the one that it needs.
-    Both(Vec<HostPort>, HostPort),
-}
-
-impl NodeAddress {
+impl ListenerSet {
     /// Connects to a broker.
     ///
     /// # Errors
     /// One line that says why none was reached.
     pub async fn broker(&self) -> Result<KafkaClient, Failure> {
-        match self {
-            Self::Bootstrap(brokers) | Self::Both(brokers, _) => {
-                KafkaClient::connect(brokers).await
-            }
-            Self::Admin(admin) => {
-                let report = NodeClient(admin.clone()).cluster().await?;
-                KafkaClient::connect(&client_addresses(report)).await
-            }
+        if !self.bootstrap.is_empty() {
+            return KafkaClient::connect(&self.bootstrap).await;
         }
+        let report = self.admin().await?.cluster().await?;
+        KafkaClient::connect(&client_addresses(report)).await
     }
 
     /// Finds an admin listener.
@@ -93,18 +51,15 @@ impl NodeAddress {
     /// # Errors
     /// One line that says why no broker leads to one.
     pub async fn admin(&self) -> Result<NodeClient, Failure> {
-        match self {
-            Self::Admin(admin) | Self::Both(_, admin) => Ok(NodeClient(admin.clone())),
-            Self::Bootstrap(brokers) => find_admin_listener(brokers).await,
+        let Some((last, earlier)) = self.admin.split_last() else {
+            return find_admin_listener(&self.bootstrap).await;
+        };
+        for node in earlier.iter().cloned().map(NodeClient) {
+            if node.is_alive().await {
+                return Ok(node);
+            }
         }
-    }
-
-    /// Asks for the state of the cluster.
-    ///
-    /// # Errors
-    /// One line that says why there is no answer.
-    pub async fn cluster(&self) -> Result<ClusterReport, Failure> {
-        self.admin().await?.cluster().await
+        Ok(NodeClient(last.clone()))
     }
 }
 
@@ -121,8 +76,7 @@ fn client_addresses(mut report: ClusterReport) -> Vec<HostPort> {
 }
 
 async fn find_admin_listener(brokers: &[HostPort]) -> Result<NodeClient, Failure> {
-    let request = MetadataRequest::default().with_topics(Some(Vec::new()));
-    let metadata = KafkaClient::connect(brokers).await?.call(METADATA_VERSION, &request).await?;
+    let metadata = KafkaClient::connect(brokers).await?.brokers().await?;
     let cluster = metadata.cluster_id.unwrap_or_default();
     let mut failure = Failure::new("no broker serves clients");
     for broker in metadata.brokers.iter().take(TRIED_BROKERS_MAX) {
@@ -163,32 +117,6 @@ fn reached_at(listen: SocketAddr, broker: HostPort) -> HostPort {
     match listen.ip().is_unspecified() {
         true => HostPort { port: listen.port(), ..broker },
         false => HostPort::new(listen.ip().to_string(), listen.port()),
-    }
-}
-
-impl Args for NodeAddress {
-    fn augment_args(command: Command) -> Command {
-        AddressFlags::augment_args(command)
-    }
-
-    fn augment_args_for_update(command: Command) -> Command {
-        Self::augment_args(command)
-    }
-}
-
-impl FromArgMatches for NodeAddress {
-    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
-        let AddressFlags { bootstrap, admin } = AddressFlags::from_arg_matches(matches)?;
-        Ok(match matches.value_source("bootstrap").cmp(&matches.value_source("admin")) {
-            Ordering::Greater => Self::Bootstrap(bootstrap),
-            Ordering::Less => Self::Admin(admin),
-            Ordering::Equal => Self::Both(bootstrap, admin),
-        })
-    }
-
-    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
-        *self = Self::from_arg_matches(matches)?;
-        Ok(())
     }
 }
 

@@ -2,16 +2,25 @@
 
 use std::time::Duration;
 
-use ottla_env::net;
+use ottla_env::{delay, net};
+use ottla_http::health::{Finding, HealthReport, findings};
 use ottla_http::{COMMAND_HEADER, ClusterReport};
 use ottla_model::HostPort;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::time::timeout;
+use tokio::time::error::Elapsed;
+use tokio::time::{Instant, timeout};
 
 use crate::exit::{Failure, NOT_FOUND, TIMED_OUT};
 
 /// The time for an answer: a node may have to wait for an election.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// The time for which an order is repeated while no controller leads, and the pause between two attempts.
+const LEADER_WITHIN: Duration = Duration::from_secs(10);
+const LEADER_PAUSE: Duration = Duration::from_millis(250);
+
+/// The time for a sign of life, before the next listener is tried.
+const ALIVE_WITHIN: Duration = Duration::from_secs(3);
 
 /// The longest answer. A report of a thousand nodes has a quarter of a megabyte.
 const ANSWER_BYTES_MAX: u64 = 16 << 20;
@@ -30,6 +39,22 @@ impl NodeClient {
         serde_json::from_str(&body).map_err(|error| Failure::new(format!("{}: {error}", self.0)))
     }
 
+    /// Asks for the problems of the cluster.
+    ///
+    /// # Errors
+    /// One line that says why there is no answer.
+    pub async fn health(&self) -> Result<Vec<Finding>, Failure> {
+        let body = match self.request("GET", "/cluster/health").await {
+            // A node of an earlier release knows only controllers and brokers.
+            Err(failure) if failure.is_not_found() => {
+                return Ok(findings(&self.cluster().await?.into()));
+            }
+            answer => answer?,
+        };
+        let report = serde_json::from_str::<HealthReport>(&body);
+        Ok(report.map_err(|error| Failure::new(format!("{}: {error}", self.0)))?.findings)
+    }
+
     /// Asks for the metrics, in Prometheus's text format.
     ///
     /// # Errors
@@ -43,12 +68,33 @@ impl NodeClient {
     /// # Errors
     /// One line that says why it was not executed, or may not have been.
     pub async fn order(&self, order: &str) -> Result<(), Failure> {
-        self.request("POST", &format!("/{order}")).await.map(drop)
+        let (path, give_up_at) = (format!("/{order}"), Instant::now() + LEADER_WITHIN);
+        // The node answers with this status while the controllers elect a leader.
+        while Instant::now() < give_up_at {
+            let answer = timeout(ANSWER_TIMEOUT, self.exchange("POST", &path)).await;
+            let status = answer.iter().flatten().find_map(|answer| answer.split(' ').nth(1));
+            if status != Some("503") {
+                return self.body_of(answer).map(drop);
+            }
+            delay(LEADER_PAUSE).await;
+        }
+        self.request("POST", &path).await.map(drop)
+    }
+
+    /// Whether the listener answers at all.
+    pub async fn is_alive(&self) -> bool {
+        matches!(timeout(ALIVE_WITHIN, self.request("GET", "/livez")).await, Ok(Ok(_)))
     }
 
     async fn request(&self, method: &str, path: &str) -> Result<String, Failure> {
+        self.body_of(timeout(ANSWER_TIMEOUT, self.exchange(method, path)).await)
+    }
+
+    fn body_of(
+        &self,
+        exchange: Result<std::io::Result<String>, Elapsed>,
+    ) -> Result<String, Failure> {
         let failure = |reason: &str| Failure::new(format!("{}: {reason}", self.0));
-        let exchange = timeout(ANSWER_TIMEOUT, self.exchange(method, path)).await;
         let answer = match exchange {
             Ok(Ok(answer)) => answer,
             Ok(Err(error)) => {

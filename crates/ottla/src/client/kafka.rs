@@ -6,13 +6,16 @@ use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::{ApiKey, RequestHeader, ResponseHeader, TopicName};
+use kafka_protocol::messages::{
+    ApiKey, MetadataRequest, MetadataResponse, RequestHeader, ResponseHeader, TopicName,
+};
 use kafka_protocol::protocol::{Decodable, Encodable, Request, StrBytes};
 use ottla_env::net::{self, Socket};
 use ottla_model::HostPort;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
+use crate::client::topics::METADATA_VERSION;
 use crate::exit::{Failure, TIMED_OUT};
 
 /// The time for a connection. A machine that is gone refuses none, and the next broker is tried.
@@ -50,6 +53,19 @@ impl KafkaClient {
             }
         }
         Err(Failure::new(reason))
+    }
+
+    /// The address of the broker.
+    pub fn address(&self) -> &HostPort {
+        &self.broker
+    }
+
+    /// Asks for the cluster's id and its brokers.
+    ///
+    /// # Errors
+    /// As for [`Self::call`].
+    pub async fn brokers(&mut self) -> Result<MetadataResponse, Failure> {
+        self.call(METADATA_VERSION, &MetadataRequest::default().with_topics(Some(Vec::new()))).await
     }
 
     /// Sends a request and waits for its response.

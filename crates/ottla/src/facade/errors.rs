@@ -31,10 +31,13 @@ pub fn of_start(error: NodeStartError) -> Error {
         NodeStartError::Control(cause) => Error::new(cause),
         NodeStartError::RestoreNote(cause) => of_note(cause),
         NodeStartError::StaleCopy(cause) => of_stale_copy(cause),
+        NodeStartError::StoreProof(cause) => Error::new(cause),
         NodeStartError::KafkaListen(_)
         | NodeStartError::DataDirectory(_)
         | NodeStartError::Controller(_)
+        | NodeStartError::Migration { .. }
         | NodeStartError::CatchUp(_)
+        | NodeStartError::NodeIdInUse { .. }
         | NodeStartError::WrongStore { .. }
         | NodeStartError::UnfinishedCopy { .. }
         | NodeStartError::Broker(_) => Error::msg(context),
@@ -47,7 +50,7 @@ pub fn of_stale_copy(error: StaleCopyError) -> Error {
         StaleCopyError::Read(cause) | StaleCopyError::Write(cause) => {
             Error::new(cause).context(context)
         }
-        StaleCopyError::AcceptLoss(_) => Error::msg(context),
+        StaleCopyError::AcceptLoss(_) | StaleCopyError::Refused(_) => Error::msg(context),
     }
 }
 
@@ -66,7 +69,8 @@ pub fn of_restore(error: RestoreError) -> Error {
         RestoreError::NoCluster(_)
         | RestoreError::NoArchive(_)
         | RestoreError::DamagedArchive(_)
-        | RestoreError::StillRunning
+        | RestoreError::StillRunning(_)
+        | RestoreError::Incomplete(_)
         | RestoreError::TooOld { .. }
         | RestoreError::DamagedState { .. }
         | RestoreError::MissingObjects { .. }

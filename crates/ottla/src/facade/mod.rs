@@ -9,4 +9,4 @@ mod restore;
 
 pub use node::{Node, StaleCopyCheck};
 pub use options::{NodeOptions, object_store};
-pub use restore::{OldCluster, RestoredDirectory, back_up, restore};
+pub use restore::{OldCluster, RestoredDirectory, back_up, restore, restore_without_missing};

@@ -7,7 +7,7 @@ use anyhow::Result;
 use ottla_control_api::ControlPlane;
 use ottla_control_plane::controller::{Controller, OpenedController, StartError};
 use ottla_env::Random;
-use ottla_model::{AppliedIndex, ClusterId};
+use ottla_model::{AppliedIndex, BrokerId, ClusterId};
 use ottla_node::{NodeEnd, NodeEnvironment};
 use ottla_object_io::Store;
 use ottla_telemetry::Metrics;
@@ -36,6 +36,11 @@ impl Node {
     /// The address of the admin listener.
     pub fn admin_address(&self) -> SocketAddr {
         self.0.admin_address().expect("these options always have an admin listener")
+    }
+
+    /// The node's id: with `node.id = auto`, the one that it has chosen.
+    pub fn node_id(&self) -> BrokerId {
+        self.0.node_id()
     }
 
     /// The node's cluster.

@@ -22,6 +22,8 @@ pub async fn back_up(
 }
 
 /// Rebuilds a control plane from its store. `None` for the directory: nothing is written.
+///
+/// It refuses a cluster that still runs, and a bucket that lacks records of the archived state.
 pub async fn restore(
     store: &Arc<dyn Store>,
     directory: Option<RestoredDirectory>,
@@ -29,6 +31,19 @@ pub async fn restore(
 ) -> Result<RestoreReport> {
     let directory = directory.map(|directory| directory.to_inner());
     ottla_operations::restore(store, directory, random).await.map_err(errors::of_restore)
+}
+
+/// The same as [`restore`], but it continues when records are missing. [`Recommitted::left_out`] names them.
+///
+/// [`Recommitted::left_out`]: ottla_operations::Recommitted::left_out
+pub async fn restore_without_missing(
+    store: &Arc<dyn Store>,
+    directory: Option<RestoredDirectory>,
+    random: &Random,
+) -> Result<RestoreReport> {
+    let directory = directory.map(|directory| directory.to_inner());
+    let restored = ottla_operations::restore_without_missing(store, directory, random).await;
+    restored.map_err(errors::of_restore)
 }
 
 /// The place for a controller's new files.

@@ -8,8 +8,9 @@ mod banner;
 pub mod signals;
 
 use anyhow::Context as _;
-use ottla_config::{Config, Role};
-use ottla_node::{DRAIN_MAX, Node, NodeEnd, NodeEnvironment, NodeOptions};
+use ottla_config::{Config, LoadedConfig, LogFormat, Role};
+use ottla_node::{DRAIN_MAX, Node, NodeEnd, NodeEnvironment, NodeOptions, unusable_addresses};
+use ottla_operations::record_start;
 use ottla_telemetry::logs;
 use tokio::time::timeout;
 
@@ -19,27 +20,32 @@ use banner::Banner;
 use signals::Signals;
 
 /// Checks the settings of a node without starting anything.
-pub fn check(config: &Config) -> Result<(), Failure> {
+pub fn check(config: &Config) -> Result<NodeOptions, Failure> {
     logs::check_filter(&config.log.filter).map_err(|e| Failure::new(format!("log.filter: {e}")))?;
-    NodeOptions::new(config)?;
-    Ok(())
+    Ok(NodeOptions::new(config)?)
+}
+
+/// The encoding of log lines that a setting selects.
+pub fn log_encoding(format: LogFormat) -> logs::LogEncoding {
+    match format {
+        LogFormat::Text => logs::LogEncoding::Text,
+        LogFormat::Json => logs::LogEncoding::Json,
+    }
 }
 
 /// Runs a node until a signal or a failure ends it.
-pub fn run(config: Config) -> Result<(), Failure> {
-    check(&config)?;
-    let format = match config.log.format {
-        ottla_config::LogFormat::Text => logs::LogEncoding::Text,
-        ottla_config::LogFormat::Json => logs::LogEncoding::Json,
-    };
-    logs::init(format, &config.log.filter).map_err(Failure::new)?;
-    let options = NodeOptions::new(&config)?;
+pub fn run(settings: &LoadedConfig) -> Result<(), Failure> {
+    let (options, log) = (check(&settings.config)?, &settings.config.log);
+    logs::init(log_encoding(log.format), &log.filter).map_err(Failure::new)?;
+    for problem in unusable_addresses(&options) {
+        tracing::warn!("{problem}");
+    }
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .thread_name("ottla")
         .build()
         .context("cannot start the runtime")?;
-    let ended = runtime.block_on(until_stopped(options));
+    let ended = runtime.block_on(until_stopped(options, settings));
     // Tasks that still run are reads and writes without a caller.
     runtime.shutdown_background();
     logs::flush();
@@ -47,7 +53,7 @@ pub fn run(config: Config) -> Result<(), Failure> {
 }
 
 /// Runs a node until a signal or a failure ends it.
-async fn until_stopped(options: NodeOptions) -> Result<(), Failure> {
+async fn until_stopped(options: NodeOptions, settings: &LoadedConfig) -> Result<(), Failure> {
     let mut signals = Signals::watch().context("cannot watch for signals")?;
     let node = tokio::select! {
         biased;
@@ -58,6 +64,11 @@ async fn until_stopped(options: NodeOptions) -> Result<(), Failure> {
             return Ok(());
         }
     };
+    if options.cluster.roles.has(Role::Controller)
+        && let Err(error) = record_start(settings)
+    {
+        tracing::warn!(%error, "cannot record the settings in the data directory: pass --config to commands");
+    }
     output::print_in_background(banner(&node, &options).text());
     let failed = tokio::select! {
         biased;
@@ -96,7 +107,7 @@ fn banner<'a>(node: &Node, options: &'a NodeOptions) -> Banner<'a> {
         data_dir: options.cluster.roles.has(Role::Controller).then_some(&options.data_dir),
         object_store: &options.store_url,
         cluster: node.cluster_id(),
-        node: options.cluster.node_id,
+        node: node.node_id(),
         roles: &options.cluster.roles,
     }
 }

@@ -110,6 +110,9 @@ fn wrong_settings_are_found_without_a_start() {
     let output = ottla(&["config", "check", "--kafka-listen", "0.0.0.0:1"]).finish();
     assert_one_line(&output, 1, &["--kafka-advertise"]);
 
+    let spread = ["config", "check", "--controllers=1@n1:1,2@n2:1", "--object-store=s3://b"];
+    assert_one_line(&ottla(&spread).finish(), 1, &["127.0.0.1:9092", "--kafka-advertise"]);
+
     let check = ottla(&["config", "check"]).env("OTTLA__LOG__FILTER", "a=b c").finish();
     assert_one_line(&check, 1, &["log.filter"]);
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -16,7 +16,7 @@ use ottla_model::{Offset, PartitionId, PartitionIndex, TimestampMs, TopicId};
 use ottla_storage::write::AppendResult;
 
 use super::connection::Connection;
-use super::layout::ClientPlace;
+use super::layout::{ClientPlace, UNTAGGED};
 use super::lock;
 use super::trace::Trace;
 use crate::protocol::batch::BatchIdentity;
@@ -75,6 +75,8 @@ pub struct Client {
     topics: Arc<Mutex<BTreeMap<&'static str, TopicId>>>,
     /// The factor of all rests between requests.
     pace: Arc<AtomicU64>,
+    /// See [`Client::set_idle`].
+    is_idle: Arc<AtomicBool>,
     /// 0 at first, 1 when producers must stop, 2 when consumers must stop as well.
     end: Arc<AtomicU8>,
     /// Clients that are not done.
@@ -96,6 +98,7 @@ impl Client {
             sends: Arc::default(),
             topics: Arc::default(),
             pace: Arc::new(AtomicU64::new(1)),
+            is_idle: Arc::default(),
             end: Arc::default(),
             running: Arc::default(),
             is_restored: Arc::default(),
@@ -108,32 +111,32 @@ impl Client {
         Self { place: Arc::new(place), ..self.clone() }
     }
 
-    /// Connects to a broker: usually to one in the same zone.
+    /// The same clients without a zone in their id. The broker that they ask names leaders in its own zone.
+    pub fn without_zone(&self) -> Self {
+        self.at(ClientPlace { client_id: UNTAGGED, ..(*self.place).clone() })
+    }
+
+    /// Connects to a bootstrap broker: usually to one in the same zone.
     pub async fn connect(&self) -> io::Result<Connection> {
         let ClientPlace { near, all, .. } = &*self.place;
         let brokers = if !near.is_empty() && self.random.chance(0.8) { near } else { all };
         let broker = brokers[self.random.below(brokers.len() as u64) as usize];
-        Connection::open(broker).await
+        self.open(broker).await
     }
 
-    /// Looks for a broker to turn to after a failed request, as real clients do. `None`: the broker at the other
-    /// end of the connection still lists itself.
-    pub async fn other_broker(
-        &self,
-        connection: &mut Connection,
-    ) -> io::Result<Option<SocketAddr>> {
-        let request = MetadataRequest::default().with_topics(Some(Vec::new()));
-        let response = connection.call(12, &request).await?;
-        let mut listed = Vec::new();
-        for broker in &response.brokers {
-            let host: IpAddr = broker.host.parse().map_err(io::Error::other)?;
-            let port = u16::try_from(broker.port).map_err(io::Error::other)?;
-            listed.push(SocketAddr::new(host, port));
-        }
-        if listed.is_empty() || listed.contains(&connection.server) {
-            return Ok(None);
-        }
-        Ok(Some(listed[self.random.below(listed.len() as u64) as usize]))
+    /// Connects to a broker.
+    pub async fn open(&self, broker: SocketAddr) -> io::Result<Connection> {
+        Connection::open(broker, self.place.client_id).await
+    }
+
+    /// Whether the clients know one broker only, and use it for all partitions.
+    pub fn is_pinned(&self) -> bool {
+        self.place.all.len() == 1
+    }
+
+    /// The time after which producers give up a batch.
+    pub fn delivery_timeout(&self) -> Duration {
+        self.place.delivery_timeout
     }
 
     /// Whether there are several brokers, and consumers that move between them.
@@ -249,6 +252,18 @@ impl Client {
     /// Rests between requests take so many times as long from now on.
     pub fn set_pace(&self, factor: u64) {
         self.pace.store(factor, Ordering::SeqCst);
+    }
+
+    /// Idle producers create no topics and no batches.
+    pub fn set_idle(&self, is_idle: bool) {
+        self.is_idle.store(is_idle, Ordering::SeqCst);
+    }
+
+    /// Waits while producers are idle.
+    pub async fn until_busy(&self) {
+        while self.is_idle.load(Ordering::SeqCst) {
+            self.pause(200).await;
+        }
     }
 
     /// A rest between requests, of up to `ms_max` at the usual pace.

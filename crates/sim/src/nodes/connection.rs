@@ -20,6 +20,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 pub struct Connection {
     /// The broker at the other end.
     pub server: SocketAddr,
+    client_id: &'static str,
     socket: Socket,
     last_id: i32,
     /// Correlation ids of the requests without a response.
@@ -31,9 +32,9 @@ fn broken(error: impl ToString) -> io::Error {
 }
 
 impl Connection {
-    pub async fn open(server: SocketAddr) -> io::Result<Self> {
+    pub async fn open(server: SocketAddr, client_id: &'static str) -> io::Result<Self> {
         let socket = timeout(REQUEST_TIMEOUT, net::connect(server)).await??;
-        Ok(Self { server, socket, last_id: 0, in_flight: VecDeque::new() })
+        Ok(Self { server, client_id, socket, last_id: 0, in_flight: VecDeque::new() })
     }
 
     /// Sends a request.
@@ -43,7 +44,7 @@ impl Connection {
             .with_request_api_key(Q::KEY)
             .with_request_api_version(version)
             .with_correlation_id(self.last_id)
-            .with_client_id(Some(StrBytes::from_static_str("sim")));
+            .with_client_id(Some(StrBytes::from_static_str(self.client_id)));
         let mut frame = BytesMut::new();
         frame.put_i32(0);
         header.encode(&mut frame, Q::header_version(version)).map_err(broken)?;

@@ -3,7 +3,6 @@
 //! protocols.
 
 use std::io;
-use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -25,6 +24,7 @@ use super::client::{Client, ClientEvent, GROUP, PARTITIONS, TOPIC, refused, topi
 use super::connection::Connection;
 use super::fetch::{Positions, fetch, skip_to_log_start};
 use super::heartbeats::consumer_heartbeat;
+use super::leaders::{address, connect_to_leaders};
 
 const SESSION_MS: i32 = 10_000;
 const HEARTBEAT: Duration = Duration::from_secs(3);
@@ -47,15 +47,13 @@ fn group() -> GroupId {
 }
 
 /// Connects to the broker that coordinates the group.
-async fn find_coordinator(connection: &mut Connection) -> io::Result<Connection> {
+async fn find_coordinator(client: &Client, connection: &mut Connection) -> io::Result<Connection> {
     let request = FindCoordinatorRequest::default().with_key(group().0);
     let response = connection.call(3, &request).await?;
     if response.error_code != 0 {
         return Err(refused("find coordinator", response.error_code));
     }
-    let host: IpAddr = response.host.parse().map_err(io::Error::other)?;
-    let port = u16::try_from(response.port).map_err(io::Error::other)?;
-    Connection::open(SocketAddr::new(host, port)).await
+    client.open(address(&response.host, response.port)?).await
 }
 
 impl Member {
@@ -77,18 +75,20 @@ impl Member {
     }
 
     async fn serve_connection(&mut self) -> io::Result<()> {
-        let mut fetches = self.client.connect().await?;
-        let topic = self.client.topic(&mut fetches, TOPIC).await?;
-        let mut connection = find_coordinator(&mut fetches).await?;
+        let mut bootstrap = self.client.connect().await?;
+        let topic = self.client.topic(&mut bootstrap, TOPIC).await?;
+        let mut connection = find_coordinator(&self.client, &mut bootstrap).await?;
         let partitions = self.assignment(&mut connection, topic).await?;
         let mut positions = self.resume(&mut connection, &partitions).await?;
         if self.client.has_trims() {
             // Records that expire stay until the group has consumed them. Deleted ones do not.
-            skip_to_log_start(&mut fetches, &mut positions).await?;
+            skip_to_log_start(&mut bootstrap, &mut positions).await?;
         }
+        let owned = positions.keys().copied();
+        let mut leaders = connect_to_leaders(&self.client, bootstrap, topic, owned).await?;
         let mut heartbeat_at = Instant::now() + HEARTBEAT;
         while !self.client.may_consumers_stop() {
-            if fetch((&self.client, self.number), &mut fetches, topic, &mut positions).await? {
+            if fetch((&self.client, self.number), &mut leaders, topic, &mut positions).await? {
                 self.commit(&mut connection, &positions).await?;
             }
             if Instant::now() >= heartbeat_at {

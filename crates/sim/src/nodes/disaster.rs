@@ -44,6 +44,7 @@ impl World {
             .iter_mut()
             .filter(|server| server.is_up())
             .for_each(|server| server.kill(true));
+        self.end_strays();
         // Old responses arrive now, or never: the checker compares the next ones with the restored history.
         self.repair(Repair::HealNetwork);
         for server in &mut self.servers {

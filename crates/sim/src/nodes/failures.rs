@@ -18,6 +18,9 @@ pub(super) const PRODUCER_MS_MAX: u64 = 2_500;
 /// The longest start of a whole cluster, and the longest return of its parts.
 pub(super) const RETURN_MS_MAX: u64 = 40_000;
 
+/// L4 during a failure: a request to a silent broker times out, and the group rebalances.
+const PROGRESS_MS_MAX: u64 = 60_000;
+
 /// A failure, and the machines that it concerns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Failure {
@@ -140,6 +143,10 @@ impl World {
             let ms = self.until_clients_write(cut_off, ms_max);
             let ms = ms.map_err(|late| format!("{failure:?}: {late}"))?;
             self.fault_counts.add(failure.name(), ms);
+            if cut_off.is_none() {
+                self.until_all_progress(PROGRESS_MS_MAX)
+                    .map_err(|late| format!("{failure:?}: {late}"))?;
+            }
             self.heal();
             self.run_until(Self::all_nodes_run)?;
             self.until_clients_write(None, RETURN_MS_MAX)?;
@@ -199,10 +206,11 @@ impl World {
         ms_max: u64,
     ) -> Result<u64, Violation> {
         let began_ms = self.now_ms;
-        self.writing.reset();
+        self.progress.zones.reset();
         let zones = 0..self.layout.clients.len();
-        while let Some(zone) =
-            zones.clone().find(|zone| Some(*zone) != cut_off && !self.writing.includes(*zone))
+        while let Some(zone) = zones
+            .clone()
+            .find(|zone| Some(*zone) != cut_off && !self.progress.zones.includes(*zone))
         {
             if self.now_ms > began_ms + ms_max {
                 return Err(format!("L3: clients of zone {zone} do not write after {ms_max} ms"));

@@ -28,7 +28,10 @@ pub enum Repair {
     /// Starts the node with this place in the list.
     Start(usize),
     HealNetwork,
+    CorrectNames,
     EndOutage,
+    /// Ends the processes that were started by mistake.
+    EndStrays,
     /// The store refuses no more requests than usual.
     EndBurst,
 }
@@ -64,8 +67,10 @@ impl World {
             self.count_fault("outage");
             // Of the store, or of one node's way to it.
             let is_whole = random.chance(0.5);
-            let stores = self.servers.iter().enumerate().filter(|(one, _)| is_whole || *one == at);
-            stores.for_each(|(_, server)| server.store.set_outage(true));
+            for one in (0..self.servers.len()).filter(|one| is_whole || *one == at) {
+                self.servers[one].store.set_outage(true);
+                self.progress.without_store.insert(one);
+            }
             self.repair_within(self.faults.outage_ms_max, Repair::EndOutage);
         }
         if happens(burst) {
@@ -164,6 +169,7 @@ impl World {
 
     pub(super) fn count_fault(&mut self, fault: &'static str) {
         self.fault_counts.add(fault, 1);
+        self.progress.disturbed_ms = self.now_ms;
     }
 
     pub(super) fn repair_within(&mut self, ms_max: u64, repair: Repair) {
@@ -192,6 +198,7 @@ impl World {
 
     pub(super) fn repair(&mut self, repair: Repair) {
         self.shared.trace.note(format_args!("{repair:?}"));
+        self.progress.disturbed_ms = self.now_ms;
         match repair {
             // A node without its disk would found another cluster.
             Repair::Start(_) if self.operator.restore.is_some() => {}
@@ -204,7 +211,12 @@ impl World {
             Repair::HealNetwork => self.shared.network.heal(),
             Repair::EndOutage => {
                 self.servers.iter().for_each(|server| server.store.set_outage(false));
+                for at in std::mem::take(&mut self.progress.without_store) {
+                    self.servers[at].store.set_rates(self.faults.store);
+                }
             }
+            Repair::CorrectNames => self.shared.network.correct_names(),
+            Repair::EndStrays => self.end_strays(),
             Repair::EndBurst => {
                 let rates = self.faults.store;
                 self.servers.iter().for_each(|server| server.store.set_rates(rates));
@@ -217,7 +229,7 @@ impl World {
         (0..self.servers.len()).for_each(|at| self.repair(Repair::Start(at)));
     }
 
-    /// Starts nodes again that have ended in order, could not start, or had a disk error.
+    /// Starts nodes again that have ended in order, could not start, or have ended by themselves.
     pub(super) fn bring_back(&mut self, at: usize) {
         let mut loses_power = false;
         if let Some(is_in_time) = self.servers[at].stopped_in_time() {
@@ -229,7 +241,7 @@ impl World {
             self.shared.trace.note(format_args!("{error}"));
             self.operator.error = Some(error);
         } else if self.servers[at].has_ended() {
-            self.count_fault("disk error");
+            self.count_fault(if self.may_end(at) { "replaced" } else { "disk error" });
             // Only a loss of power shows which writes the disk lacks.
             loses_power = self.random.chance(0.5);
         } else {
@@ -253,7 +265,9 @@ impl World {
         }
         self.operator.next_restart = None;
         self.operator.was_restoring = self.operator.restore.is_some();
+        self.repair(Repair::EndStrays);
         self.start_all();
+        self.repair(Repair::CorrectNames);
         self.repair(Repair::HealNetwork);
         self.repair(Repair::EndOutage);
     }

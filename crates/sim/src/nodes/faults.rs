@@ -1,4 +1,5 @@
-//! The kinds and rates of faults in a run, drawn once per seed. A quarter of the seeds draw no faults.
+//! The kinds and rates of faults in a run, drawn once per seed. A quarter of the seeds draw no faults of machines,
+//! network and store.
 
 use std::time::Duration;
 
@@ -58,6 +59,8 @@ pub struct MoreFaults {
     pub disk_error: Option<u64>,
     /// A later second in which all controllers lose their disks, maybe once more.
     pub all_disks: Option<u64>,
+    /// A half-broken broker, a wrong name or an operator's mistake, in mean seconds between two.
+    pub mistake: Option<u64>,
 }
 
 /// The longest outage of the store in most seeds, and in the others: longer than all time-outs of clients. All outages
@@ -175,5 +178,10 @@ impl Faults {
             let has_late_loss = late > 0 && random.chance(0.5);
             self.more.all_disks = has_late_loss.then(|| LATE_LOSS_FROM + random.below(late));
         }
+    }
+
+    /// Draws how often mistakes happen in a cluster. Seeds without other faults have them too, and show L4 between them.
+    pub fn draw_mistakes(&mut self, random: &Random, machines: usize) {
+        self.more.mistake = (machines > 1 && random.chance(0.7)).then(|| 40 + random.below(120));
     }
 }

@@ -2,16 +2,19 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::time::Duration;
 
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{BrokerId, FetchRequest, ListOffsetsRequest};
+use ottla_env::delay;
 use ottla_model::{Offset, PartitionId, PartitionIndex, TopicId};
 use ottla_wire::batch::walk;
 use uuid::Uuid;
 
 use super::client::{Client, ClientEvent, TOPIC, refused, topic_name};
 use super::connection::Connection;
+use super::leaders::LeaderConnection;
 use crate::protocol::batch::read;
 
 /// Kafka's OFFSET_OUT_OF_RANGE.
@@ -24,6 +27,9 @@ pub const LATEST: i64 = -1;
 /// The usual byte limit of a response, and of each partition in it.
 const FETCH_BYTES_MAX: i32 = 1 << 20;
 
+/// The longest wait of a fetch for records.
+const WAIT: Duration = Duration::from_millis(500);
+
 /// The next offset of each partition.
 pub type Positions = BTreeMap<i32, Offset>;
 
@@ -35,26 +41,42 @@ fn bytes_max(client: &Client) -> i32 {
     }
 }
 
-/// Fetches from all partitions and moves their positions. Returns whether there were any records.
-/// `reader` is the consumer, by a number of its own.
+/// Fetches once from each leader and moves the positions. Returns whether there were any records.
+/// `consumer` has a number of its own.
 pub async fn fetch(
+    consumer: (&Client, u64),
+    leaders: &mut [LeaderConnection],
+    topic: TopicId,
+    positions: &mut Positions,
+) -> io::Result<bool> {
+    if leaders.is_empty() {
+        delay(WAIT).await;
+    }
+    let mut has_read = false;
+    for leader in leaders {
+        has_read |= fetch_from(consumer, leader, topic, positions).await?;
+    }
+    Ok(has_read)
+}
+
+async fn fetch_from(
     (client, reader): (&Client, u64),
-    connection: &mut Connection,
+    LeaderConnection { connection, partitions }: &mut LeaderConnection,
     topic: TopicId,
     positions: &mut Positions,
 ) -> io::Result<bool> {
     let partition_bytes_max = bytes_max(client);
-    let partition = |(index, position): (&i32, &Offset)| {
+    let partition = |index: &i32| {
         FetchPartition::default()
             .with_partition(*index)
-            .with_fetch_offset(position.0)
+            .with_fetch_offset(positions[index].0)
             .with_partition_max_bytes(partition_bytes_max)
     };
     let requested = FetchTopic::default()
         .with_topic_id(Uuid::from_u128(topic.0))
-        .with_partitions(positions.iter().map(partition).collect());
+        .with_partitions(partitions.iter().map(partition).collect());
     let request = FetchRequest::default()
-        .with_max_wait_ms(500)
+        .with_max_wait_ms(WAIT.as_millis() as i32)
         .with_min_bytes(1)
         .with_max_bytes(bytes_max(client))
         .with_topics(vec![requested]);
@@ -67,6 +89,10 @@ pub async fn fetch(
             "D3: nothing before the end is ever deleted"
         );
         client.check("fetch", topic, found.error_code)?;
+        if found.preferred_read_replica.0 >= 0 {
+            // The consumer's zone has a broker again (KIP-392). Such a response has no offsets.
+            return Err(io::Error::other("turns to its own zone"));
+        }
         let Some(position) = positions.get_mut(&found.partition_index) else {
             return Err(refused("fetch of another partition", 0));
         };

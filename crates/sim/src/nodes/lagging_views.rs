@@ -11,14 +11,24 @@ use ottla_env::Random;
 use ottla_format::command::CommandBody;
 use tokio::time::{Instant, sleep_until};
 
-/// The share of events that are late. Those behind them wait.
-const LATE: f64 = 0.02;
-/// The longest lag of one.
-const LAG_MS_MAX: u64 = 1_500;
+/// The lag of a broker's view.
+#[derive(Clone, Copy, Debug)]
+pub struct ViewLag {
+    /// The share of events that are late. Those behind them wait.
+    pub share: f64,
+    /// The longest lag of one.
+    pub ms_max: u64,
+}
+
+impl ViewLag {
+    /// A lag now and then.
+    pub const USUAL: Self = Self { share: 0.02, ms_max: 1_500 };
+}
 
 /// A control plane with late watches.
 pub struct LaggingControlPlane {
     pub inner: Arc<dyn ControlPlane>,
+    pub lag: ViewLag,
     pub random: Random,
 }
 
@@ -34,12 +44,13 @@ impl ControlPlane for LaggingControlPlane {
 
     fn watch(&self, start: WatchStart) -> Box<dyn Watch> {
         let (inner, random) = (self.inner.watch(start), self.random.clone());
-        Box::new(LaggingWatch { inner, random, next: None })
+        Box::new(LaggingWatch { inner, lag: self.lag, random, next: None })
     }
 }
 
 struct LaggingWatch {
     inner: Box<dyn Watch>,
+    lag: ViewLag,
     random: Random,
     /// The next event, and the time of its arrival.
     next: Option<(Instant, WatchEvent)>,
@@ -50,7 +61,8 @@ impl Watch for LaggingWatch {
     async fn next(&mut self) -> Option<WatchEvent> {
         if self.next.is_none() {
             let event = self.inner.next().await?;
-            let lag_ms = if self.random.chance(LATE) { self.random.below(LAG_MS_MAX) } else { 0 };
+            let ViewLag { share, ms_max } = self.lag;
+            let lag_ms = if self.random.chance(share) { self.random.below(ms_max) } else { 0 };
             self.next = Some((Instant::now() + Duration::from_millis(lag_ms), event));
         }
         // Kept while it waits: the caller may give up and ask again.

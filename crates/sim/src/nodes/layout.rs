@@ -1,10 +1,14 @@
 //! The machines of a world: one node with all roles, or a cluster in three zones.
 
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
 
 use ottla_config::ByteSize;
 use ottla_control_plane::limits::ARCHIVE_TAIL_PIECES_MAX;
 use ottla_env::Random;
+
+use super::lagging_views::ViewLag;
+use super::names::{self, HOME, name_of};
 
 /// The port for Kafka clients.
 const KAFKA: u16 = 9092;
@@ -13,15 +17,24 @@ const RPC: u16 = 9093;
 /// The port for operators.
 const ADMIN: u16 = 9094;
 
+/// The URL of the bucket. The nodes reach the simulated one in its place.
+pub const BUCKET: &str = "s3://simulated";
+
 /// The node id of a cluster's first broker.
 pub const FIRST_BROKER: usize = 11;
 
 /// Zones of a cluster, each with a controller.
 const ZONES: [&str; 3] = ["a", "b", "c"];
+/// The client id in each of them, and one without a zone.
+const CLIENT_IDS: [&str; 3] = ["ottla_az=a", "ottla_az=b", "ottla_az=c"];
+pub const UNTAGGED: &str = "sim";
+
+/// The delivery time-out of producers: librdkafka's default, and one that outages of a run exceed.
+pub const DELIVERY_TIMEOUTS: [Duration; 2] = [Duration::from_secs(300), Duration::from_secs(15)];
 
 /// Settings of all nodes: merges and a sweep with short delays, so that a run sees their ends, and
-/// credentials that nobody checks.
-const SETTINGS: [(&str, &str); 8] = [
+/// an endpoint and credentials that nobody uses.
+const SETTINGS: [(&str, &str); 9] = [
     ("OTTLA__MERGE__INTERVAL", "1s"),
     ("OTTLA__MERGE__AGE", "2s"),
     ("OTTLA__SWEEP__INTERVAL", "5s"),
@@ -29,6 +42,7 @@ const SETTINGS: [(&str, &str); 8] = [
     ("OTTLA__SWEEP__ORPHAN_AGE", "30s"),
     ("OTTLA__OBJECT_STORE__ACCESS_KEY_ID", "simulated"),
     ("OTTLA__OBJECT_STORE__SECRET_ACCESS_KEY", "simulated"),
+    ("OTTLA__OBJECT_STORE__ENDPOINT", "https://127.0.0.1:9"),
     ("OTTLA__OBJECT_STORE__REGION", "simulated"),
 ];
 
@@ -44,6 +58,14 @@ const SMALL_MEMORY: [(&str, &str); 2] =
 /// The budget of such nodes. A client address has a quarter of it, which two or three large batches fill.
 const SMALL_BUDGET: ByteSize = ByteSize(1 << 20);
 
+/// Settings in which the nodes of a cluster can differ.
+const OTHER_SETTINGS: [(&str, &str); 4] = [
+    ("OTTLA__KAFKA__OFFSETS_RETENTION", "1d"),
+    ("OTTLA__MERGE__AGE", "5s"),
+    ("OTTLA__SWEEP__INTERVAL", "2s"),
+    ("OTTLA__SWEEP__ORPHAN_AGE", "20s"),
+];
+
 /// A machine and the settings of the node on it.
 #[derive(Clone, Debug)]
 pub struct ServerPlace {
@@ -52,7 +74,8 @@ pub struct ServerPlace {
     pub is_controller: bool,
     /// Whether it joins later, and leaves again.
     pub is_spare: bool,
-    pub flags: Vec<(&'static str, String)>,
+    /// The flags that do not depend on the address.
+    flags: Vec<(&'static str, String)>,
     pub settings: Vec<(&'static str, &'static str)>,
     /// `controller.snapshot_entries`, which is never so low outside of simulations.
     pub snapshot_entries: u32,
@@ -60,6 +83,19 @@ pub struct ServerPlace {
     pub archive_tail_pieces_max: u64,
     /// `produce.budget_bytes`, which is never so low outside of simulations. `None`: the default.
     pub produce_budget: Option<ByteSize>,
+    /// The lag of its view, if it is no controller.
+    pub view_lag: ViewLag,
+}
+
+/// The kinds of clients in a zone.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ClientSet {
+    /// Producers, members of the group, readers, and the clients of the short-lived topic.
+    All,
+    /// A producer for each partition, and members of the group.
+    Group,
+    /// A producer for each partition.
+    Producers,
 }
 
 /// The machine of the clients in a zone.
@@ -67,6 +103,11 @@ pub struct ServerPlace {
 pub struct ClientPlace {
     pub address: IpAddr,
     pub zone: usize,
+    pub set: ClientSet,
+    /// The client id, which can name the zone.
+    pub client_id: &'static str,
+    /// The time after which producers give up a batch.
+    pub delivery_timeout: Duration,
     /// The brokers in its zone.
     pub near: Vec<SocketAddr>,
     /// All brokers.
@@ -86,20 +127,21 @@ pub struct ClientPlace {
 pub struct Layout {
     pub servers: Vec<ServerPlace>,
     pub clients: Vec<ClientPlace>,
+    /// Whether the servers' control plane is the only one that can own the bucket. Otherwise a node may end by itself,
+    /// and only I-OWNER is checked.
+    pub has_one_history: bool,
 }
 
 fn machine(zone: usize, number: u8) -> IpAddr {
-    Ipv4Addr::new(10, 0, zone as u8, number).into()
+    names::machine(HOME, zone as u8, number)
 }
 
 fn flag(name: &'static str, value: impl ToString) -> (&'static str, String) {
     (name, value.to_string())
 }
 
-fn place(zone: usize, number: u8, mut flags: Vec<(&'static str, String)>) -> ServerPlace {
+fn place(zone: usize, number: u8, flags: Vec<(&'static str, String)>) -> ServerPlace {
     let address = machine(zone, number);
-    flags.push(flag("admin-listen", SocketAddr::new(address, ADMIN)));
-    flags.push(flag("rpc-listen", SocketAddr::new(address, RPC)));
     // The controllers' machines are the first ones of each zone.
     let (is_controller, is_spare) = (number <= 2, number == 2);
     let (settings, snapshot_entries) = (SETTINGS.to_vec(), SNAPSHOT_ENTRIES[0]);
@@ -113,6 +155,37 @@ fn place(zone: usize, number: u8, mut flags: Vec<(&'static str, String)>) -> Ser
         snapshot_entries,
         archive_tail_pieces_max: ARCHIVE_TAIL_PIECES_MAX,
         produce_budget: None,
+        view_lag: ViewLag::USUAL,
+    }
+}
+
+impl ServerPlace {
+    /// The flags of its node.
+    pub fn all_flags(&self) -> Vec<(&'static str, String)> {
+        let addresses = [
+            flag("kafka-listen", self.kafka_address()),
+            flag("admin-listen", SocketAddr::new(self.address, ADMIN)),
+            flag("rpc-listen", SocketAddr::new(self.address, RPC)),
+            flag("rpc-advertise", format_args!("{}:{RPC}", name_of(self.address))),
+        ];
+        self.flags.iter().cloned().chain(addresses).collect()
+    }
+
+    /// The address of its broker.
+    pub fn kafka_address(&self) -> SocketAddr {
+        SocketAddr::new(self.address, KAFKA)
+    }
+
+    /// Sets a flag.
+    pub fn set_flag(&mut self, name: &'static str, value: impl ToString) {
+        self.flags.retain(|(other, _)| *other != name);
+        self.flags.push(flag(name, value));
+    }
+
+    /// Sets a setting, by its variable.
+    pub fn set(&mut self, (name, value): (&'static str, &'static str)) {
+        self.settings.retain(|(other, _)| *other != name);
+        self.settings.push((name, value));
     }
 }
 
@@ -120,26 +193,28 @@ fn pick<T: Copy>(random: &Random, values: &[T]) -> T {
     values[random.below(values.len() as u64) as usize]
 }
 
-/// The list of controllers of a node: the first three, and itself if it is a spare one.
-fn controller_list(spare: Option<usize>) -> String {
+/// The list of controllers of a node: the first ones, and itself if it is a spare one.
+fn controller_list(first: usize, spare: Option<usize>) -> String {
     let member = |node: usize, number| {
-        format!("{node}@{}", SocketAddr::new(machine((node - 1) % ZONES.len(), number), RPC))
+        format!("{node}@{}:{RPC}", name_of(machine((node - 1) % ZONES.len(), number)))
     };
-    let first = (1..=ZONES.len()).map(|node| member(node, 1));
+    let first = (1..=first).map(|node| member(node, 1));
     let all: Vec<_> = first.chain(spare.map(|node| member(node, 2))).collect();
     all.join(",")
 }
 
 impl Layout {
-    /// One node with all roles.
+    /// One node with all roles. Its store is in memory, so it has no archive.
     pub fn one_node() -> Self {
-        let kafka = SocketAddr::new(machine(0, 1), KAFKA);
-        let flags = vec![
-            flag("data-dir", "/data"),
-            flag("kafka-listen", kafka),
-            flag("object-store", "memory:"),
-        ];
-        Self { servers: vec![place(0, 1, flags)], clients: clients(&[(0, kafka)], 1) }
+        let flags = vec![flag("data-dir", "/data"), flag("object-store", "memory:")];
+        Self::of(vec![place(0, 1, flags)], 1)
+    }
+
+    /// Servers, and clients in the first zones.
+    fn of(servers: Vec<ServerPlace>, zones: usize) -> Self {
+        let brokers = servers.iter().filter(|place| !place.is_controller || servers.len() == 1);
+        let brokers: Vec<_> = brokers.map(|place| (place.zone, place.kafka_address())).collect();
+        Self { clients: clients(&brokers, zones), servers, has_one_history: true }
     }
 
     /// Draws whether records expire, and how often controllers write snapshots and purge their logs.
@@ -178,6 +253,19 @@ impl Layout {
         self.clients.iter_mut().for_each(|client| client.has_consumer_protocol = is_newer);
     }
 
+    /// Draws the delivery time-out of producers.
+    pub fn draw_delivery_timeout(&mut self, random: &Random) {
+        let timeout = pick(random, &DELIVERY_TIMEOUTS);
+        self.clients.iter_mut().for_each(|client| client.delivery_timeout = timeout);
+    }
+
+    /// Draws whether the nodes of a cluster differ in their settings. A third of the seeds do.
+    pub fn draw_differences(&mut self, random: &Random) {
+        if self.servers.len() > 1 && random.chance(0.33) {
+            self.servers.iter_mut().for_each(|server| server.set(pick(random, &OTHER_SETTINGS)));
+        }
+    }
+
     /// The places of the controllers that join later.
     pub fn spare_controllers(&self) -> Vec<usize> {
         let places = self.servers.iter().enumerate();
@@ -203,34 +291,35 @@ impl Layout {
 
     /// Three controllers and three to six brokers, in three zones. Some clusters have two more controllers later.
     pub fn cluster(random: &Random) -> Self {
+        let spares = if random.chance(0.4) { 2 } else { 0 };
+        let brokers = ZONES.len() + random.below(4) as usize;
+        Self::cluster_of((ZONES.len(), spares), brokers, ZONES.len())
+    }
+
+    /// Controllers and spare ones, each in the next zone, and brokers and clients in the first zones.
+    pub fn cluster_of((controllers, spares): (usize, usize), brokers: usize, zones: usize) -> Self {
         let shared = |node: usize, zone: usize, roles: &str| {
-            let is_spare = roles == "controller" && node > ZONES.len();
+            let is_spare = roles == "controller" && node > controllers;
             vec![
                 flag("node-id", node),
                 flag("roles", roles),
                 flag("zone", ZONES[zone]),
-                flag("controllers", controller_list(is_spare.then_some(node))),
-                flag("object-store", "s3://simulated"),
+                flag("controllers", controller_list(controllers, is_spare.then_some(node))),
+                flag("object-store", BUCKET),
             ]
         };
         let mut servers = Vec::new();
-        let spares = if random.chance(0.4) { 2 } else { 0 };
-        for node in 1..=ZONES.len() + spares {
+        for node in 1..=controllers + spares {
             let zone = (node - 1) % ZONES.len();
             let mut flags = shared(node, zone, "controller");
             flags.push(flag("data-dir", "/data"));
-            servers.push(place(zone, if node <= ZONES.len() { 1 } else { 2 }, flags));
+            servers.push(place(zone, if node <= controllers { 1 } else { 2 }, flags));
         }
-        let mut brokers = Vec::new();
-        for number in 0..ZONES.len() + random.below(4) as usize {
-            let (zone, machine_number) = (number % ZONES.len(), 11 + number as u8);
-            let kafka = SocketAddr::new(machine(zone, machine_number), KAFKA);
-            let mut flags = shared(FIRST_BROKER + number, zone, "broker,compactor");
-            flags.push(flag("kafka-listen", kafka));
-            servers.push(place(zone, machine_number, flags));
-            brokers.push((zone, kafka));
+        for number in 0..brokers {
+            let flags = shared(FIRST_BROKER + number, number % zones, "broker,compactor");
+            servers.push(place(number % zones, 11 + number as u8, flags));
         }
-        Self { servers, clients: clients(&brokers, ZONES.len()) }
+        Self::of(servers, zones)
     }
 
     /// The addresses of all machines in a zone, and of all others.
@@ -254,6 +343,9 @@ fn clients(brokers: &[(usize, SocketAddr)], zones: usize) -> Vec<ClientPlace> {
     let place = |zone| ClientPlace {
         address: machine(zone, 100),
         zone,
+        set: ClientSet::All,
+        client_id: CLIENT_IDS[zone],
+        delivery_timeout: DELIVERY_TIMEOUTS[0],
         near: brokers.iter().filter(|at| at.0 == zone).map(|at| at.1).collect(),
         all: brokers.iter().map(|at| at.1).collect(),
         has_moves: brokers.len() > 1,

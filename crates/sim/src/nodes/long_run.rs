@@ -3,6 +3,8 @@
 //! `OTTLA_SIM_FOR=10` simulates ten hours of clusters, `OTTLA_SIM_FOR=10m` takes ten minutes. The first seed
 //! is `OTTLA_SIM_SEED`, or else drawn. A failure is printed with its seed and ends nothing: the rest of the
 //! seeds still run.
+//!
+//! Each seed also runs one of the directed `scenarios`, which have the mistakes that end a cluster's history.
 
 #![allow(clippy::print_stdout, reason = "the caller reads the seeds and the findings")]
 
@@ -15,6 +17,7 @@ use ottla_env::{Clock, Random};
 use super::counts::Report;
 use super::lock;
 use super::runs::{MINUTES, Machines, number, process, report_of};
+use super::scenarios;
 
 /// The time with faults in each run, in minutes. Founding a cluster and coming to rest take about two more.
 const RUN_MINUTES: u64 = 10;
@@ -102,7 +105,10 @@ pub fn run_for_long() {
             };
             let mut command = process(Machines::Cluster, seed);
             command.env(MINUTES, minutes.to_string());
-            let result = report_of(command);
+            let result = report_of(command).and_then(|mut report| {
+                report.add_all(&scenarios::run_one_of(seed)?);
+                Ok(report)
+            });
             lock(&progress).add(seed, result);
         }
     };

@@ -5,7 +5,7 @@
 //! # Real and simulated parts
 //!
 //! Real: controllers with openraft, brokers, the sweep, the calls between nodes, every byte on the wire.
-//! Simulated: time (`process`), the network (`network`, `pipe`), disks (`ottla_env::disk`, which lose
+//! Simulated: time (`process`), the network (`network`, `pipe`, `names`), disks (`ottla_env::disk`, which lose
 //! unsynced writes), the object store (`store`, behind injected faults), the clients (`producer`,
 //! `consumer`, `reader`, `deleter`, `trimmer`).
 //!
@@ -13,6 +13,10 @@
 //! links between machines, moves their clocks, and injects outages of the store. After every turn the
 //! checker (`node_checker`) compares the state, the bucket and the responses to clients. Then all faults
 //! end, and everything must come to rest.
+//!
+//! Brokers also break by half, names lead to the wrong machine, and an operator starts processes that must not run
+//! (`mistakes`, `strays`). No acknowledged record may be lost by that (`owner_checker`), and every partition must make
+//! progress (`progress`). Each rule against such a mistake has a directed scenario and a planted defect ([`scenarios`]).
 //!
 //! # A process for each run
 //!
@@ -22,6 +26,7 @@
 //! promise ends only that process, and the next seed still runs.
 
 mod client;
+mod client_zone;
 mod connection;
 mod consumer;
 mod counts;
@@ -36,21 +41,28 @@ mod fetch;
 mod heartbeats;
 mod lagging_views;
 mod layout;
+mod leaders;
 mod life_events;
 mod log_lines;
 pub mod long_run;
+mod mistakes;
+mod names;
 mod network;
 mod node_checker;
 mod operator;
+mod owner_checker;
 mod pipe;
 mod process;
 mod producer;
+mod progress;
 mod races;
 mod raft_checker;
 mod reader;
 pub mod runs;
+pub mod scenarios;
 mod server;
 mod store;
+mod strays;
 mod trace;
 mod trimmer;
 mod waiting_commands;

@@ -4,8 +4,9 @@
 //! Each segment becomes an event at a later millisecond. [`Network::deliver`] executes the due events
 //! between the turns of the machines, so that no machine receives a segment in the turn in which
 //! another one sent it. Segments on a cut link wait until the link is repaired, like TCP's
-//! retransmissions. Only the timeouts of its two ends close such a connection.
+//! retransmissions. Only the timeouts of its two ends close such a connection. Machines have names (`names`).
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -19,6 +20,7 @@ use ottla_env::simulation::Machine;
 use tokio::sync::oneshot;
 
 use super::lock;
+use super::names::Names;
 use super::pipe::{Pipe, PipeReader, PipeWriter};
 use super::trace::Trace;
 
@@ -47,6 +49,9 @@ struct NetworkState {
     cut: BTreeSet<(IpAddr, IpAddr)>,
     /// Events on cut links, in order.
     blocked: Vec<NetworkEvent>,
+    names: Names,
+    /// A planted defect: processes keep the first answer for each name.
+    keeps_answers: bool,
 }
 
 /// A segment on the wire.
@@ -142,6 +147,8 @@ impl Network {
             next_port: 32_768,
             cut: BTreeSet::new(),
             blocked: Vec::new(),
+            names: Names::default(),
+            keeps_answers: false,
         })))
     }
 
@@ -213,6 +220,33 @@ impl Network {
         state.trace.note(format_args!("cut {from:?} > {to:?}"));
     }
 
+    /// Whether a link from this machine is cut.
+    pub fn is_cut_from(&self, address: IpAddr) -> bool {
+        lock(&self.0).cut.iter().any(|(from, _)| *from == address)
+    }
+
+    /// Lets the name of a machine lead to another address, or to none. Open connections stay.
+    pub fn mislead(&self, named: IpAddr, answer: Option<IpAddr>) {
+        let mut state = lock(&self.0);
+        state.names.mislead(named, answer);
+        state.trace.note(format_args!("the name of {named} leads to {answer:?}"));
+    }
+
+    /// Makes all names right.
+    pub fn correct_names(&self) {
+        lock(&self.0).names = Names::default();
+    }
+
+    /// Whether all names are right.
+    pub fn names_are_right(&self) -> bool {
+        lock(&self.0).names.are_right()
+    }
+
+    /// Plants a defect: no process resolves a name twice.
+    pub fn keep_answers(&self) {
+        lock(&self.0).keeps_answers = true;
+    }
+
     /// Repairs all links.
     pub fn heal(&self) {
         let mut state = lock(&self.0);
@@ -233,10 +267,27 @@ impl Network {
 #[derive(Debug)]
 pub struct Interface {
     pub address: IpAddr,
-    pub network: Network,
+    network: Network,
+    /// The first answer that the process got for each name.
+    answers: RefCell<BTreeMap<String, IpAddr>>,
+}
+
+impl Interface {
+    pub fn new(address: IpAddr, network: Network) -> Self {
+        Self { address, network, answers: RefCell::default() }
+    }
 }
 
 impl Machine for Interface {
+    fn resolve(&self, host: &str) -> io::Result<IpAddr> {
+        let state = lock(&self.network.0);
+        let answer = state.names.resolve(self.address, host)?;
+        if !state.keeps_answers {
+            return Ok(answer);
+        }
+        Ok(*self.answers.borrow_mut().entry(host.to_owned()).or_insert(answer))
+    }
+
     fn bind(&self, address: SocketAddr) -> io::Result<SocketAddr> {
         let mut state = lock(&self.network.0);
         if state.listeners.contains_key(&address) {

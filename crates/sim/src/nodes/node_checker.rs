@@ -387,8 +387,10 @@ impl NodeChecker {
     }
 
     /// O3: the bucket holds referenced objects only.
-    pub fn no_orphans(&self, bucket: &Bucket) -> Result<(), Violation> {
-        self.checker.as_ref().map_or(Ok(()), |checker| checker.bucket_is_clean(bucket))
+    pub fn no_orphans(&mut self, bucket: &Bucket) -> Result<(), Violation> {
+        let Some(checker) = &mut self.checker else { return Ok(()) };
+        checker.allow_doubted_uploads(bucket);
+        checker.bucket_is_clean(bucket)
     }
 
     /// O1: the bucket holds all referenced objects, unchanged.
@@ -407,6 +409,11 @@ impl NodeChecker {
     /// A promise was evaluated elsewhere.
     pub fn count(&mut self, promise: &'static str) {
         *self.evaluated.entry(promise).or_default() += 1;
+    }
+
+    /// The number of evaluations of a promise about clients so far.
+    pub fn evaluations(&self, promise: &str) -> u64 {
+        self.evaluated.get(promise).copied().unwrap_or_default()
     }
 
     /// The records of the run.

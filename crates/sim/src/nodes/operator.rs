@@ -14,6 +14,7 @@ use tokio::sync::oneshot::error::TryRecvError;
 
 use super::disaster::Restore;
 use super::fault_events::Repair;
+use super::strays::Stray;
 use super::world::World;
 use crate::protocol::checker::Violation;
 
@@ -32,6 +33,10 @@ pub struct Operator {
     pub was_restoring: bool,
     /// The last error of a start or a restore.
     pub error: Option<String>,
+    /// The processes that were started by mistake.
+    pub strays: Vec<Stray>,
+    /// The ids that a second process has taken over, at any time.
+    pub taken_ids: BTreeSet<BrokerId>,
     /// The next node of a rolling restart.
     pub next_restart: Option<usize>,
     /// The change of the control plane's members, until each controller votes with the disk that it has.

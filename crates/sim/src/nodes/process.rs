@@ -40,7 +40,7 @@ impl Process {
             sleep_until(Instant::now() + Duration::from_millis(1)).await;
             Instant::now()
         });
-        let interface = Rc::new(Interface { address, network: network.clone() });
+        let interface = Rc::new(Interface::new(address, network.clone()));
         Self {
             interface,
             runtime: Some(runtime),

@@ -1,10 +1,14 @@
-//! Producers that behave like librdkafka: they repeat a batch with its sequence until it is
-//! acknowledged. After a failure they wait until nothing is in flight, then send everything again in
-//! order.
+//! Producers that behave like librdkafka: they send a batch to its partition's leader, and repeat it with its
+//! sequence. After a failure they wait until nothing is in flight, then send everything again in order. They look up
+//! the leader again only when the connection breaks or the error asks for it.
+//!
+//! A batch is given up after the delivery time-out. That leaves a gap in the sequences, so an idempotent producer raises
+//! its epoch and numbers the remaining batches from 0. The control plane cannot recognise their earlier sends then.
 
 use std::collections::VecDeque;
 use std::io;
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{InitProducerIdRequest, ProduceRequest};
@@ -14,10 +18,12 @@ use ottla_model::{
     TimestampMs, TopicId,
 };
 use ottla_storage::write::{AppendError, AppendResult};
+use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::client::{Client, ClientEvent, UNKNOWN_TOPIC_ID};
 use super::connection::Connection;
+use super::leaders::{find_leaders, leader_of};
 use crate::protocol::batch::{BatchIdentity, encode};
 use crate::protocol::checker::ProducerKind;
 
@@ -27,6 +33,15 @@ const PRODUCE_VERSION: i16 = 13;
 const IN_FLIGHT_MAX: usize = 5;
 /// The distance of the number of a client's next producer: there are fewer clients.
 pub const NEXT_PRODUCER: u64 = 1_000;
+/// The producers of the short-lived topic.
+pub const SHORT_LIVED_PRODUCERS: [u64; 2] = [3, 4];
+/// Kafka's error codes after which a producer looks up the leader: UNKNOWN_TOPIC_OR_PARTITION, LEADER_NOT_AVAILABLE,
+/// NOT_LEADER_OR_FOLLOWER, KAFKA_STORAGE_ERROR.
+const LEADER_ERRORS: [i16; 4] = [3, 5, 6, 56];
+/// The longest pause before a retry.
+const RETRY_MS_MAX: u64 = 500;
+/// An application adds a batch at this interval while earlier ones fail.
+const BACKLOG_GROWS: Duration = Duration::from_secs(2);
 /// The longest pause between two bursts.
 const PAUSE_MS_MAX: u64 = 2_000;
 /// The timestamps of the first producer are ahead by less than this. Far later ones would keep records, and their
@@ -41,6 +56,20 @@ struct Batch {
     number: u64,
     records: i32,
     sequence: Sequence,
+    created: Instant,
+}
+
+/// The reaction to the responses since the last retry, from the mildest one on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Retry {
+    None,
+    SameLeader,
+    AfterLookup,
+}
+
+/// Whether a producer writes to the short-lived topic.
+pub fn writes_short_lived(producer: u64) -> bool {
+    SHORT_LIVED_PRODUCERS.contains(&(producer % NEXT_PRODUCER))
 }
 
 /// A producer that writes to one partition.
@@ -62,8 +91,8 @@ pub struct Producer {
     in_flight: VecDeque<(u64, u64)>,
     /// The batches before this one were sent since the last failure.
     next_to_send: u64,
-    has_failed: bool,
-    /// The broker of the next connection, when the last one sent its clients away.
+    retry: Retry,
+    /// The broker of the next connection, when the last one has named another leader.
     turns_to: Option<SocketAddr>,
 }
 
@@ -87,7 +116,7 @@ impl Producer {
             next_sequence: Sequence(0),
             in_flight: VecDeque::new(),
             next_to_send: 0,
-            has_failed: false,
+            retry: Retry::None,
             turns_to: None,
         }
     }
@@ -95,25 +124,65 @@ impl Producer {
     /// Produces until producers must stop and everything is acknowledged.
     pub async fn run(mut self) {
         let _running = self.client.count();
+        self.client.until_busy().await;
         while self.serve_connection().await.is_err() {
             for (send, _) in std::mem::take(&mut self.in_flight) {
                 self.client.record(ClientEvent::Responded(send, Err(AppendError::OutcomeUnknown)));
             }
+            self.client.pause(RETRY_MS_MAX).await;
             self.send_again();
-            self.client.pause(500).await;
         }
     }
 
     /// Continues with the first batch that is not acknowledged.
     fn send_again(&mut self) {
-        self.has_failed = false;
+        self.retry = Retry::None;
+        self.give_up_old_batches();
+        let newest = self.unacknowledged.back();
+        if self.kind == ProducerKind::Idempotent
+            && newest.is_some_and(|batch| batch.created.elapsed() >= BACKLOG_GROWS)
+            && !self.client.may_producers_stop()
+        {
+            self.add_batch();
+        }
         self.next_to_send =
             self.unacknowledged.front().map_or(self.next_number, |batch| batch.number);
     }
 
+    /// Drops the batches whose delivery has timed out, while nothing is in flight.
+    fn give_up_old_batches(&mut self) {
+        let (before, timeout) = (self.unacknowledged.len(), self.client.delivery_timeout());
+        self.unacknowledged.retain(|batch| batch.created.elapsed() < timeout);
+        if self.unacknowledged.len() == before {
+            return;
+        }
+        self.client.trace.note(format_args!("producer {}: delivery timed out", self.id));
+        let Some((_, epoch)) = &mut self.identity else { return };
+        epoch.0 += 1;
+        // Order and idempotence hold within an epoch, so the checker sees another producer.
+        self.id += NEXT_PRODUCER;
+        self.next_sequence = Sequence(0);
+        for batch in &mut self.unacknowledged {
+            batch.sequence = self.next_sequence;
+            self.next_sequence = self.next_sequence.plus(batch.records);
+        }
+    }
+
+    /// Asks the broker of the connection for the leader. `Some`: another broker leads.
+    async fn other_leader(
+        &self,
+        connection: &mut Connection,
+        topic: TopicId,
+    ) -> io::Result<Option<SocketAddr>> {
+        let leaders = find_leaders(&self.client, connection, topic).await?;
+        let leader = leader_of(&leaders, self.partition.0)?;
+        Ok((leader != connection.server).then_some(leader))
+    }
+
     async fn serve_connection(&mut self) -> io::Result<()> {
-        let mut connection = match self.turns_to.take() {
-            Some(broker) => Connection::open(broker).await?,
+        let leader = self.turns_to.take();
+        let mut connection = match leader {
+            Some(leader) => self.client.open(leader).await?,
             None => self.client.connect().await?,
         };
         let topic = self.client.topic(&mut connection, self.topic).await?;
@@ -127,13 +196,21 @@ impl Producer {
             let epoch = ProducerEpoch(response.producer_epoch);
             self.identity = Some((ProducerId(response.producer_id.0), epoch));
         }
+        if leader.is_none()
+            && let Some(leader) = self.other_leader(&mut connection, topic).await?
+        {
+            connection = self.client.open(leader).await?;
+        }
         loop {
             if self.in_flight.is_empty() {
-                if self.has_failed {
-                    self.turns_to = self.client.other_broker(&mut connection).await?;
+                if self.retry == Retry::AfterLookup {
+                    self.turns_to = self.other_leader(&mut connection, topic).await?;
                     if self.turns_to.is_some() {
                         return Err(io::Error::other("turns to another broker"));
                     }
+                }
+                if self.retry != Retry::None {
+                    self.client.pause(RETRY_MS_MAX).await;
                 }
                 self.send_again();
                 if self.unacknowledged.is_empty() {
@@ -141,6 +218,7 @@ impl Producer {
                         return Ok(());
                     }
                     self.client.rest(PAUSE_MS_MAX).await;
+                    self.client.until_busy().await;
                     self.begin_burst();
                 }
             }
@@ -157,17 +235,19 @@ impl Producer {
             ProducerKind::Idempotent => 1 + self.client.random.below(2 * IN_FLIGHT_MAX as u64),
             ProducerKind::Plain => 1,
         };
-        for _ in 0..count {
-            let records = 1 + self.client.random.below(3) as i32;
-            let batch = Batch { number: self.next_number, records, sequence: self.next_sequence };
-            self.unacknowledged.push_back(batch);
-            self.next_number += 1;
-            self.next_sequence = self.next_sequence.plus(records);
-        }
+        (0..count).for_each(|_| self.add_batch());
+    }
+
+    fn add_batch(&mut self) {
+        let (number, sequence) = (self.next_number, self.next_sequence);
+        let records = 1 + self.client.random.below(3) as i32;
+        self.unacknowledged.push_back(Batch { number, records, sequence, created: Instant::now() });
+        self.next_number += 1;
+        self.next_sequence = sequence.plus(records);
     }
 
     fn next_batch(&self) -> Option<Batch> {
-        if self.has_failed || self.in_flight.len() >= IN_FLIGHT_MAX {
+        if self.retry != Retry::None || self.in_flight.len() >= IN_FLIGHT_MAX {
             return None;
         }
         self.unacknowledged.iter().find(|batch| batch.number >= self.next_to_send).copied()
@@ -198,7 +278,7 @@ impl Producer {
     ) -> io::Result<()> {
         let send = self.client.next_send();
         let partition = PartitionId { topic, index: self.partition };
-        let Batch { number, records, sequence } = batch;
+        let Batch { number, records, sequence, .. } = batch;
         let identity = BatchIdentity { partition, producer: self.id, number, send, records };
         let producer = self.identity.map(|(id, epoch)| {
             let base_sequence = sequence;
@@ -236,7 +316,8 @@ impl Producer {
             ) => {
                 self.unacknowledged.retain(|batch| batch.number != number);
             }
-            _ => self.has_failed = true,
+            _ if LEADER_ERRORS.contains(&partition.error_code) => self.retry = Retry::AfterLookup,
+            _ => self.retry = self.retry.max(Retry::SameLeader),
         }
         if partition.error_code == UNKNOWN_TOPIC_ID {
             self.client.check("produce", topic, UNKNOWN_TOPIC_ID)?;

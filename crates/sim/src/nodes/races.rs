@@ -7,7 +7,7 @@ use ottla_control_plane::limits::{SESSION, SNAPSHOTS_KEPT};
 use ottla_model::AppliedIndex;
 
 use super::defects::Defect;
-use super::failures::RETURN_MS_MAX;
+use super::failures::{PRODUCER_MS_MAX, RETURN_MS_MAX};
 use super::fault_events::Repair;
 use super::log_lines::{await_line, is_line_awaited};
 use super::world::World;
@@ -24,6 +24,9 @@ impl World {
     /// A leader ends the session of a broker that it does not hear, and is cut off with that command in its log. The broker
     /// renews its session with the next leader. It must keep it when the first one is back.
     pub(super) fn depose_leader_with_fence(&mut self) -> Result<(), Violation> {
+        // A broker whose producers time out while it has no session ends its epoch itself.
+        self.client().set_idle(true);
+        self.pass(PRODUCER_MS_MAX)?;
         let (leader, broker) = (self.leader().ok_or("no leader")?, self.layout.last_broker());
         let session = self.registration(broker).ok_or("the broker has no session")?;
         self.cut_between(leader, &[self.servers[broker].address()]);
@@ -35,6 +38,7 @@ impl World {
             self.fence(session)?;
         }
         self.pass(SESSION_PASSES_MS)?;
+        self.client().set_idle(false);
         match self.registration(broker) {
             Some(present) if present == session => Ok(()),
             present => Err(format!("a deposed leader has ended {session:?}; now: {present:?}")),
@@ -94,7 +98,7 @@ impl World {
         self.cut_between(at, &others);
     }
 
-    fn cut_between(&self, at: usize, others: &[IpAddr]) {
+    pub(super) fn cut_between(&self, at: usize, others: &[IpAddr]) {
         let node = [self.servers[at].address()];
         self.shared.network.cut(&node, others);
         self.shared.network.cut(others, &node);

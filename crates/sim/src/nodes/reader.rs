@@ -1,4 +1,5 @@
-//! Readers without a group: they read a topic from its begin, and its successor after its deletion.
+//! Readers without a group: they read a topic from its begin, and its successor after its deletion. They name no
+//! zone, so they move between the brokers of all zones.
 
 use std::io;
 
@@ -6,6 +7,7 @@ use ottla_model::{Offset, TopicId};
 
 use super::client::{Client, PARTITIONS, TOPIC};
 use super::fetch::{Positions, fetch, skip_to_log_start};
+use super::leaders::connect_to_leaders;
 
 /// Readers have numbers from this one on, and members of the group lower ones.
 pub const FIRST_READER: u64 = 1 << 32;
@@ -22,7 +24,7 @@ pub struct Reader {
 impl Reader {
     pub fn new(client: Client, topic: &'static str) -> Self {
         let number = FIRST_READER + client.next_send();
-        Self { client, number, topic, reading: None }
+        Self { client: client.without_zone(), number, topic, reading: None }
     }
 
     /// Reads until consumers must stop.
@@ -43,8 +45,10 @@ impl Reader {
         if self.topic == TOPIC && self.client.loses_records() {
             skip_to_log_start(&mut connection, positions).await?;
         }
+        let mut leaders =
+            connect_to_leaders(&self.client, connection, topic, 0..PARTITIONS).await?;
         while !self.client.may_consumers_stop() {
-            fetch((&self.client, self.number), &mut connection, topic, positions).await?;
+            fetch((&self.client, self.number), &mut leaders, topic, positions).await?;
             self.client.rest(200).await;
             self.client.stay(0.2)?;
         }

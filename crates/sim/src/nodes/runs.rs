@@ -3,7 +3,7 @@
 //! `OTTLA_SIM_SEED=n` runs one seed, and a variable of each kind of machines says how many are run.
 //! `OTTLA_SIM_MINUTES=n` simulates n minutes with faults in each, and `OTTLA_SIM_BEGIN=n` only the first n
 //! seconds. `OTTLA_SIM_DEFECT=n` searches for one planted defect instead of all.
-//! `OTTLA_SIM_TRACE=file` writes the trace of one seed to a file. `long_run` has one more variable.
+//! `OTTLA_SIM_TRACE=file` writes the trace of one seed to a file. `long_run` and `scenarios` have more variables.
 
 #![allow(
     clippy::print_stdout,
@@ -22,8 +22,10 @@ use super::defects::Defect;
 use super::failures::Failure;
 use super::life_events::LifeEvent;
 use super::log_lines::LogLines;
+use super::scenarios::{self, SCENARIO};
 use super::trace::Trace;
 use super::world::World;
+use crate::protocol::checker::Violation;
 
 /// The variable that makes a process run a seed.
 const RUN: &str = "OTTLA_SIM_RUN";
@@ -38,7 +40,7 @@ const CRASH_LOOP: &str = "OTTLA_SIM_CRASH_LOOP";
 /// The variable that lets one event happen instead, by its place in [`LifeEvent::ALL`].
 const LIFE_EVENT: &str = "OTTLA_SIM_LIFE_EVENT";
 /// The variable that names the file for the trace.
-const TRACE: &str = "OTTLA_SIM_TRACE";
+pub(super) const TRACE: &str = "OTTLA_SIM_TRACE";
 /// The variable that ends a run after some seconds, before everything comes to rest.
 const BEGIN: &str = "OTTLA_SIM_BEGIN";
 /// The variable that makes such a run stand still in real time now and then.
@@ -98,11 +100,24 @@ pub fn run_here(machines: Machines) {
         std::process::exit(101);
     }));
     tracing::subscriber::set_global_default(LogLines(trace.clone())).expect("nobody else logs");
+    let ended = match std::env::var(SCENARIO) {
+        Ok(name) => scenarios::run_here(&name, seed, trace.clone()),
+        Err(_) => run_world(machines, seed, trace.clone()),
+    };
+    trace.flush();
+    match ended {
+        Ok(report) => println!("seed {seed}: {report}"),
+        Err(broken) => panic!("{broken}"),
+    }
+}
+
+/// Runs a world that a seed draws, as the variables say.
+fn run_world(machines: Machines, seed: u64, trace: Trace) -> Result<Report, Violation> {
     let defect = number(DEFECT).map(|at| Defect::of(machines)[at as usize]);
     let event = number(LIFE_EVENT).map(|at| LifeEvent::ALL[at as usize]);
     let ms = number(MINUTES).map_or(machines.usual_ms(), |minutes| minutes * 60_000);
-    let world = World::new(seed, machines, trace.clone(), defect, ms);
-    let ended = if let Some(seconds) = number(BEGIN) {
+    let world = World::new(seed, machines, trace, defect, ms);
+    if let Some(seconds) = number(BEGIN) {
         world.run_begin(seconds * 1_000, number(PAUSES).is_some())
     } else if let Some(first) = number(FAILURES) {
         world.run_failures(first_failures(first as usize))
@@ -112,11 +127,6 @@ pub fn run_here(machines: Machines) {
         world.run_crash_loop()
     } else {
         world.run(ms)
-    };
-    trace.flush();
-    match ended {
-        Ok(report) => println!("seed {seed}: {report}"),
-        Err(broken) => panic!("{broken}"),
     }
 }
 
@@ -133,7 +143,7 @@ pub(super) fn process(machines: Machines, seed: u64) -> Command {
     let own = std::env::current_exe().expect("this program has a path");
     let mut command = Command::new(own);
     command.args([machines.entry_point(), "--exact", "--ignored", "--nocapture"]);
-    command.env(RUN, seed.to_string()).env_remove(DEFECT);
+    command.env(RUN, seed.to_string()).env_remove(DEFECT).env_remove(SCENARIO);
     command
 }
 

@@ -1,12 +1,18 @@
 //! The object store: the bucket of the schedules behind the `Store` trait. The fault wrapper of
 //! `ottla-object-io` around it adds delays and failures.
+//!
+//! A machine can use another bucket than the cluster's: by a wrong setting for all keys, or by a planted defect for some.
 
+use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::ops::Range;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
 use ottla_env::Random;
-use ottla_object_io::{ListedObject, Payload, PutResult, ReadCause, Store, StoreError};
+use ottla_object_io::{ListedObject, Payload, PutResult, ReadCause, Store, StoreError, keys};
 
 use super::defects::Defect;
 use super::layout::FIRST_BROKER;
@@ -14,14 +20,78 @@ use super::lock;
 use super::server::Surroundings;
 use crate::protocol::bucket::Bucket;
 
+/// A part of a bucket's keys.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum KeySet {
+    All,
+    /// The objects with records.
+    Records,
+    /// The rest: the marker, the archive, and every proof of who owns the bucket.
+    Control,
+    /// All but the marker.
+    Unmarked,
+}
+
+impl KeySet {
+    /// Whether a key, or a folder, is among them.
+    pub fn includes(self, key: &str) -> bool {
+        let has_records = key.contains("/wal/") || key.contains("/merged/");
+        match self {
+            Self::All => true,
+            Self::Records => has_records,
+            Self::Control => !has_records,
+            Self::Unmarked => key != keys::MARKER,
+        }
+    }
+}
+
+/// The machines that use another bucket for some keys. Clones share them.
+#[derive(Clone, Debug, Default)]
+pub struct Diversions(Arc<Mutex<BTreeMap<IpAddr, Diversion>>>);
+
+#[derive(Debug)]
+struct Diversion {
+    keys: KeySet,
+    bucket: Arc<Mutex<Bucket>>,
+}
+
+impl Diversions {
+    /// Lets a machine use a bucket of its own for some keys.
+    pub fn divert(&self, machine: IpAddr, keys: KeySet, bucket: Bucket) {
+        lock(&self.0).insert(machine, Diversion { keys, bucket: Arc::new(Mutex::new(bucket)) });
+    }
+
+    /// Lets a machine use the cluster's bucket for all keys.
+    pub fn end(&self, machine: IpAddr) {
+        lock(&self.0).remove(&machine);
+    }
+}
+
 /// See the module.
 #[derive(Debug)]
 pub struct BucketStore {
+    /// The machine that sends the requests.
+    pub user: IpAddr,
     pub random: Random,
     pub shared: Surroundings,
 }
 
 impl BucketStore {
+    /// The bucket in which this machine has a key.
+    fn bucket_of(&self, key: &str) -> Arc<Mutex<Bucket>> {
+        let diversions = lock(&self.shared.diversions.0);
+        let diversion = diversions.get(&self.user).filter(|other| other.keys.includes(key));
+        let Some(Diversion { bucket, .. }) = diversion else { return self.shared.bucket.clone() };
+        lock(bucket).now_ms = lock(&self.shared.bucket).now_ms;
+        bucket.clone()
+    }
+
+    /// Counts a request for an object, and returns its bucket.
+    fn request(&self, key: &str) -> Arc<Mutex<Bucket>> {
+        self.shared.store_requests.fetch_add(1, Ordering::SeqCst);
+        self.bucket_of(key)
+    }
+
     /// Stores an object with the planted defect. `false`: the defect does not apply to this object.
     fn put_with_defect(&self, bucket: &mut Bucket, key: &str, bytes: &Bytes) -> bool {
         let is_merged = key.contains("/merged/") && self.random.chance(0.3);
@@ -64,7 +134,8 @@ impl Store for BucketStore {
         let mut bytes = BytesMut::with_capacity(payload.length as usize);
         payload.chunks.iter().for_each(|chunk| bytes.extend_from_slice(chunk));
         self.shared.trace.note(format_args!("put {key} {} {:08x}", bytes.len(), payload.crc32c));
-        let (mut bucket, bytes) = (lock(&self.shared.bucket), bytes.freeze());
+        let bucket = self.request(key);
+        let (mut bucket, bytes) = (lock(&bucket), bytes.freeze());
         if !self.put_with_defect(&mut bucket, key, &bytes) {
             bucket.put(key, bytes);
         }
@@ -72,7 +143,8 @@ impl Store for BucketStore {
     }
 
     async fn put_if_absent(&self, key: &str, body: Bytes) -> Result<bool, StoreError> {
-        let mut bucket = lock(&self.shared.bucket);
+        let bucket = self.request(key);
+        let mut bucket = lock(&bucket);
         let is_absent = bucket.get(key).is_none();
         self.shared.trace.note(format_args!("put {key} if absent: {is_absent}"));
         if is_absent {
@@ -88,18 +160,18 @@ impl Store for BucketStore {
         _: ReadCause,
     ) -> Result<Bytes, StoreError> {
         self.shared.trace.note(format_args!("get {key} {range:?}"));
-        let bytes = lock(&self.shared.bucket).get(key).cloned().ok_or_else(|| missing(key))?;
+        let bytes = lock(&self.request(key)).get(key).cloned().ok_or_else(|| missing(key))?;
         let end = bytes.len().min(range.end as usize);
         Ok(bytes.slice(end.min(range.start as usize)..end))
     }
 
     async fn get(&self, key: &str) -> Result<Bytes, StoreError> {
         self.shared.trace.note(format_args!("get {key}"));
-        lock(&self.shared.bucket).get(key).cloned().ok_or_else(|| missing(key))
+        lock(&self.request(key)).get(key).cloned().ok_or_else(|| missing(key))
     }
 
     async fn list(&self, prefix: &str) -> Result<Vec<ListedObject>, StoreError> {
-        let mut listed = lock(&self.shared.bucket).list(prefix, &self.random);
+        let mut listed = lock(&self.bucket_of(prefix)).list(prefix, &self.random);
         if self.shared.defect == Some(Defect::RestoredOutOfOrder) {
             listed.iter_mut().for_each(|object| object.modified_ms += wrong_time_ms(&object.key));
         }
@@ -110,7 +182,7 @@ impl Store for BucketStore {
         self.shared.trace.note(format_args!("delete {key}"));
         let is_kept = crc32c::crc32c(key.as_bytes()).is_multiple_of(8);
         if !(is_kept && self.shared.defect == Some(Defect::DeleteWithoutEffect)) {
-            lock(&self.shared.bucket).delete(key);
+            lock(&self.request(key)).delete(key);
         }
         Ok(())
     }

@@ -9,12 +9,10 @@ use ottla_model::{PartitionIndex, TimestampMs};
 use ottla_node::Node;
 use ottla_simulated_system::set_uptime;
 
-use super::client::{Client, PARTITIONS, SHORT_LIVED, TOPIC};
-use super::consumer::Member;
+use super::client::{Client, SHORT_LIVED, TOPIC};
+use super::client_zone::{ClientZone, MEMBERS, start_clients};
 use super::counts::{Counts, Report, SIMULATED_MS};
 use super::defects::Defect;
-use super::deleter;
-use super::failures::WritingZones;
 use super::fault_events::DueEvent;
 use super::faults::Faults;
 use super::layout::{ClientPlace, Layout};
@@ -22,11 +20,15 @@ use super::lock;
 use super::network::Network;
 use super::node_checker::{CheckSummary, NodeChecker};
 use super::operator::Operator;
+use super::owner_checker::OwnerChecker;
 use super::process::Process;
 use super::producer::Producer;
+use super::progress::Progress;
 use super::reader::Reader;
 use super::runs::Machines;
+use super::scenarios::RuleDefect;
 use super::server::{Server, SnapshotCounts, Surroundings};
+use super::store::Diversions;
 use super::trace::Trace;
 use super::trimmer;
 use crate::protocol::bucket::Bucket;
@@ -74,14 +76,6 @@ const PHASE_SECONDS: u64 = 20;
 const BUSY: f64 = 0.1;
 /// The rests of clients in quiet times, in proportion to busy ones.
 const QUIET_PACE: u64 = 10;
-/// Members of the group in each zone.
-const MEMBERS: u64 = 2;
-
-/// The clients of a zone.
-struct ClientZone {
-    process: Process,
-    client: Client,
-}
 
 /// See the module.
 pub struct World {
@@ -93,16 +87,16 @@ pub struct World {
     pub(super) layout: Layout,
     pub(super) shared: Surroundings,
     pub(super) servers: Vec<Server>,
-    zones: Vec<ClientZone>,
+    pub(super) zones: Vec<ClientZone>,
     pub(super) checker: NodeChecker,
-    pub(super) writing: WritingZones,
+    pub(super) owner: OwnerChecker,
+    pub(super) progress: Progress,
     pub(super) faults: Faults,
     /// The ends of faults, and second faults, by their time.
     pub(super) due: BTreeMap<u64, Vec<DueEvent>>,
     /// The number of faults of each kind; of single failures, the time without writes.
     pub(super) fault_counts: Counts,
     pub(super) operator: Operator,
-    has_pauses: bool,
 }
 
 /// The length of turns in milliseconds.
@@ -111,33 +105,8 @@ pub(super) struct Turns {
     pub ms: u64,
     /// While clients are busy.
     busy_ms: u64,
-}
-
-/// Starts the producers and consumers of a zone. The first zone also has those of the short-lived topic.
-fn start_clients(zone: usize, process: &Process, client: &Client) {
-    // Two of each zone share a partition.
-    let partition = zone as i32;
-    let mut producers = vec![
-        (ProducerKind::Idempotent, TOPIC, partition),
-        (ProducerKind::Idempotent, TOPIC, partition),
-        (ProducerKind::Plain, TOPIC, (partition + 1) % PARTITIONS),
-    ];
-    if zone == 0 {
-        producers.push((ProducerKind::Idempotent, SHORT_LIVED, 0));
-        producers.push((ProducerKind::Plain, SHORT_LIVED, 0));
-        process.spawn(Reader::new(client.clone(), SHORT_LIVED).run());
-        process.spawn(deleter::run(client.clone()));
-    }
-    if client.has_moves() {
-        process.spawn(Reader::new(client.clone(), TOPIC).run());
-    }
-    for (id, (kind, topic, partition)) in (10 * zone as u64..).zip(producers) {
-        let place = (topic, PartitionIndex(partition));
-        process.spawn(Producer::new(client.clone(), id, kind, place).run());
-    }
-    for number in 0..MEMBERS {
-        process.spawn(Member::new(client.clone(), 10 * zone as u64 + number).run());
-    }
+    /// Whether the world stands still in real time between some turns.
+    has_pauses: bool,
 }
 
 impl World {
@@ -149,20 +118,12 @@ impl World {
         defect: Option<Defect>,
         ms: u64,
     ) -> Self {
-        set_uptime(UPTIME);
         let random = Random::seeded(seed);
-        let part = || Random::seeded(random.u64());
         let (mut layout, turn_ms) = match machines {
             Machines::Cluster => (Layout::cluster(&random), if random.chance(0.1) { 1 } else { 5 }),
             Machines::One => (Layout::one_node(), 1),
         };
         layout.draw_settings(&random);
-        let shared = Surroundings {
-            bucket: Arc::new(Mutex::new(Bucket::default())),
-            network: Network::new(part(), trace.clone()),
-            trace: trace.clone(),
-            defect,
-        };
         // A run of a cluster is short: one that looks for a defect has no time to lose.
         let has_all_faults = machines == Machines::Cluster && defect.is_some();
         let mut faults = Faults::draw(&random, layout.servers.len(), has_all_faults);
@@ -177,7 +138,42 @@ impl World {
             layout.draw_memory(&more);
             layout.draw_archive(&more);
             layout.draw_group_protocol(&more);
+            layout.draw_delivery_timeout(&more);
+            layout.draw_differences(&more);
+            faults.draw_mistakes(&more, layout.servers.len());
         }
+        Self::assemble(random, (layout, turn_ms), faults, trace, (defect, None))
+    }
+
+    /// The nodes of a directed scenario, without random faults.
+    pub(super) fn directed(
+        seed: u64,
+        layout: Layout,
+        trace: Trace,
+        defect: Option<RuleDefect>,
+    ) -> Self {
+        let (random, faults) = (Random::seeded(seed), Faults::none());
+        Self::assemble(random, (layout, QUIET_TURN_MS), faults, trace, (None, defect))
+    }
+
+    fn assemble(
+        random: Random,
+        (layout, turn_ms): (Layout, u64),
+        faults: Faults,
+        trace: Trace,
+        (defect, rule_defect): (Option<Defect>, Option<RuleDefect>),
+    ) -> Self {
+        set_uptime(UPTIME);
+        let part = || Random::seeded(random.u64());
+        let shared = Surroundings {
+            bucket: Arc::new(Mutex::new(Bucket::default())),
+            diversions: Diversions::default(),
+            store_requests: Arc::default(),
+            network: Network::new(part(), trace.clone()),
+            trace: trace.clone(),
+            defect,
+            rule_defect,
+        };
         let servers = layout.servers.iter().cloned().map(|place| {
             let mut server = Server::new(place, BEGIN, part(), shared.clone());
             server.set_faults(&faults);
@@ -186,16 +182,17 @@ impl World {
         let servers = servers.collect();
         let clock = Clock::manual(BEGIN);
         let first = Client::new(layout.clients[0].clone(), part(), clock.clone(), trace);
+        let mut progress = Progress::default();
         let zones = layout.clients.iter().map(|place| {
             let process = Process::new(place.address, &shared.network, 0);
-            let client = first.at(place.clone());
-            start_clients(place.zone, &process, &client);
-            ClientZone { process, client }
+            let zone = ClientZone { process, client: first.at(place.clone()) };
+            start_clients(place, &zone, &mut progress);
+            zone
         });
         let zones = zones.collect();
         Self {
             now_ms: 0,
-            turns: Turns { ms: turn_ms, busy_ms: turn_ms },
+            turns: Turns { ms: turn_ms, busy_ms: turn_ms, has_pauses: false },
             random,
             clock,
             layout,
@@ -203,12 +200,12 @@ impl World {
             servers,
             zones,
             checker: NodeChecker::new(first.has_retention()),
-            writing: WritingZones::default(),
+            owner: OwnerChecker::new(first.has_retention()),
+            progress,
             faults,
             due: BTreeMap::new(),
             fault_counts: Counts::default(),
             operator: Operator::default(),
-            has_pauses: false,
         }
     }
 
@@ -228,7 +225,9 @@ impl World {
     pub(super) fn come_to_rest(mut self) -> Result<Report, Violation> {
         self.heal();
         let healed_ms = self.now_ms;
-        self.clients_write_again()?;
+        let progress_ms = self.clients_write_again()?;
+        // Producers write on until all have shown progress. The other bounds count without that time.
+        let healed_ms = healed_ms + progress_ms;
         self.finish_clients()?;
         self.check_time("L1", ("ms until all was read", self.now_ms - healed_ms), READ_MS_MAX)?;
         self.run_until(Self::members_are_settled)?;
@@ -249,7 +248,7 @@ impl World {
     /// Runs with faults for some time, and ends in the middle of them. `has_pauses`: it stands still in real
     /// time now and then, which changes nothing.
     pub fn run_begin(mut self, ms: u64, has_pauses: bool) -> Result<Report, Violation> {
-        self.has_pauses = has_pauses;
+        self.turns.has_pauses = has_pauses;
         self.run_with_faults(ms)?;
         Ok(self.report())
     }
@@ -271,9 +270,14 @@ impl World {
                     let is_busy = self.random.chance(BUSY);
                     self.set_busy(is_busy);
                 }
+                self.check_progress()?;
                 self.draw_faults();
+                self.draw_mistakes(ms - self.now_ms);
             }
-            if self.has_pauses && self.now_ms < PAUSES_UNTIL_MS && self.now_ms.is_multiple_of(50) {
+            if self.turns.has_pauses
+                && self.now_ms < PAUSES_UNTIL_MS
+                && self.now_ms.is_multiple_of(50)
+            {
                 #[expect(clippy::disallowed_methods, reason = "real time is what must not matter")]
                 std::thread::sleep(PAUSE);
             }
@@ -283,7 +287,7 @@ impl World {
     }
 
     pub(super) fn report(self) -> Report {
-        let Self { now_ms, servers, checker, fault_counts: mut events, .. } = self;
+        let Self { now_ms, servers, checker, owner, fault_counts: mut events, .. } = self;
         for SnapshotCounts { written, installed } in servers.iter().map(Server::snapshots) {
             events.add("Raft snapshots", written);
             events.add("Raft snapshots installed", installed);
@@ -296,16 +300,20 @@ impl World {
         events.add("records expired or deleted", gone);
         let mut checks = Counts::default();
         evaluated.into_iter().for_each(|(promise, count)| checks.add(promise, count));
+        checks.add("I-OWNER", owner.evaluated);
         Report { events, checks }
     }
 
-    /// L1: new producers in all zones can write soon after the last fault.
-    fn clients_write_again(&mut self) -> Result<(), Violation> {
+    /// L1: new producers in all zones can write soon after the last fault. L4: then all clients make progress.
+    /// Returns the time that L4 needed.
+    fn clients_write_again(&mut self) -> Result<u64, Violation> {
         for (zone, place) in self.layout.clients.iter().enumerate() {
             self.add_producer(zone, place.clone(), 9);
         }
         let ms = self.until_clients_write(None, REST_MS_MAX)?;
-        self.check_time("L1", ("ms until clients wrote", ms), WRITES_MS_MAX)
+        self.check_time("L1", ("ms until clients wrote", ms), WRITES_MS_MAX)?;
+        let ms = self.until_all_progress(REST_MS_MAX)?;
+        self.check_time("L4", ("ms until all made progress", ms), READ_MS_MAX).map(|()| ms)
     }
 
     /// Starts one more producer in a zone, with a number that no other one there has. `place` has its brokers.
@@ -371,12 +379,14 @@ impl World {
         self.servers.iter_mut().for_each(|server| server.kill(true));
         self.start_all();
         self.checker.expect_to_read_again();
+        self.owner.expect_last_reader();
         self.client().resume_consumers();
         for topic in [TOPIC, SHORT_LIVED] {
             let zone = &self.zones[0];
             zone.process.spawn(Reader::new(zone.client.clone(), topic).run());
         }
-        self.run_until(|world| world.checker.all_is_read_again())
+        self.run_until(|world| world.checker.all_is_read_again())?;
+        self.owner.all_are_found()
     }
 
     /// Runs until a condition holds.
@@ -420,14 +430,27 @@ impl World {
             zone.process.run_turn(self.turns.ms, self.now_ms);
         }
         for at in 0..self.servers.len() {
-            self.servers[at].run_turn(self.turns.ms, self.now_ms)?;
+            let ended = self.servers[at].run_turn(self.turns.ms, self.now_ms);
+            if !self.may_end(at) {
+                ended?;
+            }
             self.bring_back(at);
         }
+        self.run_strays();
         self.restore_disks();
+        self.check_turn()
+    }
+
+    fn check_turn(&mut self) -> Result<(), Violation> {
+        let events = self.client().take_events();
+        self.progress.observe(&events, self.now_ms);
+        self.owner.check_turn(&lock(&self.shared.bucket), &events)?;
+        if !self.layout.has_one_history {
+            lock(&self.shared.bucket).changed.clear();
+            return Ok(());
+        }
         let controllers: Vec<Arc<Node>> =
             self.servers.iter().filter_map(Server::controller).collect();
-        let events = self.client().take_events();
-        self.writing.observe(&events);
         if self.shared.defect == Some(Defect::DelayFromProposal) {
             self.show_delay_from_proposal(&controllers);
         }

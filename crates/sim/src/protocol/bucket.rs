@@ -34,6 +34,11 @@ impl Bucket {
         Self { now_ms, faults, ..Self::default() }
     }
 
+    /// Another bucket with the same objects.
+    pub fn copy(&self) -> Self {
+        Self { objects: self.objects.clone(), ..Self::new(self.now_ms, self.faults) }
+    }
+
     /// Writes an object.
     pub fn put(&mut self, key: &str, bytes: Bytes) {
         self.changed.insert(key.to_owned());
@@ -58,7 +63,7 @@ impl Bucket {
 
     /// The objects in a folder, with times in whole seconds, as S3 tells them. Faults make the listing stale.
     pub fn list(&self, prefix: &str, random: &Random) -> Vec<ListedObject> {
-        let folder = format!("{prefix}/");
+        let folder = if prefix.is_empty() { String::new() } else { format!("{prefix}/") };
         let there =
             self.objects.range(folder.clone()..).take_while(|(k, _)| k.starts_with(&folder));
         let there = there.map(|(key, (bytes, modified_ms))| ListedObject {

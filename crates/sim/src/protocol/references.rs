@@ -35,9 +35,9 @@ pub(crate) struct References {
     unused_since: BTreeMap<String, i64>,
     /// The objects that were deleted.
     deleted: BTreeSet<String>,
-    /// Objects without a reference at the time of a restore. The state may not know who wrote them, and then
-    /// nobody deletes them.
-    left_by_restore: BTreeSet<String>,
+    /// Objects without a reference that nobody may delete: those at the time of a restore, whose writer the state
+    /// may not know, and uploads that another history may have acknowledged.
+    foreign: BTreeSet<String>,
     /// The index has every change until this time. The next one came later, maybe long before it was seen.
     pub seen_until_ms: i64,
 }
@@ -134,9 +134,14 @@ impl References {
         self.users.contains_key(key)
     }
 
-    /// Whether the object with this key may stay: an extent refers to it, or a restore has left it.
+    /// Whether an extent refers to the object with this key, or has done so.
+    pub fn was_used(&self, key: &str) -> bool {
+        self.is_used(key) || self.unused_since.contains_key(key)
+    }
+
+    /// Whether the object with this key may stay: an extent refers to it, or it is foreign.
     pub fn allows(&self, key: &str) -> bool {
-        self.is_used(key) || self.left_by_restore.contains(key)
+        self.is_used(key) || self.foreign.contains(key)
     }
 
     /// The bytes of all ranges.
@@ -152,7 +157,12 @@ impl References {
     /// The state was restored, and all its references are known.
     pub fn note_restore(&mut self, bucket: &Bucket) {
         let unused = bucket.objects.keys().filter(|key| !self.users.contains_key(*key));
-        self.left_by_restore = unused.cloned().collect();
+        self.foreign = unused.cloned().collect();
+    }
+
+    /// These objects may stay without a reference.
+    pub fn note_foreign(&mut self, keys: impl Iterator<Item = String>) {
+        self.foreign.extend(keys);
     }
 
     /// Notes that an object was deleted. Returns the earliest time at which it can have lost its last reference.

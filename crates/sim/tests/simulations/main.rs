@@ -4,5 +4,6 @@ mod clusters;
 mod commit_protocol;
 mod groups;
 mod node;
+mod scenarios;
 mod sweep;
 mod watch;

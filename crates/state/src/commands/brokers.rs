@@ -1,4 +1,4 @@
-//! Registration, fencing and draining of brokers.
+//! Registration, fencing, draining and forgetting of brokers.
 //!
 //! Compactors register in the same way, without endpoints for clients.
 
@@ -7,11 +7,11 @@ use std::sync::Arc;
 use ottla_control_api::view::Change;
 use ottla_format::command::{CommandReply, EndSession, RegisterBroker, RegisterRefusal};
 use ottla_format::feature_level::FeatureLevel;
-use ottla_format::state::{BrokerEntry, BrokerStatus, ReplacedProcess};
+use ottla_format::state::{BrokerEntry, BrokerStatus, DepartureEntry, ReplacedProcess};
 use ottla_model::{BrokerAuthor, BrokerEpoch, ObjectSeq};
 
 use crate::State;
-use crate::semantics::REPLACED_NONCES_MAX;
+use crate::semantics::{DEPARTURES_FROM, REPLACED_NONCES_MAX};
 use crate::view_changes::ViewChanges;
 
 impl State {
@@ -64,6 +64,7 @@ impl State {
             forgotten,
         };
         let info = self.brokers.register(broker, entry, &mut self.tracker);
+        self.departures.set(broker, None, &mut self.tracker);
         changes.push(Change::Broker(info));
         Ok(epoch)
     }
@@ -73,8 +74,70 @@ impl State {
         &author: &BrokerAuthor,
         changes: &mut ViewChanges,
     ) -> CommandReply {
-        if self.brokers.fence(author, &mut self.tracker) {
-            changes.push(Change::BrokerGone(author.broker));
+        self.end_epoch(author, None, changes);
+        if self.brokers.fenced(author).is_some()
+            && let Some(departure) = self.departures.get(author.broker)
+        {
+            let left = DepartureEntry { vanished_after: None, ..departure };
+            self.departures.set(author.broker, Some(left), &mut self.tracker);
+        }
+        CommandReply::Done
+    }
+
+    /// Fences a broker that vanished. One that has left meanwhile stays one that left.
+    pub(super) fn expire_session(
+        &mut self,
+        &author: &BrokerAuthor,
+        &newest_epoch: &BrokerEpoch,
+        changes: &mut ViewChanges,
+    ) -> CommandReply {
+        self.end_epoch(author, Some(newest_epoch), changes);
+        CommandReply::Done
+    }
+
+    fn end_epoch(
+        &mut self,
+        author: BrokerAuthor,
+        vanished_after: Option<BrokerEpoch>,
+        changes: &mut ViewChanges,
+    ) {
+        if !self.brokers.fence(author, &mut self.tracker) {
+            return;
+        }
+        changes.push(Change::BrokerGone(author.broker));
+        if self.feature_level() >= DEPARTURES_FROM {
+            let departure = DepartureEntry { at: self.time(), vanished_after };
+            self.departures.set(author.broker, Some(departure), &mut self.tracker);
+        }
+    }
+
+    /// Forgets absent brokers. That is safe at any time: an unknown epoch is fenced, none is assigned twice,
+    /// and the sweep keeps the nonces.
+    pub(super) fn forget_brokers(
+        &mut self,
+        authors: &[BrokerAuthor],
+        _: &mut ViewChanges,
+    ) -> CommandReply {
+        let Self { brokers, departures, expiry_delays, tracker, .. } = self;
+        for author in authors {
+            if let Some(last) = brokers.forget(*author, tracker) {
+                departures.forget(author.broker, &last, tracker);
+            }
+        }
+        expiry_delays.retain_brokers(|id| brokers.get(id).is_some(), tracker);
+        CommandReply::Done
+    }
+
+    pub(super) fn declare_offsets_retention(
+        &mut self,
+        &author: &BrokerAuthor,
+        &retention_ms: &i64,
+        _: &mut ViewChanges,
+    ) -> CommandReply {
+        let Self { brokers, expiry_delays, tracker, .. } = self;
+        if brokers.unfenced(author).is_some() {
+            expiry_delays.set_offsets_retention(author.broker, Some(retention_ms), tracker);
+            expiry_delays.retain_brokers(|id| brokers.get(id).is_some(), tracker);
         }
         CommandReply::Done
     }
@@ -105,6 +168,35 @@ impl State {
         changes: &mut ViewChanges,
     ) -> CommandReply {
         self.set_broker_status(author, BrokerStatus::Live, changes)
+    }
+
+    pub(super) fn step_aside(
+        &mut self,
+        &author: &BrokerAuthor,
+        changes: &mut ViewChanges,
+    ) -> CommandReply {
+        let has_substitute = self.brokers.infos().any(|other| {
+            other.author != author && !other.draining && other.profile.serves_clients()
+        });
+        if !has_substitute || !self.has_status(author, BrokerStatus::Live) {
+            return CommandReply::Done;
+        }
+        self.set_broker_status(author, BrokerStatus::Aside, changes)
+    }
+
+    pub(super) fn step_back_in(
+        &mut self,
+        &author: &BrokerAuthor,
+        changes: &mut ViewChanges,
+    ) -> CommandReply {
+        if !self.has_status(author, BrokerStatus::Aside) {
+            return CommandReply::Done;
+        }
+        self.set_broker_status(author, BrokerStatus::Live, changes)
+    }
+
+    fn has_status(&self, author: BrokerAuthor, status: BrokerStatus) -> bool {
+        self.brokers.unfenced(author).is_some_and(|broker| broker.entry().status == status)
     }
 
     fn set_broker_status(

@@ -13,7 +13,8 @@
 //!
 //! A step is refused unless the operator accepts it, or nothing in the state has a time yet.
 //! Records from before a step keep the timestamps that clients were told. Within a partition,
-//! log-append times therefore go backward once, as Kafka's do after a clock was set back.
+//! log-append times therefore go backward once, as Kafka's do after a clock was set back. A step forward makes
+//! them look older, so the state records it for [`crate::ages`].
 //!
 //! The rejected alternative moves all stored times instead: it visits every producer, group and
 //! object, and rewrites the checkpoint.
@@ -42,7 +43,7 @@ use ottla_format::feature_level::FeatureLevel;
 use ottla_model::ProducerId;
 
 use crate::State;
-use crate::semantics::{HISTORIES_FROM, PRODUCER_IDS_SKIPPED};
+use crate::semantics::{HISTORIES_FROM, PRODUCER_IDS_SKIPPED, REAL_AGES_FROM};
 use crate::view_changes::ViewChanges;
 
 impl State {
@@ -50,8 +51,11 @@ impl State {
     pub(super) fn step_time(&mut self, step: &StepTime, _: &mut ViewChanges) -> bool {
         let is_taken = step.is_accepted || self.is_without_times();
         if is_taken {
-            let counters = &mut self.tracker.counters;
-            counters.wall_offset_ms = step.wall.0.saturating_sub(counters.time.0);
+            let offset_ms = step.wall.0.saturating_sub(self.time().0);
+            if offset_ms > self.wall_offset_ms() && self.feature_level() >= REAL_AGES_FROM {
+                self.expiry_delays.stepped(&mut self.tracker);
+            }
+            self.tracker.counters.wall_offset_ms = offset_ms;
         }
         is_taken
     }
@@ -65,6 +69,7 @@ impl State {
         }
         self.producer_ids.time_lost(&mut self.tracker);
         self.leases.forget_outputs(&mut self.tracker);
+        self.departures.clear(&mut self.tracker);
         let forgotten = self.brokers.forget_all(&mut self.tracker);
         forgotten.into_iter().for_each(|broker| changes.push(Change::BrokerGone(broker)));
         CommandReply::Done

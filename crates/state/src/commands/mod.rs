@@ -5,7 +5,7 @@
 //!
 //! | File | Commands |
 //! | --- | --- |
-//! | `brokers` | register, fence, drain and undrain a broker |
+//! | `brokers` | register, fence, drain, undrain and forget a broker |
 //! | `objects` | commit, abandon and forget objects |
 //! | `topics` | create, grow, configure and delete topics |
 //! | `producers` | allocate producer ids, expire producers |

@@ -4,7 +4,7 @@ use ottla_format::command::{AllocateProducerIds, CommandReply, Fenced};
 use ottla_model::{ProducerId, TimestampMs};
 
 use crate::State;
-use crate::semantics::PRODUCER_EXPIRY_MS;
+use crate::semantics::{PRODUCER_EXPIRY_MS, REAL_AGES_FROM};
 use crate::view_changes::ViewChanges;
 
 impl State {
@@ -24,9 +24,11 @@ impl State {
         Ok(first)
     }
 
-    /// Expires the producers without a batch for [`PRODUCER_EXPIRY_MS`].
+    /// Expires the producers without a batch for [`PRODUCER_EXPIRY_MS`]. From [`REAL_AGES_FROM`] on it waits
+    /// twice as long: replicated time may have passed at twice real speed, which only the leader knows.
     pub(super) fn tick(&mut self, changes: &mut ViewChanges) -> CommandReply {
-        let until = self.tracker.counters.time.0.saturating_sub(PRODUCER_EXPIRY_MS);
+        let speed = if self.feature_level() >= REAL_AGES_FROM { 2 } else { 1 };
+        let until = self.time().0.saturating_sub(speed * PRODUCER_EXPIRY_MS);
         self.expire_producers(&TimestampMs(until), changes)
     }
 

@@ -54,7 +54,7 @@ impl RegisteredBroker {
         BrokerInfo {
             author: BrokerAuthor { broker, epoch: self.entry.epoch },
             profile: Arc::clone(&self.entry.profile),
-            draining: self.entry.status == BrokerStatus::Draining,
+            draining: matches!(self.entry.status, BrokerStatus::Draining | BrokerStatus::Aside),
         }
     }
 
@@ -125,7 +125,9 @@ impl RegisteredBroker {
         let BrokerEntry { status, frontier, next, epoch, .. } = self.entry;
         let kept = match status {
             BrokerStatus::Fenced | BrokerStatus::FencedDraining => 0,
-            BrokerStatus::Live | BrokerStatus::Draining => next.0.saturating_sub(frontier.0),
+            BrokerStatus::Live | BrokerStatus::Draining | BrokerStatus::Aside => {
+                next.0.saturating_sub(frontier.0)
+            }
         };
         let is_sound = self.outcomes.len() as u64 == kept
             && frontier <= next
@@ -157,6 +159,11 @@ impl Brokers {
     pub fn unfenced(&self, author: BrokerAuthor) -> Option<&RegisteredBroker> {
         let broker = self.get(author.broker)?;
         (broker.entry.epoch == author.epoch && !broker.is_fenced()).then_some(broker)
+    }
+
+    /// The author's broker, when the author's broker epoch is its newest one and fenced.
+    pub fn fenced(&self, author: BrokerAuthor) -> Option<&RegisteredBroker> {
+        self.get(author.broker).filter(|one| one.entry.epoch == author.epoch && one.is_fenced())
     }
 
     /// The unfenced brokers, as the metadata view has them.
@@ -209,7 +216,7 @@ impl Brokers {
         true
     }
 
-    /// Changes an unfenced broker between live and draining. Returns its new info; `None` when nothing
+    /// Changes an unfenced broker between live, draining and aside. Returns its new info; `None` when nothing
     /// changed.
     pub(crate) fn set_status(
         &mut self,
@@ -222,6 +229,19 @@ impl Brokers {
         broker.entry.status = status;
         broker.finish_change(author.broker, tracker);
         Some(broker.info(author.broker))
+    }
+
+    /// Forgets an id whose newest epoch is this fenced one. Returns its entry; `None` when nothing changed.
+    pub(crate) fn forget(
+        &mut self,
+        author: BrokerAuthor,
+        tracker: &mut ChangeTracker,
+    ) -> Option<BrokerEntry> {
+        self.fenced(author)?;
+        let broker = Arc::unwrap_or_clone(self.0.remove(&author.broker)?);
+        broker.begin_change(author.broker, tracker);
+        tracker.dirty.mark(StateKey::Broker(author.broker));
+        Some(broker.entry)
     }
 
     /// Forgets every broker id. Returns those that were unfenced.

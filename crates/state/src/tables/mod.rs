@@ -5,7 +5,9 @@
 //! digest reach it through the trait `Table`.
 
 pub mod brokers;
+pub mod departures;
 pub mod entity_configs;
+pub mod expiry_delays;
 pub mod extents;
 pub mod groups;
 pub mod leases;
@@ -111,4 +113,8 @@ tables! {
     entity_configs: entity_configs::ConfiguredEntities,
     /// Since when condemned objects wait, and the hour in which the bucket shrinks.
     sweep_times: sweep_times::SweepTimes,
+    /// Why brokers are absent, and the processes of forgotten ids.
+    departures: departures::DepartedBrokers,
+    /// The last step of time, and the offsets retention of brokers.
+    expiry_delays: expiry_delays::ExpiryDelays,
 }

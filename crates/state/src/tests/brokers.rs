@@ -132,6 +132,29 @@ fn a_broker_that_is_undrained_is_shown_again() {
     assert!(fixture.state.view([]).brokers.is_empty());
 }
 
+#[test]
+fn a_broker_steps_aside_only_for_another_one_and_undoes_no_drain() {
+    let mut fixture = Fixture::new();
+    let first = fixture.author;
+    let hidden = |fixture: &mut Fixture, command| -> Vec<bool> {
+        fixture.apply(command);
+        fixture.state.view([]).brokers.iter().map(|broker| broker.draining).collect()
+    };
+    assert_eq!(hidden(&mut fixture, CommandBody::StepAside(first)), [false]);
+    let epoch = BrokerEpoch(registered(&mut fixture, 2, 21).unwrap());
+    let second = BrokerAuthor { broker: BrokerId(2), epoch };
+    for (command, expected) in [
+        (CommandBody::StepAside(first), [true, false]),
+        (CommandBody::StepAside(second), [true, false]),
+        (CommandBody::StepBackIn(first), [false, false]),
+        (CommandBody::DrainBroker(first), [true, false]),
+        (CommandBody::StepAside(first), [true, false]),
+        (CommandBody::StepBackIn(first), [true, false]),
+    ] {
+        assert_eq!(hidden(&mut fixture, command.clone()), expected, "{command:?}");
+    }
+}
+
 /// No leader proposes the command. The log of every version can have it nevertheless.
 #[test]
 fn a_late_end_of_a_session_fences_nobody() {

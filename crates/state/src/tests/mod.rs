@@ -1,5 +1,7 @@
 //! Tests of the state machine: tables of its rules, and random commands against a naive model.
 
+mod absent_brokers;
+mod ages;
 mod assertions;
 mod brokers;
 mod commit;

@@ -22,6 +22,23 @@ pub(super) enum Operation {
         stale: bool,
         within: i64,
     },
+    ExpireSession {
+        broker: i32,
+        stale: bool,
+    },
+    ForgetBroker {
+        broker: i32,
+        stale: bool,
+    },
+    OffsetsRetention {
+        broker: i32,
+        stale: bool,
+        ms: i64,
+    },
+    Aside {
+        broker: i32,
+        is_over: bool,
+    },
     Drain {
         broker: i32,
         is_over: bool,
@@ -227,11 +244,19 @@ pub(super) fn an_operation() -> impl Strategy<Value = Operation> {
     let partitions = proptest::collection::vec((1u128..4, 0i32..3), 0..4);
     let ms = prop_oneof![3 => -5i64..1_000, 1 => Just(PRODUCER_EXPIRY_MS / 2)];
     prop_oneof![
-        2 => (broker(), 1u64..5, prop_oneof![Just(0u16), 2u16..9])
+        2 => (broker(), 1u64..5, prop_oneof![Just(0u16), 2u16..10])
             .prop_map(|(broker, nonce, knows)| Operation::Register { broker, nonce, knows }),
         1 => (broker(), stale()).prop_map(|(broker, stale)| Operation::Fence { broker, stale }),
         1 => (broker(), stale(), -500i64..500)
             .prop_map(|(broker, stale, within)| Operation::EndSession { broker, stale, within }),
+        1 => (broker(), stale())
+            .prop_map(|(broker, stale)| Operation::ExpireSession { broker, stale }),
+        1 => (broker(), stale())
+            .prop_map(|(broker, stale)| Operation::ForgetBroker { broker, stale }),
+        1 => (broker(), stale(), 0i64..2_000)
+            .prop_map(|(broker, stale, ms)| Operation::OffsetsRetention { broker, stale, ms }),
+        1 => (broker(), any::<bool>())
+            .prop_map(|(broker, is_over)| Operation::Aside { broker, is_over }),
         1 => (broker(), any::<bool>())
             .prop_map(|(broker, is_over)| Operation::Drain { broker, is_over }),
         3 => (broker(), stale(), 0u64..2, 1u64..3)
@@ -281,7 +306,7 @@ pub(super) fn an_operation() -> impl Strategy<Value = Operation> {
         1 => Just(Operation::AcceptLoss),
         2 => (0i64..2_000).prop_map(|ago| Operation::ExpireGroups { ago }),
         1 => (0i64..2_000).prop_map(|ago| Operation::ExpireProducers { ago }),
-        1 => (0u16..8).prop_map(|to| Operation::Raise { to }),
+        1 => (0u16..9).prop_map(|to| Operation::Raise { to }),
         1 => (
             1u128..4,
             proptest::option::of(any::<bool>()),

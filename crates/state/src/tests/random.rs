@@ -110,6 +110,21 @@ impl Comparison {
                     until: TimestampMs(self.time + within),
                 })
             }
+            Operation::ExpireSession { broker, stale } => CommandBody::ExpireSession {
+                author: self.author(*broker, *stale),
+                newest_epoch: self.state.next_broker_epoch(),
+            },
+            Operation::ForgetBroker { broker, stale } => {
+                CommandBody::ForgetBrokers(vec![self.author(*broker, *stale)])
+            }
+            Operation::OffsetsRetention { broker, stale, ms } => {
+                let author = self.author(*broker, *stale);
+                CommandBody::DeclareOffsetsRetention { author, retention_ms: *ms }
+            }
+            Operation::Aside { broker, is_over } => {
+                let step = if *is_over { CommandBody::StepBackIn } else { CommandBody::StepAside };
+                step(self.author(*broker, false))
+            }
             Operation::Drain { broker, is_over } => {
                 let author = self.author(*broker, false);
                 if *is_over {
@@ -401,6 +416,7 @@ fn author_of(body: &CommandBody) -> Option<BrokerAuthor> {
         CommandBody::TakeGroup(take) => Some(take.author),
         CommandBody::DeleteOffsets(delete) => Some(delete.author),
         CommandBody::DeleteGroup(delete) => Some(delete.author),
+        CommandBody::DeclareOffsetsRetention { author, .. } => Some(*author),
         CommandBody::AcquireLease(acquire) => Some(acquire.author),
         _ => None,
     }

@@ -173,9 +173,10 @@ fn held_records_take_nothing_of_what_a_look_can_trim() {
     let (id, held) = (partition(5, 0), topic.partitions().next().unwrap().1);
     let (retention, holders) =
         (topic.info().settings.retention.unwrap(), [GroupId::from("billing")]);
-    let found = fixture.state.retained_from((id, held), retention, &holders, 100);
+    let found =
+        fixture.state.retained_from((id, held), retention, &holders, &Default::default(), 100);
     assert_eq!(found, (Offset(0), 0));
-    let found = fixture.state.retained_from((id, held), retention, &[], 100);
+    let found = fixture.state.retained_from((id, held), retention, &[], &Default::default(), 100);
     assert_eq!(found, (Offset(200), 20));
 }
 

@@ -16,6 +16,7 @@ mod buckets;
 mod client_values;
 mod clients;
 mod define;
+mod fault;
 mod fetch;
 mod handle;
 mod kafka;
@@ -51,6 +52,8 @@ use std::sync::Arc;
 
 use prometheus::{Registry, TextEncoder};
 
+use crate::Faults;
+use fault::FaultMetrics;
 use process::ProcessMetrics;
 
 /// The metrics of one process, shared by all its parts.
@@ -82,6 +85,14 @@ pub struct Metrics {
     pub archive: ArchiveMetrics,
     /// The read cache of the zone.
     pub zone: ZoneMetrics,
+    /// The lasting faults of this process.
+    pub faults: Faults,
+    scrape: ScrapeSource,
+}
+
+/// The parts that only a scrape reads.
+#[derive(Debug)]
+struct ScrapeSource {
     process: ProcessMetrics,
     registry: Registry,
 }
@@ -104,17 +115,17 @@ impl Metrics {
             sweep: SweepMetrics::register(&registry),
             archive: ArchiveMetrics::register(&registry),
             zone: ZoneMetrics::register(&registry),
-            process: ProcessMetrics::register(&registry),
-            registry,
+            faults: Faults::new(FaultMetrics::register(&registry).active),
+            scrape: ScrapeSource { process: ProcessMetrics::register(&registry), registry },
         })
     }
 
     /// The current values in Prometheus' text format (version 0.0.4).
     pub fn render(&self) -> String {
-        self.process.refresh();
+        self.scrape.process.refresh();
         let mut text = String::new();
         TextEncoder::new()
-            .encode_utf8(&self.registry.gather(), &mut text)
+            .encode_utf8(&self.scrape.registry.gather(), &mut text)
             .expect("writing into a String cannot fail, and gathered families are never empty");
         text
     }
@@ -135,6 +146,7 @@ impl Metrics {
             SweepMetrics::inventory(),
             ArchiveMetrics::inventory(),
             ZoneMetrics::inventory(),
+            FaultMetrics::inventory(),
             ProcessMetrics::inventory(),
         ];
         let mut all: Vec<MetricInfo> = groups.into_iter().flatten().collect();

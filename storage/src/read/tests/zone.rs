@@ -86,11 +86,16 @@ struct Zone {
 
 impl Zone {
     async fn new(zones: &[&str]) -> Self {
+        Self::with_ids(11, zones).await
+    }
+
+    /// The same with the ids from `first` on.
+    async fn with_ids(first: i32, zones: &[&str]) -> Self {
         let store = FaultStore::charging(memory(), Random::seeded(1));
         let control = MemoryControl::default();
         control.add_topic(topic(1, "t", 16));
         let (mut nodes, mut brokers) = (Vec::new(), Vec::new());
-        for (id, az) in (11..).zip(zones) {
+        for (id, az) in (first..).zip(zones) {
             let node = Node::start(id);
             let read_through: Arc<dyn Store> = store.clone();
             let stores = (store.clone(), read_through);
@@ -178,14 +183,9 @@ async fn zones_share_nothing_and_brokers_without_one_neither() {
 async fn objects_are_found_with_their_writer() {
     let network = TestNetwork::default();
     let _network = network.enter();
-    let zone = Zone::new(&["a", "a"]).await;
+    // Broker 1 writes all objects.
+    let zone = Zone::with_ids(1, &["a", "a"]).await;
     let extents = zone.append(0..8).await;
-    // The first broker turns out to be the one that wrote them.
-    let mut writer = zone.nodes[0].info("a");
-    writer.author = broker(1, "a").author;
-    let control = &zone.brokers[0].control;
-    control.publish_changes(vec![Change::BrokerGone(BrokerId(11)), Change::Broker(writer)]);
-    zone.settle().await;
     for extent in extents {
         let object = extent.object().unwrap();
         let bytes = zone.store.get(&keys::object(CLUSTER, &object.name)).await.unwrap();

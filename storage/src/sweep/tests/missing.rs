@@ -29,7 +29,8 @@ async fn world_without(missing: u64) -> World {
 /// Looks for missing objects twice a minute.
 async fn look(sweeper: &Sweeper, missing: &mut MissingObjects, minutes: u64) {
     for _ in 0..2 * minutes {
-        sweeper.skip_missing(missing).await.unwrap();
+        let reported = sweeper.parts.control.take_missing_objects().await.unwrap();
+        sweeper.skip_missing(&reported, missing).await.unwrap();
         tokio::time::advance(Duration::from_secs(30)).await;
     }
 }
@@ -70,6 +71,20 @@ async fn an_object_that_no_records_need_any_more_is_not_missing() {
     assert_eq!(world.metrics.sweep.missing.get(), 1);
     look(&sweeper, &mut missing, 50).await;
     assert_eq!(world.control.lock().live.skipped, [ObjectId(2)]);
+}
+
+/// The store vanishes as a whole during the last hour, as an unmounted directory does.
+#[tokio::test(start_paused = true)]
+async fn the_store_is_checked_again_right_before_records_are_given_up() {
+    let world = world_without(1).await;
+    let (sweeper, mut missing) = (world.sweeper(), MissingObjects::default());
+    look(&sweeper, &mut missing, 55).await;
+    for seq in 1..OBJECTS {
+        world.store.delete(&keys::object(CLUSTER, &object_name(seq))).await.unwrap();
+    }
+    look(&sweeper, &mut missing, 30).await;
+    assert_eq!(world.control.lock().live.skipped, []);
+    assert_eq!(world.metrics.sweep.refused.get(), 1);
 }
 
 /// Its next pass is under a new lease.

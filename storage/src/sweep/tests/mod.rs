@@ -28,6 +28,7 @@ use super::*;
 use crate::limits::SWEEP_BATCH;
 
 mod foreign;
+mod inventory;
 mod missing;
 mod share;
 mod task;

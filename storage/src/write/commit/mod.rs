@@ -162,6 +162,12 @@ impl Committer {
             .flat_map(|object| &mut object.batches)
     }
 
+    /// Whether an undecided object has a batch whose request does not wait any more.
+    pub(crate) fn has_timed_out_batch(&self) -> bool {
+        let batches = self.objects.iter().flat_map(|object| &object.batches);
+        batches.filter_map(|batch| batch.sender.as_ref()).any(|sender| !sender.is_awaited())
+    }
+
     /// The next command, if one may be sent now; it counts as handed over at `now`.
     pub(crate) fn next_command(&mut self, now: Instant) -> Option<(CommandId, ObjectCommand)> {
         if self.end.is_some() || self.in_flight.len() >= COMMITS_IN_FLIGHT_MAX {

@@ -5,6 +5,7 @@ mod commits;
 mod ending;
 mod faults;
 mod outcomes;
+mod overdue;
 mod sealing;
 mod uploading;
 mod world;

@@ -28,11 +28,11 @@ use crate::view::{
 };
 use crate::watch::{InterestChange, WatchStart};
 use crate::{
-    BrokerInfo, BucketHour, CondemnedObject, CondemnedPage, ExtentPage, ExtentTotals, FindExtents,
-    GroupState, GroupSummary, HeldLease, KnownObject, MemberRole, MemberStatus, MergePlan,
-    ObjectStanding, OffsetRecord, OffsetsTopicPage, OffsetsTopicRead, OldOffsets, PartitionBounds,
-    PlanMerge, PlannedExtent, ProducerStatus, QuorumStatus, Session, SweepMark, TimestampQuery,
-    TopicStorage,
+    Absence, AbsentBroker, BrokerInfo, BucketHour, CondemnedObject, CondemnedPage, ExtentPage,
+    ExtentTotals, FindExtents, GroupState, GroupSummary, HeldLease, KnownObject, MemberRole,
+    MemberStatus, MergePlan, ObjectStanding, OffsetRecord, OffsetsTopicPage, OffsetsTopicRead,
+    OldOffsets, PartitionBounds, PlanMerge, PlannedExtent, ProducerStatus, QuorumStatus, Session,
+    SweepMark, TimestampQuery, TopicStorage,
 };
 
 const AUTHOR: BrokerAuthor = BrokerAuthor { broker: BrokerId(3), epoch: BrokerEpoch(300) };
@@ -98,6 +98,8 @@ fn queries() -> Vec<Query> {
         Query::TakeMissingObjects,
         Query::TrimsBehindLost(vec![ObjectId(300), ObjectId(7)]),
         Query::OffsetsTopic(vec![OffsetsTopicRead { partition: PARTITION.index, from: Offset(7) }]),
+        Query::AbsentBrokers,
+        Query::ProveStore,
     ]
 }
 
@@ -264,7 +266,20 @@ fn results() -> Vec<QueryResult> {
 }
 
 fn inspection_results() -> Vec<QueryResult> {
+    let absent = |absent_ms, reason| AbsentBroker {
+        author: AUTHOR,
+        profile: broker().profile,
+        absent_ms,
+        reason,
+    };
     vec![
+        QueryResult::AbsentBrokers(vec![
+            absent(None, Absence::Left),
+            absent(Some(0), Absence::Vanished),
+            absent(Some(300), Absence::Replaced),
+        ]),
+        QueryResult::StoreProof(None),
+        QueryResult::StoreProof(Some((300, u64::MAX))),
         QueryResult::Quorum(quorum()),
         QueryResult::TopicSizes(vec![vec![0, 1 << 40], Vec::new()]),
         QueryResult::PartitionProducers(None),

@@ -260,6 +260,11 @@ fn samples() -> Vec<Command> {
             fence: GroupFence { epoch: GroupEpoch(4_000), sequence: 303 },
             committed_until: Some(until),
         }),
+        CommandBody::ExpireSession { author: author(1, 5), newest_epoch: BrokerEpoch(300) },
+        CommandBody::ForgetBrokers(vec![author(1, 5), author(123_456_789, 6)]),
+        CommandBody::DeclareOffsetsRetention { author: author(1, 5), retention_ms: 604_800_000 },
+        CommandBody::StepAside(author(1, 5)),
+        CommandBody::StepBackIn(author(1, 5)),
     ])
 }
 

@@ -111,6 +111,7 @@ fn samples() -> Vec<StateRecord> {
         ..broker.clone()
     };
     let fenced_broker = BrokerEntry { status: BrokerStatus::FencedDraining, ..new_broker.clone() };
+    let aside_broker = BrokerEntry { status: BrokerStatus::Aside, ..new_broker.clone() };
     let batches = vec![
         BatchOutcome::Appended {
             base_offset: Offset(7),
@@ -197,6 +198,7 @@ fn samples() -> Vec<StateRecord> {
         StateRecord::Broker(BrokerId(1), broker),
         StateRecord::Broker(BrokerId(1), new_broker),
         StateRecord::Broker(BrokerId(1), fenced_broker),
+        StateRecord::Broker(BrokerId(1), aside_broker),
         StateRecord::Outcome(BrokerId(1), ObjectSeq(18), ObjectOutcome::Abandoned),
         StateRecord::Outcome(
             BrokerId(1),
@@ -273,6 +275,17 @@ fn samples() -> Vec<StateRecord> {
             confirmed: vec![Confirmation { before: at, at: TimestampMs(at.0 + 300) }],
             hour: Some(SweepHour { began: at, bytes: 1 << 40 }),
         }),
+        StateRecord::Departure(BrokerId(1), DepartureEntry { at, vanished_after: None }),
+        StateRecord::Departure(
+            BrokerId(2),
+            DepartureEntry { at, vanished_after: Some(BrokerEpoch(300)) },
+        ),
+        StateRecord::Forgotten(ForgottenEntry {
+            processes: vec![replaced(0xfeed, 300), replaced(2, 4)],
+            dropped: BrokerEpoch(2),
+        }),
+        StateRecord::TimeStep(TimeStepEntry { at, lowest_offset_ms: -86_400_000 }),
+        StateRecord::OffsetsRetention(BrokerId(1), OffsetsRetentionEntry(604_800_000)),
     ]
 }
 

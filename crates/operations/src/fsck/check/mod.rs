@@ -4,7 +4,8 @@
 //!    written meanwhile looks lost.
 //! 2. Each object in the bucket is classified by its name, and each object with records is looked for.
 //! 3. The records in objects that are missing or have another length are read; with `--deep`, those in all
-//!    objects, and the index of each. Every checksum is verified, and every offset.
+//!    objects, and the index of each. Every checksum is verified, and every offset. Of a damaged extent, only
+//!    the records that a repair cannot save count as lost.
 //! 4. With `--deep`, the extents of each partition must follow each other without a gap.
 //!
 //! Nothing is changed without `--repair`. Deleting objects is the sweep's work.
@@ -16,12 +17,13 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ottla_control_api::{KnownObject, MergePlan, ObjectStanding};
+use ottla_control_api::{KnownObject, MergePlan, ObjectStanding, PlannedExtent};
 use ottla_model::{ClusterId, ObjectName, Offset, PartitionId, TopicId, TopicName};
-use ottla_object_io::{ListedObject, keys};
-use ottla_storage::merge::DamagedExtent;
+use ottla_object_io::{ClaimError, ListedObject, bucket_owner, keys};
+use ottla_storage::merge::{DamagedExtent, SalvagedPart};
 use serde::Serialize;
 
+use super::damaged_object::{DamagedObject, by_object};
 use super::whole_objects::{DamagedIndexes, find_damaged_indexes};
 use crate::access::ClusterAccess;
 use crate::bucket_settings::BucketSettings;
@@ -45,13 +47,15 @@ pub async fn check(
     let listing = Listing::new(access.cluster, &listed, &known);
     let standings = access.standings(&listing.unknown).await?;
     let mut findings = Findings::new(&listing, &known, &standings);
+    findings.marker = marker_damage(access).await?;
     let suspects: Vec<KnownObject> = known
         .into_iter()
         .filter(|object| object.extents > 0)
         .filter(|object| deep || listing.sizes.get(&object.name) != Some(&object.size))
         .collect();
     let damaged = find_damage(access, &suspects, deep, &mut findings).await?;
-    let lost: BTreeSet<String> = findings.lost.iter().map(|lost| lost.object.clone()).collect();
+    let lost = findings.lost.iter().map(|lost| lost.object.clone());
+    let lost: BTreeSet<String> = lost.chain(findings.salvageable.keys().cloned()).collect();
     if deep {
         let DamagedIndexes { objects, damaged, unchecked } =
             find_damaged_indexes(access, &suspects, &lost).await;
@@ -78,6 +82,17 @@ pub async fn check(
     Ok((findings, damaged))
 }
 
+/// The line about a marker that is lost or damaged.
+async fn marker_damage(access: &ClusterAccess) -> Result<Option<String>, ClaimError> {
+    let damage = match bucket_owner(&*access.store).await {
+        Ok(Some(owner)) if owner == access.cluster => return Ok(None),
+        Ok(None) => "missing",
+        Ok(Some(_)) | Err(ClaimError::NotAMarker(_)) => "damaged",
+        Err(error) => return Err(error),
+    };
+    Ok(Some(format!("the marker '{}' is {damage}; --repair writes it again", keys::MARKER)))
+}
+
 /// Reads the records in these objects, and adds the lost ones to the findings. Returns their extents.
 async fn find_damage(
     access: &ClusterAccess,
@@ -100,9 +115,17 @@ async fn find_damage(
     let topics = access.topics().await?.into_iter();
     let names: BTreeMap<TopicId, TopicName> =
         topics.map(|topic| (topic.topic, topic.name)).collect();
-    for (object, DamagedExtent { extent, reason }) in damage {
-        let offsets = (extent.base_offset, extent.last_offset);
-        findings.add_lost(&names, extent.partition, offsets, (object, reason));
+    let place = |extent: &PlannedExtent| (extent.partition, extent.base_offset);
+    let reasons: BTreeMap<_, _> = damage
+        .into_iter()
+        .map(|(_, DamagedExtent { extent, reason })| (place(&extent), reason))
+        .collect();
+    for (object, extents) in plans.iter().flat_map(by_object) {
+        let damaged = DamagedObject::read(access, &object).await?;
+        for extent in &extents {
+            let reason = reasons.get(&place(extent)).cloned().unwrap_or_default();
+            findings.add_parts(&names, &damaged.salvage(extent), (object.name, &reason));
+        }
     }
     findings.violations.extend(gaps.into_iter().map(|OffsetGap { partition, first, last }| {
         let (topic, index) = (topic_name(&names, partition.topic), partition.index.0);
@@ -172,6 +195,8 @@ impl LostRecords {
 pub struct Findings {
     /// Name and value of each count, in the printed order.
     counts: Vec<(&'static str, String)>,
+    /// The damage of the bucket's marker.
+    pub marker: Option<String>,
     /// Invariants that the state breaks.
     violations: Vec<String>,
     /// Objects with records that are not in the bucket.
@@ -188,6 +213,8 @@ pub struct Findings {
     pub settings: BucketSettings,
     /// Records that cannot be read.
     lost: Vec<LostRecords>,
+    /// Objects with intact batches in damaged extents: the number of their records, and the first damage.
+    salvageable: BTreeMap<String, (i64, String)>,
 }
 
 /// The findings for programs.
@@ -235,6 +262,24 @@ impl Findings {
             ("foreign", foreign.to_string()),
         ];
         Self { counts, missing, wrong_length, ..Self::default() }
+    }
+
+    /// Adds the parts of a damaged extent.
+    fn add_parts(
+        &mut self,
+        topics: &BTreeMap<TopicId, TopicName>,
+        parts: &[SalvagedPart],
+        (object, reason): (ObjectName, &str),
+    ) {
+        for SalvagedPart { extent, batch } in parts {
+            let (first, last) = (extent.base_offset, extent.last_offset);
+            if batch.is_some() {
+                let saved = self.salvageable.entry(object.to_string());
+                saved.or_insert_with(|| (0, reason.to_owned())).0 += last.0 - first.0 + 1;
+            } else {
+                self.add_lost(topics, extent.partition, (first, last), (object, reason.to_owned()));
+            }
+        }
     }
 
     fn add_lost(
@@ -285,7 +330,7 @@ impl Findings {
         }
     }
 
-    /// The number of records that cannot be read.
+    /// The number of records that no repair can save.
     pub fn lost_records(&self) -> i64 {
         self.lost.iter().map(LostRecords::count).sum()
     }
@@ -299,7 +344,7 @@ impl Findings {
 
     /// A line for each problem. Beyond the first twenty of a kind, problems are only counted.
     pub fn errors(&self) -> Vec<String> {
-        let mut errors = Vec::new();
+        let mut errors = Vec::from_iter(self.marker.clone());
         list(self.violations.iter().cloned(), &mut errors);
         let damaged = [
             ("is missing from the bucket", &self.missing),
@@ -309,6 +354,10 @@ impl Findings {
             let lines = names.iter().map(|name| format!("{name} {damage}"));
             list(lines, &mut errors);
         }
+        let salvageable = self.salvageable.iter().map(|(name, (records, reason))| {
+            format!("{name} is damaged, and --repair saves {records} records from it: {reason}")
+        });
+        list(salvageable, &mut errors);
         list(self.damaged_indexes.iter().cloned(), &mut errors);
         list(self.unchecked.iter().cloned(), &mut errors);
         let lost = self.lost.iter().map(|lost| {

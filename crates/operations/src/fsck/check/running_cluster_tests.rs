@@ -17,7 +17,7 @@ use ottla_model::{
     TimestampMs,
 };
 use ottla_object_io::{Payload, claim_bucket, memory};
-use ottla_storage::merge::MergeLease;
+use ottla_storage::merge::{MergeError, MergeLease};
 use ottla_telemetry::Metrics;
 use ottla_test_kit::batch::of_values;
 use tokio::sync::oneshot;
@@ -213,6 +213,46 @@ async fn a_repair_spares_records_that_came_back_after_the_check() {
     merge_and_sweep(&access, author).await;
     let repaired = repair(&access, damaged, &findings.unsound).await.unwrap();
     assert_eq!((repaired, control.log_start()), (Repaired::default(), Offset(0)));
+}
+
+/// Flips a bit of an object in the store.
+async fn flip(access: &ClusterAccess, name: &ObjectName, byte: usize) {
+    let key = keys::object(CLUSTER, name);
+    let mut bytes = access.store.get(&key).await.unwrap().to_vec();
+    bytes[byte] ^= 1;
+    access.store.put(&key, bytes::Bytes::from(bytes).into()).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_check_counts_only_the_damaged_batch_of_an_extent_as_lost() {
+    let (_, access, author) = start(None).await;
+    merge_and_sweep(&access, author).await;
+    let merged = access.objects().await.unwrap().pop().unwrap();
+    flip(&access, &merged.name, 30).await;
+    let (findings, damaged) = check(&access, true).await.unwrap();
+    assert_eq!((findings.lost_records(), damaged.len()), (0, 1));
+    assert!(findings.errors()[0].contains("saves 9 records"), "{:?}", findings.errors());
+
+    let in_second_batch = 60 + merged.live_bytes as usize / 2 + 20;
+    flip(&access, &merged.name, in_second_batch).await;
+    let errors = check(&access, true).await.unwrap().0.errors();
+    assert!(errors[0].contains("saves 6 records"), "{errors:?}");
+    assert!(errors[1].starts_with("the records 3 to 5 of orders-0 are lost"), "{errors:?}");
+}
+
+#[tokio::test]
+async fn a_merge_leaves_a_damaged_object_and_its_extents_alone() {
+    // In the object's header, in the length of its batch, and in a record.
+    for byte in [30, 60 + 11, 60 + 70] {
+        let (_, access, author) = start(None).await;
+        let before = access.objects().await.unwrap();
+        flip(&access, &before[1].name, byte).await;
+        let plan = access.extents_in(&before).await.unwrap();
+        let lease = MergeLease::acquire(&*access.control, author, &access.random).await;
+        let merged = access.merger().merge(&plan, &mut lease.unwrap().unwrap()).await;
+        assert!(matches!(merged, Err(MergeError::Input { number, .. }) if number == before[1].id));
+        assert_eq!(access.objects().await.unwrap()[1], before[1]);
+    }
 }
 
 #[tokio::test]

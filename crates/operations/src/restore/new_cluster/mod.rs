@@ -11,7 +11,7 @@
 //! 4. Copy the objects.
 //! 5. Claim the store for the new cluster, and delete the note.
 //!
-//! Then the new cluster is one whose controllers are lost, and [`restore`](super::restore) writes their files.
+//! Then the new cluster is one whose controllers are lost, and a [`RestorePlan`](super::RestorePlan) writes their files.
 //!
 //! # Crash
 //!
@@ -26,7 +26,9 @@ use ottla_control_plane::state::State;
 use ottla_env::Random;
 use ottla_model::{ClusterId, TimestampMs};
 use ottla_node::UnfinishedCopy;
-use ottla_object_io::{ObjectCopier, Store, StoreAt, StoreOptions, bucket_owner, claim_bucket};
+use ottla_object_io::{
+    ObjectCopier, Store, StoreAt, StoreOptions, bucket_cluster, bucket_owner, claim_bucket,
+};
 
 use super::error::RestoreError;
 use super::needed_objects::{
@@ -95,10 +97,14 @@ impl OldCluster {
         mut progress: impl FnMut(CopyProgress),
     ) -> Result<OldState, RestoreError> {
         let of = self.cluster().await?;
-        if let Some(owner) = bucket_owner(&*new.store).await? {
+        let noted = UnfinishedCopy::read(&*new.store).await?;
+        let owner = match noted {
+            Some(_) => bucket_owner(&*new.store).await?,
+            None => bucket_cluster(&*new.store).await?,
+        };
+        if let Some(owner) = owner {
             return Err(RestoreError::StoreInUse(new.url.clone(), owner));
         }
-        let noted = UnfinishedCopy::read(&*new.store).await?;
         let found = match noted {
             Some(note) => self.continued(new, note, of).await?,
             None => None,
@@ -145,7 +151,9 @@ impl OldCluster {
 
     async fn cluster(&self) -> Result<ClusterId, RestoreError> {
         let StoreAt { url, store } = &self.objects;
-        bucket_owner(&**store).await?.ok_or_else(|| RestoreError::NoCluster(Some(url.to_string())))
+        bucket_cluster(&**store)
+            .await?
+            .ok_or_else(|| RestoreError::NoCluster(Some(url.to_string())))
     }
 
     async fn read_state(&self, cluster: ClusterId) -> Result<ArchivedState, RestoreError> {

@@ -1,11 +1,10 @@
 //! `ottla cluster cost`: what a cluster pays to its cloud.
 
-use ottla_model::HostPort;
+use ottla_operations::Intent;
 use ottla_operations::cost::{CostLine, GIB, NodeMetrics, Price, estimate, is_request};
 
-use crate::cli::args::SettingArgs;
-use crate::cli::storage::with_access;
-use crate::client::address::address;
+use crate::cli::storage::with_control;
+use crate::cli::target::TargetArgs;
 use crate::client::admin::NodeClient;
 use crate::exit::Failure;
 use crate::output::{OutputFormat, human_bytes, print, print_json, print_rows};
@@ -13,15 +12,6 @@ use crate::output::{OutputFormat, human_bytes, print, print_json, print_rows};
 /// The arguments of the command.
 #[derive(Clone, Debug, clap::Args)]
 pub struct CostArgs {
-    /// Admin HTTP addresses of all nodes, comma-separated; each reports its own requests.
-    #[arg(
-        long,
-        value_name = "HOST:PORT",
-        default_value = "127.0.0.1:9094",
-        value_delimiter = ',',
-        value_parser = address
-    )]
-    admin: Vec<HostPort>,
     /// Override a price, such as `get=0.0004`; repeatable [default: Amazon S3 in us-east-1, in USD]
     ///
     /// `put`, `list` and `get` are per 1,000 requests, and `storage` is per GiB-month. `upload`,
@@ -32,15 +22,15 @@ pub struct CostArgs {
     #[arg(short, long, value_enum, default_value_t = OutputFormat::Table)]
     output: OutputFormat,
     #[command(flatten)]
-    settings: SettingArgs,
+    target: TargetArgs,
 }
 
 /// Shows the cost of a month.
 pub fn run_cost(args: CostArgs) -> Result<(), Failure> {
-    let CostArgs { admin, price, output, settings } = args;
-    with_access(settings, async |access| {
+    let CostArgs { price, output, target } = args;
+    with_control(&target, Intent::Read, async |access| {
         let mut nodes = Vec::new();
-        for node in admin {
+        for node in target.admin_listeners().await? {
             // The exit code is 1 whatever the reason.
             let text = NodeClient(node.clone()).metrics().await.map_err(Failure::new)?;
             nodes.push(NodeMetrics { node, text });

@@ -1,23 +1,26 @@
 //! `ottla cluster`: the cluster as a node reports it.
 
 mod cost;
+mod health;
+mod upgrade;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::Subcommand;
-use ottla_env::delay;
 use ottla_http::ClusterReport;
 use serde::Serialize;
-use tokio::time::Instant;
 
 use crate::cli::args::NodeArgs;
 use crate::cli::cluster_report::{brokers_table, controllers_table, report_of};
 use crate::cli::examples::Examples;
-use crate::exit::{Failure, TIMED_OUT, UNHEALTHY};
-use crate::output::{OutputFormat, print, print_json, table};
+use crate::exit::Failure;
+use crate::output::{OutputFormat, print, print_json, printable, table};
 use crate::runtime::block_on;
 use cost::{CostArgs, run_cost};
+use health::{check_health, findings_of};
+pub use upgrade::EXAMPLES as UPGRADE_EXAMPLES;
+use upgrade::{UpgradeCommand, run_upgrade};
 
 /// The examples in the help of `ottla cluster`.
 pub const EXAMPLES: &[Examples] = &[
@@ -47,12 +50,6 @@ pub const EXAMPLES: &[Examples] = &[
     ),
 ];
 
-/// The pause between two looks at a cluster that is not healthy yet.
-const HEALTH_PAUSE: Duration = Duration::from_millis(250);
-
-/// Entries that a voter may lack while it keeps up: those in flight under load.
-const MISSING_ENTRIES_MAX: u64 = 10_000;
-
 /// The commands about the cluster.
 #[derive(Debug, Subcommand)]
 pub enum ClusterCommand {
@@ -67,8 +64,10 @@ pub enum ClusterCommand {
     Zones(NodeArgs),
     /// Check cluster health; list the problems and exit 10 if unhealthy.
     ///
-    /// A cluster is healthy when every voting controller responds and keeps up with the leader, and
-    /// at least one broker serves clients.
+    /// Each problem is one line with its remedy. The check covers the quorum, brokers, compactors,
+    /// paused jobs, settings that must be equal, and the faults of every node. Each node probes the
+    /// object store with four small requests. With `-o json`, `findings` has a stable id for each
+    /// problem.
     Health {
         #[command(flatten)]
         node: NodeArgs,
@@ -78,12 +77,15 @@ pub enum ClusterCommand {
     },
     /// Estimate the monthly cost of object store requests, storage and cross-zone traffic.
     ///
-    /// Pass the settings of any node. Rates are averages since each node started. A listing counts
-    /// as one request, however many pages it has.
+    /// List all nodes in --admin: each reports its own requests. Rates are averages since each node
+    /// started. A listing counts as one request, however many pages it has.
     ///
     /// FOR names the cause: `wal` is produced records, `archive` is the metadata archive, and
     /// `height` is the last Raft log index, which the cluster records in the bucket.
     Cost(CostArgs),
+    /// Show the nodes' versions, and raise the feature level after an upgrade.
+    #[command(subcommand)]
+    Upgrade(UpgradeCommand),
 }
 
 /// Runs a command about the cluster.
@@ -92,7 +94,10 @@ pub fn run_cluster(command: &ClusterCommand) -> Result<(), Failure> {
         ClusterCommand::Status(node) => {
             let report = report_of(node)?;
             match node.output {
-                OutputFormat::Table => print(&summary(&report)),
+                OutputFormat::Table => {
+                    let findings = block_on(async { Ok(findings_of(node).await) })?;
+                    print(&summary(&report, findings.len()))
+                }
                 OutputFormat::Json => print_json("Cluster", &[report]),
             }
         }
@@ -116,66 +121,20 @@ pub fn run_cluster(command: &ClusterCommand) -> Result<(), Failure> {
             }
         }
         ClusterCommand::Cost(args) => run_cost(args.clone()),
+        ClusterCommand::Upgrade(command) => run_upgrade(command),
         ClusterCommand::Health { node, wait } => check_health(node, wait.map(Duration::from_secs)),
     }
 }
 
-fn check_health(node: &NodeArgs, wait: Option<Duration>) -> Result<(), Failure> {
-    let problems = block_on(async {
-        let began = Instant::now();
-        loop {
-            let problems = match node.address.cluster().await {
-                Ok(report) => problems_of(&report),
-                Err(failure) => vec![failure.to_string()],
-            };
-            if problems.is_empty() || wait.is_none_or(|wait| began.elapsed() >= wait) {
-                return Ok(problems);
-            }
-            delay(HEALTH_PAUSE).await;
-        }
-    })?;
-    match node.output {
-        OutputFormat::Json => print_json("Problem", &problems)?,
-        OutputFormat::Table if problems.is_empty() => print("healthy\n")?,
-        OutputFormat::Table => {}
-    }
-    if problems.is_empty() {
-        return Ok(());
-    }
-    let code = if wait.is_some() { TIMED_OUT } else { UNHEALTHY };
-    Err(Failure::new(problems.join("\n")).with_code(code))
-}
-
-/// What is wrong with a cluster, a line for each problem.
-fn problems_of(report: &ClusterReport) -> Vec<String> {
-    let mut problems = Vec::new();
-    for controller in report.controllers.iter().filter(|one| one.role != "learner") {
-        let name = controller.node.map_or("?".to_owned(), |node| node.to_string());
-        let address = &controller.address;
-        match controller.missing_entries {
-            None => problems.push(format!("controller {name} at {address} does not answer")),
-            Some(missing) if missing > MISSING_ENTRIES_MAX => {
-                problems.push(format!("controller {name} at {address} lacks {missing} entries"));
-            }
-            Some(_) => {}
-        }
-    }
-    if !report.brokers.iter().any(|broker| broker.state == "serving") {
-        problems.push("no broker serves clients".to_owned());
-    }
-    problems
-}
-
-fn summary(report: &ClusterReport) -> String {
+fn summary(report: &ClusterReport, problems: usize) -> String {
     let leader = report.controllers.iter().find(|controller| controller.role == "leader");
     let leader = leader.and_then(|leader| leader.node).map_or("?".to_owned(), |n| n.to_string());
     let mut zones: Vec<&str> = report.brokers.iter().map(|broker| broker.zone.as_str()).collect();
     zones.sort_unstable();
     zones.dedup();
-    let problems = problems_of(report).len();
     let health = if problems == 0 { "healthy".to_owned() } else { format!("{problems} problems") };
     [
-        ("cluster", report.cluster.clone()),
+        ("cluster", printable(&report.cluster)),
         ("health", health),
         ("leader", format!("node {leader}, term {}", report.term)),
         ("controllers", report.controllers.len().to_string()),
@@ -226,19 +185,6 @@ mod tests {
     use crate::cli::cluster_report::fixture::report;
 
     #[test]
-    fn a_silent_voter_and_a_lack_of_brokers_are_problems() {
-        let mut report = report();
-        assert_eq!(problems_of(&report), ["controller 3 at 10.0.0.3:9093 does not answer"]);
-        report.controllers[2].missing_entries = Some(MISSING_ENTRIES_MAX + 1);
-        report.brokers.remove(0);
-        let expected =
-            ["controller 3 at 10.0.0.3:9093 lacks 10001 entries", "no broker serves clients"];
-        assert_eq!(problems_of(&report), expected);
-        report.controllers[2].role = "learner".to_owned();
-        assert_eq!(problems_of(&report), expected[1..]);
-    }
-
-    #[test]
     fn zones_list_the_brokers_that_serve_clients() {
         let mut report = report();
         report.brokers[1].zone = "b".to_owned();
@@ -258,7 +204,8 @@ mod tests {
              3           voter   10.0.0.3:9093   silent  1003\n"
         );
         assert!(
-            summary(&report()).contains("health       1 problems\nleader       node 1, term 3\n")
+            summary(&report(), 1)
+                .contains("health       1 problems\nleader       node 1, term 3\n")
         );
     }
 }

@@ -2,16 +2,20 @@
 
 use std::time::Duration;
 
-use anyhow::Result;
 use clap::Args;
-use ottla_config::Config;
+use ottla_config::{Config, NODE_ID_AUTO};
 use ottla_env::{Clock, Random};
 use ottla_model::TimestampMs;
-use ottla_node::{NodeOptions, parse_time, utc};
-use ottla_operations::{CopyProgress, OldCluster, OldState, restore};
+use ottla_node::{object_store, parse_time, utc};
+use ottla_object_io::{StoreUrl, bucket_cluster};
+use ottla_operations::{CopyProgress, OldCluster, OldState, RestoreError, RestorePlan};
 use tokio::time::Instant;
 
-use super::places::{new_directory, open_store};
+use super::places::{directory_warning, dry_run_text, new_directory, open_store};
+use super::rebuild::{RestoreArgs, require_controller_role};
+use super::start_command::start_command;
+use crate::cli::args::SettingArgs;
+use crate::exit::{Failure, WRONG_USAGE};
 use crate::output::{human_bytes, print_error, table};
 
 /// The time between two lines about the progress of a copy.
@@ -26,36 +30,37 @@ pub struct NewClusterArgs {
     /// Read the metadata from the last backup before TIME at this URL.
     #[arg(long, value_name = "URL", requires = "at")]
     backup: Option<String>,
-    /// Continue if objects have since been deleted; their records are lost.
-    #[arg(long, requires = "at")]
-    without_missing: bool,
 }
 
 fn time(text: &str) -> Result<TimestampMs, String> {
     parse_time(text, Clock::system().now())
 }
 
-/// Makes the new cluster with the settings of its first node, and returns the report.
+/// Makes the new cluster, and returns the report. The settings may be those of any node of the old cluster: only flags
+/// give the new node other roles or other controllers.
 pub async fn restore_as_new(
-    config: &Config,
+    settings: &SettingArgs,
     (from, at): (&str, TimestampMs),
-    args: NewClusterArgs,
-    dry_run: bool,
-) -> Result<String> {
-    let node = NodeOptions::new(config)?;
+    NewClusterArgs { backup, .. }: &NewClusterArgs,
+    args: &RestoreArgs,
+) -> Result<String, Failure> {
+    let config = &new_node_settings(settings)?;
     let random = Random::system();
     let (objects, _) = open_store(config, Some(from), &random, true)?;
-    let archive = match &args.backup {
+    let archive = match backup {
         Some(url) => open_store(config, Some(url), &random, true)?.0.store,
         None => objects.store.clone(),
     };
     let old = OldCluster { objects, archive, at, without_missing: args.without_missing };
-    if dry_run {
-        return Ok(text(&old.examine().await?) + "\nNothing was written.\n");
+    let directory = new_directory(config)?;
+    if args.dry_run {
+        let warnings = [store_warning(config, &random).await?, directory_warning(&directory)];
+        let found = text(&old.examine().await?);
+        return Ok(format!("{found}\n{}", dry_run_text(warnings.into_iter().flatten())));
     }
-    let directory = new_directory(&node);
     directory.check().await?;
     let (new, options) = open_store(config, None, &random, false)?;
+    print_error(&format!("target: a new cluster in {}", new.url));
     let mut printed = Instant::now();
     let progress = |progress: CopyProgress| {
         if printed.elapsed() >= PROGRESS_EVERY {
@@ -65,13 +70,42 @@ pub async fn restore_as_new(
     };
     let made = old.copy_to(&new, &options, &random, progress).await?;
     let cluster = made.state.cluster();
-    restore(&new.store, Some(directory), &random).await?;
+    RestorePlan::of_copy(&new.store).await?.carry_out(directory, &random).await?;
     Ok(format!(
-        "{}\nCluster {cluster} is restored. Start its node with --object-store {} --data-dir {}\n",
+        "{}\nCluster {cluster} is restored. Start its node with this command. Beside an old node, \
+         add free addresses\nwith --kafka-listen, --rpc-listen and --admin-listen.\n  {}\n",
         text(&made),
-        new.url,
-        node.data_dir.display()
+        start_command(settings, config, &new.url, true)
     ))
+}
+
+/// The settings of the new cluster's controller. It needs a fixed id, which the file of an old broker may lack.
+fn new_node_settings(settings: &SettingArgs) -> Result<Config, Failure> {
+    let mut config = settings.clone().load()?.config;
+    if settings.has_flag("roles") {
+        require_controller_role(&config)?;
+    }
+    if config.node.id == NODE_ID_AUTO {
+        if settings.has_flag("node-id") {
+            let text = "--node-id is auto, but a controller needs a fixed id: pass a number";
+            return Err(Failure::new(text).with_code(WRONG_USAGE));
+        }
+        config.node.id = 1;
+    }
+    Ok(config)
+}
+
+/// The warning of a dry run about a destination that belongs to a cluster.
+async fn store_warning(config: &Config, random: &Random) -> Result<Option<String>, Failure> {
+    let (url, _) = object_store(config, None)?;
+    if matches!(&url, StoreUrl::File(path) if !path.exists()) {
+        return Ok(None);
+    }
+    let (new, _) = open_store(config, None, random, true)?;
+    Ok(match bucket_cluster(&*new.store).await {
+        Ok(owner) => owner.map(|owner| RestoreError::StoreInUse(url, owner).to_string()),
+        Err(error) => Some(error.to_string()),
+    })
 }
 
 fn progress_text(progress: &CopyProgress) -> String {

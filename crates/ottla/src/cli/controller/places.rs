@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 use ottla_config::Config;
 use ottla_env::Random;
 use ottla_env::disk::LocalDisk;
-use ottla_node::{NodeOptions, object_store};
+use ottla_model::BrokerId;
+use ottla_node::object_store;
 use ottla_object_io::{StoreAt, StoreOptions};
 use ottla_operations::RestoredDirectory;
 use ottla_telemetry::Metrics;
@@ -25,10 +26,22 @@ pub fn open_store(
 }
 
 /// The place for the new files of the controller in the settings.
-pub fn new_directory(options: &NodeOptions) -> RestoredDirectory {
-    RestoredDirectory {
-        node: options.cluster.node_id,
-        disk: Arc::new(LocalDisk::default()),
-        data_dir: options.data_dir.clone(),
-    }
+pub fn new_directory(config: &Config) -> Result<RestoredDirectory> {
+    let data_dir = std::path::absolute(&config.node.data_dir).context("invalid --data-dir")?;
+    let (node, disk) = (BrokerId(config.node.id), Arc::new(LocalDisk::default()));
+    Ok(RestoredDirectory { node, disk, data_dir })
+}
+
+/// The warning of a dry run about a directory that the restore would refuse. Nothing is created.
+pub fn directory_warning(RestoredDirectory { data_dir, .. }: &RestoredDirectory) -> Option<String> {
+    let files = data_dir.join("controller");
+    files.join("identity").exists().then(|| {
+        format!("{} has a controller's files: move them aside, or choose another", files.display())
+    })
+}
+
+/// The end of a dry run's report.
+pub fn dry_run_text(warnings: impl IntoIterator<Item = String>) -> String {
+    let line = |warning| format!("Without --dry-run the restore is refused: {warning}\n");
+    warnings.into_iter().map(line).collect::<String>() + "Nothing was written.\n"
 }

@@ -4,7 +4,7 @@ use clap::{Arg, Command};
 
 use crate::cli::args::SETTINGS_HEADING;
 use crate::cli::examples::EXAMPLES_HEADING;
-use crate::client::address::CONNECTION_HEADING;
+use crate::cli::target::CONNECTION_HEADING;
 use crate::exit::EXIT_CODES;
 
 const OUTPUT_HEADING: &str = "Output";
@@ -17,14 +17,15 @@ const SHARED: [(&str, &str); 3] = [
     (
         CONNECTION_HEADING,
         "These flags select a running cluster. A command discovers the address that it needs from the \
-         other one. A flag overrides both environment variables.",
+         other one. A flag overrides both environment variables. The node settings select a cluster too; see \
+         [Naming the target](../operations/targets.md).",
     ),
     (OUTPUT_HEADING, "JSON output is one object with the keys `kind`, `apiVersion` and `items`."),
     (
         SETTINGS_HEADING,
         "These flags override the settings file and the environment; [Settings](config.md) lists all \
-         settings. Commands that work on stored data use them to find the controllers and the bucket, so \
-         pass them the settings of any node.",
+         settings. The settings of any node name its cluster. Commands that never work on a stopped node lack \
+         `--roles`, `--zone` and `--log-format`.",
     ),
 ];
 

@@ -93,20 +93,17 @@ pub fn run_quorum(command: &QuorumCommand) -> Result<(), Failure> {
             return ChangeReport::dry_run("remove", member.raft_id, message)
                 .print(member.node.output);
         }
-        QuorumCommand::Remove { member, yes, .. } => {
-            if !yes {
-                let id = member.raft_id.to_string();
-                let question = format!("This permanently removes controller {id} from the quorum.");
-                confirm(&question, &id, "no controller was removed")?;
-            }
-            ("remove", member)
-        }
+        QuorumCommand::Remove { member, .. } => ("remove", member),
         QuorumCommand::TransferLeader(member) => ("transfer-leader", member),
     };
     let MemberArgs { raft_id, node } = member;
-    block_on(async {
-        node.address.admin().await?.order(&format!("quorum/{order}/{raft_id}")).await
-    })?;
+    let asked = block_on(node.address.announced_admin())?;
+    if matches!(command, QuorumCommand::Remove { yes: false, .. }) {
+        let id = raft_id.to_string();
+        let question = format!("This permanently removes controller {id} from the quorum.");
+        confirm(&question, &id, "no controller was removed")?;
+    }
+    block_on(asked.order(&format!("quorum/{order}/{raft_id}")))?;
     ChangeReport::done(order, raft_id).print(node.output)
 }
 

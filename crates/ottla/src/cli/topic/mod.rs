@@ -4,6 +4,7 @@ mod records;
 mod storage;
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
@@ -12,10 +13,10 @@ use kafka_protocol::protocol::StrBytes;
 use serde::Serialize;
 
 use crate::cli::args::NodeArgs;
-use crate::cli::args::SettingArgs;
 use crate::cli::change_report::ChangeReport;
 use crate::cli::examples::Examples;
-use crate::client::address::NodeAddress;
+use crate::cli::storage::StorageArgs;
+use crate::cli::target::NodeAddress;
 use crate::client::kafka::topic_name;
 use crate::client::topics::{EARLIEST, LATEST, METADATA_VERSION, check, leaders, offsets};
 use crate::exit::Failure;
@@ -92,7 +93,7 @@ pub enum TopicCommand {
     Describe {
         /// Topic name.
         name: String,
-        /// Show storage use by merge level instead. Uses the node settings, not --bootstrap.
+        /// Show storage use by merge level instead.
         ///
         /// The level is the number of merges that the records have been through. An extent is a
         /// contiguous range of one partition's records inside an object. Dead bytes belong to
@@ -100,9 +101,7 @@ pub enum TopicCommand {
         #[arg(long)]
         storage: bool,
         #[command(flatten)]
-        settings: SettingArgs,
-        #[command(flatten)]
-        node: NodeArgs,
+        args: StorageArgs,
     },
     /// Permanently delete a topic and its records; asks for confirmation.
     Delete {
@@ -131,9 +130,9 @@ pub struct CreateTopicArgs {
     /// Number of partitions [default: the broker's `num.partitions`]
     #[arg(short, long, default_value_t = -1, hide_default_value = true)]
     partitions: i32,
-    /// Topic config, such as `retention.ms=86400000`; repeatable.
+    /// Topic config, such as `retention.ms=86400000`; repeatable. Without `=`: a node's settings file.
     #[arg(short, long, value_name = "NAME=VALUE", value_parser = config)]
-    config: Vec<(String, String)>,
+    config: Vec<ConfigArg>,
     /// Succeed if the topic already exists.
     #[arg(long)]
     if_not_exists: bool,
@@ -162,9 +161,19 @@ struct DescribedPartition {
     log_end: i64,
 }
 
-fn config(text: &str) -> Result<(String, String), &'static str> {
-    let (name, value) = text.split_once('=').ok_or("expected NAME=VALUE")?;
-    Ok((name.to_owned(), value.to_owned()))
+/// A value of `--config`, which has Kafka's meaning here, and that of all other commands.
+#[derive(Clone, Debug)]
+enum ConfigArg {
+    Topic(String, String),
+    File(PathBuf),
+}
+
+fn config(text: &str) -> Result<ConfigArg, &'static str> {
+    match (text.split_once('='), text.rsplit_once('.')) {
+        (Some((name, value)), _) => Ok(ConfigArg::Topic(name.to_owned(), value.to_owned())),
+        (None, Some((_, "toml" | "yaml" | "yml" | "json"))) => Ok(ConfigArg::File(text.into())),
+        _ => Err("expected NAME=VALUE, or a settings file"),
+    }
 }
 
 /// Runs a command about topics.
@@ -191,11 +200,11 @@ pub fn run_topic(command: &TopicCommand) -> Result<(), Failure> {
             };
             change.print(args.node.output)
         }
-        TopicCommand::Describe { name, storage: true, settings, node } => {
-            describe_storage(name, node.output, settings.clone())
+        TopicCommand::Describe { name, storage: true, args } => {
+            describe_storage(name, args.output, &args.target)
         }
-        TopicCommand::Describe { name, node: NodeArgs { address, output }, .. } => {
-            let partitions = block_on(describe(address, name))?;
+        TopicCommand::Describe { name, args: StorageArgs { output, target }, .. } => {
+            let partitions = block_on(describe(&target.as_address(), name))?;
             match output {
                 OutputFormat::Json => print_json("Partition", &partitions),
                 OutputFormat::Table => {
@@ -210,6 +219,9 @@ pub fn run_topic(command: &TopicCommand) -> Result<(), Failure> {
             }
         }
         TopicCommand::Delete { name, dry_run, yes, node: NodeArgs { address, output } } => {
+            if !dry_run {
+                block_on(address.announced_broker())?;
+            }
             if *dry_run || !yes {
                 let content = block_on(content(address, name))?;
                 if *dry_run {
@@ -241,21 +253,31 @@ async fn list(address: &NodeAddress) -> Result<Vec<ListedTopic>, Failure> {
 }
 
 async fn create(args: &CreateTopicArgs) -> Result<(), Failure> {
-    let configs = args.config.iter().map(|(name, value)| {
-        CreatableTopicConfig::default()
-            .with_name(StrBytes::from_string(name.clone()))
-            .with_value(Some(StrBytes::from_string(value.clone())))
-    });
+    let (mut address, mut configs) = (args.node.address.clone(), Vec::new());
+    for config in &args.config {
+        match config {
+            ConfigArg::File(path) => address.set_file(path)?,
+            ConfigArg::Topic(name, value) => configs.push(
+                CreatableTopicConfig::default()
+                    .with_name(StrBytes::from_string(name.clone()))
+                    .with_value(Some(StrBytes::from_string(value.clone()))),
+            ),
+        }
+    }
     let topic = CreatableTopic::default()
         .with_name(topic_name(&args.name))
         .with_num_partitions(args.partitions)
         .with_replication_factor(-1)
-        .with_configs(configs.collect());
+        .with_configs(configs);
     let request = CreateTopicsRequest::default()
         .with_topics(vec![topic])
         .with_timeout_ms(CHANGE_TIMEOUT_MS)
         .with_validate_only(args.dry_run);
-    let response = args.node.address.broker().await?.call(version::CREATE_TOPICS, &request).await;
+    let mut client = match args.dry_run {
+        true => address.broker().await?,
+        false => address.announced_broker().await?,
+    };
+    let response = client.call(version::CREATE_TOPICS, &request).await;
     for result in response?.topics {
         if result.error_code != TOPIC_EXISTS || !args.if_not_exists {
             check(&args.name, result.error_code, result.error_message.as_deref())?;

@@ -21,7 +21,7 @@ use serde::Serialize;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
-use crate::client::address::NodeAddress;
+use crate::cli::target::NodeAddress;
 use crate::client::kafka::{KafkaClient, topic_name};
 use crate::client::topics::{EARLIEST, LATEST, check, leaders, offsets};
 use crate::exit::Failure;
@@ -119,7 +119,7 @@ struct JsonRecord {
 
 /// Writes the lines of standard input, each as a record, up to its end.
 pub async fn produce(args: &ProduceArgs) -> Result<(), Failure> {
-    let mut client = args.address.broker().await?;
+    let mut client = args.address.announced_broker().await?;
     let partitions = leaders(&mut client, &args.name).await?.len();
     let mut lines = lines_of_stdin()?;
     let (mut stored, mut turn) = (0_usize, 0_usize);

@@ -1,9 +1,10 @@
 //! `ottla topic describe --storage`: the places of a topic's records.
 
+use ottla_operations::Intent;
 use ottla_operations::objects::{TopicLevel, topic_storage};
 
-use crate::cli::args::SettingArgs;
-use crate::cli::storage::with_access;
+use crate::cli::storage::with_control;
+use crate::cli::target::TargetArgs;
 use crate::exit::{Failure, NOT_FOUND};
 use crate::output::{OutputFormat, human_bytes, print_json, print_rows};
 
@@ -11,9 +12,9 @@ use crate::output::{OutputFormat, human_bytes, print_json, print_rows};
 pub fn describe_storage(
     name: &str,
     output: OutputFormat,
-    settings: SettingArgs,
+    target: &TargetArgs,
 ) -> Result<(), Failure> {
-    with_access(settings, async |access| {
+    with_control(target, Intent::Read, async |access| {
         let missing = || Failure::new(format!("topic {name} does not exist")).with_code(NOT_FOUND);
         let levels = topic_storage(access, name).await?.ok_or_else(missing)?;
         if output == OutputFormat::Json {

@@ -2,7 +2,8 @@
 
 use std::ops::Range;
 
-use ottla_model::{Offset, PartitionId};
+use ottla_format::claim::Claim;
+use ottla_model::{ObjectOrigin, Offset, PartitionId};
 use ottla_object_io::keys;
 
 use super::{Checker, Violation, broken};
@@ -15,7 +16,7 @@ const STORED_PERCENT_MAX: u64 = 105;
 /// The bytes of a bucket's objects with records. The archive of the control plane does not count.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ObjectBytes {
-    /// Of all objects, but for those that a restore has left: nobody may delete them.
+    /// Of all objects, but for the foreign ones: nobody may delete them.
     pub stored: u64,
     /// Of the objects that extents refer to.
     pub referenced: u64,
@@ -36,6 +37,27 @@ impl Checker {
     pub fn references_are_whole(&mut self, bucket: &Bucket) -> Result<(), Violation> {
         self.count("O1");
         self.references.all().try_for_each(|range| range.check(bucket))
+    }
+
+    /// O3 allows the uploads that the newest claim doubts. A leader that waited out a lease cannot know whether its
+    /// holder has acknowledged them.
+    pub fn allow_doubted_uploads(&mut self, bucket: &Bucket) {
+        let cluster = self.cluster;
+        let newest = bucket.objects.iter().rfind(|(key, _)| keys::claim_at(cluster, key).is_some());
+        let Some(claim) = newest.and_then(|(_, (bytes, _))| Claim::decode(bytes).ok()) else {
+            return;
+        };
+        let is_doubted =
+            |key: &&String| match keys::object_name(cluster, key).map(|name| name.origin) {
+                Some(ObjectOrigin::Wal { author, seq, .. }) => {
+                    claim.doubted.iter().any(|(epoch, from)| *epoch == author.epoch && seq >= *from)
+                }
+                _ => false,
+            };
+        let doubted = bucket.objects.keys().filter(is_doubted);
+        let unused: Vec<_> =
+            doubted.filter(|key| !self.references.was_used(key)).cloned().collect();
+        self.references.note_foreign(unused.into_iter());
     }
 
     /// O3: when everything is at rest, the bucket holds the referenced objects and no others.

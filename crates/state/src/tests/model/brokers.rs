@@ -70,6 +70,15 @@ impl Model {
         self.epochs.keys().next_back().map_or(1, |last| last + 1)
     }
 
+    /// No process of an id is known any more, if this is its newest epoch and fenced.
+    pub(super) fn forget_broker(&mut self, author: BrokerAuthor) {
+        let newest = self.newest(author.broker);
+        if newest.is_some_and(|(number, epoch)| number == author.epoch && epoch.is_fenced) {
+            let of_broker = self.epochs.values_mut().filter(|(id, ..)| *id == author.broker);
+            of_broker.for_each(|(id, ..)| *id = BrokerId(-1));
+        }
+    }
+
     /// No process is known any more. From feature level 7 on, the next epoch is the first of a new history.
     pub(super) fn forget_brokers(&mut self) {
         for (broker, _, epoch) in self.epochs.values_mut() {

@@ -128,7 +128,11 @@ impl Model {
             CommandBody::RegisterBroker(register) => {
                 CommandReply::Registered(self.register(register))
             }
-            CommandBody::FenceBroker(author) => {
+            CommandBody::ForgetBrokers(authors) => {
+                authors.iter().for_each(|author| self.forget_broker(*author));
+                CommandReply::Done
+            }
+            CommandBody::FenceBroker(author) | CommandBody::ExpireSession { author, .. } => {
                 if let Some(epoch) = self.unfenced(*author) {
                     epoch.is_fenced = true;
                 }
@@ -143,6 +147,9 @@ impl Model {
             }
             CommandBody::DrainBroker(_)
             | CommandBody::UndrainBroker(_)
+            | CommandBody::StepAside(_)
+            | CommandBody::StepBackIn(_)
+            | CommandBody::DeclareOffsetsRetention { .. }
             | CommandBody::ConfirmCondemned { .. } => CommandReply::Done,
             CommandBody::AcquireLease(acquire) => CommandReply::LeaseGranted(self.lease(acquire)),
             CommandBody::ReleaseLease(release) => {
@@ -199,7 +206,8 @@ impl Model {
                 CommandReply::Done
             }
             CommandBody::Tick => {
-                self.expire_producers(self.time - PRODUCER_EXPIRY_MS);
+                let days = if self.level() >= FeatureLevel(8) { 2 } else { 1 };
+                self.expire_producers(self.time - days * PRODUCER_EXPIRY_MS);
                 CommandReply::Done
             }
             CommandBody::ExpireProducers { until } => {

@@ -19,6 +19,8 @@ use ottla_telemetry::Metrics;
 
 use super::*;
 
+mod evidence;
+
 const CLUSTER: ClusterId = ClusterId(1);
 const TOPIC: TopicId = TopicId(5);
 /// The last write to the archive, long ago.
@@ -106,15 +108,22 @@ impl LostCluster {
         let author = BrokerAuthor { broker: BrokerId(broker), epoch };
         let nonce = ProcessNonce(broker as u64);
         let name = ObjectName::wal(author, nonce, ObjectSeq(seq), Attempt(0));
-        let batch = batch(sequence);
-        let header = ottla_wire::batch::parse(&batch).unwrap();
-        let summary = BatchSummary { records: 1, crc: header.crc, producer: header.producer() };
+        self.put(name, &[(TOPIC, batch(sequence))], ms).await;
+    }
+
+    /// Stores an object with a batch of one record for each of these topics.
+    async fn put(&self, name: ObjectName, batches: &[(TopicId, Bytes)], ms: u64) {
         let mut encoder =
             ObjectEncoder::new(&ObjectHeader { cluster: CLUSTER, origin: name.origin });
-        let partition = PartitionId { topic: TOPIC, index: PartitionIndex(0) };
-        encoder.push(partition, &batch, summary);
+        let mut data = Vec::new();
+        for (topic, batch) in batches {
+            let header = ottla_wire::batch::parse(batch).unwrap();
+            let summary = BatchSummary { records: 1, crc: header.crc, producer: header.producer() };
+            encoder.push(PartitionId { topic: *topic, index: PartitionIndex(0) }, batch, summary);
+            data.extend_from_slice(batch);
+        }
         let encoded = encoder.finish();
-        let object = Bytes::from([&encoded.header[..], &batch, &encoded.tail].concat());
+        let object = Bytes::from([&encoded.header[..], &data, &encoded.tail].concat());
         let key = keys::object(CLUSTER, &name);
         self.store.put(&key, Payload::from(object)).await.unwrap();
         self.set_time(&key, ms);

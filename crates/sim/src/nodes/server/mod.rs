@@ -1,34 +1,35 @@
 //! A machine, and the node on it: the parts and the order of `ottla server`.
 
+mod volume;
+
 use std::io;
 use std::net::IpAddr;
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
-use ottla_config::Sources;
+use ottla_config::{Role, Sources};
 use ottla_control_api::ControlPlane;
-use ottla_control_plane::limits::SNAPSHOTS_KEPT;
 use ottla_control_plane::raft::StateMachine;
 use ottla_env::disk::{DiskFault, MemoryDisk, PowerLoss, SyncTime};
 use ottla_env::{Random, delay};
 use ottla_model::{BrokerId, TimestampMs};
 use ottla_node::{DRAIN_MAX, Node, NodeEnvironment, NodeOptions};
 use ottla_object_io::faults::FaultStore;
-use ottla_operations::{RestoredDirectory, restore};
 use ottla_telemetry::Metrics;
 use ottla_test_kit::{CallFaults, FaultyControlPlane};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use super::defects::{Defect, DefectiveControlPlane};
-use super::disaster::Restore;
 use super::faults::Faults;
 use super::lagging_views::LaggingControlPlane;
 use super::layout::ServerPlace;
 use super::lock;
 use super::network::Network;
 use super::process::Process;
-use super::store::BucketStore;
+use super::scenarios::{BrokenRule, RuleDefect};
+use super::store::{BucketStore, Diversions};
 use super::trace::Trace;
 use super::wall_clock::WallClock;
 use crate::protocol::bucket::Bucket;
@@ -83,9 +84,14 @@ pub struct SnapshotCounts {
 #[derive(Clone, Debug)]
 pub struct Surroundings {
     pub bucket: Arc<Mutex<Bucket>>,
+    pub diversions: Diversions,
+    /// The number of requests that have reached a bucket, without listings.
+    pub store_requests: Arc<AtomicU64>,
     pub network: Network,
     pub trace: Trace,
     pub defect: Option<Defect>,
+    /// The defect of a directed scenario.
+    pub rule_defect: Option<RuleDefect>,
 }
 
 /// A machine with its disk and clock, and the node on it while it runs.
@@ -136,7 +142,7 @@ impl Server {
             _ => ((*name).into(), (*value).into()),
         });
         let sources = Sources {
-            flags: place.flags.clone(),
+            flags: place.all_flags(),
             environment: settings.collect(),
             ..Sources::default()
         };
@@ -147,7 +153,8 @@ impl Server {
         let mut options = NodeOptions::new(&config).expect("the settings fit together");
         options.controller.snapshot_entries = place.snapshot_entries;
         options.archive_tail_pieces_max = place.archive_tail_pieces_max;
-        let bare = BucketStore { random: random.clone(), shared: shared.clone() };
+        let bare =
+            BucketStore { user: place.address, random: random.clone(), shared: shared.clone() };
         let store = FaultStore::charging(Arc::new(bare), random.clone());
         Self {
             is_wanted: !place.is_spare,
@@ -217,6 +224,10 @@ impl Server {
         self.place.is_controller
     }
 
+    pub fn is_broker(&self) -> bool {
+        self.options.cluster.roles.has(Role::Broker)
+    }
+
     pub fn is_up(&self) -> bool {
         self.running.is_some()
     }
@@ -236,8 +247,8 @@ impl Server {
         self.older_disk = self.disk.after(PowerLoss::LosesNothing);
         let (disk, store) = (self.disk.clone(), self.store.clone());
         let (defect, random) = (self.shared.defect, Random::seeded(self.random.u64()));
-        let calls = self.calls.clone();
-        let is_remote = !self.place.is_controller;
+        let (calls, rule_defect) = (self.calls.clone(), self.shared.rule_defect);
+        let (is_remote, lag) = (!self.place.is_controller, self.place.view_lag);
         let state = Arc::<OnceLock<StateMachine>>::default();
         let observed = state.clone();
         let environment = NodeEnvironment {
@@ -245,8 +256,14 @@ impl Server {
             wrap_store: Box::new(move |_| store),
             wrap_control: Box::new(move |mut control| {
                 if is_remote {
-                    control =
-                        Arc::new(LaggingControlPlane { inner: control, random: random.clone() });
+                    control = Arc::new(LaggingControlPlane {
+                        inner: control,
+                        lag,
+                        random: random.clone(),
+                    });
+                }
+                if let Some(defect) = rule_defect {
+                    control = BrokenRule::wrap(control, defect);
                 }
                 let control = behind_bad_network(control, random.clone(), calls);
                 match defect {
@@ -285,6 +302,21 @@ impl Server {
             Phase::Stopped { is_in_time, .. } => Some(*is_in_time),
             _ => None,
         }
+    }
+
+    /// Accepts a step of the wall clock to this time, from the next start on.
+    pub fn accept_clock_step(&mut self, at: TimestampMs) {
+        self.options.controller.accept_clock_step_at = Some(at.0.unsigned_abs() / 1_000);
+    }
+
+    /// Accepts the loss of the log up to an entry, or none, from the next start on.
+    pub fn accept_loss(&mut self, up_to: Option<u64>) {
+        self.options.controller.accept_loss_up_to = up_to;
+    }
+
+    /// Keeps the controller at one place of the list, from the next start on.
+    pub fn list_only_controller(&mut self, at: usize) {
+        self.options.cluster.controllers = vec![self.options.cluster.controllers[at].clone()];
     }
 
     /// Runs a task in the process.
@@ -334,47 +366,6 @@ impl Server {
         self.options.controller.snapshot_entries = entries;
     }
 
-    /// Removes all snapshots but the newest ones, also those that are being sent.
-    pub fn remove_old_snapshots(&self) {
-        let directory = self.disk.directory("/data/controller/snapshots");
-        let mut names = directory.list().expect("the disk works");
-        names.sort();
-        for name in names.iter().rev().skip(SNAPSHOTS_KEPT) {
-            directory.remove(name).expect("the disk works");
-        }
-    }
-
-    /// Puts an empty disk in the place of the old one.
-    pub fn replace_disk(&mut self) {
-        assert!(self.running.is_none(), "the node runs");
-        self.disk = MemoryDisk::default();
-        self.set_sync_time();
-    }
-
-    /// Runs `ottla controller restore` on this machine.
-    pub fn start_restore(&self, now_ms: u64) -> Restore {
-        let process = Process::new(self.address(), &self.shared.network, now_ms);
-        let outcome = Arc::<Mutex<Option<Result<(), String>>>>::default();
-        let random = Random::seeded(self.random.u64());
-        let (store, options) = (self.store.clone(), &self.options);
-        let store =
-            ottla_object_io::reliable(store, &options.store, random.clone(), Metrics::new());
-        let directory = RestoredDirectory {
-            node: options.cluster.node_id,
-            disk: Arc::new(self.disk.clone()),
-            data_dir: options.data_dir.clone(),
-        };
-        let (shown, trace) = (outcome.clone(), self.shared.trace.clone());
-        process.spawn(async move {
-            let report = restore(&store, Some(directory), &random).await;
-            if let Ok(report) = &report {
-                trace.note(format_args!("restored: {:?}", report.recommitted));
-            }
-            *lock(&shown) = Some(report.map(drop).map_err(with_causes));
-        });
-        Restore { process, outcome }
-    }
-
     /// Runs the process's turn, unless it is frozen.
     ///
     /// # Errors
@@ -397,6 +388,14 @@ impl Server {
     pub fn has_ended(&self) -> bool {
         let running = self.running.as_ref();
         running.is_some_and(|running| matches!(*lock(&running.phase), Phase::Ended(_)))
+    }
+
+    /// Why the process has not started, or has ended by itself.
+    pub fn last_words(&self) -> Option<String> {
+        match &*lock(&self.running.as_ref()?.phase) {
+            Phase::NotStarted(words) | Phase::Ended(words) => Some(words.clone()),
+            _ => None,
+        }
     }
 
     /// The error of a failed start.

@@ -1,0 +1,156 @@
+//! A broker that cannot write to the store steps aside while others can.
+//!
+//! # Leaving
+//!
+//! The broker acts only when it doubts its access ([`StoreAccess`]) and knows another broker that serves clients. It
+//! steps aside after three results in this order: its probe fails, a witness can write, and its next probe fails, too.
+//! A store that fails or recovers for all brokers never gives that order, so all stay.
+//!
+//! The control plane then shows the broker as draining. Its partitions, groups and share of the zone cache move as in
+//! a drain. The control plane ignores the command from the last broker that serves.
+//!
+//! # Returning
+//!
+//! The broker returns after a run of successful probes. The run doubles when it has to leave again soon, so a store
+//! that comes and goes moves clients ever less often. The command for the return does not undo an operator's drain.
+//!
+//! # Lost and late commands
+//!
+//! Both commands are idempotent, and the broker repeats them until its view shows the state that it wants. That covers
+//! a lost reply, a new registration, and a command that arrives after the opposite one.
+
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+
+use futures_util::future::BoxFuture;
+use ottla_control_api::{BrokerInfo, BrokerSessions, Retriable as _};
+use ottla_env::delay;
+use ottla_object_io::StoreError;
+use ottla_storage::view::View;
+use ottla_storage::witness::StoreAccess;
+use ottla_telemetry::{FaultKind, Metrics};
+use tokio::time::{Instant, timeout};
+
+use crate::limits::{
+    ASIDE_COMMAND_MAX, ASIDE_RELAPSE_WITHIN, PROBE_INTERVAL, RETURN_PROBES_MAX, RETURN_PROBES_MIN,
+};
+use crate::registration::AuthorSource;
+use crate::routing::witnesses::choose_witnesses;
+
+/// Asks brokers whether one of them can write to the store.
+pub(crate) type AskWitnesses =
+    Box<dyn Fn(Vec<BrokerInfo>) -> BoxFuture<'static, bool> + Send + Sync>;
+
+/// See the module.
+pub(crate) struct AsideWatch {
+    pub store: Arc<StoreAccess>,
+    pub view: Arc<View>,
+    pub sessions: Arc<dyn BrokerSessions>,
+    pub author: AuthorSource,
+    pub metrics: Arc<Metrics>,
+    pub any_can_write: AskWitnesses,
+}
+
+/// The end of the last absence.
+struct LastReturn {
+    at: Instant,
+    /// The run of probes that it needed.
+    probes: u32,
+    /// The change of the brokers after which the control plane has last been told of the return.
+    told_after: Option<Instant>,
+}
+
+impl AsideWatch {
+    /// Steps aside and returns as often as needed. Never returns. Dropping it is safe at any moment.
+    pub async fn run(&self) {
+        let mut last: Option<LastReturn> = None;
+        for round in 0.. {
+            delay(PROBE_INTERVAL).await;
+            if let Some(error) = self.failure_of_this_broker(round).await {
+                let recent = last.filter(|last| last.at.elapsed() < ASIDE_RELAPSE_WITHIN);
+                let probes = recent.map_or(RETURN_PROBES_MIN, |last| 2 * last.probes);
+                let probes = probes.min(RETURN_PROBES_MAX);
+                self.stay_aside(error, probes).await;
+                last = Some(LastReturn { at: Instant::now(), probes, told_after: None });
+            }
+            if let Some(last) = &mut last {
+                self.step_back_in(last).await;
+            }
+            if !self.store.is_in_doubt() {
+                self.store.clean_up().await;
+            }
+        }
+    }
+
+    /// The store's error, if this broker serves clients and cannot write while another one can.
+    async fn failure_of_this_broker(&self, round: usize) -> Option<StoreError> {
+        if !self.store.is_in_doubt() {
+            return None;
+        }
+        let witnesses = self.witnesses(round);
+        if witnesses.is_empty() || self.store.probe().await.is_ok() || self.is_draining() {
+            return None;
+        }
+        if !(self.any_can_write)(witnesses).await {
+            return None;
+        }
+        // An upload may have succeeded meanwhile, on a store that is only slow.
+        self.store.probe().await.err().filter(|_| self.store.is_in_doubt())
+    }
+
+    /// Stays out of the metadata until this number of probes has succeeded in a row.
+    async fn stay_aside(&self, mut error: StoreError, probes: u32) {
+        let has_others = || !self.witnesses(0).is_empty();
+        let mut succeeded = 0;
+        while succeeded < probes {
+            if !self.is_draining() && has_others() {
+                let command = self.sessions.step_aside(self.author.author());
+                if let Ok(Err(error)) = timeout(ASIDE_COMMAND_MAX, command).await {
+                    tracing::debug!(%error, "could not step aside");
+                }
+            }
+            delay(PROBE_INTERVAL).await;
+            // Clients see all brokers again when none is left that serves.
+            if self.is_draining() && has_others() {
+                let detail = format_args!("other brokers can write, and this one cannot: {error}");
+                self.metrics.faults.begin(FaultKind::SteppedAside, detail);
+            } else {
+                self.metrics.faults.end(FaultKind::SteppedAside);
+            }
+            match self.store.probe().await {
+                Ok(()) => {
+                    succeeded += 1;
+                    self.store.clean_up().await;
+                }
+                Err(failure) => (succeeded, error) = (0, failure),
+            }
+        }
+        self.metrics.faults.end(FaultKind::SteppedAside);
+    }
+
+    /// Tells the control plane of the return, once for each change of the brokers that shows this one as draining.
+    async fn step_back_in(&self, last: &mut LastReturn) {
+        let change = Some(self.view.brokers_since());
+        if last.told_after == change || !self.is_draining() {
+            return;
+        }
+        match timeout(ASIDE_COMMAND_MAX, self.sessions.step_back_in(self.author.author())).await {
+            Ok(Err(error)) if error.is_retriable() => tracing::debug!(%error, "could not return"),
+            Ok(_) => last.told_after = change,
+            Err(_) => tracing::debug!("could not return in time"),
+        }
+    }
+
+    fn is_draining(&self) -> bool {
+        let own = self.author.author().broker;
+        self.view.brokers().iter().any(|broker| broker.author.broker == own && broker.draining)
+    }
+
+    /// Some of the other brokers that could take this one's clients.
+    fn witnesses(&self, round: usize) -> Vec<BrokerInfo> {
+        let own = self.author.author().broker;
+        choose_witnesses(&self.view.brokers(), own, round, |broker| !broker.draining)
+    }
+}

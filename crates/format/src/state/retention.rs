@@ -1,0 +1,45 @@
+//! Values that delay the expiry of records and offsets.
+
+use ottla_model::TimestampMs;
+
+use crate::codec::{ByteReader, Result, put_zigzag};
+use crate::stored_value::StoredValue;
+
+/// The last step of time forward.
+///
+/// `time zigzag · lowest wall offset zigzag`
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TimeStepEntry {
+    /// When it was taken, in replicated time.
+    pub at: TimestampMs,
+    /// The lowest wall offset before this step and the earlier ones, in milliseconds.
+    pub lowest_offset_ms: i64,
+}
+
+impl StoredValue for TimeStepEntry {
+    fn put_body(&self, _version: u8, out: &mut Vec<u8>) {
+        put_zigzag(out, self.at.0);
+        put_zigzag(out, self.lowest_offset_ms);
+    }
+
+    fn read_body(_version: u8, r: &mut ByteReader<'_>) -> Result<Self> {
+        let at = TimestampMs(r.zigzag("time of a step")?);
+        Ok(Self { at, lowest_offset_ms: r.zigzag("wall offset before a step")? })
+    }
+}
+
+/// How long a broker keeps committed offsets, in milliseconds.
+///
+/// `retention zigzag`
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct OffsetsRetentionEntry(pub i64);
+
+impl StoredValue for OffsetsRetentionEntry {
+    fn put_body(&self, _version: u8, out: &mut Vec<u8>) {
+        put_zigzag(out, self.0);
+    }
+
+    fn read_body(_version: u8, r: &mut ByteReader<'_>) -> Result<Self> {
+        r.zigzag("offsets retention").map(Self)
+    }
+}

@@ -1,0 +1,26 @@
+//! The health of a cluster, in three steps.
+//!
+//! | Module | Step |
+//! | --- | --- |
+//! | `node_report` | each node reports its roles, faults and shared settings |
+//! | `facts` | the node that is asked collects these reports and the leader's answers |
+//! | `findings`, `remedies` | a pure function turns the facts into findings, each with a remedy |
+//!
+//! A new check is a function in `findings`, and a field of [`ClusterFacts`] if it needs another fact.
+//! `readiness` judges one node alone, for `/readyz`.
+
+mod facts;
+mod findings;
+mod node_report;
+mod readiness;
+mod remedies;
+
+pub use facts::{ClusterFacts, LeaderFacts, NodeAnswer};
+pub use findings::{Finding, HealthReport, findings};
+pub use node_report::{
+    FaultReport, NodeQuestion, NodeReport, NodeReportService, NodeReporter, ask_node,
+};
+pub(crate) use readiness::unready_reason;
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,90 @@
+//! The records that an accepted loss gives up, counted for the operator who decides it.
+//!
+//! A copy lacks the records after it. It also refers to objects that the newer history has merged and deleted, so it
+//! loses records from before it as well.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use ottla_control_api::{ObjectStanding, Query, QueryResult};
+use ottla_control_plane::archive::read_archive;
+use ottla_control_plane::state::State;
+use ottla_model::{ObjectId, ObjectName, ObjectOrigin};
+use ottla_object_io::{Store, StoreError, keys};
+
+/// See the module.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct LossCost {
+    /// Records that the archive has and the copy lacks; `None`: the archive cannot be read.
+    later_records: Option<i64>,
+    /// Objects of brokers that the copy has not decided.
+    later_objects: usize,
+    /// Records of the copy whose objects are gone.
+    earlier_records: i64,
+}
+
+impl LossCost {
+    /// Counts it, with a listing of the bucket and a read of the archive.
+    pub async fn count(store: &dyn Store, copy: &State) -> Result<Self, StoreError> {
+        let cluster = copy.cluster();
+        let mut names = Vec::new();
+        for folder in keys::object_folders(cluster) {
+            let listed = store.list(&folder).await?;
+            names.extend(listed.iter().filter_map(|found| keys::object_name(cluster, &found.key)));
+        }
+        let is_later = |(name, standing): &(&ObjectName, ObjectStanding)| {
+            matches!(name.origin, ObjectOrigin::Wal { .. })
+                && matches!(standing, ObjectStanding::Undecided | ObjectStanding::Foreign)
+        };
+        let later_objects = names.iter().zip(copy.standings(&names)).filter(is_later).count();
+        let archived = read_archive(store, cluster).await.ok();
+        Ok(Self {
+            later_records: archived.map(|archived| records_after(copy, &archived.state)),
+            later_objects,
+            earlier_records: records_without_object(copy, &names.into_iter().collect()),
+        })
+    }
+}
+
+fn records_after(copy: &State, newest: &State) -> i64 {
+    let lacking = newest.all_offsets().map(|partition| {
+        let copied = copy.bounds(partition.partition).map_or(0, |bounds| bounds.high_watermark.0);
+        (partition.bounds.high_watermark.0 - copied.max(partition.bounds.log_start.0)).max(0)
+    });
+    lacking.fold(0, i64::saturating_add)
+}
+
+fn records_without_object(copy: &State, present: &BTreeSet<ObjectName>) -> i64 {
+    let live = copy.objects().iter().filter(|(_, object)| object.references > 0);
+    let gone: Vec<ObjectId> =
+        live.filter(|(_, object)| !present.contains(&object.name)).map(|(id, _)| id).collect();
+    let Some(QueryResult::MergePlan(plan)) = copy.answer(&Query::ExtentsIn(gone)) else { return 0 };
+    let records = plan.extents.iter().map(|extent| {
+        let log_start = copy.bounds(extent.partition).map_or(0, |bounds| bounds.log_start.0);
+        extent.last_offset.0 + 1 - extent.base_offset.0.max(log_start)
+    });
+    records.fold(0, i64::saturating_add)
+}
+
+impl fmt::Display for LossCost {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { later_records, later_objects, earlier_records } = self;
+        write!(
+            f,
+            "Continuing from this data directory loses {earlier_records} of its own records, whose \
+             objects are not in the object store"
+        )?;
+        match later_records {
+            None | Some(0) if *later_objects == 0 => Ok(()),
+            Some(records) => write!(
+                f,
+                ", and at least {records} later records ({later_objects} objects are unknown to it)"
+            ),
+            None => write!(
+                f,
+                ", and the later records in {later_objects} objects, which cannot be counted or restored \
+                 because the object store has no readable archive"
+            ),
+        }
+    }
+}

@@ -1,0 +1,19 @@
+//! The bounds of an operator's commands.
+
+use std::time::Duration;
+
+/// The time that a controller has to say which cluster it belongs to.
+pub const IDENTIFY_WITHIN: Duration = Duration::from_secs(2);
+
+/// The time for which a call is repeated while no leader answers. Several elections fit into it.
+pub const LEADER_WITHIN: Duration = Duration::from_secs(15);
+
+/// The time for the proof of a store that a command names and does not use. Without a leader it adds to the wait above.
+pub const UNUSED_STORE_PROOF_WITHIN: Duration = Duration::from_secs(3);
+
+/// The time that a command waits for another one on the same data directory, and for a node that holds the directory
+/// but does not answer: it is starting, or was just killed.
+pub const DIRECTORY_WITHIN: Duration = Duration::from_secs(5);
+
+/// The pause between two looks at such a directory.
+pub const DIRECTORY_PAUSE: Duration = Duration::from_millis(20);

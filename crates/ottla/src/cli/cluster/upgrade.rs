@@ -1,0 +1,122 @@
+//! `ottla cluster upgrade`: the versions of the nodes, and the cluster's feature level.
+
+use std::io::{IsTerminal as _, stdin};
+
+use clap::Subcommand;
+use ottla_operations::upgrade::{NodeVersion, UpgradeStatus, finalize};
+use ottla_operations::{ClusterPlace, Intent, RunningControllers, check_unused_store};
+
+use crate::cli::args::NodeArgs;
+use crate::cli::change_report::ChangeReport;
+use crate::cli::examples::Examples;
+use crate::cli::target::TargetArgs;
+use crate::exit::Failure;
+use crate::output::{OutputFormat, confirm, print, print_json, print_rows};
+use crate::runtime::block_on_threads;
+
+/// The examples in the help of `ottla cluster upgrade`.
+pub const EXAMPLES: &[Examples] = &[
+    ("ottla cluster upgrade", &["ottla cluster upgrade status", "ottla cluster upgrade finalize"]),
+    ("ottla cluster upgrade status", &["ottla cluster upgrade status --admin 10.0.0.1:9094"]),
+    (
+        "ottla cluster upgrade finalize",
+        &["ottla cluster upgrade finalize --dry-run", "ottla cluster upgrade finalize --yes"],
+    ),
+];
+
+/// The commands about an upgrade.
+#[derive(Debug, Subcommand)]
+pub enum UpgradeCommand {
+    /// Show each node's version, and the cluster's feature level.
+    ///
+    /// SUPPORTS is the newest feature level that a node supports. Stopped brokers are not listed.
+    Status(NodeArgs),
+    /// Raise the feature level without a restart; irreversible, asks for confirmation at a terminal.
+    ///
+    /// Versions without that level can no longer start. The command refuses while a node does not
+    /// support the level, or a controller does not respond.
+    Finalize {
+        /// Feature level to raise to [default: the newest]
+        #[arg(long, value_name = "LEVEL")]
+        level: Option<u16>,
+        /// Check that all nodes support the level, without raising it.
+        #[arg(long)]
+        dry_run: bool,
+        /// Skip the confirmation prompt.
+        #[arg(long)]
+        yes: bool,
+        #[command(flatten)]
+        node: NodeArgs,
+    },
+}
+
+/// Runs a command about an upgrade.
+pub fn run_upgrade(command: &UpgradeCommand) -> Result<(), Failure> {
+    block_on_threads(async {
+        match command {
+            UpgradeCommand::Status(node) => {
+                let running = controllers(node, Intent::Read).await?;
+                print_status(UpgradeStatus::read(&running).await?, node.output)
+            }
+            UpgradeCommand::Finalize { level, dry_run, yes, node } => {
+                let intent = if *dry_run { Intent::Read } else { Intent::Change };
+                let running = controllers(node, intent).await?;
+                let status = UpgradeStatus::read(&running).await?;
+                let (current, level) = (status.feature_level, level.unwrap_or(status.newest_level));
+                status.check(level)?;
+                if *dry_run {
+                    let message = format!(
+                        "the feature level is {current} and can be {level}; nothing was changed"
+                    );
+                    return ChangeReport::dry_run("finalize", level, message).print(node.output);
+                }
+                if level > current {
+                    if !yes && stdin().is_terminal() {
+                        let question = format!(
+                            "This raises the feature level from {current} to {level}, and rules out a rollback."
+                        );
+                        confirm(&question, &level.to_string(), "the feature level is unchanged")?;
+                    }
+                    finalize(&running, level).await?;
+                }
+                let message = format!("the cluster has feature level {level}");
+                ChangeReport::done("finalize", level).saying(message).print(node.output)
+            }
+        }
+    })
+}
+
+/// The target's controllers. The files of a stopped node do not say which version will run on them.
+async fn controllers(node: &NodeArgs, intent: Intent) -> Result<RunningControllers, Failure> {
+    let found = node.address.as_target().find().await?;
+    let place = TargetArgs::place_text(&found);
+    let ClusterPlace::Running(running) = found.place else {
+        return Err(Failure::new(format!("the node {place} has no version to check: start it")));
+    };
+    check_unused_store(&found.config, &running).await?;
+    TargetArgs::announce(intent, running.cluster, &place);
+    Ok(running)
+}
+
+fn print_status(status: UpgradeStatus, output: OutputFormat) -> Result<(), Failure> {
+    if output == OutputFormat::Json {
+        return print_json("Upgrade", &[status]);
+    }
+    let row = |one: &NodeVersion| {
+        [
+            one.node.map_or("?".to_owned(), |node| node.to_string()),
+            one.roles.join(","),
+            one.address.clone(),
+            one.version.clone().unwrap_or("silent".to_owned()),
+            one.feature_level_max.map_or("?".to_owned(), |level| level.to_string()),
+        ]
+    };
+    print_rows(["NODE", "ROLES", "ADDRESS", "VERSION", ">SUPPORTS"], status.nodes.iter().map(row))?;
+    let (current, newest) = (status.feature_level, status.newest_level);
+    let next = match status.check(newest) {
+        Ok(()) if current == newest => "the upgrade is complete".to_owned(),
+        Ok(()) => "all nodes support it: run `ottla cluster upgrade finalize`".to_owned(),
+        Err(blocked) => blocked.to_string(),
+    };
+    print(&format!("\nfeature level {current}, newest {newest}; {next}\n"))
+}

@@ -1,0 +1,140 @@
+//! `ottla controller restore` without `--at`: new controllers for the cluster of a bucket.
+
+use std::io::{self, IsTerminal as _};
+
+use clap::Args;
+use ottla_config::{Config, Role};
+use ottla_env::Random;
+use ottla_model::HostPort;
+use ottla_node::{NodeOptions, object_store};
+use ottla_object_io::StoreUrl;
+use ottla_operations::RestorePlan;
+
+use super::places::{directory_warning, dry_run_text, new_directory, open_store};
+use super::report::restore_text;
+use super::start_command::start_command;
+use crate::cli::args::SettingArgs;
+use crate::exit::{Failure, UNHEALTHY, WRONG_USAGE};
+use crate::output::{confirm, print, print_error};
+
+/// The flags of both kinds of restore.
+#[derive(Debug, Args)]
+pub struct RestoreArgs {
+    /// Object store of the old cluster [default: `object_store.url`]
+    #[arg(long, value_name = "URL")]
+    pub from: Option<String>,
+    /// Report what would be restored, without writing anything.
+    #[arg(long)]
+    pub dry_run: bool,
+    /// Continue if objects have since been deleted; their records are lost.
+    #[arg(long)]
+    pub without_missing: bool,
+    /// Skip the confirmation prompt, which appears only at a terminal.
+    #[arg(long)]
+    yes: bool,
+}
+
+/// Restores the cluster in its own bucket, and returns the report.
+pub async fn restore_in_place(
+    settings: &SettingArgs,
+    args: &RestoreArgs,
+) -> Result<String, Failure> {
+    let mut config = settings.clone().load()?.config;
+    if let Some(from) = &args.from {
+        require_one_store(&config, from)?;
+        config.object_store.url = Some(from.clone());
+    }
+    let options = NodeOptions::new(&config)?;
+    let (directory, random) = (new_directory(&config)?, Random::system());
+    // A directory that is created now would have no archive.
+    let (from, _) = open_store(&config, None, &random, true)?;
+    if !args.dry_run {
+        require_controller_role(&config)?;
+        directory.check().await?;
+    }
+    let listed = options.cluster.controllers.iter().map(|(_, address)| address.clone());
+    let plan =
+        RestorePlan::examine(&from.store, &listed.collect::<Vec<HostPort>>(), &random).await?;
+    let gaps = plan.gaps.clone();
+    let complete = if args.without_missing { Ok(()) } else { plan.refuse_incomplete() };
+    let complete = complete.map_err(|error| Failure::new(error).with_code(UNHEALTHY));
+    if args.dry_run {
+        let warnings = [
+            plan.refuse_running().err().map(|error| error.to_string()),
+            require_controller_role(&config).err().map(|failure| failure.to_string()),
+            directory_warning(&directory),
+        ];
+        let text = restore_text(&plan.preview().await?, &gaps)
+            + &dry_run_text(warnings.into_iter().flatten());
+        if complete.is_err() {
+            print(&text)?;
+        }
+        return complete.map(|()| text);
+    }
+    plan.refuse_running()?;
+    complete?;
+    print_error(&format!("target: cluster {} in {}", plan.cluster(), from.url));
+    // A script cannot answer, and nothing shows that the cluster runs.
+    if !args.yes && io::stdin().is_terminal() {
+        confirm_end(&plan)?;
+    }
+    let path = directory.data_dir.display().to_string();
+    let outcome = plan.carry_out(directory, &random).await?;
+    Ok(format!(
+        "{}The controller's files are in {path}: start the node with this --data-dir.\n  {}\n",
+        restore_text(&outcome, &gaps),
+        start_command(settings, &config, &from.url, false)
+    ))
+}
+
+/// Refuses a `--from` that differs from the store in the settings: the operator may have forgotten `--at`.
+fn require_one_store(config: &Config, from: &str) -> Result<(), Failure> {
+    if config.object_store.url.is_none() {
+        return Ok(());
+    }
+    let (from, own) = (object_store(config, Some(from))?.0, object_store(config, None)?.0);
+    if resolved(&from) == resolved(&own) {
+        return Ok(());
+    }
+    let text = format!(
+        "--from is {from}, but object_store.url (--object-store) is {own}. Add --at TIME to copy \
+         the cluster into {own}. To take over {from} and end its cluster for good, make both equal"
+    );
+    Err(Failure::new(text).with_code(WRONG_USAGE))
+}
+
+/// The same place without links and relative parts.
+fn resolved(url: &StoreUrl) -> StoreUrl {
+    match url {
+        StoreUrl::File(path) => {
+            StoreUrl::File(path.canonicalize().unwrap_or_else(|_| path.clone()))
+        }
+        other => other.clone(),
+    }
+}
+
+/// Refuses the settings of a node that would never read the restored files.
+pub fn require_controller_role(config: &Config) -> Result<(), Failure> {
+    if config.node.roles.has(Role::Controller) {
+        return Ok(());
+    }
+    let text = format!(
+        "node.roles (--roles) is {}, but a restore writes a controller's files: pass the settings \
+         of a controller",
+        config.node.roles
+    );
+    Err(Failure::new(text).with_code(WRONG_USAGE))
+}
+
+/// Asks before the end of a cluster that did not stop cleanly. It may run idle, out of this machine's reach.
+fn confirm_end(plan: &RestorePlan) -> Result<(), Failure> {
+    let nodes = plan.unstopped_nodes();
+    if nodes == 0 {
+        return Ok(());
+    }
+    let question = format!(
+        "No leader answers, but {nodes} nodes did not stop cleanly. If the cluster still runs \
+         elsewhere, this ends it permanently."
+    );
+    confirm(&question, &plan.cluster().to_string(), "nothing was changed")
+}

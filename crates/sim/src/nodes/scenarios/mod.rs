@@ -1,0 +1,133 @@
+//! Directed scenarios: one for each rule against an operator's mistake or a half-broken node.
+//!
+//! A scenario takes about a minute of a small cluster, and draws no faults. It must pass as it is. With its planted
+//! defect it must break the promise that its row names, at the first seed.
+//!
+//! A long run also runs them with its own seeds.
+//!
+//! `OTTLA_SIM_SCENARIO=name` selects one, and `OTTLA_SIM_SEED=n` another seed. `OTTLA_SIM_TRACE=file` writes the
+//! trace without the defect to that file, and the one with it to `file.defect`.
+
+#![allow(clippy::print_stdout, reason = "the caller reads the findings")]
+
+mod copies;
+mod half_broken;
+mod identities;
+mod restores;
+mod rule_defect;
+mod steps;
+
+use std::process::Command;
+
+pub(super) use rule_defect::{BrokenRule, RuleDefect};
+
+use super::counts::Report;
+use super::layout::Layout;
+use super::runs::{Machines, TRACE, number, process, report_of};
+use super::trace::Trace;
+use super::world::World;
+use crate::protocol::checker::Violation;
+
+/// The variable that selects a scenario by its name.
+pub(super) const SCENARIO: &str = "OTTLA_SIM_SCENARIO";
+/// The variable that plants the scenario's defect.
+const PLANTED: &str = "OTTLA_SIM_PLANTED";
+
+/// The subjects of the scenarios.
+#[derive(Clone, Copy, Debug)]
+pub enum Subject {
+    /// Copies of volumes and buckets.
+    Copies,
+    /// Restores beside the old cluster, and from an archive that lacks something.
+    Restores,
+    /// Nodes that have lost a part of what they need.
+    HalfBroken,
+    /// Names, ids, settings and clocks.
+    Identities,
+}
+
+struct Scenario {
+    name: &'static str,
+    layout: fn() -> Layout,
+    run: fn(&mut World) -> Result<(), Violation>,
+    /// Its defect, and the promise that finds it.
+    defect: Option<(RuleDefect, &'static str)>,
+}
+
+impl Subject {
+    const ALL: [Self; 4] = [Self::Copies, Self::Restores, Self::HalfBroken, Self::Identities];
+
+    fn scenarios(self) -> &'static [Scenario] {
+        match self {
+            Self::Copies => copies::SCENARIOS,
+            Self::Restores => restores::SCENARIOS,
+            Self::HalfBroken => half_broken::SCENARIOS,
+            Self::Identities => identities::SCENARIOS,
+        }
+    }
+}
+
+fn all() -> impl Iterator<Item = &'static Scenario> {
+    Subject::ALL.iter().flat_map(|subject| subject.scenarios())
+}
+
+fn named(name: &str) -> &'static Scenario {
+    all().find(|scenario| scenario.name == name).expect("a scenario has this name")
+}
+
+/// Runs a scenario in this process.
+pub(super) fn run_here(name: &str, seed: u64, trace: Trace) -> Result<Report, Violation> {
+    let scenario = named(name);
+    let defect = scenario.defect.filter(|_| number(PLANTED).is_some());
+    let mut world = World::directed(seed, (scenario.layout)(), trace, defect.map(|at| at.0));
+    (scenario.run)(&mut world)?;
+    Ok(world.report())
+}
+
+/// Runs the scenario whose turn it is in a long run, with that run's seed and without a defect.
+pub(super) fn run_one_of(seed: u64) -> Result<Report, String> {
+    let scenario = all().nth((seed % all().count() as u64) as usize).expect("there are so many");
+    report_of(scenario.process(seed))
+        .map_err(|broken| format!("{SCENARIO}={}: {broken}", scenario.name))
+}
+
+impl Scenario {
+    fn process(&self, seed: u64) -> Command {
+        let mut command = process(Machines::Cluster, seed);
+        command.env(SCENARIO, self.name);
+        command
+    }
+
+    /// Runs it without its defect and with it, each in a process of its own.
+    fn check(&self, seed: u64) -> Result<(), String> {
+        let report = report_of(self.process(seed))?;
+        println!("{}: passes in {} ms", self.name, report.simulated_ms());
+        let Some((defect, promise)) = self.defect else { return Ok(()) };
+        let mut planted = self.process(seed);
+        planted.env(PLANTED, "1");
+        if let Ok(trace) = std::env::var(TRACE) {
+            planted.env(TRACE, trace + ".defect");
+        }
+        match report_of(planted) {
+            Ok(_) => Err(format!("{defect:?} is not found")),
+            Err(broken) if broken.contains(&format!(" {promise}: ")) => {
+                println!("{}: {defect:?} is found: {broken}", self.name);
+                Ok(())
+            }
+            Err(broken) => Err(format!("{defect:?} does not break {promise}, but: {broken}")),
+        }
+    }
+}
+
+/// Runs the scenarios of a subject. Each must pass, and must find its defect.
+#[track_caller]
+pub fn assert_rules_hold(subject: Subject) {
+    let seed = number("OTTLA_SIM_SEED").unwrap_or(1);
+    let asked = std::env::var(SCENARIO).ok().map(|name| named(&name).name);
+    let scenarios = subject.scenarios().iter();
+    let failures: Vec<_> = scenarios
+        .filter(|scenario| asked.is_none_or(|name| name == scenario.name))
+        .filter_map(|scenario| Some(format!("{}: {}", scenario.name, scenario.check(seed).err()?)))
+        .collect();
+    assert!(failures.is_empty(), "seed {seed}:\n{}", failures.join("\n"));
+}

@@ -1,0 +1,186 @@
+//! The planted defects of the scenarios. Each takes one rule away, between the parts of a node.
+//!
+//! A node that does not look at the bucket is one that has a private copy of the keys without records
+//! (`store::Diversions`). The scenario plants those defects itself, at the moment of the mistake. Others are in the
+//! network, or in [`BrokenRule`].
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use ottla_control_api::view::WatchEvent;
+use ottla_control_api::watch::{InterestChange, Watch, WatchStart};
+use ottla_control_api::{
+    AppliedCommand, CallError, CallFuture, ControlPlane, ObjectStanding, Query, QueryResult,
+};
+use ottla_format::command::{CommandBody, CommandReply};
+use ottla_model::AppliedIndex;
+use tokio::time::timeout;
+
+use crate::nodes::lock;
+
+/// The time after which a broker assumes that its session is renewed.
+const RENEWAL_ASSUMED: Duration = Duration::from_millis(500);
+
+/// See the module.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RuleDefect {
+    /// A start does not notice that the bucket has a newer history.
+    NewerHistoryNotNoticed,
+    /// A start does not notice that the bucket is older than the data directory.
+    OlderBucketNotNoticed,
+    /// A start takes a bucket without a marker for an empty one.
+    ObjectsNotNoticed,
+    /// Each renewal of a session writes a log entry.
+    RenewalLogged,
+    /// A control plane trusts its last proof for good.
+    ProofNotRepeated,
+    /// A broker does not prove that its store is the cluster's.
+    StoreNotProved,
+    /// The sweep does not notice that live objects are missing from its listing.
+    MissingObjectsNotNoticed,
+    /// A restore does not ask the controllers whether they live.
+    ControllersNotAsked,
+    /// A restore waits for a hundredth of the lease.
+    LeaseNotAwaited,
+    /// Records are acknowledged before their topic is in the archive.
+    TopicNotArchived,
+    /// The sweep deletes the records that a restore could not place.
+    UnplacedRecordsDeleted,
+    /// The cluster does not hear that a broker steps aside.
+    StepAsideLost,
+    /// A broker that has stepped aside keeps its leases.
+    LeaseKept,
+    /// A broker takes a renewal without a reply for granted.
+    SessionAssumed,
+    /// A leader without the store stays the leader.
+    LeadershipKept,
+    /// A broker whose commits kept failing accepts batches before one has passed.
+    CommitsAssumed,
+    /// A broker stays with a controller that has fallen behind.
+    WatchNotLeft,
+    /// A broker shows its view to a consumer that comes from another broker.
+    ViewNotAwaited,
+    /// A process does not resolve a name again.
+    NameNotResolvedAgain,
+    /// A starting broker does not ask the holder of its id.
+    HolderNotAsked,
+    /// All automatic ids are the same.
+    AutomaticIdFixed,
+    /// The cluster does not hear that a broker leaves.
+    DepartureLost,
+    /// The controller does not hear how long a broker keeps committed offsets.
+    RetentionNotDeclared,
+    /// The ages of records grow by a step of the clock.
+    StepAgesRecords,
+}
+
+/// Whether the scenario's fault has begun. Some defects would break the cluster before it, in another way.
+pub static HAS_FAULT_BEGUN: AtomicBool = AtomicBool::new(false);
+
+/// A control plane behind the defect of a scenario.
+pub struct BrokenRule {
+    inner: Arc<dyn ControlPlane>,
+    defect: RuleDefect,
+    /// The last result of a renewal.
+    session: Mutex<Option<QueryResult>>,
+}
+
+impl BrokenRule {
+    pub fn wrap(inner: Arc<dyn ControlPlane>, defect: RuleDefect) -> Arc<Self> {
+        Arc::new(Self { inner, defect, session: Mutex::default() })
+    }
+
+    async fn renew_or_assume(&self, renewal: Query) -> Result<QueryResult, CallError> {
+        let last = lock(&self.session).clone();
+        let renewed = self.inner.query(renewal);
+        let session = match last {
+            Some(last) => {
+                timeout(RENEWAL_ASSUMED, renewed).await.ok().and_then(Result::ok).unwrap_or(last)
+            }
+            None => renewed.await?,
+        };
+        *lock(&self.session) = Some(session.clone());
+        Ok(session)
+    }
+}
+
+/// Turns foreign objects into orphans.
+fn without_foreign(found: QueryResult) -> QueryResult {
+    let QueryResult::Standings(mut standings) = found else { return found };
+    let foreign = standings.iter_mut().filter(|standing| **standing == ObjectStanding::Foreign);
+    foreign.for_each(|standing| *standing = ObjectStanding::Orphan);
+    QueryResult::Standings(standings)
+}
+
+#[async_trait]
+impl ControlPlane for BrokenRule {
+    fn propose(&self, command: CommandBody) -> CallFuture<AppliedCommand> {
+        match (self.defect, &command) {
+            (RuleDefect::StepAsideLost, CommandBody::StepAside(_))
+            | (RuleDefect::LeaseKept, CommandBody::ReleaseLease(_))
+            | (RuleDefect::DepartureLost, CommandBody::FenceBroker(_))
+            | (RuleDefect::RetentionNotDeclared, CommandBody::DeclareOffsetsRetention { .. }) => {
+                let done = AppliedCommand { index: AppliedIndex(0), reply: CommandReply::Done };
+                Box::pin(std::future::ready(Ok(done)))
+            }
+            (RuleDefect::CommitsAssumed, CommandBody::CommitObjects(commit))
+                if commit.objects.is_empty() =>
+            {
+                let reply = CommandReply::ObjectOutcomes(Vec::new());
+                Box::pin(std::future::ready(Ok(AppliedCommand { index: AppliedIndex(0), reply })))
+            }
+            _ => self.inner.propose(command),
+        }
+    }
+
+    async fn query(&self, query: Query) -> Result<QueryResult, CallError> {
+        match (self.defect, query) {
+            (RuleDefect::ViewNotAwaited, Query::Applied) => {
+                Ok(QueryResult::Applied(AppliedIndex(0)))
+            }
+            (RuleDefect::SessionAssumed, renewal @ Query::RenewSession(_)) => {
+                self.renew_or_assume(renewal).await
+            }
+            (RuleDefect::RenewalLogged, Query::RenewSession(author)) => {
+                self.inner.propose(CommandBody::UndrainBroker(author)).await?;
+                self.inner.query(Query::RenewSession(author)).await
+            }
+            (RuleDefect::MissingObjectsNotNoticed, Query::Objects { .. })
+                if HAS_FAULT_BEGUN.load(Ordering::SeqCst) =>
+            {
+                Ok(QueryResult::Objects(Vec::new()))
+            }
+            (RuleDefect::UnplacedRecordsDeleted, query @ Query::Standings(_)) => {
+                self.inner.query(query).await.map(without_foreign)
+            }
+            (_, query) => self.inner.query(query).await,
+        }
+    }
+
+    fn watch(&self, start: WatchStart) -> Box<dyn Watch> {
+        let watch = self.inner.watch(start);
+        match self.defect {
+            RuleDefect::WatchNotLeft => Box::new(FaithfulWatch(watch)),
+            _ => watch,
+        }
+    }
+}
+
+/// A watch that shows nothing more once its controller has fallen behind.
+struct FaithfulWatch(Box<dyn Watch>);
+
+#[async_trait]
+impl Watch for FaithfulWatch {
+    async fn next(&mut self) -> Option<WatchEvent> {
+        if HAS_FAULT_BEGUN.load(Ordering::SeqCst) {
+            std::future::pending::<()>().await;
+        }
+        self.0.next().await
+    }
+
+    fn change_interest(&mut self, change: InterestChange) {
+        self.0.change_interest(change);
+    }
+}

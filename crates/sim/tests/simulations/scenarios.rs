@@ -1,0 +1,23 @@
+//! One short scenario and one planted defect for each rule against mistakes: see [`ottla_sim::nodes::scenarios`].
+
+use ottla_sim::nodes::scenarios::{Subject, assert_rules_hold};
+
+#[test]
+fn no_copy_of_a_volume_or_bucket_loses_a_record() {
+    assert_rules_hold(Subject::Copies);
+}
+
+#[test]
+fn no_restore_loses_a_record_or_ends_a_living_cluster() {
+    assert_rules_hold(Subject::Restores);
+}
+
+#[test]
+fn a_half_broken_node_stops_no_partition() {
+    assert_rules_hold(Subject::HalfBroken);
+}
+
+#[test]
+fn wrong_names_ids_and_clocks_do_no_harm() {
+    assert_rules_hold(Subject::Identities);
+}

@@ -1,0 +1,102 @@
+//! Values that delay expiry, whichever controller leads: the last step of time forward, and the offsets
+//! retention of each broker id.
+
+use imbl::OrdMap;
+use ottla_format::state::{
+    OffsetsRetentionEntry, StateKey, StateKeyKind, StateRecord, TimeStepEntry,
+};
+use ottla_model::BrokerId;
+
+use super::table::{
+    Contradiction, FOREIGN_RECORD, RecordBytes, RecordChange, Table, put_or_remove, record,
+};
+use crate::change_tracker::ChangeTracker;
+
+/// See the module. Cheap to clone.
+#[derive(Clone, Debug, Default)]
+pub struct ExpiryDelays {
+    step: Option<TimeStepEntry>,
+    offsets_retentions: OrdMap<BrokerId, OffsetsRetentionEntry>,
+}
+
+impl ExpiryDelays {
+    /// The last step of time forward.
+    pub fn step(&self) -> Option<TimeStepEntry> {
+        self.step
+    }
+
+    /// The longest offsets retention of all broker ids, in milliseconds.
+    pub fn offsets_retention_ms(&self) -> Option<i64> {
+        self.offsets_retentions.values().map(|retention| retention.0).max()
+    }
+
+    /// Records a step forward that is about to replace the present wall offset.
+    pub(crate) fn stepped(&mut self, tracker: &mut ChangeTracker) {
+        let mut lowest_offset_ms = tracker.counters.wall_offset_ms;
+        if let Some(before) = &self.step {
+            tracker.removed(StateKey::TimeStep, before);
+            lowest_offset_ms = lowest_offset_ms.min(before.lowest_offset_ms);
+        }
+        let step = TimeStepEntry { at: tracker.counters.time, lowest_offset_ms };
+        tracker.added(StateKey::TimeStep, &step);
+        self.step = Some(step);
+    }
+
+    /// Replaces the offsets retention of a broker id. `None` removes it.
+    pub(crate) fn set_offsets_retention(
+        &mut self,
+        broker: BrokerId,
+        retention_ms: Option<i64>,
+        tracker: &mut ChangeTracker,
+    ) {
+        if let Some(before) = self.offsets_retentions.remove(&broker) {
+            tracker.removed(StateKey::OffsetsRetention(broker), &before);
+        }
+        if let Some(retention) = retention_ms.map(OffsetsRetentionEntry) {
+            tracker.added(StateKey::OffsetsRetention(broker), &retention);
+            self.offsets_retentions.insert(broker, retention);
+        }
+    }
+
+    /// Removes the offsets retentions of forgotten ids, unless no other id has one: a cluster that is scaled to no
+    /// broker keeps its offsets.
+    pub(crate) fn retain_brokers(
+        &mut self,
+        is_registered: impl Fn(BrokerId) -> bool,
+        tracker: &mut ChangeTracker,
+    ) {
+        let (kept, gone): (Vec<BrokerId>, Vec<BrokerId>) =
+            self.offsets_retentions.keys().partition(|broker| is_registered(**broker));
+        if !kept.is_empty() {
+            gone.into_iter().for_each(|broker| self.set_offsets_retention(broker, None, tracker));
+        }
+    }
+}
+
+impl Table for ExpiryDelays {
+    const KINDS: &[StateKeyKind] = &[StateKeyKind::TimeStep, StateKeyKind::OffsetsRetention];
+
+    fn load(&mut self, record: StateRecord, _: &mut ChangeTracker) -> Result<(), Contradiction> {
+        match record {
+            StateRecord::TimeStep(step) => self.step = Some(step),
+            StateRecord::OffsetsRetention(broker, retention) => {
+                self.offsets_retentions.insert(broker, retention);
+            }
+            _ => return Err(FOREIGN_RECORD),
+        }
+        Ok(())
+    }
+
+    fn records(&self) -> impl Iterator<Item = RecordBytes> {
+        let step = self.step.iter().map(|step| record(&StateKey::TimeStep, step));
+        let retentions = self.offsets_retentions.iter();
+        step.chain(retentions.map(|(id, entry)| record(&StateKey::OffsetsRetention(*id), entry)))
+    }
+
+    fn changed(&self, key: &StateKey, write: &mut dyn FnMut(RecordChange)) {
+        write(match key {
+            StateKey::OffsetsRetention(id) => put_or_remove(key, self.offsets_retentions.get(id)),
+            _ => put_or_remove(key, self.step.as_ref()),
+        });
+    }
+}

@@ -1,0 +1,97 @@
+//! `ottla controller restore` refuses what would lose records, and keeps those that it cannot place.
+
+use std::fs;
+
+use anyhow::{Result, ensure};
+use ottla_tests::ottla::Ottla;
+use ottla_tests::wait::{SOON, Wait};
+use ottla_tests::{Scratch, topic};
+
+use super::{file_with, files_with, run, succeed, sweep_at_once, write};
+
+#[tokio::test]
+async fn a_restore_refuses_an_idle_cluster_and_a_second_store() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("recovery-running")?;
+    let mut production = Ottla::new(&scratch, "production")?.env("OTTLA__SWEEP__INTERVAL", "1h");
+    production.start().await?;
+    topic::create(&production.bootstrap(), "orders", 1).await?;
+    write(&production, "orders", "before").await?;
+    // A clean stop completes the archive.
+    production.stop().await?;
+    production.start().await?;
+    let from = format!("controller restore --from {}", production.data().join("objects").display());
+    let other = Ottla::new(&scratch, "other")?;
+
+    let copy = scratch.path().join("copy");
+    let (code, said) = run(&other, &format!("{from} --object-store {}", copy.display())).await?;
+    ensure!(code == Some(2) && said.contains("Add --at TIME"), "{said}");
+    let said = succeed(&other, &format!("{from} --dry-run")).await?;
+    ensure!(said.contains("the restore is refused: the cluster is still running"), "{said}");
+    let (code, said) = run(&other, &format!("{from} --yes")).await?;
+    let evidence = format!("answers at {}", production.rpc_address());
+    ensure!(code == Some(1) && said.contains(&evidence), "{said}");
+
+    write(&production, "orders", "after").await?;
+    production.stop().await?;
+    production.start().await?;
+    ensure!(topic::read(&production.bootstrap(), "orders", 0).await?.records.len() == 2);
+    scratch.done();
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_restore_names_missing_records_and_continues_only_on_request() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("recovery-missing")?;
+    let mut server = Ottla::start_new(&scratch).await?;
+    topic::create(&server.bootstrap(), "orders", 1).await?;
+    for value in ["first-order", "second-order"] {
+        write(&server, "orders", value).await?;
+    }
+    server.stop().await?;
+    fs::remove_dir_all(server.data().join("controller"))?;
+    fs::remove_file(file_with(&server, "wal", "first-order")?)?;
+
+    let lost = "records 0 to 0 of orders-0";
+    let (code, said) = run(&server, "controller restore").await?;
+    ensure!(code == Some(10) && said.contains(lost), "{said}");
+    let said = succeed(&server, "controller restore --without-missing").await?;
+    ensure!(said.contains(lost) && !said.contains("All other records"), "{said}");
+    server.start().await?;
+    let left = topic::read_from(&server.bootstrap(), "orders", 0, 1).await?;
+    ensure!(left.records.len() == 1, "{left:?}");
+    scratch.done();
+    Ok(())
+}
+
+#[tokio::test]
+async fn records_of_a_topic_that_the_archive_lacks_stay_until_an_operator_deletes_them()
+-> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("recovery-unplaced")?;
+    let mut server = Ottla::start_new(&scratch).await?;
+    server.stop().await?;
+    server.set_env("OTTLA__CONTROLLER__ARCHIVE_INTERVAL", "0ms");
+    server.start().await?;
+    topic::create(&server.bootstrap(), "unarchived", 1).await?;
+    write(&server, "unarchived", "only-copy").await?;
+    server.stop().await?;
+    let original = file_with(&server, "wal", "only-copy")?;
+    fs::remove_dir_all(server.data().join("controller"))?;
+
+    server.set_env("OTTLA__CONTROLLER__ARCHIVE_INTERVAL", "100ms");
+    let said = succeed(&server, "controller restore").await?;
+    sweep_at_once(&mut server);
+    server.start().await?;
+    let wait = Wait::new("the sweep of the committed object", SOON);
+    while original.exists() {
+        wait.pause().await?;
+    }
+    file_with(&server, "wal", "only-copy")?;
+    ensure!(said.contains("stay in 1 foreign objects"), "{said}");
+    succeed(&server, "sweep run --foreign --yes").await?;
+    ensure!(files_with(&server, "wal", "only-copy")?.is_empty());
+    scratch.done();
+    Ok(())
+}
