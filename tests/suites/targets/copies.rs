@@ -118,6 +118,51 @@ async fn parts_of_two_clusters_are_no_target() -> Result<()> {
 }
 
 #[tokio::test]
+async fn a_silent_target_is_not_replaced_by_another_one() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("targets-silent")?;
+    let shell = Shell::new(scratch.path());
+    let [mut running, mut stale, never_started] = [
+        Ottla::new(&scratch, "running")?,
+        Ottla::new(&scratch, "stale")?,
+        Ottla::new(&scratch, "never-started")?,
+    ];
+    running.start().await?;
+    stale.start().await?;
+    stale.stop().await?;
+    let address = admin_of(&running);
+    let admin = format!("--admin {address}");
+    write_lines(shell, &admin).await?;
+
+    let controllers = format!("1@{}", never_started.rpc_address());
+    let files = [
+        ("cluster.toml", format!("[node]\ncontrollers = \"{controllers}\"\n")),
+        ("single.toml", "[node]\ndata_dir = \"elsewhere\"\n".to_owned()),
+        ("nameless.toml", "[log]\nfilter = \"info\"\n".to_owned()),
+    ];
+    for (name, text) in files {
+        std::fs::write(scratch.path().join(name), text)?;
+    }
+    let exported = Shell { admin: Some(&address), ..shell };
+    for command in ["topic delete lines --yes", "sweep pause"] {
+        exported.refuses(&format!("{command} --config cluster.toml"), "two targets").await?;
+        exported.refuses(&format!("{command} --config single.toml"), "elsewhere").await?;
+        shell.refuses(&format!("{command} --config cluster.toml {admin}"), "two targets").await?;
+    }
+    ensure!(shell.ask(&format!("topic list {admin}")).await?.contains("lines"));
+    ensure!(!shell.is_paused("sweep", &admin).await?);
+
+    copy_directory(stale.data(), &scratch.path().join("ottla-data")).await?;
+    let silent = admin_of(&never_started);
+    let exported = Shell { admin: Some(&silent), ..shell };
+    exported.refuses("sweep pause --config nameless.toml", &silent).await?;
+    shell.refuses(&format!("sweep pause --controllers {controllers}"), "does not answer").await?;
+    ensure!(!shell.is_paused("sweep", "--data-dir ottla-data").await?);
+    scratch.done();
+    Ok(())
+}
+
+#[tokio::test]
 async fn a_stopped_node_has_the_delays_of_its_server() -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("targets-stopped")?;

@@ -215,6 +215,12 @@ impl TargetSettings {
         if answering.is_some() && !self.names_directory() {
             return Err(AccessError::TwoDefaults { directory: directory.path, address });
         }
+        // A silent address stands for the default directory only if that node ran there.
+        let ran_at = directory.last_start.as_ref().map(|at| rpc_address(&at.settings.config, node));
+        if !self.names_directory() && ran_at.is_some_and(|ran_at| ran_at != address) {
+            let reason = format!("{address} does not answer (for a stopped node, pass --data-dir)");
+            return Err(AccessError::NoController(vec![reason]));
+        }
         let twin = is_twin.then_some(address);
         Ok(ClusterPlace::Stopped(Box::new(StoppedDirectory { directory, twin })))
     }

@@ -164,11 +164,11 @@ impl TargetArgs {
             }
             // Its admin listener can still say who is missing, unless it is that of a cluster that works.
             Err(silent @ AccessError::NoController(_)) => {
-                let listed = &settings.config().node.controllers.0;
                 let admin = ListenerSet { bootstrap: Vec::new(), ..own };
                 return match Sighting::by_listeners(&admin).await? {
                     Some(seen)
-                        if listed.iter().all(|one| !seen.controllers.contains(&one.address)) =>
+                        if settings.config().node.controllers.0.is_empty()
+                            || seen.has_other_controllers(settings.config()) =>
                     {
                         Err(silent.into())
                     }

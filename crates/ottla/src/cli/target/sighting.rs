@@ -5,7 +5,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use ottla_config::Config;
 use ottla_model::HostPort;
+use ottla_node::is_loopback;
 use ottla_operations::RunningControllers;
 use tokio::time::timeout;
 
@@ -99,11 +101,10 @@ impl Sighting {
         let differ = |ours: &BTreeSet<HostPort>, theirs: &BTreeSet<HostPort>| {
             !ours.is_empty() && !theirs.is_empty() && ours.is_disjoint(theirs)
         };
-        // Brokers come and go, so they count only where no controller is known.
-        let is_copy = match self.controllers.is_empty() || other.controllers.is_empty() {
-            true => differ(&self.brokers, &other.brokers),
-            false => differ(&self.controllers, &other.controllers),
-        };
+        // Brokers come and go, so they count only where the controllers do not tell machines apart.
+        let is_vague = |one: &Self| one.controllers.iter().all(is_loopback);
+        let is_copy = differ(&self.controllers, &other.controllers)
+            || ((is_vague(self) || is_vague(other)) && differ(&self.brokers, &other.brokers));
         if self.cluster != other.cluster {
             Err(self.contradicted_by(&format!("{} to cluster {}", other.asked, other.cluster)))
         } else if is_copy {
@@ -111,6 +112,13 @@ impl Sighting {
         } else {
             Ok(())
         }
+    }
+
+    /// Whether the settings list controllers, and this cluster is known to have none of them.
+    pub fn has_other_controllers(&self, config: &Config) -> bool {
+        let listed = &config.node.controllers.0;
+        let are_known = !listed.is_empty() && !self.controllers.is_empty();
+        are_known && listed.iter().all(|one| !self.controllers.contains(&one.address))
     }
 
     /// The error about another part of the target, which `other` describes.
@@ -151,5 +159,14 @@ mod tests {
         ] {
             assert_eq!(ours.check_same(&theirs).is_ok(), agrees, "{theirs:?}");
         }
+    }
+
+    #[test]
+    fn single_nodes_on_two_machines_differ_by_their_brokers() {
+        let controllers = BTreeSet::from([HostPort::new("127.0.0.1", 9093)]);
+        let single =
+            |port| Sighting { controllers: controllers.clone(), ..seen("a", &[], &[port]) };
+        assert!(single(11).check_same(&single(11)).is_ok());
+        assert!(single(11).check_same(&single(12)).is_err());
     }
 }

@@ -23,8 +23,19 @@ impl TargetArgs {
     pub async fn find(&self) -> Result<FoundCluster, Failure> {
         self.note_server_flags();
         let settings = self.load()?;
-        let Some((listeners, seen)) = self.answering_listeners(&settings).await? else {
-            return Ok(settings.find().await?);
+        let Some((listeners, seen)) =
+            self.answering_listeners(&settings, names_node(&settings)).await?
+        else {
+            let found = settings.find().await?;
+            // Settings with nothing but silent listeners may be those of the default directory, not of the default port.
+            let is_default_port = !names_node(&settings) && found.directory.is_none();
+            if is_default_port && given_listeners(self, &settings).is_some() {
+                return Err(Failure::new(
+                    "the listeners in the settings do not answer: start that node, or pass its \
+                     --data-dir",
+                ));
+            }
+            return Ok(found);
         };
         if let Some(found) = self.agreeing_settings(&settings, &seen).await? {
             return Ok(found);
@@ -45,15 +56,16 @@ impl TargetArgs {
         Ok(FoundCluster::running(settings.config().clone(), running))
     }
 
-    /// The listeners that name the target, and their answer. `None`: the settings name it alone.
+    /// The listeners that name the target, and their answer. `None`: the settings name it alone. A silent variable
+    /// yields to them only if they `name_enough` for the command, without a default.
     async fn answering_listeners(
         &self,
         settings: &TargetSettings,
+        name_enough: bool,
     ) -> Result<Option<(ListenerSet, Sighting)>, Failure> {
         let Some(listeners) = given_listeners(self, settings) else { return Ok(None) };
-        let has_settings = self.has_setting_flags() || names_node(settings);
         let may_yield =
-            self.given_addresses().is_none() || (has_settings && !self.has_address_flag());
+            self.given_addresses().is_none() || (name_enough && !self.has_address_flag());
         let seen = match Sighting::by_listeners(&listeners).await? {
             Some(seen) => seen,
             None if may_yield => return Ok(None),
@@ -76,11 +88,14 @@ impl TargetArgs {
             return Ok((found.is_running_on_directory && check_found(&found, seen).await.is_ok())
                 .then_some(found));
         }
-        // A file or the environment may describe a node on another machine.
-        let is_demanded =
-            ["data-dir", "controllers"].iter().any(|flag| self.settings.has_flag(flag));
+        // A file or the environment may describe a node on another machine. A variable never replaces a flag, though.
+        let is_demanded = (self.has_setting_flags() && !self.has_address_flag())
+            || ["data-dir", "controllers"].iter().any(|flag| self.settings.has_flag(flag));
         match settings.find().await {
             Ok(found) => check_found(&found, seen).await.map(|()| Some(found)),
+            Err(AccessError::NoController(_)) if seen.has_other_controllers(settings.config()) => {
+                Err(seen.contradicted_by("the settings list other controllers, which are silent"))
+            }
             Err(AccessError::NoData(_) | AccessError::NoController(_)) if !is_demanded => Ok(None),
             Err(error) => Err(error.into()),
         }
@@ -96,7 +111,9 @@ impl TargetArgs {
         let has_url = settings.is_given("object_store.url");
         block_on(async {
             let seen = match self.given_addresses() {
-                Some(_) => self.answering_listeners(&settings).await?,
+                Some(_) => {
+                    self.answering_listeners(&settings, has_url || names_node(&settings)).await?
+                }
                 None => None,
             };
             let found = if seen.is_some() {
