@@ -157,7 +157,10 @@ fn damaged_length(bytes: &[u8]) -> usize {
             return (BATCH_HEADER_BYTES..stated).find(is_whole).unwrap_or(stated);
         }
     }
-    (1..bytes.len()).find(|start| is_batch_at(bytes, *start)).unwrap_or(bytes.len())
+    let end = (1..bytes.len()).find(|start| is_batch_at(bytes, *start)).unwrap_or(bytes.len());
+    // One burst can hit the end of a batch and the length or magic of the next one, which is still intact.
+    let second = batch::parse(bytes).ok().map(|header| header.length as usize);
+    second.filter(|at| *at < end && mended(&bytes[*at..end]).is_some()).unwrap_or(end)
 }
 
 fn is_batch_at(bytes: &[u8], start: usize) -> bool {

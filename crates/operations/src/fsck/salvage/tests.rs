@@ -76,6 +76,15 @@ fn a_flipped_bit_costs_its_own_batch_at_most() {
 }
 
 #[test]
+fn damage_across_a_boundary_spares_the_batch_whose_checksum_is_right() {
+    for sample in LAYOUTS.map(Sample::new) {
+        let mut bytes = sample.bytes.clone();
+        bytes[sample.batches[2].0 - 4..=sample.batches[2].0 + MAGIC_AT].fill(0xff);
+        assert_eq!(sample.saved(&bytes), [0, 2, 3, 4]);
+    }
+}
+
+#[test]
 fn a_truncated_extent_keeps_its_whole_batches() {
     for sample in LAYOUTS.map(Sample::new) {
         for length in 0..sample.bytes.len() {
