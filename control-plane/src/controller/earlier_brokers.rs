@@ -15,6 +15,8 @@ use ottla_control_api::CallError;
 use ottla_format::command::{Command, CommandBody};
 use ottla_model::{AppliedIndex, BrokerId, JobId, ObjectName};
 use ottla_object_io::{Store, keys};
+use tokio::sync::oneshot;
+use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::later_objects::has_object;
@@ -24,14 +26,19 @@ use crate::state::State;
 
 /// The brokers that are not checked yet; cheap to clone.
 #[derive(Clone, Debug)]
-pub(super) struct EarlierBrokers(Arc<Mutex<BTreeSet<BrokerId>>>);
+pub(super) struct EarlierBrokers {
+    brokers: Arc<Mutex<BTreeSet<BrokerId>>>,
+    /// A read outlives its commit, whose sender may time out before a slow store answers. Each ends with its patience.
+    reads: Arc<Mutex<JoinSet<()>>>,
+}
 
 impl EarlierBrokers {
     /// Those of a state. The broker of the leader's own node has its store.
     pub fn new(state: &State, own: BrokerId) -> Self {
         let fenced = state.absent_brokers().into_iter().map(|absent| absent.author);
         let all = state.unfenced_brokers().chain(fenced).map(|author| author.broker);
-        Self(Arc::new(Mutex::new(all.filter(|broker| *broker != own).collect())))
+        let brokers = Arc::new(Mutex::new(all.filter(|broker| *broker != own).collect()));
+        Self { brokers, reads: Arc::default() }
     }
 
     /// The broker that has uploaded the objects of a command, unless it is checked.
@@ -41,46 +48,64 @@ impl EarlierBrokers {
             CommandBody::CommitMerge(_) => state.lease(JobId::MERGE)?.holder,
             _ => return None,
         };
-        self.lock().get(&uploader.broker).copied()
+        lock(&self.brokers).get(&uploader.broker).copied()
     }
 
     /// Checks the uploader of a commit. After a read that fails or takes longer than `patience`, the next commit
     /// repeats the check.
     pub async fn check(
         &self,
-        (store, state): (&dyn Store, &State),
+        (store, state): (Arc<dyn Store>, &State),
         command: &CommandBody,
         patience: Duration,
     ) -> Result<(), CallError> {
         let Some(broker) = self.unchecked(state, command) else { return Ok(()) };
         let Some(name) = new_upload(state, command) else { return Ok(()) };
-        let key = keys::object(state.cluster(), &name);
-        let read = timeout(patience, hedged(CLAIM_HEDGE_AFTER, || has_object(store, &key))).await;
-        let unread = |cause: String| {
-            format!("the leader cannot read '{key}', which broker {broker} has uploaded: {cause}")
-        };
-        let reason = match read {
-            Ok(Ok(true)) => {
-                self.lock().remove(&broker);
-                return Ok(());
-            }
-            Ok(Ok(false)) => {
-                let reason = format!(
-                    "the leader's object store lacks '{key}', which broker {broker} has uploaded: \
-                     set object_store.url (--object-store) to the same store on all nodes"
-                );
-                tracing::error!("refusing a commit: {reason}");
-                reason
-            }
-            Ok(Err(error)) => unread(error.to_string()),
-            Err(_) => unread("the object store has not answered".to_owned()),
-        };
-        Err(CallError::Unavailable(reason))
+        let (key, brokers) = (keys::object(state.cluster(), &name), Arc::clone(&self.brokers));
+        let (report, reported) = oneshot::channel();
+        {
+            let mut reads = lock(&self.reads);
+            while reads.try_join_next().is_some() {}
+            reads.spawn(async move {
+                let found = find_upload(&*store, &key, broker, patience).await;
+                if found.is_ok() {
+                    lock(&brokers).remove(&broker);
+                }
+                drop(report.send(found));
+            });
+        }
+        let ended = |_| Err("the check of the object store has ended".to_owned());
+        reported.await.unwrap_or_else(ended).map_err(CallError::Unavailable)
     }
+}
 
-    fn lock(&self) -> MutexGuard<'_, BTreeSet<BrokerId>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+/// Fails with the reason unless the store has the broker's upload.
+async fn find_upload(
+    store: &dyn Store,
+    key: &str,
+    broker: BrokerId,
+    patience: Duration,
+) -> Result<(), String> {
+    let unread = |cause: String| {
+        format!("the leader cannot read '{key}', which broker {broker} has uploaded: {cause}")
+    };
+    match timeout(patience, hedged(CLAIM_HEDGE_AFTER, || has_object(store, key))).await {
+        Ok(Ok(true)) => Ok(()),
+        Ok(Ok(false)) => {
+            let reason = format!(
+                "the leader's object store lacks '{key}', which broker {broker} has uploaded: set \
+                 object_store.url (--object-store) to the same store on all nodes"
+            );
+            tracing::error!("refusing a commit: {reason}");
+            Err(reason)
+        }
+        Ok(Err(error)) => Err(unread(error.to_string())),
+        Err(_) => Err(unread("the object store has not answered".to_owned())),
     }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// An object that a command adds to the state. One that is decided may be merged and deleted by now.

@@ -166,7 +166,7 @@ impl ProofGate {
                 // The lease grows with the store's latency.
                 let patience = self.proof.borrow().lease.map(|lease| lease.length / 2);
                 let (state, patience) = (self.machine.state(), patience.unwrap_or(PROOF_WAIT_MAX));
-                self.earlier.check((&*options.store, &state), &command, patience).await?;
+                self.earlier.check((options.store, &state), &command, patience).await?;
             }
             self.confirm(proposer.propose(command)).await
         })

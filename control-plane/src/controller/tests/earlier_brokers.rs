@@ -1,9 +1,10 @@
 //! A controller that restarts on a copy of its bucket, while other nodes still write to the original.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use ottla_env::disk::{MemoryDisk, PowerLoss};
-use ottla_env::{Clock, Random};
+use ottla_env::{Clock, Random, delay};
 use ottla_format::command::{AcquireLease, CommandBody, CommitMerge, RegisterBroker};
 use ottla_model::{
     Attempt, BrokerAuthor, BrokerId, JobId, JobOutput, LeaseNonce, ObjectName, ObjectSeq,
@@ -12,6 +13,7 @@ use ottla_model::{
 use ottla_object_io::faults::{FaultStore, ReadFault};
 use ottla_object_io::{Store, keys, memory};
 use ottla_test_kit::TestNetwork;
+use tokio::time::timeout;
 
 use super::cluster::START;
 use super::harness::{commit, commit_many};
@@ -72,6 +74,23 @@ async fn a_failed_or_slow_read_clears_no_broker() {
     expect_refusal(&controller, author, "has not answered").await;
     controller.api().renew_session(author).await.unwrap();
     expect_refusal(&controller, author, "store lacks").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_read_that_is_slower_than_the_broker_waits_clears_it() {
+    const READ: Duration = Duration::from_millis(200);
+    let _entered = TestNetwork::default().enter();
+    let (controller, copy, author) = restart_on_copy().await;
+    let name = ObjectName::wal(author, NONCE, ObjectSeq(0), Attempt(0));
+    let key = keys::object(controller.cluster_id(), &name);
+    copy.put_if_absent(&key, "records".into()).await.unwrap();
+    let api = controller.api();
+    copy.script_read(ReadFault::Slow(READ));
+    assert!(timeout(READ / 2, api.commit_objects(commit(author, 0, 0))).await.is_err());
+    delay(READ).await;
+    // A second check would fail.
+    copy.script_read(ReadFault::Refused);
+    api.commit_objects(commit(author, 0, 0)).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
