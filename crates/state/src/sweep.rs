@@ -155,7 +155,7 @@ impl State {
             author.epoch < newest.epoch && is_of_this_history && is_known_process
         });
         let is_forgotten = author.epoch.history() == self.next_broker_epoch().history()
-            && self.departures.is_forgotten(author.epoch, nonce);
+            && self.departures.is_forgotten(author.epoch, nonce, newest.is_none());
         if is_replaced || is_forgotten { ObjectStanding::Orphan } else { ObjectStanding::Foreign }
     }
 }

@@ -37,11 +37,12 @@ impl DepartedBrokers {
         self.forgotten.as_deref()
     }
 
-    /// Whether a process of a forgotten id had this epoch.
-    pub fn is_forgotten(&self, epoch: BrokerEpoch, nonce: ProcessNonce) -> bool {
+    /// Whether a process of a forgotten id had this epoch. The epoch alone decides only for an id that `is_unknown`.
+    pub fn is_forgotten(&self, epoch: BrokerEpoch, nonce: ProcessNonce, is_unknown: bool) -> bool {
         let had_it = |process: &ReplacedProcess| process.nonce == nonce && epoch <= process.epoch;
-        self.forgotten()
-            .is_some_and(|entry| epoch <= entry.dropped || entry.processes.iter().any(had_it))
+        self.forgotten().is_some_and(|entry| {
+            (is_unknown && epoch <= entry.dropped) || entry.processes.iter().any(had_it)
+        })
     }
 
     /// Replaces the departure of an id. `None` removes it.

@@ -156,6 +156,7 @@ fn no_object_leaks_however_many_brokers_are_forgotten() {
     assert!(gone.iter().all(|(author, nonce)| standing(&fixture, *author, *nonce) == Orphan));
     assert_eq!(standing(&fixture, living, 7), Undecided);
     assert_eq!(standing(&fixture, earlier_history, 11), Foreign);
+    assert_eq!(standing(&fixture, living, 8), Foreign, "its id was never forgotten");
 }
 
 #[test]
