@@ -43,13 +43,13 @@ pub(super) const SCENARIOS: &[Scenario] = &[
         name: "broker_denied_by_store",
         layout: || small_cluster(1, ClientSet::Group),
         run: |world| world.break_broker(|world, at| world.lose_store(at, StoreLoss::Denied)),
-        defect: Some((RuleDefect::StepAsideLost, "L4")),
+        defect: Some((RuleDefect::StepAsideLost, "L3")),
     },
     Scenario {
         name: "broker_without_store",
         layout: || small_cluster(1, ClientSet::Group),
         run: |world| world.break_broker(|world, at| world.lose_store(at, StoreLoss::Unreachable)),
-        defect: Some((RuleDefect::StepAsideLost, "L4")),
+        defect: Some((RuleDefect::StepAsideLost, "L3")),
     },
     Scenario {
         name: "lease_holder_without_store",
@@ -61,7 +61,7 @@ pub(super) const SCENARIOS: &[Scenario] = &[
         name: "broker_without_controllers",
         layout: || small_cluster(1, ClientSet::Group),
         run: |world| world.break_broker(World::lose_controllers),
-        defect: Some((RuleDefect::SessionAssumed, "L4")),
+        defect: Some((RuleDefect::SessionAssumed, "L3")),
     },
     Scenario {
         name: "controllers_away",
@@ -145,12 +145,13 @@ impl World {
         // The broker notices a lost store with its next batch.
         let gone_at_ms = self.now_ms + PRODUCER_MS_MAX + ASIDE_MS_MAX;
         fault(self, broker);
-        self.until_all_progress(MOVED_MS_MAX)?;
         while leads(self)? {
             if self.now_ms > gone_at_ms {
                 return Err(format!("L3: {address} leads {ASIDE_MS_MAX} ms after its fault"));
             }
+            self.pass(250)?;
         }
+        self.until_all_progress(MOVED_MS_MAX)?;
         // The first commits can be those of earlier records.
         self.until_all_progress(MOVED_MS_MAX)?;
         self.repair(Repair::EndOutage);
