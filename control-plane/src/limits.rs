@@ -158,6 +158,10 @@ pub const FENCE_RETRY: std::time::Duration = std::time::Duration::from_secs(2);
 /// fifty bytes and a sync, 430 KB a day, and no request to the object store.
 pub const TICK_INTERVAL: std::time::Duration = std::time::Duration::from_secs(10);
 
+/// The gain of a catch-up is recorded in steps of this many milliseconds. An ordinary restart gains less, and
+/// so costs no entry.
+pub const CATCH_UP_RECORDED_MS: i64 = 5_000;
+
 /// A difference between the wall clock and replicated time that is worth a line in the log, in
 /// milliseconds.
 pub const CLOCK_STEP_REPORTED_MS: i64 = 1_000;

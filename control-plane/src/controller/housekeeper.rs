@@ -24,12 +24,12 @@ use super::proposer::{Proposer, TermEnd};
 use super::replicated_clock::ReplicatedClock;
 use super::sessions::Sessions;
 use crate::limits::{
-    HOUSEKEEPING_STEP, PRODUCERS_CROWDED_MS, PRODUCERS_KEPT_MAX, RETENTION_PARTITIONS,
-    TICK_INTERVAL,
+    CATCH_UP_RECORDED_MS, HOUSEKEEPING_STEP, PRODUCERS_CROWDED_MS, PRODUCERS_KEPT_MAX,
+    RETENTION_PARTITIONS, TICK_INTERVAL,
 };
 use crate::raft::StateMachine;
 use crate::state::ages::ClockObservations;
-use crate::state::semantics::{DEPARTURES_FROM, PRODUCER_EXPIRY_MS};
+use crate::state::semantics::{DEPARTURES_FROM, PRODUCER_EXPIRY_MS, REAL_AGES_FROM};
 
 /// See the module.
 pub struct Housekeeper {
@@ -80,7 +80,22 @@ impl Housekeeper {
             drop(self.proposer.propose(CommandBody::Tick));
         }
         self.step_time_of_new_cluster(wall_when_off);
+        self.record_catch_up();
         self.confirm_condemned(time);
+    }
+
+    /// Records the gain of a catch-up, and its end. The next leader would take the gain for real time otherwise.
+    fn record_catch_up(&self) {
+        let gained_ms = self.clocks().catching_up_ms;
+        let is_due = self.machine.with(|state| {
+            let recorded_ms = state.catch_up_ms().unwrap_or(0);
+            let unrecorded_ms = gained_ms.saturating_sub(recorded_ms);
+            state.feature_level() >= REAL_AGES_FROM
+                && !(0..CATCH_UP_RECORDED_MS).contains(&unrecorded_ms)
+        });
+        if is_due {
+            drop(self.proposer.propose(CommandBody::RecordCatchUp { gained_ms }));
+        }
     }
 
     /// Fences the brokers whose session is over.

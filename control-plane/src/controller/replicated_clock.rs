@@ -6,7 +6,8 @@
 //!
 //! A wall clock that jumps ahead leaves replicated time behind. So does a process that was frozen for an
 //! hour, and a node that was down for a day. Replicated time then catches up at twice real speed. The
-//! clock counts what it gains, and [expiry](crate::state::ages) waits that much longer.
+//! clock counts what it gains, and [expiry](crate::state::ages) waits that much longer. Until the catch-up is over, the
+//! state has its gain, from which the next leader continues.
 //!
 //! A wall clock behind it was set back, or is that of another controller than before. Replicated time then waits
 //! for it at half real speed. If it stood still, nothing would expire and no object be deleted, for as long as
@@ -28,7 +29,8 @@ use ottla_model::TimestampMs;
 use tokio::time::Instant;
 
 use crate::limits::{
-    CLOCK_STEP_ACCEPTED_FOR, CLOCK_STEP_REPORTED_MS, HOUSEKEEPING_LATE, HOUSEKEEPING_STEP,
+    CATCH_UP_RECORDED_MS, CLOCK_STEP_ACCEPTED_FOR, CLOCK_STEP_REPORTED_MS, HOUSEKEEPING_LATE,
+    HOUSEKEEPING_STEP,
 };
 use crate::state::State;
 use crate::state::ages::ClockObservations;
@@ -63,9 +65,15 @@ pub struct ReplicatedClock {
 impl ReplicatedClock {
     /// Continues from the state's time, or from the wall clock's when the state never had one.
     pub fn new(clock: Clock, state: &State, now: Instant) -> Self {
+        // The last leader may have gained one step more than it has recorded.
+        let gained_ms = state.catch_up_ms().map_or(0, |ms| ms.saturating_add(CATCH_UP_RECORDED_MS));
         let mut replicated = Self {
             steady: (clock.now().max(state.append_time()), now),
-            observations: ClockObservations::default(),
+            observations: ClockObservations {
+                gained_ms,
+                catching_up_ms: gained_ms,
+                ..ClockObservations::default()
+            },
             clock,
             wall_offset_ms: state.wall_offset_ms(),
             time: state.time(),
@@ -286,6 +294,18 @@ mod tests {
             seen.push((now.gained_ms, now.catching_up_ms, now.since_gain_ms));
         }
         assert_eq!((seen[9], seen[39]), ((5_000, 5_000, 0), (9_500, 0, 10_500)));
+    }
+
+    #[test]
+    fn the_next_leader_continues_the_count_of_a_catch_up() {
+        let (clock, t0) = (Clock::manual(TimestampMs(START + 3_600_000)), Instant::now());
+        let mut state = state_at(START);
+        let body = CommandBody::RecordCatchUp { gained_ms: 60_000 };
+        state.apply(AppliedIndex(2), &Command { time: TimestampMs(START), body });
+        let mut time = ReplicatedClock::new(clock, &state, t0);
+        time.observe(t0 + at(500));
+        let (seen, expected) = (time.observations(), 60_500 + CATCH_UP_RECORDED_MS);
+        assert_eq!((seen.gained_ms, seen.catching_up_ms), (expected, expected));
     }
 
     #[test]

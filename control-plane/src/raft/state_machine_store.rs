@@ -174,7 +174,12 @@ impl DecodedPayload {
     /// Whether it is a tick, which an idle cluster writes too, or as good as one.
     fn is_tick(&self) -> bool {
         let Self::Command(command) = self else { return false };
-        matches!(command.body, CommandBody::Tick | CommandBody::ConfirmCondemned { .. })
+        matches!(
+            command.body,
+            CommandBody::Tick
+                | CommandBody::ConfirmCondemned { .. }
+                | CommandBody::RecordCatchUp { .. }
+        )
     }
 }
 

@@ -32,7 +32,7 @@
 //! | 5 | clusters with consumer groups |
 //! | 6 | clusters that know when an offset was committed, and since when an object is condemned |
 //! | 7 | clusters with the rules below |
-//! | 8 | clusters whose brokers step aside, vanish, are forgotten and declare their offsets retention; steps of time are recorded |
+//! | 8 | clusters whose brokers step aside, vanish, are forgotten and declare their offsets retention; steps and catch-ups of time are recorded |
 //!
 //! # Additions
 //!
@@ -57,7 +57,7 @@ pub const OLD_DUPLICATES_FROM: FeatureLevel = FeatureLevel(7);
 /// From this level on, the end of a broker epoch is recorded with its time.
 pub const DEPARTURES_FROM: FeatureLevel = FeatureLevel(8);
 
-/// From this level on, a step of time forward is recorded, and a tick expires no producer early.
+/// From this level on, steps forward and catch-ups of time are recorded, and a tick expires no producer early.
 pub const REAL_AGES_FROM: FeatureLevel = FeatureLevel(8);
 
 /// The level that a version needs, from the `levels` of its kind; `None` when this version of Ottla

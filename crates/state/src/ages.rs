@@ -48,6 +48,11 @@ pub(crate) struct OldestKept {
 }
 
 impl State {
+    /// The gain that a leader has recorded for a catch-up that is not over.
+    pub fn catch_up_ms(&self) -> Option<i64> {
+        self.expiry_delays.catch_up_ms()
+    }
+
     /// The oldest timestamps that a retention keeps. `None` keeps all.
     pub(crate) fn oldest_kept(
         &self,

@@ -212,6 +212,35 @@ async fn f70_a_clock_that_is_set_back_expires_no_fresh_record() -> Result<()> {
     Ok(())
 }
 
+/// Replicated time runs ahead of the producers while it follows a wrong clock. A restart must not take that for real.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn f70_a_restart_while_time_follows_a_jump_expires_no_fresh_record() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    const RETENTION: Duration = seconds(10);
+    let scratch = Scratch::new("f70-restart")?;
+    let (data, wrong) = (scratch.path().join("data"), Clock::movable());
+    let (node, bootstrap) = node_in(&data, wrong.clone()).await?;
+    topic::create_with(&bootstrap, "fresh", 1, &[("retention.ms", "10000")]).await?;
+    create_stamped(&bootstrap).await?;
+    wrong.advance(YEARS_MS);
+    let wait = Wait::new("a gain of more than the retention", 12 * RETENTION);
+    while stamp(&bootstrap).await? - Clock::system().now().0 < RETENTION.as_millis() as i64 + 4_000
+    {
+        wait.pause().await?;
+    }
+    within("the stop of the node", SOON, node.stop()).await?;
+
+    let (node, bootstrap) = node_in(&data, wrong).await?;
+    let (mut client, written) = (RawClient::connect(&bootstrap).await?, Instant::now());
+    write_at(&mut client, "fresh", Clock::system().now().0).await?;
+    until_retention_ran(&bootstrap, "witness").await?;
+    let is_kept = topic::log_start(&mut client, "fresh", 0).await? == 0;
+    ensure!(is_kept || written.elapsed() > RETENTION, "the record expired early");
+    within("the stop of the node", SOON, node.stop()).await?;
+    scratch.done();
+    Ok(())
+}
+
 /// Writes a record from 1970 to a new topic, and waits until it has expired.
 async fn until_retention_ran(bootstrap: &str, witness: &str) -> Result<()> {
     topic::create_with(bootstrap, witness, 1, &[("retention.ms", "3600000")]).await?;

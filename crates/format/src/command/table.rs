@@ -184,6 +184,12 @@ commands! {
 
     /// Returns a broker that stepped aside to the metadata view of clients. One that drains stays out.
     35 StepBackIn(author: BrokerAuthor) as step_back_in, levels [8];
+
+    /// Records how much replicated time has gained in a catch-up that is not over, for the next leader.
+    36 RecordCatchUp {
+        /// 0: the catch-up is over.
+        gained_ms: i64,
+    } as record_catch_up, levels [8];
 }
 
 wire_messages! {

@@ -67,7 +67,7 @@ pub use partition::PartitionEntry;
 pub use producer::{ProducerEntry, RECENT_BATCHES, RecentBatch};
 pub use producer_ids::ProducerIdsEntry;
 use record::records;
-pub use retention::{OffsetsRetentionEntry, TimeStepEntry};
+pub use retention::{CatchUpEntry, OffsetsRetentionEntry, TimeStepEntry};
 pub use sweep::{Confirmation, SweepEntry, SweepHour};
 pub use topic::TopicEntry;
 
@@ -140,4 +140,7 @@ records! {
     /// The offsets retention that a broker id has declared.
     20 OffsetsRetention(broker: BrokerId)
         => OffsetsRetentionEntry, "the offsets retention of a broker", levels [8];
+
+    /// A catch-up of replicated time that is not over. Without one, the record does not exist.
+    21 CatchUp => CatchUpEntry, "the gain of a catch-up", levels [8];
 }

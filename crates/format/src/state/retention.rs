@@ -28,6 +28,22 @@ impl StoredValue for TimeStepEntry {
     }
 }
 
+/// The milliseconds that replicated time has gained on real time in a catch-up.
+///
+/// `gain zigzag`
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CatchUpEntry(pub i64);
+
+impl StoredValue for CatchUpEntry {
+    fn put_body(&self, _version: u8, out: &mut Vec<u8>) {
+        put_zigzag(out, self.0);
+    }
+
+    fn read_body(_version: u8, r: &mut ByteReader<'_>) -> Result<Self> {
+        r.zigzag("gain of a catch-up").map(Self)
+    }
+}
+
 /// How long a broker keeps committed offsets, in milliseconds.
 ///
 /// `retention zigzag`

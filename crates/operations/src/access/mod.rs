@@ -97,7 +97,8 @@ impl ControlAccess {
             }
             place => {
                 let access =
-                    ClusterAccess::with_store(FoundCluster { place, ..found }, intent).await?;
+                    Box::pin(ClusterAccess::with_store(FoundCluster { place, ..found }, intent))
+                        .await?;
                 let ClusterAccess { cluster, control, random, metrics, stopped, .. } = access;
                 Ok(Self { cluster, control, store: (), random, metrics, stopped })
             }

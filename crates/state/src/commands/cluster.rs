@@ -60,6 +60,15 @@ impl State {
         is_taken
     }
 
+    pub(super) fn record_catch_up(
+        &mut self,
+        &gained_ms: &i64,
+        _: &mut ViewChanges,
+    ) -> CommandReply {
+        self.expiry_delays.set_catch_up(gained_ms, &mut self.tracker);
+        CommandReply::Done
+    }
+
     pub(super) fn accept_loss(&mut self, changes: &mut ViewChanges) -> CommandReply {
         let counters = &mut self.tracker.counters;
         let next = counters.next_producer_id.0.saturating_add(PRODUCER_IDS_SKIPPED);

@@ -1,9 +1,9 @@
-//! Values that delay expiry, whichever controller leads: the last step of time forward, and the offsets
-//! retention of each broker id.
+//! Values that delay expiry, whichever controller leads: the last step of time forward, a catch-up that is not over,
+//! and the offsets retention of each broker id.
 
 use imbl::OrdMap;
 use ottla_format::state::{
-    OffsetsRetentionEntry, StateKey, StateKeyKind, StateRecord, TimeStepEntry,
+    CatchUpEntry, OffsetsRetentionEntry, StateKey, StateKeyKind, StateRecord, TimeStepEntry,
 };
 use ottla_model::BrokerId;
 
@@ -16,6 +16,7 @@ use crate::change_tracker::ChangeTracker;
 #[derive(Clone, Debug, Default)]
 pub struct ExpiryDelays {
     step: Option<TimeStepEntry>,
+    catch_up: Option<CatchUpEntry>,
     offsets_retentions: OrdMap<BrokerId, OffsetsRetentionEntry>,
 }
 
@@ -23,6 +24,11 @@ impl ExpiryDelays {
     /// The last step of time forward.
     pub fn step(&self) -> Option<TimeStepEntry> {
         self.step
+    }
+
+    /// The gain of the catch-up that is not over.
+    pub fn catch_up_ms(&self) -> Option<i64> {
+        self.catch_up.map(|gain| gain.0)
     }
 
     /// The longest offsets retention of all broker ids, in milliseconds.
@@ -40,6 +46,16 @@ impl ExpiryDelays {
         let step = TimeStepEntry { at: tracker.counters.time, lowest_offset_ms };
         tracker.added(StateKey::TimeStep, &step);
         self.step = Some(step);
+    }
+
+    /// Replaces the gain of the catch-up. One that is not positive removes it.
+    pub(crate) fn set_catch_up(&mut self, gained_ms: i64, tracker: &mut ChangeTracker) {
+        if let Some(before) = self.catch_up.take() {
+            tracker.removed(StateKey::CatchUp, &before);
+        }
+        if gained_ms > 0 {
+            tracker.added(StateKey::CatchUp, self.catch_up.insert(CatchUpEntry(gained_ms)));
+        }
     }
 
     /// Replaces the offsets retention of a broker id. `None` removes it.
@@ -74,11 +90,13 @@ impl ExpiryDelays {
 }
 
 impl Table for ExpiryDelays {
-    const KINDS: &[StateKeyKind] = &[StateKeyKind::TimeStep, StateKeyKind::OffsetsRetention];
+    const KINDS: &[StateKeyKind] =
+        &[StateKeyKind::TimeStep, StateKeyKind::OffsetsRetention, StateKeyKind::CatchUp];
 
     fn load(&mut self, record: StateRecord, _: &mut ChangeTracker) -> Result<(), Contradiction> {
         match record {
             StateRecord::TimeStep(step) => self.step = Some(step),
+            StateRecord::CatchUp(gain) => self.catch_up = Some(gain),
             StateRecord::OffsetsRetention(broker, retention) => {
                 self.offsets_retentions.insert(broker, retention);
             }
@@ -90,12 +108,15 @@ impl Table for ExpiryDelays {
     fn records(&self) -> impl Iterator<Item = RecordBytes> {
         let step = self.step.iter().map(|step| record(&StateKey::TimeStep, step));
         let retentions = self.offsets_retentions.iter();
-        step.chain(retentions.map(|(id, entry)| record(&StateKey::OffsetsRetention(*id), entry)))
+        let retentions = retentions.map(|(id, one)| record(&StateKey::OffsetsRetention(*id), one));
+        let catch_up = self.catch_up.iter().map(|gain| record(&StateKey::CatchUp, gain));
+        step.chain(retentions).chain(catch_up)
     }
 
     fn changed(&self, key: &StateKey, write: &mut dyn FnMut(RecordChange)) {
         write(match key {
             StateKey::OffsetsRetention(id) => put_or_remove(key, self.offsets_retentions.get(id)),
+            StateKey::CatchUp => put_or_remove(key, self.catch_up.as_ref()),
             _ => put_or_remove(key, self.step.as_ref()),
         });
     }

@@ -35,6 +35,7 @@ pub(super) enum Operation {
         stale: bool,
         ms: i64,
     },
+    CatchUp(i64),
     Aside {
         broker: i32,
         is_over: bool,
@@ -255,6 +256,7 @@ pub(super) fn an_operation() -> impl Strategy<Value = Operation> {
             .prop_map(|(broker, stale)| Operation::ForgetBroker { broker, stale }),
         1 => (broker(), stale(), 0i64..2_000)
             .prop_map(|(broker, stale, ms)| Operation::OffsetsRetention { broker, stale, ms }),
+        1 => (-1i64..3).prop_map(Operation::CatchUp),
         1 => (broker(), any::<bool>())
             .prop_map(|(broker, is_over)| Operation::Aside { broker, is_over }),
         1 => (broker(), any::<bool>())

@@ -121,6 +121,7 @@ impl Comparison {
                 let author = self.author(*broker, *stale);
                 CommandBody::DeclareOffsetsRetention { author, retention_ms: *ms }
             }
+            Operation::CatchUp(gained_ms) => CommandBody::RecordCatchUp { gained_ms: *gained_ms },
             Operation::Aside { broker, is_over } => {
                 let step = if *is_over { CommandBody::StepBackIn } else { CommandBody::StepAside };
                 step(self.author(*broker, false))

@@ -193,7 +193,7 @@ proptest! {
 
     #[test]
     fn any_bytes_decode_without_panic(
-        kind in 0u8..36,
+        kind in 0u8..37,
         version in 1u8..3,
         rest in proptest::collection::vec(any::<u8>(), 0..200),
     ) {

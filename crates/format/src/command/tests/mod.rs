@@ -265,6 +265,7 @@ fn samples() -> Vec<Command> {
         CommandBody::DeclareOffsetsRetention { author: author(1, 5), retention_ms: 604_800_000 },
         CommandBody::StepAside(author(1, 5)),
         CommandBody::StepBackIn(author(1, 5)),
+        CommandBody::RecordCatchUp { gained_ms: 5_000 },
     ])
 }
 

@@ -286,6 +286,7 @@ fn samples() -> Vec<StateRecord> {
         }),
         StateRecord::TimeStep(TimeStepEntry { at, lowest_offset_ms: -86_400_000 }),
         StateRecord::OffsetsRetention(BrokerId(1), OffsetsRetentionEntry(604_800_000)),
+        StateRecord::CatchUp(CatchUpEntry(5_000)),
     ]
 }
 

@@ -150,6 +150,7 @@ impl Model {
             | CommandBody::StepAside(_)
             | CommandBody::StepBackIn(_)
             | CommandBody::DeclareOffsetsRetention { .. }
+            | CommandBody::RecordCatchUp { .. }
             | CommandBody::ConfirmCondemned { .. } => CommandReply::Done,
             CommandBody::AcquireLease(acquire) => CommandReply::LeaseGranted(self.lease(acquire)),
             CommandBody::ReleaseLease(release) => {
