@@ -27,8 +27,13 @@ x-node: &node
     OTTLA__OBJECT_STORE__REGION: us-east-1
     OTTLA__OBJECT_STORE__ACCESS_KEY_ID: ottla
     OTTLA__OBJECT_STORE__SECRET_ACCESS_KEY: only-for-this-example
+  # The node's own readiness; `ottla cluster health` would also fail for a paused job. The image has no HTTP client.
   healthcheck:
-    test: [CMD, ottla, cluster, health]
+    test:
+      - CMD
+      - bash
+      - -c
+      - exec 3<>/dev/tcp/127.0.0.1/9094 && printf 'GET /readyz HTTP/1.0\r\n\r\n' >&3 && head -1 <&3 | grep -q ' 200 '
     interval: 2s
     timeout: 5s
     retries: 30
