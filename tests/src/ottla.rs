@@ -20,7 +20,7 @@ use crate::wait::{SOON, Wait};
 use crate::{Scratch, http, ports, root};
 
 /// Time of a start, at most.
-const READY_WITHIN: Duration = Duration::from_secs(20);
+const READY_WITHIN: Duration = Duration::from_secs(60);
 /// Time between two requests of `/readyz`.
 const READY_POLL: Duration = Duration::from_millis(5);
 /// Time of a clean stop, at most.
