@@ -165,9 +165,9 @@ section! {
         /// `ottla controller restore` rebuilds a lost control plane from this archive. Each upload
         /// is one request; an idle cluster sends none. 0: no archive.
         archive_interval: Duration = "750ms", range "0ms" to "1h";
-        /// Start from a `node.data_dir` that is an older copy, and permanently discard the missing
-        /// Raft entries up to this index. Without it, such a start fails and prints the index,
-        /// which is valid for that copy only.
+        /// Start although `node.data_dir` or the bucket is an older copy, and permanently give up
+        /// the Raft entries or the objects that it lacks. Without it, such a start fails and prints
+        /// the number to set, which is valid for that copy only.
         accept_loss_up_to: Option<u64> = "";
         /// Raise the cluster's feature level to this number at startup. The level determines what
         /// the Raft log and the metadata may contain, and can never be lowered. Raise it once all
