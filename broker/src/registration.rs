@@ -21,6 +21,7 @@
 //! view would get no changes before the control plane has as many log entries again. A new process knows nothing.
 
 use std::future::Future;
+use std::future::pending;
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -29,6 +30,7 @@ use ottla_control_api::{BrokerSessions, CallError, OpError, Registration, retry}
 use ottla_env::Random;
 use ottla_format::command::{RegisterBroker, RegisterRefusal};
 use ottla_model::{AppliedIndex, BrokerAuthor, FeatureLevel};
+use ottla_storage::view::View;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
@@ -144,19 +146,31 @@ fn is_continued(registration: &Registration, (last, seen): (BrokerAuthor, Applie
 
 /// Keeps a session alive until it is fenced, and sends the time at which each renewal began to `renewed`.
 /// `fenced_elsewhere` ends when something else learns that the epoch is over.
+///
+/// A broker with an automatic id also renews when its view shows a new broker. One that registers after the last
+/// renewal counts as its replacement, which would hide its death from the health check.
 pub(crate) async fn hold_session(
     sessions: &dyn BrokerSessions,
     registration: &Registration,
+    view: Option<&View>,
     renewed: &watch::Sender<Instant>,
     fenced_elsewhere: impl Future<Output = ()>,
 ) {
     let period = Duration::from_millis(registration.session_ms) / limits::RENEWALS_PER_SESSION;
     let mut fenced_elsewhere = pin!(fenced_elsewhere);
-    let mut pause = period;
+    let view = view.filter(|_| registration.author.broker.is_automatic());
+    let (mut pause, mut newest) = (period, registration.author.epoch);
     loop {
+        let joined = async move {
+            match view {
+                Some(view) => view.broker_after(newest).await,
+                None => pending().await,
+            }
+        };
         tokio::select! {
             biased;
             () = &mut fenced_elsewhere => return,
+            epoch = joined => newest = epoch,
             () = ottla_env::delay(pause) => {}
         }
         // An overdue broker refuses work, so a renewal has to follow an election closely.

@@ -191,7 +191,8 @@ impl SessionHolder {
                 None => pending().await,
             }
         };
-        registration::hold_session(sessions, last, &self.renewed, fenced_at_commit).await;
+        let view = writer.map(SessionWriter::view);
+        registration::hold_session(sessions, last, view, &self.renewed, fenced_at_commit).await;
         if writer_died {
             return Err(BrokerEnd::Writer);
         }
@@ -204,7 +205,7 @@ impl SessionHolder {
         let (random, request) = (&self.random, &self.request);
         let registered = match writer {
             Some(writer) => {
-                let known = (last.author, writer.view_applied());
+                let known = (last.author, writer.view().applied());
                 registration::register_again(sessions, random, request, known).await
             }
             // Without a view, it has seen nothing that the control plane could lack.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use ottla_env::StoppableTask;
-use ottla_model::{AppliedIndex, BrokerAuthor};
+use ottla_model::BrokerAuthor;
 use ottla_storage::view::View;
 use ottla_storage::write::{BatchWriter, WriteOptions, WriteParts};
 
@@ -33,9 +33,9 @@ impl SessionWriter {
         self.current.clone()
     }
 
-    /// The last log entry that the broker has seen.
-    pub fn view_applied(&self) -> AppliedIndex {
-        self.view.applied()
+    /// The broker's view of the metadata.
+    pub fn view(&self) -> &View {
+        &self.view
     }
 
     /// Waits until the control plane refuses a commit because the registration is fenced, or the writer gives up.

@@ -73,7 +73,7 @@ use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use ottla_control_api::view::{Extent, TopicInfo};
 use ottla_control_api::watch::Watch;
 use ottla_control_api::{BrokerInfo, PartitionBounds};
-use ottla_model::{AppliedIndex, BrokerId, Offset, PartitionId, TopicId, TopicName};
+use ottla_model::{AppliedIndex, BrokerEpoch, BrokerId, Offset, PartitionId, TopicId, TopicName};
 use ottla_telemetry::Metrics;
 use ottla_telemetry::metrics::Gauge;
 use tokio::sync::watch;
@@ -85,7 +85,7 @@ use partitions::PartitionViews;
 #[derive(Debug)]
 pub struct View {
     topics: RwLock<TopicMap>,
-    brokers: RwLock<KnownBrokers>,
+    brokers: watch::Sender<KnownBrokers>,
     partitions: PartitionViews,
     progress: watch::Sender<ViewProgress>,
     held: Gauge,
@@ -138,7 +138,7 @@ impl View {
         let progress = ViewProgress { applied: AppliedIndex(0), open: true };
         let view = Arc::new(Self {
             topics: RwLock::default(),
-            brokers: RwLock::new(KnownBrokers { all: Arc::new([]), since: Instant::now() }),
+            brokers: watch::Sender::new(KnownBrokers { all: Arc::new([]), since: Instant::now() }),
             partitions: PartitionViews::new(),
             progress: watch::Sender::new(progress),
             held: metrics.memory.bytes.with(["view"]),
@@ -171,12 +171,24 @@ impl View {
 
     /// All registered brokers, draining ones included, by id. The same pointer while none changes.
     pub fn brokers(&self) -> Arc<[BrokerInfo]> {
-        self.brokers.read().unwrap_or_else(PoisonError::into_inner).all.clone()
+        self.brokers.borrow().all.clone()
     }
 
     /// When this node learned of the last change of brokers.
     pub fn brokers_since(&self) -> Instant {
-        self.brokers.read().unwrap_or_else(PoisonError::into_inner).since
+        self.brokers.borrow().since
+    }
+
+    /// Waits until a broker with an epoch after `known` is registered, and returns the newest epoch.
+    pub async fn broker_after(&self, known: BrokerEpoch) -> BrokerEpoch {
+        let (mut brokers, mut newest) = (self.brokers.subscribe(), known);
+        let has_later = |brokers: &KnownBrokers| {
+            newest = brokers.all.iter().map(|one| one.author.epoch).fold(known, BrokerEpoch::max);
+            newest > known
+        };
+        // The view has the sender, so the wait cannot fail.
+        drop(brokers.wait_for(has_later).await);
+        newest
     }
 
     /// The offsets of a partition in use that clients may have seen; `None` when it is not in use.
@@ -272,9 +284,8 @@ impl View {
 
     /// Nothing happens when all are the same.
     fn replace_brokers(&self, all: Arc<[BrokerInfo]>) {
-        let mut brokers = self.brokers.write().unwrap_or_else(PoisonError::into_inner);
-        if brokers.all != all {
-            *brokers = KnownBrokers { all, since: Instant::now() };
+        if self.brokers() != all {
+            self.brokers.send_replace(KnownBrokers { all, since: Instant::now() });
         }
     }
 }

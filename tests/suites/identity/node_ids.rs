@@ -6,7 +6,7 @@ use anyhow::{Context, Result, ensure};
 use ottla_tests::cluster::Cluster;
 use ottla_tests::ottla::Ottla;
 use ottla_tests::wait::{SOON, Wait};
-use ottla_tests::{Scratch, topic};
+use ottla_tests::{Scratch, http, topic};
 use serde_json::Value;
 
 use super::{TOPIC, until_written};
@@ -81,6 +81,29 @@ async fn automatic_ids_are_unique_survive_a_restart_and_are_forgotten() -> Resul
     until_written(&cluster.brokers[0].bootstrap()).await?;
 
     cluster.controllers[0].until_logged(&["forgetting the id of an absent broker"]).await?;
+    drop(cluster);
+    scratch.done();
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_broker_that_started_earlier_is_no_replacement_of_one_that_dies() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("auto-vanished")?;
+    let mut cluster = deployment(&scratch, 2, "auto")?;
+    cluster.controllers[0].start().await?;
+    for broker in &mut cluster.brokers {
+        broker.start().await?;
+    }
+    // The first broker has seen the second one when it has served this.
+    topic::create(&cluster.brokers[0].bootstrap(), TOPIC, 1).await?;
+    until_written(&cluster.brokers[0].bootstrap()).await?;
+    cluster.brokers[0].kill().await?;
+    let wait = Wait::new("the finding of a vanished broker", SOON);
+    let admin = cluster.controllers[0].admin_port();
+    while !http::get(admin, "/cluster/health").await?.1.contains("broker_vanished") {
+        wait.pause().await?;
+    }
     drop(cluster);
     scratch.done();
     Ok(())
