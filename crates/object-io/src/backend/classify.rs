@@ -56,6 +56,10 @@ fn generic(key: String, reason: String, error: &Error) -> StoreError {
     if reason.contains("Invalid range") {
         return StoreError::Corrupt { key, reason };
     }
+    // DeleteObjects has the status 200, and an error for each key.
+    if reason.contains("(code: AccessDenied)") {
+        return StoreError::Denied { key, reason };
+    }
     match status(&reason) {
         // The range begins behind the end: the object is shorter than the one that was written.
         Some(416) => StoreError::Corrupt { key, reason },
@@ -160,6 +164,10 @@ mod tests {
             (status("400 Bad Request: <Code>ExpiredToken</Code>"), StoreErrorKind::Invalid),
             (status("501 Not Implemented: <Code>NotImplemented</Code>"), StoreErrorKind::Invalid),
             (status("416 Range Not Satisfiable: "), StoreErrorKind::Corrupt),
+            (
+                "DeleteObjects request failed for key k: Access Denied (code: AccessDenied)".into(),
+                StoreErrorKind::Denied,
+            ),
             ("connection closed before message completed".to_owned(), StoreErrorKind::RetryUnknown),
         ] {
             assert_eq!(kind_of(&text), kind, "{text}");
