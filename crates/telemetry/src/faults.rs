@@ -126,6 +126,14 @@ impl Faults {
         tracing::info!(fault = kind.id(), "fault ended after {seconds:.1} s: {}", kind.summary());
     }
 
+    /// Stops reporting a fault that may still exist, because another node watches for it.
+    pub fn hand_over(&self, kind: FaultKind) {
+        if self.lock().remove(&kind).is_some() {
+            self.gauges.with([kind.id()]).set(0);
+            tracing::info!(fault = kind.id(), "fault left to another node: {}", kind.summary());
+        }
+    }
+
     /// Whether a fault of this kind has begun and not ended.
     pub fn is_active(&self, kind: FaultKind) -> bool {
         self.lock().contains_key(&kind)

@@ -185,6 +185,6 @@ impl Sweeper {
     /// Forgets all missing objects: another process sweeps, and reports them.
     pub(super) fn clear_inventory(&self) {
         *self.inventory() = Inventory::default();
-        self.parts.metrics.faults.end(FaultKind::MissingObjects);
+        self.parts.metrics.faults.hand_over(FaultKind::MissingObjects);
     }
 }

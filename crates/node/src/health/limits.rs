@@ -9,6 +9,9 @@ pub const PROBE_WAIT_MAX: Duration = Duration::from_secs(2);
 
 const _: () = assert!(PROBE_WAIT_MAX.as_millis() < NODE_REPORT_TIME_MAX.as_millis());
 
+/// During a fault a probe has three rounds. It ends the fault of a slow probe if each takes a second at most.
+pub const FAULT_PROBE_TIME_MAX: Duration = Duration::from_secs(3);
+
 /// The least pause between two probes, which bounds the cost of frequent health checks.
 pub const PROBE_PAUSE_MIN: Duration = Duration::from_millis(250);
 

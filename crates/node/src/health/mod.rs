@@ -90,7 +90,7 @@ impl NodeReporter for OwnHealth {
             if let Some(lasted) = overdue
                 && !faults.iter().any(|fault| STORE_FAULTS.contains(&fault.kind))
             {
-                let detail = "a probe of four small requests has not ended".to_owned();
+                let detail = store_probe::OVERDUE_PROBE.to_owned();
                 faults.push(ActiveFault { kind: FaultKind::StoreSlow, detail, lasted });
             }
             let faults = faults.iter().map(fault_report).collect();

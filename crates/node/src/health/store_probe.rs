@@ -3,6 +3,7 @@
 //! An idle node with a healthy store never does. One task probes for all callers, so a caller that
 //! stops waiting cancels no request, and many callers cause no more requests than one.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,7 +16,10 @@ use ottla_telemetry::{ActiveFault, FaultKind, Faults};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
-use super::limits::{FAULT_PROBE_INTERVAL, PROBE_PAUSE_MIN, PROBE_WAIT_MAX};
+use super::limits::{FAULT_PROBE_INTERVAL, FAULT_PROBE_TIME_MAX, PROBE_PAUSE_MIN, PROBE_WAIT_MAX};
+
+/// The detail of a store that is slow by the time of a probe.
+pub const OVERDUE_PROBE: &str = "a probe of four small requests has not ended in time";
 
 /// See the module.
 pub struct StoreProbe {
@@ -48,16 +52,37 @@ impl StoreProbe {
                 STORE_FAULTS.contains(&fault.kind) || fault.kind == FaultKind::ForeignStore;
             is_probed && fault.lasted >= FAULT_PROBE_INTERVAL
         };
+        let mut was_overdue = false;
         loop {
             let request = requested.wait_for(Option::is_some);
             let is_requested = timeout(FAULT_PROBE_INTERVAL, request).await.is_ok();
             if is_requested || faults.active().iter().any(is_lasting) {
-                let key = keys::health_probe(self.cluster, self.local.id());
-                join(probe_store(&*self.store, &key, faults), self.check_owner(faults)).await;
+                was_overdue = self.probe(faults, was_overdue).await;
                 self.requested.send_replace(None);
                 delay(PROBE_PAUSE_MIN).await;
             }
         }
+    }
+
+    /// Probes once. Returns whether the store counts as slow for the time that the probe takes: each of its requests
+    /// can be fast enough, and those of a hanging store count only when they end.
+    async fn probe(&self, faults: &Faults, was_overdue: bool) -> bool {
+        let key = keys::health_probe(self.cluster, self.local.id());
+        let mut probe =
+            pin!(join(probe_store(&*self.store, &key, faults), self.check_owner(faults)));
+        let bound = if was_overdue { FAULT_PROBE_TIME_MAX } else { PROBE_WAIT_MAX };
+        if timeout(bound, &mut probe).await.is_ok() {
+            if was_overdue {
+                faults.end(FaultKind::StoreSlow);
+            }
+            return false;
+        }
+        let is_only_sign = !STORE_FAULTS.iter().any(|kind| faults.is_active(*kind));
+        if is_only_sign {
+            faults.begin(FaultKind::StoreSlow, OVERDUE_PROBE);
+        }
+        probe.await;
+        was_overdue || is_only_sign
     }
 
     /// A start refuses the bucket of another cluster, but a mount or an endpoint can change later.
@@ -134,6 +159,22 @@ mod tests {
             probe.request().await;
             assert!(metrics.faults.is_active(FaultKind::ForeignStore));
             store.delete(keys::MARKER).await.unwrap();
+            delay(3 * FAULT_PROBE_INTERVAL).await;
+            assert_eq!(metrics.faults.active(), []);
+        })
+        .await;
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_probe_is_a_fault_until_a_fast_one() {
+        with_probe(async |probe, store, metrics| {
+            for _ in 0..3 {
+                store.script_write(WriteFault::Slow(PROBE_WAIT_MAX * 2 / 5));
+                store.script_read(ReadFault::Slow(PROBE_WAIT_MAX * 2 / 5));
+            }
+            assert!(probe.request().await.is_some());
+            delay(PROBE_WAIT_MAX).await;
+            assert!(metrics.faults.is_active(FaultKind::StoreSlow));
             delay(3 * FAULT_PROBE_INTERVAL).await;
             assert_eq!(metrics.faults.active(), []);
         })
