@@ -1,6 +1,6 @@
 //! The address that a listener advertises, and whether other machines can use it.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use ottla_broker::{LISTENER_DEFAULT, ListenerOptions};
 use ottla_config::Role;
@@ -36,7 +36,11 @@ pub fn unusable_addresses(options: &NodeOptions) -> Vec<String> {
     let is_spread = cluster.controllers.iter().any(|(_, address)| !is_loopback(address));
     let mut problems = Vec::new();
     for (node, address) in cluster.controllers.iter().filter(|_| is_spread) {
-        if is_loopback(address) || is_wildcard(address) || address.port == 0 {
+        if is_loopback(address)
+            || is_wildcard(address)
+            || names_no_machine(address)
+            || address.port == 0
+        {
             problems.push(format!(
                 "node.controllers (--controllers) has {address} for node {node}, which other \
                  machines cannot connect to: list an address that they can reach"
@@ -84,6 +88,8 @@ fn problem(listen: SocketAddr, advertised: &HostPort, is_spread: bool) -> Option
     let is_published = listen.ip().is_unspecified() && listen.port() != advertised.port;
     if is_wildcard(advertised) {
         Some(format!("advertises {advertised}, a wildcard address"))
+    } else if names_no_machine(advertised) {
+        Some(format!("advertises {advertised}, which is not the address of one machine"))
     } else if is_spread && is_loopback(advertised) && !is_published {
         Some(format!("advertises {advertised}, which leads other machines to themselves"))
     } else if is_spread && listen.ip().is_loopback() {
@@ -96,11 +102,20 @@ fn problem(listen: SocketAddr, advertised: &HostPort, is_spread: bool) -> Option
 /// Whether the address means the machine of its user.
 pub fn is_loopback(address: &HostPort) -> bool {
     let is_loopback = address.host.parse().is_ok_and(|ip: IpAddr| ip.to_canonical().is_loopback());
-    is_loopback || address.host.eq_ignore_ascii_case("localhost")
+    let last_label = address.host.trim_end_matches('.').rsplit('.').next();
+    is_loopback || last_label.is_some_and(|label| label.eq_ignore_ascii_case("localhost"))
 }
 
 fn is_wildcard(address: &HostPort) -> bool {
-    address.host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified())
+    address.host.parse().is_ok_and(|ip: IpAddr| ip.to_canonical().is_unspecified())
+}
+
+/// Whether the host is a group of machines, or digits that are no IP address, such as `127.1`.
+fn names_no_machine(address: &HostPort) -> bool {
+    match address.host.parse::<IpAddr>().map(|ip| ip.to_canonical()) {
+        Ok(ip) => ip.is_multicast() || ip == Ipv4Addr::BROADCAST,
+        Err(_) => address.host.chars().all(|one| one.is_ascii_digit() || one == '.'),
+    }
 }
 
 #[cfg(test)]
@@ -143,6 +158,10 @@ mod tests {
             ("KAFKA__ADVERTISE=0.0.0.0:9092", "a wildcard address: set kafka.listen"),
             (&format!("{controller} RPC__LISTEN=127.0.0.1:9093"), "RPC listener advertises 10.0"),
             ("NODE__CONTROLLERS=1@10.0.0.1:9093,2@127.0.0.1:9093", "127.0.0.1:9093 for node 2"),
+            (&format!("{open} KAFKA__ADVERTISE=a.localhost.:9092"), "9092, which leads"),
+            ("KAFKA__ADVERTISE=[::ffff:0.0.0.0]:9092", "a wildcard address"),
+            ("KAFKA__ADVERTISE=224.0.0.1:9092", "not the address of one machine"),
+            ("KAFKA__ADVERTISE=127.1:9092", "not the address of one machine"),
             ("NODE__CONTROLLERS=1@0.0.0.0:9093", "0.0.0.0:9093 for node 1"),
         ] {
             assert!(problems(settings).contains(expected), "{settings}: {}", problems(settings));
