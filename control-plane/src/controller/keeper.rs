@@ -295,6 +295,11 @@ impl Keeper {
         let mut doubted = end.claim.as_ref().map(|claim| claim.doubted.clone()).unwrap_or_default();
         if end.lease().is_some() && !end.whole().is_some_and(|claim| self.is_powerless(claim)) {
             self.outlast(store, &end).await?;
+            tracing::warn!(
+                "the last leader did not stop cleanly, and this data directory may be a copy from \
+                 its last second; uploads that it has not committed stay as foreign objects, which \
+                 `ottla object orphans` lists"
+            );
             doubted.retain(|earlier| !self.undecided.contains(earlier));
             doubted.extend(&self.undecided);
             doubted.drain(..doubted.len().saturating_sub(DOUBTED_BROKERS_MAX));

@@ -40,7 +40,8 @@ pub enum Divergence {
     #[error(
         "the object store is an older copy: it lacks what this cluster has written to it. To \
          continue from that copy, run `ottla controller restore` with an empty --data-dir. \
-         Otherwise set object_store.url (--object-store) to the current store"
+         Otherwise set object_store.url (--object-store) to the current store. If other \
+         controllers lead there, start this one again"
     )]
     OlderBucket,
     /// The bucket lacks objects that were committed after its newest claim.

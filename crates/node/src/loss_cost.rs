@@ -9,7 +9,7 @@ use std::fmt;
 use ottla_control_api::{ObjectStanding, Query, QueryResult};
 use ottla_control_plane::archive::read_archive;
 use ottla_control_plane::state::State;
-use ottla_model::{ObjectId, ObjectName, ObjectOrigin};
+use ottla_model::{ObjectId, ObjectName};
 use ottla_object_io::{Store, StoreError, keys};
 
 /// See the module.
@@ -17,7 +17,7 @@ use ottla_object_io::{Store, StoreError, keys};
 pub struct LossCost {
     /// Records that the archive has and the copy lacks; `None`: the archive cannot be read.
     later_records: Option<i64>,
-    /// Objects of brokers that the copy has not decided.
+    /// Uploads and merged objects that the copy has not decided.
     later_objects: usize,
     /// Records of the copy whose objects are gone.
     earlier_records: i64,
@@ -32,11 +32,10 @@ impl LossCost {
             let listed = store.list(&folder).await?;
             names.extend(listed.iter().filter_map(|found| keys::object_name(cluster, &found.key)));
         }
-        let is_later = |(name, standing): &(&ObjectName, ObjectStanding)| {
-            matches!(name.origin, ObjectOrigin::Wal { .. })
-                && matches!(standing, ObjectStanding::Undecided | ObjectStanding::Foreign)
+        let is_later = |standing: &ObjectStanding| {
+            matches!(standing, ObjectStanding::Undecided | ObjectStanding::Foreign)
         };
-        let later_objects = names.iter().zip(copy.standings(&names)).filter(is_later).count();
+        let later_objects = copy.standings(&names).into_iter().filter(is_later).count();
         let archived = read_archive(store, cluster).await.ok();
         Ok(Self {
             later_records: archived.map(|archived| records_after(copy, &archived.state)),
@@ -76,6 +75,11 @@ impl fmt::Display for LossCost {
         )?;
         match later_records {
             None | Some(0) if *later_objects == 0 => Ok(()),
+            Some(0) => write!(
+                f,
+                ", and any later records in {later_objects} objects that are unknown to it, which the \
+                 archive does not count"
+            ),
             Some(records) => write!(
                 f,
                 ", and at least {records} later records ({later_objects} objects are unknown to it)"
@@ -86,5 +90,23 @@ impl fmt::Display for LossCost {
                  because the object store has no readable archive"
             ),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_model::{Attempt, ClusterId, JobId, JobOutput, LeaseNonce};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn records_that_were_merged_after_the_copy_are_no_loss_of_zero() {
+        let (store, copy) = (ottla_object_io::memory(), State::new(ClusterId(1)));
+        let name = ObjectName::merged(JobId::MERGE, LeaseNonce(9), JobOutput(0), Attempt(0));
+        store.put_if_absent(&keys::object(copy.cluster(), &name), "records".into()).await.unwrap();
+        let cost = LossCost::count(&*store, &copy).await.unwrap();
+        assert!(cost.to_string().contains("later records in 1 objects"), "{cost}");
+        let with_stale_archive = LossCost { later_records: Some(0), ..cost }.to_string();
+        assert!(with_stale_archive.contains("later records in 1 objects"), "{with_stale_archive}");
     }
 }

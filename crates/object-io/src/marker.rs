@@ -26,7 +26,8 @@ pub enum ClaimError {
     /// The marker is another cluster's; without a marker, the objects are.
     #[error(
         "the object store belongs to another cluster: its marker '{}' or its objects name cluster \
-         {owner}, this cluster is {cluster}; use another bucket or prefix",
+         {owner}, this cluster is {cluster}; use another bucket or prefix. If that cluster has lost \
+         its controllers' disks, run `ottla controller restore` with an empty --data-dir",
         keys::MARKER
     )]
     Foreign {
