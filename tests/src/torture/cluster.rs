@@ -157,9 +157,12 @@ impl ClusterWorld {
     }
 
     /// Waits until the bucket only has objects with records, and those in flight (O3). Returns the number of the first.
-    /// Fails when one is missing or has another length, or when others stay.
+    /// Fails when one is missing or has another length, or when others stay. The uploads in flight when a leader had to
+    /// wait for a lease are foreign, so the operator's command deletes those.
     pub async fn check_objects(&self) -> Result<u64> {
         let broker = self.nodes.cluster.brokers.first().context("a cluster without brokers")?;
+        let mut controllers = self.nodes.cluster.controllers.iter();
+        let has_waited = controllers.any(|node| node.output().contains("stay as foreign objects"));
         let begin = Instant::now();
         loop {
             let found = BucketContent::of_fsck(broker.run_beside("fsck").await?)?;
@@ -167,6 +170,10 @@ impl ClusterWorld {
                 return Ok(found.live);
             }
             ensure!(begin.elapsed() < SWEPT_WITHIN, "{}", found.not_swept());
+            if has_waited && found.foreign == found.leftovers {
+                let (status, _, errors) = broker.run_beside("sweep run --foreign --yes").await?;
+                ensure!(status.success(), "the deletion of foreign objects: {status}: {errors}");
+            }
             delay(CHECK_PAUSE).await;
         }
     }

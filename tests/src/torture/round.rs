@@ -105,6 +105,8 @@ pub(super) struct BucketContent {
     pub(super) live: u64,
     /// Objects without: the sweep removes them, or nobody knows them.
     pub(super) leftovers: u64,
+    /// The leftovers that only an operator deletes.
+    pub(super) foreign: u64,
     output: String,
 }
 
@@ -119,8 +121,9 @@ impl BucketContent {
             let line = line.with_context(|| format!("fsck says nothing of {name}: {output}"))?;
             Ok(line.trim().parse()?)
         };
-        let leftovers = number("orphans")? + number("condemned")? + number("foreign")?;
-        Ok(Self { live: number("live")?, leftovers, output })
+        let foreign = number("foreign")?;
+        let leftovers = number("orphans")? + number("condemned")? + foreign;
+        Ok(Self { live: number("live")?, leftovers, foreign, output })
     }
 
     /// The anomaly of leftovers that stay.
