@@ -16,7 +16,9 @@ use ottla_control_api::{
 };
 use ottla_env::spawn_blocking;
 use ottla_format::command::{CommandBody, Fenced};
-use ottla_model::{AppliedIndex, BrokerAuthor, ClusterId, ObjectId, ObjectName, TimestampMs};
+use ottla_model::{
+    AppliedIndex, BrokerAuthor, BrokerEpoch, ClusterId, ObjectId, ObjectName, TimestampMs,
+};
 use ottla_rpc::Peers;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
@@ -155,7 +157,9 @@ impl LocalControlPlane {
     async fn renew(&self, author: BrokerAuthor) -> Result<Result<Session, Fenced>, CallError> {
         let term = self.term()?;
         let renew = || {
+            let next_epoch = self.machine.with(|state| state.next_broker_epoch());
             let mut sessions = term.sessions.lock().unwrap_or_else(PoisonError::into_inner);
+            sessions.note_epoch(BrokerEpoch(next_epoch.0.saturating_sub(1)));
             sessions.renew(author, Instant::now());
             sessions.period()
         };

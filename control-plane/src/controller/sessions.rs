@@ -43,9 +43,14 @@ impl Sessions {
         self.period
     }
 
+    /// Notes a registration, whose broker may not have asked for its session yet.
+    pub fn note_epoch(&mut self, epoch: BrokerEpoch) {
+        self.newest_epoch = self.newest_epoch.max(epoch);
+    }
+
     /// Grants a broker a fresh session.
     pub fn renew(&mut self, author: BrokerAuthor, now: Instant) {
-        self.newest_epoch = self.newest_epoch.max(author.epoch);
+        self.note_epoch(author.epoch);
         self.of_brokers.insert(author, self.fresh(now));
     }
 
