@@ -22,7 +22,7 @@ use tokio::time::Instant;
 
 use super::client::{Client, ClientEvent, GROUP, PARTITIONS, TOPIC, refused, topic_name};
 use super::connection::Connection;
-use super::fetch::{Positions, fetch, skip_to_log_start};
+use super::fetch::{Positions, fetch, is_out_of_range, skip_to_log_start};
 use super::heartbeats::consumer_heartbeat;
 use super::leaders::{address, connect_to_leaders};
 
@@ -68,20 +68,23 @@ impl Member {
     /// Reads until consumers must stop.
     pub async fn run(mut self) {
         let _running = self.client.count();
-        while let Err(error) = self.serve_connection().await {
+        let mut must_reset = false;
+        while let Err(error) = self.serve_connection(must_reset).await {
+            must_reset |= is_out_of_range(&error);
             self.client.trace.note(format_args!("member {}: {error}", self.number));
             self.client.pause(500).await;
         }
     }
 
-    async fn serve_connection(&mut self) -> io::Result<()> {
+    async fn serve_connection(&mut self, must_reset: bool) -> io::Result<()> {
         let mut bootstrap = self.client.connect().await?;
         let topic = self.client.topic(&mut bootstrap, TOPIC).await?;
         let mut connection = find_coordinator(&self.client, &mut bootstrap).await?;
         let partitions = self.assignment(&mut connection, topic).await?;
         let mut positions = self.resume(&mut connection, &partitions).await?;
-        if self.client.has_trims() {
-            // Records that expire stay until the group has consumed them. Deleted ones do not.
+        if self.client.has_trims() || must_reset {
+            // Records that expire stay until the group has consumed them. Deleted ones do not. Nor do those below a
+            // commit that timed out and was applied late, after which this member commits a lower offset.
             skip_to_log_start(&mut bootstrap, &mut positions).await?;
         }
         let owned = positions.keys().copied();

@@ -19,6 +19,8 @@ use crate::protocol::batch::read;
 
 /// Kafka's OFFSET_OUT_OF_RANGE.
 const OFFSET_OUT_OF_RANGE: i16 = 1;
+/// Kafka's NOT_LEADER_OR_FOLLOWER.
+const NOT_LEADER_OR_FOLLOWER: i16 = 6;
 /// The timestamp that stands for the first offset.
 const EARLIEST: i64 = -2;
 /// The timestamp that stands for the offset after the last one.
@@ -114,6 +116,16 @@ async fn fetch_from(
         }
     }
     Ok(has_read)
+}
+
+/// Whether a fetch has failed for a position before the first record.
+pub fn is_out_of_range(error: &io::Error) -> bool {
+    error.to_string() == refused("fetch", OFFSET_OUT_OF_RANGE).to_string()
+}
+
+/// Whether a broker has told the consumer to look for another one.
+pub fn is_wrong_broker(error: &io::Error) -> bool {
+    error.to_string() == refused("fetch", NOT_LEADER_OR_FOLLOWER).to_string()
 }
 
 /// Moves positions in [`TOPIC`] to the first records that are left.

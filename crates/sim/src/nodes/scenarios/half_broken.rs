@@ -13,7 +13,7 @@ use super::{RuleDefect, Scenario};
 use crate::nodes::client::{Client, PARTITIONS, TOPIC};
 use crate::nodes::failures::{PRODUCER_MS_MAX, RETURN_MS_MAX};
 use crate::nodes::fault_events::Repair;
-use crate::nodes::fetch::{Positions, fetch};
+use crate::nodes::fetch::{Positions, fetch, is_wrong_broker};
 use crate::nodes::lagging_views::ViewLag;
 use crate::nodes::layout::{ClientSet, DELIVERY_TIMEOUTS, Layout};
 use crate::nodes::leaders::LeaderConnection;
@@ -116,9 +116,13 @@ fn one_late_view() -> Layout {
 
 /// Fetches from one broker, and then from the same positions at the next one, as a consumer does that moves before it has
 /// handled its records. Its positions are within the older view, so they do not show that the view is old.
-async fn move_between(client: Client, brokers: [SocketAddr; 2], moves: usize) -> io::Result<()> {
+async fn move_between(
+    client: Client,
+    brokers: [SocketAddr; 2],
+    (moves, may_be_refused): (usize, bool),
+) -> io::Result<()> {
     let mut positions: Positions = (0..PARTITIONS).map(|index| (index, Offset(0))).collect();
-    for _ in 0..moves {
+    for moved in 0..moves {
         let before = positions.clone();
         for broker in brokers {
             let mut connection = client.open(broker).await?;
@@ -126,7 +130,13 @@ async fn move_between(client: Client, brokers: [SocketAddr; 2], moves: usize) ->
             let mut leader =
                 [LeaderConnection { connection, partitions: (0..PARTITIONS).collect() }];
             positions.clone_from(&before);
-            fetch((&client, FIRST_READER), &mut leader, topic, &mut positions).await?;
+            match fetch((&client, FIRST_READER), &mut leader, topic, &mut positions).await {
+                // The lags add up. A broker whose view stays behind for seconds refuses the fetch, as it should.
+                Err(error) if may_be_refused && moved > 0 && is_wrong_broker(&error) => {
+                    return Ok(());
+                }
+                fetched => drop(fetched?),
+            }
         }
     }
     Ok(())
@@ -291,6 +301,7 @@ impl World {
     fn move_consumer(&mut self, moves: usize) -> Result<(), Violation> {
         let brokers = [self.layout.first_broker(), self.layout.last_broker()];
         let brokers = brokers.map(|at| self.layout.servers[at].kafka_address());
-        self.ask(|client| move_between(client, brokers, moves))
+        let has_late_views = self.layout.servers.iter().any(|server| server.view_lag.share > 0.0);
+        self.ask(|client| move_between(client, brokers, (moves, has_late_views)))
     }
 }
