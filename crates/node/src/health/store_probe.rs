@@ -168,10 +168,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_slow_probe_is_a_fault_until_a_fast_one() {
         with_probe(async |probe, store, metrics| {
-            for _ in 0..3 {
-                store.script_write(WriteFault::Slow(PROBE_WAIT_MAX * 2 / 5));
-                store.script_read(ReadFault::Slow(PROBE_WAIT_MAX * 2 / 5));
-            }
+            store.script_read(ReadFault::Slow(PROBE_WAIT_MAX * 3 / 2));
             assert!(probe.request().await.is_some());
             delay(PROBE_WAIT_MAX).await;
             assert!(metrics.faults.is_active(FaultKind::StoreSlow));

@@ -43,7 +43,11 @@ fn every_node_of_the_compose_file_has_valid_settings() {
         assert!(output.status.success(), "{}: {error}", text(name));
         let health: Vec<String> =
             service["healthcheck"]["test"].as_sequence().unwrap().iter().map(text).collect();
-        assert_eq!(health, ["CMD", "ottla", "cluster", "health"]);
+        let [_, _, _, script] = &health[..] else { panic!("{health:?}") };
+        assert_eq!(health[..3], ["CMD", "bash", "-c"]);
+        assert!(script.contains("/127.0.0.1/9094") && script.contains("GET /readyz "), "{script}");
+        let has_default_port = !arguments.iter().any(|one| one.starts_with("--admin-listen"));
+        assert!(has_default_port, "{}: the check asks another port", text(name));
     }
     assert_eq!((nodes, ids.len()), (6, 6), "{ids:?}");
 }
