@@ -153,8 +153,13 @@ impl World {
 
     /// Whether a node may end by itself: another process has taken over its id, or may own its bucket.
     pub(super) fn may_end(&self, at: usize) -> bool {
+        let id = self.servers[at].node_id();
+        // A twin registers, and so ends the other process, before its own start is over.
+        let is_twin =
+            |server: &Server| server.is_up() && is_home(server.address()) && server.node_id() == id;
         !self.layout.has_one_history
-            || self.operator.taken_ids.contains(&self.servers[at].node_id())
+            || self.operator.taken_ids.contains(&id)
+            || self.operator.strays.iter().any(|stray| is_twin(&stray.server))
     }
 }
 
