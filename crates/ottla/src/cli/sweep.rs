@@ -55,7 +55,7 @@ pub enum SweepCommand {
         force: bool,
         /// Delete only foreign objects; irreversible, asks for confirmation.
         ///
-        /// A restore or an accepted data loss leaves these objects behind. Nodes never delete them,
+        /// A restore, an accepted data loss or a crash leaves these objects behind. Nodes never delete them,
         /// because they may hold the only copy of the lost records.
         #[arg(long, group = "asks")]
         foreign: bool,
