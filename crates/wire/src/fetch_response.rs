@@ -16,7 +16,8 @@ pub const VERSION_MAX: i16 = 18;
 
 /// From this version on lists and bytes have compact lengths, and structs end with tagged fields.
 const FLEXIBLE_FROM: i16 = 12;
-/// From this version on a response has the endpoints of new leaders (KIP-951).
+/// From this version on a response names new leaders, and has their endpoints (KIP-951). Version 12 has the field for
+/// the name, but Kafka leaves it empty: kafka-python's consumer raises at a leader whose endpoint it does not know.
 const NODES_FROM: i16 = 16;
 /// The tags of a partition's `CurrentLeader`, and of the response's `NodeEndpoints`.
 const CURRENT_LEADER_TAG: u32 = 1;
@@ -79,7 +80,7 @@ pub struct PartitionResponse {
     pub lists_aborted: bool,
     /// The broker that the client should fetch from instead of this one; −1 for none.
     pub preferred_read_replica: i32,
-    /// The id and the epoch of its new leader (not in versions below 12).
+    /// The id and the epoch of its new leader (not in versions below 16).
     pub current_leader: Option<(i32, i32)>,
     /// The record batches in pieces.
     pub records: Vec<Bytes>,
@@ -162,7 +163,7 @@ impl PartitionResponse {
             out.fields.put_i32(self.preferred_read_replica);
         }
         out.records(&self.records);
-        match self.current_leader.filter(|_| out.flexible) {
+        match self.current_leader.filter(|_| version >= NODES_FROM) {
             Some((id, epoch)) => out.end_with_tagged_field(CURRENT_LEADER_TAG, |field| {
                 field.fields.put_i32(id);
                 field.fields.put_i32(epoch);
@@ -296,7 +297,7 @@ mod tests {
             let session_id = if version >= 7 { 77 } else { 0 };
             assert_eq!((decoded.session_id, decoded.throttle_time_ms), (session_id, 500));
             let leader = &decoded.responses[0].partitions[2].current_leader;
-            let hint = if version >= 12 { (7, 9) } else { (-1, -1) };
+            let hint = if version >= 16 { (7, 9) } else { (-1, -1) };
             assert_eq!((leader.leader_id.0, leader.leader_epoch), hint);
             let nodes = decoded.node_endpoints.iter();
             let nodes = nodes.map(|n| (n.node_id.0, n.host.len(), n.port, n.rack.as_deref()));
