@@ -38,7 +38,8 @@ use crate::request::{
     self, ApiResponse, CloseConnection, EncodedResponse, ErrorCodes, PendingResponse,
     RequestContext,
 };
-use crate::routing::placement::RankedTopic;
+use crate::routing::libraries::needs_previous_coordinator;
+use crate::routing::placement::{Placement, RankedTopic};
 use crate::routing::route::ClientRoute;
 use crate::security::authorized_operations::{NOT_ASKED, ON_CLUSTER, ON_TOPIC, if_asked};
 use crate::service::{Caller, Service, ServiceError, ServiceErrorKind, TopicKey, is_internal};
@@ -140,14 +141,14 @@ impl FoundTopics {
     /// An upper bound on the bytes of the response: encoded, and as a structure when that is large.
     pub fn response_bytes(&self, context: &Context, caller: &Caller) -> usize {
         let placement = context.placement(&caller.listener);
-        let brokers = placement.brokers();
         let text = |broker: &BrokerInfo| {
             let address = broker.profile.endpoint(&caller.listener);
             address.map_or(0, |address| address.host.len()) + broker.profile.az.0.len()
         };
-        let texts = brokers.iter().map(text).sum::<usize>();
-        let mut encoded = RESPONSE_FIELDS_BYTES + brokers.len() * BROKER_FIELDS_BYTES + texts;
-        let mut structure = brokers.len() * size_of::<MetadataResponseBroker>() + texts;
+        let texts = listed_brokers(&placement, caller).map(text).sum::<usize>();
+        let brokers = listed_brokers(&placement, caller).count();
+        let mut encoded = RESPONSE_FIELDS_BYTES + brokers * BROKER_FIELDS_BYTES + texts;
+        let mut structure = brokers * size_of::<MetadataResponseBroker>() + texts;
         for topic in &self.topics {
             encoded += TOPIC_FIELDS_BYTES;
             structure += size_of::<MetadataResponseTopic>();
@@ -180,15 +181,24 @@ impl FoundTopics {
             topic_response(found, version, &route)
                 .with_topic_authorized_operations(if is_unknown_id { NOT_ASKED } else { on_topic })
         });
-        let brokers = route.placement.brokers();
-        let shown = brokers.iter().filter_map(|b| broker_response(b, &caller.listener));
+        let listed = listed_brokers(&route.placement, caller);
+        let shown = listed.filter_map(|broker| broker_response(broker, &caller.listener));
         MetadataResponse::default()
             .with_topics(topics.collect())
             .with_brokers(shown.collect())
             .with_cluster_id(Some(StrBytes::from(context.cluster.id.to_string())))
-            .with_controller_id(controller(brokers))
+            .with_controller_id(controller(route.placement.brokers()))
             .with_cluster_authorized_operations(if_asked(operations.on_cluster, ON_CLUSTER))
     }
+}
+
+/// The brokers that serve, and for a client that needs them, those that drain.
+fn listed_brokers<'a>(
+    placement: &'a Placement,
+    caller: &Caller,
+) -> impl Iterator<Item = &'a BrokerInfo> {
+    let leaving = needs_previous_coordinator(&caller.software).then(|| placement.leaving());
+    placement.brokers().iter().chain(leaving.into_iter().flatten())
 }
 
 /// The most bytes of header, throttle time, cluster id, controller and counts.

@@ -89,6 +89,8 @@ pub(crate) struct FetchSession {
     pub next_epoch: i32,
     /// Whether its topics are named by id.
     pub by_id: bool,
+    /// Whether its full request showed a client that does not follow refusals. Incremental ones do not show it.
+    pub ignores_refusals: bool,
 }
 
 impl FetchSessions {
@@ -130,7 +132,10 @@ impl FetchSessions {
         table.by_last_use.insert((now, id));
         *table.of_clients.entry(client).or_default() += 1;
         self.0.metrics.sessions.inc();
-        Some((FetchSession { sessions: self.clone(), id, next_epoch: 1, by_id: false }, shared))
+        let sessions = self.clone();
+        let session =
+            FetchSession { sessions, id, next_epoch: 1, by_id: false, ignores_refusals: false };
+        Some((session, shared))
     }
 
     /// Reserves memory. Sessions that are not used make way for it.

@@ -14,7 +14,8 @@
 //! | aiokafka, rskafka | no | 7, 3 | follow, but look like the three before |
 //!
 //! Consumers follow, except that of @platformatic/kafka. It repeats a refused Fetch at the same broker, and fails once
-//! Metadata lacks that broker. It moves with its periodic refresh, between two fetches.
+//! Metadata lacks that broker, or when two of its fetches share a session. It moves with its periodic refresh, between
+//! two fetches.
 //!
 //! Sources: KafkaJS's `producer/sendMessages.js`, @platformatic/kafka's `producer.js` and `consumer.js`, kafka-go's
 //! `writer.go`.
@@ -75,6 +76,11 @@ pub(crate) fn is_plain_kafkajs_batch(batch: &[u8]) -> bool {
 /// Whether a consumer ignores a preferred read replica that is not among the partition's replicas.
 pub(crate) fn reads_only_from_replicas(software: &Software) -> bool {
     matches!(&*software.name, JAVA_CLIENT | KAFKA_PYTHON)
+}
+
+/// Whether a consumer looks for another coordinator only when the previous one says so, and so needs its address.
+pub(crate) fn needs_previous_coordinator(software: &Software) -> bool {
+    &*software.name == "platformatic-kafka"
 }
 
 #[cfg(test)]

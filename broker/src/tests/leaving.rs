@@ -270,14 +270,31 @@ async fn a_drained_broker_serves_a_consumer_that_does_not_follow_and_keeps_its_f
     let world = with_topic(World::start().await).await;
     let _other = world.join(2).await;
     let mut client = world.client().await;
-    let mut request = fetch("", 0, 0).with_session_epoch(0).with_min_bytes(1);
+    let mut request =
+        fetch("", 0, 0).with_session_epoch(0).with_min_bytes(1).with_isolation_level(1);
     request.topics[0].topic_id = create(&mut client, "t").await.topics[0].topic_id;
     let request = request.with_max_wait_ms(60_000);
     drain(&world).await;
     let served = timeout(SOON / 2, client.call(17, &request)).await.unwrap();
     assert_eq!(served.responses[0].partitions[0].error_code, 0);
+    let next = request.clone().with_session_id(served.session_id).with_session_epoch(1);
+    let served = timeout(SOON / 2, client.call(17, &next)).await.unwrap();
+    assert_eq!((served.error_code, served.responses.len()), (0, 0));
     let refused = library(&world, "kgo").await.call(17, &request).await;
     assert_eq!(refused.responses[0].partitions[0].error_code, MOVED);
+}
+
+#[tokio::test]
+async fn a_drained_broker_stays_listed_for_a_consumer_that_needs_its_previous_coordinator() {
+    let world = with_topic(World::start().await).await;
+    let _other = world.join(2).await;
+    drain(&world).await;
+    for (name, listed) in [("platformatic-kafka", &[2, 1][..]), ("kgo", &[2])] {
+        let metadata = create(&mut library(&world, name).await, "t").await;
+        let brokers: Vec<_> = metadata.brokers.iter().map(|one| one.node_id.0).collect();
+        assert_eq!((&brokers[..], metadata.controller_id.0), (listed, 2), "{name}");
+        assert!(metadata.topics[0].partitions.iter().all(|one| one.leader_id.0 == 2), "{name}");
+    }
 }
 
 #[tokio::test]

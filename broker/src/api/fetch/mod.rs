@@ -53,6 +53,8 @@ pub(super) const HANDLER: Handler = Handler {
 const REPLICA_FROM: i16 = 11;
 /// The first version that names topics by id.
 const BY_ID_FROM: i16 = 13;
+/// The isolation level of `read_committed`.
+const READ_COMMITTED: i8 = 1;
 
 /// The frame's header and the fields of the response itself.
 const RESPONSE_FIELDS_BYTES: usize = 32;
@@ -76,10 +78,13 @@ fn start(scope: RequestContext<'_>) -> Result<PendingResponse, CloseConnection> 
     let context = service.context().clone();
     let named_by = if encoder.version >= BY_ID_FROM { NamedBy::Id } else { NamedBy::Name };
     let session = SessionFetch::begin(&context, caller, scope.fetch_session, named_by, &body);
-    let options = FetchOptions {
-        ignores_refusals: may_be_platformatic(&caller.software, encoder.version, &body),
-        ..options(&body, encoder.version, matches!(session, Ok(Some(_))))
-    };
+    let has_session = matches!(session, Ok(Some(_)));
+    let mut ignores_refusals = may_be_platformatic(&caller.software, encoder.version, &body);
+    if let Some(kept) = scope.fetch_session.as_mut().filter(|_| has_session) {
+        kept.ignores_refusals |= ignores_refusals;
+        ignores_refusals = kept.ignores_refusals;
+    }
+    let options = FetchOptions { ignores_refusals, ..options(&body, encoder.version, has_session) };
     let fetch = match &session {
         Ok(Some(session)) => {
             service.fetch(caller, channel, keyed(session.lock().wanted(), named_by), &options)
@@ -116,13 +121,17 @@ fn start(scope: RequestContext<'_>) -> Result<PendingResponse, CloseConnection> 
     })))
 }
 
-/// Whether a Fetch may be from @platformatic/kafka. That library asks for a new session each time, repeats the topic for
-/// each partition, and sends one value for both epochs. Other libraries without a name use older versions.
+/// Whether a Fetch may be a full request of @platformatic/kafka. That library asks for a session, repeats the topic for
+/// each partition, sends one value for both epochs, and reads committed records by default. Other libraries without a
+/// name use older versions.
 fn may_be_platformatic(software: &Software, version: i16, request: &FetchRequest) -> bool {
     let mut topics = request.topics.iter().map(|topic| &topic.partitions[..]);
+    let repeats_topic =
+        || request.topics.windows(2).any(|pair| pair[0].topic_id == pair[1].topic_id);
     software.name.is_empty()
         && version >= BY_ID_FROM
         && (request.session_id, request.session_epoch) == (0, 0)
+        && (request.isolation_level == READ_COMMITTED || repeats_topic())
         && topics.all(|of_topic| {
             matches!(of_topic, [only] if only.current_leader_epoch == only.last_fetched_epoch)
         })
@@ -134,7 +143,7 @@ fn options(request: &FetchRequest, version: i16, has_session: bool) -> FetchOpti
         min_bytes: usize::try_from(request.min_bytes).unwrap_or(0),
         max_bytes: usize::try_from(request.max_bytes).unwrap_or(0),
         isolation: match request.isolation_level {
-            1 => IsolationLevel::ReadCommitted,
+            READ_COMMITTED => IsolationLevel::ReadCommitted,
             _ => IsolationLevel::ReadUncommitted,
         },
         served_come_last: has_session,

@@ -163,6 +163,13 @@ impl Placement {
         &self.brokers
     }
 
+    /// The brokers that run and lead nothing, because they drain.
+    pub fn leaving(&self) -> impl Iterator<Item = &BrokerInfo> {
+        let is_shown =
+            |one: &BrokerInfo| self.brokers.iter().any(|shown| shown.author == one.author);
+        self.registered.iter().filter(move |one| one.draining && !is_shown(one))
+    }
+
     /// The brokers that can be replicas: these, and those that are away.
     pub fn replicas(&self) -> &RankedBrokers {
         &self.replicas
