@@ -142,8 +142,6 @@ impl Client {
         match self {
             // LZ4 and Zstandard need plug-ins that compile native code.
             Self::Kafkajs => &["none", "gzip", "snappy"],
-            // Zstandard needs Node.js 22.15.
-            Self::Platformatic => &["none", "gzip", "snappy", "lz4"],
             _ => &["none", "gzip", "snappy", "lz4", "zstd"],
         }
     }
@@ -161,8 +159,8 @@ impl Client {
             command.env("PYTHONDONTWRITEBYTECODE", "1");
             Ok(command)
         };
-        let node = |program: &str| -> Result<Command> {
-            let mut command = Command::new("node");
+        let node = |runtime: PathBuf, program: &str| -> Result<Command> {
+            let mut command = Command::new(runtime);
             command.arg(tool(program)?);
             Ok(command)
         };
@@ -180,9 +178,11 @@ impl Client {
             Self::FranzGo => Ok(Command::new(tool("bin/client-franz-go")?)),
             Self::Sarama => Ok(Command::new(tool("bin/client-sarama")?)),
             Self::KafkaGo => Ok(Command::new(tool("bin/client-kafka-go")?)),
-            Self::Kafkajs => node("node/client-kafkajs.js"),
-            Self::Platformatic => node("node/client-platformatic.js"),
-            Self::ConfluentJavascript => node("node-native/client-confluent.js"),
+            Self::Kafkajs => node("node".into(), "node/client-kafkajs.js"),
+            Self::Platformatic => {
+                node(tool("node/runtime/bin/node")?, "node/client-platformatic.js")
+            }
+            Self::ConfluentJavascript => node("node".into(), "node-native/client-confluent.js"),
             Self::Rskafka => Ok(Command::new(tool("rskafka/debug/client-rskafka")?)),
             Self::Java => {
                 let mut command = jvm::command("java/jars")?;

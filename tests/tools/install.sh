@@ -44,7 +44,7 @@ version_of() {
     rskafka) checksum tests/clients/rskafka tests/src/records.rs ;;
     rust-tests) echo "$LIBRDKAFKA_VERSION $(checksum tests/clients/rust-tests)" ;;
     node-native) echo "$LIBRDKAFKA_VERSION $(checksum tests/clients/node-native)" ;;
-    node) checksum tests/clients/node ;;
+    node) echo "$NODE_VERSION $(checksum tests/clients/node)" ;;
     azurite) echo "$AZURITE_VERSION" ;;
     java) checksum tests/clients/java ;;
     kafka) checksum tests/tools/kafka/pom.xml ;;
@@ -228,6 +228,8 @@ install_node() {
   need_npm
   rm -rf "$tools/node"
   cp -R tests/clients/node "$tools/node"
+  need micromamba "install micromamba 2 or newer"
+  from_conda "$tools/node/runtime" "nodejs=$NODE_VERSION"
   cd "$tools/node"
   npm ci --no-audit --no-fund
 }

@@ -13,7 +13,7 @@ use ottla_tests::driver::{Client, Read, Write};
 use ottla_tests::raw::RawClient;
 use ottla_tests::records::TestRecord;
 use ottla_tests::wait::{SOON, Wait};
-use ottla_tests::{Scratch, isolation, kcat, short_or, topic};
+use ottla_tests::{Scratch, kcat, short_or, topic};
 use tokio::task::JoinSet;
 
 use super::drain::wait_for_clients;
@@ -151,11 +151,6 @@ async fn no_library_loses_a_record_when_brokers_join_restart_drain_and_leave() -
         "node-native",
         "rskafka"
     );
-    if std::env::var_os("OTTLA_EVERY_LIBRARY").is_none() {
-        return isolation::skip(
-            "the consumers of kafka-python and @platformatic/kafka fail in some runs. Set OTTLA_EVERY_LIBRARY=1 to run it.",
-        );
-    }
     let scratch = Scratch::new("cluster-every-library")?;
     let store = ClusterStore::start(&scratch).await?;
     // At the rate of a bucket, most producers have a request in flight at any time.
