@@ -248,13 +248,14 @@ async fn a_consumer_that_ignores_a_broker_outside_the_replicas_gets_it_as_the_le
         world.broker.context().raise_leader_epoch(Instant::now() + SOON).await;
         publish(&world, Change::Broker(broker(2, "b"))).await;
         let mut java = library(&world, "apache-kafka-java").await;
-        let of_all = create(&mut java, "t").await.topics.remove(0).partitions;
-        let here = of_all.iter().find(|one| one.leader_id.0 == 1).unwrap();
-        let mut request = fetch("t", 0, 0).with_rack_id(StrBytes::from_static_str("b"));
+        let topic = create(&mut java, "t").await.topics.remove(0);
+        let here = topic.partitions.iter().find(|one| one.leader_id.0 == 1).unwrap();
+        let mut request = fetch("", 0, 0).with_rack_id(StrBytes::from_static_str("b"));
+        request.topics[0].topic_id = topic.topic_id;
         request.topics[0].partitions[0].partition = here.partition_index;
         let mut answers = Vec::new();
         for _ in 0..2 {
-            let one = java.call(12, &request).await.responses.remove(0).partitions.remove(0);
+            let one = java.call(16, &request).await.responses.remove(0).partitions.remove(0);
             let leader = (one.current_leader.leader_id.0, one.current_leader.leader_epoch);
             answers.push((one.error_code, one.preferred_read_replica.0, leader));
         }
