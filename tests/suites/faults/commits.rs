@@ -84,12 +84,18 @@ async fn f05_an_upload_that_is_given_up_is_never_committed() -> Result<()> {
         CallFaults { lost_reply: 0.3, held: 0.3, delay_max: CALM, ..CallFaults::default() };
     round.node.set_control_faults(faults)?;
     delay(CALM).await;
+    // The leader loses its lease on a store without writes. A commit that is still undecided then
+    // would block every abandonment, so calls succeed until the last uploaded object is committed.
+    round.node.set_control_faults(CallFaults::default())?;
+    delay(2 * CALM).await;
     round.node.store().set_rates(FaultRates {
         write_failed_before: 0.7,
         write_late: 1.0,
         late_by: seconds(3),
         ..FaultRates::default()
     });
+    delay(FAULTY).await;
+    round.node.set_control_faults(faults)?;
     // Uploads are abandoned after ten seconds; the control plane must then commit the abandonment,
     // too.
     let begin = Instant::now();
