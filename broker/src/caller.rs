@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use ottla_model::ClientKey;
+use ottla_model::{ClientKey, Principal};
 use tokio::time::Instant;
 
 use crate::limits;
@@ -33,7 +33,7 @@ impl Caller {
     /// An anonymous client that connects now.
     pub fn new(listener: Arc<str>, address: SocketAddr) -> Self {
         Self {
-            principal: Principal::Anonymous,
+            principal: Principal::anonymous(),
             client_id: "".into(),
             address,
             zone: "".into(),
@@ -69,14 +69,6 @@ impl Caller {
     pub(crate) fn client_host(&self) -> String {
         format!("/{}", self.address.ip())
     }
-}
-
-/// The authenticated identity of a client.
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Principal {
-    /// A client of a listener without authentication.
-    Anonymous,
 }
 
 /// Name and version of a client library (KIP-511); empty when the client sent none.

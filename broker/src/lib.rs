@@ -71,4 +71,5 @@ pub use options::{
     ADMIN_LISTEN_CONFIG, BrokerOptions, ConsumerGroupOptions, EdgeOptions, LISTENER_DEFAULT,
     ListenerOptions,
 };
+pub use security::BrokerSecurity;
 pub use session::{BrokerEnd, JobSession};

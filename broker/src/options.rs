@@ -6,7 +6,7 @@ use std::time::Duration;
 use ottla_format::feature_level::NEWEST;
 use ottla_model::{
     Az, BrokerId, BrokerProfile, ClientZones, Endpoint, FeatureLevel, GroupMigration, HostPort,
-    SOFTWARE_VERSION,
+    SOFTWARE_VERSION, SaslMechanism, SecurityProtocol,
 };
 use ottla_storage::budget::MemoryScale;
 
@@ -146,6 +146,10 @@ pub struct ListenerOptions {
     pub listen: SocketAddr,
     /// The address that clients are told to connect to. Port 0 stands for the one it listens on.
     pub advertise: HostPort,
+    /// Its encryption and authentication.
+    pub protocol: SecurityProtocol,
+    /// Its mechanisms; empty unless the protocol has SASL.
+    pub mechanisms: Vec<SaslMechanism>,
 }
 
 /// The bounds on connections and their memory.
@@ -188,6 +192,8 @@ impl Default for ListenerOptions {
             name: LISTENER_DEFAULT.to_owned(),
             listen: SocketAddr::from(([127, 0, 0, 1], 9092)),
             advertise: HostPort::new("127.0.0.1", 0),
+            protocol: SecurityProtocol::Plaintext,
+            mechanisms: Vec::new(),
         }
     }
 }

@@ -27,6 +27,7 @@ mod recovery;
 mod releases;
 mod restart;
 mod routing;
+mod security;
 mod store_access;
 mod stores;
 mod targets;

@@ -23,7 +23,7 @@ fn types() -> Result<BTreeMap<String, BTreeSet<String>>> {
         // The library presents the types of other crates under the same names.
         let is_facade = place.starts_with("crates/ottla/src/facade/");
         // A section of the settings is named after the part that it configures.
-        let has_sections = place == "crates/config/src/settings.rs";
+        let has_sections = place.starts_with("crates/config/src/settings/");
         if !is_product || only_for_tests || is_facade || has_sections {
             continue;
         }

@@ -65,7 +65,7 @@ pub use topics::{
     TopicSizes,
 };
 
-pub use crate::caller::{Caller, Principal, Software};
+pub use crate::caller::{Caller, Software};
 pub use crate::configs::edits::{ConfigEdit, EditKind};
 pub use crate::configs::values::DescribedConfig;
 pub use crate::fetch_sessions::WantedPartition;
@@ -78,19 +78,30 @@ use std::sync::atomic::AtomicU64;
 
 use self::resolver::Resolver;
 use crate::context::Context;
+use crate::security::BrokerSecurity;
 
 /// The operations of one broker. Cheap to clone.
 #[derive(Clone)]
 pub struct Service {
     context: Arc<Context>,
     policy: Arc<dyn AdmissionPolicy>,
+    security: Arc<BrokerSecurity>,
     /// The number of channels that were opened.
     channels: Arc<AtomicU64>,
 }
 
 impl Service {
-    pub(crate) fn new(context: Arc<Context>, policy: Arc<dyn AdmissionPolicy>) -> Self {
-        Self { context, policy, channels: Arc::default() }
+    pub(crate) fn new(
+        context: Arc<Context>,
+        policy: Arc<dyn AdmissionPolicy>,
+        security: BrokerSecurity,
+    ) -> Self {
+        Self { context, policy, security: Arc::new(security), channels: Arc::default() }
+    }
+
+    /// The broker's protections.
+    pub fn security(&self) -> &BrokerSecurity {
+        &self.security
     }
 
     /// The parts of the broker, for connections and for requests about the cluster itself.

@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use ottla_control_api::view::TopicInfo;
+pub(crate) use ottla_model::AclOperation;
 use ottla_model::{GroupId, PartitionId, PartitionIndex, TopicId, TopicName};
 
 use super::{Caller, PartitionsOf};
@@ -18,20 +19,6 @@ use crate::group::GroupError;
 use crate::limits::VIEW_REFRESH_MAX;
 use crate::offsets_topic;
 use crate::service_error::{NamedBy, ServiceError, ServiceErrorKind as Kind};
-
-/// The purpose for which a caller names a resource: the operations of Kafka's ACLs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum AclOperation {
-    Read,
-    Write,
-    Create,
-    Delete,
-    Alter,
-    Describe,
-    DescribeConfigs,
-    AlterConfigs,
-    IdempotentWrite,
-}
 
 /// A topic as a caller names it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -80,6 +80,17 @@ impl World {
         policy: Arc<dyn AdmissionPolicy>,
         change: impl FnOnce(&mut BrokerOptions, &mut WriteOptions),
     ) -> Self {
+        Self::assemble(control, store, policy, |options, parts| change(options, &mut parts.write))
+            .await
+    }
+
+    /// A broker of this control plane, with any change of its options and parts.
+    pub async fn assemble(
+        control: MemoryControl,
+        store: Arc<dyn Store>,
+        policy: Arc<dyn AdmissionPolicy>,
+        change: impl FnOnce(&mut BrokerOptions, &mut BrokerParts),
+    ) -> Self {
         let mut options = BrokerOptions {
             listeners: vec![listener(LISTENER_DEFAULT)],
             groups: GroupOptions {
@@ -89,19 +100,19 @@ impl World {
             ..BrokerOptions::default()
         };
         let metrics = Metrics::new();
-        let mut write = WriteOptions::for_store(&*store);
-        change(&mut options, &mut write);
-        let parts = BrokerParts {
+        let mut parts = BrokerParts {
             control: Arc::new(control.clone()),
             zone: None,
             cache: Cache::with_default_size(&metrics),
             cluster: ClusterId(1),
-            write,
+            write: WriteOptions::for_store(&*store),
             store: store.clone(),
             clock: Clock::manual(NOW),
             random: Random::seeded(1),
             metrics: metrics.clone(),
+            security: crate::BrokerSecurity::default(),
         };
+        change(&mut options, &mut parts);
         let broker = Broker::start_with_policy(options, parts, policy).await.unwrap();
         Self { broker, control, metrics, store }
     }

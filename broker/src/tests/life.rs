@@ -190,6 +190,7 @@ async fn the_error_of_a_port_in_use_names_the_address() {
     let listen = taken.local_addr().unwrap();
     let (metrics, store) = (Metrics::new(), ottla_object_io::memory());
     let parts = BrokerParts {
+        security: crate::BrokerSecurity::default(),
         control: std::sync::Arc::new(MemoryControl::default()),
         zone: None,
         cache: Cache::with_default_size(&metrics),

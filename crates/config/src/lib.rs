@@ -1,6 +1,6 @@
 //! The settings of a node: their definitions, their values with origins, and their errors.
 //!
-//! Every setting is one entry of `settings.rs` with its key, type, default, valid range, flag and
+//! Every setting is one entry in `settings` with its key, type, default, valid range, flag and
 //! documentation. The parser, `ottla config print`, `ottla config reference` and the reference page
 //! use that entry.
 //!

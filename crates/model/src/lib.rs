@@ -20,6 +20,7 @@ mod offset;
 mod partition;
 mod producer;
 mod rendezvous;
+mod security;
 mod text;
 mod time;
 
@@ -40,5 +41,9 @@ pub use offset::{AppliedIndex, BytePosition, LEADER_EPOCH, LeaderEpoch, Offset};
 pub use partition::{PartitionId, PartitionIndex, TopicId};
 pub use producer::{BatchProducer, ProducerEpoch, ProducerId, Sequence};
 pub use rendezvous::RendezvousKey;
+pub use security::{
+    AclBinding, AclOperation, AclPermission, AclResource, PatternType, Principal, ResourceType,
+    SaslMechanism, ScramMechanism, SecurityProtocol,
+};
 pub use text::{NotText, decode_text};
 pub use time::{TimestampMs, TimestampType};

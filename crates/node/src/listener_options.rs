@@ -66,7 +66,7 @@ fn listener(
         bytes <= HOST_BYTES_MAX,
         "the host in {setting} is {bytes} bytes long; use at most {HOST_BYTES_MAX}"
     );
-    Ok(ListenerOptions { name, listen, advertise })
+    Ok(ListenerOptions { name, listen, advertise, ..ListenerOptions::default() })
 }
 
 fn own_address(name: &str, listen: SocketAddr) -> Result<HostPort, OptionsError> {

@@ -27,6 +27,7 @@ mod process;
 mod produce;
 mod raft;
 mod rpc;
+mod security;
 mod state;
 mod sweep;
 mod zone;
@@ -44,6 +45,7 @@ pub use object_store::ObjectStoreMetrics;
 pub use produce::ProduceMetrics;
 pub use raft::RaftMetrics;
 pub use rpc::RpcMetrics;
+pub use security::SecurityMetrics;
 pub use state::StateMetrics;
 pub use sweep::SweepMetrics;
 pub use zone::ZoneMetrics;
@@ -85,6 +87,8 @@ pub struct Metrics {
     pub archive: ArchiveMetrics,
     /// The read cache of the zone.
     pub zone: ZoneMetrics,
+    /// TLS, authentication, authorization and quotas.
+    pub security: SecurityMetrics,
     /// The lasting faults of this process.
     pub faults: Faults,
     scrape: ScrapeSource,
@@ -115,6 +119,7 @@ impl Metrics {
             sweep: SweepMetrics::register(&registry),
             archive: ArchiveMetrics::register(&registry),
             zone: ZoneMetrics::register(&registry),
+            security: SecurityMetrics::register(&registry),
             faults: Faults::new(FaultMetrics::register(&registry).active),
             scrape: ScrapeSource { process: ProcessMetrics::register(&registry), registry },
         })
@@ -146,6 +151,7 @@ impl Metrics {
             SweepMetrics::inventory(),
             ArchiveMetrics::inventory(),
             ZoneMetrics::inventory(),
+            SecurityMetrics::inventory(),
             FaultMetrics::inventory(),
             ProcessMetrics::inventory(),
         ];

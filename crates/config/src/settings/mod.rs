@@ -1,15 +1,18 @@
-//! All settings. A new one needs an entry here, its use in `ottla_node::options`, and
+//! All settings. A new one needs an entry in its section, its use in `ottla_node::options`, and
 //! `cargo run -p ottla -- docs --write`.
 
-use std::net::SocketAddr;
+mod kafka;
+mod ports;
+
 use std::path::PathBuf;
 use std::time::Duration;
 
-use ottla_model::{ClientZones, GroupMigration, HostPort};
+use ottla_model::GroupMigration;
 
+pub use self::kafka::Kafka;
+pub use self::ports::{Admin, Rpc};
 use crate::define::section;
 use crate::layers::SettingReader;
-use crate::listeners::ListenerAddresses;
 use crate::topology::{ControllerList, NODE_ID_AUTO, Roles};
 use crate::value::{RawValue, Secret, SettingValue};
 use crate::{ByteSize, SettingInfo};
@@ -43,60 +46,6 @@ section! {
         /// the bounds without a setting. Not set: the limit of the process's cgroup, or else the
         /// machine's memory.
         memory_limit: Option<ByteSize> = "", range "64MiB" to "1024TiB";
-    }
-}
-
-section! {
-    /// The listeners for Kafka clients, and the defaults for new topics.
-    pub struct Kafka in "kafka" {
-        /// Address to listen on for Kafka clients.
-        listen: SocketAddr = "127.0.0.1:9092", flag "kafka-listen";
-        /// Host and port advertised to clients. Not set: `listen`. Required when `listen` is a
-        /// wildcard address such as 0.0.0.0.
-        advertise: Option<HostPort> = "", flag "kafka-advertise";
-        /// Additional listeners, each with a name and a bind address:
-        /// `INSIDE://10.0.0.1:9095,OUTSIDE://0.0.0.0:9096`. A client is given the addresses of the
-        /// listener it connected to, for all brokers that have that listener. `listen` is the
-        /// listener named PLAINTEXT. No listener has TLS or SASL, so names such as SSL are refused.
-        listeners: ListenerAddresses<SocketAddr> = "";
-        /// Host and port advertised for each of `listeners`, by name:
-        /// `OUTSIDE://broker-1.example.com:9096`. A listener without an entry advertises its bind
-        /// address.
-        advertised_listeners: ListenerAddresses<HostPort> = "";
-        /// Zones of clients that set none in their client id or `client.rack`, by listener or CIDR
-        /// block: `OUTSIDE=eu-1a,10.1.0.0/16=eu-1b`. A listener takes precedence over an address.
-        /// Use the same value on all brokers.
-        client_zones: ClientZones = "";
-        /// Create a missing topic when a client requests its metadata and allows it
-        /// (`auto.create.topics.enable`).
-        auto_create_topics: bool = "true";
-        /// Default number of partitions for a new topic (`num.partitions`).
-        num_partitions: i32 = "1", range "1" to "10000";
-        /// Default replication factor for a new topic (`default.replication.factor`). It is
-        /// reported to clients but has no effect: the object store provides durability.
-        default_replication_factor: i16 = "1", range "1" to "1000";
-        /// How long the first rebalance of an empty group waits for more members
-        /// (`group.initial.rebalance.delay.ms`).
-        group_initial_rebalance_delay: Duration = "3s", range "0ms" to "5m";
-        /// How long an empty group keeps its offsets after its last member left and after its last
-        /// commit (`offsets.retention.minutes`). The group is then deleted. In a group with
-        /// members, offsets of topics that it no longer reads expire this long after their last
-        /// commit. Use the same value on all brokers and controllers.
-        offsets_retention: Duration = "7d", range "1s" to "3650d";
-        /// Maximum number of client connections. The open file limit can lower it. A small
-        /// `node.memory_limit` lowers the default.
-        connections_max: u32 = "50000", range "1" to "1000000";
-        /// Maximum number of client connections from one IPv4 address or one IPv6 /64. Loopback
-        /// addresses are exempt.
-        connections_per_address: u32 = "1000", range "1" to "1000000";
-        /// Maximum number of new client connections per second; the rest wait. 0: no limit.
-        connections_rate: u32 = "500", range "0" to "1000000";
-        /// Close a connection after this long without a request (`connections.max.idle.ms`).
-        connections_max_idle: Duration = "10m", range "1s" to "1d";
-        /// Memory for responses that clients have not read yet; also the maximum response size.
-        /// When it is full, responses above 16 KiB wait, and a client that reads nothing for 10
-        /// seconds is disconnected. A small `node.memory_limit` lowers the default.
-        answer_bytes: ByteSize = "256MiB", range "64MiB" to "1TiB";
     }
 }
 
@@ -143,21 +92,6 @@ section! {
 }
 
 section! {
-    /// The listener for traffic between nodes.
-    pub struct Rpc in "rpc" {
-        /// Address to listen on for other nodes. Not set: a controller uses its address in
-        /// `node.controllers` (that port on all interfaces if the host is a name); any other node
-        /// uses 127.0.0.1:9093, and a single node a free port if that is in use. Connections have no authentication yet: keep the address off public
-        /// networks.
-        listen: Option<SocketAddr> = "", flag "rpc-listen";
-        /// Host and port advertised to other nodes. Not set: a controller uses its address in
-        /// `node.controllers`; any other node uses `listen`. When that is a wildcard address such
-        /// as 0.0.0.0, a single node uses loopback, and a node of a cluster needs this setting.
-        advertise: Option<HostPort> = "", flag "rpc-advertise";
-    }
-}
-
-section! {
     /// The controller's Raft log, snapshots and archive, and options for recovery and upgrades.
     pub struct Controller in "controller" {
         /// Size at which a Raft log segment rolls. Each roll triggers a snapshot. The log keeps all
@@ -187,16 +121,6 @@ section! {
         /// whose clock was wrong: otherwise replicated time follows the wall clock at no more than
         /// twice real speed, and never backward. A step expires nothing.
         accept_clock_step_at: Option<u64> = "";
-    }
-}
-
-section! {
-    /// The HTTP listener for operators: `/livez`, `/readyz`, `/metrics`.
-    pub struct Admin in "admin" {
-        /// Address of the HTTP listener for operators and monitoring. It also accepts admin
-        /// actions, such as draining a broker or removing a controller, and has no authentication:
-        /// keep it off public networks.
-        listen: SocketAddr = "127.0.0.1:9094", flag "admin-listen";
     }
 }
 

@@ -31,6 +31,8 @@
 //! At last it stops reading, flushes its buffer, answers the requests in flight, and leaves. Each
 //! step is bounded; the whole takes seconds.
 
+mod tasks;
+
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -53,6 +55,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout, timeout_at};
 
+use self::tasks::{detect_faults, load_groups, peer_watches, refresh_settings};
 use crate::budgets::Budgets;
 use crate::cluster_settings::ClusterSettings;
 use crate::context::{Context, CurrentWriter, ProducerServices};
@@ -65,12 +68,10 @@ use crate::producer_ids::ProducerIds;
 use crate::pushed_metrics::PushedMetrics;
 use crate::record_check::RecordCheck;
 use crate::registration::{self, AuthorSource, RegisterError};
-use crate::routing::cut_off::CutOffWatch;
 use crate::routing::placement::{self, Placements};
+use crate::security::BrokerSecurity;
 use crate::service::{AdmissionPolicy, AdmitAll, Service};
-use crate::session::{
-    AsideWatch, BrokerEnd, HeldSession, OverdueEffects, SessionHolder, SessionWriter,
-};
+use crate::session::{BrokerEnd, HeldSession, SessionHolder, SessionWriter};
 use crate::stop::{StopPhase, StopProgress};
 
 /// The parts of a broker.
@@ -93,6 +94,8 @@ pub struct BrokerParts {
     pub random: Random,
     /// The metrics.
     pub metrics: Arc<Metrics>,
+    /// TLS, authentication and authorization.
+    pub security: BrokerSecurity,
 }
 
 /// Why a broker did not start.
@@ -199,7 +202,7 @@ impl Broker {
         let group_loading = vital.spawn("the group loader", load_groups(context.clone()));
         let refresh = refresh_settings(context.clone());
         let settings_refresh = vital.spawn("the cluster config refresh", refresh);
-        let service = Service::new(context, policy);
+        let service = Service::new(context, policy, parts.security);
         let listener = listener::serve(listening, service.clone());
         let listener = vital.spawn("the listener", listener);
         tracing::info!(addresses = ?local_addresses, "serving Kafka clients");
@@ -311,80 +314,6 @@ impl Broker {
         }
         self.phase.send_replace(StopPhase::Parting);
         let _ = timeout(limits::PARTING_MAX, stop.until_producers_left()).await;
-    }
-}
-
-/// Makes this broker a witness for others, and returns the watches for which it asks them.
-fn peer_watches(
-    member: ZoneMember,
-    context: &Context,
-    store: Arc<StoreAccess>,
-    author: AuthorSource,
-) -> (CutOffWatch, AsideWatch) {
-    let (view, session) = (context.view.clone(), context.placements.session.clone());
-    member
-        .offer_witness(store.clone(), Box::new(move || session.vouches().then(|| view.brokers())));
-    let Placements { own, cut_off, .. } = &context.placements;
-    let cut_off = CutOffWatch::new(&member, own.clone(), context.view.clone(), cut_off.clone());
-    let aside = AsideWatch {
-        store,
-        view: context.view.clone(),
-        sessions: context.control.clone(),
-        author,
-        metrics: context.metrics.clone(),
-        any_can_write: Box::new(move |brokers| {
-            let member = member.clone();
-            Box::pin(async move { member.any_can_write(&brokers).await })
-        }),
-    };
-    (cut_off, aside)
-}
-
-/// Acts on an overdue session and on a lost store, until the broker stops or its session's task ends.
-async fn detect_faults(
-    context: Arc<Context>,
-    author: AuthorSource,
-    renewed: watch::Receiver<Instant>,
-    session_length: Duration,
-    peers: Option<(CutOffWatch, AsideWatch)>,
-) {
-    let session = &context.placements.session;
-    let among_others = async {
-        if let Some((cut_off, aside)) = &peers {
-            tokio::join!(cut_off.run(session), aside.run());
-        }
-    };
-    let Context { writer, control, random, metrics, .. } = &*context;
-    let overdue =
-        OverdueEffects { session, writer, commits: &**control, author: &author, random, metrics };
-    let effects = async {
-        tokio::join!(overdue.run(), among_others, context.recall_clients());
-    };
-    tokio::select! {
-        biased;
-        () = context.until_draining() => {}
-        () = session.follow(renewed, session_length) => {}
-        () = effects => {}
-    }
-}
-
-/// Loads groups with members, releases those that move, and expires their old offsets, until the broker stops.
-async fn load_groups(context: Arc<Context>) {
-    tokio::select! {
-        biased;
-        () = context.until_draining() => {}
-        () = context.groups.load_groups_with_members() => {}
-        () = context.groups.release_moved_groups() => {}
-        () = context.groups.expire_offsets() => {}
-    }
-}
-
-/// Follows the feature level, the configs of groups and the defaults of topic configs, until the broker stops.
-async fn refresh_settings(context: Arc<Context>) {
-    tokio::select! {
-        biased;
-        () = context.until_draining() => {}
-        () = context.follow_cluster_settings() => {}
     }
 }
 

@@ -1,0 +1,89 @@
+//! The background tasks of a broker that have no module of their own.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use ottla_storage::witness::StoreAccess;
+use ottla_storage::zone::ZoneMember;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use crate::context::Context;
+use crate::registration::AuthorSource;
+use crate::routing::cut_off::CutOffWatch;
+use crate::routing::placement::Placements;
+use crate::session::{AsideWatch, OverdueEffects};
+
+/// Makes this broker a witness for others, and returns the watches for which it asks them.
+pub(super) fn peer_watches(
+    member: ZoneMember,
+    context: &Context,
+    store: Arc<StoreAccess>,
+    author: AuthorSource,
+) -> (CutOffWatch, AsideWatch) {
+    let (view, session) = (context.view.clone(), context.placements.session.clone());
+    member
+        .offer_witness(store.clone(), Box::new(move || session.vouches().then(|| view.brokers())));
+    let Placements { own, cut_off, .. } = &context.placements;
+    let cut_off = CutOffWatch::new(&member, own.clone(), context.view.clone(), cut_off.clone());
+    let aside = AsideWatch {
+        store,
+        view: context.view.clone(),
+        sessions: context.control.clone(),
+        author,
+        metrics: context.metrics.clone(),
+        any_can_write: Box::new(move |brokers| {
+            let member = member.clone();
+            Box::pin(async move { member.any_can_write(&brokers).await })
+        }),
+    };
+    (cut_off, aside)
+}
+
+/// Acts on an overdue session and on a lost store, until the broker stops or its session's task ends.
+pub(super) async fn detect_faults(
+    context: Arc<Context>,
+    author: AuthorSource,
+    renewed: watch::Receiver<Instant>,
+    session_length: Duration,
+    peers: Option<(CutOffWatch, AsideWatch)>,
+) {
+    let session = &context.placements.session;
+    let among_others = async {
+        if let Some((cut_off, aside)) = &peers {
+            tokio::join!(cut_off.run(session), aside.run());
+        }
+    };
+    let Context { writer, control, random, metrics, .. } = &*context;
+    let overdue =
+        OverdueEffects { session, writer, commits: &**control, author: &author, random, metrics };
+    let effects = async {
+        tokio::join!(overdue.run(), among_others, context.recall_clients());
+    };
+    tokio::select! {
+        biased;
+        () = context.until_draining() => {}
+        () = session.follow(renewed, session_length) => {}
+        () = effects => {}
+    }
+}
+
+/// Loads groups with members, releases those that move, and expires their old offsets, until the broker stops.
+pub(super) async fn load_groups(context: Arc<Context>) {
+    tokio::select! {
+        biased;
+        () = context.until_draining() => {}
+        () = context.groups.load_groups_with_members() => {}
+        () = context.groups.release_moved_groups() => {}
+        () = context.groups.expire_offsets() => {}
+    }
+}
+
+/// Follows the feature level, the configs of groups and the defaults of topic configs, until the broker stops.
+pub(super) async fn refresh_settings(context: Arc<Context>) {
+    tokio::select! {
+        biased;
+        () = context.until_draining() => {}
+        () = context.follow_cluster_settings() => {}
+    }
+}

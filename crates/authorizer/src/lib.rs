@@ -1,0 +1,1 @@
+//! Kafka's ACLs: decisions, their reasons, and the audit log.

@@ -1,0 +1,64 @@
+//! The settings of the listeners for Kafka clients.
+
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use ottla_model::{ClientZones, HostPort};
+
+use crate::ByteSize;
+use crate::define::section;
+use crate::listeners::ListenerAddresses;
+
+section! {
+    /// The listeners for Kafka clients, and the defaults for new topics.
+    pub struct Kafka in "kafka" {
+        /// Address to listen on for Kafka clients.
+        listen: SocketAddr = "127.0.0.1:9092", flag "kafka-listen";
+        /// Host and port advertised to clients. Not set: `listen`. Required when `listen` is a
+        /// wildcard address such as 0.0.0.0.
+        advertise: Option<HostPort> = "", flag "kafka-advertise";
+        /// Additional listeners, each with a name and a bind address:
+        /// `INSIDE://10.0.0.1:9095,OUTSIDE://0.0.0.0:9096`. A client is given the addresses of the
+        /// listener it connected to, for all brokers that have that listener. `listen` is the
+        /// listener named PLAINTEXT. No listener has TLS or SASL, so names such as SSL are refused.
+        listeners: ListenerAddresses<SocketAddr> = "";
+        /// Host and port advertised for each of `listeners`, by name:
+        /// `OUTSIDE://broker-1.example.com:9096`. A listener without an entry advertises its bind
+        /// address.
+        advertised_listeners: ListenerAddresses<HostPort> = "";
+        /// Zones of clients that set none in their client id or `client.rack`, by listener or CIDR
+        /// block: `OUTSIDE=eu-1a,10.1.0.0/16=eu-1b`. A listener takes precedence over an address.
+        /// Use the same value on all brokers.
+        client_zones: ClientZones = "";
+        /// Create a missing topic when a client requests its metadata and allows it
+        /// (`auto.create.topics.enable`).
+        auto_create_topics: bool = "true";
+        /// Default number of partitions for a new topic (`num.partitions`).
+        num_partitions: i32 = "1", range "1" to "10000";
+        /// Default replication factor for a new topic (`default.replication.factor`). It is
+        /// reported to clients but has no effect: the object store provides durability.
+        default_replication_factor: i16 = "1", range "1" to "1000";
+        /// How long the first rebalance of an empty group waits for more members
+        /// (`group.initial.rebalance.delay.ms`).
+        group_initial_rebalance_delay: Duration = "3s", range "0ms" to "5m";
+        /// How long an empty group keeps its offsets after its last member left and after its last
+        /// commit (`offsets.retention.minutes`). The group is then deleted. In a group with
+        /// members, offsets of topics that it no longer reads expire this long after their last
+        /// commit. Use the same value on all brokers and controllers.
+        offsets_retention: Duration = "7d", range "1s" to "3650d";
+        /// Maximum number of client connections. The open file limit can lower it. A small
+        /// `node.memory_limit` lowers the default.
+        connections_max: u32 = "50000", range "1" to "1000000";
+        /// Maximum number of client connections from one IPv4 address or one IPv6 /64. Loopback
+        /// addresses are exempt.
+        connections_per_address: u32 = "1000", range "1" to "1000000";
+        /// Maximum number of new client connections per second; the rest wait. 0: no limit.
+        connections_rate: u32 = "500", range "0" to "1000000";
+        /// Close a connection after this long without a request (`connections.max.idle.ms`).
+        connections_max_idle: Duration = "10m", range "1s" to "1d";
+        /// Memory for responses that clients have not read yet; also the maximum response size.
+        /// When it is full, responses above 16 KiB wait, and a client that reads nothing for 10
+        /// seconds is disconnected. A small `node.memory_limit` lowers the default.
+        answer_bytes: ByteSize = "256MiB", range "64MiB" to "1TiB";
+    }
+}

@@ -1,0 +1,67 @@
+//! The authenticated identity of a client.
+
+use std::fmt;
+use std::sync::Arc;
+
+const USER: &str = "User:";
+
+/// An identity in Kafka's notation, `Type:name`. The name is a client's text. Cheap to clone.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Principal(Arc<str>);
+
+impl Principal {
+    /// The user with this name.
+    pub fn user(name: &str) -> Self {
+        Self(format!("{USER}{name}").into())
+    }
+
+    /// The principal of a client that has not authenticated.
+    pub fn anonymous() -> Self {
+        Self::user("ANONYMOUS")
+    }
+
+    /// The principal in Kafka's notation; `None` without a colon.
+    pub fn parse(text: &str) -> Option<Self> {
+        text.contains(':').then(|| Self(text.into()))
+    }
+
+    /// Its type: `User` for every client.
+    pub fn kind(&self) -> &str {
+        self.0.split_once(':').map_or("", |(kind, _)| kind)
+    }
+
+    /// Its name, without the type.
+    pub fn name(&self) -> &str {
+        self.0.split_once(':').map_or("", |(_, name)| name)
+    }
+
+    /// Kafka's notation.
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+
+    /// Whether it is [`Self::anonymous`].
+    pub fn is_anonymous(&self) -> bool {
+        self.0.strip_prefix(USER) == Some("ANONYMOUS")
+    }
+}
+
+impl fmt::Display for Principal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(&self.0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_type_ends_at_the_first_colon() {
+        let principal = Principal::parse("User:urn:a").unwrap();
+        assert_eq!((principal.kind(), principal.name()), ("User", "urn:a"));
+        assert_eq!(principal, Principal::user("urn:a"));
+        assert_eq!(Principal::parse("alice"), None);
+        assert!(Principal::anonymous().is_anonymous() && !principal.is_anonymous());
+    }
+}

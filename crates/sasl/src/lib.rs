@@ -1,0 +1,1 @@
+//! The SASL mechanisms, for servers and clients.

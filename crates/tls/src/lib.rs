@@ -1,0 +1,1 @@
+//! TLS over the sockets of ottla-env: certificates, their renewal, and principals.
