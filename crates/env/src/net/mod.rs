@@ -2,8 +2,9 @@
 //!
 //! The types are our own: behind them is a TCP socket, or one end of a connection in a simulated
 //! network when the thread plays a simulated machine ([`crate::simulation`]). Which one it is is a
-//! branch beside each system call, no virtual call.
+//! branch beside each system call, no virtual call. A layer, such as TLS, turns either into another [`Socket`].
 
+mod layer;
 mod simulated;
 mod socket;
 
@@ -12,6 +13,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 
+pub use layer::LayerReader;
 pub use simulated::{ConnectFuture, SimulatedListener, SimulatedReader, SimulatedWriter};
 pub use socket::{Socket, SocketReader, SocketWriter};
 

@@ -2,13 +2,14 @@
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll, Waker};
 
 use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 
-use super::{SimulatedReader, SimulatedWriter};
+use super::{LayerReader, SimulatedReader, SimulatedWriter};
 
 /// A connection.
 #[derive(Debug)]
@@ -24,7 +25,9 @@ pub struct SocketReader(ReaderKind);
 #[derive(Debug)]
 enum ReaderKind {
     Tcp(OwnedReadHalf),
-    Simulated(Box<dyn SimulatedReader>),
+    /// The lock is for [`SocketReader::try_read`].
+    Simulated(Mutex<Box<dyn SimulatedReader>>),
+    Layer(Box<dyn LayerReader>),
 }
 
 /// The sending direction. Dropping it closes this side of the connection; what was written still
@@ -35,7 +38,8 @@ pub struct SocketWriter(WriterKind);
 #[derive(Debug)]
 enum WriterKind {
     Tcp(OwnedWriteHalf),
-    Simulated(Box<dyn SimulatedWriter>),
+    /// Of a simulation, or of a layer.
+    Other(Box<dyn SimulatedWriter>),
 }
 
 impl From<TcpStream> for Socket {
@@ -52,16 +56,29 @@ impl Socket {
     /// One end of a simulated connection.
     pub fn simulated(reader: Box<dyn SimulatedReader>, writer: Box<dyn SimulatedWriter>) -> Self {
         Self {
-            reader: SocketReader(ReaderKind::Simulated(reader)),
-            writer: SocketWriter(WriterKind::Simulated(writer)),
+            reader: SocketReader(ReaderKind::Simulated(Mutex::new(reader))),
+            writer: SocketWriter(WriterKind::Other(writer)),
         }
     }
 
-    /// Sends small writes at once (TCP_NODELAY).
+    /// A connection whose bytes pass through a layer, such as TLS, over the halves of another.
+    ///
+    /// A layer may keep written bytes until they are flushed.
+    pub fn layered(
+        reader: impl LayerReader + 'static,
+        writer: impl SimulatedWriter + 'static,
+    ) -> Self {
+        Self {
+            reader: SocketReader(ReaderKind::Layer(Box::new(reader))),
+            writer: SocketWriter(WriterKind::Other(Box::new(writer))),
+        }
+    }
+
+    /// Sends small writes at once (TCP_NODELAY). A layer keeps the choice of the socket below it.
     pub fn set_nodelay(&self, nodelay: bool) -> io::Result<()> {
         match &self.writer.0 {
             WriterKind::Tcp(half) => half.as_ref().set_nodelay(nodelay),
-            WriterKind::Simulated(_) => Ok(()),
+            WriterKind::Other(_) => Ok(()),
         }
     }
 
@@ -90,8 +107,9 @@ impl SocketReader {
             #[cfg(not(target_os = "linux"))]
             ReaderKind::Tcp(_) => std::future::pending::<()>().await,
             ReaderKind::Simulated(reader) => {
-                std::future::poll_fn(|context| reader.poll_closed_by_peer(context)).await;
+                std::future::poll_fn(|context| lock(reader).poll_closed_by_peer(context)).await;
             }
+            ReaderKind::Layer(layer) => layer.closed_by_peer().await,
         }
     }
 
@@ -99,9 +117,33 @@ impl SocketReader {
     pub async fn has_unread(&self) -> bool {
         match &self.0 {
             ReaderKind::Tcp(half) => matches!(half.as_ref().peek(&mut [0]).await, Ok(1..)),
-            ReaderKind::Simulated(reader) => reader.has_unread(),
+            ReaderKind::Simulated(reader) => lock(reader).has_unread(),
+            ReaderKind::Layer(layer) => layer.has_unread(),
         }
     }
+
+    /// Reads received bytes without waiting, for a layer's [`LayerReader::has_unread`].
+    ///
+    /// # Errors
+    /// [`io::ErrorKind::WouldBlock`] when there are none. A layer supports no further one.
+    pub fn try_read(&self, bytes: &mut [u8]) -> io::Result<usize> {
+        match &self.0 {
+            ReaderKind::Tcp(half) => half.try_read(bytes),
+            ReaderKind::Simulated(reader) => {
+                let mut buffer = ReadBuf::new(bytes);
+                let mut context = Context::from_waker(Waker::noop());
+                match Pin::new(&mut *lock(reader)).poll_read(&mut context, &mut buffer) {
+                    Poll::Ready(read) => read.map(|()| buffer.filled().len()),
+                    Poll::Pending => Err(io::ErrorKind::WouldBlock.into()),
+                }
+            }
+            ReaderKind::Layer(_) => Err(io::ErrorKind::Unsupported.into()),
+        }
+    }
+}
+
+fn lock<T>(reader: &Mutex<T>) -> MutexGuard<'_, T> {
+    reader.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl AsyncRead for SocketReader {
@@ -112,7 +154,10 @@ impl AsyncRead for SocketReader {
     ) -> Poll<io::Result<()>> {
         match &mut self.0 {
             ReaderKind::Tcp(half) => Pin::new(half).poll_read(context, buffer),
-            ReaderKind::Simulated(reader) => Pin::new(reader).poll_read(context, buffer),
+            ReaderKind::Simulated(reader) => {
+                Pin::new(&mut *lock(reader)).poll_read(context, buffer)
+            }
+            ReaderKind::Layer(layer) => Pin::new(layer).poll_read(context, buffer),
         }
     }
 }
@@ -125,7 +170,7 @@ impl AsyncWrite for SocketWriter {
     ) -> Poll<io::Result<usize>> {
         match &mut self.0 {
             WriterKind::Tcp(half) => Pin::new(half).poll_write(context, bytes),
-            WriterKind::Simulated(writer) => Pin::new(writer).poll_write(context, bytes),
+            WriterKind::Other(writer) => Pin::new(writer).poll_write(context, bytes),
         }
     }
 
@@ -136,28 +181,28 @@ impl AsyncWrite for SocketWriter {
     ) -> Poll<io::Result<usize>> {
         match &mut self.0 {
             WriterKind::Tcp(half) => Pin::new(half).poll_write_vectored(context, slices),
-            WriterKind::Simulated(writer) => Pin::new(writer).poll_write_vectored(context, slices),
+            WriterKind::Other(writer) => Pin::new(writer).poll_write_vectored(context, slices),
         }
     }
 
     fn is_write_vectored(&self) -> bool {
         match &self.0 {
             WriterKind::Tcp(half) => half.is_write_vectored(),
-            WriterKind::Simulated(writer) => writer.is_write_vectored(),
+            WriterKind::Other(writer) => writer.is_write_vectored(),
         }
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         match &mut self.0 {
             WriterKind::Tcp(half) => Pin::new(half).poll_flush(context),
-            WriterKind::Simulated(writer) => Pin::new(writer).poll_flush(context),
+            WriterKind::Other(writer) => Pin::new(writer).poll_flush(context),
         }
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         match &mut self.0 {
             WriterKind::Tcp(half) => Pin::new(half).poll_shutdown(context),
-            WriterKind::Simulated(writer) => Pin::new(writer).poll_shutdown(context),
+            WriterKind::Other(writer) => Pin::new(writer).poll_shutdown(context),
         }
     }
 }
