@@ -1,0 +1,153 @@
+//! The PEM files of a node or a client, and their content.
+
+mod identity;
+mod sections;
+
+use std::fmt;
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+
+use ottla_model::TimestampMs;
+
+pub(crate) use identity::OwnIdentity;
+pub use sections::pem;
+
+use crate::limits;
+use crate::x509::{RevokedSerials, TrustedPeers};
+
+/// The paths of the files. One file may have several roles.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TlsFiles {
+    /// The own certificate, and its intermediate authorities. It needs `key`.
+    pub certificate: Option<PathBuf>,
+    /// Its private key: PKCS#8, PKCS#1 or SEC1, not encrypted.
+    pub key: Option<PathBuf>,
+    /// The authorities that sign the certificates of peers.
+    pub authorities: Option<PathBuf>,
+    /// Certificate revocation lists.
+    pub revocations: Option<PathBuf>,
+}
+
+/// The content of [`TlsFiles`].
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct TlsPem {
+    /// The own certificate, and its intermediate authorities.
+    pub certificate: Option<Vec<u8>>,
+    /// Its private key.
+    pub key: Option<Vec<u8>>,
+    /// The authorities that sign the certificates of peers.
+    pub authorities: Option<Vec<u8>>,
+    /// Certificate revocation lists.
+    pub revocations: Option<Vec<u8>>,
+}
+
+impl fmt::Debug for TlsPem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("TlsPem").finish_non_exhaustive()
+    }
+}
+
+/// A file that cannot be used. The message names its setting and the remedy.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{place}: {problem}")]
+pub struct CertificateError {
+    place: String,
+    problem: String,
+}
+
+/// One file at one time.
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) struct PemFile {
+    /// Its name in messages.
+    place: String,
+    /// Its bytes, or the reason why they cannot be read.
+    content: Result<Vec<u8>, String>,
+}
+
+impl PemFile {
+    fn read(setting: &str, path: &Path) -> Self {
+        let content = read_bounded(path).map_err(|error| format!("cannot read the file: {error}"));
+        Self { place: format!("{setting} ({})", path.display()), content }
+    }
+
+    fn error(&self, problem: impl Into<String>) -> CertificateError {
+        CertificateError { place: self.place.clone(), problem: problem.into() }
+    }
+
+    fn parse<T>(
+        &self,
+        parse: impl FnOnce(&[u8]) -> Result<T, String>,
+    ) -> Result<T, CertificateError> {
+        let content = self.content.as_deref().map_err(String::clone);
+        content.and_then(parse).map_err(|problem| self.error(problem))
+    }
+}
+
+fn read_bounded(path: &Path) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    File::open(path)?.take(limits::FILE_BYTES_MAX + 1).read_to_end(&mut bytes)?;
+    if bytes.len() as u64 > limits::FILE_BYTES_MAX {
+        return Err(io::Error::other(format!("it exceeds {} MiB", limits::FILE_BYTES_MAX >> 20)));
+    }
+    Ok(bytes)
+}
+
+/// All files at one time.
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) struct PemFiles {
+    /// The certificate and its key.
+    pub own: [Option<PemFile>; 2],
+    /// The authorities and the revocation lists.
+    pub trust: [Option<PemFile>; 2],
+}
+
+impl PemFiles {
+    /// Reads the files, whose settings are in `section`. Blocks.
+    pub fn read(section: &str, files: &TlsFiles) -> Self {
+        let read = |name: &str, path: &Option<PathBuf>| {
+            path.as_ref().map(|path| PemFile::read(&format!("{section}.{name}_file"), path))
+        };
+        Self {
+            own: [read("certificate", &files.certificate), read("key", &files.key)],
+            trust: [read("ca", &files.authorities), read("crl", &files.revocations)],
+        }
+    }
+
+    pub fn in_memory(pem: TlsPem) -> Self {
+        let file = |place: &str, content: Option<Vec<u8>>| {
+            content.map(|content| PemFile { place: place.to_owned(), content: Ok(content) })
+        };
+        Self {
+            own: [file("the certificate", pem.certificate), file("the private key", pem.key)],
+            trust: [
+                file("the trusted certificates", pem.authorities),
+                file("the revocation list", pem.revocations),
+            ],
+        }
+    }
+
+    pub fn identity(&self, now: TimestampMs) -> Result<Option<OwnIdentity>, CertificateError> {
+        match &self.own {
+            [Some(certificate), Some(key)] => OwnIdentity::parse(certificate, key, now).map(Some),
+            [Some(certificate), None] => Err(certificate.error("its private key is not set")),
+            [None, Some(key)] => Err(key.error("its certificate is not set")),
+            [None, None] => Ok(None),
+        }
+    }
+
+    /// The authorities that the files name, with their revocations.
+    pub fn trusted(&self, now: TimestampMs) -> Result<Option<TrustedPeers>, CertificateError> {
+        let (authorities, revocations) = match &self.trust {
+            [Some(authorities), revocations] => (authorities, revocations),
+            [None, Some(list)] => return Err(list.error("a revocation list needs a CA file")),
+            [None, None] => return Ok(None),
+        };
+        let revoked = revocations.as_ref().map(|file| {
+            file.parse(|bytes| RevokedSerials::parse(&sections::revocation_lists(bytes)?))
+        });
+        let revoked = revoked.transpose()?.unwrap_or_default();
+        let parse = |bytes: &[u8]| TrustedPeers::new(sections::certificates(bytes)?, revoked, now);
+        authorities.parse(parse).map(Some)
+    }
+}
