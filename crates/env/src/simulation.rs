@@ -89,7 +89,7 @@ pub(crate) fn present() -> Option<Rc<dyn Machine>> {
 }
 
 /// Whether the present thread plays a machine.
-pub(crate) fn is_simulated() -> bool {
+pub fn is_simulated() -> bool {
     PRESENT.with_borrow(Option::is_some)
 }
 

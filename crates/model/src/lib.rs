@@ -42,8 +42,8 @@ pub use partition::{PartitionId, PartitionIndex, TopicId};
 pub use producer::{BatchProducer, ProducerEpoch, ProducerId, Sequence};
 pub use rendezvous::RendezvousKey;
 pub use security::{
-    AclBinding, AclOperation, AclPermission, AclResource, PatternType, Principal, ResourceType,
-    SaslMechanism, ScramMechanism, SecurityProtocol,
+    AclBinding, AclOperation, AclPermission, AclResource, ClientAuth, PatternType, Principal,
+    ResourceType, SaslMechanism, ScramMechanism, SecurityProtocol,
 };
 pub use text::{NotText, decode_text};
 pub use time::{TimestampMs, TimestampType};

@@ -6,7 +6,7 @@ mod protocol;
 
 pub use acl::{AclBinding, AclOperation, AclPermission, AclResource, PatternType, ResourceType};
 pub use principal::Principal;
-pub use protocol::{SaslMechanism, ScramMechanism, SecurityProtocol};
+pub use protocol::{ClientAuth, SaslMechanism, ScramMechanism, SecurityProtocol};
 
 /// Defines an enum whose variants have Kafka's names, and optionally its numbers.
 macro_rules! named {

@@ -62,3 +62,15 @@ named! {
         Sha512 = "SCRAM-SHA-512", 2;
     }
 }
+
+named! {
+    /// A TLS server's demand for a client certificate (`ssl.client.auth`).
+    ClientAuth {
+        /// The server asks for none.
+        None = "none";
+        /// A client without a certificate is anonymous. An invalid certificate is refused.
+        Requested = "requested";
+        /// A client without a valid certificate is refused.
+        Required = "required";
+    }
+}
