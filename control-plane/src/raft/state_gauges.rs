@@ -7,8 +7,19 @@ use ottla_telemetry::metrics::Gauge;
 use crate::state::size::StateSize;
 
 /// The kinds, in the order of their gauges.
-const KINDS: [&str; 7] =
-    ["topic", "partition", "extent", "object", "producer", "group", "group_offset"];
+const KINDS: [&str; 11] = [
+    "topic",
+    "partition",
+    "extent",
+    "object",
+    "producer",
+    "group",
+    "group_offset",
+    "credential",
+    "acl",
+    "quota",
+    "delegation_token",
+];
 
 /// One gauge per kind of entry, one for the memory of all, one for the applied index.
 #[derive(Debug)]
@@ -36,7 +47,7 @@ impl StateGauges {
         let StateSize { topics, partitions, extents, objects, producers, groups, .. } = size;
         let group_offsets = size.group_offsets;
         let all = [topics, partitions, extents, objects, producers, groups, group_offsets];
-        for (gauge, count) in self.entries.iter().zip(all) {
+        for (gauge, count) in self.entries.iter().zip(all.into_iter().chain(size.security)) {
             gauge.set(gauge_value(count));
         }
         self.bytes.set(gauge_value(bytes));

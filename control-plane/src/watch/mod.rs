@@ -6,14 +6,15 @@
 //! # Cost
 //!
 //! A change of a partition goes to the readers that have an interest in it, and costs nothing for the
-//! others. A change of a topic or a broker goes to all readers. Both are kept among the recent changes,
-//! whose bytes are bounded.
+//! others. A change of a topic, a broker or a security table goes to all readers of its scope. All are kept among
+//! the recent changes, whose bytes are bounded.
 //!
 //! # Slow and new readers
 //!
 //! Each reader has a short queue. When it is full, the reader is *behind*: its queue is emptied, and it
 //! reads the recent changes instead, in pieces. When these do not reach back to its position, it gets a
 //! whole view. So a slow reader never slows the state machine down, and never misses a change unnoticed.
+//! A reader of the security tables gets those in pieces instead of a view, while later changes wait in its queue.
 //!
 //! # Locks
 //!
@@ -82,7 +83,7 @@ impl Watches {
         let mut readers = self.lock();
         readers.last_id += 1;
         let id = readers.last_id;
-        let queue = ReaderQueue::new(start.after);
+        let queue = ReaderQueue::new(start.after, start.scope);
         let wake = queue.wake();
         readers.queues.insert(id, queue);
         let begun = start.interest.into_iter().collect();

@@ -5,19 +5,21 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use ottla_control_api::view::{Change, WatchEvent};
-use ottla_control_api::watch::{InterestChange, Watch};
+use ottla_control_api::watch::{InterestChange, Watch, WatchScope};
 use ottla_model::{AppliedIndex, PartitionId};
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
 use super::{ReaderId, Readers, Watches};
 use crate::limits::{WATCH_PROGRESS, WATCH_QUEUE};
+use crate::state::tables::security::SecurityPieces;
 
 /// The changes that wait for a reader, and its interest.
 #[derive(Debug)]
 pub(super) struct ReaderQueue {
     /// The last entry whose changes the reader has received; `None` before its first view.
     position: Option<AppliedIndex>,
+    scope: WatchScope,
     /// Later changes, with their entries.
     changes: Vec<(AppliedIndex, Change)>,
     /// The queue lacks changes: the reader continues with the recent ones, or with a view.
@@ -35,6 +37,8 @@ enum ReaderStep {
     Deliver(WatchEvent),
     /// Make a view, with the offsets of these partitions.
     View(BTreeSet<PartitionId>),
+    /// Begin the pieces of the security tables.
+    Security,
     /// Look up the offsets of these partitions.
     Offsets(BTreeSet<PartitionId>),
     Wait,
@@ -42,9 +46,10 @@ enum ReaderStep {
 }
 
 impl ReaderQueue {
-    pub fn new(position: Option<AppliedIndex>) -> Self {
+    pub fn new(position: Option<AppliedIndex>, scope: WatchScope) -> Self {
         Self {
             position,
+            scope,
             changes: Vec::new(),
             is_behind: true,
             interest: BTreeSet::new(),
@@ -69,7 +74,7 @@ impl ReaderQueue {
 
     pub fn push(&mut self, at: AppliedIndex, change: &Change) {
         // A view is copied from the state, which may be ahead of the published changes.
-        if self.is_behind || self.position >= Some(at) {
+        if self.is_behind || self.position >= Some(at) || change.scope() != self.scope {
             return;
         }
         if self.changes.len() < WATCH_QUEUE {
@@ -112,11 +117,16 @@ impl ReaderQueue {
             return ReaderStep::Wait;
         }
         if self.is_behind {
-            let missed = self.position.and_then(|position| recent.after(position, &self.interest));
+            let missed = self
+                .position
+                .and_then(|position| recent.after(position, self.scope, &self.interest));
             let Some((up_to, changes)) = missed else {
                 self.is_behind = false;
                 self.without_offsets.clear();
-                return ReaderStep::View(self.interest.clone());
+                return match self.scope {
+                    WatchScope::View => ReaderStep::View(self.interest.clone()),
+                    WatchScope::Security => ReaderStep::Security,
+                };
             };
             self.is_behind = up_to < applied;
             if self.position != Some(up_to) {
@@ -158,19 +168,38 @@ pub struct StateWatch {
     watches: Watches,
     id: ReaderId,
     wake: Arc<Notify>,
+    /// The pieces of the security tables that the reader lacks. They come before anything else.
+    pieces: Option<SecurityPieces>,
 }
 
 impl StateWatch {
     pub(super) fn new(watches: Watches, id: ReaderId, wake: Arc<Notify>) -> Self {
-        Self { watches, id, wake }
+        Self { watches, id, wake, pieces: None }
     }
 
     fn view(&self, interest: BTreeSet<PartitionId>) -> WatchEvent {
         let view = (self.watches.copy_state)().view(interest);
-        if let Some(queue) = self.watches.lock().queues.get_mut(&self.id) {
-            queue.advance(view.applied);
-        }
+        self.advance(view.applied);
         WatchEvent::Reset(view.into())
+    }
+
+    fn begin_pieces(&mut self) {
+        let state = (self.watches.copy_state)();
+        self.advance(state.applied());
+        self.pieces = Some(state.security_pieces());
+    }
+
+    fn next_piece(&mut self) -> Option<WatchEvent> {
+        let piece = self.pieces.as_mut()?.next()?;
+        // They hold a copy of the tables.
+        self.pieces.take_if(|_| piece.is_last);
+        Some(WatchEvent::Security(piece))
+    }
+
+    fn advance(&self, position: AppliedIndex) {
+        if let Some(queue) = self.watches.lock().queues.get_mut(&self.id) {
+            queue.advance(position);
+        }
     }
 
     fn offsets(&self, partitions: BTreeSet<PartitionId>) -> WatchEvent {
@@ -183,11 +212,15 @@ impl Watch for StateWatch {
     async fn next(&mut self) -> Option<WatchEvent> {
         let mut is_late = false;
         loop {
+            if let Some(piece) = self.next_piece() {
+                return Some(piece);
+            }
             let step = self.watches.lock().next_step(self.id, is_late);
             match step {
                 ReaderStep::Deliver(event) => return Some(event),
                 ReaderStep::View(interest) => return Some(self.view(interest)),
                 ReaderStep::Offsets(partitions) => return Some(self.offsets(partitions)),
+                ReaderStep::Security => self.begin_pieces(),
                 ReaderStep::End => return None,
                 ReaderStep::Wait => {
                     is_late = timeout(WATCH_PROGRESS, self.wake.notified()).await.is_err();

@@ -3,6 +3,7 @@
 use std::collections::{BTreeSet, VecDeque};
 
 use ottla_control_api::view::Change;
+use ottla_control_api::watch::WatchScope;
 use ottla_model::{AppliedIndex, PartitionId};
 use tokio::time::Instant;
 
@@ -63,11 +64,12 @@ impl RecentChanges {
         }
     }
 
-    /// The next changes after an entry for a reader with this interest, and the last entry that they
+    /// The next changes after an entry for a reader with this scope and interest, and the last entry that they
     /// include. They end at [`WATCH_EVENT_BYTES`]. `None` when some of them are forgotten.
     pub fn after(
         &self,
         position: AppliedIndex,
+        scope: WatchScope,
         interest: &BTreeSet<PartitionId>,
     ) -> Option<(AppliedIndex, Vec<Change>)> {
         if position < self.since {
@@ -77,7 +79,7 @@ impl RecentChanges {
         let first = self.entries.partition_point(|entry| entry.at <= position);
         for entry in self.entries.range(first..) {
             for change in &entry.changes {
-                if change.partition().is_none_or(|partition| interest.contains(&partition)) {
+                if change.is_for(scope, interest) {
                     bytes += change.memory();
                     found.push(change.clone());
                 }

@@ -2,7 +2,7 @@ use std::sync::{Arc, Mutex};
 
 use futures_util::FutureExt as _;
 use ottla_control_api::view::WatchEvent;
-use ottla_control_api::watch::Watch as _;
+use ottla_control_api::watch::{Watch as _, WatchScope};
 use ottla_format::command::{
     Command, CommandBody, CommitBatch, CommitObject, CommitObjects, CreateTopic, RegisterBroker,
 };
@@ -24,7 +24,7 @@ fn partition(index: i32) -> PartitionId {
 
 fn start(after: Option<u64>, interest: &[i32]) -> WatchStart {
     let interest = interest.iter().map(|index| partition(*index)).collect();
-    WatchStart { after: after.map(AppliedIndex), interest }
+    WatchStart { after: after.map(AppliedIndex), interest, scope: WatchScope::View }
 }
 
 fn interest(index: i32) -> InterestChange {
@@ -101,6 +101,7 @@ fn received(watch: &mut StateWatch) -> Vec<(i32, i64)> {
     while let Some(Some(event)) = watch.next().now_or_never() {
         match event {
             WatchEvent::Reset(_) => found.push((-1, -1)),
+            WatchEvent::Security(piece) => panic!("a reader of the view got {piece:?}"),
             WatchEvent::Offsets(partitions) => found.extend(
                 partitions.iter().map(|one| (one.partition.index.0, -one.bounds.high_watermark.0)),
             ),

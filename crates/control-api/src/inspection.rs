@@ -105,7 +105,7 @@ pub trait Inspection: Send + Sync + 'static {
     /// The feature level of the cluster.
     async fn feature_level(&self) -> Result<FeatureLevel, CallError>;
 
-    /// The configs of all brokers and clients.
+    /// The configs of all brokers and groups; below feature level 10 also the quotas and credentials of clients.
     async fn entity_configs(&self) -> Result<EntityConfigs, CallError>;
 
     /// Changes configs of a broker or of clients. Refused: there would be too many bytes of them.

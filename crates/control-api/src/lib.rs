@@ -10,6 +10,7 @@
 //! | [`OffsetsTopicQueries`] | readers of `__consumer_offsets` |
 //! | [`Inspection`] | handlers and reports for operators |
 //! | [`MergeControl`], [`SweepControl`], [`JobLeases`] | the compactor's merge and sweep |
+//! | [`security::SecurityStore`] | authentication, authorization and quotas, on every role |
 //!
 //! [`ControlPlane`] is the transport below them. It has three messages: *propose* a command, *query*
 //! the leader, *watch* the state. Its implementations have all the traits above; a test that fakes one
@@ -47,6 +48,7 @@ mod producer_ids;
 mod query;
 pub mod remote;
 mod retry;
+pub mod security;
 mod sessions;
 mod storage;
 mod sweep;

@@ -1,18 +1,19 @@
 //! The part of the replicated state that a broker sees, and how it changes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use ottla_format::command::ReplicaAssignment;
+use ottla_format::command::{ReplicaAssignment, SecurityChange, SecurityEntry};
 use ottla_model::{
     AppliedIndex, BrokerId, BytePosition, ExtentFlags, LeaderEpoch, ObjectId, ObjectName, Offset,
     PartitionId, TimestampMs, TopicId, TopicName,
 };
 
 use crate::topic_configs::TopicSettings;
+use crate::watch::WatchScope;
 use crate::{BrokerInfo, PartitionBounds};
 
 /// Neighbouring record batches of one partition, in one object or by value. An extent holds whole
@@ -194,11 +195,26 @@ pub struct ClusterView {
     pub partitions: Vec<PartitionSnapshot>,
 }
 
+/// Some entries of the security tables. The pieces from a first to a last one replace everything before them.
+#[derive(Clone, Debug, PartialEq)]
+pub struct SecurityPiece {
+    /// The last log entry that the tables include.
+    pub applied: AppliedIndex,
+    /// Whether it begins the tables. Earlier pieces without a last one are void.
+    pub is_first: bool,
+    /// Whether it completes the tables.
+    pub is_last: bool,
+    /// The entries, in the order of their keys.
+    pub entries: Vec<SecurityEntry>,
+}
+
 /// One event of a watch.
 #[derive(Clone, Debug, PartialEq)]
 pub enum WatchEvent {
     /// The whole view: it replaces everything before it.
     Reset(Arc<ClusterView>),
+    /// A piece of the security tables, which a watch of them gets instead of a whole view.
+    Security(SecurityPiece),
     /// The present offsets of partitions in which the reader's interest has begun. Changes that they
     /// include may follow.
     Offsets(Vec<PartitionSnapshot>),
@@ -237,15 +253,31 @@ pub enum Change {
     AbsentBrokers(Arc<[BrokerInfo]>),
     /// The leader epoch after the other changes of its log entry. From feature level 9 on.
     LeaderEpoch(LeaderEpoch),
+    /// An entry of the security tables was put or removed. Only for a watch of them.
+    Security(Arc<SecurityChange>),
 }
 
 impl Change {
-    /// The partition that it is about; `None` when it concerns every reader of a watch.
+    /// The partition that it is about; `None` when it concerns every reader of its scope.
     pub fn partition(&self) -> Option<PartitionId> {
         match self {
             Self::Partition { partition, .. } => Some(*partition),
             _ => None,
         }
+    }
+
+    /// The watches that it is for.
+    pub fn scope(&self) -> WatchScope {
+        match self {
+            Self::Security(_) => WatchScope::Security,
+            _ => WatchScope::View,
+        }
+    }
+
+    /// Whether a reader with this scope and interest gets it.
+    pub fn is_for(&self, scope: WatchScope, interest: &BTreeSet<PartitionId>) -> bool {
+        self.scope() == scope
+            && self.partition().is_none_or(|partition| interest.contains(&partition))
     }
 
     /// Its approximate size in memory, in bytes.
@@ -260,6 +292,7 @@ impl Change {
                 size_of::<TopicInfo>() + configs + partitions + replicas
             }
             Self::AbsentBrokers(brokers) => size_of_val(&**brokers),
+            Self::Security(change) => size_of::<SecurityChange>() + change.text_bytes(),
             _ => 0,
         };
         size_of::<Self>() + held

@@ -1,8 +1,13 @@
 //! A watch of the state: what a broker follows, and where it begins.
 //!
+//! # Scope
+//!
+//! A watch follows either a broker's view or the security tables. Earlier versions know only the first scope: their
+//! readers never get a message of the second, and their controllers refuse its start.
+//!
 //! # Interest
 //!
-//! A reader gets every change of topics and brokers. Of partitions it gets those that it has an
+//! A reader of the view gets every change of topics and brokers. Of partitions it gets those that it has an
 //! interest in: the ones that its clients use. The interest begins with the partition's present offsets
 //! ([`WatchEvent::Offsets`]). From then on no change of it is missed.
 //!
@@ -37,6 +42,18 @@ pub struct WatchStart {
     pub after: Option<AppliedIndex>,
     /// The partitions that it has an interest in.
     pub interest: BTreeSet<PartitionId>,
+    /// The part of the state that it follows.
+    pub scope: WatchScope,
+}
+
+/// The part of the state that a watch follows.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum WatchScope {
+    /// Brokers, topics and the partitions of the reader's interest.
+    #[default]
+    View,
+    /// SCRAM credentials, ACLs, quotas and delegation tokens. The tables are empty below feature level 10.
+    Security,
 }
 
 /// A change of a reader's interest.
@@ -57,7 +74,8 @@ impl WatchStart {
         match event {
             WatchEvent::Reset(view) => self.after = Some(view.applied),
             WatchEvent::Changes { applied, .. } => self.after = Some(*applied),
-            WatchEvent::Offsets(_) => {}
+            WatchEvent::Security(piece) if piece.is_last => self.after = Some(piece.applied),
+            WatchEvent::Security(_) | WatchEvent::Offsets(_) => {}
         }
     }
 

@@ -311,7 +311,7 @@ async fn controllers_that_are_not_listed_are_found_when_the_listed_ones_are_gone
             match events.next().await.unwrap() {
                 WatchEvent::Changes { applied, .. } => return applied,
                 WatchEvent::Reset(view) => return view.applied,
-                WatchEvent::Offsets(_) => {}
+                WatchEvent::Offsets(_) | WatchEvent::Security(_) => {}
             }
         }
     };

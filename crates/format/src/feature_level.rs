@@ -34,6 +34,7 @@
 //! | 7 | clusters with the rules below |
 //! | 8 | clusters whose brokers step aside, vanish, are forgotten and declare their offsets retention; steps and catch-ups of time are recorded |
 //! | 9 | clusters with a rising leader epoch, replica assignments, long topic configs, and tombstones in the offsets topic |
+//! | 10 | clusters with tables of SCRAM credentials, ACLs, quotas and delegation tokens |
 //!
 //! # Additions
 //!
@@ -44,7 +45,7 @@
 pub use ottla_model::FeatureLevel;
 
 /// The newest level that this version of Ottla knows.
-pub const NEWEST: FeatureLevel = FeatureLevel(9);
+pub const NEWEST: FeatureLevel = FeatureLevel(10);
 
 /// From this level on, an accepted loss begins a new history of broker epochs.
 pub const HISTORIES_FROM: FeatureLevel = FeatureLevel(7);
@@ -60,6 +61,9 @@ pub const DEPARTURES_FROM: FeatureLevel = FeatureLevel(8);
 
 /// From this level on, steps forward and catch-ups of time are recorded, and a tick expires no producer early.
 pub const REAL_AGES_FROM: FeatureLevel = FeatureLevel(8);
+
+/// From this level on, SCRAM credentials and quotas are in the security tables, and not among the configs.
+pub const SECURITY_TABLES_FROM: FeatureLevel = FeatureLevel(10);
 
 /// The level that a version needs, from the `levels` of its kind; `None` when this version of Ottla
 /// does not know it.

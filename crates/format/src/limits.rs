@@ -35,8 +35,8 @@ pub const ASSIGNED_REPLICAS_MAX: usize = 1_000_000;
 /// config. The distinguished name in a certificate has a few hundred bytes.
 pub const ENTITY_TEXT_BYTES_MAX: usize = 512;
 
-/// The names, configs and values of all brokers and clients with configs. That is enough for some
-/// thousands of quotas. All of them are one record of the state.
+/// The names, configs and values of all brokers and clients with configs. All of them are one record of
+/// the state. Below feature level 10 it also holds the quotas and credentials: some thousands.
 pub const ENTITY_CONFIGS_BYTES_MAX: usize = 256 * 1024;
 
 /// The longest host in the address of a broker: the longest domain name has 253 bytes.
@@ -51,3 +51,35 @@ pub const SOFTWARE_BYTES_MAX: usize = 64;
 
 /// The longest availability zone: the longest label of a Kubernetes node has 63 bytes.
 pub const AZ_BYTES_MAX: usize = 255;
+
+/// The longest resource name, principal or host of an ACL. A principal may be a distinguished name.
+pub const ACL_TEXT_BYTES_MAX: usize = 1_024;
+
+/// The longest salt of a SCRAM credential: no longer one fits into a config. Clients send some 30 bytes.
+pub const SALT_BYTES_MAX: usize = 2_048;
+
+/// The longest key of a SCRAM credential: a hash of SHA-512.
+pub const SCRAM_KEY_BYTES_MAX: usize = 64;
+
+/// The id, owner, requester and renewers of a delegation token.
+pub const TOKEN_BYTES_MAX: usize = 4_096;
+
+/// The most SCRAM credentials: 100,000 users with both mechanisms.
+pub const CREDENTIALS_MAX: usize = 200_000;
+
+/// The most ACLs. Every node holds all of them in memory.
+pub const ACLS_MAX: usize = 500_000;
+
+/// The most quotas, each one value for some clients.
+pub const QUOTAS_MAX: usize = 200_000;
+
+/// The most delegation tokens.
+pub const TOKENS_MAX: usize = 100_000;
+
+/// The most delegation tokens of one owner. Any user may create them, and one must not fill the table.
+pub const TOKENS_PER_OWNER_MAX: usize = 5_000;
+
+/// The texts of all credentials, and likewise those of all ACLs, quotas or delegation tokens.
+pub const SECURITY_TABLE_BYTES_MAX: usize = 64 << 20;
+
+const _: () = assert!(2 * TOKENS_PER_OWNER_MAX * TOKEN_BYTES_MAX < SECURITY_TABLE_BYTES_MAX);

@@ -42,6 +42,7 @@ impl State {
         group_numbers(self)?;
         group_activity(self)?;
         extents(self)?;
+        security_index(self)?;
         digest(self)
     }
 }
@@ -68,6 +69,14 @@ pub fn dense(state: &State) -> Result<(), Violation> {
         }
     }
     Ok(())
+}
+
+/// The index and the counts of the security tables follow from their entries, and no key has two entries.
+fn security_index(state: &State) -> Result<(), Violation> {
+    if state.security.is_indexed() {
+        return Ok(());
+    }
+    violated("The security index", "it differs from one that is built from the entries".to_owned())
 }
 
 /// I-IDEM: the remembered batches of a producer were stored, and follow each other both in sequence

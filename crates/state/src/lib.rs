@@ -20,7 +20,7 @@
 //! | [`commands`] | [`State::apply`], and what each command does |
 //! | [`queries`] | [`State::answer`], the result of each query |
 //! | [`retention`], [`grace`], [`ages`], `absent_brokers`, `leader_epoch`, [`merge_plan`], `offsets_topic`, `sweep`, `storage`, [`records`], [`changed_records`], [`load`], [`size`], [`invariants`] | what others read of a state |
-//! | [`tables`] | [`State`] and its tables: topics with their partitions, extents and producers; objects; brokers; groups; tombstones; leases; configs |
+//! | [`tables`] | [`State`] and its tables: topics with their partitions, extents and producers; objects; brokers; groups; tombstones; leases; configs; security |
 //! | [`change_tracker`] | counters, digest, keys of changed records, entry counts |
 //! | [`semantics`] | the numbers and names that decide what `apply` does |
 //!
@@ -77,6 +77,7 @@ use change_tracker::DirtyKeys;
 pub use tables::State;
 use tables::leases::Leases;
 use tables::objects::Objects;
+use tables::security::SecurityPieces;
 use tables::sweep_times::SweepTimes;
 
 impl State {
@@ -113,6 +114,11 @@ impl State {
     /// The last lease of each background job.
     pub fn leases(&self) -> &Leases {
         &self.leases
+    }
+
+    /// The SCRAM credentials, ACLs, quotas and delegation tokens, in pieces for a watch.
+    pub fn security_pieces(&self) -> SecurityPieces {
+        self.security.pieces(self.applied)
     }
 
     /// The highest feature level of anything that the log and the state may hold.

@@ -50,3 +50,6 @@ const _: () = assert!(2 * RETENTION_GRACE_MS <= crate::semantics::SETTLED_AFTER_
 /// The ends of a partition that a leader remembers for each grace period: some 300 bytes of a partition that is
 /// written. A record stays longer by one of these steps at most.
 pub const RETENTION_GRACE_STEPS: i64 = 10;
+
+/// The entries of the security tables in one event of a watch: some 100 KB, and 4 MB with the longest texts.
+pub const SECURITY_PIECE_ENTRIES_MAX: usize = 1_024;

@@ -23,12 +23,15 @@
 
 pub use ottla_format::feature_level::{
     DEPARTURES_FROM, HISTORIES_FROM, LOADS_ARE_USES_FROM, OLD_DUPLICATES_FROM, REAL_AGES_FROM,
+    SECURITY_TABLES_FROM,
 };
 pub use ottla_format::limits::{
-    ASSIGNED_REPLICAS_MAX, AZ_BYTES_MAX, CONFIG_VALUE_BYTES_MAX, CONFIGS_BYTES_MAX,
-    ENDPOINTS_BYTES_MAX, ENTITY_CONFIGS_BYTES_MAX, ENTITY_TEXT_BYTES_MAX, GROUP_ID_BYTES_MAX,
-    GROUP_TEXT_BYTES_MAX, HOST_BYTES_MAX, OFFSET_METADATA_BYTES_MAX, SOFTWARE_BYTES_MAX,
-    TOPIC_CONFIG_VALUE_BYTES_MAX, TOPIC_CONFIGS_BYTES_MAX,
+    ACL_TEXT_BYTES_MAX, ACLS_MAX, ASSIGNED_REPLICAS_MAX, AZ_BYTES_MAX, CONFIG_VALUE_BYTES_MAX,
+    CONFIGS_BYTES_MAX, CREDENTIALS_MAX, ENDPOINTS_BYTES_MAX, ENTITY_CONFIGS_BYTES_MAX,
+    ENTITY_TEXT_BYTES_MAX, GROUP_ID_BYTES_MAX, GROUP_TEXT_BYTES_MAX, HOST_BYTES_MAX,
+    OFFSET_METADATA_BYTES_MAX, QUOTAS_MAX, SALT_BYTES_MAX, SCRAM_KEY_BYTES_MAX,
+    SECURITY_TABLE_BYTES_MAX, SOFTWARE_BYTES_MAX, TOKEN_BYTES_MAX, TOKENS_MAX,
+    TOKENS_PER_OWNER_MAX, TOPIC_CONFIG_VALUE_BYTES_MAX, TOPIC_CONFIGS_BYTES_MAX,
 };
 pub use ottla_format::state::{EXTENT_INLINE_BYTES_MAX, RECENT_BATCHES};
 use ottla_model::FeatureLevel;
@@ -155,6 +158,9 @@ pub const TOMBSTONE_RECORDS_MAX: usize = 400_000;
 /// The most tombstones that one command drops for their age, so that no apply takes long.
 pub const TOMBSTONES_EXPIRED_MAX: usize = 1_000;
 
+/// The most delegation tokens that one command removes for their age, so that no apply takes long.
+pub const TOKENS_EXPIRED_MAX: usize = 1_000;
+
 #[cfg(test)]
 mod tests {
     use ottla_control_api::topic_configs::TopicDefaults;
@@ -243,6 +249,27 @@ mod tests {
         ];
         for (at, (value, at_level_9)) in numbers.into_iter().enumerate() {
             assert_eq!(value, at_level_9, "number {at} of the list");
+        }
+    }
+
+    #[test]
+    fn no_value_of_level_10_changes_without_a_feature_level() {
+        assert_eq!(SECURITY_TABLES_FROM, FeatureLevel(10));
+        let numbers = [
+            (ACL_TEXT_BYTES_MAX, 1_024),
+            (SALT_BYTES_MAX, 2_048),
+            (SCRAM_KEY_BYTES_MAX, 64),
+            (TOKEN_BYTES_MAX, 4_096),
+            (CREDENTIALS_MAX, 200_000),
+            (ACLS_MAX, 500_000),
+            (QUOTAS_MAX, 200_000),
+            (TOKENS_MAX, 100_000),
+            (TOKENS_PER_OWNER_MAX, 5_000),
+            (SECURITY_TABLE_BYTES_MAX, 67_108_864),
+            (TOKENS_EXPIRED_MAX, 1_000),
+        ];
+        for (at, (value, at_level_10)) in numbers.into_iter().enumerate() {
+            assert_eq!(value, at_level_10, "number {at} of the list");
         }
     }
 }

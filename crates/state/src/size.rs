@@ -2,6 +2,7 @@
 
 use std::mem::size_of;
 
+use ottla_format::command::SecurityTable;
 use ottla_format::state::{ExtentEntry, ObjectEntry, ProducerEntry};
 
 use super::State;
@@ -25,6 +26,8 @@ const GROUP_OFFSET_BYTES: u64 = 176;
 const TOMBSTONE_BYTES: u64 = 192;
 /// The estimated memory of an assigned replica, in a list of three.
 const ASSIGNED_REPLICA_BYTES: u64 = 24;
+/// The estimated memory of a credential, ACL, quota or token besides its texts: the entry, its key, two trees.
+const SECURITY_ENTRY_BYTES: u64 = 320;
 
 /// The number of entries of each kind in a state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -47,10 +50,12 @@ pub struct StateSize {
     pub tombstones: u64,
     /// Replicas in the assignments of stored topics.
     pub assigned_replicas: u64,
+    /// The entries of each security table, in the order of [`SecurityTable::ALL`].
+    pub security: [u64; SecurityTable::ALL.len()],
     /// Bytes that extents hold by value.
     pub inline_bytes: u64,
     /// Bytes of texts that clients chose: names and configs of topics, brokers and clients, ids and
-    /// metadata of groups, texts beside offsets.
+    /// metadata of groups, texts beside offsets, and those of the security tables.
     pub text_bytes: u64,
 }
 
@@ -67,6 +72,7 @@ impl StateSize {
             + self.group_offsets * GROUP_OFFSET_BYTES
             + self.tombstones * TOMBSTONE_BYTES
             + self.assigned_replicas * ASSIGNED_REPLICA_BYTES
+            + self.security.iter().sum::<u64>() * SECURITY_ENTRY_BYTES
             + self.inline_bytes
             + self.text_bytes
     }
@@ -87,6 +93,7 @@ impl State {
             group_offsets,
             tombstones: self.tombstones.count() as u64,
             assigned_replicas: self.topics.assigned_replicas() as u64,
+            security: self.security.counts(),
             inline_bytes,
             text_bytes,
         }
@@ -110,6 +117,8 @@ impl State {
                 .iter()
                 .map(|t| t.info().assigned_replicas() as u64)
                 .sum(),
+            // The invariant `security_index` recounts these.
+            security: self.security.counts(),
             inline_bytes: partitions().map(|p| inline_bytes(p.extents.iter())).sum(),
             text_bytes: self.text_bytes_of_tables(),
         }

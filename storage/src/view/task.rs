@@ -87,7 +87,7 @@ async fn follow(view: Arc<View>, mut watch: Box<dyn Watch>, mut stopped: oneshot
 fn next_applied(last: AppliedIndex, event: &WatchEvent) -> AppliedIndex {
     match event {
         WatchEvent::Reset(state) => state.applied,
-        WatchEvent::Offsets(_) => last,
+        WatchEvent::Offsets(_) | WatchEvent::Security(_) => last,
         WatchEvent::Changes { applied, .. } => {
             // The first log entry has index 0, which also means that nothing is applied.
             let is_next = *applied > last || (*applied, last) == Default::default();
@@ -108,6 +108,8 @@ impl View {
                 self.partitions.follow(&followed);
                 return;
             }
+            // Of another scope.
+            WatchEvent::Security(_) => return,
             WatchEvent::Changes { applied, changes } => {
                 let mut brokers = self.brokers_snapshot();
                 for change in changes.iter() {
@@ -176,6 +178,8 @@ impl View {
             Change::BrokerGone(broker) => brokers.change_broker(*broker, None),
             Change::AbsentBrokers(absent) => brokers.absent = Arc::clone(absent),
             Change::LeaderEpoch(epoch) => brokers.leader_epoch = *epoch,
+            // Of another scope.
+            Change::Security(_) => {}
         }
     }
 }

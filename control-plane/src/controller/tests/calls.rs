@@ -31,7 +31,7 @@ async fn a_watch_shows_every_commit_once_and_ends_with_the_controller() {
     let folder = tempfile::tempdir().unwrap();
     let controller = start(options(folder.path())).await.unwrap();
     let interest = [PARTITION].into();
-    let mut events = controller.api().watch(WatchStart { after: None, interest });
+    let mut events = controller.api().watch(WatchStart { interest, ..WatchStart::default() });
     assert!(matches!(events.next().await, Some(WatchEvent::Reset(_))));
     commit_many(&controller, 1, 50).await;
     let registered = controller.digest().0;
@@ -39,7 +39,9 @@ async fn a_watch_shows_every_commit_once_and_ends_with_the_controller() {
     let mut applied = AppliedIndex(0);
     while applied < registered {
         match events.next().await.unwrap() {
-            WatchEvent::Reset(_) | WatchEvent::Offsets(_) => panic!("not behind"),
+            WatchEvent::Reset(_) | WatchEvent::Offsets(_) | WatchEvent::Security(_) => {
+                panic!("not behind")
+            }
             WatchEvent::Changes { applied: now, changes } => {
                 applied = now;
                 for change in changes.iter() {

@@ -54,7 +54,8 @@ async fn next_log_start(events: &mut Box<dyn Watch>) -> (AppliedIndex, Offset) {
 /// Commits an object after the first trim, and waits for the last one.
 async fn commit_between_trims(api: Arc<dyn ControlPlane>, author: BrokerAuthor) {
     let end = Offset((10 * EXTENTS * OBJECTS) as i64);
-    let mut events = api.watch(WatchStart { after: None, interest: [PARTITION].into() });
+    let mut events =
+        api.watch(WatchStart { interest: [PARTITION].into(), ..WatchStart::default() });
     let (_, log_start) = next_log_start(&mut events).await;
     assert!(log_start > Offset(0) && log_start < end, "{log_start:?}");
     let began = Instant::now();

@@ -1,17 +1,19 @@
 //! What travels in a watch: its start, changes of the interest, events, and the extents in them.
 //!
 //! ```text
-//! start      option of applied · list of partition        interest   list of partition, twice
+//! start      option of applied · list of partition · [1, for the security tables]
+//! interest   list of partition, twice · [awaited]
 //!
 //! event      1 Reset     applied · list of broker · list of topic · list of (partition · bounds)
 //!            2 Changes   applied · list of change
 //!            3 Offsets   list of (partition · bounds)
 //!            4 Reset     as 1 · leader epoch · list of absent broker · the assignment of each topic
+//!            5 Security  applied · is first · is last · list of entry
 //! change     1 Topic     topic                     2 TopicDeleted   id
 //!            3 Partition partition · bounds · extents
 //!            4 Broker    broker                    5 BrokerGone     id
 //!            6 Topic     topic · assignment        7 AbsentBrokers  list of broker
-//!            8 LeaderEpoch  epoch
+//!            8 LeaderEpoch  epoch                  9 Security       change
 //!
 //! extents    list of (base offset · last offset · max timestamp · flags u8 · bytes)
 //! bytes      0 · id · name · size · position · length    in an object
@@ -19,8 +21,9 @@
 //!            2 · bytes                                   by value
 //! ```
 //!
-//! Event 4 and the changes from 6 on are written only for values that the others cannot express. A state has such
-//! values from feature level 9 on, so brokers of earlier versions never receive them.
+//! Event 4 and the changes 6 to 8 are written only for values that the others cannot express. A state has such
+//! values from feature level 9 on, so brokers of earlier versions never receive them. Event 5 and change 9 go only
+//! to a reader that starts a watch of the security tables.
 //!
 //! Neighbouring extents often share their object: a commit adds extents to many partitions from one. It
 //! is written once and shared in memory again by the reader. "Before" is counted over a whole event.
@@ -33,14 +36,39 @@ use ottla_model::LEADER_EPOCH;
 
 use crate::ExtentPage;
 use crate::view::{
-    Change, ClusterView, Extent, ExtentBytes, ObjectRange, ObjectRef, PartitionSnapshot, TopicInfo,
-    WatchEvent,
+    Change, ClusterView, Extent, ExtentBytes, ObjectRange, ObjectRef, PartitionSnapshot,
+    SecurityPiece, TopicInfo, WatchEvent,
 };
-use crate::watch::{InterestChange, WatchStart};
+use crate::watch::{InterestChange, WatchScope, WatchStart};
 
 wire_struct!(PartitionSnapshot { partition, bounds });
 wire_struct!(ObjectRef { id, name, size });
-wire_struct!(WatchStart { after, interest });
+wire_struct!(SecurityPiece { applied, is_first, is_last, entries });
+
+const SECURITY_SCOPE: u8 = 1;
+
+/// Controllers below feature level 10 know no scope. It is written only for the security tables.
+impl WireValue for WatchStart {
+    fn put(&self, out: &mut Vec<u8>) {
+        let Self { after, interest, scope } = self;
+        after.put(out);
+        interest.put(out);
+        match scope {
+            WatchScope::View => {}
+            WatchScope::Security => out.push(SECURITY_SCOPE),
+        }
+    }
+
+    fn read(r: &mut ByteReader<'_>, _: &'static str) -> Result<Self> {
+        let (after, interest) = (WireValue::read(r, "after")?, WireValue::read(r, "interest")?);
+        let scope = match (r.remaining() > 0).then(|| r.u8("scope")).transpose()? {
+            None => WatchScope::View,
+            Some(SECURITY_SCOPE) => WatchScope::Security,
+            Some(number) => return Err(unknown("scope of a watch", number)),
+        };
+        Ok(Self { after, interest, scope })
+    }
+}
 
 /// Controllers below feature level 6 know no awaited entry. It is written only when there is one.
 impl WireValue for InterestChange {
@@ -88,6 +116,7 @@ impl WireValue for WatchEvent {
         match self {
             Self::Reset(view) => put_view(out, view),
             Self::Offsets(partitions) => put_variant(out, 3, partitions),
+            Self::Security(piece) => put_variant(out, 5, piece),
             Self::Changes { applied, changes } => {
                 put_variant(out, 2, applied);
                 put_varint(out, changes.len() as u64);
@@ -110,6 +139,7 @@ impl WireValue for WatchEvent {
             }
             3 => Ok(Self::Offsets(WireValue::read(r, "partitions")?)),
             4 => Ok(Self::Reset(read_extended_view(r)?.into())),
+            5 => Ok(Self::Security(WireValue::read(r, "security piece")?)),
             kind => Err(unknown("watch event", kind)),
         }
     }
@@ -185,6 +215,7 @@ fn put_change(out: &mut Vec<u8>, change: &Change, codec: &mut ExtentCodec) {
         Change::BrokerGone(broker) => put_variant(out, 5, broker),
         Change::AbsentBrokers(brokers) => put_variant(out, 7, brokers),
         Change::LeaderEpoch(epoch) => put_variant(out, 8, epoch),
+        Change::Security(change) => put_variant(out, 9, change),
     }
 }
 
@@ -202,6 +233,7 @@ fn read_change(r: &mut ByteReader<'_>, codec: &mut ExtentCodec) -> Result<Change
         6 => Change::Topic(read_assigned_topic(r)?.into()),
         7 => Change::AbsentBrokers(WireValue::read(r, "absent brokers")?),
         8 => Change::LeaderEpoch(WireValue::read(r, "leader epoch")?),
+        9 => Change::Security(WireValue::read(r, "security change")?),
         kind => return Err(unknown("change", kind)),
     })
 }

@@ -1,8 +1,11 @@
-//! Configs of things that have no record of their own: brokers, groups, and the clients of a quota.
+//! Configs of things that have no record of their own: brokers and groups; below feature level 10 also the clients of a
+//! quota or a credential.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use super::field::CommandField;
+use super::security::ShownConfigs;
 use super::texts::{TextCheck, TextTooLong, check_text};
 use super::topics::{put_changes, read_changes};
 use crate::codec::{ByteReader, DecodeError, Result, put_flag, put_text, put_varint};
@@ -60,12 +63,19 @@ impl WireValue for EntityKind {
 }
 
 /// See [`CommandBody::ChangeEntityConfigs`](super::CommandBody::ChangeEntityConfigs).
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct ChangeEntityConfigs {
     /// The entity.
     pub entity: ConfigEntity,
     /// The new values, already validated. `None` removes a config.
     pub changes: BTreeMap<String, Option<String>>,
+}
+
+impl fmt::Debug for ChangeEntityConfigs {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut shown = f.debug_struct("ChangeEntityConfigs");
+        shown.field("entity", &self.entity).field("changes", &ShownConfigs(&self.changes)).finish()
+    }
 }
 
 /// `entity · changes`; version 2 has a group in the entity

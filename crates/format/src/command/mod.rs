@@ -35,6 +35,7 @@ mod jobs;
 mod merge;
 mod objects;
 mod outcomes;
+mod security;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -59,6 +60,7 @@ pub use jobs::*;
 pub use merge::*;
 pub use objects::*;
 pub use outcomes::*;
+pub use security::*;
 pub use table::*;
 pub use texts::TextTooLong;
 pub use topics::*;

@@ -32,7 +32,7 @@ use super::{
     CreatePartitions, CreatePartitionsRefusal, CreateTopic, CreateTopicRefusal, DeleteGroup,
     DeleteOffsets, EndSession, Fenced, ForgetObjects, LeaseRefusal, LevelRefusal, MergeOutcome,
     ObjectOutcome, PartitionTrim, PutGroup, RegisterBroker, RegisterRefusal, ReleaseLease,
-    StepTime, TextTooLong, TrimRefusal,
+    SecurityChange, SecurityRefusal, StepTime, TextTooLong, TrimRefusal,
 };
 use crate::codec::{ByteReader, DecodeError};
 use crate::wire_value::wire_messages;
@@ -200,6 +200,9 @@ commands! {
         /// Nothing changes when the epoch is above this one.
         seen: LeaderEpoch,
     } as raise_leader_epoch, levels [9];
+
+    /// Changes SCRAM credentials, ACLs, quotas and delegation tokens, in order.
+    39 ChangeSecurity(changes: Vec<SecurityChange>) as change_security -> SecurityChanged, levels [10];
 }
 
 wire_messages! {
@@ -246,4 +249,6 @@ wire_messages! {
     19 TopicConfigsDiffer;
     /// The partitions have the new replicas.
     20 ReplicasAssigned(assignment: Result<(), AssignRefusal>);
+    /// Whether each change changed anything, in order.
+    21 SecurityChanged(results: Vec<Result<bool, SecurityRefusal>>);
 }

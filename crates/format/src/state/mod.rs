@@ -55,7 +55,7 @@ use ottla_model::{
 };
 
 use crate::codec::{ByteReader, DecodeError, Result};
-use crate::command::{EntityConfigs, GroupFence, ObjectOutcome};
+use crate::command::{EntityConfigs, GroupFence, ObjectOutcome, SecurityEntry};
 pub use crate::stored_value::{StoredValue, check_lowest, chunk_version, put_chunk, put_value};
 pub use broker::{BrokerEntry, BrokerStatus, ReplacedProcess};
 pub use chunk::{CHUNK_LENGTH, put_extent_chunk, put_object_chunk};
@@ -160,4 +160,7 @@ records! {
 
     /// A deletion in a partition of the offsets topic, numbered in order.
     25 Tombstone(partition: PartitionIndex, number: u64) => TombstoneEntry, "a tombstone", levels [9];
+
+    /// A SCRAM credential, an ACL, a quota or a delegation token. Its number has no meaning outside the state.
+    26 Security(number: u64) => SecurityEntry, "a credential, ACL, quota or token", levels [10];
 }

@@ -46,7 +46,7 @@ use ottla_model::ProducerId;
 use crate::State;
 use crate::semantics::{
     FULL_OFFSETS_TOPIC_FROM, HISTORIES_FROM, LEADER_EPOCHS_FROM, PRODUCER_IDS_SKIPPED,
-    REAL_AGES_FROM,
+    REAL_AGES_FROM, SECURITY_TABLES_FROM,
 };
 use crate::view_changes::ViewChanges;
 
@@ -93,9 +93,14 @@ impl State {
     pub(super) fn change_entity_configs(
         &mut self,
         change: &ChangeEntityConfigs,
-        _: &mut ViewChanges,
+        changes: &mut ViewChanges,
     ) -> CommandReply {
-        match self.entity_configs.change(change, &mut self.tracker) {
+        let changed = if self.feature_level() >= SECURITY_TABLES_FROM {
+            self.change_configs_and_security(change, changes)
+        } else {
+            self.entity_configs.change(change, &mut self.tracker)
+        };
+        match changed {
             Ok(()) => CommandReply::Done,
             Err(too_long) => CommandReply::TextTooLong(too_long),
         }
@@ -125,6 +130,9 @@ impl State {
         if reaches(FULL_OFFSETS_TOPIC_FROM) {
             // Earlier deletions have left no tombstones.
             self.groups.last_writes = self.groups.scan_last_writes();
+        }
+        if reaches(SECURITY_TABLES_FROM) {
+            self.move_security_from_configs(changes);
         }
         Ok(())
     }

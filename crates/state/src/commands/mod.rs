@@ -13,6 +13,7 @@
 //! | `jobs` | grant and release the lease of a background job |
 //! | `cluster` | accept a loss, step the time, raise the feature level, configure brokers and clients |
 //! | `partitions` | trim partitions, merge their extents |
+//! | `security` | change credentials, ACLs, quotas and delegation tokens; expire tokens |
 
 mod brokers;
 pub mod cluster;
@@ -21,6 +22,7 @@ mod jobs;
 mod objects;
 pub(super) mod partitions;
 mod producers;
+mod security;
 mod topics;
 
 use ottla_control_api::view::Change;

@@ -59,6 +59,7 @@ impl State {
         });
         let outcomes = outcomes.collect();
         broker.finish_change(author.broker, tracker);
+        self.expire_tokens(changes);
         outcomes
     }
 

@@ -26,10 +26,11 @@ impl State {
 
     /// Expires the producers without a batch for [`PRODUCER_EXPIRY_MS`]. From [`REAL_AGES_FROM`] on it waits
     /// twice as long: replicated time may have passed at twice real speed, which only the leader knows.
-    /// Also settles objects and drops old tombstones, as commits do in a busy cluster.
+    /// Also settles objects and drops old tombstones and tokens, as commits do in a busy cluster.
     pub(super) fn tick(&mut self, changes: &mut ViewChanges) -> CommandReply {
         self.settled_objects.advance(&mut self.tracker);
         self.tombstones.expire(&mut self.tracker);
+        self.expire_tokens(changes);
         let speed = if self.feature_level() >= REAL_AGES_FROM { 2 } else { 1 };
         let until = self.time().0.saturating_sub(speed * PRODUCER_EXPIRY_MS);
         self.expire_producers(&TimestampMs(until), changes)

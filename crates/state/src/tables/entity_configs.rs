@@ -1,10 +1,11 @@
 //! The configs of brokers and clients. There are few, and they change by hand: they are one record.
 
+use std::fmt;
 use std::sync::Arc;
 
 use ottla_format::command::{
-    ChangeEntityConfigs, ConfigEntity, EntityConfigs, EntityKind, TextTooLong,
-    check_entity_configs, entity_configs_bytes,
+    ChangeEntityConfigs, ConfigEntity, EntityConfigs, EntityKind, SecurityEntry, ShownConfigs,
+    TextTooLong, check_entity_configs, entity_configs_bytes, security_in_configs,
 };
 use ottla_format::state::{StateKey, StateKeyKind, StateRecord};
 
@@ -15,7 +16,7 @@ use crate::change_tracker::ChangeTracker;
 use crate::semantics::{LOG_APPEND_TIME, TIMESTAMP_TYPE_DEFAULT};
 
 /// See the module. Cheap to clone.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Default)]
 pub struct ConfiguredEntities(Arc<EntityConfigs>);
 
 impl ConfiguredEntities {
@@ -50,6 +51,26 @@ impl ConfiguredEntities {
             changed.insert(change.entity.clone(), configs);
         }
         check_entity_configs(&changed)?;
+        self.replace(changed, tracker);
+        Ok(())
+    }
+
+    /// Removes the credentials and quotas, and returns them.
+    pub(crate) fn take_security(&mut self, tracker: &mut ChangeTracker) -> Vec<SecurityEntry> {
+        let (mut rest, mut taken) = (EntityConfigs::clone(&self.0), Vec::new());
+        for (entity, name, entry) in security_in_configs(&self.0) {
+            let configs = rest.get_mut(entity).expect("the copy has the entity of a config");
+            configs.remove(name);
+            if configs.is_empty() {
+                rest.remove(entity);
+            }
+            taken.push(entry);
+        }
+        self.replace(rest, tracker);
+        taken
+    }
+
+    fn replace(&mut self, changed: EntityConfigs, tracker: &mut ChangeTracker) {
         if let Some(before) = self.entry() {
             tracker.removed(StateKey::EntityConfigs, before);
         }
@@ -59,7 +80,14 @@ impl ConfiguredEntities {
         if let Some(now) = self.entry() {
             tracker.added(StateKey::EntityConfigs, now);
         }
-        Ok(())
+    }
+}
+
+impl fmt::Debug for ConfiguredEntities {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_map()
+            .entries(self.0.iter().map(|(entity, set)| (entity, ShownConfigs(set))))
+            .finish()
     }
 }
 

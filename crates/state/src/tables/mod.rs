@@ -19,6 +19,7 @@ mod producer_expiry;
 pub mod producer_ids;
 pub mod producers;
 pub(super) mod released_extents;
+pub mod security;
 pub mod settled_objects;
 mod shared_chunk;
 pub mod sweep_times;
@@ -129,4 +130,6 @@ tables! {
     offsets_topic: offsets_topic::OffsetsTopicSettings,
     /// Deleted groups and offsets.
     tombstones: tombstones::Tombstones,
+    /// SCRAM credentials, ACLs, quotas and delegation tokens.
+    security: security::SecurityTables,
 }

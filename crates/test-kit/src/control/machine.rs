@@ -22,6 +22,7 @@ pub(super) struct Machine {
     /// The open watches, by their numbers.
     pub watchers: BTreeMap<usize, Watcher>,
     pub watches_opened: usize,
+    pub security_watches_opened: usize,
 }
 
 impl Machine {
@@ -32,6 +33,7 @@ impl Machine {
             last_stable: BTreeMap::new(),
             watchers: BTreeMap::new(),
             watches_opened: 0,
+            security_watches_opened: 0,
         }
     }
 

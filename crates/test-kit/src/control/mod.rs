@@ -22,8 +22,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use ottla_control_api::BrokerInfo;
 use ottla_control_api::view::{Change, ClusterView, TopicInfo, WatchEvent};
+use ottla_control_api::watch::WatchScope;
 use ottla_format::command::{
     AssignReplicas, CommandBody, CommandReply, CreatePartitions, CreateTopic, RegisterBroker,
+    SecurityChange,
 };
 use ottla_format::feature_level::NEWEST;
 use ottla_model::{
@@ -101,6 +103,14 @@ impl MemoryControl {
         applied.index
     }
 
+    /// Changes SCRAM credentials, ACLs, quotas and delegation tokens; returns the index to wait for.
+    pub fn change_security(&self, changes: Vec<SecurityChange>) -> AppliedIndex {
+        let applied = self.machine().apply(CommandBody::ChangeSecurity(changes));
+        let is_made = matches!(&applied.reply, CommandReply::SecurityChanged(all) if all.iter().all(Result::is_ok));
+        assert!(is_made, "{:?}", applied.reply);
+        applied.index
+    }
+
     /// Registers a new process with this id, which fences the older ones.
     pub fn register(&self, broker: BrokerId) -> BrokerAuthor {
         self.register_with(broker, Arc::default())
@@ -159,11 +169,14 @@ impl MemoryControl {
         let mut machine = self.machine();
         let applied = machine.skip_entry();
         let reset = WatchEvent::Reset(Arc::new(ClusterView { applied, ..view }));
-        machine.watchers.retain(|_, watcher| watcher.send(reset.clone()));
+        machine.watchers.retain(|_, watcher| match watcher.scope() {
+            WatchScope::View => watcher.send(reset.clone()),
+            WatchScope::Security => watcher.send_changes(applied, &[]),
+        });
         applied
     }
 
-    /// Keeps the events of a watch from its reader until they are released. Watches are counted from 0.
+    /// Keeps the events of a watch from its reader until they are released. Watches of views are counted from 0.
     pub fn hold_watch(&self, at: usize) {
         self.machine().watchers.get_mut(&at).expect("an open watch").hold();
     }
@@ -171,6 +184,14 @@ impl MemoryControl {
     /// Sends the held events of a watch, and all later ones at once.
     pub fn release_watch(&self, at: usize) {
         self.machine().watchers.get_mut(&at).expect("an open watch").release();
+    }
+
+    /// Keeps the events of all open watches of the security tables from their readers, or releases them.
+    pub fn hold_security_watches(&self, is_held: bool) {
+        let mut machine = self.machine();
+        let watchers =
+            machine.watchers.values_mut().filter(|one| one.scope() == WatchScope::Security);
+        watchers.for_each(|watcher| if is_held { watcher.hold() } else { watcher.release() });
     }
 
     /// Ends every watch, as a control plane that stops does.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use ottla_control_api::view::{Change, WatchEvent};
-use ottla_control_api::watch::{InterestChange, Watch, WatchStart};
+use ottla_control_api::watch::{InterestChange, Watch, WatchScope, WatchStart};
 use ottla_model::AppliedIndex;
 use tokio::sync::mpsc;
 
@@ -12,6 +12,9 @@ use super::MemoryControl;
 
 /// More events than a test leaves unread. A watch with more of them ends.
 const WATCH_EVENTS_MAX: usize = 10_000;
+
+/// Watches of the security tables are numbered from here on, so that they do not shift the numbers of the others.
+const FIRST_SECURITY_WATCH: usize = 1 << 30;
 
 /// The sending end of a watch.
 #[derive(Debug)]
@@ -35,10 +38,14 @@ impl Watcher {
 
     /// Sends the changes that the reader has an interest in. Returns whether the watch continues.
     pub fn send_changes(&mut self, applied: AppliedIndex, changes: &[Change]) -> bool {
-        let interest = &self.start.interest;
-        let is_wanted = |change: &&Change| change.partition().is_none_or(|p| interest.contains(&p));
-        let changes = changes.iter().filter(is_wanted).cloned().collect();
+        let WatchStart { scope, interest, .. } = &self.start;
+        let changes =
+            changes.iter().filter(|change| change.is_for(*scope, interest)).cloned().collect();
         self.send(WatchEvent::Changes { applied, changes })
+    }
+
+    pub fn scope(&self) -> WatchScope {
+        self.start.scope
     }
 
     pub fn hold(&mut self) {
@@ -62,12 +69,23 @@ pub(super) struct MemoryWatch {
 impl MemoryWatch {
     pub fn open(control: &MemoryControl, start: WatchStart) -> Self {
         let mut machine = control.machine();
-        let view = machine.state.view(start.interest.iter().copied());
         let (sender, events) = mpsc::channel(WATCH_EVENTS_MAX);
         let mut watcher = Watcher { start, events: sender, held: None };
-        watcher.send(WatchEvent::Reset(Arc::new(view)));
-        let number = machine.watches_opened;
-        machine.watches_opened += 1;
+        let number = match watcher.scope() {
+            WatchScope::View => {
+                let view = machine.state.view(watcher.start.interest.iter().copied());
+                watcher.send(WatchEvent::Reset(Arc::new(view)));
+                machine.watches_opened += 1;
+                machine.watches_opened - 1
+            }
+            WatchScope::Security => {
+                for piece in machine.state.security_pieces() {
+                    watcher.send(WatchEvent::Security(piece));
+                }
+                machine.security_watches_opened += 1;
+                FIRST_SECURITY_WATCH + machine.security_watches_opened
+            }
+        };
         machine.watchers.insert(number, watcher);
         Self { control: control.clone(), number, events }
     }

@@ -1,0 +1,209 @@
+//! SCRAM credentials, ACLs, quotas and delegation tokens: one record for each.
+//!
+//! Keys of records hold no texts, so an entry has a number: the one above the highest at its creation.
+
+use std::ops::Bound;
+use std::sync::Arc;
+
+use imbl::{OrdMap, OrdSet};
+use ottla_control_api::view::SecurityPiece;
+use ottla_format::command::{SecurityEntry, SecurityKey, SecurityRefusal, SecurityTable};
+use ottla_format::state::{StateKey, StateKeyKind, StateRecord};
+use ottla_model::{AppliedIndex, Principal, TimestampMs};
+
+use super::table::{
+    Contradiction, FOREIGN_RECORD, RecordBytes, RecordChange, Table, put_or_remove, record,
+};
+use crate::change_tracker::ChangeTracker;
+use crate::limits::SECURITY_PIECE_ENTRIES_MAX;
+use crate::semantics::{SECURITY_TABLE_BYTES_MAX, TOKENS_PER_OWNER_MAX};
+
+/// See the module. Cheap to clone.
+#[derive(Clone, Debug, Default)]
+pub struct SecurityTables {
+    entries: OrdMap<u64, Arc<SecurityEntry>>,
+    index: SecurityIndex,
+}
+
+/// Everything that follows from the entries.
+#[derive(Clone, Debug, Default, PartialEq)]
+struct SecurityIndex {
+    numbers: OrdMap<SecurityKey, u64>,
+    /// The ids of the tokens, by their expiry.
+    expiries: OrdSet<(TimestampMs, Arc<str>)>,
+    /// The number of tokens of each owner that has any.
+    owners: OrdMap<Principal, usize>,
+    usage: [TableUsage; SecurityTable::ALL.len()],
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+struct TableUsage {
+    entries: usize,
+    text_bytes: usize,
+}
+
+impl SecurityTables {
+    /// The entry with this key.
+    pub fn get(&self, key: &SecurityKey) -> Option<&SecurityEntry> {
+        self.entries.get(self.index.numbers.get(key)?).map(|entry| &**entry)
+    }
+
+    /// The number of entries of each table, in the order of [`SecurityTable::ALL`].
+    pub(crate) fn counts(&self) -> [u64; SecurityTable::ALL.len()] {
+        self.index.usage.map(|usage| usage.entries as u64)
+    }
+
+    /// Whether the index follows from the entries.
+    pub(crate) fn is_indexed(&self) -> bool {
+        let mut index = SecurityIndex::default();
+        self.entries.iter().for_each(|(number, entry)| index.add(*number, entry));
+        index == self.index && index.numbers.len() == self.entries.len()
+    }
+
+    /// The id of the token that expires first, if it has expired before `now`.
+    pub(crate) fn expired_token(&self, now: TimestampMs) -> Option<Arc<str>> {
+        let (expires, id) = self.index.expiries.get_min()?;
+        (*expires < now).then(|| Arc::clone(id))
+    }
+
+    /// Adds or replaces an entry, unless its table is full. Returns whether anything changed.
+    pub(crate) fn put(
+        &mut self,
+        entry: &SecurityEntry,
+        tracker: &mut ChangeTracker,
+    ) -> Result<bool, SecurityRefusal> {
+        let key = entry.key();
+        let before = self.get(&key);
+        if before == Some(entry) {
+            return Ok(false);
+        }
+        self.index.check_room(entry, before)?;
+        let next = || self.entries.get_max().map_or(0, |(last, _)| last + 1);
+        let number = self.index.numbers.get(&key).copied().unwrap_or_else(next);
+        self.remove(&key, tracker);
+        tracker.added(StateKey::Security(number), entry);
+        tracker.counts.text_bytes += entry.text_bytes() as u64;
+        self.index.add(number, entry);
+        self.entries.insert(number, Arc::new(entry.clone()));
+        Ok(true)
+    }
+
+    /// Removes an entry. Returns whether it existed.
+    pub(crate) fn remove(&mut self, key: &SecurityKey, tracker: &mut ChangeTracker) -> bool {
+        let Some(number) = self.index.numbers.get(key).copied() else { return false };
+        let entry = self.entries.remove(&number).expect("each number of the index has its entry");
+        tracker.removed(StateKey::Security(number), &*entry);
+        tracker.counts.text_bytes -= entry.text_bytes() as u64;
+        self.index.remove(&entry);
+        true
+    }
+
+    /// All entries as they are now, for a watch.
+    pub(crate) fn pieces(&self, applied: AppliedIndex) -> SecurityPieces {
+        SecurityPieces { tables: self.clone(), applied, from: Some(Bound::Unbounded) }
+    }
+}
+
+impl SecurityIndex {
+    /// Checks the bounds for an entry that is new, or replaces the one `before`.
+    fn check_room(
+        &self,
+        entry: &SecurityEntry,
+        before: Option<&SecurityEntry>,
+    ) -> Result<(), SecurityRefusal> {
+        let table = entry.table();
+        let TableUsage { entries, text_bytes } = self.usage[table as usize];
+        let others_bytes = text_bytes - before.map_or(0, SecurityEntry::text_bytes);
+        if (before.is_none() && entries >= table.entries_max())
+            || others_bytes + entry.text_bytes() > SECURITY_TABLE_BYTES_MAX
+        {
+            return Err(SecurityRefusal::Full { table });
+        }
+        if let (SecurityEntry::Token(token), None) = (entry, before)
+            && self.owners.get(&token.owner).is_some_and(|owned| *owned >= TOKENS_PER_OWNER_MAX)
+        {
+            return Err(SecurityRefusal::TooManyTokens);
+        }
+        Ok(())
+    }
+
+    fn add(&mut self, number: u64, entry: &SecurityEntry) {
+        self.numbers.insert(entry.key(), number);
+        let usage = &mut self.usage[entry.table() as usize];
+        usage.entries += 1;
+        usage.text_bytes += entry.text_bytes();
+        if let SecurityEntry::Token(token) = entry {
+            self.expiries.insert((token.expires, Arc::clone(&token.id)));
+            *self.owners.entry(token.owner.clone()).or_default() += 1;
+        }
+    }
+
+    fn remove(&mut self, entry: &SecurityEntry) {
+        self.numbers.remove(&entry.key());
+        let usage = &mut self.usage[entry.table() as usize];
+        usage.entries -= 1;
+        usage.text_bytes -= entry.text_bytes();
+        if let SecurityEntry::Token(token) = entry {
+            self.expiries.remove(&(token.expires, Arc::clone(&token.id)));
+            if let Some(owned @ 2..) = self.owners.remove(&token.owner) {
+                self.owners.insert(token.owner.clone(), owned - 1);
+            }
+        }
+    }
+}
+
+impl Table for SecurityTables {
+    const KINDS: &[StateKeyKind] = &[StateKeyKind::Security];
+
+    fn load(&mut self, record: StateRecord, _: &mut ChangeTracker) -> Result<(), Contradiction> {
+        let StateRecord::Security(number, entry) = record else { return Err(FOREIGN_RECORD) };
+        if self.entries.contains_key(&number) || self.index.numbers.contains_key(&entry.key()) {
+            return Err("a credential, ACL, quota or token that is stored twice");
+        }
+        self.index.add(number, &entry);
+        self.entries.insert(number, Arc::new(entry));
+        Ok(())
+    }
+
+    fn records(&self) -> impl Iterator<Item = RecordBytes> {
+        self.entries.iter().map(|(number, entry)| record(&StateKey::Security(*number), &**entry))
+    }
+
+    fn changed(&self, key: &StateKey, write: &mut dyn FnMut(RecordChange)) {
+        let StateKey::Security(number) = key else { unreachable!("{key:?} is of another table") };
+        write(put_or_remove(key, self.entries.get(number).map(|entry| &**entry)));
+    }
+
+    fn text_bytes(&self) -> u64 {
+        self.entries.values().map(|entry| entry.text_bytes() as u64).sum()
+    }
+}
+
+/// The entries of a copy of the tables, in the order of their keys. Empty tables are one piece.
+#[derive(Debug)]
+pub struct SecurityPieces {
+    tables: SecurityTables,
+    applied: AppliedIndex,
+    /// The start of the next piece; `None` after the last one.
+    from: Option<Bound<SecurityKey>>,
+}
+
+impl Iterator for SecurityPieces {
+    type Item = SecurityPiece;
+
+    fn next(&mut self) -> Option<SecurityPiece> {
+        let from = self.from.take()?;
+        let is_first = from == Bound::Unbounded;
+        let SecurityTables { entries, index } = &self.tables;
+        let mut rest = index.numbers.range::<_, SecurityKey>((from, Bound::Unbounded));
+        let numbers = rest.by_ref().take(SECURITY_PIECE_ENTRIES_MAX);
+        let entries = numbers.map(|(_, number)| SecurityEntry::clone(&entries[number])).collect();
+        self.from = rest.next().map(|(key, _)| Bound::Included(key.clone()));
+        Some(SecurityPiece {
+            applied: self.applied,
+            is_first,
+            is_last: self.from.is_none(),
+            entries,
+        })
+    }
+}
