@@ -199,6 +199,7 @@ impl Broker {
         // Before the first client: with Kafka's defaults, this broker would refuse records that the others take. A
         // control plane that refuses to tell has no settings.
         let _ = retry(&parts.random, None, || context.read_cluster_settings()).await;
+        parts.security.store.loaded().await;
         let group_loading = vital.spawn("the group loader", load_groups(context.clone()));
         let refresh = refresh_settings(context.clone());
         let settings_refresh = vital.spawn("the cluster config refresh", refresh);

@@ -6,4 +6,7 @@ pub(crate) mod scram;
 
 /// The protections of a broker, which it shares with the other ports of its node. The default has none.
 #[derive(Clone, Default)]
-pub struct BrokerSecurity {}
+pub struct BrokerSecurity {
+    /// Users, ACLs, quotas and delegation tokens. Its owner makes it follow the control plane: a broker waits for it.
+    pub store: ottla_control_api::security::SecurityStore,
+}

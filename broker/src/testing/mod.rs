@@ -113,6 +113,7 @@ impl World {
             security: crate::BrokerSecurity::default(),
         };
         change(&mut options, &mut parts);
+        tokio::spawn(parts.security.store.follow(parts.control.clone(), Random::seeded(2)));
         let broker = Broker::start_with_policy(options, parts, policy).await.unwrap();
         Self { broker, control, metrics, store }
     }

@@ -8,6 +8,7 @@ use ottla_broker::{Broker, BrokerParts, BrokerStartError, JobSession};
 use ottla_config::Role;
 use ottla_control_api::ControlPlane;
 use ottla_control_api::remote::ControlPlaneService;
+use ottla_control_api::security::SecurityStore;
 use ottla_control_plane::controller::Controller;
 use ottla_env::disk::{Disk, LocalDisk};
 use ottla_env::{StoppableTask, net};
@@ -46,6 +47,7 @@ pub struct Node {
     /// The parts of the roles; `None` without the role.
     controller: Option<Controller>,
     health: Option<StoppableTask>,
+    security_watch: Option<StoppableTask>,
     broker: Option<Broker>,
     declaration: Option<StoppableTask>,
     /// `None` with a broker: its session holds the leases of this node's jobs.
@@ -100,6 +102,7 @@ impl Node {
             rpc,
             controller: None,
             health: None,
+            security_watch: None,
             broker: None,
             declaration: None,
             job_session: None,
@@ -181,7 +184,17 @@ impl Node {
         }
         claim_node_id(context, &self.rpc, &*control).await?;
         let control = wrap_control(control);
-        self.start_broker(context, &store, Arc::clone(&control)).await?;
+        let security = SecurityStore::default();
+        let following = security.follow(Arc::clone(&control), context.random.clone());
+        self.security_watch =
+            Some(StoppableTask::start("the watch of users and ACLs", |stopped| async {
+                tokio::select! {
+                    biased;
+                    _ = stopped => {}
+                    () = following => {}
+                }
+            }));
+        self.start_broker(context, &store, Arc::clone(&control), security).await?;
         self.start_jobs(context, store, control).await
     }
 
@@ -190,6 +203,7 @@ impl Node {
         context: &StartContext<'_>,
         store: &Arc<dyn Store>,
         control: Arc<dyn ControlPlane>,
+        security: SecurityStore,
     ) -> Result<(), NodeStartError> {
         let options = context.options;
         if !options.cluster.roles.has(Role::Broker) {
@@ -205,7 +219,7 @@ impl Node {
             clock: context.clock.clone(),
             random: context.random.clone(),
             metrics: Arc::clone(&self.metrics),
-            security: ottla_broker::BrokerSecurity::default(),
+            security: ottla_broker::BrokerSecurity { store: security },
         };
         let mut broker = options.broker.clone();
         broker.node_id = self.node_id();
@@ -317,6 +331,7 @@ impl Node {
             task = if_some(self.sweep.as_ref().map(StoppableTask::failed)) => NodeEnd::Task(task),
             task = if_some(self.merge.as_ref().map(StoppableTask::failed)) => NodeEnd::Task(task),
             task = if_some(self.health.as_ref().map(StoppableTask::failed)) => NodeEnd::Task(task),
+            task = if_some(self.security_watch.as_ref().map(StoppableTask::failed)) => NodeEnd::Task(task),
             task = if_some(self.declaration.as_ref().map(StoppableTask::failed)) => NodeEnd::Task(task),
             task = if_some(self.job_leases.as_ref().map(StoppableTask::failed)) => NodeEnd::Task(task),
             task = self.rpc.failed() => NodeEnd::Task(task),
@@ -340,7 +355,9 @@ impl Node {
         if let Some(broker) = self.broker {
             broker.drain().await;
         }
-        for task in [self.sweep, self.merge, self.job_leases].into_iter().flatten() {
+        for task in
+            [self.sweep, self.merge, self.job_leases, self.security_watch].into_iter().flatten()
+        {
             task.stop().await;
         }
         if let Some(session) = self.job_session {

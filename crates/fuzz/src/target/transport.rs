@@ -89,7 +89,11 @@ fn replies(_: &Random) -> Inputs {
 const PARTITION: PartitionId = PartitionId { topic: TopicId(1), index: PartitionIndex(0) };
 
 fn starts(_: &Random) -> Inputs {
-    let resumed = WatchStart { after: Some(AppliedIndex(9)), interest: [PARTITION].into() };
+    let resumed = WatchStart {
+        after: Some(AppliedIndex(9)),
+        interest: [PARTITION].into(),
+        ..WatchStart::default()
+    };
     Ok(vec![WatchStart::default().encode(), resumed.encode()])
 }
 
