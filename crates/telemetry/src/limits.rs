@@ -32,6 +32,9 @@ pub const LINES_WAITING_MAX: usize = 4_096;
 /// Bytes of the waiting lines.
 pub const LINES_WAITING_BYTES_MAX: usize = 4 << 20;
 
+/// Bytes of the waiting audit lines of changes: some 50,000, or five requests with the most ACLs.
+pub const AUDIT_CHANGES_WAITING_BYTES_MAX: usize = 16 << 20;
+
 /// Memory of the metrics that Kafka clients push, in all. The clients of one address get half of it.
 pub const CLIENT_VALUES_BYTES_MAX: usize = 16 << 20;
 

@@ -14,6 +14,7 @@ use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields};
 use tracing_subscriber::registry::LookupSpan;
 
 use super::LogEncoding;
+use super::audit::{self, LineClass};
 use super::rate::CallSiteLimits;
 use crate::limits::VALUE_CHARS_MAX;
 
@@ -43,6 +44,9 @@ where
         writer: Writer<'_>,
         event: &Event<'_>,
     ) -> fmt::Result {
+        if LineClass::of(event.metadata()) != LineClass::Ordinary {
+            return audit::write_line(writer, event);
+        }
         // An empty text is no line.
         let Some(suppressed) = self.limits.permit(event.metadata()) else { return Ok(()) };
         let mut fields =
@@ -272,6 +276,23 @@ mod tests {
         let lines = lines(LogEncoding::Text, || tracing::info!(%long, "{long}"));
         let cut = format!("{}{TRUNCATED}", "ü".repeat(VALUE_CHARS_MAX));
         assert!(lines[0].ends_with(&format!(": {cut} long={cut}")), "{}", lines[0].len());
+    }
+
+    #[test]
+    fn audit_lines_are_whole_json_in_every_format_and_have_no_limit() {
+        let long = "x".repeat(2 * VALUE_CHARS_MAX);
+        for format in [LogEncoding::Text, LogEncoding::Json] {
+            let lines = lines(format, || {
+                for _ in 0..100 {
+                    tracing::info!(target: audit::AUDIT_CHANGE_TARGET, "{{\"a\":\"\\n{long}\"}}");
+                }
+            });
+            let end =
+                format!(r#"","level":"INFO","a":"\n{long}","target":"ottla::audit::change"}}"#);
+            assert_eq!(lines.len(), 100);
+            assert!(lines[0].starts_with(r#"{"timestamp":"20"#), "{}", lines[0]);
+            assert!(lines[0].ends_with(&end), "{}", lines[0]);
+        }
     }
 
     #[test]

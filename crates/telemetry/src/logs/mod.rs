@@ -6,8 +6,9 @@
 //!
 //! Clients can cause lines and choose words in them. So a line never waits for its reader
 //! (`queue`), every call site has a limit (`rate`), and values are truncated and escaped (`line`).
-//! Callers of `tracing` need no care.
+//! Callers of `tracing` need no care. Lines of the audit log have their own rules (`audit`).
 
+mod audit;
 mod line;
 mod queue;
 mod rate;
@@ -19,8 +20,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::util::SubscriberInitExt;
 
+pub use self::audit::{AUDIT_ACCESS_TARGET, AUDIT_CHANGE_TARGET};
 use self::line::LineFormat;
-use self::queue::{LineQueue, LineSink};
+use self::queue::{DroppedLines, LineQueue, LineSinks};
 use crate::limits::FLUSH_MAX;
 
 static LINES: LineQueue = LineQueue::new();
@@ -58,12 +60,13 @@ pub fn check_filter(filter: &str) -> Result<(), LogError> {
 /// Sends logs to standard error, and panics to the logs.
 ///
 /// `filter` is a comma-separated list of levels, for everything or by target: `info`,
-/// `warn,ottla_broker=debug`.
+/// `warn,ottla_broker=debug`. The audit log is written unless the filter names its target.
 pub fn init(format: LogEncoding, filter: &str) -> Result<(), LogError> {
+    check_filter(filter)?;
     let subscriber = tracing_subscriber::fmt()
-        .with_env_filter(parse_filter(filter)?)
+        .with_env_filter(parse_filter(&audit::added_to(filter))?)
         .with_ansi(has_colour())
-        .with_writer(|| LineSink(&LINES))
+        .with_writer(LineSinks(&LINES))
         .event_format(LineFormat::new(format))
         .finish();
     subscriber.try_init().map_err(|_| LogError::Twice)?;
@@ -95,8 +98,10 @@ pub(crate) fn dropped_lines() -> u64 {
     LINES.dropped()
 }
 
-fn report_dropped(dropped: u64) {
+fn report_dropped(lines: DroppedLines) {
+    let dropped = lines.total();
     tracing::warn!(dropped, "log lines were dropped: nothing was reading standard error");
+    audit::report_dropped(lines.decisions, lines.changes);
 }
 
 fn parse_filter(filter: &str) -> Result<EnvFilter, LogError> {

@@ -6,6 +6,8 @@
 //! suppressed report would lose its number. An ending process waits for its last lines for a
 //! bounded time.
 //!
+//! Each class of lines has its own room in the queue, so a flood of one class drops no line of another.
+//!
 //! The crate `tracing-appender` has a similar writer. It was rejected: its queue is bounded in
 //! lines and not in bytes, and it does not report dropped lines.
 
@@ -15,8 +17,14 @@ use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::time::Instant;
+use tracing::Metadata;
+use tracing_subscriber::fmt::MakeWriter;
 
-use crate::limits::{DROPPED_REPORT_INTERVAL, LINES_WAITING_BYTES_MAX, LINES_WAITING_MAX};
+use super::audit::LineClass;
+use crate::limits::{
+    AUDIT_CHANGES_WAITING_BYTES_MAX, DROPPED_REPORT_INTERVAL, LINES_WAITING_BYTES_MAX,
+    LINES_WAITING_MAX,
+};
 
 /// See the module.
 #[derive(Debug)]
@@ -27,52 +35,71 @@ pub(super) struct LineQueue {
 
 #[derive(Debug)]
 struct QueueInner {
-    lines: VecDeque<Vec<u8>>,
-    bytes: usize,
+    lines: VecDeque<(LineClass, Vec<u8>)>,
+    /// By [`LineClass`].
+    classes: [ClassUsage; 3],
     /// Whether the thread is writing a line.
     writing: bool,
+    /// The time of the last report.
+    reported_at: Option<Instant>,
+}
+
+/// The waiting and the dropped lines of one class.
+#[derive(Clone, Copy, Debug)]
+struct ClassUsage {
+    lines: usize,
+    bytes: usize,
     dropped: u64,
     /// The reported part of `dropped`.
     reported: u64,
-    /// The time of the last report.
-    reported_at: Option<Instant>,
+}
+
+/// The lines that were dropped since the last report, by class.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct DroppedLines {
+    pub ordinary: u64,
+    pub decisions: u64,
+    pub changes: u64,
+}
+
+impl DroppedLines {
+    pub(super) fn total(self) -> u64 {
+        self.ordinary + self.decisions + self.changes
+    }
 }
 
 impl LineQueue {
     pub(super) const fn new() -> Self {
         let inner = QueueInner {
             lines: VecDeque::new(),
-            bytes: 0,
+            classes: [ClassUsage { lines: 0, bytes: 0, dropped: 0, reported: 0 }; 3],
             writing: false,
-            dropped: 0,
-            reported: 0,
             reported_at: None,
         };
         Self { inner: Mutex::new(inner), changed: Condvar::new() }
     }
 
-    /// Adds a line, or drops it if the queue is full. Never waits.
-    pub(super) fn push(&self, line: &[u8]) {
+    /// Adds a line, or drops it if its class has no room. Never waits.
+    pub(super) fn push(&self, class: LineClass, line: &[u8]) {
         let mut inner = self.lock();
-        if inner.lines.len() >= LINES_WAITING_MAX
-            || inner.bytes + line.len() > LINES_WAITING_BYTES_MAX
-        {
-            inner.dropped += 1;
+        let (usage, (lines_max, bytes_max)) = (&mut inner.classes[class as usize], room_of(class));
+        if usage.lines >= lines_max || usage.bytes + line.len() > bytes_max {
+            usage.dropped += 1;
             return;
         }
-        inner.add(line);
+        inner.add(class, line);
         self.changed.notify_all();
     }
 
     /// Adds the last line of a process, also to a full queue.
     pub(super) fn push_last(&self, line: &[u8]) {
-        self.lock().add(line);
+        self.lock().add(LineClass::Ordinary, line);
         self.changed.notify_all();
     }
 
     /// The number of dropped lines.
     pub(super) fn dropped(&self) -> u64 {
-        self.lock().dropped
+        self.lock().classes.iter().map(|usage| usage.dropped).sum()
     }
 
     /// Waits until all lines are written, for at most `limit`.
@@ -83,7 +110,7 @@ impl LineQueue {
     }
 
     /// Writes lines until the process ends. `report` receives the number of dropped lines.
-    pub(super) fn write_to(&self, mut sink: impl Write, report: impl Fn(u64)) {
+    pub(super) fn write_to(&self, mut sink: impl Write, report: impl Fn(DroppedLines)) {
         loop {
             let line = self.next();
             // An error has no place left to be reported.
@@ -99,28 +126,33 @@ impl LineQueue {
             .changed
             .wait_while(self.lock(), |inner| inner.lines.is_empty())
             .unwrap_or_else(PoisonError::into_inner);
-        let line = inner.lines.pop_front().unwrap_or_default();
-        inner.bytes -= line.len();
+        let (class, line) = inner.lines.pop_front().expect("the wait ends with a line");
+        let usage = &mut inner.classes[class as usize];
+        usage.lines -= 1;
+        usage.bytes -= line.len();
         inner.writing = true;
         line
     }
 
     /// Records the end of a write. Returns the number of unreported dropped lines when a report is
     /// due: the queue has room for it, and the last one is old enough.
-    fn line_written(&self, now: Instant) -> Option<u64> {
+    fn line_written(&self, now: Instant) -> Option<DroppedLines> {
         let mut inner = self.lock();
         inner.writing = false;
         self.changed.notify_all();
-        let unreported = inner.dropped - inner.reported;
+        let is_reported = inner.classes.iter().all(|usage| usage.dropped == usage.reported);
         let is_early = inner
             .reported_at
             .is_some_and(|at| now.saturating_duration_since(at) < DROPPED_REPORT_INTERVAL);
-        if unreported == 0 || is_early || !inner.has_room_for_a_report() {
+        if is_reported || is_early || !inner.has_room_for_a_report() {
             return None;
         }
-        inner.reported = inner.dropped;
         inner.reported_at = Some(now);
-        Some(unreported)
+        let [ordinary, decisions, changes] = inner
+            .classes
+            .each_mut()
+            .map(|usage| usage.dropped - std::mem::replace(&mut usage.reported, usage.dropped));
+        Some(DroppedLines { ordinary, decisions, changes })
     }
 
     fn lock(&self) -> MutexGuard<'_, QueueInner> {
@@ -129,24 +161,52 @@ impl LineQueue {
 }
 
 impl QueueInner {
-    /// Whether half of the queue is free, so that concurrent lines do not fill it before the
-    /// report.
+    /// Whether half of the room for the lines of a report is free, so that concurrent lines do not
+    /// fill it before the report.
     fn has_room_for_a_report(&self) -> bool {
-        self.lines.len() <= LINES_WAITING_MAX / 2 && self.bytes <= LINES_WAITING_BYTES_MAX / 2
+        [LineClass::Ordinary, LineClass::Change].into_iter().all(|class| {
+            let (usage, (lines_max, bytes_max)) = (self.classes[class as usize], room_of(class));
+            usage.lines <= lines_max / 2 && usage.bytes <= bytes_max / 2
+        })
     }
 
-    fn add(&mut self, line: &[u8]) {
-        self.bytes += line.len();
-        self.lines.push_back(line.to_vec());
+    fn add(&mut self, class: LineClass, line: &[u8]) {
+        let usage = &mut self.classes[class as usize];
+        usage.lines += 1;
+        usage.bytes += line.len();
+        self.lines.push_back((class, line.to_vec()));
+    }
+}
+
+/// The most waiting lines of a class, and their bytes.
+const fn room_of(class: LineClass) -> (usize, usize) {
+    match class {
+        LineClass::Ordinary | LineClass::Decision => (LINES_WAITING_MAX, LINES_WAITING_BYTES_MAX),
+        LineClass::Change => (usize::MAX, AUDIT_CHANGES_WAITING_BYTES_MAX),
+    }
+}
+
+/// Gives `tracing-subscriber` the writer for each line.
+pub(super) struct LineSinks(pub(super) &'static LineQueue);
+
+impl MakeWriter<'_> for LineSinks {
+    type Writer = LineSink;
+
+    fn make_writer(&self) -> LineSink {
+        LineSink(self.0, LineClass::Ordinary)
+    }
+
+    fn make_writer_for(&self, line: &Metadata<'_>) -> LineSink {
+        LineSink(self.0, LineClass::of(line))
     }
 }
 
 /// The writer for `tracing-subscriber`, which makes one call per line.
-pub(super) struct LineSink(pub(super) &'static LineQueue);
+pub(super) struct LineSink(&'static LineQueue, LineClass);
 
 impl Write for LineSink {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        self.0.push(line);
+        self.0.push(self.1, line);
         Ok(line.len())
     }
 
@@ -190,13 +250,15 @@ mod tests {
         let (read, lines) = mpsc::channel();
         let (report, reported) = mpsc::channel();
         thread::spawn(move || {
-            queue.write_to(Reader { permits, read }, |dropped| report.send(dropped).unwrap());
+            queue.write_to(Reader { permits, read }, |dropped| {
+                report.send(dropped.total()).unwrap()
+            });
         });
         let sent = LINES_WAITING_MAX + 100;
         for number in 0..sent {
-            queue.push(format!("{number}").as_bytes());
+            queue.push(LineClass::Ordinary, format!("{number}").as_bytes());
         }
-        queue.push(&vec![b'x'; LINES_WAITING_BYTES_MAX]);
+        queue.push(LineClass::Ordinary, &vec![b'x'; LINES_WAITING_BYTES_MAX]);
         // The reader may have one line already.
         let dropped = queue.dropped();
         assert!((100..=101).contains(&dropped), "{dropped}");
@@ -216,6 +278,21 @@ mod tests {
         assert_eq!(lines.len() as u64, sent as u64 + 2 - dropped);
     }
 
+    #[test]
+    fn a_flood_of_denials_drops_neither_changes_nor_ordinary_lines() {
+        let queue = LineQueue::new();
+        for _ in 0..2 * LINES_WAITING_MAX {
+            queue.push(LineClass::Decision, b"denied");
+            queue.push(LineClass::Change, b"changed");
+        }
+        queue.push(LineClass::Ordinary, b"error");
+        let lines: Vec<_> = (0..=3 * LINES_WAITING_MAX).map(|_| queue.next()).collect();
+        assert_eq!(lines.iter().filter(|line| *line == b"changed").count(), 2 * LINES_WAITING_MAX);
+        assert_eq!(lines.last().unwrap(), b"error");
+        let dropped = DroppedLines { ordinary: 0, decisions: LINES_WAITING_MAX as u64, changes: 0 };
+        assert_eq!(queue.line_written(Instant::now()), Some(dropped));
+    }
+
     #[tokio::test(start_paused = true)]
     async fn the_limit_of_a_call_site_suppresses_no_report_of_dropped_lines() {
         let (queue, limits) = (LineQueue::new(), CallSiteLimits::default());
@@ -223,17 +300,17 @@ mod tests {
         let too_long = vec![b'x'; LINES_WAITING_BYTES_MAX + 1];
         let (mut dropped, mut reported, mut reports) = (0, 0, 0);
         for _ in 0..10_000 {
-            queue.push(&too_long);
+            queue.push(LineClass::Ordinary, &too_long);
             dropped += 1;
             tokio::time::advance(Duration::from_millis(7)).await;
-            if let Some(number) = queue.line_written(Instant::now()) {
+            if let Some(number) = queue.line_written(Instant::now()).map(DroppedLines::total) {
                 assert!(limits.permit_call_site(call_site).is_some(), "suppressed: {number} lines");
                 reported += number;
                 reports += 1;
             }
         }
         tokio::time::advance(DROPPED_REPORT_INTERVAL).await;
-        reported += queue.line_written(Instant::now()).unwrap_or_default();
+        reported += queue.line_written(Instant::now()).map_or(0, DroppedLines::total);
         assert_eq!(reported, dropped);
         assert!((60..=71).contains(&reports), "{reports} in 70 seconds");
     }
