@@ -16,6 +16,8 @@ pub struct Caller {
     /// The client id of the last request, at most [`limits::CLIENT_ID_BYTES_MAX`] of it; empty when
     /// it has none.
     pub client_id: Arc<str>,
+    /// The name of the API of the last request; empty for code in the same process.
+    pub api: &'static str,
     /// The client's address.
     pub address: SocketAddr,
     /// The zone that the client names as its own (a consumer's `client.rack`); empty when it names none. A tag in
@@ -35,6 +37,7 @@ impl Caller {
         Self {
             principal: Principal::anonymous(),
             client_id: "".into(),
+            api: "",
             address,
             zone: "".into(),
             listener,

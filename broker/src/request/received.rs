@@ -70,6 +70,7 @@ impl ReceivedRequest {
         let flexible = api.request_is_flexible(version);
         let client_id = request::take_client_id(&mut frame, flexible)?.unwrap_or_default();
         caller.note_client_id(&client_id);
+        caller.api = api.name;
         let checked = api.shape.check(&frame, version, flexible)?;
         request.elements = checked.elements;
         request.body = frame;

@@ -1,5 +1,6 @@
 //! Credentials, quotas and rights of clients.
 
+mod audit;
 pub(crate) mod authorized_operations;
 pub(crate) mod quotas;
 pub(crate) mod scram;
@@ -9,4 +10,6 @@ pub(crate) mod scram;
 pub struct BrokerSecurity {
     /// Users, ACLs, quotas and delegation tokens. Its owner makes it follow the control plane: a broker waits for it.
     pub store: ottla_control_api::security::SecurityStore,
+    /// Decides by the ACLs. Without it, every client may do everything.
+    pub authorizer: Option<std::sync::Arc<ottla_authorizer::Authorizer>>,
 }

@@ -219,7 +219,7 @@ impl Node {
             clock: context.clock.clone(),
             random: context.random.clone(),
             metrics: Arc::clone(&self.metrics),
-            security: ottla_broker::BrokerSecurity { store: security },
+            security: ottla_broker::BrokerSecurity { store: security, ..Default::default() },
         };
         let mut broker = options.broker.clone();
         broker.node_id = self.node_id();
