@@ -1,0 +1,296 @@
+//! The checks of passwords and tokens that all ports of a node share.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use aws_lc_rs::digest::{SHA256, digest};
+use ottla_env::Clock;
+use ottla_model::{SaslMechanism, ScramMechanism};
+use ottla_telemetry::Metrics;
+use ottla_telemetry::metrics::CounterVec;
+
+use crate::attempts::Attempts;
+use crate::oauth::TokenIssuer;
+use crate::{
+    ClientCredentials, CredentialStore, Login, LoginError, LoginSource, OauthOptions,
+    OauthSetupError, ScramKeys, ScramVerifier, are_equal, limits,
+};
+
+/// The settings of an [`Authenticator`].
+#[derive(Clone, Debug, Default)]
+pub struct AuthenticatorOptions {
+    /// The user that needs no stored credential.
+    pub bootstrap: Option<BootstrapUser>,
+    /// The issuer of bearer tokens.
+    pub oauth: Option<OauthOptions>,
+    /// The longest session without a re-authentication (`connections.max.reauth.ms`).
+    pub session_max: Option<Duration>,
+    /// The lifetimes of delegation tokens.
+    pub tokens: TokenLifetimes,
+}
+
+/// The lifetimes of delegation tokens, with Kafka's defaults.
+#[derive(Clone, Copy, Debug)]
+pub struct TokenLifetimes {
+    /// The time beyond which a token cannot be renewed (`delegation.token.max.lifetime.ms`).
+    pub total: Duration,
+    /// The time within which it must be renewed (`delegation.token.expiry.time.ms`).
+    pub renewal: Duration,
+}
+
+impl Default for TokenLifetimes {
+    fn default() -> Self {
+        let day = Duration::from_secs(24 * 60 * 60);
+        Self { total: 7 * day, renewal: day }
+    }
+}
+
+/// A user whose password is in the settings.
+#[derive(Clone)]
+pub struct BootstrapUser {
+    name: Arc<str>,
+    password: Arc<str>,
+    /// The last keys that SCRAM needed.
+    verifiers: Arc<Mutex<BTreeMap<ScramMechanism, ScramVerifier>>>,
+}
+
+impl BootstrapUser {
+    /// The user with this name and password.
+    pub fn new(name: &str, password: &str) -> Self {
+        Self { name: name.into(), password: password.into(), verifiers: Arc::default() }
+    }
+
+    /// Compares hashes, so that the time does not show the length.
+    fn has_password(&self, password: &str) -> bool {
+        let [own, given] = [&*self.password, password].map(|text| digest(&SHA256, text.as_bytes()));
+        are_equal(own.as_ref(), given.as_ref())
+    }
+
+    pub(crate) fn known_keys(
+        &self,
+        mechanism: ScramMechanism,
+        salt: &[u8],
+        iterations: u32,
+    ) -> Option<ScramKeys> {
+        let verifiers = self.verifiers.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = verifiers.get(&mechanism)?;
+        (known.salt == salt && known.iterations == iterations).then(|| known.keys.clone())
+    }
+
+    pub(crate) fn derive_keys(
+        &self,
+        mechanism: ScramMechanism,
+        salt: Vec<u8>,
+        iterations: u32,
+    ) -> ScramKeys {
+        let keys = ScramKeys::of_password(mechanism, &self.password, &salt, iterations);
+        let mut verifiers = self.verifiers.lock().unwrap_or_else(PoisonError::into_inner);
+        verifiers.insert(mechanism, ScramVerifier { salt, iterations, keys: keys.clone() });
+        keys
+    }
+}
+
+impl fmt::Debug for BootstrapUser {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("BootstrapUser").field("name", &self.name).finish_non_exhaustive()
+    }
+}
+
+/// Checks credentials. Until the store is loaded, only the bootstrap user and bearer tokens pass.
+///
+/// A stored credential with the bootstrap user's name is valid beside its password: nobody can lock it out.
+pub struct Authenticator {
+    bootstrap: Mutex<Option<BootstrapUser>>,
+    issuer: Option<TokenIssuer>,
+    session_max: Option<Duration>,
+    tokens: TokenLifetimes,
+    outcomes: CounterVec<2>,
+    pub(crate) store: Arc<dyn CredentialStore>,
+    pub(crate) attempts: Attempts,
+    pub(crate) clock: Clock,
+}
+
+impl Authenticator {
+    /// An authenticator. It sends no request: see [`Self::keep_keys_fresh`].
+    ///
+    /// # Errors
+    /// When the options of the issuer are invalid.
+    pub fn new(
+        options: AuthenticatorOptions,
+        store: Arc<dyn CredentialStore>,
+        clock: Clock,
+        metrics: &Metrics,
+    ) -> Result<Self, OauthSetupError> {
+        Ok(Self {
+            bootstrap: Mutex::new(options.bootstrap),
+            issuer: options.oauth.map(|oauth| TokenIssuer::new(oauth, metrics)).transpose()?,
+            session_max: options.session_max,
+            tokens: options.tokens,
+            outcomes: metrics.security.authentications.clone(),
+            store,
+            attempts: Attempts::new(),
+            clock,
+        })
+    }
+
+    /// Fetches the keys of the issuer, at once and whenever they may have changed. Never returns.
+    pub async fn keep_keys_fresh(&self) {
+        match &self.issuer {
+            Some(issuer) => issuer.keep_keys_fresh().await,
+            None => std::future::pending().await,
+        }
+    }
+
+    /// Replaces the password of the bootstrap user. Returns whether it is another one.
+    pub fn change_bootstrap_password(&self, password: &str) -> bool {
+        let mut bootstrap = self.bootstrap.lock().unwrap_or_else(PoisonError::into_inner);
+        let outdated = bootstrap.as_mut().filter(|user| !user.has_password(password));
+        outdated.map(|user| *user = BootstrapUser::new(&user.name, password)).is_some()
+    }
+
+    /// The lifetimes of delegation tokens.
+    pub fn token_lifetimes(&self) -> TokenLifetimes {
+        self.tokens
+    }
+
+    /// Checks a password against the bootstrap user and the user's SCRAM credentials.
+    ///
+    /// # Errors
+    /// See [`LoginError`].
+    pub async fn check_password(
+        &self,
+        user: &str,
+        password: &str,
+        client: IpAddr,
+    ) -> Result<Login, LoginError> {
+        self.counted(SaslMechanism::Plain, self.verify_password(user, password, client).await)
+    }
+
+    /// Checks a JWT against the keys of the issuer.
+    ///
+    /// # Errors
+    /// See [`LoginError`].
+    pub async fn check_bearer(&self, token: &str, client: IpAddr) -> Result<Login, LoginError> {
+        self.counted(SaslMechanism::OauthBearer, self.verify_bearer(token, client).await)
+    }
+
+    /// Checks the value of HTTP's `Authorization` header.
+    ///
+    /// # Errors
+    /// See [`LoginError`].
+    pub async fn check_http(&self, header: &str, client: IpAddr) -> Result<Login, LoginError> {
+        match ClientCredentials::of_http_header(header)? {
+            ClientCredentials::Password { user, password } => {
+                self.check_password(&user, &password, client).await
+            }
+            ClientCredentials::Bearer { token, .. } => self.check_bearer(&token, client).await,
+            ClientCredentials::DelegationToken { .. } => {
+                Err(LoginError::Malformed("a delegation token needs SCRAM"))
+            }
+        }
+    }
+
+    /// The time from now after which a session must authenticate again (KIP-368); `None`: never.
+    pub fn session_lifetime(&self, login: &Login) -> Option<Duration> {
+        let left = login.expires.map(|expires| expires.0.saturating_sub(self.clock.now().0));
+        // Clients read 0 as "never".
+        let left = left.map(|ms| Duration::from_millis(ms.max(1).unsigned_abs()));
+        left.into_iter().chain(self.session_max).min()
+    }
+
+    /// Whether the user of a login is deleted, or its delegation token has ended. A new password revokes nothing.
+    pub fn is_revoked(&self, login: &Login) -> bool {
+        match &login.source {
+            LoginSource::Bootstrap | LoginSource::Bearer => false,
+            LoginSource::User => !self.store.has_user(login.principal.name()),
+            LoginSource::DelegationToken(id) => {
+                self.store.token(id).is_none_or(|token| token.expires <= self.clock.now())
+            }
+        }
+    }
+
+    pub(crate) async fn verify_password(
+        &self,
+        user: &str,
+        password: &str,
+        client: IpAddr,
+    ) -> Result<Login, LoginError> {
+        let (bootstrap, store) = (self.bootstrap_user(user), self.store.clone());
+        let is_known = bootstrap.is_some() || store.has_user(user);
+        let refusal = self.wrong_password(is_known.then_some(user));
+        let (user, password) = (user.to_owned(), password.to_owned());
+        let check = move || {
+            if bootstrap.is_some_and(|bootstrap| bootstrap.has_password(&password)) {
+                return Ok(Login::by_password(&user, LoginSource::Bootstrap));
+            }
+            let fits = |&mechanism| fits(mechanism, store.verifier(&user, mechanism), &password);
+            match ScramMechanism::ALL.iter().any(fits) {
+                true => Ok(Login::by_password(&user, LoginSource::User)),
+                false => Err(refusal),
+            }
+        };
+        self.attempts.hashed(client, check).await
+    }
+
+    pub(crate) async fn verify_bearer(
+        &self,
+        token: &str,
+        client: IpAddr,
+    ) -> Result<Login, LoginError> {
+        match &self.issuer {
+            Some(issuer) => issuer.verify(token, self.clock.now(), &self.attempts, client).await,
+            None => Err(LoginError::refused("a bearer token, but oauth.jwks_url is not set")),
+        }
+    }
+
+    pub(crate) fn bootstrap_user(&self, name: &str) -> Option<BootstrapUser> {
+        let bootstrap = self.bootstrap.lock().unwrap_or_else(PoisonError::into_inner);
+        bootstrap.as_ref().filter(|user| *user.name == *name).cloned()
+    }
+
+    pub(crate) fn check_loaded(&self) -> Result<(), LoginError> {
+        let not_loaded = LoginError::Unavailable("the users are not loaded yet");
+        self.store.is_loaded().then_some(()).ok_or(not_loaded)
+    }
+
+    /// The error for a password that fits no credential. An unknown name stays out of the log: it may be a password.
+    pub(crate) fn wrong_password(&self, known_user: Option<&str>) -> LoginError {
+        match (known_user, self.check_loaded()) {
+            (Some(user), _) => LoginError::Refused(format!("wrong password for user {user:?}")),
+            (None, Err(not_loaded)) => not_loaded,
+            (None, Ok(())) => LoginError::refused("no such user with this mechanism"),
+        }
+    }
+
+    /// Counts the end of an authentication.
+    pub(crate) fn counted<T>(
+        &self,
+        mechanism: SaslMechanism,
+        result: Result<T, LoginError>,
+    ) -> Result<T, LoginError> {
+        let outcome = match &result {
+            Ok(_) => "ok",
+            Err(LoginError::Refused(_) | LoginError::Malformed(_)) => "failed",
+            Err(LoginError::Unavailable(_)) => "unavailable",
+        };
+        self.outcomes.with([mechanism.name(), outcome]).inc();
+        result
+    }
+}
+
+impl fmt::Debug for Authenticator {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Authenticator").finish_non_exhaustive()
+    }
+}
+
+/// Whether a password fits a credential. A missing credential costs a hash, too.
+fn fits(mechanism: ScramMechanism, stored: Option<ScramVerifier>, password: &str) -> bool {
+    let decoy = (&b"decoy"[..], limits::ITERATIONS_MIN);
+    let (salt, iterations) = stored.as_ref().map_or(decoy, |one| (&one.salt, one.iterations));
+    let keys = std::hint::black_box(ScramKeys::of_password(mechanism, password, salt, iterations));
+    stored.is_some_and(|stored| are_equal(&stored.keys.stored_key, &keys.stored_key))
+}

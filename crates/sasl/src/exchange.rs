@@ -1,0 +1,124 @@
+//! The server's side of one login, whatever its mechanism.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use ottla_model::SaslMechanism;
+
+use crate::plain::check_authzid;
+use crate::scram::ScramChallenge;
+use crate::{Authenticator, BearerMessage, Login, LoginError, PlainMessage};
+
+/// The challenge after a wrong bearer token (RFC 7628, section 3.2.2).
+const INVALID_TOKEN: &str = r#"{"status":"invalid_token"}"#;
+
+/// The server's answer to a message of the client.
+#[derive(Debug, PartialEq, Eq)]
+pub enum ServerStep {
+    /// Send these bytes, and wait for the next message.
+    Continue(Vec<u8>),
+    /// Send these bytes: the client is logged in.
+    Done(Vec<u8>, Login),
+}
+
+enum ServerStage {
+    First,
+    ScramFinal(Box<ScramChallenge>),
+    /// The bearer token is refused, and the client has to acknowledge that.
+    Refusing(LoginError),
+    Ended,
+}
+
+/// One login. It ends after at most two messages, and with the first error.
+pub struct ServerExchange {
+    authenticator: Arc<Authenticator>,
+    mechanism: SaslMechanism,
+    client: IpAddr,
+    decoy_key: Vec<u8>,
+    stage: ServerStage,
+}
+
+impl ServerExchange {
+    /// A login of the client at this address. The salts of unknown users follow from `decoy_key`, which all brokers
+    /// share and no stranger knows.
+    pub fn new(
+        authenticator: Arc<Authenticator>,
+        mechanism: SaslMechanism,
+        client: IpAddr,
+        decoy_key: Vec<u8>,
+    ) -> Self {
+        Self { authenticator, mechanism, client, decoy_key, stage: ServerStage::First }
+    }
+
+    /// Answers the client's next message.
+    ///
+    /// # Errors
+    /// See [`LoginError`], and [`Self::failure_text`].
+    pub async fn step(&mut self, message: &[u8]) -> Result<ServerStep, LoginError> {
+        let step = match std::mem::replace(&mut self.stage, ServerStage::Ended) {
+            ServerStage::First => self.first(message).await,
+            ServerStage::ScramFinal(challenge) => {
+                let finished = challenge.finish(&self.authenticator, self.client, message).await;
+                finished.map(|(response, login)| ServerStep::Done(response, login))
+            }
+            // Counted with the challenge: many clients leave without an answer.
+            ServerStage::Refusing(error) => return Err(error),
+            ServerStage::Ended => return Err(LoginError::Malformed("the exchange has ended")),
+        };
+        if matches!(step, Ok(ServerStep::Continue(_))) {
+            return step;
+        }
+        match self.authenticator.counted(self.mechanism, step) {
+            Err(error @ LoginError::Refused(_)) if self.mechanism == SaslMechanism::OauthBearer => {
+                self.stage = ServerStage::Refusing(error);
+                Ok(ServerStep::Continue(INVALID_TOKEN.into()))
+            }
+            step => step,
+        }
+    }
+
+    /// The error with which the next step ends, after the challenge for a wrong bearer token.
+    pub fn refusal(&self) -> Option<&LoginError> {
+        match &self.stage {
+            ServerStage::Refusing(error) => Some(error),
+            _ => None,
+        }
+    }
+
+    /// The text of an error for the client, in Kafka's words.
+    pub fn failure_text(&self, error: &LoginError) -> String {
+        match (error, self.mechanism) {
+            (LoginError::Malformed(why) | LoginError::Unavailable(why), _) => {
+                format!("Authentication failed: {why}")
+            }
+            (LoginError::Refused(_), SaslMechanism::Plain) => {
+                "Authentication failed: Invalid username or password".to_owned()
+            }
+            (LoginError::Refused(_), SaslMechanism::OauthBearer) => INVALID_TOKEN.to_owned(),
+            (LoginError::Refused(_), mechanism) => format!(
+                "Authentication failed during authentication due to invalid credentials with SASL \
+                 mechanism {mechanism}"
+            ),
+        }
+    }
+
+    async fn first(&mut self, message: &[u8]) -> Result<ServerStep, LoginError> {
+        let authenticator = &self.authenticator;
+        if let Some(mechanism) = self.mechanism.scram() {
+            let (challenge, response) =
+                ScramChallenge::new(authenticator, mechanism, &self.decoy_key, message)?;
+            self.stage = ServerStage::ScramFinal(Box::new(challenge));
+            return Ok(ServerStep::Continue(response));
+        }
+        let login = if self.mechanism == SaslMechanism::Plain {
+            let PlainMessage { user, password } = PlainMessage::parse(message)?;
+            authenticator.verify_password(user, password, self.client).await?
+        } else {
+            let BearerMessage { authzid, token } = BearerMessage::parse(message)?;
+            let login = authenticator.verify_bearer(token, self.client).await?;
+            check_authzid(&authzid, login.principal.name())?;
+            login
+        };
+        Ok(ServerStep::Done(Vec::new(), login))
+    }
+}

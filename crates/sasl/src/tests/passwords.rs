@@ -1,0 +1,172 @@
+//! PLAIN, SCRAM and delegation tokens.
+
+use std::time::Duration;
+
+use SaslMechanism::{Plain, ScramSha256, ScramSha512};
+use base64::prelude::{BASE64_STANDARD, Engine};
+use ottla_model::Principal;
+
+use super::*;
+use crate::scram::client_proof;
+
+fn server() -> Server {
+    let bootstrap = Some(BootstrapUser::new("root", "sesame"));
+    Server::new(AuthenticatorOptions { bootstrap, ..AuthenticatorOptions::default() })
+}
+
+fn password(user: &str, password: &str) -> ClientCredentials {
+    ClientCredentials::Password { user: user.to_owned(), password: password.to_owned() }
+}
+
+impl Server {
+    fn store(&self, user: &str, mechanism: ScramMechanism, password: &str) {
+        let (salt, iterations) = (new_salt(), 5_000);
+        let keys = ScramKeys::of_password(mechanism, password, &salt, iterations);
+        let verifier = ScramVerifier { salt, iterations, keys };
+        self.tables.lock().unwrap().users.insert((user.to_owned(), mechanism), verifier);
+    }
+
+    async fn challenge(&self, first: &str) -> (ServerExchange, String) {
+        let mut exchange = self.exchange(ScramSha256);
+        let Ok(ServerStep::Continue(challenge)) = exchange.step(first.as_bytes()).await else {
+            panic!("no challenge for {first}");
+        };
+        (exchange, String::from_utf8(challenge).unwrap())
+    }
+}
+
+#[tokio::test]
+async fn the_bootstrap_user_logs_in_by_every_mechanism_before_the_tables_are_loaded() {
+    let server = server();
+    server.tables.lock().unwrap().is_unloaded = true;
+    for mechanism in [Plain, ScramSha256, ScramSha512] {
+        let login = server.log_in(mechanism, &password("root", "sesame")).await.unwrap();
+        assert_eq!(login, Login::by_password("root", LoginSource::Bootstrap));
+        assert!(is_refused(server.log_in(mechanism, &password("root", "sesam")).await));
+        let other = server.log_in(mechanism, &password("alice", "sesame")).await;
+        assert!(matches!(other, Err(LoginError::Unavailable(_))));
+        for outcome in ["ok", "failed", "unavailable"] {
+            let count = server.metrics.security.authentications.with([mechanism.name(), outcome]);
+            assert_eq!(count.get(), 1);
+        }
+    }
+    assert!(!format!("{:?}", BootstrapUser::new("root", "sesame")).contains("sesame"));
+}
+
+#[tokio::test]
+async fn the_bootstrap_password_changes_and_counts_beside_a_stored_one() {
+    let server = server();
+    server.store("root", ScramMechanism::Sha256, "stored");
+    server.log_in(ScramSha256, &password("root", "sesame")).await.unwrap();
+    assert!(!server.authenticator.change_bootstrap_password("sesame"));
+    assert!(server.authenticator.change_bootstrap_password("rotated"));
+    for mechanism in [Plain, ScramSha256] {
+        assert!(is_refused(server.log_in(mechanism, &password("root", "sesame")).await));
+        for (text, source) in [("rotated", LoginSource::Bootstrap), ("stored", LoginSource::User)] {
+            let login = server.log_in(mechanism, &password("root", text)).await;
+            assert_eq!(login.unwrap().source, source);
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_stored_user_logs_in_by_its_mechanism_and_by_plain_until_it_is_deleted() {
+    let (server, user) = (server(), "a,b=ü");
+    server.store(user, ScramMechanism::Sha512, "pä:ss");
+    let right = password(user, "pä:ss");
+    assert!(is_refused(server.log_in(ScramSha256, &right).await));
+    let header = right.http_header().unwrap();
+    let login = server.authenticator.check_http(&header, CLIENT).await.unwrap();
+    assert_eq!(login.principal, Principal::user(user));
+    for mechanism in [Plain, ScramSha512] {
+        assert_eq!(server.log_in(mechanism, &right).await.as_ref(), Ok(&login));
+        assert!(is_refused(server.log_in(mechanism, &password(user, "sesame")).await));
+    }
+    assert_eq!(server.authenticator.session_lifetime(&login), None);
+    server.store(user, ScramMechanism::Sha512, "changed");
+    assert!(!server.authenticator.is_revoked(&login));
+    server.tables.lock().unwrap().users.clear();
+    assert!(server.authenticator.is_revoked(&login));
+}
+
+#[tokio::test]
+async fn an_unknown_user_has_one_salt_on_all_brokers() {
+    let salt = async |user: &str| {
+        let (_, challenge) = server().challenge(&format!("n,,n={user},r=abc")).await;
+        let first = ScramServerFirst::parse(&challenge).unwrap();
+        assert_eq!(first.iterations, 4_096);
+        first.salt
+    };
+    assert_eq!(salt("nobody").await, salt("nobody").await);
+    assert_ne!(salt("nobody").await, salt("somebody").await);
+}
+
+#[tokio::test]
+async fn the_final_nonce_is_that_of_the_challenge_even_with_a_right_proof() {
+    let server = server();
+    for (prefix, suffix, is_valid) in
+        [("", "", true), ("abc", "", true), ("x", "", false), ("", "x", false)]
+    {
+        let (mut exchange, challenge) = server.challenge("n,,n=root,r=abc,lc=1").await;
+        let first = ScramServerFirst::parse(&challenge).unwrap();
+        let last = format!("c=biws,r={prefix}{}{suffix}", first.nonce);
+        let salted = salted_password(ScramMechanism::Sha256, "sesame", &first.salt, 4_096);
+        let signed = format!("n=root,r=abc,lc=1,{challenge},{last}");
+        let proof = BASE64_STANDARD.encode(client_proof(ScramMechanism::Sha256, &salted, &signed));
+        let message = format!("{last},p={proof}");
+        assert_eq!(exchange.step(message.as_bytes()).await.is_ok(), is_valid, "{last}");
+        let (mut replayed, _) = server.challenge("n,,n=root,r=abc,lc=1").await;
+        assert!(replayed.step(message.as_bytes()).await.is_err());
+    }
+}
+
+#[tokio::test]
+async fn a_malformed_first_message_is_answered_at_once() {
+    let server = server();
+    for (mechanism, message, reason) in [
+        (Plain, "\0\0sesame", "username not specified"),
+        (Plain, "\0root\0", "password not specified"),
+        (Plain, "", "expected 3 tokens"),
+        (Plain, "\0root\0sesame\0", "expected 3 tokens"),
+        (Plain, "alice\0root\0sesame", "authorization id"),
+        (ScramSha512, "n,,n=,r=abc", "username not specified"),
+    ] {
+        let mut exchange = server.exchange(mechanism);
+        let error = exchange.step(message.as_bytes()).await.unwrap_err();
+        assert!(exchange.failure_text(&error).contains(reason), "{error}");
+        assert!(exchange.step(b"\0root\0sesame").await.is_err());
+    }
+}
+
+#[tokio::test]
+async fn a_delegation_token_logs_in_as_its_owner_until_it_expires() {
+    let server = server();
+    let (owner, hmac) = (Principal::user("alice"), vec![7; 64]);
+    let token = |id: &str, hmac: &[u8]| ClientCredentials::DelegationToken {
+        id: id.to_owned(),
+        hmac: BASE64_STANDARD.encode(hmac),
+    };
+    let grant = TokenGrant { owner: owner.clone(), expires: TimestampMs(1_005_000), hmac };
+    server.tables.lock().unwrap().tokens.insert("id".to_owned(), grant);
+    let login = server.log_in(ScramSha512, &token("id", &[7; 64])).await.unwrap();
+    assert_eq!(login.principal, owner);
+    assert_eq!(server.authenticator.session_lifetime(&login), Some(Duration::from_secs(5)));
+    let as_user = password("id", &BASE64_STANDARD.encode([7; 64]));
+    for wrong in [token("id", &[8; 64]), token("other", &[0]), as_user] {
+        assert!(is_refused(server.log_in(ScramSha256, &wrong).await), "{wrong:?}");
+    }
+    assert!(!server.authenticator.is_revoked(&login));
+    server.clock.advance(5_000);
+    assert!(server.authenticator.is_revoked(&login));
+    assert!(is_refused(server.log_in(ScramSha512, &token("id", &[7; 64])).await));
+}
+
+#[tokio::test]
+async fn a_client_refuses_a_server_that_does_not_know_the_password() {
+    let start = || ClientExchange::start(ScramSha256, &password("root", "sesame")).unwrap();
+    assert!(start().0.step(b"r=foreign,s=c2FsdA==,i=4096").is_err());
+    let (mut client, first) = start();
+    let (_, challenge) = server().challenge(str::from_utf8(&first).unwrap()).await;
+    assert!(client.step(challenge.as_bytes()).unwrap().is_some());
+    assert!(client.step(b"v=AAAA").is_err());
+}
