@@ -57,8 +57,8 @@ pub use notation::address::{is_secure_scheme, parse_address};
 pub use notation::units::{ByteSize, parse_duration, parse_size, show_duration};
 pub use reference::reference_markdown;
 pub use settings::{
-    Admin, Cache, Config, Controller, Fetch, Kafka, Log, LogFormat, Node, ObjectStore, Produce,
-    Rpc, Sweep, settings,
+    Admin, Audiences, Cache, Config, Controller, Fetch, Kafka, Log, LogFormat, Node, Oauth,
+    ObjectStore, Produce, Rpc, SaslMechanisms, Security, SuperUsers, Sweep, settings,
 };
 pub use text_file::read_text;
 pub use topology::{ControllerList, ListedController, NODE_ID_AUTO, Role, Roles};

@@ -62,6 +62,8 @@ pub(crate) enum ValueForm {
     Path,
     /// A list. A file may have it as a map; this sign then joins each key and its value.
     List(&'static str),
+    /// A list whose items may have commas, so that semicolons separate them.
+    Principals,
 }
 
 /// A type of settings.

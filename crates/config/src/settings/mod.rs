@@ -3,6 +3,7 @@
 
 mod kafka;
 mod ports;
+mod security;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -11,6 +12,7 @@ use ottla_model::GroupMigration;
 
 pub use self::kafka::Kafka;
 pub use self::ports::{Admin, Rpc};
+pub use self::security::{Audiences, Oauth, SaslMechanisms, Security, SuperUsers};
 use crate::define::section;
 use crate::layers::SettingReader;
 use crate::topology::{ControllerList, NODE_ID_AUTO, Roles};
@@ -300,6 +302,8 @@ macro_rules! config {
 config! {
     node: Node,
     kafka: Kafka,
+    security: Security,
+    oauth: Oauth,
     groups: Groups,
     consumer_groups: ConsumerGroups,
     rpc: Rpc,

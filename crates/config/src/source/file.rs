@@ -113,6 +113,10 @@ fn value(tree: SettingsTree, form: ValueForm) -> Result<RawValue, &'static str> 
         (SettingsTree::Scalar(_), ValueForm::Text | ValueForm::Path) => Err(NUMBER_AS_TEXT),
         (SettingsTree::Scalar(value), _) => Ok(value),
         (tree, ValueForm::List(sign)) => Ok(RawValue::Text(format!("[{}]", items(tree, sign)?))),
+        (SettingsTree::List(list), ValueForm::Principals) => {
+            let items: Result<Vec<_>, _> = list.into_iter().map(|item| items(item, ":")).collect();
+            Ok(RawValue::Text(items?.join(";")))
+        }
         (SettingsTree::Map(entries), _) if entries.is_empty() => Ok(RawValue::Text(String::new())),
         _ => Err("a single value is expected here"),
     }
