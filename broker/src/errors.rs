@@ -53,6 +53,10 @@ impl ServiceErrorKind {
             Self::ResourceNotFound => Kafka::ResourceNotFound,
             Self::InvalidFeatureLevel => Kafka::InvalidUpdateVersion,
             Self::UnknownBroker => Kafka::BrokerIdNotRegistered,
+            Self::TopicDenied => Kafka::TopicAuthorizationFailed,
+            Self::ClusterDenied => Kafka::ClusterAuthorizationFailed,
+            Self::TransactionalIdDenied => Kafka::TransactionalIdAuthorizationFailed,
+            Self::TokenDenied => Kafka::DelegationTokenAuthorizationFailed,
             Self::Group(error) => group(error),
         }
     }
@@ -110,6 +114,8 @@ pub fn group(error: GroupError) -> Kafka {
         // As Kafka when a group does not fit one record.
         GroupError::MetadataTooLarge => Kafka::UnknownServerError,
         GroupError::CommitTooLarge => Kafka::InvalidCommitOffsetSize,
+        GroupError::Denied => Kafka::GroupAuthorizationFailed,
+        GroupError::TopicDenied => Kafka::TopicAuthorizationFailed,
         GroupError::Internal => Kafka::UnknownServerError,
     }
 }

@@ -99,6 +99,14 @@ pub enum ServiceErrorKind {
     InvalidFeatureLevel,
     /// No broker has the id.
     UnknownBroker,
+    /// The caller lacks a right on the topic, which need not exist.
+    TopicDenied,
+    /// The caller lacks a right on the cluster.
+    ClusterDenied,
+    /// The caller lacks a right on the transactional id.
+    TransactionalIdDenied,
+    /// The caller lacks a right on the delegation token, or on its owner.
+    TokenDenied,
     /// The group coordinator refused.
     Group(GroupError),
 }
@@ -121,6 +129,17 @@ impl ServiceError {
     /// The same without a copy of the text, for errors that very many parts of a request may have.
     pub const fn fixed(kind: ServiceErrorKind, message: &'static str) -> Self {
         Self { kind, message: Bytes::from_static(message.as_bytes()) }
+    }
+
+    /// An error with Kafka's text if it is a denial, for the responses in which Kafka has one.
+    pub(crate) const fn explained(kind: ServiceErrorKind) -> Self {
+        let message = match kind {
+            Kind::TopicDenied => "Topic authorization failed.",
+            Kind::ClusterDenied => "Cluster authorization failed.",
+            Kind::Group(GroupError::Denied) => "Group authorization failed.",
+            _ => "",
+        };
+        Self::fixed(kind, message)
     }
 
     /// The text; empty when the kind is clear by itself.

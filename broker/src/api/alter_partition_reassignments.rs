@@ -34,7 +34,7 @@ pub(super) const HANDLER: Handler = Handler {
 async fn handle(
     service: &Service,
     caller: &Caller,
-    _version: i16,
+    version: i16,
     request: AlterPartitionReassignmentsRequest,
 ) -> AlterPartitionReassignmentsResponse {
     let replicas = |partition: &ReassignablePartition| {
@@ -49,8 +49,10 @@ async fn handle(
         .iter()
         .map(|topic| PartitionsOf::new(topic.name.as_str(), topic.partitions.iter().map(replicas)));
     let keeps_factor = !request.allow_replication_factor_change;
-    let results = service.reassign_partitions(caller, requested.collect(), keeps_factor).await;
-    response(request, results)
+    match service.reassign_partitions(caller, requested.collect(), keeps_factor).await {
+        Ok(results) => response(request, results),
+        Err(kind) => ApiResponse::refusal(request, version, &ServiceError::explained(kind)),
+    }
 }
 
 impl ApiResponse for AlterPartitionReassignmentsResponse {

@@ -16,9 +16,7 @@ use kafka_protocol::messages::{AlterReplicaLogDirsRequest, AlterReplicaLogDirsRe
 
 use super::Handler;
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::service::{
-    AclOperation, Caller, PartitionsOf, Service, ServiceError, ServiceErrorKind, partition_of,
-};
+use crate::service::{Caller, PartitionsOf, Service, ServiceError, ServiceErrorKind, partition_of};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::AlterReplicaLogDirs,
@@ -30,14 +28,17 @@ pub(super) const HANDLER: Handler = Handler {
 async fn handle(
     service: &Service,
     caller: &Caller,
-    _version: i16,
+    version: i16,
     request: AlterReplicaLogDirsRequest,
 ) -> AlterReplicaLogDirsResponse {
     let named = request.dirs.iter().flat_map(|dir| &dir.topics);
     let requested = named
         .map(|topic| PartitionsOf::indexed(topic.name.as_str(), topic.partitions.iter().copied()));
     let requested: Vec<_> = requested.collect();
-    let mut found = service.find_topics(caller, AclOperation::Alter, &requested).await.into_iter();
+    let mut found = match service.operated_topics(caller, &requested).await {
+        Ok(found) => found.into_iter(),
+        Err(kind) => return ApiResponse::refusal(request, version, &kind.into()),
+    };
     let mut results = Vec::with_capacity(requested.len());
     for dir in request.dirs {
         let is_known = *dir.path == *service.context().options.log_dir;

@@ -1,7 +1,7 @@
 //! ConsumerGroupDescribe (key 69), versions 0–1: the state and the members of consumer groups (KIP-848).
 //!
 //! Only a group's coordinator answers. A classic group is GROUP_ID_NOT_FOUND: tools then ask with
-//! DescribeGroups.
+//! DescribeGroups. A group with an assigned topic that the client may not describe is TOPIC_AUTHORIZATION_FAILED.
 //!
 //! - 1: the protocol that a member speaks (KIP-1099)
 //!
@@ -15,7 +15,8 @@ use kafka_protocol::messages::consumer_group_describe_response::{
 use kafka_protocol::messages::{
     ApiKey, ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, TopicName as KafkaName,
 };
-use ottla_model::{GroupId, PartitionId};
+use kafka_protocol::protocol::StrBytes;
+use ottla_model::{GroupId, PartitionId, ResourceType};
 use ottla_storage::budget::Reservation;
 use tokio::time::Instant;
 use uuid::Uuid;
@@ -27,7 +28,6 @@ use crate::group::limits::LOAD_WAIT;
 use crate::group::{ConsumerGroupDescription, DescribedConsumer, GroupError};
 use crate::request::text::{kafka_text, optional_kafka_text, text};
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::security::authorized_operations::{ON_GROUP, if_asked};
 use crate::service::{Caller, GroupService, Service, ServiceError, TopicKey};
 
 pub(super) const HANDLER: Handler = Handler {
@@ -95,13 +95,24 @@ pub(crate) async fn respond(
             Ok(description) => describe(groups, version, description),
             Err(error) => DescribedGroup::default()
                 .with_error_code(errors::group(error).code())
-                .with_error_message(Some(kafka_text(&format!("Group {}: {error}.", &*id)))),
+                .with_error_message(message(&id, error)),
         };
         // An error has none.
-        let operations = if_asked(asks && response.error_code == 0, ON_GROUP);
+        let operations =
+            groups.access().operations(asks && response.error_code == 0, ResourceType::Group, &id);
         described.push(response.with_group_id(id).with_authorized_operations(operations));
     }
     (ConsumerGroupDescribeResponse::default().with_groups(described), memory)
+}
+
+fn message(group: &str, error: GroupError) -> Option<StrBytes> {
+    match error {
+        GroupError::Denied => None,
+        GroupError::TopicDenied => Some(StrBytes::from_static_str(
+            "The group has described topic(s) that the client is not authorized to describe.",
+        )),
+        _ => Some(kafka_text(&format!("Group {group}: {error}."))),
+    }
 }
 
 fn describe(

@@ -79,10 +79,15 @@ pub(crate) async fn respond(
     version: i16,
     request: ConsumerGroupHeartbeatRequest,
 ) -> (ConsumerGroupHeartbeatResponse, Option<Reservation>) {
-    if let Err(error) = check(version, &request) {
-        return (refuse(error), None);
-    }
     let group = GroupId(text(&request.group_id.0));
+    if let Err(error) = check(version, &request) {
+        // A denial comes first.
+        let names = request.subscribed_topic_names.iter().flatten().map(|name| name.as_str());
+        return (
+            refuse(groups.authorize_consumer(group, names).map_or_else(of_group, |_| error)),
+            None,
+        );
+    }
     let epoch = request.member_epoch;
     let response = ConsumerGroupHeartbeatResponse::default();
     if epoch < 0 {
@@ -136,7 +141,10 @@ fn refuse(error: ServiceError) -> ConsumerGroupHeartbeatResponse {
 }
 
 fn of_group(error: GroupError) -> ServiceError {
-    ServiceError::new(Kind::Group(error), error.to_string())
+    match error {
+        GroupError::Denied | GroupError::TopicDenied => Kind::Group(error).into(),
+        _ => ServiceError::new(Kind::Group(error), error.to_string()),
+    }
 }
 
 /// Checks the fields of a request by Kafka's rules, in Kafka's words.
@@ -213,6 +221,7 @@ fn heartbeat(
         assignor: request.server_assignor.as_ref().and_then(|name| Assignor::from_name(name)),
         owned: request.topic_partitions.as_deref().map(owned),
         classic: None,
+        viewer: None,
     }
 }
 

@@ -27,7 +27,7 @@ use crate::configs::topic::InheritedConfigs;
 use crate::request::{
     self, ApiResponse, CloseConnection, ErrorCodes, PendingResponse, RequestContext, client_timeout,
 };
-use crate::service::{CreatedTopic, NewTopic, ServiceError, TopicChangeOptions};
+use crate::service::{CreatedTopic, NewTopic, ServiceError, ServiceErrorKind, TopicChangeOptions};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::CreateTopics,
@@ -121,6 +121,12 @@ fn new_topic(topic: &CreatableTopic) -> NewTopic<'_> {
 }
 
 fn result(created: &CreatedTopic, inherited: &InheritedConfigs) -> CreatableTopicResult {
+    let result = CreatableTopicResult::default()
+        .with_error_message(None)
+        .with_topic_id(Uuid::from_u128(created.id.0));
+    if !created.is_described {
+        return result.with_topic_config_error_code(ServiceErrorKind::TopicDenied.code());
+    }
     let configs = topic_configs::shown(&created.configs).map(|config| {
         let (value, source) = inherited.value_in(&created.configs, config);
         CreatableTopicConfigs::default()
@@ -128,9 +134,7 @@ fn result(created: &CreatedTopic, inherited: &InheritedConfigs) -> CreatableTopi
             .with_value(Some(StrBytes::from(value)))
             .with_config_source(source)
     });
-    CreatableTopicResult::default()
-        .with_error_message(None)
-        .with_topic_id(Uuid::from_u128(created.id.0))
+    result
         .with_num_partitions(created.partitions)
         .with_replication_factor(created.replication_factor)
         .with_configs(Some(configs.collect()))

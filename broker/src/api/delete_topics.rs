@@ -24,7 +24,7 @@ use uuid::Uuid;
 
 use super::Handler;
 use crate::request::{self, ApiResponse, ErrorCodes, client_timeout};
-use crate::service::{Caller, Service, ServiceError, TopicDeletion};
+use crate::service::{Caller, Service, ServiceError, ServiceErrorKind, TopicDeletion};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::DeleteTopics,
@@ -52,7 +52,11 @@ async fn handle(
     });
     let deleted = service.delete_topics(caller, requested.collect(), timeout).await;
     let results = deleted.into_iter().map(|(at, deleted)| {
-        let (name, id) = named[at].clone();
+        let (mut name, id) = named[at].clone();
+        if deleted.as_ref().is_err_and(|error| error.kind == ServiceErrorKind::TopicDenied) {
+            let visible = || service.visible_name(caller, TopicId(id.as_u128()));
+            name = name.or_else(|| visible().map(|name| WireName(StrBytes::from(name))));
+        }
         result(deleted, name, id, version)
     });
     DeleteTopicsResponse::default().with_responses(results.collect())

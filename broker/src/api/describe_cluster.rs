@@ -1,7 +1,7 @@
 //! DescribeCluster (key 60), versions 0–2.
 //!
 //! Lists the brokers, the cluster id and a controller. Only the brokers' endpoint type is served:
-//! the controllers have no Kafka listener.
+//! the controllers have no Kafka listener. As in Kafka, only the authorized operations need a right.
 //!
 //! - v0: KIP-700.
 //! - v1: endpoint type (KIP-919).
@@ -19,7 +19,6 @@ use kafka_protocol::protocol::StrBytes;
 use super::Handler;
 use super::metadata::controller;
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::security::authorized_operations::{ON_CLUSTER, if_asked};
 use crate::service::{Caller, Service, ServiceError};
 
 pub(super) const HANDLER: Handler = Handler {
@@ -59,7 +58,8 @@ async fn handle(
     let listener = &*caller.listener;
     let placement = context.placement(listener);
     let brokers = placement.brokers();
-    let operations = if_asked(request.include_cluster_authorized_operations, ON_CLUSTER);
+    let operations =
+        service.access(caller).cluster_operations(request.include_cluster_authorized_operations);
     let one = |broker: &ottla_control_api::BrokerInfo| {
         let (az, address) = (&broker.profile.az.0, broker.profile.endpoint(listener)?);
         let shown = DescribeClusterBroker::default()

@@ -7,7 +7,7 @@
 //! members may disagree on them.
 //!
 //! - 1: throttle time
-//! - 3: the operations that the client may perform (KIP-430): all, without an authorizer
+//! - 3: the operations that the client may perform (KIP-430)
 //! - 4: instance ids (KIP-345)
 //! - 5: flexible
 //! - 6: GROUP_ID_NOT_FOUND with a message (KIP-1043)
@@ -17,7 +17,7 @@
 use kafka_protocol::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
 use kafka_protocol::messages::{ApiKey, DescribeGroupsRequest, DescribeGroupsResponse};
 use ottla_format::command::GroupMember;
-use ottla_model::GroupId;
+use ottla_model::{GroupId, ResourceType};
 use ottla_storage::budget::Reservation;
 use tokio::time::Instant;
 
@@ -28,7 +28,6 @@ use crate::group::limits::LOAD_WAIT;
 use crate::group::{GroupDescription, GroupError};
 use crate::request::text::{kafka_text, optional_kafka_text, text};
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::security::authorized_operations::{ON_GROUP, if_asked};
 use crate::service::{Caller, GroupService, Service, ServiceError};
 
 pub(super) const HANDLER: Handler = Handler {
@@ -99,7 +98,8 @@ pub(crate) async fn respond(
             Err(error) => refuse(version, &id, error),
         };
         // An error has none.
-        let operations = if_asked(asks && response.error_code == 0, ON_GROUP);
+        let operations =
+            groups.access().operations(asks && response.error_code == 0, ResourceType::Group, &id);
         described.push(response.with_group_id(id).with_authorized_operations(operations));
     }
     (DescribeGroupsResponse::default().with_groups(described), memory)

@@ -98,6 +98,10 @@ fn response(
         .with_usable_bytes(UNKNOWN_BYTES);
     let directory = match sizes {
         Ok(sizes) => directory.with_topics(led_topics(context, caller, &sizes)),
+        // As in Kafka, versions before 3 show a denial as no directory.
+        Err(denial @ ServiceErrorKind::ClusterDenied) => {
+            return DescribeLogDirsResponse::default().with_error_code(denial.code());
+        }
         Err(error) => directory.with_error_code(error.code()),
     };
     DescribeLogDirsResponse::default().with_results(vec![directory])

@@ -16,12 +16,10 @@ use kafka_protocol::messages::describe_quorum_response::{
 };
 use kafka_protocol::messages::{ApiKey, BrokerId, DescribeQuorumRequest, DescribeQuorumResponse};
 use kafka_protocol::protocol::StrBytes;
-use ottla_control_api::{CallError, MemberRole, MemberStatus, QuorumStatus, retry};
-use tokio::time::Instant;
+use ottla_control_api::{CallError, MemberRole, MemberStatus, QuorumStatus};
 use uuid::Uuid;
 
 use super::Handler;
-use crate::limits;
 use crate::request::text::kafka_text;
 use crate::request::{self, ApiResponse, ErrorCodes};
 use crate::service::{Caller, Service, ServiceError, ServiceErrorKind};
@@ -48,11 +46,15 @@ const NONE: i64 = -1;
 /// Answers a request.
 async fn handle(
     service: &Service,
-    _caller: &Caller,
+    caller: &Caller,
     version: i16,
     request: DescribeQuorumRequest,
 ) -> DescribeQuorumResponse {
     let context = service.context();
+    let mut status = match service.describe_quorum(caller).await {
+        Ok(status) => status,
+        Err(kind) => return ApiResponse::refusal(request, version, &ServiceError::explained(kind)),
+    };
     if !is_for_the_log(&request) {
         let topics = request.topics.into_iter().map(|topic| {
             let indexes = topic.partitions.iter().map(|partition| partition.partition_index);
@@ -61,8 +63,6 @@ async fn handle(
         });
         return DescribeQuorumResponse::default().with_topics(topics.collect());
     }
-    let deadline = Instant::now() + limits::CHANGE_WAIT_MAX;
-    let mut status = retry(&context.random, Some(deadline), || context.control.quorum()).await;
     if version < NODES {
         let members = status.iter_mut().flat_map(|status| &mut status.members);
         members.for_each(|member| member.raft_id = 0);

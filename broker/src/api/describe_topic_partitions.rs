@@ -2,7 +2,7 @@
 //!
 //! The partitions are those of Metadata. Topics are in the order of their names; a request without names
 //! is for all of them. The response names the partition with which the next page begins. A topic is
-//! never created.
+//! never created. Denied topics follow the page, as in Kafka.
 //!
 //! Sources: KIP-966, Kafka's `DescribeTopicPartitionsRequest.json`,
 //! `DescribeTopicPartitionsRequestHandler`, `KRaftMetadataCache.describeTopicResponse`.
@@ -18,6 +18,7 @@ use kafka_protocol::messages::{
     TopicName as WireName,
 };
 use ottla_control_api::view::TopicInfo;
+use ottla_model::ResourceType;
 use uuid::Uuid;
 
 use super::Handler;
@@ -26,8 +27,9 @@ use crate::limits;
 use crate::request::text::kafka_text;
 use crate::request::{self, ApiResponse, ErrorCodes};
 use crate::routing::route::ClientRoute;
-use crate::security::authorized_operations::ON_TOPIC;
-use crate::service::{Caller, Service, ServiceError, ServiceErrorKind, TopicKey, is_internal};
+use crate::service::{
+    Access, Caller, Service, ServiceError, ServiceErrorKind, TopicKey, is_internal,
+};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::DescribeTopicPartitions,
@@ -51,7 +53,7 @@ async fn handle(
         let refused = named.into_iter().map(|name| error(name, ServiceErrorKind::InvalidRequest));
         return DescribeTopicPartitionsResponse::default().with_topics(refused.collect());
     }
-    let topics = if is_for_all {
+    let topics: Vec<_> = if is_for_all {
         let all = service.list_topics(caller).await.into_iter();
         all.map(|topic| (WireName(kafka_text(topic.name.as_str())), Ok(topic))).collect()
     } else {
@@ -59,11 +61,19 @@ async fn handle(
         let found = service.describe_topics(caller, keys, false).await;
         named.into_iter().zip(found).collect()
     };
+    let (denied, topics): (Vec<_>, Vec<_>) = topics
+        .into_iter()
+        .filter(|(name, _)| start.as_ref().is_none_or(|(first, _)| name >= first))
+        .partition(|(_, topic)| matches!(topic, Err(ServiceErrorKind::TopicDenied)));
     let page = Page {
+        access: service.access(caller),
         route: service.context().route(caller),
         left: request.response_partition_limit.clamp(1, limits::DESCRIBED_PARTITIONS_MAX),
     };
-    page.response(topics, start)
+    let mut response = page.response(topics, start);
+    let denied = denied.into_iter().map(|(name, _)| error(name, ServiceErrorKind::TopicDenied));
+    response.topics.extend(denied);
+    response
 }
 
 impl ApiResponse for DescribeTopicPartitionsResponse {
@@ -90,13 +100,14 @@ impl ErrorCodes for DescribeTopicPartitionsResponse {
 }
 
 /// A response that is being filled.
-struct Page {
+struct Page<'a> {
+    access: Access<'a>,
     route: ClientRoute,
     /// The number of partitions that it still has room for.
     left: i32,
 }
 
-impl Page {
+impl Page<'_> {
     /// `start` is the first partition.
     fn response(
         mut self,
@@ -105,7 +116,7 @@ impl Page {
     ) -> DescribeTopicPartitionsResponse {
         let (first_topic, first_partition) = start.unwrap_or_default();
         let mut described = Vec::new();
-        for (name, topic) in topics.into_iter().skip_while(|(name, _)| *name < first_topic) {
+        for (name, topic) in topics {
             let first = if name == first_topic { first_partition } else { 0 };
             let next = |name, index| {
                 let cursor = Cursor::default().with_topic_name(name).with_partition_index(index);
@@ -117,7 +128,8 @@ impl Page {
             let topic = match topic {
                 Ok(topic) => topic,
                 Err(kind) => {
-                    described.push(error(name, kind).with_topic_authorized_operations(ON_TOPIC));
+                    let allowed = self.access.operations(true, ResourceType::Topic, &name);
+                    described.push(error(name, kind).with_topic_authorized_operations(allowed));
                     continue;
                 }
             };
@@ -149,12 +161,13 @@ impl Page {
                 .with_eligible_leader_replicas(Some(Vec::new()))
                 .with_last_known_elr(Some(Vec::new()))
         });
+        let allowed = self.access.operations(true, ResourceType::Topic, topic.name.as_str());
         DescribeTopicPartitionsResponseTopic::default()
             .with_name(Some(WireName(kafka_text(topic.name.as_str()))))
             .with_topic_id(Uuid::from_u128(topic.id.0))
             .with_is_internal(is_internal(topic))
             .with_partitions(partitions.collect())
-            .with_topic_authorized_operations(ON_TOPIC)
+            .with_topic_authorized_operations(allowed)
     }
 }
 

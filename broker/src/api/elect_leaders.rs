@@ -17,7 +17,7 @@ use ottla_control_api::view::TopicInfo;
 use super::Handler;
 use crate::request::{self, ApiResponse, ErrorCodes};
 use crate::routing::client_zone;
-use crate::service::{AclOperation, Caller, PartitionsOf, Service, ServiceError, partition_of};
+use crate::service::{Caller, PartitionsOf, Service, ServiceError, partition_of};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::ElectLeaders,
@@ -39,18 +39,21 @@ const NO_PARTITION: &str = "No such partition.";
 async fn handle(
     service: &Service,
     caller: &Caller,
-    _version: i16,
+    version: i16,
     request: ElectLeadersRequest,
 ) -> ElectLeadersResponse {
+    let named = request.topic_partitions.iter().flatten();
+    let requested = named
+        .map(|named| PartitionsOf::indexed(named.topic.as_str(), named.partitions.iter().copied()));
+    let requested: Vec<_> = requested.collect();
+    let topics = match service.operated_topics(caller, &requested).await {
+        Ok(topics) => topics,
+        Err(kind) => return ApiResponse::refusal(request, version, &ServiceError::explained(kind)),
+    };
     if !ELECTION_TYPES.contains(&request.election_type) {
         return ElectLeadersResponse::default().with_error_code(Kafka::InvalidRequest.code());
     }
     let named = request.topic_partitions.unwrap_or_default();
-    let requested = named
-        .iter()
-        .map(|named| PartitionsOf::indexed(named.topic.as_str(), named.partitions.iter().copied()));
-    let requested: Vec<_> = requested.collect();
-    let topics = service.find_topics(caller, AclOperation::Alter, &requested).await;
     let context = service.context();
     let placement = context.placement(&caller.listener);
     let zone = client_zone::serving_zone(&context.options, caller, &placement);

@@ -1,7 +1,7 @@
 //! GetTelemetrySubscriptions (key 71), version 0: the metrics that a client should push, and how often.
 //!
 //! A client asks at its start, and again after each interval without metrics to push. Sums are asked for from the start
-//! of the client, as Prometheus counts them: a lost push loses nothing.
+//! of the client, as Prometheus counts them: a lost push loses nothing. As in Kafka, it needs no right.
 //!
 //! Sources: KIP-714, Kafka's `GetTelemetrySubscriptionsRequest.json`, `ClientMetricsManager`.
 

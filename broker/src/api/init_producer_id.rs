@@ -15,7 +15,6 @@
 //!
 //! Sources: Kafka's `InitProducerIdRequest.json`, `TransactionCoordinator.handleInitProducerId`.
 
-use kafka_protocol::ResponseError as Kafka;
 use kafka_protocol::messages::{ApiKey, InitProducerIdRequest, InitProducerIdResponse, ProducerId};
 
 use super::Handler;
@@ -37,15 +36,17 @@ async fn handle(
 ) -> InitProducerIdResponse {
     let (id, epoch) = (request.producer_id.0, request.producer_epoch);
     let names_both_or_none = (id == -1) == (epoch == -1);
-    let result = if let Some(transactional_id) = &request.transactional_id {
-        Err(match transactional_id.is_empty() {
-            true => Kafka::InvalidRequest,
-            false => Kafka::TransactionalIdAuthorizationFailed,
-        })
-    } else if version >= 3 && !names_both_or_none {
-        Err(Kafka::InvalidRequest)
-    } else {
-        service.new_producer_id(caller).await.map_err(ServiceErrorKind::kafka)
+    let transactional_id = request.transactional_id.as_ref().map(|id| id.as_str());
+    let refusal = match transactional_id {
+        Some("") => Some(ServiceErrorKind::InvalidRequest),
+        Some(_) => Some(ServiceErrorKind::TransactionalIdDenied),
+        None if version >= 3 && !names_both_or_none => Some(ServiceErrorKind::InvalidRequest),
+        None => None,
+    };
+    let result = match refusal {
+        // A denial comes first.
+        Some(kind) => service.authorize_producer(caller, transactional_id).and(Err(kind)),
+        None => service.new_producer_id(caller).await,
     };
     match result {
         Ok(id) => InitProducerIdResponse::default()

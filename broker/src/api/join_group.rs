@@ -109,6 +109,7 @@ fn join_of(caller: &Caller, version: i16, request: &JoinGroupRequest) -> JoinGro
         supports_skipping_assignment: version >= SKIP_ASSIGNMENT,
         reason: optional_text(&request.reason),
         new_member_id: "".into(),
+        viewer: None,
     }
 }
 

@@ -41,10 +41,9 @@ async fn handle(
 ) -> ListConfigResourcesResponse {
     let response = ListConfigResourcesResponse::default();
     let types = &request.resource_types;
-    if types.iter().any(|kind| !KNOWN.contains(&ResourceKind(*kind))) {
-        return response.with_error_code(Kafka::UnsupportedVersion.code());
-    }
+    let is_supported = types.iter().all(|kind| KNOWN.contains(&ResourceKind(*kind)));
     let is_wanted = |kind: &ResourceKind| match version {
+        _ if !is_supported => false,
         ..TYPES => *kind == ResourceKind::CLIENT_METRICS,
         _ => types.is_empty() || types.contains(&kind.0),
     };
@@ -55,6 +54,7 @@ async fn handle(
             .with_resource_type(kind.0)
     };
     match service.list_config_resources(caller, &kinds).await {
+        Ok(_) if !is_supported => response.with_error_code(Kafka::UnsupportedVersion.code()),
         Ok(resources) => response.with_config_resources(resources.into_iter().map(shown).collect()),
         Err(error) => response.with_error_code(error.code()),
     }

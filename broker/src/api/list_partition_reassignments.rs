@@ -19,12 +19,15 @@ pub(super) const HANDLER: Handler = Handler {
 
 /// Answers a request.
 async fn handle(
-    _service: &Service,
-    _caller: &Caller,
-    _version: i16,
-    _request: ListPartitionReassignmentsRequest,
+    service: &Service,
+    caller: &Caller,
+    version: i16,
+    request: ListPartitionReassignmentsRequest,
 ) -> ListPartitionReassignmentsResponse {
-    ListPartitionReassignmentsResponse::default().with_error_message(None)
+    match service.list_reassignments(caller) {
+        Ok(()) => ListPartitionReassignmentsResponse::default().with_error_message(None),
+        Err(kind) => ApiResponse::refusal(request, version, &ServiceError::explained(kind)),
+    }
 }
 
 impl ApiResponse for ListPartitionReassignmentsResponse {

@@ -10,7 +10,7 @@
 //! - v2: cluster id. v3: throttle time.
 //! - v4: a flag in the request allows the creation of topics.
 //! - v5: offline replicas. v7: leader epoch (KIP-320), which rises when leaders move ([`crate::routing::route`]).
-//! - v8: authorized operations (KIP-430): all of them, as no authorizer exists.
+//! - v8: authorized operations (KIP-430).
 //! - v9: flexible versions. v10: topic ids (KIP-516). v11: cluster operations went to
 //!   DescribeCluster. v12: topics by id.
 //! - v13: an error for the whole request (KIP-1102), never sent.
@@ -28,7 +28,7 @@ use kafka_protocol::messages::{ApiKey, BrokerId, TopicName as WireName};
 use kafka_protocol::protocol::StrBytes;
 use ottla_control_api::BrokerInfo;
 use ottla_control_api::view::TopicInfo;
-use ottla_model::TopicId;
+use ottla_model::{ResourceType, TopicId};
 use uuid::Uuid;
 
 use super::Handler;
@@ -41,7 +41,6 @@ use crate::request::{
 use crate::routing::libraries::needs_previous_coordinator;
 use crate::routing::placement::{Placement, RankedTopic};
 use crate::routing::route::ClientRoute;
-use crate::security::authorized_operations::{NOT_ASKED, ON_CLUSTER, ON_TOPIC, if_asked};
 use crate::service::{Caller, Service, ServiceError, ServiceErrorKind, TopicKey, is_internal};
 
 pub(super) const HANDLER: Handler = Handler {
@@ -65,7 +64,7 @@ async fn respond(scope: RequestContext<'_>) -> Result<PendingResponse, CloseConn
         let response = encoder.encode(context, responses, MetadataResponse::default()).await?;
         return Ok(PendingResponse::ready(response));
     };
-    let frame = encoder.frame(context, found.response(context, caller))?;
+    let frame = encoder.frame(context, found.response(service, caller))?;
     drop(memory);
     let memory = responses.correct(reserved, frame.len()).await?;
     Ok(PendingResponse::ready(EncodedResponse { frame, memory }))
@@ -170,16 +169,17 @@ impl FoundTopics {
     }
 
     /// The response.
-    pub fn response(self, context: &Context, caller: &Caller) -> MetadataResponse {
+    pub fn response(self, service: &Service, caller: &Caller) -> MetadataResponse {
         let Self { version, topics, operations } = self;
-        let on_topic = if_asked(operations.on_topics, ON_TOPIC);
+        let (context, access) = (service.context(), service.access(caller));
         // Read after the topics: a topic that was just created must not miss the broker that serves
         // it.
         let route = context.route(caller);
         let topics = topics.into_iter().map(|found| {
-            let is_unknown_id = matches!(found, FoundTopic::Missing { name: None, .. });
-            topic_response(found, version, &route)
-                .with_topic_authorized_operations(if is_unknown_id { NOT_ASKED } else { on_topic })
+            let name = found.described_name();
+            let is_asked = operations.on_topics && name.is_some();
+            let allowed = access.operations(is_asked, ResourceType::Topic, name.unwrap_or(""));
+            topic_response(found, version, &route).with_topic_authorized_operations(allowed)
         });
         let listed = listed_brokers(&route.placement, caller);
         let shown = listed.filter_map(|broker| broker_response(broker, &caller.listener));
@@ -188,7 +188,7 @@ impl FoundTopics {
             .with_brokers(shown.collect())
             .with_cluster_id(Some(StrBytes::from(context.cluster.id.to_string())))
             .with_controller_id(controller(route.placement.brokers()))
-            .with_cluster_authorized_operations(if_asked(operations.on_cluster, ON_CLUSTER))
+            .with_cluster_authorized_operations(access.cluster_operations(operations.on_cluster))
     }
 }
 
@@ -214,6 +214,17 @@ const PARTITION_FIELDS_BYTES: usize = 32;
 enum FoundTopic {
     Topic(Arc<TopicInfo>),
     Missing { name: Option<WireName>, id: Uuid, error: ServiceErrorKind },
+}
+
+impl FoundTopic {
+    /// Its name, if the client may describe it.
+    fn described_name(&self) -> Option<&str> {
+        match self {
+            Self::Topic(topic) => Some(topic.name.as_str()),
+            Self::Missing { error: ServiceErrorKind::TopicDenied, .. } => None,
+            Self::Missing { name, .. } => name.as_ref().map(|name| name.as_str()),
+        }
+    }
 }
 
 async fn find_named(

@@ -48,7 +48,7 @@ use crate::request::text::{kafka_text, text};
 use crate::request::{self, ApiResponse, ErrorCodes};
 use crate::service::{
     Caller, GroupOffsetsFailure, GroupOffsetsRequest, GroupOffsetsResult, GroupService,
-    PartitionsOf, ResponseSizes, Service, ServiceError, TopicOffsets,
+    PartitionsOf, ResponseSizes, Service, ServiceError, ServiceErrorKind, TopicOffsets,
 };
 
 pub(super) const HANDLER: Handler = Handler {
@@ -175,9 +175,11 @@ fn group_response(fetched: CodedOffsets) -> OffsetFetchResponseGroup {
         Err((code, _)) => return OffsetFetchResponseGroup::default().with_error_code(code),
     };
     let topics = topics.into_iter().map(|topic| {
+        let code = topic_code(&topic);
         let partitions = topic.partitions.into_iter().map(|(index, offset)| {
             let (offset, leader_epoch, metadata) = fields(offset);
             OffsetFetchResponsePartitions::default()
+                .with_error_code(code)
                 .with_partition_index(index)
                 .with_committed_offset(offset)
                 .with_committed_leader_epoch(leader_epoch)
@@ -200,6 +202,7 @@ fn single_group_response(version: i16, fetched: CodedOffsets) -> OffsetFetchResp
         Err((code, requested)) => (code, requested.into_iter().map(without_offsets).collect()),
     };
     let topics = topics.into_iter().map(|topic| {
+        let code = if code == 0 { topic_code(&topic) } else { code };
         let partitions = topic.partitions.into_iter().map(|(index, offset)| {
             let (offset, leader_epoch, metadata) = fields(offset);
             OffsetFetchResponsePartition::default()
@@ -217,7 +220,12 @@ fn single_group_response(version: i16, fetched: CodedOffsets) -> OffsetFetchResp
 }
 
 fn without_offsets(named: PartitionsOf<String, ()>) -> TopicOffsets {
-    PartitionsOf::new(named.topic, named.partitions.into_iter().map(|(index, ())| (index, None)))
+    let partitions = named.partitions.into_iter().map(|(index, ())| (index, None)).collect();
+    TopicOffsets { topic: named.topic, partitions, is_denied: false }
+}
+
+fn topic_code(topic: &TopicOffsets) -> i16 {
+    if topic.is_denied { ServiceErrorKind::TopicDenied.code() } else { 0 }
 }
 
 fn fields(offset: Option<CommittedOffset>) -> (i64, i32, Arc<str>) {

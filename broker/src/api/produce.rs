@@ -208,6 +208,7 @@ async fn append(
     let params = ProduceParams {
         topics: topics.collect(),
         acks: request.acks,
+        transactional_id: request.transactional_id.as_ref().map(|id| id.as_str()),
         follows: frame.follows,
         timeout: client_timeout(request.timeout_ms),
         arrival: frame.arrival,

@@ -1,7 +1,7 @@
 //! PushTelemetry (key 72), version 0: metrics of a client, shown among those of the broker.
 //!
 //! The errors tell a client what to do next (KIP-714): ask for its subscription again, push less or later, or push no
-//! more.
+//! more. As in Kafka, it needs no right.
 //!
 //! Sources: KIP-714, Kafka's `PushTelemetryRequest.json`, `ClientMetricsManager`.
 

@@ -14,7 +14,6 @@
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::messages::update_features_response::UpdatableFeatureResult;
 use kafka_protocol::messages::{ApiKey, UpdateFeaturesRequest, UpdateFeaturesResponse};
-use kafka_protocol::protocol::StrBytes;
 use ottla_model::FeatureLevel;
 
 use super::Handler;
@@ -34,23 +33,16 @@ const ONE_ERROR: i16 = 2;
 /// Answers a request.
 async fn handle(
     service: &Service,
-    _caller: &Caller,
+    caller: &Caller,
     version: i16,
     request: UpdateFeaturesRequest,
 ) -> UpdateFeaturesResponse {
-    let context = service.context();
-    let response = UpdateFeaturesResponse::default().with_error_message(None);
-    let of_cluster = context.cluster.feature_level();
-    let mut checked = request.feature_updates.iter().map(|update| check(update, of_cluster));
-    if let Some(error) = checked.find_map(Result::err) {
-        let message = format!(
-            "The update failed for all features since the following feature had an error: {}",
-            error.message()
-        );
-        return response
-            .with_error_code(error.code())
-            .with_error_message(Some(StrBytes::from(message)));
+    let updates = request.feature_updates.iter();
+    let levels: Vec<_> = updates.map(|one| (&*one.feature, one.max_version_level)).collect();
+    if let Err(error) = service.update_features(caller, &levels, request.validate_only, check) {
+        return ApiResponse::refusal(request, version, &error);
     }
+    let response = UpdateFeaturesResponse::default().with_error_message(None);
     if version >= ONE_ERROR {
         return response;
     }
@@ -78,8 +70,7 @@ impl ErrorCodes for UpdateFeaturesResponse {
     }
 }
 
-fn check(update: &FeatureUpdateKey, of_cluster: FeatureLevel) -> Result<(), ServiceError> {
-    let (feature, level) = (&*update.feature, update.max_version_level);
+fn check(feature: &str, level: i16, of_cluster: FeatureLevel) -> Result<(), ServiceError> {
     let reason = match FEATURES.iter().find(|known| known.name == feature) {
         Some(known) if level == known.level(of_cluster).unwrap_or(0) => return Ok(()),
         Some(known) => match known.comes_with(level).filter(|needed| *needed > of_cluster) {
@@ -95,7 +86,10 @@ fn check(update: &FeatureUpdateKey, of_cluster: FeatureLevel) -> Result<(), Serv
         },
         None => "This cluster does not support the feature.".to_owned(),
     };
-    let message = format!("Invalid update version {level} for feature {feature}. {reason}");
+    let message = format!(
+        "The update failed for all features since the following feature had an error: Invalid \
+         update version {level} for feature {feature}. {reason}"
+    );
     Err(ServiceError::new(Kind::InvalidFeatureLevel, message))
 }
 
@@ -106,10 +100,8 @@ mod tests {
     #[test]
     fn the_refusal_of_a_higher_level_says_what_to_set() {
         let ask = |level| {
-            let update = FeatureUpdateKey::default()
-                .with_feature(StrBytes::from_static_str("metadata.version"))
-                .with_max_version_level(level);
-            check(&update, FeatureLevel(4)).map_err(|error| error.message().to_owned())
+            check("metadata.version", level, FeatureLevel(4))
+                .map_err(|error| error.message().to_owned())
         };
         assert_eq!(ask(21), Ok(()));
         let higher = ask(27).unwrap_err();

@@ -57,12 +57,6 @@ pub(crate) fn names(set: &EntityConfigs) -> impl Iterator<Item = &str> {
     set.keys().filter_map(subscription_name)
 }
 
-/// The names of the configs that a subscription has.
-pub(crate) async fn set_names(context: &Context, name: &str) -> Result<Vec<String>, ServiceError> {
-    let mut set = set_configs(context).await?;
-    Ok(set.remove(&entity(name)).unwrap_or_default().into_keys().collect())
-}
-
 /// Changes a subscription.
 pub(crate) async fn change(
     context: &Context,

@@ -65,7 +65,8 @@ fn group_configs(options: &ConsumerGroupOptions) -> [GroupConfig; 3] {
     ]
 }
 
-fn entity(name: &str) -> Result<ConfigEntity, ServiceError> {
+/// The key of a group's configs.
+pub(crate) fn entity(name: &str) -> Result<ConfigEntity, ServiceError> {
     if name.is_empty() {
         let message = "Default group resources are not allowed.";
         return Err(ServiceError::new(Kind::InvalidRequest, message));
@@ -98,12 +99,6 @@ pub(crate) fn describe(
         }
     });
     Ok(configs.collect())
-}
-
-/// The names of the configs that are set for a group.
-pub(crate) async fn set_names(context: &Context, name: &str) -> Result<Vec<String>, ServiceError> {
-    let mut set = set_configs(context).await?;
-    Ok(set.remove(&entity(name)?).unwrap_or_default().into_keys().collect())
 }
 
 /// The groups with configs.

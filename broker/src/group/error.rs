@@ -73,6 +73,12 @@ pub enum GroupError {
     /// The offset commit is larger than a command can be.
     #[error("the offset commit is too large")]
     CommitTooLarge,
+    /// The caller lacks a right on the group, which need not exist.
+    #[error("not authorized for the group")]
+    Denied,
+    /// The caller may not describe a topic of its subscription, or of the group's assignment.
+    #[error("not authorized for a topic of the group")]
+    TopicDenied,
     /// A defect of this broker.
     #[error("internal error")]
     Internal,

@@ -136,6 +136,6 @@ pub use response::{
     GroupResponse, JoinGroupError, JoinedGroup, JoinedMember, LeaveResults, ListedGroup,
     MemberAssignment,
 };
-pub use topic_catalog::TopicCatalog;
+pub use topic_catalog::{TopicCatalog, TopicViewer, ViewingClient};
 
 pub use crate::options::GroupOptions;

@@ -9,6 +9,7 @@ use ottla_format::command::CommittedOffset;
 use ottla_model::{ClientKey, PartitionId, TimestampMs, TopicName};
 
 use super::consumer::Assignor;
+use super::topic_catalog::TopicViewer;
 
 /// Identifies one request of a group until its response. A group's task uses each id once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -71,6 +72,8 @@ pub struct JoinGroup {
     pub reason: Option<Arc<str>>,
     /// The id that a member without one receives. The coordinator draws it, not the state machine.
     pub new_member_id: Arc<str>,
+    /// The member's right to see topics; `None` without an authorizer. The service sets it.
+    pub viewer: Option<TopicViewer>,
 }
 
 /// A member asks for its assignment. The leader's request has those of all members.
@@ -151,6 +154,8 @@ pub struct ConsumerHeartbeat {
     pub owned: Option<BTreeSet<PartitionId>>,
     /// Set for a member that speaks the classic protocol. Its JoinGroup counts as a heartbeat that joins.
     pub classic: Option<ClassicMembership>,
+    /// The member's right to see topics; `None` without an authorizer. The service sets it.
+    pub viewer: Option<TopicViewer>,
 }
 
 /// The part of a consumer group's member that only members of the classic protocol have.

@@ -1,10 +1,13 @@
 //! The topics of the cluster, as consumer groups see them.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::net::IpAddr;
 use std::sync::Arc;
 
+use ottla_authorizer::{Authorizer, Requester};
 use ottla_control_api::view::TopicInfo;
-use ottla_model::{PartitionId, PartitionIndex, TopicName};
+use ottla_model::{AclOperation, PartitionId, PartitionIndex, Principal, ResourceType, TopicName};
 use ottla_storage::view::View;
 
 use super::embedded::NamedPartitions;
@@ -31,6 +34,35 @@ impl TopicCatalog for View {
 
     fn topics(&self) -> Vec<Arc<TopicInfo>> {
         View::topics(self)
+    }
+}
+
+/// The principal and the address of a member, which decide its rights.
+pub type ViewingClient = (Principal, IpAddr);
+
+/// A member's right to see topics. The coordinator assigns it no others, so it learns neither their ids nor that they
+/// exist.
+#[derive(Clone)]
+pub struct TopicViewer {
+    /// The broker's authorizer.
+    pub authorizer: Arc<Authorizer>,
+    /// The member's client.
+    pub client: ViewingClient,
+}
+
+impl TopicViewer {
+    /// Whether the member may describe a topic.
+    pub(super) fn sees(&self, topic: &str) -> bool {
+        let (principal, host) = (&self.client.0, self.client.1);
+        // Only the audit log reads the other fields.
+        let who = Requester { principal, host, client_id: "", listener: "", request: "" };
+        self.authorizer.allows(who, AclOperation::Describe, ResourceType::Topic, topic)
+    }
+}
+
+impl fmt::Debug for TopicViewer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.client.fmt(f)
     }
 }
 

@@ -2,25 +2,28 @@
 //!
 //! Each resource of a request has its own result. `crate::configs` has the values and checks of each kind.
 
+use std::collections::BTreeMap;
+
+use ottla_authorizer::{AuditEntry, Authorizer};
 use ottla_control_api::topic_configs::REPLICAS;
 use ottla_control_api::view::TopicInfo;
 use ottla_control_api::{ConfigsRefusal, OpError, retry};
 use ottla_format::command::{ChangeEntityConfigs, ChangeTopicConfigs, EntityConfigs};
-use ottla_model::{GroupId, TopicName};
+use ottla_model::{AclResource, GroupId, ResourceType, TopicName};
 use tokio::time::Instant;
 
 use super::change_turns::ChangeTurns;
 use super::repeated::repeated;
 use super::resolver::{AclOperation, Resolver, check_changeable};
 use super::topics::wait_for;
-use super::{Caller, Service};
+use super::{Access, Caller, Service, TopicKey};
 use crate::configs::edits::{self, ConfigEdit};
 use crate::configs::topic::{self, ASSIGNMENTS_FROM, TopicChange};
 use crate::configs::values::{ConfigChanges, DescribedConfig};
 use crate::configs::{broker, client_metrics, entity, group};
 use crate::context::Context;
-use crate::limits;
 use crate::service_error::{ServiceError, ServiceErrorKind as Kind};
+use crate::{limits, pushed_metrics};
 
 /// A kind of resource, by Kafka's number. One without configs fails its part of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -58,6 +61,20 @@ impl ConfigResource<'_> {
     fn change_key(&self) -> Option<&str> {
         (self.kind == ResourceKind::TOPIC).then_some(self.name)
     }
+
+    /// The resource whose ACLs decide about these configs.
+    fn guard(&self) -> (ResourceType, &str) {
+        match self.kind {
+            ResourceKind::TOPIC => (ResourceType::Topic, self.name),
+            ResourceKind::GROUP => (ResourceType::Group, self.name),
+            _ => (ResourceType::Cluster, AclResource::CLUSTER_NAME),
+        }
+    }
+
+    fn authorize(&self, access: Access<'_>, operation: AclOperation) -> Result<(), ServiceError> {
+        let (kind, name) = self.guard();
+        access.require(operation, kind, name).map_err(ServiceError::explained)
+    }
 }
 
 /// A resource with all configs that it is to have: their names and values.
@@ -67,7 +84,9 @@ pub type ConfigReplacement<'a> = (ConfigResource<'a>, Vec<(&'a str, Option<&'a s
 /// read of the configs and their description, which is far longer.
 pub struct ConfigReader<'a> {
     context: &'a Context,
+    /// Its denials are audited already.
     resolver: Resolver<'a>,
+    authorizer: Option<&'a Authorizer>,
     /// The configs that are set for everything but topics.
     set: Result<EntityConfigs, Kind>,
 }
@@ -79,23 +98,24 @@ impl ConfigReader<'_> {
         resource: ConfigResource<'_>,
     ) -> Result<Vec<DescribedConfig>, ServiceError> {
         let operation = AclOperation::DescribeConfigs;
+        resource.authorize(self.resolver.access, operation)?;
         if resource.kind == ResourceKind::TOPIC {
             return Ok(topic::describe(
                 self.context,
-                &*self.resolver.legal_topic(operation, resource.name)?,
+                &*self.resolver.granted().legal_topic(operation, resource.name)?,
             ));
         }
-        let entity = NamedEntity::resolve(self.resolver, operation, resource)?;
+        let entity = NamedEntity::of(resource)?;
         let set = self.set.as_ref().map_err(|kind| *kind)?;
         match entity {
-            NamedEntity::Broker(name) => broker::describe(self.context, set, name),
+            NamedEntity::Broker(name) => broker::describe(self.context, self.authorizer, set, name),
             NamedEntity::ClientMetrics(name) => client_metrics::describe(set, name),
             NamedEntity::Group(id) => group::describe(self.context, set, id.as_str()),
         }
     }
 }
 
-/// A resource other than a topic that has passed the resolver.
+/// A resource other than a topic.
 enum NamedEntity<'a> {
     Broker(&'a str),
     ClientMetrics(&'a str),
@@ -103,31 +123,32 @@ enum NamedEntity<'a> {
 }
 
 impl<'a> NamedEntity<'a> {
-    fn resolve(
-        resolver: Resolver<'_>,
-        operation: AclOperation,
-        ConfigResource { kind, name }: ConfigResource<'a>,
-    ) -> Result<Self, ServiceError> {
-        let resolved = match kind {
-            ResourceKind::BROKER => resolver.cluster(operation).map(|()| Self::Broker(name)),
-            ResourceKind::CLIENT_METRICS => {
-                resolver.cluster(operation).map(|()| Self::ClientMetrics(name))
-            }
-            ResourceKind::GROUP => resolver
-                .group(operation, GroupId(name.into()))
-                .map(Self::Group)
-                .map_err(Kind::Group),
-            ResourceKind(other) => return Err(unknown_resource(other)),
-        };
-        Ok(resolved?)
+    fn of(ConfigResource { kind, name }: ConfigResource<'a>) -> Result<Self, ServiceError> {
+        match kind {
+            ResourceKind::BROKER => Ok(Self::Broker(name)),
+            ResourceKind::CLIENT_METRICS => Ok(Self::ClientMetrics(name)),
+            ResourceKind::GROUP => Ok(Self::Group(GroupId(name.into()))),
+            ResourceKind(other) => Err(unknown_resource(other)),
+        }
     }
 
-    /// The names of the configs that are set.
-    async fn set_names(&self, context: &Context) -> Result<Vec<String>, ServiceError> {
+    /// The configs that are set.
+    async fn set(&self, context: &Context) -> Result<BTreeMap<String, String>, ServiceError> {
+        let entity = match self {
+            Self::Broker(name) => broker::entity(name),
+            Self::ClientMetrics(name) => pushed_metrics::entity(name),
+            Self::Group(id) => group::entity(id.as_str())?,
+        };
+        Ok(entity::set_configs(context).await?.remove(&entity).unwrap_or_default())
+    }
+
+    fn audit(&self, access: Access<'_>, action: &'static str) -> AuditEntry {
+        let of_cluster = || access.audit(action, ResourceType::Cluster, AclResource::CLUSTER_NAME);
         match self {
-            Self::Broker(name) => broker::set_names(context, name).await,
-            Self::ClientMetrics(name) => client_metrics::set_names(context, name).await,
-            Self::Group(id) => group::set_names(context, id.as_str()).await,
+            Self::Broker("") => of_cluster().with("broker", "all"),
+            Self::Broker(name) => of_cluster().with("broker", name),
+            Self::ClientMetrics(name) => of_cluster().with("client_metrics", name),
+            Self::Group(id) => access.audit(action, ResourceType::Group, id.as_str()),
         }
     }
 
@@ -155,25 +176,28 @@ impl Service {
         resources: Vec<ConfigResource<'_>>,
     ) -> ConfigReader<'a> {
         let (context, resolver) = (&*self.context, self.resolver(caller));
-        let set = match resources.iter().any(|resource| resource.kind.is_entity()) {
+        let (mut allowed, operation) = (resources, AclOperation::DescribeConfigs);
+        allowed.retain(|resource| resource.authorize(resolver.access, operation).is_ok());
+        let set = match allowed.iter().any(|resource| resource.kind.is_entity()) {
             true => entity::set_configs(context).await,
             false => Ok(EntityConfigs::new()),
         };
-        let is_missing =
-            resources.iter().any(|one| lacks(resolver, AclOperation::DescribeConfigs, *one));
-        if resources.iter().any(|resource| resource.kind == ResourceKind::TOPIC) {
+        let is_missing = allowed.iter().any(|one| lacks(resolver, operation, *one));
+        if allowed.iter().any(|resource| resource.kind == ResourceKind::TOPIC) {
             resolver.refresh(is_missing).await;
         }
-        ConfigReader { context, resolver, set }
+        let authorizer = self.security().authorizer.as_deref();
+        ConfigReader { context, resolver: resolver.quiet(), authorizer, set }
     }
 
-    /// The resources of these kinds, with their names: groups and subscriptions that have configs, brokers, topics.
+    /// The resources of these kinds, with their names: groups and subscriptions that have configs, brokers, topics. As
+    /// in Kafka, the right to describe the cluster's configs shows all of them.
     pub async fn list_config_resources(
         &self,
         caller: &Caller,
         kinds: &[ResourceKind],
     ) -> Result<Vec<(ResourceKind, String)>, Kind> {
-        self.resolver(caller).cluster(AclOperation::DescribeConfigs)?;
+        let resolver = self.resolver(caller).for_cluster(AclOperation::DescribeConfigs)?;
         let mut resources = Vec::new();
         if kinds.contains(&ResourceKind::GROUP) || kinds.contains(&ResourceKind::CLIENT_METRICS) {
             let set = entity::set_configs(&self.context).await?;
@@ -189,7 +213,8 @@ impl Service {
             resources.extend(brokers.map(|broker| (kind, broker.author.broker.to_string())));
         }
         if kinds.contains(&ResourceKind::TOPIC) {
-            let topics = self.list_topics(caller).await.into_iter();
+            resolver.refresh(false).await;
+            let topics = resolver.all_topics(AclOperation::Describe).into_iter();
             resources.extend(topics.map(|topic| (ResourceKind::TOPIC, topic.name.to_string())));
         }
         Ok(resources)
@@ -210,10 +235,11 @@ impl Service {
         let requested = &requested;
         let replace = |at: usize| async move {
             let (resource, configs) = &requested[at];
+            resource.authorize(resolver.access, operation)?;
+            let action = "AlterConfigs";
             if resource.kind != ResourceKind::TOPIC {
-                let entity = NamedEntity::resolve(resolver, operation, *resource)?;
-                let changes = edits::replacement(entity.set_names(&self.context).await?, configs)?;
-                return entity.change(&self.context, changes, validate_only).await;
+                let compute = |set: Vec<String>| edits::replacement(set, configs);
+                return self.alter_entity(caller, action, *resource, validate_only, compute).await;
             }
             let compute = |topic: &TopicInfo| {
                 // The assignment is no config: it stays, and is not shown any more.
@@ -221,7 +247,14 @@ impl Service {
                 let changes = edits::replacement(set.cloned(), configs)?;
                 TopicChange { changes, ..TopicChange::default() }.checked(topic)
             };
-            self.change_topic(caller, operation, resource.name, validate_only, compute).await
+            self.change_topic(
+                resolver.granted(),
+                Some(action),
+                resource.name,
+                validate_only,
+                compute,
+            )
+            .await
         };
         let key = |at: usize| requested[at].0.change_key();
         ChangeTurns::new().in_slices(requested.len(), key, replace).await
@@ -247,13 +280,21 @@ impl Service {
                 let message = "Each resource must appear at most once.";
                 return Err(ServiceError::fixed(Kind::InvalidRequest, message));
             }
+            resource.authorize(resolver.access, operation)?;
+            let action = "IncrementalAlterConfigs";
             if resource.kind != ResourceKind::TOPIC {
-                let entity = NamedEntity::resolve(resolver, operation, *resource)?;
-                let changes = edits::other_changes(configs)?;
-                return entity.change(&self.context, changes, validate_only).await;
+                let compute = |_| edits::other_changes(configs);
+                return self.alter_entity(caller, action, *resource, validate_only, compute).await;
             }
             let compute = |topic: &TopicInfo| edits::topic_change(topic, configs)?.checked(topic);
-            self.change_topic(caller, operation, resource.name, validate_only, compute).await
+            self.change_topic(
+                resolver.granted(),
+                Some(action),
+                resource.name,
+                validate_only,
+                compute,
+            )
+            .await
         };
         let key = |at: usize| requested[at].0.change_key();
         ChangeTurns::new().in_slices(requested.len(), key, edit).await
@@ -275,12 +316,37 @@ impl Service {
         entity::change_entity(&self.context, change).await
     }
 
-    /// Changes the configs of a topic, and waits until this broker shows them. `compute` makes the checked change
-    /// from the present configs, and does so again when another broker has changed them meanwhile.
-    pub(super) async fn change_topic(
+    /// Changes configs that the caller may change, of a resource other than a topic. `compute` makes the change from
+    /// the names of the configs that are set.
+    async fn alter_entity(
         &self,
         caller: &Caller,
-        operation: AclOperation,
+        action: &'static str,
+        resource: ConfigResource<'_>,
+        validate_only: bool,
+        compute: impl FnOnce(Vec<String>) -> Result<ConfigChanges, ServiceError>,
+    ) -> Result<(), ServiceError> {
+        let entity = NamedEntity::of(resource)?;
+        let before = entity.set(&self.context).await?;
+        let changes = compute(before.keys().cloned().collect())?;
+        // A refused config may be a secret of Kafka's, so only a valid change reaches the audit log.
+        entity.change(&self.context, changes.clone(), true).await?;
+        if validate_only {
+            return Ok(());
+        }
+        let entry = with_changes(entity.audit(self.access(caller), action), &before, &changes);
+        let changed = entity.change(&self.context, changes, false).await;
+        entry.finish(&changed);
+        changed
+    }
+
+    /// Changes the configs of a topic, and waits until this broker shows them. `compute` makes the checked change
+    /// from the present configs, and does so again when another broker has changed them meanwhile. `action` names the
+    /// change in the audit log, unless it is a part of another one.
+    pub(super) async fn change_topic(
+        &self,
+        resolver: Resolver<'_>,
+        action: Option<&'static str>,
         name: &str,
         validate_only: bool,
         compute: impl Fn(&TopicInfo) -> Result<TopicChange, ServiceError>,
@@ -290,10 +356,9 @@ impl Service {
             return Err(ServiceError::new(Kind::InvalidRequest, message));
         }
         TopicName::new(name)?;
-        let (context, resolver) = (&*self.context, self.resolver(caller));
-        let deadline = Instant::now() + limits::CHANGE_WAIT_MAX;
+        let (context, deadline) = (&*self.context, Instant::now() + limits::CHANGE_WAIT_MAX);
         loop {
-            let topic = resolver.named_topic(operation, name)?;
+            let topic = resolver.named_topic(AclOperation::AlterConfigs, name)?;
             if let Err(internal) = check_changeable(&topic)
                 && !topic::has_level(context, ASSIGNMENTS_FROM).await?
             {
@@ -305,9 +370,18 @@ impl Service {
             if validate_only || changes.is_empty() {
                 return Ok(());
             }
+            let entry = action.map_or_else(AuditEntry::disabled, |action| {
+                resolver.access.audit(action, ResourceType::Topic, name)
+            });
+            let entry = with_changes(entry, &topic.configs, &changes);
             let command = ChangeTopicConfigs { topic: topic.id, changes, expected };
             let call = || context.control.change_configs(command.clone());
-            match retry(&context.random, Some(deadline), call).await {
+            let changed = retry(&context.random, Some(deadline), call).await;
+            match &changed {
+                Err(OpError::Refused(ConfigsRefusal::Changed)) => entry.discard(),
+                _ => entry.finish(&changed),
+            }
+            match changed {
                 Ok(()) if replaces_assignment(&topic, &command) => {
                     wait_until_shown(context, &command, deadline).await?;
                     let removed = topic.assignment.keys().map(|index| (*index, Vec::new()));
@@ -333,7 +407,18 @@ impl Service {
 
 /// Whether a resource is a topic that this broker lacks.
 fn lacks(resolver: Resolver<'_>, operation: AclOperation, resource: ConfigResource<'_>) -> bool {
-    resource.kind == ResourceKind::TOPIC && resolver.lacks(operation, resource.name)
+    resource.kind == ResourceKind::TOPIC && resolver.lacks(operation, TopicKey::Name(resource.name))
+}
+
+/// Adds the changed configs to an audit entry, with their values before and after.
+fn with_changes(
+    entry: AuditEntry,
+    set: &BTreeMap<String, String>,
+    changes: &ConfigChanges,
+) -> AuditEntry {
+    let before = changes.keys().map(|name| (name, set.get(name)));
+    let after = changes.iter().map(|(name, value)| (name, value.as_ref()));
+    entry.with_configs("before", before).with_configs("after", after)
 }
 
 /// Whether a change deletes or edits `ottla.replicas`, or gives it another value. Tools resend unchanged configs.

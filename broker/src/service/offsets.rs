@@ -7,20 +7,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
+use ottla_authorizer::AuditEntry;
 use ottla_control_api::view::TopicInfo;
 use ottla_control_api::{PartitionBounds, TimestampQuery, retry};
 use ottla_format::command::{PartitionTrim, TrimRefusal};
-use ottla_model::{ClientKey, LEADER_EPOCH, Offset, PartitionId, TimestampMs};
+use ottla_model::{ClientKey, LEADER_EPOCH, Offset, PartitionId, ResourceType, TimestampMs};
 use ottla_storage::read::IsolationLevel;
 use tokio::time::{Instant, timeout_at};
 
 use super::repeated::RepeatedPartitions;
 use super::resolver::{AclOperation, is_internal, partition_of};
 use super::topics::change_deadline;
-use super::{Caller, PartitionsOf, Service};
+use super::{Access, Caller, PartitionsOf, Service};
 use crate::context::Context;
 use crate::limits;
-use crate::service_error::{NamedBy, ServiceErrorKind as Kind};
+use crate::service_error::{NamedBy, ServiceError, ServiceErrorKind as Kind};
 
 /// A place in a partition.
 #[derive(Clone, Copy, Debug)]
@@ -52,14 +53,15 @@ impl Service {
         let (context, client) = (&*self.context, caller.key());
         let repeated =
             RepeatedPartitions::of(requested.iter().map(|named| (named.topic, named.indexes())));
-        let topics = self.find_topics(caller, AclOperation::Describe, &requested).await;
+        let topics = self.resolver(caller).find_topics(AclOperation::Describe, &requested).await;
         let deadline = Instant::now() + timeout.min(limits::REQUEST_WAIT_MAX);
         let mut results = Vec::with_capacity(requested.len());
         for (topic_at, (named, topic)) in requested.into_iter().zip(topics).enumerate() {
             let look_up = |(index, target): (i32, Option<OffsetTarget>)| {
-                let topic = match repeated.include(topic_at, index) {
-                    true => Err(Kind::InvalidRequest),
-                    false => topic.clone(),
+                let topic = match &topic {
+                    Err(Kind::TopicDenied) => Err(Kind::TopicDenied),
+                    _ if repeated.include(topic_at, index) => Err(Kind::InvalidRequest),
+                    topic => topic.clone(),
                 };
                 async move {
                     let partition = partition_of(&*topic?, index)?;
@@ -82,7 +84,8 @@ impl Service {
         requested: Vec<PartitionsOf<&str, i32>>,
     ) -> Vec<Vec<Result<(i32, i64), Kind>>> {
         let deadline = Instant::now() + limits::REQUEST_WAIT_MAX;
-        let topics = self.find_topics(caller, AclOperation::Describe, &requested).await;
+        let resolver = self.resolver(caller).or_cluster(AclOperation::ClusterAction);
+        let topics = resolver.find_topics(AclOperation::Describe, &requested).await;
         let mut results = Vec::with_capacity(requested.len());
         for (named, topic) in requested.into_iter().zip(topics) {
             let look_up = |(index, asked): (i32, i32)| {
@@ -109,7 +112,7 @@ impl Service {
         timeout: Duration,
     ) -> Vec<Vec<Result<Offset, Kind>>> {
         let context = &*self.context;
-        let topics = self.find_topics(caller, AclOperation::Delete, &requested).await;
+        let topics = self.resolver(caller).find_topics(AclOperation::Delete, &requested).await;
         let mut trims: BTreeMap<PartitionId, Result<Offset, Kind>> = BTreeMap::new();
         for (named, topic) in requested.iter().zip(&topics) {
             let Ok(topic) = topic else { continue };
@@ -119,7 +122,12 @@ impl Service {
             let resolved: Vec<_> = resolved.buffered(limits::LOOKUPS_AT_ONCE).collect().await;
             trims.extend(resolved.into_iter().flatten());
         }
+        let entries = audit_trims(self.access(caller), &topics, &trims);
         trim(context, timeout, &mut trims).await;
+        for (entry, partitions) in entries {
+            let trimmed = partitions.iter().try_for_each(|partition| trims[partition].map(drop));
+            entry.finish(&trimmed.map_err(ServiceError::from));
+        }
         let results = requested.iter().zip(topics).map(|(named, topic)| {
             let trimmed = |index| {
                 let partition = partition_of(topic.as_ref().map_err(|kind| *kind)?, index)?;
@@ -129,6 +137,27 @@ impl Service {
         });
         results.collect()
     }
+}
+
+/// Begins the audit of each topic that loses records. Returns the entries with their partitions.
+fn audit_trims(
+    access: Access<'_>,
+    topics: &[Result<Arc<TopicInfo>, Kind>],
+    trims: &BTreeMap<PartitionId, Result<Offset, Kind>>,
+) -> Vec<(AuditEntry, Vec<PartitionId>)> {
+    let names: BTreeMap<_, _> = topics.iter().flatten().map(|one| (one.id, &one.name)).collect();
+    let mut by_topic: BTreeMap<_, (Vec<String>, Vec<PartitionId>)> = BTreeMap::new();
+    for (partition, log_start) in trims {
+        let Ok(log_start) = log_start else { continue };
+        let (offsets, partitions) = by_topic.entry(names[&partition.topic]).or_default();
+        offsets.push(format!("{}:{}", partition.index.0, log_start.0));
+        partitions.push(*partition);
+    }
+    let entries = by_topic.into_iter().map(|(name, (offsets, partitions))| {
+        let entry = access.audit("DeleteRecords", ResourceType::Topic, name.as_str());
+        (entry.with("offsets", offsets.join(",")), partitions)
+    });
+    entries.collect()
 }
 
 async fn bounds(context: &Context, partition: PartitionId) -> Result<PartitionBounds, Kind> {

@@ -1,19 +1,25 @@
 //! The only way from a client's name or id to a topic or a group.
 //!
-//! Every function has the caller and the operation, so authorization, aliases and namespaces belong here. None of
-//! them exists: a name means the same to every caller, and every caller may do everything.
+//! Every function has the caller and the operation, and authorizes before it tells whether something exists:
 //!
-//! A group's coordinator matches stored subscriptions against all topics by itself (`group::TopicCatalog`). It acts
-//! for the whole group, and has no caller. The names that a member sends pass through here first.
+//! | The caller names | Without the right |
+//! | --- | --- |
+//! | a topic or a group by name | a denial, whether it exists or not |
+//! | an existing topic by id | a denial, without the name |
+//! | an unknown id | a denial if the caller has the right on no topic; otherwise "unknown", which clients retry |
+//! | all topics | the topic is left out |
+//!
+//! A group's coordinator matches stored subscriptions by itself, with the rights of each member (`group::TopicViewer`).
 
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use ottla_control_api::view::TopicInfo;
 pub(crate) use ottla_model::AclOperation;
-use ottla_model::{GroupId, PartitionId, PartitionIndex, TopicId, TopicName};
+use ottla_model::{GroupId, PartitionId, PartitionIndex, ResourceType, TopicId, TopicName};
 
-use super::{Caller, PartitionsOf};
+use super::PartitionsOf;
+use super::access::Access;
 use crate::context::Context;
 use crate::group::GroupError;
 use crate::limits::VIEW_REFRESH_MAX;
@@ -76,30 +82,73 @@ impl TopicLookup for Context {
 #[derive(Clone, Copy)]
 pub(super) struct Resolver<'a> {
     pub topics: &'a dyn TopicLookup,
-    pub caller: &'a Caller,
+    pub access: Access<'a>,
 }
 
 impl Resolver<'_> {
+    /// The same for probes and second looks, whose denials are not audited.
+    pub fn quiet(self) -> Self {
+        Self { access: self.access.quiet(), ..self }
+    }
+
+    /// The same without checks, for the rest of an operation that is authorized.
+    pub fn granted(self) -> Self {
+        Self { access: self.access.granted(), ..self }
+    }
+
+    /// The resolver of an operation that needs a right on the cluster, and none on its topics.
+    pub fn for_cluster(self, operation: AclOperation) -> Result<Self, Kind> {
+        self.cluster(operation).map(|()| self.granted())
+    }
+
+    /// The resolver of an operation whose right on the cluster replaces those on its topics or groups.
+    pub fn or_cluster(self, operation: AclOperation) -> Self {
+        if self.quiet().cluster(operation).is_ok() { self.granted() } else { self }
+    }
+
+    /// Checks a right on a topic by its name, which need be neither legal nor a topic's.
+    pub fn authorize(self, operation: AclOperation, name: &str) -> Result<(), Kind> {
+        self.access.require(operation, ResourceType::Topic, name)
+    }
+
+    /// Whether the caller has a right on a topic. A denial is not audited.
+    pub fn permits(self, operation: AclOperation, name: &str) -> bool {
+        self.access.permits(operation, ResourceType::Topic, name)
+    }
+
     /// The existing topic of a name or an id.
     pub fn topic(self, operation: AclOperation, key: TopicKey<'_>) -> Result<Arc<TopicInfo>, Kind> {
-        self.trace(operation, &key);
-        let topic = match key {
+        match (key, self.stored(key)) {
+            (TopicKey::Name(name), topic) => {
+                self.authorize(operation, name).and(topic.ok_or(Kind::UnknownTopic))
+            }
+            (TopicKey::Id(_), Some(topic)) => {
+                self.authorize(operation, topic.name.as_str()).map(|()| topic)
+            }
+            (TopicKey::Id(_), None) => match self.access.permits_any_topic(operation) {
+                true => Err(Kind::UnknownTopicId),
+                false => Err(Kind::TopicDenied),
+            },
+        }
+    }
+
+    fn stored(self, key: TopicKey<'_>) -> Option<Arc<TopicInfo>> {
+        match key {
             TopicKey::Name(name) => TopicName::new(name).ok().and_then(|name| {
                 let offsets = || offsets_topic::named(&name).map(|_| self.offsets_topic());
                 self.topics.by_name(&name).or_else(offsets)
             }),
             TopicKey::Id(id) => self.topics.by_id(id).or_else(|| offsets_topic::with_id(id)),
-        };
-        topic.ok_or(Kind::unknown_topic(key.named_by()))
+        }
     }
 
-    /// All topics, in order of their names.
+    /// All topics on which the caller has a right, in order of their names.
     pub fn all_topics(self, operation: AclOperation) -> Vec<Arc<TopicInfo>> {
-        self.trace(operation, &"all topics");
         let (mut topics, offsets) = (self.topics.all(), self.offsets_topic());
         if let Err(at) = topics.binary_search_by(|topic| topic.name.cmp(&offsets.name)) {
             topics.insert(at, offsets);
         }
+        topics.retain(|topic| self.permits(operation, topic.name.as_str()));
         topics
     }
 
@@ -108,37 +157,15 @@ impl Resolver<'_> {
         self.topics.by_id(offsets_topic::OFFSETS_TOPIC_ID).unwrap_or_else(offsets_topic::topic)
     }
 
-    /// The name of a topic that is to be created.
-    pub fn topic_name(
-        self,
-        operation: AclOperation,
-        name: &str,
-    ) -> Result<TopicName, ServiceError> {
-        self.trace(operation, &TopicKey::Name(name));
-        Ok(TopicName::new(name)?)
-    }
-
-    /// The gate of a name that a member of a consumer group subscribes to. It need be neither legal nor a topic's.
-    pub fn subscription(self, name: &str) -> Result<(), GroupError> {
-        self.trace(AclOperation::Describe, &TopicKey::Name(name));
-        Ok(())
-    }
-
     /// The group of an id. It need not exist.
     pub fn group(self, operation: AclOperation, id: GroupId) -> Result<GroupId, GroupError> {
-        self.trace(operation, &id);
-        Ok(id)
+        let allowed = self.access.require(operation, ResourceType::Group, id.as_str());
+        allowed.map(|()| id).map_err(|_| GroupError::Denied)
     }
 
     /// The gate of operations on the cluster itself.
     pub fn cluster(self, operation: AclOperation) -> Result<(), Kind> {
-        self.trace(operation, &"the cluster");
-        Ok(())
-    }
-
-    fn trace(self, operation: AclOperation, resource: &dyn std::fmt::Debug) {
-        let Caller { principal, address, .. } = self.caller;
-        tracing::trace!(?principal, client = %address, ?operation, ?resource, "access");
+        self.access.cluster(operation)
     }
 
     /// [`Self::topic`] by name, for errors with a text.
@@ -147,8 +174,12 @@ impl Resolver<'_> {
         operation: AclOperation,
         name: &str,
     ) -> Result<Arc<TopicInfo>, ServiceError> {
-        self.topic(operation, TopicKey::Name(name))
-            .map_err(|kind| ServiceError::new(kind, format!("The topic '{name}' does not exist.")))
+        self.topic(operation, TopicKey::Name(name)).map_err(|kind| match kind {
+            Kind::UnknownTopic => {
+                ServiceError::new(kind, format!("The topic '{name}' does not exist."))
+            }
+            _ => ServiceError::explained(kind),
+        })
     }
 
     /// [`Self::topic`] by name, which tells an illegal name from an unknown one.
@@ -158,12 +189,14 @@ impl Resolver<'_> {
         name: &str,
     ) -> Result<Arc<TopicInfo>, ServiceError> {
         TopicName::new(name)?;
-        Ok(self.topic(operation, TopicKey::Name(name))?)
+        self.topic(operation, TopicKey::Name(name)).map_err(ServiceError::explained)
     }
 
-    /// Whether this broker lacks a topic of this name.
-    pub fn lacks(self, operation: AclOperation, name: &str) -> bool {
-        self.topic(operation, TopicKey::Name(name)).is_err()
+    /// Whether this broker lacks a topic on which the caller has a right. Others are never looked for: the wait for the
+    /// leader would tell that they do not exist.
+    pub fn lacks(self, operation: AclOperation, key: TopicKey<'_>) -> bool {
+        self.stored(key).is_none()
+            && !matches!(self.quiet().topic(operation, key), Err(Kind::TopicDenied))
     }
 
     /// Whether this broker lacks a topic whose id comes from the control plane, not from the caller.
@@ -171,16 +204,18 @@ impl Resolver<'_> {
         self.topics.by_id(stored).is_none()
     }
 
-    /// Whether this broker lacks one of these topics or partitions.
+    /// Whether this broker [lacks](Self::lacks) one of these topics or partitions.
     pub fn lacks_partitions<T: AsRef<str>, P>(
         self,
         operation: AclOperation,
         requested: &[PartitionsOf<T, P>],
     ) -> bool {
         requested.iter().any(|named| {
-            self.topic(operation, TopicKey::Name(named.topic.as_ref())).map_or(true, |topic| {
+            let name = named.topic.as_ref();
+            let is_missing = self.stored(TopicKey::Name(name)).is_none_or(|topic| {
                 named.indexes().any(|index| partition_of(&topic, index).is_err())
-            })
+            });
+            is_missing && self.permits(operation, name)
         })
     }
 
@@ -193,6 +228,16 @@ impl Resolver<'_> {
         if is_missing {
             self.topics.catch_up().await;
         }
+    }
+
+    /// The topics of named partitions. Catches up with the leader first when one of the partitions is unknown.
+    pub async fn find_topics<P>(
+        self,
+        operation: AclOperation,
+        requested: &[PartitionsOf<&str, P>],
+    ) -> Vec<Result<Arc<TopicInfo>, Kind>> {
+        self.catch_up(self.lacks_partitions(operation, requested)).await;
+        requested.iter().map(|named| self.topic(operation, TopicKey::Name(named.topic))).collect()
     }
 
     /// Catches up before topics are described: another broker may have created, grown, configured or deleted one a

@@ -38,8 +38,8 @@ use crate::request::{
     RequestContext, client_timeout, throttle_time_ms,
 };
 use crate::service::{
-    FetchOptions, FetchOutcome, LeaderEndpoint, NoResponseMemory, ResponseSizes, ServiceError,
-    ServiceErrorKind, TopicKey, TopicRecords,
+    Caller, FetchOptions, FetchOutcome, LeaderEndpoint, NoResponseMemory, ResponseSizes, Service,
+    ServiceError, ServiceErrorKind, TopicKey, TopicRecords,
 };
 use crate::service_error::NamedBy;
 
@@ -66,16 +66,20 @@ const PARTITION_FIELDS_BYTES: usize = 48;
 /// Starts a fetch. Its response follows when there are records, or when its wait is over. It keeps
 /// nothing of the frame.
 fn start(scope: RequestContext<'_>) -> Result<PendingResponse, CloseConnection> {
-    let RequestContext { service, caller, channel, mut request, memory, .. } = scope;
+    let RequestContext { service, caller, channel, mut request, memory, responses, .. } = scope;
     let body: FetchRequest = request.decode()?;
     caller.note_rack(&body.rack_id);
     let encoder = request.encoder();
     drop(request);
-    if body.replica_id.0 >= 0 || body.replica_state.replica_id.0 >= 0 {
-        let reason = "a Fetch claims to come from a replica; there are none";
-        return Err(CloseConnection::Refused(reason));
-    }
     let context = service.context().clone();
+    if body.replica_id.0 >= 0 || body.replica_state.replica_id.0 >= 0 {
+        let response = refuse_replica(service, caller, encoder.version, body)?;
+        let responses = responses.clone();
+        return Ok(PendingResponse::Response(Box::pin(async move {
+            let _held = memory;
+            encoder.encode(&context, &responses, response).await
+        })));
+    }
     let named_by = if encoder.version >= BY_ID_FROM { NamedBy::Id } else { NamedBy::Name };
     let session = SessionFetch::begin(&context, caller, scope.fetch_session, named_by, &body);
     let has_session = matches!(session, Ok(Some(_)));
@@ -119,6 +123,18 @@ fn start(scope: RequestContext<'_>) -> Result<PendingResponse, CloseConnection> 
         }
         Ok(EncodedResponse { frame, memory })
     })))
+}
+
+/// Denies the partitions of a client that claims to be a replica, as Kafka does. One with that right is disconnected.
+fn refuse_replica(
+    service: &Service,
+    caller: &Caller,
+    version: i16,
+    request: FetchRequest,
+) -> Result<RefusedFetch, CloseConnection> {
+    let reason = "a Fetch claims to come from a replica; there are none";
+    let denial = service.authorize_replica(caller).err().ok_or(CloseConnection::Refused(reason))?;
+    Ok(RefusedFetch::refusal(request, version, &denial.into()).with_error_code(0))
 }
 
 /// Whether a Fetch may be a full request of @platformatic/kafka. That library asks for a session, repeats the topic for

@@ -1,5 +1,6 @@
 //! A config of brokers, and the origins of its value.
 
+use ottla_authorizer::Authorizer;
 use ottla_control_api::topic_configs::{ConfigEffect, TopicConfig};
 use ottla_model::FeatureLevel;
 
@@ -22,6 +23,8 @@ pub struct BrokerConfig {
 pub enum ConfigOrigin {
     /// From this setting of the node.
     Setting(&'static str, fn(&BrokerOptions) -> String),
+    /// From this setting of the node's authorizer, if it has one.
+    Authorization(&'static str, fn(Option<&Authorizer>) -> String),
     /// It is always the same.
     Fixed(&'static str),
     /// From the feature level of the cluster.
@@ -35,10 +38,11 @@ pub enum ConfigOrigin {
 }
 
 impl BrokerConfig {
-    /// Its value while no request has set one.
+    /// Its value while no request has set one, on a broker without an authorizer.
     pub fn initial_value(&self, options: &BrokerOptions, level: FeatureLevel) -> String {
         match self.origin {
             ConfigOrigin::Setting(_, value) => value(options),
+            ConfigOrigin::Authorization(_, value) => value(None),
             ConfigOrigin::Level(value) => value(level).to_owned(),
             ConfigOrigin::Fixed(value)
             | ConfigOrigin::Accepted(value)
@@ -82,10 +86,6 @@ pub const fn fixed(
     doc: &'static str,
 ) -> BrokerConfig {
     BrokerConfig { name, value_type, origin: ConfigOrigin::Fixed(value), doc }
-}
-
-pub const fn of_tls(name: &'static str, value_type: i8) -> BrokerConfig {
-    fixed(name, value_type, "", "TLS is not supported yet.")
 }
 
 pub const fn of_level(

@@ -9,10 +9,12 @@
 
 mod config;
 mod page;
+mod security;
 mod table;
 
 pub use page::reference_page;
 
+use ottla_authorizer::Authorizer;
 use ottla_control_api::topic_configs::TopicDefaults;
 use ottla_format::command::{ChangeEntityConfigs, ConfigEntity, EntityConfigs, EntityKind};
 use ottla_model::FeatureLevel;
@@ -34,7 +36,7 @@ const TOPIC_DEFAULTS_FROM: FeatureLevel = FeatureLevel(6);
 const SOURCE_ONE_BROKER: i8 = 2;
 
 /// One broker, or all of them without a name.
-fn entity(name: &str) -> ConfigEntity {
+pub(crate) fn entity(name: &str) -> ConfigEntity {
     [(EntityKind::Broker, (!name.is_empty()).then(|| name.to_owned()))].into()
 }
 
@@ -42,6 +44,7 @@ fn entity(name: &str) -> ConfigEntity {
 /// that were set.
 pub(crate) fn describe(
     context: &Context,
+    authorizer: Option<&Authorizer>,
     set: &EntityConfigs,
     name: &str,
 ) -> Result<Vec<DescribedConfig>, ServiceError> {
@@ -56,7 +59,10 @@ pub(crate) fn describe(
     let defaults = BrokerOptions::default();
     let all = BROKER_CONFIGS.iter().map(|config| {
         let is_live = config.is_live();
-        let value = config.initial_value(&context.options, level);
+        let value = match (config.origin, authorizer) {
+            (ConfigOrigin::Authorization(_, value), Some(_)) => value(authorizer),
+            _ => config.initial_value(&context.options, level),
+        };
         let is_changed = value != config.initial_value(&defaults, level);
         let default = (value, if is_changed { SOURCE_BROKER } else { SOURCE_DEFAULT });
         let set_for = |name, source| {
@@ -131,7 +137,7 @@ async fn check_level(context: &Context) -> Result<(), ServiceError> {
 }
 
 /// The names of the configs that are set for one broker, or for all with an empty name.
-pub(crate) async fn set_names(context: &Context, name: &str) -> Result<Vec<String>, ServiceError> {
+async fn set_names(context: &Context, name: &str) -> Result<Vec<String>, ServiceError> {
     let mut set = set_configs(context).await?;
     Ok(set.remove(&entity(name)).unwrap_or_default().into_keys().collect())
 }
@@ -158,7 +164,7 @@ fn check(name: &str, value: &str, broker: &str) -> Result<(), ServiceError> {
         Some((ConfigOrigin::TopicDefault(config), _)) => {
             return config.check(value).or_else(refuse);
         }
-        Some((ConfigOrigin::Setting(setting, _), _)) => {
+        Some((ConfigOrigin::Setting(setting, _) | ConfigOrigin::Authorization(setting, _), _)) => {
             let message = format!(
                 "{name} cannot be changed dynamically: change the node setting `{setting}` and \
                  restart"

@@ -25,7 +25,9 @@ pub fn reference_page() -> String {
     options.listeners.iter_mut().for_each(|one| one.advertise.port = one.listen.port());
     for config in BROKER_CONFIGS.iter() {
         let (effect, live) = match config.origin {
-            ConfigOrigin::Setting(setting, _) => ("honoured", format!("no: `{setting}`")),
+            ConfigOrigin::Setting(setting, _) | ConfigOrigin::Authorization(setting, _) => {
+                ("honoured", format!("no: `{setting}`"))
+            }
             ConfigOrigin::Fixed(_) | ConfigOrigin::Level(_) => ("fixed", "no".to_owned()),
             ConfigOrigin::Accepted(_) => ("accepted", "yes".to_owned()),
             ConfigOrigin::Live(_) => ("honoured", "yes".to_owned()),

@@ -4,9 +4,10 @@ use std::sync::LazyLock;
 
 use ottla_control_api::topic_configs::TopicDefaults;
 
-use super::config::{BrokerConfig, accepted, fixed, live, of_level, of_tls, of_topics, setting};
+use super::config::{BrokerConfig, accepted, fixed, live, of_level, of_topics, setting};
+use super::security::SECURITY_CONFIGS;
 use crate::cluster_settings::{CONSUMER_GROUPS_FROM, metadata_version_name};
-use crate::configs::values::{BOOLEAN, DOUBLE, INT, LIST, LONG, PASSWORD, SHORT, STRING};
+use crate::configs::values::{BOOLEAN, DOUBLE, INT, LIST, LONG, SHORT, STRING};
 use crate::options::{ADMIN_LISTEN_CONFIG, BrokerOptions, ListenerOptions};
 
 /// All configs, by name.
@@ -14,12 +15,13 @@ pub static BROKER_CONFIGS: LazyLock<Vec<BrokerConfig>> = LazyLock::new(|| {
     let defaults = TopicDefaults::NAMES.iter();
     let defaults =
         defaults.filter_map(|&(name, _)| Some(of_topics(name, TopicDefaults::config(name)?)));
-    let mut all: Vec<BrokerConfig> = OTHER_CONFIGS.iter().copied().chain(defaults).collect();
+    let mut all: Vec<BrokerConfig> =
+        OTHER_CONFIGS.iter().chain(SECURITY_CONFIGS).copied().chain(defaults).collect();
     all.sort_unstable_by_key(|config| config.name);
     all
 });
 
-/// The configs that are no defaults of topic configs, by name.
+/// The configs that are neither about security nor defaults of topic configs, by name.
 const OTHER_CONFIGS: &[BrokerConfig] = &[
     setting(
         "advertised.listeners",
@@ -28,7 +30,6 @@ const OTHER_CONFIGS: &[BrokerConfig] = &[
         |options| endpoints(options, |one| one.advertise.to_string()),
         "The hosts and ports advertised to clients.",
     ),
-    fixed("authorizer.class.name", STRING, "", "Authorization is not supported."),
     setting(
         "auto.create.topics.enable",
         BOOLEAN,
@@ -347,36 +348,14 @@ const OTHER_CONFIGS: &[BrokerConfig] = &[
         "86400000",
         "The time after which an idle producer id is forgotten.",
     ),
-    fixed("quota.window.num", INT, "11", "Quotas are stored but not enforced."),
-    fixed("quota.window.size.seconds", INT, "1", "Quotas are stored but not enforced."),
+    fixed("quota.window.num", INT, "11", "Applies to Kafka's measurement of quotas."),
+    fixed("quota.window.size.seconds", INT, "1", "Applies to Kafka's measurement of quotas."),
     accepted(
         "replica.alter.log.dirs.io.max.bytes.per.second",
         LONG,
         "9223372036854775807",
         "Ottla has no log directories to move data between.",
     ),
-    fixed("sasl.enabled.mechanisms", LIST, "", "Authentication is not supported yet."),
-    of_tls("ssl.cipher.suites", LIST),
-    fixed("ssl.client.auth", STRING, "none", "TLS is not supported yet."),
-    of_tls("ssl.enabled.protocols", LIST),
-    of_tls("ssl.endpoint.identification.algorithm", STRING),
-    of_tls("ssl.key.password", PASSWORD),
-    of_tls("ssl.keymanager.algorithm", STRING),
-    of_tls("ssl.keystore.certificate.chain", PASSWORD),
-    of_tls("ssl.keystore.key", PASSWORD),
-    of_tls("ssl.keystore.location", STRING),
-    of_tls("ssl.keystore.password", PASSWORD),
-    of_tls("ssl.keystore.type", STRING),
-    of_tls("ssl.principal.mapping.rules", STRING),
-    of_tls("ssl.protocol", STRING),
-    of_tls("ssl.provider", STRING),
-    of_tls("ssl.secure.random.implementation", STRING),
-    of_tls("ssl.trustmanager.algorithm", STRING),
-    of_tls("ssl.truststore.certificates", PASSWORD),
-    of_tls("ssl.truststore.location", STRING),
-    of_tls("ssl.truststore.password", PASSWORD),
-    of_tls("ssl.truststore.type", STRING),
-    fixed("super.users", STRING, "", "Authorization is not supported."),
     fixed("telemetry.max.bytes", INT, "1048576", "The maximum size of a client's metrics push."),
     fixed("transaction.max.timeout.ms", INT, "900000", "Transactions are not supported yet."),
     fixed(
@@ -407,7 +386,10 @@ mod tests {
     fn every_default_of_a_topic_config_is_there_and_no_name_is_there_twice() {
         assert!(OTHER_CONFIGS.is_sorted_by_key(|config| config.name));
         assert!(BROKER_CONFIGS.windows(2).all(|pair| pair[0].name < pair[1].name));
-        assert_eq!(BROKER_CONFIGS.len(), OTHER_CONFIGS.len() + TopicDefaults::NAMES.len());
+        assert_eq!(
+            BROKER_CONFIGS.len(),
+            OTHER_CONFIGS.len() + SECURITY_CONFIGS.len() + TopicDefaults::NAMES.len()
+        );
     }
 
     #[test]

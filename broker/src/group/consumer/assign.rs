@@ -6,7 +6,7 @@ use tracing::info;
 use super::assignor::{Assignor, Subscriber};
 use super::group::ConsumerGroup;
 use super::members::ConsumerMember;
-use super::subscriptions::SubscribedTopics;
+use super::subscriptions::{SubscribedTopics, place_of};
 use crate::group::budget::NO_CLIENT;
 use crate::group::sizes;
 
@@ -20,6 +20,7 @@ impl ConsumerGroup {
         let patterns = self.members.iter().filter_map(|member| member.subscription.regex.clone());
         self.subscriptions.retain_patterns(&patterns.collect());
         self.subscriptions.look(now);
+        self.subscriptions.show(&self.members);
         self.assignor = self.preferred_assignor();
         let (subscribers, topics) = self.subscribers();
         let parts = self.assignor.assign(&subscribers, &topics);
@@ -46,14 +47,17 @@ impl ConsumerGroup {
 
     /// The members as an assignor sees them, with their topics.
     pub(super) fn subscribers(&self) -> (Vec<Subscriber<'_>>, SubscribedTopics) {
-        let mut topics = self.subscriptions.matched_topics();
+        let (mut topics, places) = self.subscriptions.matched_topics();
         let mut subscribers = Vec::with_capacity(self.members.len());
-        for ConsumerMember { id, instance_id, subscription, target, .. } in self.members.iter() {
-            let regex = subscription.regex.as_deref();
+        for ConsumerMember { id, instance_id, subscription, target, viewer, .. } in
+            self.members.iter()
+        {
+            let (regex, viewer) = (subscription.regex.as_deref(), viewer.as_ref());
+            let visible = regex.and_then(|regex| self.subscriptions.visible(regex, viewer));
             subscribers.push(Subscriber {
                 name: instance_id.as_deref().unwrap_or(id),
-                expression: regex.and_then(|regex| self.subscriptions.place_of(regex)),
-                named: self.subscriptions.named_topics(subscription, &mut topics),
+                expression: visible.and_then(|visible| place_of(&places, visible)),
+                named: self.subscriptions.named_topics(subscription, viewer, &mut topics),
                 current: target,
             });
         }

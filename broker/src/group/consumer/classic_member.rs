@@ -114,6 +114,7 @@ impl ConsumerGroup {
             assignor: None,
             owned: Some(owned),
             classic: Some(ClassicMembership { session_timeout, protocols: join.protocols }),
+            viewer: join.viewer,
         }
     }
 

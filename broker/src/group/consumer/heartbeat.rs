@@ -57,6 +57,27 @@ impl ConsumerGroup {
         now: Instant,
         heartbeat: &ConsumerHeartbeat,
     ) -> Result<bool, GroupError> {
+        let is_changed = self.update_member(now, heartbeat)?;
+        Ok(self.update_viewer(heartbeat) || is_changed)
+    }
+
+    /// Notes the client of a member. Returns whether the assignment may have other topics for it than it may see.
+    fn update_viewer(&mut self, heartbeat: &ConsumerHeartbeat) -> bool {
+        let member = self.members.get_mut(&heartbeat.member.member_id);
+        let (Some(member), Some(viewer)) = (member, &heartbeat.viewer) else { return false };
+        self.subscriptions.follow_rights(viewer);
+        match member.viewer.replace(viewer.clone()) {
+            Some(before) => before.client != viewer.client,
+            // After a load. Thousands of members must not compute the assignment one after the other.
+            None => !self.subscriptions.is_as_assumed(&member.subscription, viewer),
+        }
+    }
+
+    fn update_member(
+        &mut self,
+        now: Instant,
+        heartbeat: &ConsumerHeartbeat,
+    ) -> Result<bool, GroupError> {
         let present = self.present_member(heartbeat)?;
         let present = present.and_then(|id| self.members.get(&id));
         let is_same = present.is_some_and(|member| {
@@ -230,6 +251,7 @@ fn member(
         step_end: previous.and_then(|m| m.step_end),
         change: 0,
         classic: heartbeat.classic.clone(),
+        viewer: previous.and_then(|m| m.viewer.clone()),
         charge,
     }
 }

@@ -15,6 +15,7 @@ use super::assignor::Assignor;
 use crate::group::budget::Charge;
 use crate::group::error::GroupError;
 use crate::group::request::ClassicMembership;
+use crate::group::topic_catalog::TopicViewer;
 
 /// The epoch of a static member that has left and will return (Kafka's constant).
 pub(super) const AWAY_EPOCH: i32 = -2;
@@ -41,6 +42,8 @@ pub(super) struct ConsumerMember {
     pub change: u64,
     /// Set when it speaks the classic protocol.
     pub classic: Option<ClassicMembership>,
+    /// Its right to see topics; `None` without an authorizer, and between a load and its next request.
+    pub viewer: Option<TopicViewer>,
     /// The memory of its names and its subscription.
     pub charge: Charge,
 }

@@ -84,6 +84,7 @@ impl ConsumerGroup {
             step_end: None,
             change: 0,
             classic,
+            viewer: None,
             charge,
         };
         member.renew_session(now, self.options.consumers.session_timeout);

@@ -42,6 +42,8 @@
 //!
 //! The epoch moves only when a partition of some member changes, not with every change of a subscription.
 //! The assignment is computed together with the change that causes it, so there is no state "Assigning".
+//! A member gets only topics that it may describe. Kafka checks names once, and matches the expressions of all
+//! members with the rights of one.
 //!
 //! Sources: `GroupMetadataManager.consumerGroupHeartbeat`, `CurrentAssignmentBuilder`, `ConsumerGroup`.
 
@@ -55,6 +57,7 @@ mod leave;
 mod members;
 mod metadata;
 mod offsets;
+mod pattern;
 mod session;
 mod subscriptions;
 mod topic_classes;

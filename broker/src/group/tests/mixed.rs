@@ -119,6 +119,7 @@ impl Client {
             supports_skipping_assignment: true,
             reason: None,
             new_member_id: "".into(),
+            viewer: None,
         }
     }
 

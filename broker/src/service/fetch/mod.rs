@@ -16,6 +16,7 @@ mod long_polls;
 mod plan;
 mod positions;
 mod preferred_replica;
+mod read_rights;
 mod record_reader;
 
 pub(crate) use long_polls::LongPolls;
@@ -38,9 +39,11 @@ use ottla_storage::read::{
 use self::long_polls::LongPoll;
 use self::plan::ResponseTopics;
 use self::preferred_replica::PreferredReplicas;
+use self::read_rights::ReadRights;
 use self::record_reader::RecordReader;
 use super::{
-    Caller, ClientChannel, ResponseSizes, Service, ServiceErrorKind, TopicKey, WantedPartition,
+    AclOperation, Caller, ClientChannel, ResponseSizes, Service, ServiceErrorKind, TopicKey,
+    WantedPartition,
 };
 use crate::context::Context;
 use crate::limits;
@@ -85,9 +88,9 @@ pub struct FetchResult<P> {
 /// One topic in the result of a fetch.
 #[derive(Debug)]
 pub struct TopicRecords<P> {
-    /// Its name; empty for an unknown id.
+    /// Its name; empty for an id that is unknown or denied.
     pub name: Bytes,
-    /// Its id; zero for an unknown name.
+    /// Its id; zero for a name that is unknown or denied.
     pub id: TopicId,
     /// Its partitions, in the order of the request.
     pub partitions: Vec<P>,
@@ -128,6 +131,7 @@ pub struct PendingFetch {
     long_poll: LongPoll,
     positions: FetchPositions,
     topics: ResponseTopics,
+    rights: ReadRights,
     /// Bytes of the response besides its records.
     overhead_bytes: usize,
     read: FetchParams,
@@ -153,6 +157,7 @@ impl Service {
     ) -> PendingFetch {
         let (context, client) = (&self.context, caller.key());
         let (moved, wait_max) = self.moved_partitions(caller, channel, options);
+        let rights = ReadRights::new(self, caller);
         let (topics, partitions) =
             ResponseTopics::new(self.resolver(caller), moved.as_ref(), wanted);
         let preferred = match options.may_redirect && !partitions.is_empty() {
@@ -197,12 +202,19 @@ impl Service {
             positions: channel.positions.clone(),
             overhead_bytes: topics.overhead_bytes(options) + endpoints_bytes,
             topics,
+            rights,
             read,
             moved,
             preferred,
             pause,
             plan_memory,
         }
+    }
+
+    /// Checks a caller that claims to be a replica. Without the right of a node, all its topics are denied.
+    pub(crate) fn authorize_replica(&self, caller: &Caller) -> Result<(), ServiceErrorKind> {
+        let allowed = self.access(caller).cluster(AclOperation::ClusterAction);
+        allowed.map_err(|_| ServiceErrorKind::TopicDenied)
     }
 
     /// The route of a caller whose partitions may be refused, and the longest wait of its fetch.
@@ -243,7 +255,7 @@ impl PendingFetch {
     /// Waits for records, and reads them. `convert` makes the caller's form of each partition from its index and its
     /// outcome, so that no second list of partitions exists.
     pub async fn records<P>(
-        self,
+        mut self,
         mut convert: impl FnMut(i32, FetchOutcome) -> P,
     ) -> Result<FetchResult<P>, NoResponseMemory> {
         if self.preferred.as_ref().is_some_and(|preferred| preferred.is_repeated) {
@@ -266,11 +278,12 @@ impl PendingFetch {
             Ok(()) if self.preferred.is_some() => {
                 (without_offsets(&requested, None), reader.reserve_overhead().await?)
             }
-            Ok(()) => reader.read(self.read).await?,
+            Ok(()) => reader.read(self.read, self.rights.until_denied(&mut self.topics)).await?,
             Err(error) => {
                 (without_offsets(&requested, Some(error)), reader.reserve_overhead().await?)
             }
         };
+        self.rights.check(&mut self.topics);
         self.positions.advance(&requested, &fetched);
         if self.preferred.is_some() {
             self.positions.clear();

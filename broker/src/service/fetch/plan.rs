@@ -30,6 +30,8 @@ struct NamedTopic {
     named_by: NamedBy,
     /// The number of its partitions in the request.
     partitions: u32,
+    /// The caller has lost its right on the topic since the request began.
+    is_denied: bool,
 }
 
 enum ResolvedTopic {
@@ -91,8 +93,23 @@ impl ResponseTopics {
             ))),
             (Err(_), TopicKey::Id(id)) => ResolvedTopic::Unknown(Box::new((Bytes::new(), id))),
         };
-        self.topics.push(NamedTopic { name, named_by: key.named_by(), partitions: 0 });
+        self.topics.push(NamedTopic {
+            name,
+            named_by: key.named_by(),
+            partitions: 0,
+            is_denied: false,
+        });
         topic
+    }
+
+    /// Denies the known topics that fail a check of their name. Returns whether there are further ones.
+    pub fn deny_unless(&mut self, is_allowed: impl Fn(&str) -> bool) -> bool {
+        let mut has_denied = false;
+        for topic in self.topics.iter_mut().filter(|topic| !topic.is_denied) {
+            topic.is_denied = topic.name.known().is_some_and(|one| !is_allowed(one.name.as_str()));
+            has_denied |= topic.is_denied;
+        }
+        has_denied
     }
 
     /// Whether a partition is refused.
@@ -163,6 +180,11 @@ impl ResponseTopics {
             let partitions = (0..topic.partitions).filter_map(|_| {
                 let refusal = refused.next_if(|(at, ..)| *at == position);
                 position += 1;
+                if topic.is_denied {
+                    let index = refusal.map(|(_, index, _)| index);
+                    let index = index.or_else(|| fetched.next().map(|(index, _)| index))?;
+                    return Some(convert(index, FetchOutcome::Refused(Kind::TopicDenied)));
+                }
                 if let Some((_, index, kind)) = refusal {
                     let route = moved.filter(|_| kind == Kind::WrongBroker);
                     let hint = route.and_then(|route| route.other_leader(known.as_ref()?, index));

@@ -31,10 +31,11 @@ pub(super) struct RecordReader<'a> {
 }
 
 impl RecordReader<'_> {
-    /// The partitions of the response, and its memory.
+    /// The partitions of the response, and its memory. `denied` ends the wait for records.
     pub async fn read(
         &self,
         request: FetchParams,
+        denied: impl Future<Output = ()>,
     ) -> Result<(Vec<FetchedPartition>, Option<Reservation>), NoResponseMemory> {
         let (reader, budget) = (&self.context.reader, &self.context.budgets.responses);
         let at_once = FetchParams { max_wait: Duration::ZERO, ..request.clone() };
@@ -45,6 +46,7 @@ impl RecordReader<'_> {
             // respond with the records that there are.
             () = self.context.until_draining() => reader.fetch(at_once.clone()).await,
             () = self.long_poll.interrupted() => reader.fetch(at_once.clone()).await,
+            () = denied => reader.fetch(at_once.clone()).await,
         };
         let bytes = records_bytes(&fetched) + self.overhead_bytes;
         if bytes <= limits::SMALL_RESPONSE_BYTES {

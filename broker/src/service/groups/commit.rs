@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ottla_format::command::CommittedOffset;
-use ottla_model::{GroupId, PartitionId, TopicName};
+use ottla_model::{GroupId, PartitionId, ResourceType, TopicName};
 
 use super::GroupService;
 use crate::group::limits::{OFFSET_COMMIT_BYTES_MAX, OFFSET_METADATA_LENGTH_MAX};
@@ -41,9 +41,6 @@ impl GroupService<'_> {
         author: CommitAuthor,
         requested: Vec<PartitionsOf<String, CommittedOffset>>,
     ) -> Vec<PartitionsOf<String, Result<(), Kind>>> {
-        self.resolver
-            .catch_up(self.resolver.lacks_partitions(AclOperation::Read, &requested))
-            .await;
         let response_bytes = response_bytes(&requested);
         let group = match self.resolver.group(AclOperation::Read, group) {
             Ok(_) if response_bytes > OFFSET_COMMIT_BYTES_MAX => Err(GroupError::CommitTooLarge),
@@ -53,6 +50,9 @@ impl GroupService<'_> {
             Ok(group) => group,
             Err(error) => return map_partitions(requested, |_| Err(Kind::Group(error))),
         };
+        self.resolver
+            .catch_up(self.resolver.lacks_partitions(AclOperation::Read, &requested))
+            .await;
         let checked: Vec<_> = requested.into_iter().map(|named| self.check_commit(named)).collect();
         let accepted = checked.iter().flat_map(|topic| &topic.partitions);
         let offsets: BTreeMap<_, _> = accepted.flat_map(|(_, commit)| commit).cloned().collect();
@@ -106,24 +106,23 @@ impl GroupService<'_> {
         requested: Vec<PartitionsOf<&str, ()>>,
     ) -> Result<Vec<Vec<Result<(), Kind>>>, GroupError> {
         let group = self.resolver.group(AclOperation::Delete, group)?;
-        self.resolver
-            .catch_up(self.resolver.lacks_partitions(AclOperation::Read, &requested))
-            .await;
-        let find = |named: &PartitionsOf<&str, ()>| {
-            self.resolver.topic(AclOperation::Read, TopicKey::Name(named.topic))
-        };
-        let topics: Vec<_> = requested.iter().map(find).collect();
+        let topics = self.resolver.find_topics(AclOperation::Read, &requested).await;
         let mut existing: BTreeMap<TopicName, BTreeSet<PartitionId>> = BTreeMap::new();
         for (named, topic) in requested.iter().zip(&topics) {
             let Ok(topic) = topic else { continue };
             let partitions = named.indexes().filter_map(|index| partition_of(topic, index).ok());
             existing.entry(topic.name.clone()).or_default().extend(partitions);
         }
+        let entry = self.access().audit("OffsetDelete", ResourceType::Group, group.as_str());
+        let entry = entry.with_configs("partitions", existing.iter().map(listed_partitions));
         let deleted = existing
             .into_iter()
             .map(|(topic, partitions)| (topic, partitions.into_iter().collect()));
         let deletion = GroupDeletion::Offsets(deleted.collect());
-        let kept = self.coordinator.delete(&group, deletion).await?;
+        let kept = self.coordinator.delete(&group, deletion).await;
+        let names: Vec<_> = kept.iter().flatten().map(TopicName::as_str).collect();
+        entry.with("kept", names.join(",")).finish(&kept);
+        let kept = kept?;
         let results = requested.iter().zip(topics).map(|(named, topic)| {
             let is_kept = topic.as_ref().is_ok_and(|topic| kept.contains(&topic.name));
             let result = |index| {
@@ -134,6 +133,14 @@ impl GroupService<'_> {
         });
         Ok(results.collect())
     }
+}
+
+/// The name of a topic with the indexes of its partitions, for the audit log.
+fn listed_partitions<'a>(
+    (topic, partitions): (&'a TopicName, &BTreeSet<PartitionId>),
+) -> (&'a str, Option<String>) {
+    let indexes: Vec<_> = partitions.iter().map(|one| one.index.0.to_string()).collect();
+    (topic.as_str(), Some(indexes.join(",")))
 }
 
 /// Memory for the result of a commit, until the offsets are stored.
@@ -148,7 +155,7 @@ fn response_bytes(requested: &[PartitionsOf<String, CommittedOffset>]) -> usize 
 }
 
 /// The same topics and partitions, with another value for each partition.
-pub(super) fn map_partitions<P, Q>(
+fn map_partitions<P, Q>(
     topics: Vec<PartitionsOf<String, P>>,
     map: impl Fn(P) -> Q,
 ) -> Vec<PartitionsOf<String, Q>> {

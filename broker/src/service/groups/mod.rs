@@ -10,16 +10,17 @@ pub use read_offsets::{
     GroupOffsetsFailure, GroupOffsetsRequest, GroupOffsetsResult, TopicOffsets,
 };
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_control_api::view::TopicInfo;
-use ottla_model::{BrokerId, GroupId, HostPort};
+use ottla_model::{BrokerId, GroupId, HostPort, ResourceType};
 use ottla_storage::budget::Reservation;
 use tokio::time::Instant;
 
-use super::resolver::{AclOperation, Resolver, TopicLookup};
-use super::{Caller, TopicKey};
+use super::resolver::{AclOperation, Resolver};
+use super::{Access, Caller, TopicKey};
 use crate::group::limits::LOAD_WAIT;
 use crate::group::{
     ConsumerGroupDescription, ConsumerHeartbeat, ConsumerLeave, ConsumerProgress, Coordinators,
@@ -36,17 +37,30 @@ pub struct GroupService<'a> {
 }
 
 impl<'a> GroupService<'a> {
+    pub(super) fn of(coordinator: &'a GroupCoordinator, resolver: Resolver<'a>) -> Self {
+        Self { coordinator, resolver }
+    }
+
+    /// The operations of a broker without security.
+    #[cfg(test)]
     pub(crate) fn new(
         coordinator: &'a GroupCoordinator,
-        topics: &'a dyn TopicLookup,
+        topics: &'a dyn super::TopicLookup,
         caller: &'a Caller,
     ) -> Self {
-        Self { coordinator, resolver: Resolver { topics, caller } }
+        use std::sync::LazyLock;
+        static OPEN: LazyLock<crate::BrokerSecurity> = LazyLock::new(Default::default);
+        Self::of(coordinator, Resolver { topics, access: Access::new(&OPEN, caller) })
     }
 
     /// The caller.
     pub fn caller(self) -> &'a Caller {
-        self.resolver.caller
+        self.access().caller()
+    }
+
+    /// The caller's checks.
+    pub(crate) fn access(self) -> Access<'a> {
+        self.resolver.access
     }
 
     /// Reserves memory for a result that may wait until it is sent. `None` when the caller, or all callers, use too much.
@@ -79,8 +93,11 @@ impl<'a> GroupService<'a> {
         join: JoinGroup,
     ) -> Result<JoinedGroup, JoinGroupError> {
         match self.resolver.group(AclOperation::Read, group) {
-            Ok(group) => self.coordinator.join_group(&group, join).await,
-            Err(error) => Err(JoinGroupError { error, member_id: join.member_id }),
+            Ok(group) => {
+                let viewer = self.access().viewer();
+                self.coordinator.join_group(&group, JoinGroup { viewer, ..join }).await
+            }
+            Err(error) => Err(JoinGroupError { error, member_id: "".into() }),
         }
     }
 
@@ -132,12 +149,23 @@ impl<'a> GroupService<'a> {
         group: GroupId,
         heartbeat: ConsumerHeartbeat,
     ) -> Result<(ConsumerProgress, Duration), GroupError> {
-        let group = self.resolver.group(AclOperation::Read, group)?;
-        for name in heartbeat.topics.iter().flatten() {
-            self.resolver.subscription(name)?;
-        }
+        let names = heartbeat.topics.iter().flatten().map(|name| &**name);
+        let group = self.authorize_consumer(group, names)?;
+        let heartbeat = ConsumerHeartbeat { viewer: self.access().viewer(), ..heartbeat };
         let progress = self.coordinator.consumer_heartbeat(&group, heartbeat).await?;
         Ok((progress, self.coordinator.consumer_heartbeat_interval(&group)))
+    }
+
+    /// Checks that the caller may be a member of a group, and describe the topics that it names.
+    pub(crate) fn authorize_consumer<'n>(
+        self,
+        group: GroupId,
+        mut topics: impl Iterator<Item = &'n str>,
+    ) -> Result<GroupId, GroupError> {
+        let group = self.resolver.group(AclOperation::Read, group)?;
+        let allowed =
+            topics.try_for_each(|name| self.resolver.authorize(AclOperation::Describe, name));
+        allowed.map(|()| group).map_err(|_| GroupError::TopicDenied)
     }
 
     /// Describes a classic group. `memory` and `deadline` are those of the request, which may name many groups.
@@ -151,7 +179,8 @@ impl<'a> GroupService<'a> {
         self.coordinator.describe(&group, memory, deadline).await
     }
 
-    /// Describes a consumer group. `memory` and `deadline` are those of the request, which may name many groups.
+    /// Describes a consumer group, if the caller may describe all its assigned topics. `memory` and `deadline` are
+    /// those of the request, which may name many groups.
     pub async fn describe_consumers(
         self,
         group: GroupId,
@@ -159,26 +188,42 @@ impl<'a> GroupService<'a> {
         deadline: Instant,
     ) -> Result<ConsumerGroupDescription, GroupError> {
         let group = self.resolver.group(AclOperation::Describe, group)?;
-        self.coordinator.describe_consumers(&group, memory, deadline).await
+        let description = self.coordinator.describe_consumers(&group, memory, deadline).await?;
+        let members = description.members.iter();
+        let assigned = members.flat_map(|one| one.assignment.assigned.iter().chain(&one.target));
+        for id in assigned.map(|partition| partition.topic).collect::<BTreeSet<_>>() {
+            // A deleted topic is not shown.
+            let stored = self.resolver.granted().topic(AclOperation::Describe, TopicKey::Id(id));
+            let Ok(topic) = stored else { continue };
+            let allowed = self.resolver.authorize(AclOperation::Describe, topic.name.as_str());
+            allowed.map_err(|_| GroupError::TopicDenied)?;
+        }
+        Ok(description)
     }
 
-    /// The groups that this broker coordinates, with their memory.
+    /// The groups that this broker coordinates and the caller may describe, with their memory. As in Kafka, the
+    /// right to describe the cluster shows all of them.
     pub async fn list(self) -> Result<(Vec<ListedGroup>, Reservation), GroupError> {
         let deadline = Instant::now() + LOAD_WAIT;
         let (mut groups, memory) = self.coordinator.list(self.caller().key(), deadline).await?;
-        groups
-            .retain(|group| self.resolver.group(AclOperation::Describe, group.id.clone()).is_ok());
+        let access = self.resolver.or_cluster(AclOperation::Describe).access;
+        groups.retain(|one| {
+            access.permits(AclOperation::Describe, ResourceType::Group, one.id.as_str())
+        });
         Ok((groups, memory))
     }
 
     /// Deletes a group without members, with its offsets.
     pub async fn delete_group(self, group: GroupId) -> Result<(), GroupError> {
         let group = self.resolver.group(AclOperation::Delete, group)?;
-        self.coordinator.delete(&group, GroupDeletion::Group).await.map(drop)
+        let entry = self.access().audit("DeleteGroups", ResourceType::Group, group.as_str());
+        let deleted = self.coordinator.delete(&group, GroupDeletion::Group).await.map(drop);
+        entry.finish(&deleted);
+        deleted
     }
 
-    /// A topic in which a group has offsets, for its description.
+    /// A topic in which a group has offsets or partitions, if the caller may describe it.
     pub fn described_topic(self, key: TopicKey<'_>) -> Option<Arc<TopicInfo>> {
-        self.resolver.topic(AclOperation::Describe, key).ok()
+        self.resolver.quiet().topic(AclOperation::Describe, key).ok()
     }
 }

@@ -11,10 +11,12 @@ use ottla_storage::budget::Reservation;
 use tokio::time::Instant;
 
 use super::GroupService;
-use super::commit::{TOPIC_BYTES, map_partitions};
+use super::commit::TOPIC_BYTES;
 use crate::group::limits::LOAD_WAIT;
 use crate::group::{ConsumerEpoch, GroupError};
-use crate::service::{AclOperation, PartitionsOf, ResponseSizes, TopicKey};
+use crate::service::{
+    AclOperation, PartitionsOf, ResponseSizes, ServiceErrorKind as Kind, TopicKey,
+};
 
 /// The offsets that a caller asks of one group.
 #[derive(Clone, Debug)]
@@ -23,12 +25,20 @@ pub struct GroupOffsetsRequest {
     pub group: GroupId,
     /// The sender, if it is a member of a consumer group. Its epoch is checked first, which only the coordinator can.
     pub member: Option<ConsumerEpoch>,
-    /// The partitions; `None`: all that have an offset.
+    /// The partitions; `None`: all that have an offset, of the topics that the caller may describe.
     pub topics: Option<Vec<PartitionsOf<String, ()>>>,
 }
 
-/// The offsets of one topic, in the order of the request; `None` for a partition without one.
-pub type TopicOffsets = PartitionsOf<String, Option<CommittedOffset>>;
+/// The offsets of one topic.
+#[derive(Clone, Debug, PartialEq)]
+pub struct TopicOffsets {
+    /// Its name.
+    pub topic: String,
+    /// Its partitions in the order of the request; `None` for one without an offset.
+    pub partitions: Vec<(i32, Option<CommittedOffset>)>,
+    /// The caller may not describe the topic, and sees no offset.
+    pub is_denied: bool,
+}
 
 /// The offsets of one group, or its error.
 pub type GroupOffsetsResult = Result<Vec<TopicOffsets>, GroupOffsetsFailure>;
@@ -96,7 +106,15 @@ impl GroupService<'_> {
         memory: &mut Reservation,
         deadline: Instant,
     ) -> GroupOffsetsResult {
-        let partitions = requested.as_ref().and_then(|requested| self.known_partitions(requested));
+        let resolve = |named: &PartitionsOf<String, ()>| {
+            let topic = self.resolver.topic(AclOperation::Describe, TopicKey::Name(&named.topic));
+            topic.map(|topic| topic.id)
+        };
+        let ids: Vec<_> = requested.iter().flatten().map(resolve).collect();
+        // An unknown name may belong to a topic that the view lacks and that has an offset. All offsets tell.
+        let has_unknown = ids.contains(&Err(Kind::UnknownTopic));
+        let known = requested.as_ref().filter(|_| !has_unknown);
+        let partitions = known.map(|requested| known_partitions(requested, &ids));
         let offsets =
             match self.coordinator.fetch_offsets(group, partitions, memory, deadline).await {
                 Ok(offsets) => offsets,
@@ -113,36 +131,17 @@ impl GroupService<'_> {
         let Some(requested) = requested else {
             return if is_behind() { loading(Vec::new()) } else { Ok(self.by_topic(offsets)) };
         };
-        if requested.iter().any(|named| self.topic_id(&named.topic).is_none()) && is_behind() {
-            // An unknown name may belong to a topic that the view lacks and that has an offset.
+        if has_unknown && is_behind() {
             return loading(requested);
         }
-        let fetched = requested.into_iter().map(|named| {
-            let topic = self.topic_id(&named.topic);
+        let fetched = requested.into_iter().zip(ids).map(|(named, id)| {
             let find = |index| {
-                offsets.get(&PartitionId { topic: topic?, index: PartitionIndex(index) }).cloned()
+                offsets.get(&PartitionId { topic: id.ok()?, index: PartitionIndex(index) }).cloned()
             };
-            let partitions = named.partitions.into_iter().map(|(index, ())| (index, find(index)));
-            PartitionsOf::new(named.topic, partitions)
+            let partitions = named.indexes().map(|index| (index, find(index))).collect();
+            TopicOffsets { topic: named.topic, partitions, is_denied: id == Err(Kind::TopicDenied) }
         });
         Ok(fetched.collect())
-    }
-
-    fn topic_id(self, name: &str) -> Option<TopicId> {
-        self.described_topic(TopicKey::Name(name)).map(|topic| topic.id)
-    }
-
-    /// The requested partitions; `None` when a name is unknown. All offsets tell then whether it belongs to
-    /// a topic that the view lacks.
-    fn known_partitions(self, requested: &[PartitionsOf<String, ()>]) -> Option<Vec<PartitionId>> {
-        let mut known = Vec::new();
-        for named in requested {
-            let topic = self.topic_id(&named.topic)?;
-            known.extend(
-                named.indexes().map(|index| PartitionId { topic, index: PartitionIndex(index) }),
-            );
-        }
-        Some(known)
     }
 
     fn by_topic(self, offsets: BTreeMap<PartitionId, CommittedOffset>) -> Vec<TopicOffsets> {
@@ -152,10 +151,29 @@ impl GroupService<'_> {
         }
         let fetched = |(id, partitions)| {
             let topic = self.described_topic(TopicKey::Id(id))?;
-            Some(PartitionsOf { topic: topic.name.as_str().to_owned(), partitions })
+            Some(TopicOffsets {
+                topic: topic.name.as_str().to_owned(),
+                partitions,
+                is_denied: false,
+            })
         };
         by_topic.into_iter().filter_map(fetched).collect()
     }
+}
+
+/// The requested partitions of the topics that have an id.
+fn known_partitions(
+    requested: &[PartitionsOf<String, ()>],
+    ids: &[Result<TopicId, Kind>],
+) -> Vec<PartitionId> {
+    let mut known = Vec::new();
+    for (named, id) in requested.iter().zip(ids) {
+        let Ok(topic) = *id else { continue };
+        known.extend(
+            named.indexes().map(|index| PartitionId { topic, index: PartitionIndex(index) }),
+        );
+    }
+    known
 }
 
 /// Memory of the requested topics while offsets are read.
@@ -188,9 +206,9 @@ fn with_memory(
     if memory.try_grow((before + bytes).saturating_sub(memory.bytes())) {
         Ok(fetched)
     } else {
-        Err(GroupOffsetsFailure {
-            error: GroupError::Loading,
-            requested: map_partitions(fetched, drop),
-        })
+        let requested = fetched.into_iter().map(|TopicOffsets { topic, partitions, .. }| {
+            PartitionsOf::indexed(topic, partitions.into_iter().map(|(index, _)| index))
+        });
+        Err(GroupOffsetsFailure { error: GroupError::Loading, requested: requested.collect() })
     }
 }

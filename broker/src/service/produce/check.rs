@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use ottla_control_api::topic_configs::TopicSettings;
-use ottla_model::{PartitionId, TimestampMs, TimestampType};
+use ottla_model::{PartitionId, ResourceType, TimestampMs, TimestampType};
 use ottla_storage::write::AppendBatch;
 use ottla_wire::batch::Compression;
 use ottla_wire::batch_error::BatchError;
@@ -16,7 +16,7 @@ use crate::routing::libraries::FollowedRefusals;
 use crate::routing::route::LeaderHint;
 use crate::service::repeated::RepeatedPartitions;
 use crate::service::resolver::{AclOperation, is_internal, partition_of};
-use crate::service::{Caller, PartitionsOf, Service, TopicKey};
+use crate::service::{Access, Caller, PartitionsOf, Service, TopicKey};
 use crate::service_error::{NamedBy, ServiceError, ServiceErrorKind as Kind};
 
 /// Why a batch is not stored.
@@ -76,6 +76,24 @@ pub(super) struct BatchTerms<'a> {
     pub allows_zstd: bool,
     /// The partitions that are refused because they have moved.
     pub departures: Option<&'a Departures>,
+    /// The result of [`check_transaction`].
+    pub transaction: Result<(), Kind>,
+}
+
+/// Checks the right on the transactional id of a request with a transactional batch. Its denial fails all batches.
+pub(super) fn check_transaction(
+    access: Access<'_>,
+    topics: &[PartitionsOf<TopicKey<'_>, Bytes>],
+    transactional_id: Option<&str>,
+) -> Result<(), Kind> {
+    let Some(id) = transactional_id else { return Ok(()) };
+    let is_transactional = |(_, bytes): &(i32, Bytes)| {
+        ReceivedBatch::read(bytes.clone()).is_ok_and(|batch| batch.is_transactional())
+    };
+    match topics.iter().flat_map(|topic| &topic.partitions).any(is_transactional) {
+        true => access.require(AclOperation::Write, ResourceType::TransactionalId, id),
+        false => Ok(()),
+    }
 }
 
 /// The departures of a producer, unless their refusal would harm it and this broker can store its batches.
@@ -87,11 +105,14 @@ pub(super) fn followed_departures(
 ) -> Option<Departures> {
     let departures = service.context.departures(caller)?;
     let has_moved_whole = |named: &PartitionsOf<TopicKey<'_>, Bytes>| {
-        service.resolver(caller).topic(AclOperation::Write, named.topic).is_ok_and(|topic| {
-            named.indexes().all(|index| {
-                partition_of(&topic, index).is_ok() && departures.leader(&topic, index).is_some()
-            })
-        })
+        service.resolver(caller).quiet().topic(AclOperation::Write, named.topic).is_ok_and(
+            |topic| {
+                named.indexes().all(|index| {
+                    partition_of(&topic, index).is_ok()
+                        && departures.leader(&topic, index).is_some()
+                })
+            },
+        )
     };
     let is_followed = match follows {
         FollowedRefusals::Never => false,
@@ -167,16 +188,20 @@ fn check_headers(
     topics: Vec<PartitionsOf<TopicKey<'_>, Bytes>>,
     terms: BatchTerms<'_>,
 ) -> Vec<ReceivedTopic> {
-    let BatchTerms { acks, allows_zstd, departures } = terms;
+    let BatchTerms { acks, allows_zstd, departures, transaction } = terms;
     let acks_are_valid = matches!(acks, -1..=1);
     let repeated =
         RepeatedPartitions::of(topics.iter().map(|named| (named.topic, named.indexes())));
     let received_topic = |(topic_at, named): (usize, PartitionsOf<TopicKey<'_>, Bytes>)| {
-        let topic = match service.resolver(caller).topic(AclOperation::Write, named.topic) {
+        let resolve = |()| service.resolver(caller).topic(AclOperation::Write, named.topic);
+        let topic = match transaction.and_then(resolve) {
             Ok(topic) if is_internal(&topic) => Err(Kind::InvalidTopic),
             topic => topic.map(|topic| (service.context.cluster.of_topic(&topic), topic)),
         };
         let receive = |index, bytes| -> Result<ReceivedPartition, BatchRejection> {
+            if let Err(denial @ (Kind::TopicDenied | Kind::TransactionalIdDenied)) = &topic {
+                return Err((*denial).into());
+            }
             if !acks_are_valid {
                 return Err(Kind::InvalidAcks.into());
             }

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ottla_format::command::BatchOutcome;
-use ottla_model::{Offset, PartitionId, ProducerId, TimestampMs};
+use ottla_model::{Offset, PartitionId, ProducerId, ResourceType, TimestampMs};
 use ottla_storage::budget::{BudgetError, Reservation};
 use ottla_storage::view::View;
 use ottla_storage::write::{AppendBatch, AppendError, AppendRequest, AppendResult, AppendTicket};
@@ -35,6 +35,8 @@ pub struct ProduceParams<'a> {
     pub topics: Vec<PartitionsOf<TopicKey<'a>, Bytes>>,
     /// 1 and −1: the caller waits until the batches are durable. 0: it does not. Any other value rejects all batches.
     pub acks: i16,
+    /// The transactional id that the caller names.
+    pub transactional_id: Option<&'a str>,
     /// The refusals that move the caller to another broker. Other batches of moved partitions are stored.
     pub follows: FollowedRefusals,
     /// The time after which an undecided batch is reported as timed out. It counts with `acks` −1 only.
@@ -117,7 +119,10 @@ impl Service {
     ) -> PendingProduce {
         let ProduceParams { topics, acks, allows_zstd, follows, .. } = params;
         let departures = check::followed_departures(self, caller, &topics, follows);
-        let terms = check::BatchTerms { acks, allows_zstd, departures: departures.as_ref() };
+        let transaction =
+            check::check_transaction(self.access(caller), &topics, params.transactional_id);
+        let terms =
+            check::BatchTerms { acks, allows_zstd, departures: departures.as_ref(), transaction };
         let checked = check::check_batches(self, caller, topics, terms).await;
         let leaders = departures.map_or_else(Vec::new, |departures| {
             let batches = checked.iter().flat_map(|topic| &topic.partitions);
@@ -159,13 +164,27 @@ impl Service {
 
     /// The number of partitions of a topic that the caller writes, if it exists.
     pub(crate) fn partition_count(&self, caller: &Caller, name: &str) -> Option<usize> {
-        let topic = self.resolver(caller).topic(AclOperation::Write, TopicKey::Name(name)).ok()?;
+        let topic =
+            self.resolver(caller).quiet().topic(AclOperation::Write, TopicKey::Name(name)).ok()?;
         usize::try_from(topic.partitions).ok()
+    }
+
+    /// Checks that the caller may get the id of an idempotent producer, or of a transactional one.
+    pub(crate) fn authorize_producer(
+        &self,
+        caller: &Caller,
+        transactional_id: Option<&str>,
+    ) -> Result<(), Kind> {
+        let access = self.access(caller);
+        match transactional_id {
+            Some(id) => access.require(AclOperation::Write, ResourceType::TransactionalId, id),
+            None => access.idempotent_write(),
+        }
     }
 
     /// Allocates the id of an idempotent producer. Its epoch is 0.
     pub async fn new_producer_id(&self, caller: &Caller) -> Result<ProducerId, Kind> {
-        self.resolver(caller).cluster(AclOperation::IdempotentWrite)?;
+        self.authorize_producer(caller, None)?;
         self.context.producers.ids.next().await.map_err(|error| Kind::of_producer_id(&error))
     }
 }

@@ -12,14 +12,15 @@ use ottla_control_api::view::TopicInfo;
 use ottla_control_api::{OpError, retry};
 use ottla_format::command::{AssignRefusal, AssignReplicas, ReplicaAssignment};
 use ottla_format::limits::CONFIG_VALUE_BYTES_MAX;
-use ottla_model::{BrokerId, TopicId};
+use ottla_model::{BrokerId, ResourceType, TopicId};
 use tokio::time::{Instant, timeout_at};
 
 use crate::configs::topic::{ASSIGNMENTS_FROM, TopicChange, has_level};
 use crate::limits;
-use crate::routing::placement::assignment::ChosenReplicas;
+use crate::routing::placement::assignment::{ChosenReplicas, config_text};
 use crate::routing::placement::{Placement, RankedBrokers};
 use crate::service::change_turns::ChangeTurns;
+use crate::service::resolver::Resolver;
 use crate::service::{AclOperation, Caller, PartitionsOf, Service, TopicKey, partition_of};
 use crate::service_error::{ServiceError, ServiceErrorKind as Kind};
 
@@ -96,42 +97,55 @@ impl Service {
         caller: &Caller,
         requested: Vec<PartitionsOf<&str, Option<Vec<BrokerId>>>>,
         keeps_factor: bool,
-    ) -> Vec<Vec<Result<(), ServiceError>>> {
-        let resolver = self.resolver(caller);
+    ) -> Result<Vec<Vec<Result<(), ServiceError>>>, Kind> {
+        let resolver = self.resolver(caller).for_cluster(AclOperation::Alter)?;
         resolver.refresh(resolver.lacks_partitions(AclOperation::Alter, &requested)).await;
-        let reassign = |at: usize| self.reassign_topic(caller, &requested[at], keeps_factor);
+        let reassign = |at: usize| self.reassign_topic(resolver, &requested[at], keeps_factor);
         let topic = |at: usize| requested[at].topic;
         let results = ChangeTurns::new().in_slices(requested.len(), topic, reassign).await;
         let results = requested.iter().zip(results).map(|(named, result)| {
             result.unwrap_or_else(|error| vec![Err(error); named.partitions.len()])
         });
-        results.collect()
+        Ok(results.collect())
+    }
+
+    /// Checks that the caller may list the reassignments in progress, of which there are none.
+    pub fn list_reassignments(&self, caller: &Caller) -> Result<(), Kind> {
+        self.access(caller).cluster(AclOperation::Describe)
     }
 
     /// Returns the result of each partition.
     async fn reassign_topic(
         &self,
-        caller: &Caller,
+        resolver: Resolver<'_>,
         named: &PartitionsOf<&str, Option<Vec<BrokerId>>>,
         keeps_factor: bool,
     ) -> Result<Vec<Result<(), ServiceError>>, ServiceError> {
-        let topic = self.resolver(caller).topic(AclOperation::Alter, TopicKey::Name(named.topic));
+        let topic = resolver.topic(AclOperation::Alter, TopicKey::Name(named.topic));
         let topic = topic.map_err(|kind| ServiceError::fixed(kind, NOT_FOUND))?;
-        let placement = self.context.placement(&caller.listener);
+        let placement = self.context.placement(&resolver.access.caller().listener);
         let (mut valid, mut checked) = (ReplicaAssignment::new(), Vec::new());
         for (index, replicas) in &named.partitions {
             let replicas = replicas.as_deref();
             let replicas = check_reassignment(&placement, &topic, *index, replicas, keeps_factor);
             checked.push(replicas.map(|replicas| drop(valid.insert(*index, replicas))));
         }
-        let assigned = self.assign(caller, &topic, valid).await;
+        if valid.is_empty() {
+            return Ok(checked);
+        }
+        let entry = resolver
+            .access
+            .audit("AlterPartitionReassignments", ResourceType::Topic, named.topic)
+            .with("replicas", config_text(&valid));
+        let assigned = self.assign(resolver, &topic, valid).await;
+        entry.finish(&assigned);
         Ok(checked.into_iter().map(|checked| checked.and(assigned.clone())).collect())
     }
 
     /// Assigns partitions of a topic to brokers. Its other partitions stay as they are.
     pub(super) async fn assign(
         &self,
-        caller: &Caller,
+        resolver: Resolver<'_>,
         topic: &TopicInfo,
         lists: ReplicaAssignment,
     ) -> Result<(), ServiceError> {
@@ -149,7 +163,7 @@ impl Service {
                 expected: [(REPLICAS.to_owned(), topic.configs.get(REPLICAS).cloned())].into(),
             })
         };
-        self.change_topic(caller, AclOperation::Alter, topic.name.as_str(), false, compute).await
+        self.change_topic(resolver, None, topic.name.as_str(), false, compute).await
     }
 
     /// Stores lists with their topic, and waits until this broker shows them. An empty list removes that of its partition.

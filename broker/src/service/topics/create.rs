@@ -3,11 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use ottla_authorizer::AuditEntry;
 use ottla_control_api::topic_configs::{self, REPLICAS, REPLICAS_DECLARED};
 use ottla_control_api::view::TopicInfo;
 use ottla_control_api::{CallErrorKind, OpError, retry};
 use ottla_format::command::{CreateTopic, CreateTopicRefusal, ReplicaAssignment};
-use ottla_model::{BrokerId, TopicId, TopicName};
+use ottla_model::{BrokerId, ResourceType, TopicId, TopicName};
 use tokio::time::Instant;
 use uuid::Uuid;
 
@@ -20,7 +21,8 @@ use crate::context::Context;
 use crate::limits;
 use crate::routing::placement::Placement;
 use crate::routing::placement::assignment::config_text;
-use crate::service::{AclOperation, Caller, Service, is_internal};
+use crate::service::resolver::Resolver;
+use crate::service::{AclOperation, Caller, Service, TopicKey, is_internal};
 use crate::service_error::{ServiceError, ServiceErrorKind as Kind};
 
 /// A topic to create.
@@ -49,6 +51,8 @@ pub struct CreatedTopic {
     pub replication_factor: i16,
     /// Its own configs, as they are stored.
     pub configs: BTreeMap<String, String>,
+    /// Whether the caller may describe its configs. Otherwise it sees only the id.
+    pub is_described: bool,
 }
 
 impl Service {
@@ -59,18 +63,23 @@ impl Service {
         requested: Vec<NewTopic<'_>>,
         options: TopicChangeOptions,
     ) -> TopicResults<CreatedTopic> {
-        let (resolver, deadline) = (self.resolver(caller), change_deadline(options.timeout));
+        let deadline = change_deadline(options.timeout);
+        let resolver = self.resolver(caller).or_cluster(AclOperation::Create);
         let (mut results, others) = refuse_repeated(&requested, |topic| topic.name);
+        let (allowed, denied): (Vec<_>, Vec<_>) = others
+            .into_iter()
+            .partition(|at| resolver.authorize(AclOperation::Create, requested[*at].name).is_ok());
         // Another broker may have deleted it a moment ago.
-        let exists =
-            others.iter().any(|at| !resolver.lacks(AclOperation::Create, requested[*at].name));
-        resolver.catch_up(exists).await;
+        resolver.catch_up(allowed.iter().any(|at| exists(resolver, requested[*at].name))).await;
         let create =
             |at: usize| self.create_topic(caller, &requested[at], options.validate_only, deadline);
-        results.extend(change_each(others, deadline, create).await);
+        results.extend(change_each(allowed, deadline, create).await);
+        let denial = ServiceError::fixed(Kind::TopicDenied, "Authorization failed.");
+        results.extend(denied.into_iter().map(|at| (at, Err(denial.clone()))));
         results
     }
 
+    /// Creates a topic that the caller may create.
     async fn create_topic(
         &self,
         caller: &Caller,
@@ -79,8 +88,8 @@ impl Service {
         deadline: Instant,
     ) -> Result<CreatedTopic, ServiceError> {
         let (context, resolver) = (&*self.context, self.resolver(caller));
-        let name = resolver.topic_name(AclOperation::Create, topic.name)?;
-        if !resolver.lacks(AclOperation::Create, topic.name) {
+        let name = TopicName::new(topic.name)?;
+        if exists(resolver, topic.name) {
             let message = format!("Topic '{name}' already exists.");
             return Err(ServiceError::new(Kind::TopicExists, message));
         }
@@ -99,17 +108,16 @@ impl Service {
         check_level(context, &configs).await?;
         let listed = placement.replicas().list_length(replication_factor.unsigned_abs().into());
         let listed = i16::try_from(listed).unwrap_or(i16::MAX);
-        let created =
-            |id, configs| CreatedTopic { id, partitions, replication_factor: listed, configs };
+        let is_described = resolver.permits(AclOperation::DescribeConfigs, topic.name);
+        let created = |id, configs| CreatedTopic {
+            id,
+            partitions,
+            replication_factor: listed,
+            configs,
+            is_described,
+        };
         if validate_only {
-            // The control plane applies the same rule when it creates a topic.
-            if name.as_str().contains(['.', '_']) {
-                let topics = resolver.all_topics(AclOperation::Describe);
-                let mut stored = topics.iter().filter(|other| !is_internal(other));
-                if let Some(other) = stored.find(|other| name.collides_with(&other.name)) {
-                    return Err(CreateTopicRefusal::Collides(other.name.clone()).into());
-                }
-            }
+            check_collision(resolver, &name)?;
             return Ok(created(TopicId::ZERO, configs));
         }
         let mut lists: ReplicaAssignment = topic.assignments.iter().cloned().collect();
@@ -123,7 +131,7 @@ impl Service {
         }
         let id = random_id(context);
         let command = CreateTopic { id, name, partitions, replication_factor, configs };
-        let topic = store(context, command, deadline).await?;
+        let topic = store(context, resolver, command, deadline).await?;
         self.store_assignment(id, lists).await.map_err(|error| {
             let message = format!(
                 "the topic exists, but its assignment may be missing; reassign it: {}",
@@ -132,6 +140,23 @@ impl Service {
             ServiceError::new(error.kind, message)
         })?;
         Ok(created(id, topic.configs.clone()))
+    }
+}
+
+/// Whether a topic that the caller may create exists.
+fn exists(resolver: Resolver<'_>, name: &str) -> bool {
+    !resolver.granted().lacks(AclOperation::Create, TopicKey::Name(name))
+}
+
+/// Checks a name against the topics that the caller sees. The control plane applies the same rule to all topics.
+fn check_collision(resolver: Resolver<'_>, name: &TopicName) -> Result<(), ServiceError> {
+    if !name.as_str().contains(['.', '_']) {
+        return Ok(());
+    }
+    let topics = resolver.all_topics(AclOperation::Describe);
+    match topics.iter().find(|other| !is_internal(other) && name.collides_with(&other.name)) {
+        Some(other) => Err(CreateTopicRefusal::Collides(other.name.clone()).into()),
+        None => Ok(()),
     }
 }
 
@@ -194,12 +219,22 @@ fn assigned_size(placement: &Placement, topic: &NewTopic<'_>) -> Result<(i32, i1
 /// Creates a topic and waits until the view shows it.
 async fn store(
     context: &Context,
+    resolver: Resolver<'_>,
     command: CreateTopic,
     deadline: Instant,
 ) -> Result<Arc<TopicInfo>, ServiceError> {
+    let entry = audit(resolver, &command);
     let create = || context.control.create_topic(command.clone());
-    let id = match retry(&context.random, Some(deadline), create).await {
+    let created = retry(&context.random, Some(deadline), create).await;
+    entry.finish(&created);
+    let id = match created {
         Ok(id) => id,
+        Err(OpError::Refused(CreateTopicRefusal::Collides(other)))
+            if !resolver.permits(AclOperation::Describe, other.as_str()) =>
+        {
+            let message = "the name is not available: choose another one";
+            return Err(ServiceError::fixed(Kind::InvalidTopic, message));
+        }
         Err(OpError::Refused(refusal)) => return Err(refusal.into()),
         Err(OpError::Call(error)) => {
             return Err(error.into());
@@ -209,14 +244,21 @@ async fn store(
     topic.ok_or_else(|| Kind::TimedOut.into())
 }
 
+fn audit(resolver: Resolver<'_>, command: &CreateTopic) -> AuditEntry {
+    let configs = command.configs.iter().map(|(name, value)| (name, Some(value)));
+    let entry = resolver.access.audit("CreateTopics", ResourceType::Topic, command.name.as_str());
+    entry.with("partitions", command.partitions).with_configs("configs", configs)
+}
+
 /// Topics in which Kafka keeps records of its own. An ordinary topic with such a name would tell monitoring tools
 /// that there are no such records.
 const INTERNAL_TO_KAFKA: [&str; 2] = ["__transaction_state", "__share_group_state"];
 
 /// Creates a topic with the defaults because a client asks for it, unless it was created meanwhile.
-/// No call begins after `deadline`.
+/// The caller may create it. No call begins after `deadline`.
 pub(super) async fn create_automatically(
     context: &Context,
+    resolver: Resolver<'_>,
     name: TopicName,
     deadline: Instant,
 ) -> Result<Arc<TopicInfo>, ServiceError> {
@@ -231,8 +273,14 @@ pub(super) async fn create_automatically(
         replication_factor: context.options.default_replication_factor,
         configs: Default::default(),
     };
+    let entry = audit(resolver, &command).with("automatic", true);
     let create = || context.control.create_topic(command.clone());
-    let id = match retry(&context.random, Some(deadline), create).await {
+    let created = retry(&context.random, Some(deadline), create).await;
+    match &created {
+        Err(OpError::Refused(CreateTopicRefusal::Exists(_))) => entry.discard(),
+        _ => entry.finish(&created),
+    }
+    let id = match created {
         Ok(id) | Err(OpError::Refused(CreateTopicRefusal::Exists(id))) => id,
         Err(OpError::Refused(refusal)) => return Err(refusal.into()),
         // The client repeats its Metadata request on this code.

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use ottla_control_api::retry;
 use ottla_control_api::view::TopicInfo;
-use ottla_model::TopicId;
+use ottla_model::{ResourceType, TopicId};
 use tokio::time::Instant;
 
 use super::{TopicResults, change_deadline, change_each, refuse_repeated, wait_for};
-use crate::service::resolver::check_changeable;
+use crate::service::resolver::{Resolver, check_changeable};
 use crate::service::{AclOperation, Caller, Service, TopicKey};
 use crate::service_error::{NamedBy, ServiceError, ServiceErrorKind as Kind};
 
@@ -30,40 +30,58 @@ impl Service {
         requested: Vec<TopicDeletion<'_>>,
         timeout: Duration,
     ) -> TopicResults<Arc<TopicInfo>> {
-        let (resolver, deadline) = (self.resolver(caller), change_deadline(timeout));
+        let deadline = change_deadline(timeout);
+        let resolver = self.resolver(caller).or_cluster(AclOperation::Delete);
         let (mut results, others) = refuse_repeated(&requested, |topic| *topic);
         let is_missing = others.iter().any(|at| {
             let TopicDeletion { name, id } = requested[*at];
-            resolver
-                .topic(AclOperation::Delete, name.map_or(TopicKey::Id(id), TopicKey::Name))
-                .is_err()
+            match name {
+                Some(name) => resolver.lacks(AclOperation::Describe, TopicKey::Name(name)),
+                None => resolver.lacks(AclOperation::Delete, TopicKey::Id(id)),
+            }
         });
         resolver.catch_up(is_missing).await;
-        let delete = |at: usize| self.delete_topic(caller, requested[at], deadline);
+        let delete = |at: usize| self.delete_topic(resolver, requested[at], deadline);
         results.extend(change_each(others, deadline, delete).await);
         results
     }
 
+    /// The name of a topic that the caller may describe.
+    pub(crate) fn visible_name(&self, caller: &Caller, id: TopicId) -> Option<String> {
+        let topic = self.resolver(caller).quiet().topic(AclOperation::Describe, TopicKey::Id(id));
+        topic.ok().map(|topic| topic.name.to_string())
+    }
+
     async fn delete_topic(
         &self,
-        caller: &Caller,
+        resolver: Resolver<'_>,
         TopicDeletion { name, id }: TopicDeletion<'_>,
         deadline: Instant,
     ) -> Result<Arc<TopicInfo>, ServiceError> {
-        let (context, resolver) = (&*self.context, self.resolver(caller));
+        let context = &*self.context;
         let (topic, named_by) = match name {
             Some(_) if id != TopicId::ZERO => {
                 let message = "specify a topic by name or by id, not both";
                 return Err(ServiceError::new(Kind::InvalidRequest, message));
             }
-            Some(name) => (resolver.named_topic(AclOperation::Delete, name)?, NamedBy::Name),
+            // As in Kafka, the right to describe a topic is enough to learn that it does not exist.
+            Some(name) => {
+                let topic = resolver.named_topic(AclOperation::Describe, name)?;
+                resolver.authorize(AclOperation::Delete, name).map_err(ServiceError::explained)?;
+                (topic, NamedBy::Name)
+            }
             None if id == TopicId::ZERO => {
                 let message = "neither a topic name nor a topic id is specified";
                 return Err(ServiceError::new(Kind::InvalidRequest, message));
             }
-            None => (resolver.topic(AclOperation::Delete, TopicKey::Id(id))?, NamedBy::Id),
+            None => {
+                let topic = resolver.topic(AclOperation::Delete, TopicKey::Id(id));
+                (topic.map_err(ServiceError::explained)?, NamedBy::Id)
+            }
         };
         check_changeable(&topic)?;
+        let entry = resolver.access.audit("DeleteTopics", ResourceType::Topic, topic.name.as_str());
+        let entry = entry.with("id", topic.id);
         let mut first_try = true;
         let existed = retry(&context.random, Some(deadline), || {
             // A repeated call finds nothing when the first took effect.
@@ -71,11 +89,13 @@ impl Service {
             let call = context.control.delete_topic(topic.id);
             async move { call.await.map(|existed| existed || repeated) }
         });
-        match existed.await {
-            Ok(true) => {}
-            Ok(false) => return Err(Kind::unknown_topic(named_by).into()),
-            Err(error) => return Err(error.into()),
-        }
+        let deleted = match existed.await {
+            Ok(true) => Ok(()),
+            Ok(false) => Err(ServiceError::from(Kind::unknown_topic(named_by))),
+            Err(error) => Err(error.into()),
+        };
+        entry.finish(&deleted);
+        deleted?;
         let gone = || context.view.topic(topic.id).is_none().then_some(());
         match wait_for(&context.view, deadline, gone).await {
             Some(()) => Ok(topic),

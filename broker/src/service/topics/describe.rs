@@ -12,6 +12,7 @@ use tokio::time::Instant;
 use super::create::create_automatically;
 use crate::context::Context;
 use crate::limits;
+use crate::service::resolver::Resolver;
 use crate::service::{
     AclOperation, Caller, PartitionsOf, Service, TopicKey, is_internal, partition_of,
 };
@@ -44,7 +45,7 @@ impl TopicSizes {
 }
 
 impl Service {
-    /// All topics, in order of their names.
+    /// All topics that the caller may describe, in order of their names.
     pub async fn list_topics(&self, caller: &Caller) -> Vec<Arc<TopicInfo>> {
         let resolver = self.resolver(caller);
         resolver.refresh(false).await;
@@ -60,8 +61,7 @@ impl Service {
         may_create: bool,
     ) -> Vec<Result<Arc<TopicInfo>, Kind>> {
         let resolver = self.resolver(caller);
-        let is_missing =
-            requested.iter().any(|key| resolver.topic(AclOperation::Describe, *key).is_err());
+        let is_missing = requested.iter().any(|key| resolver.lacks(AclOperation::Describe, *key));
         if !requested.is_empty() {
             resolver.refresh(is_missing).await;
         }
@@ -71,20 +71,16 @@ impl Service {
         let mut found = Vec::with_capacity(requested.len());
         for key in requested {
             found.push(match (resolver.topic(AclOperation::Describe, key), key) {
-                (Err(Kind::UnknownTopic), TopicKey::Name(name))
-                    if TopicName::new(name).is_err() =>
-                {
-                    Err(Kind::InvalidTopic)
-                }
-                (Err(Kind::UnknownTopic), TopicKey::Name(name))
-                    if creations > 0 && Instant::now() < deadline =>
-                {
-                    creations -= 1;
-                    let created = async {
-                        let name = resolver.topic_name(AclOperation::Create, name)?;
-                        create_automatically(&self.context, name, deadline).await
-                    };
-                    created.await.map_err(|error| error.kind)
+                (Err(Kind::UnknownTopic), TopicKey::Name(name)) => {
+                    match missing_name(resolver, name, may_create) {
+                        Ok(name) if creations > 0 && Instant::now() < deadline => {
+                            creations -= 1;
+                            let created =
+                                create_automatically(&self.context, resolver, name, deadline);
+                            created.await.map_err(|error| error.kind)
+                        }
+                        name => name.and(Err(Kind::UnknownTopic)),
+                    }
                 }
                 (topic, _) => topic,
             });
@@ -92,19 +88,14 @@ impl Service {
         found
     }
 
-    /// The topics of named partitions. Catches up with the leader first when one of the partitions is unknown.
-    pub(crate) async fn find_topics<P>(
+    /// The topics of named partitions, for a caller that may alter the cluster: in elections and moves of replicas.
+    pub(crate) async fn operated_topics<P>(
         &self,
         caller: &Caller,
-        operation: AclOperation,
         requested: &[PartitionsOf<&str, P>],
-    ) -> Vec<Result<Arc<TopicInfo>, Kind>> {
-        let resolver = self.resolver(caller);
-        resolver.catch_up(resolver.lacks_partitions(operation, requested)).await;
-        requested
-            .iter()
-            .map(|named| resolver.topic(operation, TopicKey::Name(named.topic)))
-            .collect()
+    ) -> Result<Vec<Result<Arc<TopicInfo>, Kind>>, Kind> {
+        let resolver = self.resolver(caller).for_cluster(AclOperation::Alter)?;
+        Ok(resolver.find_topics(AclOperation::Alter, requested).await)
     }
 
     /// The idempotent producers that partitions remember, the newest first. All results together have at most
@@ -135,22 +126,23 @@ impl Service {
         results
     }
 
-    /// The sizes of these partitions, or of all. The result has each existing topic once, in order of the names.
+    /// The sizes of these partitions, or of all. The result has each existing topic once, in order of the names. As in
+    /// Kafka, the right to describe the cluster shows all topics.
     pub async fn partition_sizes(
         &self,
         caller: &Caller,
         requested: Option<Vec<PartitionsOf<&str, ()>>>,
     ) -> Result<Vec<TopicSizes>, Kind> {
+        let resolver = self.resolver(caller).for_cluster(AclOperation::Describe)?;
         let without_sizes = |topic, wanted| TopicSizes { topic, wanted, bytes: Vec::new() };
         let mut topics: Vec<TopicSizes> = match requested {
-            None => self
-                .list_topics(caller)
-                .await
-                .into_iter()
-                .map(|topic| without_sizes(topic, None))
-                .collect(),
+            None => {
+                resolver.refresh(false).await;
+                let all = resolver.all_topics(AclOperation::Describe).into_iter();
+                all.map(|topic| without_sizes(topic, None)).collect()
+            }
             Some(requested) => {
-                let found = self.find_topics(caller, AclOperation::Describe, &requested).await;
+                let found = resolver.find_topics(AclOperation::Describe, &requested).await;
                 let mut known = BTreeMap::new();
                 for (named, topic) in requested.iter().zip(found) {
                     let Ok(topic) = topic else { continue };
@@ -175,6 +167,14 @@ impl Service {
         }
         Ok(topics)
     }
+}
+
+/// Checks the name of a missing topic. A caller that asks for its creation needs the right for it.
+fn missing_name(resolver: Resolver<'_>, name: &str, may_create: bool) -> Result<TopicName, Kind> {
+    if may_create {
+        resolver.or_cluster(AclOperation::Create).authorize(AclOperation::Create, name)?;
+    }
+    TopicName::new(name).map_err(|_| Kind::InvalidTopic)
 }
 
 async fn producers(

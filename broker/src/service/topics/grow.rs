@@ -5,7 +5,7 @@ use std::sync::Arc;
 use ottla_control_api::view::TopicInfo;
 use ottla_control_api::{OpError, retry};
 use ottla_format::command::{CreatePartitions, ReplicaAssignment};
-use ottla_model::BrokerId;
+use ottla_model::{BrokerId, ResourceType};
 use tokio::time::Instant;
 
 use super::assignments::check_new_replicas;
@@ -42,8 +42,9 @@ impl Service {
     ) -> TopicResults<()> {
         let (resolver, deadline) = (self.resolver(caller), change_deadline(options.timeout));
         let (mut results, others) = refuse_repeated(&requested, |topic| topic.name);
-        let is_missing =
-            others.iter().any(|at| resolver.lacks(AclOperation::Alter, requested[*at].name));
+        let is_missing = others
+            .iter()
+            .any(|at| resolver.lacks(AclOperation::Alter, TopicKey::Name(requested[*at].name)));
         // Another broker may have changed the number of replicas a moment ago.
         resolver.refresh(is_missing).await;
         let grow =
@@ -64,8 +65,13 @@ impl Service {
         if validate_only {
             return Ok(());
         }
-        grow(&self.context, &topic, requested.count, deadline).await?;
-        let Err(error) = self.assign(caller, &topic, lists).await else { return Ok(()) };
+        let resolver = self.resolver(caller).granted();
+        let entry = resolver.access.audit("CreatePartitions", ResourceType::Topic, requested.name);
+        let entry = entry.with("before", topic.partitions).with("after", requested.count);
+        let grown = grow(&self.context, &topic, requested.count, deadline).await;
+        entry.finish(&grown);
+        grown?;
+        let Err(error) = self.assign(resolver, &topic, lists).await else { return Ok(()) };
         // A topic can do without lists that are too long for a config.
         if error.kind == Kind::PolicyViolation
             && !has_level(&self.context, ASSIGNMENTS_FROM).await?

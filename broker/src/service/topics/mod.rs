@@ -37,7 +37,8 @@ pub struct TopicChangeOptions {
 }
 
 /// The results of changes, each with the position of its topic in the request. Topics that the request has more than
-/// once come first, once each, and are refused. The others follow in the order of the request.
+/// once come first, once each, and are refused. The others follow in the order of the request, and
+/// denied creations after them.
 pub type TopicResults<T> = Vec<(usize, Result<T, ServiceError>)>;
 
 /// Refuses the topics that a request has more than once. Returns their results, and the positions of the others.

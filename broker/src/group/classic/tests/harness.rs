@@ -269,6 +269,7 @@ pub fn new_member(name: &str) -> JoinGroup {
         supports_skipping_assignment: true,
         reason: None,
         new_member_id: format!("{name}-1").into(),
+        viewer: None,
     }
 }
 

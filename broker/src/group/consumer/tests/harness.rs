@@ -241,5 +241,6 @@ pub fn alive(member_id: &str, epoch: i32) -> ConsumerHeartbeat {
         assignor: None,
         owned: None,
         classic: None,
+        viewer: None,
     }
 }

@@ -5,5 +5,6 @@ pub mod harness;
 mod heartbeat;
 mod random;
 mod reload;
+mod rights;
 mod static_member;
 mod subscription;

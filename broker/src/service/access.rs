@@ -1,0 +1,143 @@
+//! The rights of one caller, and the audit of its changes.
+//!
+//! Without an authorizer every caller may do everything, and a check costs one branch. A denial is audited when the
+//! caller named the resource. Filters of lists and probes use [`Access::quiet`].
+//!
+//! Source: Kafka's `AuthHelper`.
+
+use std::sync::Arc;
+
+use ottla_authorizer::{AuditEntry, Authorizer};
+use ottla_model::{AclOperation, AclResource, ResourceType};
+
+use super::{Caller, Service};
+use crate::group::{GroupError, TopicViewer};
+use crate::security::BrokerSecurity;
+use crate::security::authorized_operations::{NOT_ASKED, all_operations};
+use crate::service_error::ServiceErrorKind as Kind;
+
+/// The checks of one caller.
+#[derive(Clone, Copy)]
+pub(crate) struct Access<'a> {
+    caller: &'a Caller,
+    security: &'a BrokerSecurity,
+    /// `None`: every check passes.
+    authorizer: Option<&'a Arc<Authorizer>>,
+    audits_denials: bool,
+}
+
+impl Service {
+    /// The checks of a caller.
+    pub(crate) fn access<'a>(&'a self, caller: &'a Caller) -> Access<'a> {
+        Access::new(self.security(), caller)
+    }
+}
+
+impl<'a> Access<'a> {
+    pub(super) fn new(security: &'a BrokerSecurity, caller: &'a Caller) -> Self {
+        Self { caller, security, authorizer: security.authorizer.as_ref(), audits_denials: true }
+    }
+
+    /// The caller.
+    pub fn caller(self) -> &'a Caller {
+        self.caller
+    }
+
+    /// The same checks, whose denials are not audited.
+    pub fn quiet(self) -> Self {
+        Self { audits_denials: false, ..self }
+    }
+
+    /// No further checks, for the rest of an operation that is authorized as a whole.
+    pub(super) fn granted(self) -> Self {
+        Self { authorizer: None, ..self }
+    }
+
+    /// Checks a right on a resource, which need not exist.
+    pub fn require(
+        self,
+        operation: AclOperation,
+        kind: ResourceType,
+        name: &str,
+    ) -> Result<(), Kind> {
+        let Some(authorizer) = self.authorizer else { return Ok(()) };
+        let who = self.caller.requester();
+        let is_allowed = match self.audits_denials {
+            true => authorizer.authorize(who, operation, kind, name),
+            false => authorizer.allows(who, operation, kind, name),
+        };
+        if is_allowed { Ok(()) } else { Err(denial(kind)) }
+    }
+
+    /// Checks a right on the cluster.
+    pub fn cluster(self, operation: AclOperation) -> Result<(), Kind> {
+        self.require(operation, ResourceType::Cluster, AclResource::CLUSTER_NAME)
+    }
+
+    /// Whether the caller has a right. A denial is not audited.
+    pub fn permits(self, operation: AclOperation, kind: ResourceType, name: &str) -> bool {
+        self.quiet().require(operation, kind, name).is_ok()
+    }
+
+    /// Whether the caller has a right on at least one name of a topic. A denial is not audited.
+    pub(super) fn permits_any_topic(self, operation: AclOperation) -> bool {
+        use AclOperation::{Alter, Delete, Describe, Read, Write};
+        let Some(authorizer) = self.authorizer else { return true };
+        let allows = |one| authorizer.allows_any(self.caller.requester(), one, ResourceType::Topic);
+        // Kafka's check by type knows no implied operations.
+        match operation {
+            Describe => [Describe, Read, Write, Delete, Alter].into_iter().any(allows),
+            _ => allows(operation),
+        }
+    }
+
+    /// Checks that the caller may get a producer id: IDEMPOTENT_WRITE on the cluster, or WRITE on any topic.
+    pub(super) fn idempotent_write(self) -> Result<(), Kind> {
+        let Some(authorizer) = self.authorizer else { return Ok(()) };
+        let who = self.caller.requester();
+        let is_allowed = authorizer.allows_cluster(who, AclOperation::IdempotentWrite)
+            || authorizer.authorize_any(who, AclOperation::Write, ResourceType::Topic);
+        if is_allowed { Ok(()) } else { Err(Kind::ClusterDenied) }
+    }
+
+    /// The caller's operations on a resource, as Kafka's set of bits (KIP-430), if a request asks for them.
+    pub fn operations(self, is_asked: bool, kind: ResourceType, name: &str) -> i32 {
+        match self.authorizer {
+            _ if !is_asked => NOT_ASKED,
+            Some(authorizer) => {
+                authorizer.authorized_operations(self.caller.requester(), kind, name)
+            }
+            None => all_operations(kind),
+        }
+    }
+
+    /// The same for the cluster. A caller that may not describe it sees none.
+    pub fn cluster_operations(self, is_asked: bool) -> i32 {
+        if is_asked && self.quiet().cluster(AclOperation::Describe).is_err() {
+            return 0;
+        }
+        self.operations(is_asked, ResourceType::Cluster, AclResource::CLUSTER_NAME)
+    }
+
+    /// The caller as a member of a group, whose coordinator assigns it only topics that it may describe.
+    pub fn viewer(self) -> Option<TopicViewer> {
+        let Caller { principal, address, .. } = self.caller;
+        let authorizer = Arc::clone(self.authorizer?);
+        Some(TopicViewer { authorizer, client: (principal.clone(), address.ip()) })
+    }
+
+    /// Begins the audit of a change. `action` is the name of Kafka's API.
+    pub fn audit(self, action: &'static str, kind: ResourceType, name: &str) -> AuditEntry {
+        self.security.audit(self.caller, action).resource(kind, name)
+    }
+}
+
+fn denial(kind: ResourceType) -> Kind {
+    match kind {
+        ResourceType::Topic => Kind::TopicDenied,
+        ResourceType::Group => Kind::Group(GroupError::Denied),
+        ResourceType::Cluster => Kind::ClusterDenied,
+        ResourceType::TransactionalId => Kind::TransactionalIdDenied,
+        ResourceType::DelegationToken | ResourceType::User => Kind::TokenDenied,
+    }
+}

@@ -1,0 +1,64 @@
+//! The rights of a fetch after its start.
+//!
+//! A fetch is authorized when it begins, and may then wait for a long time. Its topics are checked again when the ACLs
+//! have changed: while it waits, and after its read. So it returns no record that was read after a denial.
+
+use std::future::pending;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ottla_authorizer::Authorizer;
+use ottla_model::{AclOperation, ResourceType};
+
+use super::plan::ResponseTopics;
+use crate::service::{Caller, Service};
+
+/// The pause between two checks of a waiting fetch. Every change of the ACLs wakes all fetches, and an operator may
+/// make thousands in a row.
+const CHECK_PAUSE: Duration = Duration::from_millis(250);
+
+/// See the module. It has no content without an authorizer.
+pub(super) struct ReadRights(Option<Box<CheckedReader>>);
+
+struct CheckedReader {
+    authorizer: Arc<Authorizer>,
+    caller: Caller,
+    /// The version of the ACLs before the last check.
+    version: u64,
+}
+
+impl ReadRights {
+    /// The rights of a fetch whose topics are about to be resolved.
+    pub fn new(service: &Service, caller: &Caller) -> Self {
+        let reader = service.security().authorizer.clone().map(|authorizer| {
+            let version = authorizer.version();
+            Box::new(CheckedReader { authorizer, caller: caller.clone(), version })
+        });
+        Self(reader)
+    }
+
+    /// Denies the topics that the caller may not read any more. Returns whether there are further ones.
+    pub fn check(&mut self, topics: &mut ResponseTopics) -> bool {
+        let Some(reader) = self.0.as_deref_mut() else { return false };
+        let CheckedReader { authorizer, caller, version } = reader;
+        let present = authorizer.version();
+        if std::mem::replace(version, present) == present {
+            return false;
+        }
+        topics.deny_unless(|name| {
+            authorizer.authorize(caller.requester(), AclOperation::Read, ResourceType::Topic, name)
+        })
+    }
+
+    /// Waits until [`Self::check`] denies a topic. Cancel safe.
+    pub async fn until_denied(&mut self, topics: &mut ResponseTopics) {
+        loop {
+            let Some(reader) = &self.0 else { return pending().await };
+            reader.authorizer.changed(reader.version).await;
+            if self.check(topics) {
+                return;
+            }
+            ottla_env::delay(CHECK_PAUSE).await;
+        }
+    }
+}
