@@ -1,0 +1,315 @@
+//! Every version of every API, with its rights, without them, and with all rights but one of them.
+
+use std::collections::BTreeSet;
+use std::fmt::Debug;
+
+use kafka_protocol::messages::*;
+use kafka_protocol::protocol::Request;
+use ottla_model::AclOperation::{
+    All, Alter, AlterConfigs, Create, Delete, Describe, DescribeConfigs, IdempotentWrite, Read,
+    Write,
+};
+use ottla_model::{AclBinding, AclOperation};
+use ottla_wire::apis::{APIS, Api};
+use uuid::Uuid;
+
+use super::groups::commit_as_admin;
+use super::{
+    CLUSTER_DENIED, GROUP_DENIED, GuardedWorld, TOPIC_DENIED, TRANSACTION_DENIED, add, denied,
+    errors, on_cluster, on_group, on_topic, text,
+};
+use crate::request::ErrorCodes;
+use crate::testing::batch;
+use crate::tests::{fetch, metadata, produce};
+
+/// The name of a topic and of a group that exist.
+const PRESENT: &str = "present";
+/// A name of neither.
+const MISSING: &str = "missing";
+
+/// A right, with the code of its denial.
+type NeededRight = (AclBinding, i16);
+
+/// The subject of a request.
+#[derive(Clone, Copy)]
+struct Subject {
+    name: &'static str,
+    id: Uuid,
+    version: i16,
+}
+
+struct RightsProbe {
+    guarded: GuardedWorld,
+    checked: BTreeSet<i16>,
+}
+
+impl RightsProbe {
+    /// `needs` has each right of the request.
+    async fn check<Q>(&mut self, needs: &[NeededRight], fill: impl Fn(&mut Q, Subject))
+    where
+        Q: Request<Response: ErrorCodes + Debug> + Default,
+    {
+        let (api, guarded) = (Api::find(Q::KEY).unwrap(), &mut self.guarded);
+        let request = |subject| {
+            let mut request = Q::default();
+            fill(&mut request, subject);
+            request
+        };
+        for version in api.served.min..=api.served.max {
+            let case = format!("{} v{version}", api.name);
+            let present = Subject { name: PRESENT, id: guarded.topic(PRESENT).await, version };
+            let missing = Subject { name: MISSING, id: Uuid::from_u128(77), version };
+            guarded.set(&[]);
+            let mut shown = Vec::new();
+            for subject in [present, missing] {
+                let response = guarded.client.call(version, &request(subject)).await;
+                let response = format!("{response:?}").replace(&subject.id.to_string(), "ID");
+                shown.push(response.replace(subject.name, "NAME"));
+            }
+            assert_eq!(shown[0], shown[1], "{case} tells what exists");
+            // Before version 3, DescribeLogDirs has no place for the error.
+            let has_code = api.key != ApiKey::DescribeLogDirs || version >= 3;
+            for (right, code) in needs.iter().filter(|_| has_code) {
+                guarded.set(&all_but(right));
+                let response = guarded.client.call(version, &request(present)).await;
+                assert_eq!(errors(&response), [*code].into(), "{case} without {right:?}");
+            }
+            guarded.set(&needs.iter().map(|(right, _)| right.clone()).collect::<Vec<_>>());
+            let response = guarded.client.call(version, &request(present)).await;
+            let denials = [TOPIC_DENIED, GROUP_DENIED, CLUSTER_DENIED, TRANSACTION_DENIED];
+            assert!(errors(&response).is_disjoint(&denials.into()), "{case}: {response:?}");
+        }
+        self.checked.insert(Q::KEY);
+    }
+}
+
+/// All rights but this one, and but those that replace it.
+fn all_but(right: &AclBinding) -> Vec<AclBinding> {
+    let mut acls = vec![on_topic("*", All), on_group("*", All), on_cluster(All)];
+    acls.push(denied(right.clone()));
+    match right.operation {
+        Create | Delete => acls.push(denied(on_cluster(right.operation))),
+        Describe => acls.push(denied(on_cluster(AclOperation::ClusterAction))),
+        IdempotentWrite => acls.push(denied(on_topic("*", Write))),
+        _ => {}
+    }
+    acls
+}
+
+fn topic(operation: AclOperation) -> NeededRight {
+    (on_topic(PRESENT, operation), TOPIC_DENIED)
+}
+
+fn group(operation: AclOperation) -> NeededRight {
+    (on_group(PRESENT, operation), GROUP_DENIED)
+}
+
+fn cluster(operation: AclOperation) -> NeededRight {
+    (on_cluster(operation), CLUSTER_DENIED)
+}
+
+async fn check_records(probe: &mut RightsProbe) {
+    let fill = |r: &mut ProduceRequest, s: Subject| {
+        *r = produce(s.name, -1, &[(0, batch(&["v"]))]);
+        r.topic_data[0].topic_id = s.id;
+    };
+    probe.check(&[topic(Write)], fill).await;
+    let fill = |r: &mut FetchRequest, s: Subject| {
+        *r = fetch(s.name, 0, 0);
+        r.topics[0].topic_id = s.id;
+    };
+    probe.check(&[topic(Read)], fill).await;
+    let fill = |r: &mut ListOffsetsRequest, s: Subject| {
+        let named = add(&mut r.topics);
+        named.name = text(s.name);
+        add(&mut named.partitions).timestamp = -1;
+    };
+    probe.check(&[topic(Describe)], fill).await;
+    let fill = |r: &mut OffsetForLeaderEpochRequest, s: Subject| {
+        let named = add(&mut r.topics);
+        named.topic = text(s.name);
+        add(&mut named.partitions);
+    };
+    probe.check(&[topic(Describe)], fill).await;
+    let fill = |r: &mut DeleteRecordsRequest, s: Subject| {
+        let named = add(&mut r.topics);
+        named.name = text(s.name);
+        add(&mut named.partitions);
+    };
+    probe.check(&[topic(Delete)], fill).await;
+    let fill = |r: &mut DescribeProducersRequest, s: Subject| {
+        let named = add(&mut r.topics);
+        (named.name, named.partition_indexes) = (text(s.name), vec![0]);
+    };
+    probe.check(&[topic(Read)], fill).await;
+    let fill = |r: &mut InitProducerIdRequest, _| r.transactional_id = None;
+    probe.check(&[cluster(IdempotentWrite)], fill).await;
+}
+
+async fn check_topics(probe: &mut RightsProbe) {
+    probe.check(&[topic(Describe)], |r: &mut MetadataRequest, s| *r = metadata(s.name)).await;
+    let fill = |r: &mut MetadataRequest, s: Subject| {
+        *r = metadata(s.name);
+        if s.version >= 12 {
+            let named = &mut r.topics.as_mut().unwrap()[0];
+            (named.name, named.topic_id) = (None, s.id);
+        }
+    };
+    probe.check(&[topic(Describe)], fill).await;
+    let fill = |r: &mut DescribeTopicPartitionsRequest, s: Subject| {
+        add(&mut r.topics).name = text(s.name);
+    };
+    probe.check(&[topic(Describe)], fill).await;
+    let fill = |r: &mut CreateTopicsRequest, s: Subject| add(&mut r.topics).name = text(s.name);
+    probe.check(&[topic(Create)], fill).await;
+    let fill = |r: &mut CreatePartitionsRequest, s: Subject| add(&mut r.topics).name = text(s.name);
+    probe.check(&[topic(Alter)], fill).await;
+    let fill = |r: &mut DeleteTopicsRequest, s: Subject| match s.version {
+        ..6 => r.topic_names.push(text(s.name)),
+        _ => add(&mut r.topics).topic_id = s.id,
+    };
+    probe.check(&[topic(Delete)], fill).await;
+}
+
+async fn check_configs(probe: &mut RightsProbe) {
+    let kinds: [(i8, fn(AclOperation) -> NeededRight); 5] =
+        [(2, topic), (4, cluster), (8, cluster), (16, cluster), (32, group)];
+    for (kind, right) in kinds {
+        let fill = |r: &mut DescribeConfigsRequest, s: Subject| {
+            let named = add(&mut r.resources);
+            (named.resource_type, named.resource_name) = (kind, text(s.name));
+        };
+        probe.check(&[right(DescribeConfigs)], fill).await;
+        let fill = |r: &mut AlterConfigsRequest, s: Subject| {
+            let named = add(&mut r.resources);
+            (named.resource_type, named.resource_name) = (kind, text(s.name));
+        };
+        probe.check(&[right(AlterConfigs)], fill).await;
+        let fill = |r: &mut IncrementalAlterConfigsRequest, s: Subject| {
+            let named = add(&mut r.resources);
+            (named.resource_type, named.resource_name) = (kind, text(s.name));
+        };
+        probe.check(&[right(AlterConfigs)], fill).await;
+    }
+    probe.check(&[cluster(DescribeConfigs)], |_: &mut ListConfigResourcesRequest, _| {}).await;
+}
+
+async fn check_members(probe: &mut RightsProbe) {
+    let fill = |r: &mut FindCoordinatorRequest, s: Subject| match s.version {
+        ..4 => r.key = text(s.name),
+        _ => r.coordinator_keys.push(text(s.name)),
+    };
+    probe.check(&[group(Describe)], fill).await;
+    probe.check(&[group(Read)], |r: &mut JoinGroupRequest, s| r.group_id = text(s.name)).await;
+    probe.check(&[group(Read)], |r: &mut HeartbeatRequest, s| r.group_id = text(s.name)).await;
+    probe.check(&[group(Read)], |r: &mut LeaveGroupRequest, s| r.group_id = text(s.name)).await;
+    let fill = |r: &mut SyncGroupRequest, s: Subject| {
+        r.group_id = text(s.name);
+        if s.version >= 5 {
+            (r.protocol_type, r.protocol_name) = (Some(text("consumer")), Some(text("range")));
+        }
+    };
+    probe.check(&[group(Read)], fill).await;
+    // With an epoch of 0 the request is invalid, and a denial comes first.
+    for epoch in [0, 5] {
+        let fill = |r: &mut ConsumerGroupHeartbeatRequest, s: Subject| {
+            (r.group_id, r.member_id, r.member_epoch) = (text(s.name), text("m"), epoch);
+            r.subscribed_topic_names = Some(vec![text(s.name)]);
+        };
+        probe.check(&[group(Read), topic(Describe)], fill).await;
+    }
+    let fill = |r: &mut DescribeGroupsRequest, s: Subject| r.groups.push(text(s.name));
+    probe.check(&[group(Describe)], fill).await;
+    let fill = |r: &mut ConsumerGroupDescribeRequest, s: Subject| r.group_ids.push(text(s.name));
+    probe.check(&[group(Describe)], fill).await;
+    probe.check(&[], |_: &mut ListGroupsRequest, _| {}).await;
+}
+
+async fn check_offsets(probe: &mut RightsProbe) {
+    let fill = |r: &mut OffsetCommitRequest, s: Subject| {
+        r.group_id = text(s.name);
+        let named = add(&mut r.topics);
+        named.name = text(s.name);
+        add(&mut named.partitions);
+    };
+    probe.check(&[group(Read), topic(Read)], fill).await;
+    let fill = |r: &mut OffsetFetchRequest, s: Subject| {
+        if s.version < 8 {
+            r.group_id = text(s.name);
+            let named = add(r.topics.insert(Vec::new()));
+            (named.name, named.partition_indexes) = (text(s.name), vec![0]);
+        } else {
+            let group = add(&mut r.groups);
+            group.group_id = text(s.name);
+            let named = add(group.topics.insert(Vec::new()));
+            (named.name, named.partition_indexes) = (text(s.name), vec![0]);
+        }
+    };
+    probe.check(&[group(Describe), topic(Describe)], fill).await;
+    let fill = |r: &mut OffsetDeleteRequest, s: Subject| {
+        r.group_id = text(s.name);
+        let named = add(&mut r.topics);
+        named.name = text(s.name);
+        add(&mut named.partitions);
+    };
+    probe.check(&[group(Delete), topic(Read)], fill).await;
+    commit_as_admin(&probe.guarded, PRESENT, PRESENT).await;
+    let fill = |r: &mut DeleteGroupsRequest, s: Subject| r.groups_names.push(text(s.name));
+    probe.check(&[group(Delete)], fill).await;
+}
+
+async fn check_cluster(probe: &mut RightsProbe) {
+    let fill = |r: &mut ElectLeadersRequest, s: Subject| {
+        let named = add(r.topic_partitions.insert(Vec::new()));
+        (named.topic, named.partitions) = (text(s.name), vec![0]);
+    };
+    probe.check(&[cluster(Alter)], fill).await;
+    let fill = |r: &mut AlterPartitionReassignmentsRequest, s: Subject| {
+        let named = add(&mut r.topics);
+        named.name = text(s.name);
+        add(&mut named.partitions).replicas = Some(vec![BrokerId(1)]);
+    };
+    probe.check(&[cluster(Alter)], fill).await;
+    let fill = |r: &mut AlterReplicaLogDirsRequest, s: Subject| {
+        let named = add(&mut add(&mut r.dirs).topics);
+        (named.name, named.partitions) = (text(s.name), vec![0]);
+    };
+    probe.check(&[cluster(Alter)], fill).await;
+    let fill = |r: &mut DescribeLogDirsRequest, s: Subject| {
+        let named = add(r.topics.insert(Vec::new()));
+        (named.topic, named.partitions) = (text(s.name), vec![0]);
+    };
+    probe.check(&[cluster(Describe)], fill).await;
+    probe.check(&[cluster(Describe)], |_: &mut ListPartitionReassignmentsRequest, _| {}).await;
+    probe.check(&[cluster(Describe)], |_: &mut DescribeQuorumRequest, _| {}).await;
+    probe.check(&[cluster(Alter)], |_: &mut UpdateFeaturesRequest, _| {}).await;
+    let fill = |r: &mut UnregisterBrokerRequest, _| r.broker_id = BrokerId(99);
+    probe.check(&[cluster(Alter)], fill).await;
+    probe.check(&[], |_: &mut DescribeClusterRequest, _| {}).await;
+    probe.check(&[], |_: &mut PushTelemetryRequest, _| {}).await;
+}
+
+#[tokio::test]
+async fn every_api_needs_its_rights_and_tells_nothing_without_them() {
+    let guarded = GuardedWorld::start().await;
+    guarded.topic(PRESENT).await;
+    commit_as_admin(&guarded, PRESENT, PRESENT).await;
+    let mut probe = RightsProbe { guarded, checked: BTreeSet::new() };
+    check_members(&mut probe).await;
+    check_offsets(&mut probe).await;
+    check_records(&mut probe).await;
+    check_configs(&mut probe).await;
+    check_cluster(&mut probe).await;
+    check_topics(&mut probe).await;
+    assert_eq!(probe.guarded.topic_names().await, [""; 0], "a denied request created a topic");
+
+    probe.guarded.set(&[]);
+    let subscribed =
+        probe.guarded.client.call(0, &GetTelemetrySubscriptionsRequest::default()).await;
+    assert_eq!(subscribed.error_code, 0);
+    probe.checked.insert(GetTelemetrySubscriptionsRequest::KEY);
+    // The APIs of security have tests of their own.
+    let elsewhere = ["ApiVersions", "Sasl", "Acls", "Quotas", "Scram", "Token"];
+    let wanted = APIS.iter().filter(|api| !elsewhere.iter().any(|part| api.name.contains(part)));
+    assert_eq!(probe.checked, wanted.map(|api| api.key as i16).collect());
+}
