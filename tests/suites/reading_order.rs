@@ -122,7 +122,7 @@ fn the_service_layer_knows_no_kafka_message() -> Result<()> {
     Ok(())
 }
 
-/// Authorization needs one place. A group's coordinator has no caller: it matches stored subscriptions.
+/// Authorization needs one place. A group's coordinator matches stored subscriptions with the rights of each member.
 #[test]
 fn only_the_resolver_finds_topics_by_name_or_lists_them() -> Result<()> {
     for (place, code) in broker_code()? {

@@ -8,7 +8,7 @@
 //!
 //! * A front end calls [`Service::admit`] once per request, before any operation, and obeys the [`Verdict`].
 //! * A client's name or id becomes a topic or a group only in the resolver, which has the caller and the
-//!   operation. Lists of all topics and all groups pass through it, too.
+//!   operation, and authorizes it. Lists of all topics and all groups pass through it, too.
 //! * An operation on many topics or partitions has one result for each, in the order of the request. One
 //!   failure never fails another part.
 //! * Memory and turns are charged to [`Caller::key`].
@@ -18,18 +18,22 @@
 //! | Module | Task |
 //! | --- | --- |
 //! | `admission` | admits, throttles or refuses a request |
+//! | `access` | the rights of a caller, and the audit of its changes |
 //! | `resolver` | names and ids of topics and groups |
 //! | `channel` | the state between the produces and fetches of one client |
 //! | `produce`, `fetch` | records |
 //! | `offsets` | offsets of partitions; the deletion of records |
 //! | `topics` | creates, grows, deletes and describes topics |
 //! | `configs` | describes and alters configs |
+//! | `cluster` | the quorum, brokers and features |
 //! | `groups` | members of groups, and committed offsets |
 //! | `change_turns`, `repeated` | rules for requests with many parts |
 
+mod access;
 mod admission;
 pub(crate) mod change_turns;
 mod channel;
+mod cluster;
 mod configs;
 mod fetch;
 mod groups;
@@ -39,6 +43,7 @@ pub(crate) mod repeated;
 mod resolver;
 mod topics;
 
+pub(crate) use access::Access;
 pub use admission::{AdmissionPolicy, AdmitAll, RequestSummary, Verdict};
 pub use channel::ClientChannel;
 pub(crate) use channel::ProducerHabits;
@@ -111,11 +116,11 @@ impl Service {
 
     /// The operations on groups, on behalf of a caller.
     pub fn groups<'a>(&'a self, caller: &'a Caller) -> GroupService<'a> {
-        GroupService::new(&self.context.groups, &*self.context, caller)
+        GroupService::of(&self.context.groups, self.resolver(caller))
     }
 
     fn resolver<'a>(&'a self, caller: &'a Caller) -> Resolver<'a> {
-        Resolver { topics: &*self.context, caller }
+        Resolver { topics: &*self.context, access: self.access(caller) }
     }
 }
 

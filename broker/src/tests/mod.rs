@@ -2,6 +2,7 @@
 
 mod admin;
 mod admission;
+mod authorization;
 mod client_metrics;
 mod credentials;
 mod dear_requests;

@@ -36,6 +36,7 @@ async fn produce(
 ) -> Result<Offset, ServiceErrorKind> {
     let caller = caller();
     let params = ProduceParams {
+        transactional_id: None,
         acks: -1,
         follows: FollowedRefusals::Partitions,
         timeout: Duration::from_secs(5),

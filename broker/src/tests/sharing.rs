@@ -333,7 +333,7 @@ async fn a_response_to_metadata_is_no_longer_than_its_reservation() {
             )
             .await;
             let reserved = found.response_bytes(context, &connection);
-            let response = found.response(context, &connection);
+            let response = found.response(world.broker.service(), &connection);
             let encoded = Frame::encoded_length(api, version, &response).unwrap();
             assert!(encoded <= reserved, "{encoded} of {reserved} in version {version}");
         }

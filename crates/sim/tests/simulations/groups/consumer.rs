@@ -203,6 +203,7 @@ impl Consumer {
             supports_skipping_assignment: true,
             reason: None,
             new_member_id: "".into(),
+            viewer: None,
         }
     }
 

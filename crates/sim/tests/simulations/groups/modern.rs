@@ -137,6 +137,7 @@ impl ModernConsumer {
             assignor: None,
             owned: Some(self.positions.keys().copied().collect()),
             classic: None,
+            viewer: None,
         }
     }
 
