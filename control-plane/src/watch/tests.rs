@@ -4,7 +4,8 @@ use futures_util::FutureExt as _;
 use ottla_control_api::view::WatchEvent;
 use ottla_control_api::watch::{Watch as _, WatchScope};
 use ottla_format::command::{
-    Command, CommandBody, CommitBatch, CommitObject, CommitObjects, CreateTopic, RegisterBroker,
+    Command, CommandBody, CommitBatch, CommitObject, CommitObjects, CreateTopic, QuotaEntity,
+    QuotaKind, RegisterBroker, SecurityChange, SecurityEntry,
 };
 use ottla_model::{
     Attempt, BrokerAuthor, BrokerEpoch, BrokerId, BytePosition, ClusterId, ObjectSeq,
@@ -267,7 +268,9 @@ fn forgotten_changes_are_not_skipped() {
         recent.advance(AppliedIndex(at as u64));
     }
     let interest = [partition(0)].into();
-    let next = |after| recent.after(AppliedIndex(after), &interest).map(|(up_to, _)| up_to.0);
+    let next = |after| {
+        recent.after(AppliedIndex(after), WatchScope::View, &interest).map(|(up_to, _)| up_to.0)
+    };
     assert_eq!((next(0), next(2)), (None, None));
     assert_eq!(next(3), Some(4), "an event has about a megabyte");
     assert_eq!(next(count as u64), Some(count as u64));
@@ -284,8 +287,8 @@ async fn changes_are_kept_for_a_time() {
         tokio::time::advance(RECENT_CHANGES_TIME_MAX / 2).await;
     }
     let interest = [partition(0)].into();
-    assert_eq!(recent.after(AppliedIndex(1), &interest), None);
-    assert_eq!(recent.after(AppliedIndex(2), &interest).unwrap().1.len(), 3);
+    assert_eq!(recent.after(AppliedIndex(1), WatchScope::View, &interest), None);
+    assert_eq!(recent.after(AppliedIndex(2), WatchScope::View, &interest).unwrap().1.len(), 3);
 }
 
 #[tokio::test]
@@ -296,4 +299,67 @@ async fn a_view_of_unpublished_changes_is_not_followed_by_them() {
     assert_eq!(received(&mut watch), [VIEW]);
     world.watches.publish(at, vec![(at, changes)]);
     assert!(watch.next().now_or_never().is_none());
+}
+
+/// Sets a quota for each of these client ids.
+fn set_quotas(world: &mut World, clients: std::ops::Range<usize>) {
+    let quota = |client: usize| {
+        let entity = QuotaEntity::ClientId(Some(client.to_string().into()));
+        SecurityChange::Put(SecurityEntry::Quota {
+            entity,
+            kind: QuotaKind::ProducerByteRate,
+            value: 1.0,
+        })
+    };
+    world.apply(CommandBody::ChangeSecurity(clients.map(quota).collect()));
+}
+
+/// The next event of a watch: the entries of a piece, or the negative number of changes.
+fn next_size(watch: &mut StateWatch) -> Option<isize> {
+    Some(match watch.next().now_or_never()?? {
+        WatchEvent::Security(piece) => piece.entries.len().cast_signed(),
+        WatchEvent::Changes { changes, .. } => -changes.len().cast_signed(),
+        other => panic!("a reader of the security tables got {other:?}"),
+    })
+}
+
+fn sizes(watch: &mut StateWatch) -> Vec<isize> {
+    std::iter::from_fn(|| next_size(watch)).collect()
+}
+
+fn security_start(after: Option<u64>) -> WatchStart {
+    WatchStart { scope: WatchScope::Security, ..start(after, &[]) }
+}
+
+#[tokio::test]
+async fn the_security_tables_come_in_pieces_of_one_moment_and_then_as_changes() {
+    let mut world = World::new();
+    set_quotas(&mut world, 0..2_500);
+    let mut watch = world.watches.open(security_start(None));
+    assert_eq!(next_size(&mut watch), Some(1_024));
+    set_quotas(&mut world, 2_499..2_503);
+    world.apply(CommandBody::DeleteTopic(TOPIC));
+    assert_eq!(sizes(&mut watch), [1_024, 452, -3]);
+
+    // More than its queue holds, which it reads from the recent changes, as a resumed watch does.
+    let position = world.applied();
+    set_quotas(&mut world, 10_000..15_000);
+    let mut resumed = world.watches.open(security_start(Some(position)));
+    assert_eq!((sizes(&mut watch), sizes(&mut resumed)), (vec![-5_000], vec![-5_000]));
+
+    set_quotas(&mut world, 20_000..20_001);
+    world.watches.replace(AppliedIndex(world.applied()));
+    assert_eq!(sizes(&mut watch).iter().sum::<isize>(), 7_504);
+}
+
+#[tokio::test]
+async fn a_reader_of_the_view_gets_nothing_of_the_security_tables() {
+    let mut world = World::new();
+    let position = world.applied();
+    let mut watch = world.watches.open(start(None, &[]));
+    assert_eq!(received(&mut watch), [VIEW]);
+    set_quotas(&mut world, 0..3);
+    assert_eq!(next_size(&mut watch), None);
+    let mut resumed = world.watches.open(start(Some(position), &[]));
+    assert_eq!(sizes(&mut resumed), [0]);
 }

@@ -207,3 +207,35 @@ impl Iterator for SecurityPieces {
         })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use ottla_format::command::{QuotaEntity, QuotaKind};
+
+    use super::*;
+
+    fn quota(value: f64) -> SecurityEntry {
+        SecurityEntry::Quota {
+            entity: QuotaEntity::Ip(None),
+            kind: QuotaKind::ConnectionCreationRate,
+            value,
+        }
+    }
+
+    #[test]
+    fn a_table_with_its_most_entries_only_replaces_them() {
+        let (table, mut index) = (SecurityTable::Quotas, SecurityIndex::default());
+        index.usage[table as usize].entries = table.entries_max() - 1;
+        assert_eq!(index.check_room(&quota(1.0), None), Ok(()));
+        index.add(0, &quota(1.0));
+        assert_eq!(index.check_room(&quota(2.0), None), Err(SecurityRefusal::Full { table }));
+        assert_eq!(index.check_room(&quota(2.0), Some(&quota(1.0))), Ok(()));
+    }
+
+    #[test]
+    fn two_records_with_one_key_are_refused() {
+        let (mut tables, mut tracker) = (SecurityTables::default(), ChangeTracker::new());
+        assert_eq!(tables.load(StateRecord::Security(0, quota(1.0)), &mut tracker), Ok(()));
+        assert!(tables.load(StateRecord::Security(1, quota(2.0)), &mut tracker).is_err());
+    }
+}

@@ -25,6 +25,7 @@ mod replay;
 mod replies;
 mod retention;
 mod rewrite;
+mod security;
 mod sequences;
 mod sweep;
 mod time_step;

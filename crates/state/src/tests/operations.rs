@@ -2,6 +2,7 @@
 
 use proptest::prelude::*;
 
+use super::security::{EntryOperation, an_entry_operation};
 use crate::semantics::PRODUCER_EXPIRY_MS;
 
 /// A random command in terms of the state that it will meet. A topic's number stands for the id of
@@ -150,6 +151,11 @@ pub(super) enum Operation {
         name: usize,
         value: Option<usize>,
     },
+    Security {
+        changes: Vec<EntryOperation>,
+        /// The node has not seen the raise to level 10.
+        is_late: bool,
+    },
     Merge(Merge),
     Assign {
         topic: u128,
@@ -251,7 +257,7 @@ pub(super) fn an_operation() -> impl Strategy<Value = Operation> {
     let partitions = proptest::collection::vec((0u128..4, 0i32..3), 0..4);
     let ms = prop_oneof![3 => -5i64..1_000, 1 => Just(PRODUCER_EXPIRY_MS / 2)];
     prop_oneof![
-        2 => (broker(), 1u64..5, prop_oneof![Just(0u16), 2u16..10])
+        2 => (broker(), 1u64..5, prop_oneof![Just(0u16), 2u16..11])
             .prop_map(|(broker, nonce, knows)| Operation::Register { broker, nonce, knows }),
         1 => (broker(), stale()).prop_map(|(broker, stale)| Operation::Fence { broker, stale }),
         1 => (broker(), stale(), -500i64..500)
@@ -314,7 +320,7 @@ pub(super) fn an_operation() -> impl Strategy<Value = Operation> {
         1 => Just(Operation::AcceptLoss),
         2 => (0i64..2_000).prop_map(|ago| Operation::ExpireGroups { ago }),
         1 => (0i64..2_000).prop_map(|ago| Operation::ExpireProducers { ago }),
-        1 => (0u16..10).prop_map(|to| Operation::Raise { to }),
+        1 => (0u16..11).prop_map(|to| Operation::Raise { to }),
         1 => (
             1u128..4,
             proptest::option::of(any::<bool>()),
@@ -330,6 +336,8 @@ pub(super) fn an_operation() -> impl Strategy<Value = Operation> {
         2 => (0u128..4, proptest::collection::vec((-1i32..4, proptest::collection::vec(1i32..4, 0..3)), 0..3))
             .prop_map(|(topic, partitions)| Operation::Assign { topic, partitions }),
         1 => (-2i32..3).prop_map(Operation::RaiseLeaderEpoch),
+        8 => (proptest::collection::vec(an_entry_operation(), 1..5), proptest::bool::weighted(0.2))
+            .prop_map(|(changes, is_late)| Operation::Security { changes, is_late }),
         1 => Just(Operation::Reload),
     ]
 }

@@ -13,6 +13,7 @@ use ottla_model::*;
 use super::fixture::*;
 use super::model::Model;
 use super::operations::{Batch, Fence, Merge, Operation};
+use super::security::{check_watched, command_of, entries_of};
 use super::tombstones::CompactingReader;
 use crate::{State, invariants};
 
@@ -296,6 +297,7 @@ impl Comparison {
                 let changes = [("n".repeat(*name), value)].into();
                 CommandBody::ChangeEntityConfigs(ChangeEntityConfigs { entity, changes })
             }
+            Operation::Security { changes, is_late } => command_of(&self.state, changes, *is_late),
             Operation::Merge(merge) => CommandBody::CommitMerge(self.merge(*merge)),
             Operation::Assign { topic, partitions } => {
                 let brokers = |ids: &[i32]| ids.iter().copied().map(BrokerId).collect();
@@ -361,6 +363,7 @@ impl Comparison {
         assert_eq!(before.recompute_digest(), digest_before, "a copy changed");
         self.compare();
         self.compare_routing(&before, &applied.changes);
+        check_watched(&before, &applied.changes, &self.state);
         self.log_reader.follow(&self.state);
         self.log.push(command);
         if matches!(operation, Operation::Reload) {
@@ -438,6 +441,7 @@ impl Comparison {
             assert_eq!(offsets, wanted);
         }
         assert_eq!(self.state.entity_configs(), self.model.entity_configs);
+        assert_eq!(entries_of(&self.state), self.model.security);
         assert_eq!(
             self.state.tracker.counters.next_group.0,
             self.model.groups.numbers.len() as u64

@@ -25,7 +25,11 @@ fn messages_round_trip_and_damaged_ones_are_errors_or_other_messages() {
     events().iter().for_each(check);
     errors().iter().for_each(check);
     let interest = [PARTITION, PartitionId { topic: TopicId(9), ..PARTITION }];
-    check(&WatchStart { after: Some(AppliedIndex(9)), interest: interest.into() });
+    check(&WatchStart {
+        after: Some(AppliedIndex(9)),
+        interest: interest.into(),
+        ..WatchStart::default()
+    });
     check(&WatchStart::default());
 }
 

@@ -16,7 +16,7 @@ use ottla_format::codec::put_bytes;
 use super::*;
 
 /// The number of the newest golden files. Raise it for new samples.
-const NEWEST: usize = 3;
+const NEWEST: usize = 4;
 
 /// Checks that the golden files of a name hold exactly the bytes of the samples.
 fn check_golden<M: TransportMessage + PartialEq + Debug>(name: &str, samples: &[M]) {
@@ -50,8 +50,12 @@ fn golden_messages_are_read_and_written_byte_for_byte() {
     check_golden("replies", &replies());
     check_golden("events", &events());
     check_golden("errors", &errors());
-    let start = WatchStart { after: Some(AppliedIndex(9)), interest: [PARTITION].into() };
-    check_golden("watch_starts", &[start, WatchStart::default()]);
+    let start = WatchStart {
+        after: Some(AppliedIndex(9)),
+        interest: [PARTITION].into(),
+        ..WatchStart::default()
+    };
+    check_golden("watch_starts", &[start, WatchStart::default(), security::start()]);
 }
 
 /// Checks that a sample begins with each number that the decoder knows.

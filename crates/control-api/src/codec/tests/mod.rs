@@ -2,6 +2,7 @@
 
 mod encoding;
 mod golden;
+mod security;
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -390,6 +391,7 @@ fn replies() -> Vec<AppliedCommand> {
         CommandReply::Registered(Err(RegisterRefusal::UnknownFeatureLevel {
             level: FeatureLevel(3),
         })),
+        security::reply(),
     ];
     let applied = |reply| AppliedCommand { index: AppliedIndex(1 << 40), reply };
     replies.into_iter().map(applied).collect()
@@ -449,6 +451,8 @@ fn events() -> Vec<WatchEvent> {
         WatchEvent::Offsets(vec![PartitionSnapshot { partition: PARTITION, bounds: BOUNDS }]),
         WatchEvent::Reset(extended.into()),
         WatchEvent::Changes { applied, changes: moves.into() },
+        security::piece(),
+        security::changes(),
     ]
 }
 

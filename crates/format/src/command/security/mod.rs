@@ -19,6 +19,8 @@
 //! Mechanisms and the parts of an ACL have the numbers of Kafka's protocol.
 
 mod as_configs;
+#[cfg(test)]
+mod tests;
 mod values;
 
 use std::fmt;
@@ -28,6 +30,8 @@ use ottla_model::{AclBinding, ScramMechanism, TimestampMs};
 use thiserror::Error;
 
 pub use as_configs::{ShownConfigs, security_in_configs};
+#[cfg(test)]
+pub(crate) use tests::{sample_changes, sample_entries};
 pub use values::{DelegationToken, QuotaEntity, QuotaKind, QuotaName, ScramCredential};
 
 use super::field::{CommandField, ListedField};

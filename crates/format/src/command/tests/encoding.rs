@@ -20,6 +20,7 @@ fn golden_commands_are_read_and_written_byte_for_byte() {
         ("commands_v6.bin", 6..=6),
         ("commands_v8.bin", 8..=8),
         ("commands_v9.bin", 9..=9),
+        ("commands_v10.bin", 10..=10),
     ] {
         let is_in_file = |command: &Command| levels.contains(&command.body.needed_level().0);
         let samples: Vec<Command> = samples().into_iter().filter(is_in_file).collect();
@@ -194,7 +195,7 @@ proptest! {
 
     #[test]
     fn any_bytes_decode_without_panic(
-        kind in 0u8..39,
+        kind in 0u8..40,
         version in 1u8..3,
         rest in proptest::collection::vec(any::<u8>(), 0..200),
     ) {

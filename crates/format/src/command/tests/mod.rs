@@ -284,6 +284,7 @@ fn samples() -> Vec<Command> {
             changes: [(throttled.to_owned(), Some(long))].into(),
             expected: Default::default(),
         }),
+        CommandBody::ChangeSecurity(sample_changes()),
     ])
 }
 

@@ -153,7 +153,7 @@ fn samples() -> Vec<StateRecord> {
     let deleted =
         (TopicName::new("orders.v1").unwrap(), vec![PartitionIndex(0), PartitionIndex(300)]);
     let tombstone = |offsets| TombstoneEntry { at, group: GroupId::from("readers"), offsets };
-    vec![
+    let mut samples = vec![
         StateRecord::Counters(Counters {
             time: at,
             wall_offset_ms: -86_400_000,
@@ -320,7 +320,10 @@ fn samples() -> Vec<StateRecord> {
         StateRecord::OffsetsTopic(assigned("__consumer_offsets")),
         StateRecord::Tombstone(PartitionIndex(28), 0, tombstone(Some(deleted))),
         StateRecord::Tombstone(PartitionIndex(28), 1, tombstone(None)),
-    ]
+    ];
+    let numbered = (300..).zip(crate::command::sample_entries());
+    samples.extend(numbered.map(|(number, entry)| StateRecord::Security(number, entry)));
+    samples
 }
 
 fn head() -> CheckpointHead {

@@ -34,6 +34,7 @@ impl Model {
             }
         }
         self.levels.push(to);
+        self.move_configs();
         Ok(())
     }
 

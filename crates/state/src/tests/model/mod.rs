@@ -4,6 +4,7 @@
 mod brokers;
 mod groups;
 mod partitions;
+mod security;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -106,6 +107,8 @@ pub(super) struct Model {
     pub(super) forgotten: BTreeSet<u64>,
     pub(super) groups: ModelGroups,
     pub(super) entity_configs: EntityConfigs,
+    /// By key.
+    pub(super) security: Vec<SecurityEntry>,
     /// Without empty ones.
     pub(super) assignments: BTreeMap<TopicId, ReplicaAssignment>,
     /// The number of commands so far.
@@ -176,6 +179,9 @@ impl Model {
                 CommandReply::ReplicasAssigned(self.assign(assign))
             }
             CommandBody::CommitObjects(commit) => {
+                if self.unfenced(commit.author).is_some() {
+                    self.expire_tokens();
+                }
                 self.advance(commit.author, commit.frontier);
                 let decide =
                     |object: &CommitObject| self.decide(commit.author, object.seq, Some(object));
@@ -208,16 +214,10 @@ impl Model {
                 let now = self.time;
                 CommandReply::GroupStored(author.and_then(|()| self.groups.delete(delete, now)))
             }
-            CommandBody::ChangeEntityConfigs(ChangeEntityConfigs { entity, changes }) => {
-                let configs = self.entity_configs.entry(entity.clone()).or_default();
-                for (name, value) in changes {
-                    configs.remove(name);
-                    configs.extend(value.iter().map(|value| (name.clone(), value.clone())));
-                }
-                self.entity_configs.retain(|_, configs| !configs.is_empty());
-                CommandReply::Done
-            }
+            CommandBody::ChangeEntityConfigs(change) => self.configure_entity(change),
+            CommandBody::ChangeSecurity(changes) => self.change_security(changes),
             CommandBody::Tick => {
+                self.expire_tokens();
                 let days = if self.level() >= FeatureLevel(8) { 2 } else { 1 };
                 self.expire_producers(self.time - days * PRODUCER_EXPIRY_MS);
                 CommandReply::Done
