@@ -16,7 +16,7 @@ use crate::attempts::Attempts;
 use crate::oauth::TokenIssuer;
 use crate::{
     ClientCredentials, CredentialStore, Login, LoginError, LoginSource, OauthOptions,
-    OauthSetupError, ScramKeys, ScramVerifier, are_equal, limits,
+    OauthSetupError, ScramKeys, ScramVerifier, TokenKey, TokenSecret, are_equal, limits,
 };
 
 /// The settings of an [`Authenticator`].
@@ -28,6 +28,8 @@ pub struct AuthenticatorOptions {
     pub oauth: Option<OauthOptions>,
     /// The longest session without a re-authentication (`connections.max.reauth.ms`).
     pub session_max: Option<Duration>,
+    /// The secret of delegation tokens; `None`: the bootstrap password.
+    pub token_secret: Option<TokenSecret>,
     /// The lifetimes of delegation tokens.
     pub tokens: TokenLifetimes,
 }
@@ -53,6 +55,7 @@ impl Default for TokenLifetimes {
 pub struct BootstrapUser {
     name: Arc<str>,
     password: Arc<str>,
+    token_secret: TokenSecret,
     /// The last keys that SCRAM needed.
     verifiers: Arc<Mutex<BTreeMap<ScramMechanism, ScramVerifier>>>,
 }
@@ -60,7 +63,13 @@ pub struct BootstrapUser {
 impl BootstrapUser {
     /// The user with this name and password.
     pub fn new(name: &str, password: &str) -> Self {
-        Self { name: name.into(), password: password.into(), verifiers: Arc::default() }
+        let token_secret = TokenSecret::new(password);
+        Self {
+            name: name.into(),
+            password: password.into(),
+            token_secret,
+            verifiers: Arc::default(),
+        }
     }
 
     /// Compares hashes, so that the time does not show the length.
@@ -106,6 +115,7 @@ pub struct Authenticator {
     bootstrap: Mutex<Option<BootstrapUser>>,
     issuer: Option<TokenIssuer>,
     session_max: Option<Duration>,
+    token_secret: Option<TokenSecret>,
     tokens: TokenLifetimes,
     outcomes: CounterVec<2>,
     pub(crate) store: Arc<dyn CredentialStore>,
@@ -128,6 +138,7 @@ impl Authenticator {
             bootstrap: Mutex::new(options.bootstrap),
             issuer: options.oauth.map(|oauth| TokenIssuer::new(oauth, metrics)).transpose()?,
             session_max: options.session_max,
+            token_secret: options.token_secret,
             tokens: options.tokens,
             outcomes: metrics.security.authentications.clone(),
             store,
@@ -154,6 +165,16 @@ impl Authenticator {
     /// The lifetimes of delegation tokens.
     pub fn token_lifetimes(&self) -> TokenLifetimes {
         self.tokens
+    }
+
+    /// The key of delegation tokens; `None` without a secret and a bootstrap user. `cluster` is that of
+    /// [`ServerExchange::new`](crate::ServerExchange::new).
+    pub async fn token_key(&self, cluster: &[u8]) -> Option<TokenKey> {
+        let secret = self.token_secret.clone().or_else(|| {
+            let bootstrap = self.bootstrap.lock().unwrap_or_else(PoisonError::into_inner);
+            bootstrap.as_ref().map(|user| user.token_secret.clone())
+        });
+        secret?.key(cluster).await
     }
 
     /// Checks a password against the bootstrap user and the user's SCRAM credentials.

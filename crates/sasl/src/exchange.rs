@@ -34,20 +34,20 @@ pub struct ServerExchange {
     authenticator: Arc<Authenticator>,
     mechanism: SaslMechanism,
     client: IpAddr,
-    decoy_key: Vec<u8>,
+    cluster: Vec<u8>,
     stage: ServerStage,
 }
 
 impl ServerExchange {
-    /// A login of the client at this address. The salts of unknown users follow from `decoy_key`, which all brokers
-    /// share and no stranger knows.
+    /// A login of the client at this address. The salts of unknown users follow from `cluster`: bytes that all
+    /// brokers share and no stranger knows.
     pub fn new(
         authenticator: Arc<Authenticator>,
         mechanism: SaslMechanism,
         client: IpAddr,
-        decoy_key: Vec<u8>,
+        cluster: Vec<u8>,
     ) -> Self {
-        Self { authenticator, mechanism, client, decoy_key, stage: ServerStage::First }
+        Self { authenticator, mechanism, client, cluster, stage: ServerStage::First }
     }
 
     /// Answers the client's next message.
@@ -58,7 +58,9 @@ impl ServerExchange {
         let step = match std::mem::replace(&mut self.stage, ServerStage::Ended) {
             ServerStage::First => self.first(message).await,
             ServerStage::ScramFinal(challenge) => {
-                let finished = challenge.finish(&self.authenticator, self.client, message).await;
+                let finished = challenge
+                    .finish(&self.authenticator, self.client, &self.cluster, message)
+                    .await;
                 finished.map(|(response, login)| ServerStep::Done(response, login))
             }
             // Counted with the challenge: many clients leave without an answer.
@@ -106,7 +108,7 @@ impl ServerExchange {
         let authenticator = &self.authenticator;
         if let Some(mechanism) = self.mechanism.scram() {
             let (challenge, response) =
-                ScramChallenge::new(authenticator, mechanism, &self.decoy_key, message)?;
+                ScramChallenge::new(authenticator, mechanism, &self.cluster, message)?;
             self.stage = ServerStage::ScramFinal(Box::new(challenge));
             return Ok(ServerStep::Continue(response));
         }

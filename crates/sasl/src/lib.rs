@@ -15,7 +15,7 @@
 //! Password hashes and signatures run off the serving threads. Addresses take turns, and each has a rate of
 //! attempts (`attempts`). The keys of the issuer are fetched by one task, at a bounded rate.
 //!
-//! Nonces, salts and the secrets of tokens come from the operating system, also in a simulation. No length depends
+//! Nonces, salts and the ids of tokens come from the operating system, also in a simulation. No length depends
 //! on them.
 
 mod attempts;
@@ -30,6 +30,7 @@ mod plain;
 mod scram;
 mod secrets;
 mod store;
+mod token_key;
 
 #[cfg(test)]
 mod tests;
@@ -45,3 +46,4 @@ pub use scram::{
 };
 pub use secrets::{are_equal, secret_bytes};
 pub use store::{CredentialStore, ScramVerifier, TokenGrant};
+pub use token_key::{TokenKey, TokenSecret};

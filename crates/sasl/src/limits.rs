@@ -11,6 +11,9 @@ pub const ITERATIONS_MAX: u32 = 16_384;
 /// The most iterations that a client computes for a server: about a second of work.
 pub const CLIENT_ITERATIONS_MAX: u32 = 1_000_000;
 
+/// The iterations from a secret to the key of delegation tokens. A node computes them once.
+pub const TOKEN_KEY_ITERATIONS: u32 = 100_000;
+
 /// The time from a wrong credential to its refusal (`connection.failed.authentication.delay.ms`). It also hides the
 /// duration of the check.
 pub const FAILURE_DELAY: Duration = Duration::from_millis(100);

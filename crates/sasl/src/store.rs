@@ -37,6 +37,4 @@ pub struct TokenGrant {
     pub owner: Principal,
     /// The time until which it is valid.
     pub expires: TimestampMs,
-    /// Its secret. The password is this in base 64.
-    pub hmac: Vec<u8>,
 }

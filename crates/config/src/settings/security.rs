@@ -33,7 +33,11 @@ section! {
         bootstrap_password: Option<Secret> = "";
         /// Time after which a SASL session must authenticate again (`connections.max.reauth.ms`).
         /// 0: no limit. A session with a token also ends when the token expires.
-        reauthentication_interval: Duration = "0ms", range "0ms" to "365d";
+        reauthentication_interval: Duration = "0us", range "0ms" to "365d";
+        /// Secret from which the passwords of delegation tokens are derived
+        /// (`delegation.token.secret.key`). A change invalidates all tokens. Not set:
+        /// `bootstrap_password`, and without that there are no delegation tokens.
+        token_secret: Option<Secret> = "";
         /// Time beyond which a delegation token cannot be renewed
         /// (`delegation.token.max.lifetime.ms`).
         token_lifetime_max: Duration = "7d", range "1s" to "3650d";

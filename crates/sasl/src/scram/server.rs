@@ -60,6 +60,7 @@ impl ScramChallenge {
         self,
         authenticator: &Authenticator,
         client: IpAddr,
+        cluster: &[u8],
         message: &[u8],
     ) -> Result<(Vec<u8>, Login), LoginError> {
         let last = ScramClientFinal::parse(message)?;
@@ -73,7 +74,7 @@ impl ScramChallenge {
         let signed = format!("{},{}", self.transcript, last.without_proof);
         let proof = ScramProof { mechanism: self.mechanism, signed, proof: last.proof };
         match self.is_token {
-            true => self.finish_token(authenticator, client, proof).await,
+            true => self.finish_token(authenticator, client, cluster, proof).await,
             false => self.finish_user(authenticator, client, proof).await,
         }
     }
@@ -119,15 +120,18 @@ impl ScramChallenge {
         self,
         authenticator: &Authenticator,
         client: IpAddr,
+        cluster: &[u8],
         proof: ScramProof,
     ) -> Result<(Vec<u8>, Login), LoginError> {
         authenticator.check_loaded()?;
+        let no_key =
+            || LoginError::refused("a delegation token, but security.token_secret is not set");
+        let key = authenticator.token_key(cluster).await.ok_or_else(no_key)?;
         let Self { mechanism, user: id, salt, iterations, .. } = self;
         let (token, now) = (authenticator.store.token(&id), authenticator.clock.now());
         let check = move || {
             // An unknown id costs the same.
-            let hmac = token.as_ref().map_or(&[0][..], |token| &token.hmac);
-            let password = BASE64_STANDARD.encode(hmac);
+            let password = BASE64_STANDARD.encode(key.hmac(&id));
             let keys = ScramKeys::of_password(mechanism, &password, &salt, iterations);
             let token = token.ok_or_else(|| LoginError::refused("unknown delegation token"))?;
             let refused = |why| LoginError::Refused(format!("delegation token {id}: {why}"));

@@ -141,24 +141,25 @@ async fn a_malformed_first_message_is_answered_at_once() {
 #[tokio::test]
 async fn a_delegation_token_logs_in_as_its_owner_until_it_expires() {
     let server = server();
-    let (owner, hmac) = (Principal::user("alice"), vec![7; 64]);
+    let (owner, key) = (Principal::user("alice"), server.authenticator.token_key(b"cluster").await);
+    let [hmac, other] = ["id", "other"].map(|id| key.as_ref().unwrap().hmac(id));
     let token = |id: &str, hmac: &[u8]| ClientCredentials::DelegationToken {
         id: id.to_owned(),
         hmac: BASE64_STANDARD.encode(hmac),
     };
-    let grant = TokenGrant { owner: owner.clone(), expires: TimestampMs(1_005_000), hmac };
+    let grant = TokenGrant { owner: owner.clone(), expires: TimestampMs(1_005_000) };
     server.tables.lock().unwrap().tokens.insert("id".to_owned(), grant);
-    let login = server.log_in(ScramSha512, &token("id", &[7; 64])).await.unwrap();
+    let login = server.log_in(ScramSha512, &token("id", &hmac)).await.unwrap();
     assert_eq!(login.principal, owner);
     assert_eq!(server.authenticator.session_lifetime(&login), Some(Duration::from_secs(5)));
-    let as_user = password("id", &BASE64_STANDARD.encode([7; 64]));
-    for wrong in [token("id", &[8; 64]), token("other", &[0]), as_user] {
+    let as_user = password("id", &BASE64_STANDARD.encode(&hmac));
+    for wrong in [token("id", &other), token("other", &other), as_user] {
         assert!(is_refused(server.log_in(ScramSha256, &wrong).await), "{wrong:?}");
     }
     assert!(!server.authenticator.is_revoked(&login));
     server.clock.advance(5_000);
     assert!(server.authenticator.is_revoked(&login));
-    assert!(is_refused(server.log_in(ScramSha512, &token("id", &[7; 64])).await));
+    assert!(is_refused(server.log_in(ScramSha512, &token("id", &hmac)).await));
 }
 
 #[tokio::test]
