@@ -72,4 +72,5 @@ pub use options::{
     ListenerOptions,
 };
 pub use security::BrokerSecurity;
+pub use security::credentials::StoredCredentials;
 pub use session::{BrokerEnd, JobSession};

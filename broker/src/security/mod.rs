@@ -2,6 +2,7 @@
 
 mod audit;
 pub(crate) mod authorized_operations;
+pub(crate) mod credentials;
 pub(crate) mod quotas;
 pub(crate) mod scram;
 
@@ -10,6 +11,8 @@ pub(crate) mod scram;
 pub struct BrokerSecurity {
     /// Users, ACLs, quotas and delegation tokens. Its owner makes it follow the control plane: a broker waits for it.
     pub store: ottla_control_api::security::SecurityStore,
+    /// Checks the logins of the listeners with SASL.
+    pub authenticator: Option<std::sync::Arc<ottla_sasl::Authenticator>>,
     /// Decides by the ACLs. Without it, every client may do everything.
     pub authorizer: Option<std::sync::Arc<ottla_authorizer::Authorizer>>,
 }

@@ -60,6 +60,7 @@ pub use settings::{
     Admin, Audiences, Cache, Config, Controller, Fetch, Kafka, Log, LogFormat, Node, Oauth,
     ObjectStore, Produce, Rpc, SaslMechanisms, Security, SuperUsers, Sweep, settings,
 };
+pub use source::meaning::read_secret;
 pub use text_file::read_text;
 pub use topology::{ControllerList, ListedController, NODE_ID_AUTO, Role, Roles};
 pub use value::Secret;

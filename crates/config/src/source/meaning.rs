@@ -8,7 +8,7 @@ use crate::notation::address::listen_address;
 use crate::notation::log_filter;
 use crate::notation::text::{MASK, has_placeholder, redacted, trimmed, unquoted};
 use crate::text_file::{read_text, typed_path};
-use crate::value::{RawValue, ValueForm};
+use crate::value::{RawValue, Secret, SettingValue, ValueForm};
 
 /// The value that the setting's type parses.
 ///
@@ -71,6 +71,15 @@ fn check_secret(text: &str) -> Result<(), String> {
         _ => return Ok(()),
     };
     Err(problem.to_owned())
+}
+
+/// Reads the file of a secret again, after a rotation.
+///
+/// # Errors
+/// The problem, without the secret.
+pub fn read_secret(path: &Path) -> Result<Secret, String> {
+    let raw = secret_file(&path.to_string_lossy(), None)?;
+    Ok(Secret::parse(&raw).expect("the text of a file is a secret"))
 }
 
 fn secret_file(name: &str, home: Option<&Path>) -> Result<RawValue, String> {

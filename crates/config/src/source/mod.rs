@@ -4,7 +4,7 @@ pub mod environment;
 pub mod file;
 pub mod flags;
 mod format;
-mod meaning;
+pub mod meaning;
 mod tree;
 
 use std::collections::BTreeMap;
