@@ -1,5 +1,8 @@
 //! Both ends of connections on loopback.
 
+mod files;
+mod handshakes;
+mod renewal;
 mod streams;
 
 use std::sync::Arc;
