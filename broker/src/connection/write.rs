@@ -10,11 +10,13 @@
 //! (The records in it were slices of what the cache read or received.)
 
 use std::collections::VecDeque;
+use std::io;
 
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesOrdered, FuturesUnordered};
 use ottla_telemetry::metrics::KafkaMetrics;
+use ottla_wire::response::Frame;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
@@ -93,16 +95,11 @@ async fn write_response(
     let began = Instant::now();
     let mut progress = WriteProgress { since: began, bytes: 0 };
     let mut is_detached = false;
-    while !response.frame.is_empty() {
-        let slices = response.frame.slices();
-        let write = output.write_vectored(&slices);
+    loop {
         // The timeout is a wake-up, to see whether others wait.
+        let write = write_some(output, &response.frame);
         if let Ok(written) = timeout(limits::WRITE_STALL_PRESSED, write).await {
-            let written = written?;
-            drop(slices);
-            if written == 0 {
-                return Err(ConnectionEnd::Io(std::io::ErrorKind::WriteZero.into()));
-            }
+            let Some(written) = written? else { break };
             response.frame.advance(written);
             progress.note(written);
         }
@@ -121,6 +118,21 @@ async fn write_response(
     metrics.requests.with([api]).inc();
     metrics.request_seconds.with([api]).observe(arrival.elapsed().as_secs_f64());
     Ok(())
+}
+
+/// Writes a part of the frame, and returns its length. `None`: the frame is empty and the output is flushed; TLS
+/// keeps the last records until then. Cancel safe.
+async fn write_some(
+    output: &mut (impl AsyncWrite + Unpin),
+    frame: &Frame,
+) -> io::Result<Option<usize>> {
+    if frame.is_empty() {
+        return output.flush().await.map(|()| None);
+    }
+    match output.write_vectored(&frame.slices()).await? {
+        0 => Err(io::ErrorKind::WriteZero.into()),
+        written => Ok(Some(written)),
+    }
 }
 
 /// The bytes that a client has read since the last time they counted as progress.
@@ -148,7 +160,6 @@ mod tests {
     use ottla_model::ClientKey;
     use ottla_storage::budget::Budget;
     use ottla_telemetry::Metrics;
-    use ottla_wire::response::Frame;
     use tokio::io::DuplexStream;
     use tokio::sync::{Semaphore, oneshot};
 
@@ -229,6 +240,20 @@ mod tests {
         assert!(!read.is_unique(), "clients that read are sent the cache's own bytes");
         assert!(timeout(Duration::from_secs(2), &mut write).await.is_err());
         assert!(read.is_unique());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_response_is_written_only_once_it_has_left_a_buffering_output() {
+        let world = World::new();
+        let write = async |window: usize| {
+            let (output, _client) = tokio::io::duplex(window);
+            let mut output = tokio::io::BufWriter::new(output);
+            let outcome =
+                write_response(&world.metrics.kafka, &mut output, world.ready(SMALL)).await;
+            (outcome, output.buffer().len())
+        };
+        assert!(matches!(write(2 * SMALL).await, (Ok(()), 0)));
+        assert!(matches!(write(SMALL / 2).await, (Err(ConnectionEnd::SlowReader), _)));
     }
 
     #[tokio::test]

@@ -2,9 +2,14 @@
 //!
 //! Three bounds hold: on all connections, on those of one address (of IPv6, of one /64), and on new
 //! ones per second. Connections above the first two are closed at once, and do not count for the
-//! third: an address that is refused again and again would use up the rate of all others. Those
-//! above the rate wait in the system's queue. The bound on all stays below the process's limit on
-//! open files: the log and the object store need some, too.
+//! third: an address that is refused again and again would use up the rate of all others. The same
+//! holds for an address with too many TLS handshakes waiting. Connections above the rate wait in the
+//! system's queue. The bound on all stays below the process's limit on open files:
+//! the log and the object store need some, too.
+//!
+//! A connection's task begins with the TLS handshake, if its listener has one (`secure`).
+
+mod secure;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -21,12 +26,12 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 use crate::connection;
 use crate::limits;
 use crate::options::ListenerOptions;
-use crate::service::{Caller, Service};
+use crate::service::Service;
 use crate::stop::StopPhase;
 
 /// A listener whose address is reserved: nobody can connect yet.
 pub(crate) struct BoundListener {
-    name: Arc<str>,
+    options: Arc<ListenerOptions>,
     bound: Bound,
     pub local_address: SocketAddr,
 }
@@ -40,18 +45,18 @@ impl BoundListener {
         if options.advertise.port == 0 {
             options.advertise.port = local_address.port();
         }
-        Ok(Self { name: options.name.as_str().into(), bound, local_address })
+        Ok(Self { options: Arc::new(options.clone()), bound, local_address })
     }
 
     /// Begins to listen. Connections wait in the system's queue until they are accepted.
     pub fn listen(self) -> io::Result<NamedListener> {
-        Ok(NamedListener { name: self.name, listener: self.bound.listen()? })
+        Ok(NamedListener { options: self.options, listener: self.bound.listen()? })
     }
 }
 
 /// A listener that clients can connect to.
 pub(crate) struct NamedListener {
-    name: Arc<str>,
+    options: Arc<ListenerOptions>,
     listener: Listener,
 }
 
@@ -107,21 +112,36 @@ pub(crate) async fn serve(listeners: Vec<NamedListener>, service: Service) {
     connections.tasks.shutdown().await;
 }
 
+/// The task of one connection.
+async fn serve_connection(
+    service: Service,
+    listener: Arc<ListenerOptions>,
+    socket: Socket,
+    address: SocketAddr,
+) {
+    let Some(opened) = secure::open(&service, &listener, socket, address).await else { return };
+    tokio::select! {
+        biased;
+        () = secure::until_invalid(&service, opened.tls.as_ref()) => {}
+        () = connection::serve(service.clone(), opened.socket, opened.caller) => {}
+    }
+}
+
 /// Accepts the next connection of any listener. Each turn begins with another one, so that many
 /// connections to one listener do not keep those to another waiting. Cancel safe.
 async fn accept(
     listeners: &[NamedListener],
     turn: u64,
-) -> io::Result<(Arc<str>, Socket, SocketAddr)> {
+) -> io::Result<(Arc<ListenerOptions>, Socket, SocketAddr)> {
     if listeners.is_empty() {
         return std::future::pending().await;
     }
     let first = turn as usize % listeners.len();
     let in_turn = listeners.iter().cycle().skip(first).take(listeners.len());
-    let accepts = in_turn.map(|NamedListener { name, listener }| {
+    let accepts = in_turn.map(|NamedListener { options, listener }| {
         Box::pin(async move {
             let (socket, address) = listener.accept().await?;
-            Ok((name.clone(), socket, address))
+            Ok((options.clone(), socket, address))
         })
     });
     select_all(accepts).await.0
@@ -173,8 +193,10 @@ impl Connections {
                 "at most {connections_max} client connections: the process may open {files} files"
             );
         }
-        let read_ahead = connections_max.saturating_mul(ottla_wire::limits::READ_AHEAD_BYTES);
-        context.metrics.memory.bytes_max.with(["connections"]).set_bytes(read_ahead);
+        let has_tls = context.options.listeners.iter().any(|one| one.protocol.has_tls());
+        let of_tls = if has_tls { ottla_tls::CONNECTION_BYTES } else { 0 };
+        let bytes = connections_max.saturating_mul(ottla_wire::limits::READ_AHEAD_BYTES + of_tls);
+        context.metrics.memory.bytes_max.with(["connections"]).set_bytes(bytes);
         Self {
             service,
             tasks: JoinSet::new(),
@@ -186,14 +208,22 @@ impl Connections {
     }
 
     /// Serves a connection, or closes it when there is no room. Returns whether it is served.
-    fn accept(&mut self, listener: Arc<str>, socket: Socket, address: SocketAddr) -> bool {
+    fn accept(
+        &mut self,
+        listener: Arc<ListenerOptions>,
+        socket: Socket,
+        address: SocketAddr,
+    ) -> bool {
         let ip = address.ip().to_canonical();
         let share = ClientKey::of_address(ip);
         let of_address = self.per_share.get(&share).copied().unwrap_or(0);
         let all = self.tasks.len();
         let of_address_max =
             self.service.context().options.edge.connections_per_address_max as usize;
-        let no_room = if all >= self.connections_max {
+        let tls = self.service.security().tls.as_ref().filter(|_| listener.protocol.has_tls());
+        let no_room = if tls.is_some_and(|tls| tls.acceptor.is_throttling(ip)) {
+            Some("tls.handshakes_per_address")
+        } else if all >= self.connections_max {
             Some("kafka.connections_max")
         } else {
             (!has_room(ip, of_address, of_address_max)).then_some("kafka.connections_per_address")
@@ -208,9 +238,9 @@ impl Connections {
             }
             return false;
         }
-        let caller = Caller::new(listener, address);
         self.service.context().metrics.kafka.connections_accepted.inc();
-        let task = self.tasks.spawn(connection::serve(self.service.clone(), socket, caller));
+        let task =
+            self.tasks.spawn(serve_connection(self.service.clone(), listener, socket, address));
         self.shares.insert(task.id(), share);
         *self.per_share.entry(share).or_default() += 1;
         true
@@ -252,8 +282,8 @@ mod tests {
     use tokio::time::timeout;
 
     use super::*;
+    use crate::BrokerOptions;
     use crate::testing::World;
-    use crate::{BrokerOptions, LISTENER_DEFAULT};
 
     #[test]
     fn an_address_has_a_limit_of_connections_and_loopback_has_none() {
@@ -292,7 +322,7 @@ mod tests {
             let _present = network.enter();
             net::listen(address).unwrap()
         };
-        let listeners = vec![NamedListener { name: LISTENER_DEFAULT.into(), listener }];
+        let listeners = vec![NamedListener { options: Arc::default(), listener }];
         let serving = tokio::spawn(serve(listeners, world.broker.service().clone()));
         let connect = |client: [u8; 4]| network.connect_from(client.into(), address);
         let mut refused = Vec::new();

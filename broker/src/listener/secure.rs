@@ -1,0 +1,125 @@
+//! The TLS around a connection: its handshake, the principal of its certificate, and its end with that certificate.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use ottla_env::net::Socket;
+use ottla_model::{Principal, SecurityProtocol};
+use ottla_telemetry::metrics::Gauge;
+use ottla_tls::{CONNECTION_BYTES, HandshakeError, Invalidity, PeerCertificate};
+
+use crate::options::ListenerOptions;
+use crate::service::{Caller, Service};
+use crate::stop::StopPhase;
+
+/// A connection that is ready for its first request.
+pub(super) struct Opened {
+    pub socket: Socket,
+    pub caller: Caller,
+    /// `None` on a listener without TLS.
+    pub tls: Option<TlsConnection>,
+}
+
+/// Counts the memory of TLS until it is dropped.
+pub(super) struct TlsConnection {
+    client: SocketAddr,
+    certificate: Option<Arc<PeerCertificate>>,
+    memory: Gauge,
+}
+
+/// Runs the handshake, if the listener has TLS. `None`: the connection is closed, and the reason is logged.
+pub(super) async fn open(
+    service: &Service,
+    listener: &ListenerOptions,
+    socket: Socket,
+    client: SocketAddr,
+) -> Option<Opened> {
+    let caller = || Caller::new(listener.name.as_str().into(), client);
+    if !listener.protocol.has_tls() {
+        return Some(Opened { socket, caller: caller(), tls: None });
+    }
+    let context = service.context();
+    let Some(tls) = &service.security().tls else {
+        tracing::error!(
+            listener = listener.name,
+            "closing a connection: the listener has no certificate"
+        );
+        return None;
+    };
+    let memory = context.metrics.memory.bytes.with(["connections"]);
+    memory.add(CONNECTION_BYTES as i64);
+    let mut connection = TlsConnection { client, certificate: None, memory };
+    let acceptor = tls.acceptor.with_client_auth(listener.client_auth);
+    let handshake = tokio::select! {
+        biased;
+        () = context.stop.until(StopPhase::Farewell) => return None,
+        handshake = acceptor.accept(socket, client.ip()) => handshake,
+    };
+    let secured = handshake.map_err(|error| refused(service, listener, client, &error)).ok()?;
+    // With SASL, the login names the principal.
+    let principal =
+        match secured.peer.as_ref().filter(|_| listener.protocol == SecurityProtocol::Ssl) {
+            Some(certificate) => tls.rules.principal(certificate.subject()).or_else(|| {
+                let subject = certificate.subject();
+                let reason = "tls.principal_mapping_rules gives its certificate no principal";
+                tracing::warn!(%client, subject, reason, "closing a connection");
+                context.metrics.kafka.connections_closed.with(["certificate"]).inc();
+                None
+            })?,
+            None => Principal::anonymous(),
+        };
+    connection.certificate = secured.peer;
+    Some(Opened {
+        socket: secured.socket,
+        caller: Caller { principal, ..caller() },
+        tls: Some(connection),
+    })
+}
+
+/// The log limits the lines of each call site, so one reason does not silence the others.
+fn refused(
+    service: &Service,
+    options: &ListenerOptions,
+    client: SocketAddr,
+    error: &HandshakeError,
+) {
+    let listener = options.name.as_str();
+    macro_rules! closing {
+        ($reason:expr) => {
+            tracing::warn!(%client, listener, reason = %$reason, "closing a connection")
+        };
+    }
+    match error {
+        // A probe of the port.
+        HandshakeError::Closed => {
+            return tracing::debug!(%client, reason = %error, "connection ended");
+        }
+        HandshakeError::NotTls => closing!(format_args!(
+            "the client speaks plaintext, and this listener expects TLS; it needs security.protocol={}",
+            options.protocol
+        )),
+        HandshakeError::Certificate(_) => closing!(error),
+        HandshakeError::Refused(_) | HandshakeError::Io(_) => closing!(error),
+        HandshakeError::TimedOut | HandshakeError::Throttled => closing!(error),
+        HandshakeError::TooLong | HandshakeError::Protocol(_) => closing!(error),
+    }
+    service.context().metrics.kafka.connections_closed.with(["tls"]).inc();
+}
+
+/// Waits until the client's certificate has expired or is revoked, and logs that. Pends for ever without one.
+pub(super) async fn until_invalid(service: &Service, connection: Option<&TlsConnection>) {
+    let (Some(tls), Some(TlsConnection { client, certificate: Some(certificate), .. })) =
+        (&service.security().tls, connection)
+    else {
+        return std::future::pending().await;
+    };
+    let reason: Invalidity = tls.acceptor.certificates().until_invalid(certificate).await;
+    tracing::warn!(%client, subject = certificate.subject(), %reason, "closing a connection");
+    service.context().metrics.kafka.connections_closed.with(["certificate"]).inc();
+}
+
+impl Drop for TlsConnection {
+    fn drop(&mut self) {
+        self.memory.sub(CONNECTION_BYTES as i64);
+    }
+}
