@@ -2,22 +2,27 @@
 
 use std::net::SocketAddr;
 
-use ottla_broker::{LISTENER_DEFAULT, ListenerOptions};
-use ottla_config::Kafka;
+use ottla_broker::ListenerOptions;
+use ottla_config::Config;
 use ottla_format::limits::{ENDPOINTS_BYTES_MAX, HOST_BYTES_MAX};
 use ottla_model::HostPort;
 
 use crate::advertised_address::advertise;
+use crate::listener_security::secure;
 use crate::options_error::{OptionsError, require};
 
 /// The listeners, that of `kafka.listen` first.
-pub(super) fn listeners(kafka: &Kafka) -> Result<Vec<ListenerOptions>, OptionsError> {
+///
+/// That one is named after its protocol. Brokers then never send a client to a port with another protocol while
+/// `kafka.security_protocol` changes, and `kafka.listen` can take over the clients of an additional listener.
+pub(super) fn listeners(config: &Config) -> Result<Vec<ListenerOptions>, OptionsError> {
+    let (kafka, main) = (&config.kafka, config.kafka.security_protocol.name());
     let advertised = advertise("kafka", "clients", kafka.listen, kafka.advertise.as_ref())?;
-    let first = (LISTENER_DEFAULT.to_owned(), kafka.listen, advertised);
+    let first = (main.to_owned(), kafka.listen, advertised);
     let mut listeners = vec![listener(first, "kafka.advertise")?];
     for (name, listen) in &kafka.listeners.0 {
         require!(
-            name != LISTENER_DEFAULT,
+            name != main,
             "kafka.listeners uses the name {name}, which is reserved for kafka.listen: set \
              kafka.listen to that address, or choose another name"
         );
@@ -31,7 +36,7 @@ pub(super) fn listeners(kafka: &Kafka) -> Result<Vec<ListenerOptions>, OptionsEr
     let exists = |name: &str| listeners.iter().any(|listener| listener.name == name);
     for name in kafka.advertised_listeners.0.keys() {
         require!(
-            name != LISTENER_DEFAULT,
+            name != main,
             "kafka.advertised_listeners names {name}, the listener of kafka.listen: set \
              kafka.advertise to that address"
         );
@@ -53,6 +58,7 @@ pub(super) fn listeners(kafka: &Kafka) -> Result<Vec<ListenerOptions>, OptionsEr
         "the names and hosts in kafka.listeners total {bytes} bytes; use at most \
          {ENDPOINTS_BYTES_MAX}"
     );
+    secure(&mut listeners, config)?;
     Ok(listeners)
 }
 
@@ -90,7 +96,7 @@ mod tests {
         };
         let environment = settings.iter().map(variable).collect();
         let config = Sources { environment, ..Sources::default() }.load().unwrap().config;
-        listeners(&config.kafka)
+        listeners(&config)
     }
 
     #[track_caller]

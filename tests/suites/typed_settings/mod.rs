@@ -39,7 +39,7 @@ async fn a_node_runs_with_a_file_from_windows_and_the_variables_of_an_env_file()
     server.stop().await?;
 
     for (name, value, cause) in [
-        ("OTTLA__KAFKA__LISTENERS", "SASL_PLAINTEXT://127.0.0.1:0", "no TLS or SASL"),
+        ("OTTLA__KAFKA__LISTENERS", "SASL_SSL://127.0.0.1:0", "set tls.certificate_file"),
         ("OTTLA__KAFKA__ADVERTISE", "[::]:1", "a wildcard address"),
         ("OTTLA__LOG__FILTER", "level=info", "would silence all logs"),
     ] {

@@ -24,8 +24,8 @@ pub fn is_secure_scheme(name: &str) -> bool {
 pub fn secure_scheme_problem(text: &str) -> Option<String> {
     let (scheme, _) = text.split_once("://").filter(|(scheme, _)| is_secure_scheme(scheme))?;
     Some(format!(
-        "{:?} asks for {scheme}, but Ottla has no TLS or SASL: every connection is plaintext \
-         and unauthenticated",
+        "{:?} asks for {scheme}, but this address cannot turn on TLS or SASL: remove the \
+         scheme, and see kafka.security_protocol and the section [tls]",
         redacted(text)
     ))
 }
@@ -139,7 +139,7 @@ mod tests {
             assert!(parse_address(text, Some(9)).is_err(), "{text}");
         }
         assert!(parse_address("a", None).is_err());
-        assert!(parse_address("SASL_SSL://a:1", None).unwrap_err().contains("no TLS or SASL"));
+        assert!(parse_address("SASL_SSL://a:1", None).unwrap_err().contains("cannot turn on TLS"));
         assert!(!parse_address("http://me:word@a:1", None).unwrap_err().contains("word"));
     }
 }

@@ -3,11 +3,12 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use ottla_model::{ClientZones, HostPort};
+use ottla_model::{ClientAuth, ClientZones, HostPort, SecurityProtocol};
 
+use super::SaslMechanisms;
 use crate::ByteSize;
 use crate::define::section;
-use crate::listeners::ListenerAddresses;
+use crate::listeners::{ListenerAddresses, ListenerMap};
 
 section! {
     /// The listeners for Kafka clients, and the defaults for new topics.
@@ -17,15 +18,28 @@ section! {
         /// Host and port advertised to clients. Not set: `listen`. Required when `listen` is a
         /// wildcard address such as 0.0.0.0.
         advertise: Option<HostPort> = "", flag "kafka-advertise";
+        /// Protocol of the listener on `listen`, and also its name. SSL and SASL_SSL need
+        /// `tls.certificate_file` and `tls.key_file`.
+        security_protocol: SecurityProtocol = "PLAINTEXT";
         /// Additional listeners, each with a name and a bind address:
         /// `INSIDE://10.0.0.1:9095,OUTSIDE://0.0.0.0:9096`. A client is given the addresses of the
-        /// listener it connected to, for all brokers that have that listener. `listen` is the
-        /// listener named PLAINTEXT. No listener has TLS or SASL, so names such as SSL are refused.
+        /// listener it connected to, for all brokers that have that listener. A listener named
+        /// after a protocol, such as SASL_SSL, has that protocol.
         listeners: ListenerAddresses<SocketAddr> = "";
         /// Host and port advertised for each of `listeners`, by name:
         /// `OUTSIDE://broker-1.example.com:9096`. A listener without an entry advertises its bind
         /// address.
         advertised_listeners: ListenerAddresses<HostPort> = "";
+        /// Protocols of the `listeners` that have other names (`listener.security.protocol.map`):
+        /// `INSIDE:SSL,OUTSIDE:SASL_SSL`. A listener without an entry is plaintext, which is refused
+        /// unless `security_protocol` is PLAINTEXT.
+        listener_protocols: ListenerMap<SecurityProtocol> = "";
+        /// SASL mechanisms by listener: `INSIDE:PLAIN,SCRAM-SHA-512,OUTSIDE:OAUTHBEARER`. A listener
+        /// without an entry has `security.sasl_mechanisms`.
+        listener_mechanisms: ListenerMap<SaslMechanisms> = "";
+        /// Demand for client certificates by listener: `SASL_SSL:required`. Without an entry, an SSL
+        /// listener has `tls.client_auth`, and a SASL_SSL listener asks for none.
+        listener_client_auth: ListenerMap<ClientAuth> = "";
         /// Zones of clients that set none in their client id or `client.rack`, by listener or CIDR
         /// block: `OUTSIDE=eu-1a,10.1.0.0/16=eu-1b`. A listener takes precedence over an address.
         /// Use the same value on all brokers.
