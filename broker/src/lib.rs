@@ -73,4 +73,5 @@ pub use options::{
 };
 pub use security::BrokerSecurity;
 pub use security::credentials::StoredCredentials;
+pub use security::tls::ListenerTls;
 pub use session::{BrokerEnd, JobSession};

@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use ottla_format::feature_level::NEWEST;
 use ottla_model::{
-    Az, BrokerId, BrokerProfile, ClientZones, Endpoint, FeatureLevel, GroupMigration, HostPort,
-    SOFTWARE_VERSION, SaslMechanism, SecurityProtocol,
+    Az, BrokerId, BrokerProfile, ClientAuth, ClientZones, Endpoint, FeatureLevel, GroupMigration,
+    HostPort, SOFTWARE_VERSION, SaslMechanism, SecurityProtocol,
 };
 use ottla_storage::budget::MemoryScale;
 
 use crate::limits;
 
-/// The name of the first listener: Kafka's for one without TLS and authentication.
+/// The name of the first listener, unless it has TLS or authentication.
 pub const LISTENER_DEFAULT: &str = "PLAINTEXT";
 
 /// The name of the broker config that shows [`BrokerOptions::admin`].
@@ -150,6 +150,8 @@ pub struct ListenerOptions {
     pub protocol: SecurityProtocol,
     /// Its mechanisms; empty unless the protocol has SASL.
     pub mechanisms: Vec<SaslMechanism>,
+    /// Its demand for client certificates; `None` unless the protocol has TLS.
+    pub client_auth: ClientAuth,
 }
 
 /// The bounds on connections and their memory.
@@ -190,6 +192,7 @@ impl Default for ListenerOptions {
     fn default() -> Self {
         Self {
             name: LISTENER_DEFAULT.to_owned(),
+            client_auth: ClientAuth::None,
             listen: SocketAddr::from(([127, 0, 0, 1], 9092)),
             advertise: HostPort::new("127.0.0.1", 0),
             protocol: SecurityProtocol::Plaintext,

@@ -5,6 +5,7 @@ pub(crate) mod authorized_operations;
 pub(crate) mod credentials;
 pub(crate) mod quotas;
 pub(crate) mod scram;
+pub(crate) mod tls;
 
 /// The protections of a broker, which it shares with the other ports of its node. The default has none.
 #[derive(Clone, Default)]
@@ -15,4 +16,6 @@ pub struct BrokerSecurity {
     pub authenticator: Option<std::sync::Arc<ottla_sasl::Authenticator>>,
     /// Decides by the ACLs. Without it, every client may do everything.
     pub authorizer: Option<std::sync::Arc<ottla_authorizer::Authorizer>>,
+    /// The certificates. Without them, a listener with TLS closes every connection.
+    pub tls: Option<std::sync::Arc<tls::ListenerTls>>,
 }

@@ -21,6 +21,7 @@ mod replicas;
 mod service;
 mod sharing;
 mod text;
+mod tls;
 mod topic_defaults;
 mod topics;
 mod versions;

@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
-use ottla_broker::{LISTENER_DEFAULT, ListenerOptions};
+use ottla_broker::ListenerOptions;
 use ottla_config::Role;
 use ottla_model::HostPort;
 
@@ -70,7 +70,7 @@ fn kafka_problems(listeners: &[ListenerOptions], is_spread: bool) -> Vec<String>
     let line = |one: &ListenerOptions| {
         let problem =
             problem(one.listen, &one.advertise, is_spread && !(has_remote && is_local(one)))?;
-        let settings = match one.name == LISTENER_DEFAULT {
+        let settings = match listeners.first() == Some(one) {
             true => "kafka.listen (--kafka-listen) and kafka.advertise (--kafka-advertise)",
             false => "kafka.listeners and kafka.advertised_listeners",
         };

@@ -108,9 +108,12 @@ fn collide(one: SocketAddr, other: SocketAddr) -> bool {
 
 /// Listeners with a name such as `EXTERNAL_TLS`. A proxy in front of the node may justify it.
 fn misleading_listeners(config: &Config) -> impl Iterator<Item = String> {
-    let names = config.kafka.listeners.0.keys();
+    let is_stated = |name: &String| {
+        is_secure_scheme(name) || config.kafka.listener_protocols.0.contains_key(name)
+    };
+    let names = config.kafka.listeners.0.keys().filter(move |name| !is_stated(name));
     names.filter(|name| name.split(['_', '-']).any(is_secure_scheme)).map(|name| {
-        format!("kafka.listeners: {name} is plaintext and unauthenticated, whatever its name says")
+        format!("kafka.listeners: {name} is plaintext and unauthenticated, whatever its name says; set its protocol in kafka.listener_protocols")
     })
 }
 

@@ -40,6 +40,7 @@ mod health;
 mod job_leases;
 mod limits;
 mod listener_options;
+mod listener_security;
 mod lone_rpc;
 mod loss_cost;
 mod memory;

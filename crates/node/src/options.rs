@@ -210,7 +210,7 @@ fn broker_options(
         "node.zone is {az_bytes} bytes long; use at most {AZ_BYTES_MAX}"
     );
     Ok(BrokerOptions {
-        listeners: listeners(kafka)?,
+        listeners: listeners(config)?,
         client_zones: kafka.client_zones.clone(),
         internal: cluster.advertise.clone(),
         // Its port is known when it listens.

@@ -4,6 +4,7 @@
 mod kafka;
 mod ports;
 mod security;
+mod tls;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -13,6 +14,7 @@ use ottla_model::GroupMigration;
 pub use self::kafka::Kafka;
 pub use self::ports::{Admin, Rpc};
 pub use self::security::{Audiences, Oauth, SaslMechanisms, Security, SuperUsers};
+pub use self::tls::Tls;
 use crate::define::section;
 use crate::layers::SettingReader;
 use crate::topology::{ControllerList, NODE_ID_AUTO, Roles};
@@ -304,6 +306,7 @@ config! {
     kafka: Kafka,
     security: Security,
     oauth: Oauth,
+    tls: Tls,
     groups: Groups,
     consumer_groups: ConsumerGroups,
     rpc: Rpc,

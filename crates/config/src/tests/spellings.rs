@@ -81,10 +81,10 @@ fn lists_of_pairs_can_be_maps() {
 #[test]
 fn a_value_with_another_meaning_than_the_intended_one_is_refused_with_the_cause() {
     for (name, text, cause) in [
-        ("kafka.listeners", "SASL_SSL://127.0.0.1:1", "no TLS or SASL"),
-        ("kafka.advertised_listeners", "A://a:1,ssl://a:2", "no TLS or SASL"),
-        ("kafka.listen", "SSL://127.0.0.1:1", "no TLS or SASL"),
-        ("admin.listen", "https://127.0.0.1:1", "no TLS or SASL"),
+        ("kafka.security_protocol", "TLS", "SASL_PLAINTEXT or SASL_SSL"),
+        ("kafka.advertise", "ssl://a:2", "cannot turn on TLS"),
+        ("kafka.listen", "SSL://127.0.0.1:1", "cannot turn on TLS"),
+        ("admin.listen", "https://127.0.0.1:1", "cannot turn on TLS"),
         ("kafka.advertise", "$(POD_IP):9092", "nothing has replaced"),
         ("object_store.url", "${BUCKET}", "nothing has replaced"),
         ("node.data_dir", "$HOME/data", "nothing has replaced"),

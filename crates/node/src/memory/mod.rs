@@ -42,6 +42,7 @@ pub struct MemoryPlan {
     is_broker: bool,
     is_compactor: bool,
     is_controller: bool,
+    has_tls: bool,
     /// The scale of all bounds that are not set.
     pub scale: MemoryScale,
 }
@@ -62,6 +63,7 @@ impl MemoryPlan {
             set: std::array::from_fn(|at| settings.is_set(SIZES[at]).then_some(values[at].0)),
             is_broker: config.node.roles.has(Role::Broker),
             is_compactor: config.node.roles.has(Role::Compactor),
+            has_tls: config.tls.certificate_file.is_some(),
             is_controller: config.node.roles.has(Role::Controller),
             scale: MemoryScale::SMALLEST,
         };
@@ -114,10 +116,11 @@ impl MemoryPlan {
     /// The reserve and all bounds. A `kafka.connections_max` that is set counts as its default: operators set it far
     /// above their need, and the other bounds must not shrink for that.
     fn all_bytes(&self, scale: MemoryScale) -> u64 {
+        let of_tls = if self.has_tls { ottla_tls::CONNECTION_BYTES } else { 0 };
         let others = request_budgets_bytes(scale)
             + group_budgets_bytes(scale)
             + other_blocks_bytes(scale)
-            + CONNECTIONS.at(scale) * SMALL_FRAME_BYTES;
+            + CONNECTIONS.at(scale) * (SMALL_FRAME_BYTES + of_tls);
         self.load_bytes(scale) + if self.is_broker { others as u64 } else { 0 }
     }
 
