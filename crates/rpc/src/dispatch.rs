@@ -19,6 +19,7 @@ use tonic_prost::ProstCodec;
 use crate::limits::{ENVELOPE_BYTES_MAX, MESSAGE_BYTES_MAX};
 use crate::messages::{Message, NodeMessage};
 use crate::method::HELLO_PATH;
+use crate::node_tls::NodeProof;
 use crate::peers::outcome;
 use crate::services::{MessageStream, ReplyStream, Services};
 use crate::{LocalNode, Method, PeerNode, RpcError, StreamMethod};
@@ -29,6 +30,8 @@ pub(crate) struct AcceptedConnection {
     pub local: LocalNode,
     pub services: Services,
     pub metrics: Arc<Metrics>,
+    /// The certificate of a caller with TLS.
+    pub proof: Option<NodeProof>,
     /// The caller, once it said who it is.
     pub peer: watch::Sender<Option<Arc<PeerNode>>>,
     /// True when the server stops.
@@ -114,6 +117,9 @@ impl StreamingService<Message> for StreamHandler {
 impl AcceptedConnection {
     fn hello(&self, node: NodeMessage) -> Result<NodeMessage, RpcError> {
         let peer = PeerNode::from_message(node)?;
+        if let Some(proof) = &self.proof {
+            proof.check_id(peer.id).map_err(RpcError::Refused)?;
+        }
         self.local.check(&peer)?;
         self.peer.send_replace(Some(Arc::new(peer)));
         Ok(self.local.to_message())

@@ -8,6 +8,10 @@ use tonic::{Code, Status};
 /// The header with the kind of an error. A status without it was not made by a handler.
 const KIND: &str = "ottla-error";
 
+/// The reason of a call without TLS to a port that requires it.
+pub(crate) const TLS_REQUIRED: &str = "the port requires TLS: use a node's tls.certificate_file, \
+                                       tls.key_file and tls.ca_file, with rpc.tls unset";
+
 /// Why a call has no answer. Handlers return it, too, and their callers get the same error.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum RpcError {
@@ -24,6 +28,11 @@ pub enum RpcError {
 }
 
 impl RpcError {
+    /// Whether the peer has answered a plaintext connection with TLS.
+    pub fn is_tls_required(&self) -> bool {
+        matches!(self, Self::Unreachable(reason) if reason.ends_with(TLS_REQUIRED))
+    }
+
     /// The same error with the address of the peer.
     pub(crate) fn of(self, peer: &HostPort) -> Self {
         match self {

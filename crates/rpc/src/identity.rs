@@ -6,9 +6,12 @@ use std::sync::{Arc, OnceLock};
 
 use ottla_model::{BrokerId, ClusterId, FeatureLevel, SOFTWARE_VERSION};
 
-use crate::RpcError;
 use crate::limits::VERSION_BYTES_MAX;
 use crate::messages::NodeMessage;
+use crate::{NodeTransport, RpcError};
+
+/// The id by which a command introduces itself to nodes.
+pub const COMMAND_NODE_ID: BrokerId = BrokerId(i32::MAX);
 
 /// This node as its peers know it. Clones share the id and the cluster.
 #[derive(Clone, Debug)]
@@ -17,6 +20,7 @@ pub struct LocalNode {
     process: u64,
     feature_level: FeatureLevel,
     cluster: Arc<OnceLock<ClusterId>>,
+    transport: NodeTransport,
 }
 
 impl LocalNode {
@@ -27,7 +31,19 @@ impl LocalNode {
             known.get_or_init(|| cluster);
         }
         let id = Arc::new(AtomicI32::new(id.0));
-        Self { id, process: 0, feature_level: FeatureLevel::NONE, cluster: Arc::new(known) }
+        let (cluster, transport) = (Arc::new(known), NodeTransport::Plaintext);
+        Self { id, process: 0, feature_level: FeatureLevel::NONE, cluster, transport }
+    }
+
+    /// The same node, which calls and is called in this way.
+    #[must_use]
+    pub fn with_transport(self, transport: NodeTransport) -> Self {
+        Self { transport, ..self }
+    }
+
+    /// The way in which it calls and is called.
+    pub fn transport(&self) -> &NodeTransport {
+        &self.transport
     }
 
     /// The same node, which says that it knows no higher feature level than this.

@@ -8,6 +8,7 @@
 //!
 //! * **A failed call says what is known** ([`RpcError`]): it was certainly not handled, its outcome is unknown,
 //!   or repeating it is of no use. Nothing here repeats a call.
+//! * **With [`NodeTls`], only nodes connect.** Both sides prove a node's certificate before anything else.
 //! * **Identity first.** Both nodes of a connection say their node id, cluster and version before any other
 //!   call. Nodes of different clusters refuse each other. A node without a cluster asks and answers
 //!   [`Method::Bootstrap`] alone, until [`LocalNode::join`].
@@ -24,6 +25,7 @@
 //! * **Cancellation.** A caller that drops a call or stream cancels it. The handler is then dropped at its next
 //!   wait, so handlers hand over work that must be finished.
 
+mod caller_check;
 mod connection_tasks;
 mod dispatch;
 mod error;
@@ -33,18 +35,24 @@ mod link;
 mod messages;
 mod metered_socket;
 mod method;
+mod node_names;
+mod node_tls;
 mod peers;
 mod server;
 mod services;
+mod transport;
 mod wrong_nodes;
 
 pub use error::RpcError;
-pub use identity::{LocalNode, PeerNode};
+pub use identity::{COMMAND_NODE_ID, LocalNode, PeerNode};
 pub use limits::MESSAGE_BYTES_MAX;
 pub use method::{Method, StreamMethod};
+pub use node_names::{NodeNames, is_same_holder};
+pub use node_tls::{NodeTls, NodeTlsMode};
 pub use peers::{Peers, RpcStream};
 pub use server::RpcServer;
 pub use services::{
     BlocksService, ControlService, HealthService, MessageStream, RaftService, ReplyStream,
     Services, WitnessService,
 };
+pub use transport::{NodeStream, NodeTransport, NodeTunnel};

@@ -29,6 +29,15 @@ pub(crate) const CONNECTION_WINDOW_BYTES: u32 = 16 << 20;
 /// A connection is open, and both nodes know each other, after this time, or not at all.
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// The same through a tunnel, which adds a login and a second connection.
+pub(crate) const TUNNEL_CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The bytes of a plaintext peer that a port with TLS discards before it closes.
+pub(crate) const REFUSED_BYTES_MAX: u64 = 4 << 10;
+
+/// The least time between two warnings about refused callers. A refused node retries every second.
+pub(crate) const REFUSAL_LOGGED_EVERY: Duration = Duration::from_secs(1);
+
 /// Time without a byte from a peer after which it is pinged, as long as it owes an answer.
 pub(crate) const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(2);
 

@@ -13,7 +13,7 @@ use hyper::http::uri::PathAndQuery;
 use hyper::rt::Executor as _;
 use hyper::{Request, Response, Uri};
 use hyper_util::rt::TokioTimer;
-use ottla_env::{VitalTasks, net};
+use ottla_env::VitalTasks;
 use ottla_model::{FeatureLevel, HostPort};
 use ottla_telemetry::Metrics;
 use tokio::sync::{Semaphore, mpsc};
@@ -24,6 +24,7 @@ use tonic::client::{Grpc, GrpcService};
 use tonic_prost::ProstCodec;
 
 use crate::connection_tasks::{ConnectionTasks, Lifeline};
+use crate::error::TLS_REQUIRED;
 use crate::limits::{
     CALLS_PER_CONNECTION_MAX, CONNECTION_WINDOW_BYTES, DOUBTED_LINK_KEPT, ENVELOPE_BYTES_MAX,
     KEEP_ALIVE_INTERVAL, KEEP_ALIVE_TIMEOUT, MESSAGE_BYTES_MAX, STREAM_MESSAGES_MAX,
@@ -64,9 +65,17 @@ impl Link {
         metrics: &Metrics,
         vital: VitalTasks,
     ) -> Result<(Self, PeerNode), RpcError> {
-        let broken = |error: &dyn std::error::Error| RpcError::Unreachable(error.to_string());
-        let socket = net::connect_host(&address.host, address.port).await;
-        let socket = MeteredSocket::new(socket.map_err(|error| broken(&error))?, metrics, "out");
+        let (socket, proof) = local.transport().connect(address).await?;
+        let socket = MeteredSocket::new(socket, metrics, "out");
+        let began_with_tls = Arc::clone(&socket.inner().began_with_tls);
+        let explained = |error| match error {
+            _ if began_with_tls.get() == Some(&true) => RpcError::Unreachable(TLS_REQUIRED.into()),
+            RpcError::Unreachable(reason) if proof.is_some() => RpcError::Unreachable(format!(
+                "{reason}, after the TLS handshake; if the peer refuses this certificate, its log \
+                 has the reason (see rpc.allowed_names)"
+            )),
+            other => other,
+        };
         let (lifeline, tasks) = ConnectionTasks::new(vital);
         let mut builder = Builder::new(tasks.clone());
         builder
@@ -76,7 +85,8 @@ impl Link {
             .keep_alive_interval(KEEP_ALIVE_INTERVAL)
             .keep_alive_timeout(KEEP_ALIVE_TIMEOUT);
         let opened = builder.handshake(socket).await;
-        let (sender, connection) = opened.map_err(|error| broken(&error))?;
+        let (sender, connection) =
+            opened.map_err(|error| explained(RpcError::Unreachable(error.to_string())))?;
         tasks.execute(async move {
             if let Err(error) = connection.await {
                 tracing::debug!(%error, "a connection to another node broke");
@@ -93,7 +103,10 @@ impl Link {
             is_doubted: AtomicBool::new(false),
             _lifeline: lifeline,
         };
-        let peer = link.hello().await?;
+        let peer = link.hello().await.map_err(explained)?;
+        if let Some(proof) = &proof {
+            proof.check_id(peer.id).map_err(RpcError::Unreachable)?;
+        }
         Ok((link, peer))
     }
 

@@ -2,17 +2,20 @@
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
+use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, ready};
 
 use hyper_util::rt::TokioIo;
-use ottla_env::net::Socket;
 use ottla_telemetry::metrics::{Counter, Gauge, Metrics};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
+use crate::NodeStream;
+
 /// A connection between two nodes, with its metrics.
-#[derive(Debug)]
 pub(crate) struct MeteredSocket {
-    socket: Socket,
+    socket: Box<dyn NodeStream>,
+    /// Whether the first bytes of the peer were an alert of TLS.
+    pub began_with_tls: Arc<OnceLock<bool>>,
     received: Counter,
     sent: Counter,
     connections: Gauge,
@@ -20,15 +23,11 @@ pub(crate) struct MeteredSocket {
 
 impl MeteredSocket {
     /// `direction`: `in` for accepted connections, `out` for others.
-    pub fn new(socket: Socket, metrics: &Metrics, direction: &str) -> TokioIo<Self> {
-        // Without it, small messages wait for the acknowledgement of others.
-        if let Err(error) = socket.set_nodelay(true) {
-            tracing::debug!(%error, "cannot set TCP_NODELAY");
-        }
+    pub fn new(socket: Box<dyn NodeStream>, metrics: &Metrics, direction: &str) -> TokioIo<Self> {
         let connections = metrics.rpc.connections.with([direction]);
         connections.inc();
         let (received, sent) = (metrics.rpc.received_bytes.clone(), metrics.rpc.sent_bytes.clone());
-        TokioIo::new(Self { socket, received, sent, connections })
+        TokioIo::new(Self { socket, began_with_tls: Arc::default(), received, sent, connections })
     }
 }
 
@@ -46,7 +45,9 @@ impl AsyncRead for MeteredSocket {
     ) -> Poll<io::Result<()>> {
         let before = buffer.filled().len();
         ready!(Pin::new(&mut self.socket).poll_read(context, buffer))?;
-        self.received.add((buffer.filled().len() - before) as u64);
+        let read = &buffer.filled()[before..];
+        self.began_with_tls.get_or_init(|| matches!(read, [0x15, 3, ..]));
+        self.received.add(read.len() as u64);
         Poll::Ready(Ok(()))
     }
 }

@@ -12,7 +12,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::limits::{
-    CONNECT_TIMEOUT, IDLE_TIMEOUT, RECONNECT_PAUSE_FIRST, RECONNECT_PAUSE_MAX, WRONG_NODE_REPORTED,
+    IDLE_TIMEOUT, RECONNECT_PAUSE_FIRST, RECONNECT_PAUSE_MAX, WRONG_NODE_REPORTED,
 };
 use crate::link::Link;
 use crate::method::ServiceKind;
@@ -191,6 +191,11 @@ impl Peers {
         identity.await.map_err(|error| error.of(peer))
     }
 
+    /// This node.
+    pub fn local(&self) -> &LocalNode {
+        &self.0.local
+    }
+
     /// The metrics of this node.
     pub fn metrics(&self) -> &Arc<Metrics> {
         &self.0.metrics
@@ -290,8 +295,9 @@ impl PeerLinks {
         failures: u32,
     ) -> LinkState {
         let opening = Link::open(&peer, self.local.clone(), &self.metrics, self.tasks.clone());
-        let late = || RpcError::Unreachable(no_answer(CONNECT_TIMEOUT));
-        let opened = timeout(CONNECT_TIMEOUT, opening).await.unwrap_or_else(|_| Err(late()));
+        let within = self.local.transport().connect_timeout();
+        let late = || RpcError::Unreachable(no_answer(within));
+        let opened = timeout(within, opening).await.unwrap_or_else(|_| Err(late()));
         let checked = opened.and_then(|(link, found)| self.check(link, &peer, node, found.id));
         let last = match checked {
             Ok(link) => return LinkState::Open(Arc::new(link)),

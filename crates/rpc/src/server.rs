@@ -15,6 +15,7 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use crate::LocalNode;
+use crate::caller_check::CallerCheck;
 use crate::connection_tasks::ConnectionTasks;
 use crate::dispatch::{AcceptedConnection, answer};
 use crate::limits::{
@@ -43,6 +44,7 @@ impl RpcServer {
     pub async fn serve(self, listener: Listener, stop: impl Future<Output = ()>) {
         let (drain, is_draining) = watch::channel(false);
         let mut connections = JoinSet::new();
+        let check = Arc::new(CallerCheck::new(self.local.transport(), &self.metrics));
         let mut stop = pin!(stop);
         loop {
             tokio::select! {
@@ -57,7 +59,8 @@ impl RpcServer {
                         );
                     }
                     Ok((socket, address)) => {
-                        let serving = self.clone().serve_connection(socket, is_draining.clone());
+                        let (check, is_draining) = (Arc::clone(&check), is_draining.clone());
+                        let serving = self.clone().serve_caller(check, (socket, address), is_draining);
                         connections.spawn(log_end(address, serving));
                     }
                     Err(error) => {
@@ -72,22 +75,37 @@ impl RpcServer {
         while connections.join_next().await.is_some() {}
     }
 
-    async fn serve_connection(
+    /// Serves an admitted caller for as long as its certificate is valid.
+    async fn serve_caller(
         self,
-        socket: Socket,
-        mut is_draining: watch::Receiver<bool>,
+        check: Arc<CallerCheck>,
+        (socket, address): (Socket, SocketAddr),
+        is_draining: watch::Receiver<bool>,
     ) -> Result<(), String> {
+        let Some((socket, proof)) = check.admit(socket, address).await else { return Ok(()) };
         let Self { local, services, metrics, tasks } = self;
         let _panics = tasks.guard("a connection of another node");
-        let socket = MeteredSocket::new(socket, &metrics, "in");
-        let (peer, mut known) = watch::channel(None);
-        let connection = Arc::new(AcceptedConnection {
-            local,
-            services,
-            metrics,
-            peer,
-            is_draining: is_draining.clone(),
-        });
+        let peer = watch::Sender::new(None);
+        let connection =
+            Arc::new(AcceptedConnection { local, services, metrics, proof, peer, is_draining });
+        Self::serve_connection(socket, connection, tasks).await
+    }
+
+    async fn serve_connection(
+        socket: Socket,
+        connection: Arc<AcceptedConnection>,
+        tasks: VitalTasks,
+    ) -> Result<(), String> {
+        let socket = MeteredSocket::new(Box::new(socket), &connection.metrics, "in");
+        let (mut known, mut is_draining) =
+            (connection.peer.subscribe(), connection.is_draining.clone());
+        let caller = Arc::clone(&connection);
+        let invalid = async {
+            match &caller.proof {
+                Some(proof) => proof.until_invalid().await,
+                None => std::future::pending().await,
+            }
+        };
         // Boxed, because hyper copies it several times for every call.
         let service = service_fn(move |request| Box::pin(answer(connection.clone(), request)));
         // Handlers that are still there when this returns are dropped with it.
@@ -116,6 +134,8 @@ impl RpcServer {
             biased;
             ended = &mut serving => return ended.map_err(|error| error.to_string()),
             _ = is_draining.wait_for(|is_draining| *is_draining) => {}
+            // A peer that has renewed it connects again.
+            () = invalid => {}
         }
         serving.as_mut().graceful_shutdown();
         match timeout(DRAIN_TIMEOUT, serving).await {
