@@ -5,8 +5,8 @@
 //!
 //! # Absent knowledge
 //!
-//! This crate knows no settings and does not start a node. The node passes in an open socket, its
-//! [`Phase`] and a [`ClusterReporter`].
+//! This crate knows no settings and does not start a node. The node passes in open sockets, its
+//! [`AdminSecurity`], its [`Phase`] and a [`ClusterReporter`].
 
 mod admin;
 mod cluster_report;
@@ -14,7 +14,10 @@ mod controller_roll;
 pub mod health;
 pub mod limits;
 
-pub use admin::{Admin, COMMAND_HEADER, Phase};
+pub use admin::{
+    Admin, AdminLogin, AdminSecurity, AdminTls, AllowedHosts, COMMAND_HEADER, Phase,
+    TUNNEL_PROTOCOL,
+};
 pub use cluster_report::{
     BrokerOrder, BrokerReport, ClusterReport, ClusterReporter, ControllerReport,
 };

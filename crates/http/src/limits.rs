@@ -10,6 +10,15 @@ pub const ADMIN_CONNECTIONS_MAX: usize = 64;
 /// of a Prometheus scrape is 10 s.
 pub const ADMIN_CONNECTION_TIME_MAX: Duration = Duration::from_secs(10);
 
+/// The request line and the headers of a request. A bearer token has a few KiB.
+pub const ADMIN_HEAD_BYTES_MAX: usize = 32 << 10;
+
+/// Concurrent tunnels to controllers. A command needs two for each controller.
+pub const TUNNELS_MAX: usize = 64;
+
+/// The life of a tunnel. A command that runs longer connects again, and so presents its credential again.
+pub const TUNNEL_TIME_MAX: Duration = Duration::from_secs(3_600);
+
 /// The pause after a failed accept on the admin listener.
 pub const ADMIN_ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 

@@ -16,6 +16,9 @@ use crate::limits::MISSING_ENTRIES_MAX;
 pub struct HealthReport {
     /// Empty in a healthy cluster.
     pub findings: Vec<Finding>,
+    /// Risks that leave the cluster healthy. An earlier release reports none.
+    #[serde(default)]
+    pub warnings: Vec<Finding>,
 }
 
 /// One problem of a cluster.
@@ -55,8 +58,27 @@ pub fn findings(facts: &ClusterFacts) -> Vec<Finding> {
     }
     let reports = facts.reports();
     found.extend(reports.values().flat_map(|report| faults(report)));
-    found.extend(differing_settings(&reports));
+    let kind = FaultKind::SettingsDiffer;
+    let differing = differences(&reports, |report| &report.settings);
+    found.extend(differing.map(|message| Finding::new(kind.id(), None, message, remedy(kind))));
     found
+}
+
+/// The warnings of all nodes.
+pub fn warnings(facts: &ClusterFacts) -> Vec<Finding> {
+    let of_node = |(node, report): (i32, &NodeReport)| {
+        let named = move |one: Finding| Finding {
+            node: Some(node),
+            message: format!("node {node}: {}", one.message),
+            ..one
+        };
+        report.warnings.clone().into_iter().map(named)
+    };
+    let reports = facts.reports();
+    let remedy = "make it equal: a client has the rights that the most lenient node gives it";
+    let differing = differences(&reports, |report| &report.authorization)
+        .map(|message| Finding::new("authorization_differs", None, message, remedy));
+    reports.clone().into_iter().flat_map(of_node).chain(differing).collect()
 }
 
 fn controller_name(ControllerReport { node, address, .. }: &ControllerReport) -> String {
@@ -195,7 +217,7 @@ fn faults(report: &NodeReport) -> impl Iterator<Item = Finding> {
         (false, true) => "controller",
         (false, false) => "node",
     };
-    // A node compares itself with few others, and seldom. `differing_settings` has all reports.
+    // A node compares itself with few others, and seldom. `differences` has all reports.
     let own = report.faults.iter().filter(|fault| fault.id != FaultKind::SettingsDiffer.id());
     own.map(move |fault| {
         let (node, seconds) = (report.node, fault.seconds);
@@ -204,10 +226,14 @@ fn faults(report: &NodeReport) -> impl Iterator<Item = Finding> {
     })
 }
 
-fn differing_settings(reports: &BTreeMap<i32, &NodeReport>) -> Vec<Finding> {
+/// A message for each setting that has several values.
+fn differences<'a>(
+    reports: &BTreeMap<i32, &'a NodeReport>,
+    settings_of: fn(&NodeReport) -> &BTreeMap<String, String>,
+) -> impl Iterator<Item = String> + use<'a> {
     let mut settings: BTreeMap<&str, BTreeMap<&str, Vec<String>>> = BTreeMap::new();
     for (node, report) in reports {
-        for (name, value) in &report.settings {
+        for (name, value) in settings_of(report) {
             settings.entry(name).or_default().entry(value).or_default().push(node.to_string());
         }
     }
@@ -215,11 +241,8 @@ fn differing_settings(reports: &BTreeMap<i32, &NodeReport>) -> Vec<Finding> {
         let noun = if nodes.len() == 1 { "node" } else { "nodes" };
         format!("\"{value}\" on {noun} {}", nodes.join(","))
     };
-    let differing = settings.iter().filter(|(_, values)| values.len() > 1).map(|(name, values)| {
+    settings.into_iter().filter(|(_, values)| values.len() > 1).map(move |(name, values)| {
         let values: Vec<String> = values.iter().map(on_nodes).collect();
-        let message = format!("the setting {name} differs: {}", values.join(", "));
-        let kind = FaultKind::SettingsDiffer;
-        Finding::new(kind.id(), None, message, remedy(kind))
-    });
-    differing.collect()
+        format!("the setting {name} differs: {}", values.join(", "))
+    })
 }

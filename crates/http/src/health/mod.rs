@@ -18,7 +18,7 @@ mod remedies;
 mod usage;
 
 pub use facts::{ClusterFacts, LeaderFacts, NodeAnswer};
-pub use findings::{Finding, HealthReport, findings};
+pub use findings::{Finding, HealthReport, findings, warnings};
 pub use node_report::{
     FaultReport, NodeQuestion, NodeReport, NodeReportService, NodeReporter, ask_node,
 };

@@ -15,6 +15,7 @@ use ottla_telemetry::ActiveFault;
 use serde::{Deserialize, Serialize};
 
 use super::facts::NodeAnswer;
+use super::findings::Finding;
 use super::remedies::remedy;
 use crate::limits::NODE_REPORT_TIME_MAX;
 
@@ -38,8 +39,14 @@ pub struct NodeReport {
     pub roles: Vec<String>,
     /// Its lasting faults.
     pub faults: Vec<FaultReport>,
+    /// Its risks that are no fault.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<Finding>,
     /// The settings of its roles that must be equal on all nodes, by name.
     pub settings: BTreeMap<String, String>,
+    /// The settings of its authorization, by name. They differ while a rolling restart secures a cluster.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub authorization: BTreeMap<String, String>,
     /// The samples of its usage, if they were asked for and its release has them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub usage: Option<String>,

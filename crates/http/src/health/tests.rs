@@ -36,7 +36,7 @@ fn healthy() -> ClusterFacts {
             roles: roles.iter().map(|&role| role.to_owned()).collect(),
             faults: Vec::new(),
             settings: [("a.b".to_owned(), "7d".to_owned())].into(),
-            usage: None,
+            ..NodeReport::default()
         };
         (address(node), NodeAnswer::Report(report))
     };
@@ -199,4 +199,26 @@ fn the_usage_has_each_node_once_with_its_counters_or_a_reason() {
     ];
     let expected = expected.map(|(node, answer)| NodeUsage { node: Some(node), answer });
     assert_eq!(ClusterUsage::of(&facts).unwrap().nodes, expected);
+}
+
+#[test]
+fn a_warning_names_its_node_and_is_no_finding() {
+    let mut facts = healthy();
+    let warning = super::Finding::new("unsecured_listener", None, "open".to_owned(), "close it");
+    report(&mut facts, 11).warnings.push(warning);
+    assert_eq!(findings(&facts), []);
+    let [warning] = &super::warnings(&facts)[..] else { panic!("not one warning") };
+    assert_eq!((warning.node, warning.message.as_str()), (Some(11), "node 11: open"));
+}
+
+#[test]
+fn differing_authorization_is_a_warning() {
+    let mut facts = healthy();
+    for (node, value) in [(1, "true"), (11, "true"), (12, "false")] {
+        report(&mut facts, node).authorization = [("a.c".to_owned(), value.to_owned())].into();
+    }
+    assert_eq!(findings(&facts), []);
+    let [warning] = &super::warnings(&facts)[..] else { panic!("not one warning") };
+    let expected = r#"the setting a.c differs: "false" on node 12, "true" on nodes 1,11"#;
+    assert_eq!(warning.message, expected);
 }

@@ -1,0 +1,137 @@
+//! The connections of one port.
+//!
+//! Their number and life are bounded, so they never use the files that the log and the object store need. A connection
+//! carries one request. Beyond the limit the oldest connection is closed, so idle connections keep no probe out.
+//!
+//! The first byte tells HTTPS from HTTP, so probes need no change when a node gets a certificate.
+
+use std::collections::VecDeque;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
+
+use axum::Router;
+use hyper::Request;
+use hyper::body::Incoming;
+use hyper::server::conn::http1;
+use hyper::service::{Service as _, service_fn};
+use hyper_util::rt::TokioIo;
+use hyper_util::service::TowerToHyperService;
+use ottla_env::delay;
+use ottla_env::net::{Listener, Socket};
+use ottla_tls::{Accepted, Acceptor, PeerCertificate};
+use tokio::task::{AbortHandle, JoinSet};
+use tokio::time::timeout;
+
+use super::routes::router;
+use super::{LOG_TARGET, Shared};
+use crate::limits::{
+    ADMIN_ACCEPT_PAUSE, ADMIN_CONNECTION_TIME_MAX, ADMIN_CONNECTIONS_MAX, ADMIN_HEAD_BYTES_MAX,
+};
+
+/// The routes of a port.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum PortPurpose {
+    /// All.
+    Admin,
+    /// Probes, and metrics without names.
+    Monitoring,
+}
+
+/// The other end of a connection.
+#[derive(Clone, Debug)]
+pub(super) struct AdminClient {
+    pub address: IpAddr,
+    pub port: PortPurpose,
+    pub is_encrypted: bool,
+    /// Its certificate, with a verified chain.
+    pub certificate: Option<Arc<PeerCertificate>>,
+}
+
+/// The parts that the connections of a port share.
+pub(super) struct AdminPort {
+    purpose: PortPurpose,
+    router: Router,
+    acceptor: Option<Acceptor>,
+}
+
+impl AdminPort {
+    pub fn new(purpose: PortPurpose, shared: &Shared) -> Arc<Self> {
+        let acceptor = shared.gate.acceptor(purpose, &shared.metrics);
+        Arc::new(Self { purpose, router: router(purpose, shared), acceptor })
+    }
+
+    /// Accepts connections. Dropping it closes them.
+    pub async fn serve(self: Arc<Self>, listener: Listener) {
+        let mut connections = AdminConnections::default();
+        loop {
+            match listener.accept().await {
+                Ok((socket, client)) => {
+                    connections.close_oldest(client).await;
+                    let answer = Arc::clone(&self).answer_in_time(socket, client);
+                    connections.by_age.push_back(connections.tasks.spawn(answer));
+                }
+                Err(error) => {
+                    tracing::warn!(target: LOG_TARGET, %error, "cannot accept an admin connection");
+                    delay(ADMIN_ACCEPT_PAUSE).await;
+                }
+            }
+        }
+    }
+
+    async fn answer_in_time(self: Arc<Self>, socket: Socket, client: SocketAddr) {
+        let answer = self.answer(socket, client.ip().to_canonical());
+        match timeout(ADMIN_CONNECTION_TIME_MAX, answer).await {
+            Ok(Ok(())) => {}
+            Ok(Err(error)) => {
+                tracing::debug!(target: LOG_TARGET, %client, error, "an admin connection failed");
+            }
+            Err(_) => tracing::debug!(target: LOG_TARGET, %client, "an admin connection timed out"),
+        }
+    }
+
+    /// Answers one request.
+    async fn answer(&self, socket: Socket, address: IpAddr) -> Result<(), String> {
+        let accepted = match &self.acceptor {
+            Some(acceptor) => acceptor.accept_or_plain(socket, address).await,
+            None => Ok(Accepted::Plain(socket)),
+        };
+        let (socket, is_encrypted, certificate) = match accepted.map_err(|e| e.to_string())? {
+            Accepted::Tls(secured) => (secured.socket, true, secured.peer),
+            Accepted::Plain(socket) => (socket, false, None),
+        };
+        let client = AdminClient { address, port: self.purpose, is_encrypted, certificate };
+        let routes = TowerToHyperService::new(self.router.clone());
+        let service = service_fn(move |mut request: Request<Incoming>| {
+            request.extensions_mut().insert(client.clone());
+            routes.call(request)
+        });
+        let mut builder = http1::Builder::new();
+        builder.keep_alive(false).max_buf_size(ADMIN_HEAD_BYTES_MAX);
+        let connection = builder.serve_connection(TokioIo::new(socket), service);
+        connection.with_upgrades().await.map_err(|error| error.to_string())
+    }
+}
+
+/// The open connections.
+#[derive(Default)]
+struct AdminConnections {
+    tasks: JoinSet<()>,
+    /// The oldest first. Some may have ended.
+    by_age: VecDeque<AbortHandle>,
+}
+
+impl AdminConnections {
+    /// Closes the oldest connections while the limit is reached.
+    async fn close_oldest(&mut self, client: SocketAddr) {
+        while self.tasks.try_join_next().is_some() {}
+        self.by_age.retain(|connection| !connection.is_finished());
+        while self.tasks.len() >= ADMIN_CONNECTIONS_MAX {
+            if let Some(oldest) = self.by_age.pop_front() {
+                tracing::warn!(target: LOG_TARGET, %client, "too many admin connections: closing the oldest");
+                oldest.abort();
+            }
+            // The aborted connection, or one that has just ended.
+            self.tasks.join_next().await;
+        }
+    }
+}

@@ -1,0 +1,297 @@
+//! The checks of a request, in order: host, origin, credential, right, and the header of a command.
+//!
+//! Users and ACLs are those of the Kafka listeners. Until a node has loaded them, only the bootstrap user and
+//! certificates authenticate, and only super users pass. An operator can so still ask a cluster without a leader.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use axum::http::{HeaderMap, StatusCode, header};
+use ottla_authorizer::{AuditEntry, Authorizer, AuthorizerOptions, Requester};
+use ottla_env::delay;
+use ottla_model::{AclOperation, AclResource, Principal, ResourceType};
+use ottla_rpc::is_same_holder;
+use ottla_sasl::limits::FAILURE_DELAY;
+use ottla_sasl::{Authenticator, LoginError};
+use ottla_telemetry::Metrics;
+use ottla_tls::{
+    AcceptOptions, Acceptor, Certificates, ClientAuth, PeerCertificate, PeerUsage, PrincipalRules,
+};
+
+use super::connections::{AdminClient, PortPurpose};
+use super::hosts::{AllowedHosts, is_cross_site};
+use super::{COMMAND_HEADER, HttpRefusal, LOG_TARGET};
+
+/// The protections of the admin listener. The default checks only hosts and origins.
+#[derive(Clone, Default)]
+pub struct AdminSecurity {
+    /// `None`: no HTTPS.
+    pub tls: Option<AdminTls>,
+    /// `None`: requests need no credential.
+    pub login: Option<AdminLogin>,
+    /// The names of this node.
+    pub hosts: AllowedHosts,
+    /// Whether changes and denials go to the audit log.
+    pub is_audited: bool,
+}
+
+/// HTTPS, and client certificates as credentials.
+#[derive(Clone)]
+pub struct AdminTls {
+    /// The node's certificate, and the authorities of clients.
+    pub certificates: Arc<Certificates>,
+    /// The bounds of handshakes.
+    pub accept: AcceptOptions,
+    /// The principals of certificates.
+    pub rules: PrincipalRules,
+}
+
+/// Users and their rights.
+#[derive(Clone)]
+pub struct AdminLogin {
+    /// Checks passwords and tokens.
+    pub authenticator: Arc<Authenticator>,
+    /// `None`: every authenticated user has the rights that an ACL could give.
+    pub authorizer: Option<Arc<Authorizer>>,
+    /// The super users, also without an authorizer.
+    pub super_users: BTreeSet<Principal>,
+}
+
+/// The right that a route needs. A change has the name of its action in the audit log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum AdminRight {
+    /// DESCRIBE on the cluster.
+    Describe,
+    /// ALTER on the cluster.
+    Alter(&'static str),
+    /// No ACL gives it, and it does not exist on a listener without credentials.
+    SuperUser(&'static str),
+}
+
+/// The parts of a request that the gate reads.
+#[derive(Clone, Copy)]
+pub(super) struct AdminRequest<'a> {
+    pub client: &'a AdminClient,
+    pub headers: &'a HeaderMap,
+    /// Method and path.
+    pub line: &'a str,
+}
+
+impl<'a> AdminRequest<'a> {
+    fn by(self, principal: &'a Principal) -> Requester<'a> {
+        let host = self.client.address;
+        Requester { principal, host, client_id: "", listener: "admin", request: self.line }
+    }
+}
+
+/// An authenticated client.
+struct AdminUser {
+    principal: Principal,
+    /// It has this node's key, which opens the node port anyway.
+    is_node: bool,
+}
+
+/// See the module.
+pub(super) struct AdminGate {
+    security: AdminSecurity,
+    /// Admits only super users, and logs the denials that no ACL decides.
+    without_acls: Authorizer,
+}
+
+impl AdminGate {
+    pub fn new(security: AdminSecurity, metrics: &Metrics) -> Self {
+        let super_users = security.login.iter().flat_map(|login| login.super_users.clone());
+        let options =
+            AuthorizerOptions { super_users: super_users.collect(), ..Default::default() };
+        Self { without_acls: Authorizer::fixed(options, [], metrics), security }
+    }
+
+    /// The handshakes of one port, if the node has a certificate.
+    pub fn acceptor(&self, purpose: PortPurpose, metrics: &Arc<Metrics>) -> Option<Acceptor> {
+        let AdminTls { certificates, accept, .. } = self.security.tls.as_ref()?;
+        let asks = purpose == PortPurpose::Admin
+            && self.security.login.is_some()
+            && certificates.has_authorities();
+        let client_auth = if asks { ClientAuth::Requested } else { ClientAuth::None };
+        // A node's own certificate may lack clientAuth. `holder_of` checks the usage of others.
+        let usage = PeerUsage::Either;
+        let options = AcceptOptions { client_auth, usage, alpn: &["http/1.1"], ..accept.clone() };
+        Some(Acceptor::new(Arc::clone(certificates), options, Arc::clone(metrics)))
+    }
+
+    /// Admits a request. The caller finishes the entry with the outcome.
+    pub async fn admit(
+        &self,
+        request: AdminRequest<'_>,
+        right: AdminRight,
+    ) -> Result<AuditEntry, HttpRefusal> {
+        if let Err((reason, text)) = self.check_browser(request.headers) {
+            return Err(self.deny(request, reason, (StatusCode::FORBIDDEN, text)));
+        }
+        let principal = match (&self.security.login, right) {
+            (Some(login), _) => {
+                let user = self.authenticate(login, request).await?;
+                self.authorize(login, request, &user, right)?;
+                user.principal
+            }
+            (None, AdminRight::SuperUser(_)) => {
+                let reason = "this route needs security; see admin.authentication\n";
+                return Err((StatusCode::NOT_FOUND, reason.to_owned()));
+            }
+            (None, _) => Principal::anonymous(),
+        };
+        let (AdminRight::Alter(action) | AdminRight::SuperUser(action)) = right else {
+            return Ok(AuditEntry::disabled());
+        };
+        if !request.headers.contains_key(COMMAND_HEADER) {
+            let reason =
+                format!("this request needs the header {COMMAND_HEADER}, with any value\n");
+            return Err((StatusCode::FORBIDDEN, reason));
+        }
+        if !self.security.is_audited {
+            return Ok(AuditEntry::disabled());
+        }
+        let entry = AuditEntry::new(request.by(&principal), action).with("request", request.line);
+        Ok(entry.resource(ResourceType::Cluster, AclResource::CLUSTER_NAME))
+    }
+
+    /// Whether the metrics include the samples with names. A scraper that sends a wrong password gets an error.
+    pub async fn shows_names(
+        &self,
+        client: &AdminClient,
+        headers: &HeaderMap,
+    ) -> Result<bool, HttpRefusal> {
+        if client.port == PortPurpose::Monitoring || self.check_browser(headers).is_err() {
+            return Ok(false);
+        }
+        let Some(login) = &self.security.login else { return Ok(true) };
+        if !headers.contains_key(header::AUTHORIZATION) && client.certificate.is_none() {
+            return Ok(false);
+        }
+        let request = AdminRequest { client, headers, line: "GET /metrics" };
+        let user = match self.authenticate(login, request).await {
+            // Metrics matter most while a node has no leader.
+            Err((StatusCode::SERVICE_UNAVAILABLE, _)) => return Ok(false),
+            user => user?,
+        };
+        let may_describe = |authorizer: &Arc<Authorizer>| {
+            authorizer.allows_cluster(request.by(&user.principal), AclOperation::Describe)
+        };
+        Ok(user.is_node || login.authorizer.as_ref().is_none_or(may_describe))
+    }
+
+    /// The error has the reason for the audit log, and the text for the client.
+    fn check_browser(&self, headers: &HeaderMap) -> Result<(), (&'static str, String)> {
+        let own = self.security.tls.as_ref().and_then(|tls| tls.certificates.own());
+        let is_certified = |host: &str| own.as_ref().is_some_and(|own| own.is_valid_for(host));
+        self.security.hosts.check(headers, is_certified).map_err(|text| ("unknown_host", text))?;
+        if is_cross_site(headers) {
+            return Err(("cross_site", "pages of other sites cannot use this port\n".to_owned()));
+        }
+        Ok(())
+    }
+
+    async fn authenticate(
+        &self,
+        login: &AdminLogin,
+        request: AdminRequest<'_>,
+    ) -> Result<AdminUser, HttpRefusal> {
+        let AdminClient { address, is_encrypted, certificate, .. } = request.client;
+        let refuse = |status, reason, text: &str| {
+            Err(self.deny(request, reason, (status, format!("{text}\n"))))
+        };
+        let Some(credential) = request.headers.get(header::AUTHORIZATION) else {
+            let Some(certificate) = certificate else {
+                let text = "this request needs a credential: a user and a password (such as \
+                            security.bootstrap_user), a bearer token, or a client certificate";
+                return refuse(StatusCode::UNAUTHORIZED, "no_credential", text);
+            };
+            let text = "this certificate is no client's, or tls.principal_mapping_rules has no rule for it";
+            let unmapped = || refuse(StatusCode::UNAUTHORIZED, "invalid_credential", text);
+            return self.holder_of(certificate).map_or_else(unmapped, Ok);
+        };
+        if self.security.tls.is_some() && !is_encrypted && !address.is_loopback() {
+            let text = "this node accepts credentials only over HTTPS: use https:// on this port";
+            return refuse(StatusCode::FORBIDDEN, "credential_without_tls", text);
+        }
+        let credential = String::from_utf8_lossy(credential.as_bytes());
+        match login.authenticator.check_http(&credential, *address).await {
+            Ok(login) => Ok(AdminUser { principal: login.principal, is_node: false }),
+            Err(LoginError::Unavailable(reason)) => {
+                let text = format!("this node cannot check the credential: {reason}\n");
+                Err((StatusCode::SERVICE_UNAVAILABLE, text))
+            }
+            Err(error) => {
+                tracing::debug!(target: LOG_TARGET, client = %address, %error, "a login failed");
+                let refusal =
+                    refuse(StatusCode::UNAUTHORIZED, "invalid_credential", "invalid credentials");
+                delay(FAILURE_DELAY).await;
+                refusal
+            }
+        }
+    }
+
+    fn holder_of(&self, certificate: &PeerCertificate) -> Option<AdminUser> {
+        let AdminTls { certificates, rules, .. } = self.security.tls.as_ref()?;
+        if certificates.own().is_some_and(|own| is_same_holder(&own, certificate)) {
+            return Some(AdminUser {
+                principal: Principal::user(certificate.subject()),
+                is_node: true,
+            });
+        }
+        let principal = rules.principal(certificate.subject());
+        let principal = principal.filter(|_| certificate.may_be_client())?;
+        Some(AdminUser { principal, is_node: false })
+    }
+
+    fn authorize(
+        &self,
+        login: &AdminLogin,
+        request: AdminRequest<'_>,
+        user: &AdminUser,
+        right: AdminRight,
+    ) -> Result<(), HttpRefusal> {
+        let (authorizer, operation) = match (right, login.authorizer.as_deref()) {
+            _ if user.is_node => return Ok(()),
+            (AdminRight::SuperUser(_), _) => (&self.without_acls, AclOperation::ClusterAction),
+            (_, None) => return Ok(()),
+            (AdminRight::Describe, Some(authorizer)) => (authorizer, AclOperation::Describe),
+            (AdminRight::Alter(_), Some(authorizer)) => (authorizer, AclOperation::Alter),
+        };
+        let (principal, is_loaded) = (&user.principal, authorizer.version() > 0);
+        if authorizer.authorize_cluster(request.by(principal), operation) {
+            return Ok(());
+        }
+        let (status, reason) = match right {
+            AdminRight::SuperUser(_) => (
+                StatusCode::FORBIDDEN,
+                format!(
+                    "{principal} is not in security.super_users; only they reach the controllers \
+                     through this port"
+                ),
+            ),
+            _ if !is_loaded => (
+                StatusCode::SERVICE_UNAVAILABLE,
+                "this node has not loaded the ACLs yet; retry, or ask as a super user".to_owned(),
+            ),
+            _ => (
+                StatusCode::FORBIDDEN,
+                format!("{principal} lacks {operation} on the cluster; see `ottla acl check`"),
+            ),
+        };
+        Err((status, reason + "\n"))
+    }
+
+    /// Audits the refusal of a client that has not authenticated.
+    fn deny(
+        &self,
+        request: AdminRequest<'_>,
+        reason: &'static str,
+        refusal: HttpRefusal,
+    ) -> HttpRefusal {
+        if self.security.is_audited {
+            self.without_acls.audit_refusal(request.by(&Principal::anonymous()), reason);
+        }
+        refusal
+    }
+}

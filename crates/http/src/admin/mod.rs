@@ -1,0 +1,149 @@
+//! The HTTP listener for operators: liveness, readiness, metrics, and the state of the cluster.
+//!
+//! It opens before anything else. So a node that waits for other nodes or for the store, or drains,
+//! differs from a dead one.
+//!
+//! | Module | Job |
+//! | --- | --- |
+//! | `connections` | bounded connections, with HTTP and HTTPS on one port |
+//! | `routes` | the table of all routes, each with the right that it needs |
+//! | `gate`, `hosts` | the checks of a request: host, origin, credential and right |
+//! | `handlers`, `tunnel` | the answers |
+
+mod connections;
+mod gate;
+mod handlers;
+mod hosts;
+mod routes;
+#[cfg(test)]
+mod tests;
+mod tunnel;
+
+use std::net::SocketAddr;
+use std::sync::{Arc, OnceLock};
+
+use axum::http::StatusCode;
+use futures_util::future::{OptionFuture, join3};
+use ottla_env::VitalTasks;
+use ottla_env::net::Listener;
+use ottla_telemetry::Metrics;
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
+
+use self::connections::{AdminPort, PortPurpose};
+use self::gate::AdminGate;
+pub use self::gate::{AdminLogin, AdminSecurity, AdminTls};
+pub use self::hosts::AllowedHosts;
+use self::tunnel::Tunnels;
+use crate::cluster_report::ClusterReporter;
+use crate::controller_roll::ControllerRoll;
+
+/// The name by which `log.filter` selects these lines.
+const LOG_TARGET: &str = "ottla::admin";
+
+/// The phase of a node, as `/readyz` shows it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Phase {
+    /// Not open to clients yet.
+    Starting,
+    /// Started. It is ready unless a fault keeps it from its job.
+    Ready,
+    /// Stopping: clients use other nodes.
+    Draining,
+}
+
+/// The running listener.
+pub struct Admin {
+    address: SocketAddr,
+    monitoring_address: Option<SocketAddr>,
+    phase: watch::Sender<Phase>,
+    sources: Arc<ReportSources>,
+    task: JoinHandle<()>,
+    /// Reports a panic of the task.
+    vital: VitalTasks,
+}
+
+#[derive(Clone)]
+struct Shared {
+    metrics: Arc<Metrics>,
+    gate: Arc<AdminGate>,
+    tunnels: Tunnels,
+    phase: watch::Receiver<Phase>,
+    sources: Arc<ReportSources>,
+}
+
+/// The parts that the node passes in during its start.
+#[derive(Default)]
+struct ReportSources {
+    roll: OnceLock<ControllerRoll>,
+    reporter: OnceLock<ClusterReporter>,
+}
+
+/// The reason why a request has no result, with its status.
+type HttpRefusal = (StatusCode, String);
+
+/// The value of the header `Upgrade` in a request for a tunnel to a controller.
+pub const TUNNEL_PROTOCOL: &str = "ottla-rpc";
+
+/// The header of a request that changes something. No page of another site can make a browser send it.
+pub const COMMAND_HEADER: &str = "ottla-command";
+
+impl Admin {
+    /// Serves all routes on the first listener, and only probes and metrics on the second.
+    pub fn start(
+        (listener, monitoring): (Listener, Option<Listener>),
+        security: AdminSecurity,
+        metrics: Arc<Metrics>,
+    ) -> std::io::Result<Self> {
+        let address = listener.local_addr()?;
+        let monitoring_address = monitoring.as_ref().map(Listener::local_addr).transpose()?;
+        let (phase, seen) = watch::channel(Phase::Starting);
+        let (vital, sources) = (VitalTasks::default(), Arc::default());
+        let gate = Arc::new(AdminGate::new(security, &metrics));
+        let (tunnels, carrying) = Tunnels::new();
+        let shared = Shared { metrics, gate, tunnels, phase: seen, sources: Arc::clone(&sources) };
+        let monitoring = monitoring
+            .map(|listener| AdminPort::new(PortPurpose::Monitoring, &shared).serve(listener));
+        let all = AdminPort::new(PortPurpose::Admin, &shared).serve(listener);
+        let task = vital.spawn("the admin listener", async move {
+            join3(all, OptionFuture::from(monitoring), carrying).await;
+        });
+        Ok(Self { address, monitoring_address, phase, sources, task, vital })
+    }
+
+    /// Waits until the task has panicked, and returns its name. Never returns otherwise.
+    pub async fn failed(&self) -> &'static str {
+        self.vital.failed().await
+    }
+
+    /// The listener's address.
+    pub fn address(&self) -> SocketAddr {
+        self.address
+    }
+
+    /// The address of the listener for probes and metrics, if there is one.
+    pub fn monitoring_address(&self) -> Option<SocketAddr> {
+        self.monitoring_address
+    }
+
+    /// Changes the phase that `/readyz` shows.
+    pub fn set_phase(&self, phase: Phase) {
+        self.phase.send_replace(phase);
+    }
+
+    /// Names the silent controllers while the node starts: it may be waiting for them.
+    pub fn set_roll(&self, roll: ControllerRoll) {
+        self.sources.roll.get_or_init(|| roll);
+    }
+
+    /// Answers questions about the cluster from now on.
+    pub fn set_reporter(&self, reporter: ClusterReporter) {
+        self.sources.reporter.get_or_init(|| reporter);
+    }
+
+    /// Closes the listener and its connections.
+    pub async fn stop(self) {
+        self.task.abort();
+        let _ = self.task.await;
+    }
+}
