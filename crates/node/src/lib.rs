@@ -6,7 +6,7 @@
 //!
 //! # Order
 //!
-//! 1. The listeners for operators and for other nodes open. The node is alive and not ready.
+//! 1. Certificates are read (`security`). The listeners for operators and for other nodes open. The node is alive and not ready.
 //! 2. A controller opens its files, which locks the data directory; those of 0.1.0 it migrates first. At the first start of a cluster it
 //!    waits for the other controllers. A node without files asks them for its cluster.
 //! 3. The object store is opened, and compared with a controller's files (`stale_copy`).
@@ -52,6 +52,7 @@ mod node_rpc;
 mod offsets_retention;
 mod options;
 mod options_error;
+mod security;
 mod stale_copy;
 mod start_context;
 mod start_error;
@@ -72,6 +73,7 @@ pub use node::Node;
 pub use node_end::NodeEnd;
 pub use options::{NodeOptions, WriteSettings, object_store, sweep_options};
 pub use options_error::OptionsError;
+pub use security::{SecurityOptions, node_transport};
 pub use stale_copy::{StaleCopyCheck, StaleCopyError};
 pub use start_error::NodeStartError;
 pub use store_proof::{StoreProofError, prove_store};

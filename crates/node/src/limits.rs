@@ -92,3 +92,10 @@ pub const CACHE_SHARE: u64 = 8;
 
 /// The smallest default of the cache: two objects of the default size.
 pub const CACHE_BYTES_MIN: u64 = 16 << 20;
+
+/// The time before a certificate's expiry at which `ottla cluster health` warns.
+pub const CERTIFICATE_WARNING_MAX: Duration = Duration::from_secs(14 * 86_400);
+
+/// A short-lived certificate gets its warning in the last of this many parts of its life. Tools such as cert-manager
+/// renew it when a third is left.
+pub const CERTIFICATE_WARNING_SHARE: i64 = 5;

@@ -8,7 +8,6 @@ use ottla_broker::{Broker, BrokerParts, BrokerStartError, JobSession};
 use ottla_config::Role;
 use ottla_control_api::ControlPlane;
 use ottla_control_api::remote::ControlPlaneService;
-use ottla_control_api::security::SecurityStore;
 use ottla_control_plane::controller::Controller;
 use ottla_env::disk::{Disk, LocalDisk};
 use ottla_env::{StoppableTask, net};
@@ -34,6 +33,7 @@ use crate::node_id::claim_node_id;
 use crate::node_rpc::NodeRpc;
 use crate::offsets_retention::RetentionDeclaration;
 use crate::options::NodeOptions;
+use crate::security::NodeSecurity;
 use crate::stale_copy::StaleCopyCheck;
 use crate::start_context::StartContext;
 use crate::start_error::NodeStartError;
@@ -41,13 +41,13 @@ use crate::start_error::NodeStartError;
 /// A running node. Dropping its runtime has the effect of a crash.
 pub struct Node {
     // In the order of their start.
+    security: NodeSecurity,
     /// `None` without an address for it.
     admin: Option<Admin>,
     rpc: NodeRpc,
     /// The parts of the roles; `None` without the role.
     controller: Option<Controller>,
     health: Option<StoppableTask>,
-    security_watch: Option<StoppableTask>,
     broker: Option<Broker>,
     declaration: Option<StoppableTask>,
     /// `None` with a broker: its session holds the leases of this node's jobs.
@@ -84,25 +84,27 @@ impl Node {
             observe_controller,
             metrics: Arc::clone(&metrics),
         };
+        let security = NodeSecurity::start(options, &context.clock, &metrics)
+            .map_err(NodeStartError::Security)?;
         let is_controller = options.cluster.roles.has(Role::Controller);
         let disk =
             is_controller.then(|| wrap_disk(Arc::new(LocalDisk::new(options.store.disk.clone()))));
-        let (admin, rpc) = match (open_listeners(&context, NodeRpc::start), &disk) {
+        let (admin, rpc) = match (open_listeners(&context, &security, NodeRpc::start), &disk) {
             (Ok(listeners), _) => listeners,
             (Err(error), None) => return Err(error),
             (Err(_), Some(disk)) => {
                 // Of two processes on one directory, the second reports the first, not its ports. A
                 // killed process has its ports for as long as its files.
                 until_files_unlocked(&context, Arc::clone(disk)).await?;
-                open_listeners(&context, start_rpc_anywhere)?
+                open_listeners(&context, &security, start_rpc_anywhere)?
             }
         };
         let mut node = Self {
+            security,
             admin,
             rpc,
             controller: None,
             health: None,
-            security_watch: None,
             broker: None,
             declaration: None,
             job_session: None,
@@ -171,7 +173,9 @@ impl Node {
         let (url, cluster) = (&context.options.store_url, self.cluster_id());
         let local = controller.as_ref().map(|(controller, _)| *controller);
         bucket::claim((&*store, url), (&*control, local), cluster, &context.random).await?;
-        let (health, own) = start_health(context, &self.rpc, store.clone(), control.clone());
+        let warnings = self.security.warnings.clone();
+        let (health, own) =
+            start_health(context, &self.rpc, store.clone(), control.clone(), warnings);
         self.health = Some(health);
         if let Some(admin) = &self.admin {
             admin.set_reporter(self.rpc.reporter(Arc::clone(&control), own));
@@ -184,17 +188,8 @@ impl Node {
         }
         claim_node_id(context, &self.rpc, &*control).await?;
         let control = wrap_control(control);
-        let security = SecurityStore::default();
-        let following = security.follow(Arc::clone(&control), context.random.clone());
-        self.security_watch =
-            Some(StoppableTask::start("the watch of users and ACLs", |stopped| async {
-                tokio::select! {
-                    biased;
-                    _ = stopped => {}
-                    () = following => {}
-                }
-            }));
-        self.start_broker(context, &store, Arc::clone(&control), security).await?;
+        self.security.follow(Arc::clone(&control), context.random.clone());
+        self.start_broker(context, &store, Arc::clone(&control)).await?;
         self.start_jobs(context, store, control).await
     }
 
@@ -203,7 +198,6 @@ impl Node {
         context: &StartContext<'_>,
         store: &Arc<dyn Store>,
         control: Arc<dyn ControlPlane>,
-        security: SecurityStore,
     ) -> Result<(), NodeStartError> {
         let options = context.options;
         if !options.cluster.roles.has(Role::Broker) {
@@ -219,7 +213,7 @@ impl Node {
             clock: context.clock.clone(),
             random: context.random.clone(),
             metrics: Arc::clone(&self.metrics),
-            security: ottla_broker::BrokerSecurity { store: security, ..Default::default() },
+            security: self.security.broker.clone(),
         };
         let mut broker = options.broker.clone();
         broker.node_id = self.node_id();
@@ -296,6 +290,11 @@ impl Node {
         self.admin.as_ref().map(Admin::address)
     }
 
+    /// The address of the listener for probes and metrics alone; `None` without one.
+    pub fn monitoring_address(&self) -> Option<SocketAddr> {
+        self.admin.as_ref()?.monitoring_address()
+    }
+
     /// The node's id: with `node.id = auto`, the one that it has chosen.
     pub fn node_id(&self) -> BrokerId {
         self.rpc.local.id()
@@ -331,9 +330,9 @@ impl Node {
             task = if_some(self.sweep.as_ref().map(StoppableTask::failed)) => NodeEnd::Task(task),
             task = if_some(self.merge.as_ref().map(StoppableTask::failed)) => NodeEnd::Task(task),
             task = if_some(self.health.as_ref().map(StoppableTask::failed)) => NodeEnd::Task(task),
-            task = if_some(self.security_watch.as_ref().map(StoppableTask::failed)) => NodeEnd::Task(task),
             task = if_some(self.declaration.as_ref().map(StoppableTask::failed)) => NodeEnd::Task(task),
             task = if_some(self.job_leases.as_ref().map(StoppableTask::failed)) => NodeEnd::Task(task),
+            task = self.security.failed() => NodeEnd::Task(task),
             task = self.rpc.failed() => NodeEnd::Task(task),
             task = if_some(self.admin.as_ref().map(Admin::failed)) => NodeEnd::Task(task),
         }
@@ -355,9 +354,7 @@ impl Node {
         if let Some(broker) = self.broker {
             broker.drain().await;
         }
-        for task in
-            [self.sweep, self.merge, self.job_leases, self.security_watch].into_iter().flatten()
-        {
+        for task in [self.sweep, self.merge, self.job_leases].into_iter().flatten() {
             task.stop().await;
         }
         if let Some(session) = self.job_session {
@@ -366,6 +363,7 @@ impl Node {
         if let Some(health) = self.health {
             health.stop().await;
         }
+        self.security.stop().await;
         if let Some(controller) = self.controller {
             // A leader hands over first, for which the other controllers have to reach it.
             controller.stop().await;
@@ -393,6 +391,7 @@ async fn if_some<T>(part: Option<impl Future<Output = T>>) -> T {
 
 fn open_listeners(
     context: &StartContext<'_>,
+    security: &NodeSecurity,
     start_rpc: StartRpc,
 ) -> Result<(Option<Admin>, NodeRpc), NodeStartError> {
     let StartContext { options, random, metrics, .. } = context;
@@ -400,9 +399,16 @@ fn open_listeners(
     let listen = |address| Ok((address, net::listen(address).map_err(failed(address))?));
     // No task has the socket yet: after a failure its port is free at once for the next attempt.
     let socket: Result<_, NodeStartError> = options.admin_listen.map(listen).transpose();
-    let (socket, rpc) = (socket?, start_rpc(&options.cluster, random, metrics)?);
-    let serve =
-        |(address, socket)| Admin::start(socket, Arc::clone(metrics)).map_err(failed(address));
+    let socket = socket?;
+    let monitor = |address| {
+        net::listen(address).map_err(|source| NodeStartError::MonitoringListen { address, source })
+    };
+    let monitoring = options.security.monitoring_listen().map(monitor).transpose()?;
+    let rpc = start_rpc(&options.cluster, &security.transport, random, metrics)?;
+    let serve = |(address, socket)| {
+        Admin::start((socket, monitoring), security.admin.clone(), Arc::clone(metrics))
+            .map_err(failed(address))
+    };
     let admin = socket.map(serve).transpose()?;
     if let Some(admin) = &admin {
         admin.set_roll(rpc.roll());

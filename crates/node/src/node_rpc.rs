@@ -11,7 +11,7 @@ use ottla_env::{Random, VitalTasks};
 use ottla_http::health::NodeReporter;
 use ottla_http::{ClusterReporter, ControllerRoll};
 use ottla_model::{Az, ClusterId, HostPort};
-use ottla_rpc::{LocalNode, Peers, RpcServer, Services};
+use ottla_rpc::{LocalNode, NodeTransport, Peers, RpcServer, Services};
 use ottla_storage::zone::ZoneMember;
 use ottla_telemetry::Metrics;
 use tokio::sync::oneshot;
@@ -43,6 +43,7 @@ impl NodeRpc {
     /// Opens the listener. Until the node [joins](Self::join) a cluster, it answers only who it is.
     pub fn start(
         options: &ClusterOptions,
+        transport: &NodeTransport,
         random: &Random,
         metrics: &Arc<Metrics>,
     ) -> Result<Self, NodeStartError> {
@@ -60,6 +61,7 @@ impl NodeRpc {
         let (vital, services) = (VitalTasks::default(), Services::default());
         let local = LocalNode::new(options.node_id, None).with_process(random.u64());
         let local = local.with_feature_level(options.feature_level_max);
+        let local = local.with_transport(transport.clone());
         let server = RpcServer {
             local: local.clone(),
             services: services.clone(),

@@ -21,6 +21,7 @@ use ottla_storage::write::WriteOptions;
 use crate::cluster_options::ClusterOptions;
 use crate::listener_options::listeners;
 use crate::options_error::{OptionsError, require};
+use crate::security::SecurityOptions;
 
 /// The directory of objects in the data directory, when no store is named.
 const OBJECTS: &str = "objects";
@@ -56,6 +57,8 @@ pub struct NodeOptions {
     pub condemned_delay: Duration,
     /// The broker. Without listeners it opens no socket, and Kafka clients do not see it.
     pub broker: BrokerOptions,
+    /// TLS, authentication and authorization, of all ports.
+    pub security: SecurityOptions,
 }
 
 /// The settings of the write path. Some defaults depend on the opened store.
@@ -98,8 +101,10 @@ impl NodeOptions {
         cluster.check_store(config.object_store.url.as_deref(), &parsed)?;
         let store = store_options(config)?;
         check_endpoint(&parsed, &store.s3).map_err(OptionsError::Invalid)?;
+        let broker = broker_options(config, &cluster, &parsed)?;
         Ok(Self {
-            broker: broker_options(config, &cluster, &parsed)?,
+            security: SecurityOptions::new(config, &cluster, &broker.listeners)?,
+            broker,
             cluster,
             data_dir,
             admin_listen: Some(config.admin.listen),

@@ -185,7 +185,9 @@ impl StaleCopyCheck {
         };
         match peers.identify(&address, ORIGINAL_ANSWER_MAX).await {
             Ok(peer) if peer.cluster == Some(self.cluster) && peer.id == node => {
-                if uses_another_store(&address, &peer, store, random).await {
+                if uses_another_store(peers.local().transport(), &address, &peer, store, random)
+                    .await
+                {
                     return Ok(());
                 }
                 Err(StaleCopyError::Refused(format!(

@@ -11,6 +11,7 @@ use ottla_object_io::{ClaimError, OpenError, StoreError, known_remedy};
 use tokio::task::JoinError;
 
 use crate::node_end::NodeEnd;
+use crate::options_error::OptionsError;
 use crate::stale_copy::StaleCopyError;
 use crate::store_proof::StoreProofError;
 use crate::time_text::utc;
@@ -29,6 +30,17 @@ pub enum NodeStartError {
         /// The system's error.
         source: io::Error,
     },
+    /// The listener for probes and metrics cannot bind its address.
+    #[error("cannot listen on {address} for monitoring (change admin.monitoring_listen)")]
+    MonitoringListen {
+        /// The address.
+        address: SocketAddr,
+        /// The system's error.
+        source: io::Error,
+    },
+    /// A file of a certificate or a secret cannot be used.
+    #[error("{0}")]
+    Security(OptionsError),
     /// The listener for other nodes cannot bind its address.
     #[error(
         "cannot listen on {address} for other nodes (choose another address with --rpc-listen)"

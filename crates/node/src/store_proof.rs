@@ -9,7 +9,7 @@ use ottla_control_plane::archive::has_claim;
 use ottla_env::{Random, VitalTasks};
 use ottla_model::{ClusterId, HostPort};
 use ottla_object_io::{Store, StoreError, keys};
-use ottla_rpc::{LocalNode, PeerNode, Peers};
+use ottla_rpc::{LocalNode, NodeTransport, PeerNode, Peers};
 use ottla_telemetry::Metrics;
 use tokio::time::Instant;
 
@@ -67,13 +67,15 @@ pub async fn prove_store(
 
 /// Whether the leader at an address proves that `store` is not its own.
 pub(crate) async fn uses_another_store(
+    transport: &NodeTransport,
     address: &HostPort,
     leader: &PeerNode,
     store: &dyn Store,
     random: &Random,
 ) -> bool {
     let Some(cluster) = leader.cluster else { return false };
-    let (caller, tasks) = (LocalNode::new(leader.id, Some(cluster)), VitalTasks::default());
+    let caller = LocalNode::new(leader.id, Some(cluster)).with_transport(transport.clone());
+    let tasks = VitalTasks::default();
     let control = ClusterControlPlane::new(ControlPlaneClients {
         controllers: KnownControllers::new([address.clone()]),
         local: None,

@@ -27,6 +27,7 @@ use ottla_rpc::LocalNode;
 use ottla_telemetry::{ActiveFault, FaultKind, Metrics};
 
 use crate::node_rpc::NodeRpc;
+use crate::security::SecurityWarnings;
 use crate::start_context::StartContext;
 use leader_contact::watch_leader_contact;
 use shared_settings::{SettingsComparison, shared_settings};
@@ -39,6 +40,7 @@ struct OwnHealth {
     /// The report without faults.
     fixed: NodeReport,
     probe: StoreProbe,
+    warnings: SecurityWarnings,
     metrics: Arc<Metrics>,
 }
 
@@ -48,6 +50,7 @@ pub fn start_health(
     rpc: &NodeRpc,
     store: Arc<dyn Store>,
     control: Arc<dyn ControlPlane>,
+    warnings: SecurityWarnings,
 ) -> (StoppableTask, Arc<dyn NodeReporter>) {
     let (options, metrics) = (context.options, Arc::clone(&context.metrics));
     let (node, roles) = (rpc.local.id(), &options.cluster.roles);
@@ -55,11 +58,13 @@ pub fn start_health(
         node: node.0,
         roles: roles.to_string().split(',').map(str::to_owned).collect(),
         faults: Vec::new(),
+        warnings: Vec::new(),
         settings: shared_settings(options),
+        authorization: options.security.authorization_settings(),
         usage: None,
     };
     let probe = StoreProbe::new(store, rpc.cluster_id(), rpc.local.clone());
-    let health = Arc::new(OwnHealth { local: rpc.local.clone(), fixed, probe, metrics });
+    let health = Arc::new(OwnHealth { local: rpc.local.clone(), fixed, probe, warnings, metrics });
     rpc.services.offer_health(Arc::new(NodeReportService(health.clone())));
     let (own, peers, address) = (Arc::clone(&health), rpc.peers.clone(), rpc.address.clone());
     let (is_controller, is_broker) = (roles.has(Role::Controller), roles.has(Role::Broker));
@@ -98,7 +103,8 @@ impl NodeReporter for OwnHealth {
             }
             let faults = faults.iter().map(fault_report).collect();
             let usage = question.with_usage.then(|| own_usage(&self.metrics));
-            NodeReport { node: self.local.id().0, faults, usage, ..self.fixed.clone() }
+            let warnings = self.warnings.current();
+            NodeReport { node: self.local.id().0, faults, warnings, usage, ..self.fixed.clone() }
         })
     }
 }

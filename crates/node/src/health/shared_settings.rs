@@ -4,6 +4,9 @@
 //! serve, lead or hold a lease. Limits of one machine, addresses and credentials may differ. So may
 //! `node.controllers` and `object_store.url`: the cluster's id and the bucket prove their meaning.
 //!
+//! The settings of security may differ too: a cluster is secured node by node, and stays healthy meanwhile. A difference
+//! in authorization is a warning.
+//!
 //! `ottla cluster health` compares all nodes. For its own log, a node compares itself with one node
 //! of each role: the leader, the first broker and the holder of the sweep's lease. If any two nodes
 //! differ, one of them differs from these.
@@ -142,7 +145,9 @@ mod tests {
     use super::*;
 
     /// Sections and settings that may differ between nodes.
-    const OF_ONE_NODE: &str = "node rpc admin object_store fetch cache log kafka.listen \
+    const OF_ONE_NODE: &str = "node rpc admin object_store fetch cache log tls security oauth \
+        kafka.security_protocol kafka.listener_protocols kafka.listener_mechanisms \
+        kafka.listener_client_auth kafka.listen \
         kafka.advertise kafka.listeners kafka.advertised_listeners kafka.connections_max \
         kafka.connections_per_address kafka.connections_rate kafka.connections_max_idle \
         kafka.answer_bytes controller.log_file_size controller.snapshot_entries \

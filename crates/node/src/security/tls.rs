@@ -7,7 +7,9 @@ use ottla_broker::ListenerTls;
 use ottla_config::Config;
 use ottla_env::Clock;
 use ottla_telemetry::Metrics;
-use ottla_tls::{AcceptOptions, Acceptor, CertificateError, Certificates, PrincipalRules, TlsFiles};
+use ottla_tls::{
+    AcceptOptions, Acceptor, CertificateError, Certificates, PrincipalRules, TlsFiles,
+};
 
 use crate::options_error::{OptionsError, require};
 
@@ -40,7 +42,10 @@ impl TlsOptions {
             files.certificate.is_some() == files.key.is_some(),
             "tls.certificate_file and tls.key_file belong together: set both, to the same file if it has both"
         );
-        require!(files.revocations.is_none() || files.authorities.is_some(), "tls.crl_file needs tls.ca_file");
+        require!(
+            files.revocations.is_none() || files.authorities.is_some(),
+            "tls.crl_file needs tls.ca_file"
+        );
         let (timeout, rate_per_address) = (tls.handshake_timeout, tls.handshakes_per_address);
         let options = Self { files, rules, timeout, rate_per_address };
         options.load(Clock::system()).map_err(|error| OptionsError::Invalid(error.to_string()))?;
@@ -54,11 +59,19 @@ impl TlsOptions {
 
     /// The bounds on the handshakes of a port.
     pub fn accept_options(&self, port: &'static str) -> AcceptOptions {
-        AcceptOptions { timeout: self.timeout, rate_per_address: self.rate_per_address, ..AcceptOptions::new(port) }
+        AcceptOptions {
+            timeout: self.timeout,
+            rate_per_address: self.rate_per_address,
+            ..AcceptOptions::new(port)
+        }
     }
 
     /// The TLS of the listeners for Kafka clients.
-    pub fn for_broker(&self, certificates: Arc<Certificates>, metrics: Arc<Metrics>) -> Arc<ListenerTls> {
+    pub fn for_broker(
+        &self,
+        certificates: Arc<Certificates>,
+        metrics: Arc<Metrics>,
+    ) -> Arc<ListenerTls> {
         let acceptor = Acceptor::new(certificates, self.accept_options("kafka"), metrics);
         Arc::new(ListenerTls { acceptor, rules: self.rules.clone() })
     }

@@ -1,0 +1,47 @@
+//! The settings of the admin port's protections.
+
+use std::net::SocketAddr;
+
+use ottla_broker::ListenerOptions;
+use ottla_config::Config;
+use ottla_http::AllowedHosts;
+
+use crate::cluster_options::ClusterOptions;
+use crate::options_error::{OptionsError, require};
+
+/// The protections of the admin port.
+#[derive(Clone, Debug)]
+pub(super) struct AdminOptions {
+    pub needs_credential: bool,
+    pub hosts: AllowedHosts,
+    pub monitoring_listen: Option<SocketAddr>,
+}
+
+impl AdminOptions {
+    /// `is_secured`: the node has any security.
+    pub fn of(
+        config: &Config,
+        (cluster, listeners): (&ClusterOptions, &[ListenerOptions]),
+        is_secured: bool,
+    ) -> Result<Self, OptionsError> {
+        let admin = &config.admin;
+        let mut names = admin.allowed_hosts.0.clone();
+        for name in names.iter().filter(|name| *name != "*") {
+            require!(
+                !name.strip_prefix("*.").unwrap_or(name).contains(['*', ':', '/']),
+                "admin.allowed_hosts has {name}: write a name without a scheme or a port, such as \
+                 ottla.example.com or *.example.com"
+            );
+        }
+        let needs_credential = admin.authentication.unwrap_or(is_secured);
+        // Programs reach an open listener beyond loopback by any name that the operator has in DNS.
+        let exempts_programs =
+            !needs_credential && names.is_empty() && !super::is_local(admin.listen);
+        let listed = cluster.controllers.iter().map(|(_, address)| address);
+        let advertised = listeners.iter().map(|listener| &listener.advertise);
+        names
+            .extend(listed.chain(advertised).chain([&cluster.advertise]).map(|at| at.host.clone()));
+        let hosts = AllowedHosts { names, exempts_programs };
+        Ok(Self { needs_credential, hosts, monitoring_listen: admin.monitoring_listen })
+    }
+}

@@ -1,0 +1,93 @@
+//! The protections that follow from settings.
+
+use ottla_config::Sources;
+use ottla_model::TimestampMs;
+use ottla_rpc::NodeTlsMode;
+use ottla_tls::testing::TestAuthority;
+
+use super::warnings::{expiring, unsecured_listeners};
+use crate::options::NodeOptions;
+
+const TLS: &str = "TLS__CERTIFICATE_FILE=@.crt TLS__KEY_FILE=@.key TLS__CA_FILE=@-ca.crt";
+const USER: &str = "SECURITY__BOOTSTRAP_USER=root SECURITY__BOOTSTRAP_PASSWORD=long-enough";
+
+/// The options of these settings, each `SECTION__KEY=value`. `@` is the stem of a node's files.
+fn options(settings: &str) -> Result<NodeOptions, String> {
+    let (directory, authority) = (tempfile::tempdir().unwrap(), TestAuthority::new("test"));
+    authority.write(&authority.server(&["n1.example"]), directory.path(), "node").unwrap();
+    let stem = directory.path().join("node").display().to_string();
+    let variable = |setting: &str| {
+        let (name, value) = setting.split_once('=').unwrap();
+        (format!("OTTLA__{name}").into(), value.replace('@', &stem).into())
+    };
+    let environment = settings.split_whitespace().map(variable).collect();
+    let config = Sources { environment, ..Sources::default() }.load().unwrap().config;
+    NodeOptions::new(&config).map_err(|error| error.to_string())
+}
+
+#[test]
+fn any_security_closes_the_admin_port_and_three_files_close_the_node_port() {
+    for (settings, needs_credential, mode) in [
+        ("", false, None),
+        (USER, true, None),
+        ("ADMIN__AUTHENTICATION=true", true, None),
+        ("TLS__CERTIFICATE_FILE=@.crt TLS__KEY_FILE=@.key", true, None),
+        (TLS, true, Some(NodeTlsMode::Require)),
+        (&TLS.replace("TLS", "RPC"), true, Some(NodeTlsMode::Require)),
+        (&format!("{TLS} RPC__TLS=off"), true, None),
+        (
+            &format!("{TLS} RPC__TLS=accept ADMIN__AUTHENTICATION=false"),
+            false,
+            Some(NodeTlsMode::Accept),
+        ),
+    ] {
+        let security = options(settings).unwrap().security;
+        assert_eq!(security.admin.needs_credential, needs_credential, "{settings}");
+        assert_eq!(security.nodes.map(|nodes| nodes.mode), mode, "{settings}");
+    }
+}
+
+#[test]
+fn settings_that_would_protect_nothing_or_lock_the_node_out_are_refused() {
+    for (settings, cause) in [
+        ("RPC__TLS=require", "needs a certificate and its authority"),
+        ("RPC__ALLOWED_NAMES=a.example", "needs a certificate and its authority"),
+        (&format!("{TLS} RPC__KEY_FILE=@.key"), "must be set together"),
+        (&format!("{TLS} RPC__CA_FILE=@.gone"), "rpc.ca_file"),
+        (&format!("{TLS} RPC__ALLOWED_NAMES=n2.example"), "has none of its names"),
+        (&format!("{TLS} RPC__ALLOWED_NAMES=n{{id}}.example NODE__ID=2"), "the node id 2"),
+        ("ADMIN__ALLOWED_HOSTS=a.example:9094", "without a scheme or a port"),
+    ] {
+        let error = options(settings).unwrap_err();
+        assert!(error.contains(cause), "{settings}: {error}");
+    }
+}
+
+#[test]
+fn only_listeners_beyond_loopback_that_admit_anybody_get_a_warning() {
+    let open = "KAFKA__LISTEN=10.0.0.1:9092 RPC__LISTEN=10.0.0.1:9093 ADMIN__LISTEN=0.0.0.0:9094";
+    let sasl = format!("{open} {USER} KAFKA__SECURITY_PROTOCOL=SASL_SSL {TLS}");
+    for (settings, expected) in [
+        ("ADMIN__MONITORING_LISTEN=0.0.0.0:9095", ""),
+        (open, "Kafka RPC admin"),
+        (&format!("{open} NODE__ROLES=controller"), "RPC admin"),
+        (&format!("{open} {USER} KAFKA__SECURITY_PROTOCOL=SASL_PLAINTEXT"), "RPC"),
+        (&format!("{open} {TLS} KAFKA__SECURITY_PROTOCOL=SSL"), "Kafka"),
+        (&format!("{open} {TLS} KAFKA__SECURITY_PROTOCOL=SSL TLS__CLIENT_AUTH=required"), ""),
+        (&format!("{sasl} RPC__TLS=connect ADMIN__AUTHENTICATION=false"), "RPC admin"),
+        (&sasl, ""),
+    ] {
+        let found = unsecured_listeners(&options(settings).unwrap());
+        let kinds: Vec<_> = found.iter().filter_map(|one| one.message.split(' ').nth(1)).collect();
+        assert_eq!(kinds.join(" "), expected, "{settings}");
+    }
+}
+
+#[test]
+fn a_certificate_gets_a_warning_two_weeks_ahead_or_in_the_last_fifth_of_a_short_life() {
+    let hours = |hours: i64| TimestampMs(hours * 3_600_000);
+    let warning = |life, now| expiring("tls.ca_file", (hours(0), hours(life)), hours(now));
+    assert!(warning(365 * 24, 350 * 24).is_none() && warning(365 * 24, 352 * 24).is_some());
+    assert!(warning(24, 19).is_none() && warning(24, 20).is_some());
+    assert!(warning(24, 25).unwrap().message.contains("tls.ca_file expired at 1970-01-02"));
+}
