@@ -44,6 +44,8 @@ pub use access::{
 };
 pub use bucket_settings::BucketSettings;
 pub use error::OperationError;
+pub use ottla_node::node_transport;
+pub use ottla_rpc::{NodeStream, NodeTransport, NodeTunnel};
 pub use ports::PortKind;
 pub use restore::{
     ArchiveGaps, BackupReport, CopyProgress, LifeSign, OldCluster, OldState, Recommitted,

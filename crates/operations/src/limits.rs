@@ -2,9 +2,6 @@
 
 use std::time::Duration;
 
-/// The time that a controller has to say which cluster it belongs to.
-pub const IDENTIFY_WITHIN: Duration = Duration::from_secs(2);
-
 /// The time for which a call is repeated while no leader answers. Several elections fit into it.
 pub const LEADER_WITHIN: Duration = Duration::from_secs(15);
 

@@ -10,6 +10,7 @@ use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use ottla_env::net;
 use ottla_model::HostPort;
+use ottla_rpc::NodeTransport;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::timeout;
 
@@ -71,12 +72,16 @@ impl PortKind {
         let questions = [Self::Kafka, Self::Admin, Self::Tls].into_iter();
         let mut answers: FuturesUnordered<_> =
             questions.map(|protocol| ask(address, protocol, PROBE_WITHIN)).collect();
+        let mut tls = None;
         while let Some(answer) = answers.next().await {
-            if answer.is_some() {
-                return answer;
+            match answer {
+                // An admin listener with a certificate answers in plaintext too.
+                Some(Self::Tls) => tls = answer,
+                Some(_) => return answer,
+                None => {}
             }
         }
-        None
+        tls
     }
 
     /// The error about an address that has this service in place of the `expected` one, with the flag to use.
@@ -89,7 +94,12 @@ impl PortKind {
         let other = match self {
             Self::Kafka => format!(", or use --bootstrap {address}"),
             Self::Admin => format!(", or use --admin {address}"),
-            Self::Tls => "; Ottla's ports have no TLS".to_owned(),
+            Self::Tls if expected == Self::Node => {
+                "; if that port requires TLS, pass a node's settings with --config, or use --admin \
+                 as a super user"
+                    .to_owned()
+            }
+            Self::Tls => "; if that port requires TLS, pass --tls or --command-config".to_owned(),
             Self::Node | Self::OtherHttp | Self::Ssh => String::new(),
         };
         format!("wrong port: {address} is {}, not {}; {right}{other}", self.name(), expected.name())
@@ -142,7 +152,9 @@ async fn ask(address: &HostPort, protocol: PortKind, within: Duration) -> Option
     match PortKind::of_answer(&answer) {
         _ if is_kafka(&answer) => Some(PortKind::Kafka),
         _ if is_admin(&answer) => Some(PortKind::Admin),
-        _ if is_http2(&answer) && node_at(address).await.is_some() => Some(PortKind::Node),
+        _ if is_http2(&answer) && node_at(address, &NodeTransport::Plaintext).await.is_some() => {
+            Some(PortKind::Node)
+        }
         // An admin listener refuses the other questions as any HTTP server does.
         Some(PortKind::OtherHttp) if protocol != PortKind::Admin => None,
         found => found,

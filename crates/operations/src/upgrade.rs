@@ -71,7 +71,9 @@ impl UpgradeStatus {
     pub async fn read(running: &RunningControllers) -> Result<Self, UpgradeError> {
         let feature_level = running.control.feature_level().await?.0;
         let members = running.control.quorum().await?.members;
-        let answers = join_all(members.iter().map(|member| node_at(&member.address))).await;
+        let answers =
+            join_all(members.iter().map(|member| node_at(&member.address, &running.transport)))
+                .await;
         let mut nodes = BTreeMap::new();
         for (member, peer) in members.iter().zip(answers) {
             let peer = peer.filter(|peer| {

@@ -6,18 +6,14 @@ use futures_util::future::join_all;
 use ottla_control_api::remote::{ClusterControlPlane, ControlPlaneClients, KnownControllers};
 use ottla_control_api::{BrokerInfo, CallError, ControlPlane, Query, QueryResult};
 use ottla_env::{Random, VitalTasks};
-use ottla_model::{BrokerId, ClusterId, HostPort};
-use ottla_rpc::{LocalNode, PeerNode, Peers};
+use ottla_model::{ClusterId, HostPort};
+use ottla_rpc::{COMMAND_NODE_ID, LocalNode, NodeTransport, PeerNode, Peers};
 use ottla_telemetry::Metrics;
 use tokio::time::Instant;
 
 use super::error::AccessError;
 use super::leader_calls::LeaderCalls;
-use crate::limits::IDENTIFY_WITHIN;
 use crate::ports::PortKind;
-
-/// The id by which a command introduces itself to nodes. They use it only in messages.
-const COMMAND: BrokerId = BrokerId(i32::MAX);
 
 /// The controllers of a running cluster.
 pub struct RunningControllers {
@@ -27,6 +23,7 @@ pub struct RunningControllers {
     pub addresses: Vec<HostPort>,
     /// Their control plane. Its calls follow the leader.
     pub control: Arc<dyn ControlPlane>,
+    pub(crate) transport: NodeTransport,
     pub(crate) random: Random,
     pub(crate) metrics: Arc<Metrics>,
 }
@@ -36,9 +33,12 @@ impl RunningControllers {
     ///
     /// # Errors
     /// When none answers, or those that answer belong to different clusters.
-    pub async fn connect(given: &[HostPort]) -> Result<Self, AccessError> {
+    pub async fn connect(
+        given: &[HostPort],
+        transport: NodeTransport,
+    ) -> Result<Self, AccessError> {
         let (random, metrics, tasks) = (Random::system(), Metrics::new(), VitalTasks::default());
-        let node = LocalNode::new(COMMAND, None);
+        let node = LocalNode::new(COMMAND_NODE_ID, None).with_transport(transport.clone());
         let peers = Peers::new(node.clone(), Arc::clone(&metrics), tasks.clone(), random.clone());
         let answers = join_all(given.iter().map(|address| identify(&peers, address))).await;
         let (cluster, addresses) = one_cluster(given.iter().cloned().zip(answers))?;
@@ -51,7 +51,7 @@ impl RunningControllers {
             tasks,
         }));
         let control = Arc::new(LeaderCalls { plane, random: random.clone() });
-        Ok(Self { cluster, addresses, control, random, metrics })
+        Ok(Self { cluster, addresses, control, transport, random, metrics })
     }
 
     /// The registered brokers and compactors.
@@ -67,14 +67,14 @@ impl RunningControllers {
 }
 
 /// Asks who is at an address, whatever its cluster. `None`: nobody answers.
-pub async fn node_at(address: &HostPort) -> Option<PeerNode> {
-    unjoined_peers().identify(address, IDENTIFY_WITHIN).await.ok()
+pub async fn node_at(address: &HostPort, transport: &NodeTransport) -> Option<PeerNode> {
+    unjoined_peers(transport).identify(address, transport.connect_timeout()).await.ok()
 }
 
 /// Connections of a process that belongs to no cluster.
-pub fn unjoined_peers() -> Peers {
+pub fn unjoined_peers(transport: &NodeTransport) -> Peers {
     Peers::new(
-        LocalNode::new(COMMAND, None),
+        LocalNode::new(COMMAND_NODE_ID, None).with_transport(transport.clone()),
         Metrics::new(),
         VitalTasks::default(),
         Random::system(),
@@ -83,14 +83,18 @@ pub fn unjoined_peers() -> Peers {
 
 /// The cluster of a controller, or the reason why it names none.
 async fn identify(peers: &Peers, address: &HostPort) -> Result<ClusterId, String> {
-    let began = Instant::now();
-    let peer = match peers.identify(address, IDENTIFY_WITHIN).await {
+    let (began, transport) = (Instant::now(), peers.local().transport());
+    let within = transport.connect_timeout();
+    let peer = match peers.identify(address, within).await {
         Ok(peer) => peer,
         // A wrong port refuses at once. A probe of a silent one would only add to the wait.
-        Err(error) if began.elapsed() >= IDENTIFY_WITHIN => return Err(error.to_string()),
+        Err(error) if began.elapsed() >= within => return Err(error.to_string()),
         Err(error) => {
+            let has_credential = !matches!(transport, NodeTransport::Plaintext);
             return Err(match PortKind::probe(address, PortKind::Node).await {
                 None | Some(PortKind::Node) => error.to_string(),
+                // The error has the reason why the handshake or the tunnel has failed.
+                Some(PortKind::Tls) if has_credential => error.to_string(),
                 Some(found) => found.instead_of(PortKind::Node, address),
             });
         }

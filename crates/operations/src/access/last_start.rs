@@ -45,6 +45,16 @@ pub fn is_recorded(setting: &SettingInfo) -> bool {
     )
 }
 
+/// Whether a setting says how the node connects to others. Only connections use its record: a stopped node needs no
+/// certificate.
+fn is_of_transport(setting: &SettingInfo) -> bool {
+    matches!(
+        (setting.section, setting.key),
+        ("tls" | "rpc", "certificate_file" | "key_file" | "ca_file" | "crl_file")
+            | ("rpc", "tls" | "allowed_names")
+    )
+}
+
 /// The environment variable of a setting.
 pub fn variable(setting: &SettingInfo) -> String {
     format!("OTTLA__{}__{}", setting.section, setting.key).to_uppercase()
@@ -65,6 +75,17 @@ pub fn record_start(loaded: &LoadedConfig) -> io::Result<()> {
     );
     for one in loaded.effective.iter().filter(|one| is_recorded(one.setting)) {
         text.push_str(&format!("{}={}\n", one.setting.name(), one.value()));
+    }
+    for one in loaded.effective.iter().filter(|one| is_of_transport(one.setting)) {
+        let value = match one.value() {
+            value if value.is_empty() => continue,
+            // A command has another working directory.
+            path if one.setting.key.ends_with("_file") => {
+                std::path::absolute(path)?.display().to_string()
+            }
+            value => value,
+        };
+        text.push_str(&format!("{}={value}\n", one.setting.name()));
     }
     let mut draft = File::create(data_dir.join(DRAFT))?;
     draft.write_all(text.as_bytes())?;
@@ -90,7 +111,8 @@ impl LastStart {
         let values: BTreeMap<&str, &str> =
             text.lines().filter_map(|line| line.split_once('=')).collect();
         let value = |name: &str| values.get(name).copied().ok_or(format!("it lacks {name}"));
-        let environment = settings().filter(|setting| is_recorded(setting)).filter_map(|setting| {
+        let recorded = settings().filter(|one| is_recorded(one) || is_of_transport(one));
+        let environment = recorded.filter_map(|setting| {
             let value = value(&setting.name()).ok().filter(|value| !value.is_empty())?;
             Some((variable(setting).into(), value.into()))
         });

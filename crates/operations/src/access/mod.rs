@@ -197,7 +197,8 @@ impl ClusterAccess {
             ClusterPlace::Stopped(directory) => {
                 let (random, metrics) = (Random::system(), Metrics::new());
                 let at = open_store(&found.config, &random, &metrics)?;
-                let node = directory.start(&found.config, &at, intent, &random, &metrics).await?;
+                let node = Box::pin(directory.start(&found.config, &at, intent, &random, &metrics))
+                    .await?;
                 let (cluster, control) = (node.cluster_id(), node.api());
                 Ok(Self { cluster, control, store: at.store, random, metrics, stopped: Some(node) })
             }

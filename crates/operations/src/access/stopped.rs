@@ -13,6 +13,7 @@ use ottla_env::{Clock, Random};
 use ottla_model::HostPort;
 use ottla_node::{NodeOptions, StaleCopyCheck, StaleCopyError, controller_settings};
 use ottla_object_io::{StoreAt, StoreUrl};
+use ottla_rpc::NodeTransport;
 use ottla_telemetry::Metrics;
 
 use super::controllers::unjoined_peers;
@@ -26,6 +27,8 @@ pub struct StoppedDirectory {
     pub(super) directory: NodeDirectory,
     /// The node's address, if a node of the same cluster answers there.
     pub(super) twin: Option<HostPort>,
+    /// The way to an original that still runs.
+    pub(super) transport: NodeTransport,
 }
 
 /// See the module.
@@ -61,7 +64,9 @@ impl StoppedDirectory {
         let opened = OpenedController::open(options, random, Arc::clone(metrics)).await?;
         // The claims in a copy of the store name the original too, which does not use that copy.
         let may_displace = intent == Intent::Change && !self.has_separate_store(&at.url);
-        if let Err(error) = compare(&opened, &node, at, may_displace, random).await {
+        if let Err(error) =
+            compare(&opened, &node, at, may_displace.then_some(&self.transport), random).await
+        {
             opened.close().await;
             return Err(error);
         }
@@ -113,20 +118,21 @@ impl StoppedDirectory {
     }
 }
 
-/// Compares the files with the bucket. `may_displace`: the command would take the bucket from a node that uses it.
+/// Compares the files with the bucket. `to_original` is set if the command would take the bucket from a node that
+/// uses it.
 async fn compare(
     opened: &OpenedController,
     node: &NodeOptions,
     at: &StoreAt,
-    may_displace: bool,
+    to_original: Option<&NodeTransport>,
     random: &Random,
 ) -> Result<(), AccessError> {
     check_owner(at, opened.cluster_id()).await?;
     let accepted = node.accept_loss_up_to();
     let mut copy = StaleCopyCheck::read(&*at.store, opened.cluster_id(), accepted).await?;
-    if may_displace {
+    if let Some(transport) = to_original {
         copy.refuse_living_original(
-            &unjoined_peers(),
+            &unjoined_peers(transport),
             None,
             node.cluster.node_id,
             (&*at.store, random),

@@ -11,11 +11,13 @@
 use std::ffi::OsString;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use ottla_config::{Config, ConfigErrors, EffectiveSetting, LoadedConfig, Origin, Role, Sources};
 use ottla_env::delay;
 use ottla_model::HostPort;
-use ottla_node::OptionsError;
+use ottla_node::{OptionsError, node_transport};
+use ottla_rpc::{NodeTransport, NodeTunnel};
 use tokio::time::Instant;
 
 use super::controllers::{RunningControllers, node_at};
@@ -37,6 +39,7 @@ const RPC_PORT_DEFAULT: u16 = 9093;
 pub struct TargetSettings {
     sources: Sources,
     given: LoadedConfig,
+    tunnel: Option<Arc<dyn NodeTunnel>>,
 }
 
 /// A cluster that was found, with the settings that apply to it.
@@ -78,7 +81,34 @@ impl TargetSettings {
     /// # Errors
     /// All invalid ones.
     pub fn load(sources: Sources) -> Result<Self, ConfigErrors> {
-        Ok(Self { given: sources.clone().load()?, sources })
+        Ok(Self { given: sources.clone().load()?, sources, tunnel: None })
+    }
+
+    /// The same settings, which reach controllers through this tunnel unless they have a node's certificate.
+    #[must_use]
+    pub fn with_tunnel(self, tunnel: Arc<dyn NodeTunnel>) -> Self {
+        Self { tunnel: Some(tunnel), ..self }
+    }
+
+    /// Connects to the controllers at these addresses.
+    ///
+    /// # Errors
+    /// When a certificate cannot be read, none answers, or they belong to different clusters.
+    pub async fn connect(&self, addresses: &[HostPort]) -> Result<RunningControllers, AccessError> {
+        Box::pin(RunningControllers::connect(addresses, self.transport(None)?)).await
+    }
+
+    /// The way to nodes: the given certificate, that of the directory's last start, the tunnel, or plaintext.
+    fn transport(&self, directory: Option<&NodeDirectory>) -> Result<NodeTransport, OptionsError> {
+        let started = directory.and_then(|directory| directory.last_start.as_ref());
+        let recorded = started.map(|start| &start.settings.config);
+        for config in [self.config()].into_iter().chain(recorded) {
+            match node_transport(config)? {
+                NodeTransport::Plaintext => {}
+                transport => return Ok(transport),
+            }
+        }
+        Ok(self.tunnel.clone().map_or(NodeTransport::Plaintext, NodeTransport::Tunnel))
     }
 
     /// The given settings above the defaults.
@@ -158,7 +188,7 @@ impl TargetSettings {
     }
 
     async fn find_by_addresses(&self) -> Result<FoundCluster, AccessError> {
-        let controllers = RunningControllers::connect(&controllers(self.config())).await?;
+        let controllers = self.connect(&controllers(self.config())).await?;
         Ok(FoundCluster::running(self.config().clone(), controllers))
     }
 
@@ -167,6 +197,11 @@ impl TargetSettings {
     /// # Errors
     /// As for [`Self::find`].
     pub async fn find_by_directory(&self) -> Result<Option<FoundCluster>, AccessError> {
+        // Boxed, because it holds several copies of the settings.
+        Box::pin(self.follow_directory()).await
+    }
+
+    async fn follow_directory(&self) -> Result<Option<FoundCluster>, AccessError> {
         let give_up_at = Instant::now() + DIRECTORY_WITHIN;
         loop {
             let Some(directory) = NodeDirectory::open(&self.config().node.data_dir).await? else {
@@ -176,7 +211,7 @@ impl TargetSettings {
             let (path, is_running) = (directory.path.clone(), directory.is_running());
             let place = if is_running {
                 check_ports(&config, &directory)?;
-                connect(&config, &directory).await
+                connect(&config, &directory, self.transport(Some(&directory))?).await
             } else {
                 self.place_of_stopped(&config, directory).await
             };
@@ -204,7 +239,10 @@ impl TargetSettings {
     ) -> Result<ClusterPlace, AccessError> {
         let node = directory.identity.map_or(config.node.id, |identity| identity.node.0);
         let address = rpc_address(config, node);
-        let answering = node_at(&address).await;
+        // The files of a stopped node are usable without its certificate.
+        let transport = self.transport(Some(&directory));
+        let asking = transport.as_ref().cloned().unwrap_or_default();
+        let answering = node_at(&address, &asking).await;
         let is_twin = answering.as_ref().zip(directory.identity).is_some_and(|(peer, identity)| {
             (peer.cluster, peer.id) == (Some(identity.cluster), identity.node)
         });
@@ -215,7 +253,7 @@ impl TargetSettings {
                 let (directory, node) = (directory.path, identity.node);
                 return Err(AccessError::CopyOfMember { directory, node });
             }
-            return connect(config, &directory).await;
+            return connect(config, &directory, transport?).await;
         }
         if answering.is_some() && !self.names_directory() {
             return Err(AccessError::TwoDefaults { directory: directory.path, address });
@@ -227,7 +265,7 @@ impl TargetSettings {
             return Err(AccessError::NoController(vec![reason]));
         }
         let twin = is_twin.then_some(address);
-        Ok(ClusterPlace::Stopped(Box::new(StoppedDirectory { directory, twin })))
+        Ok(ClusterPlace::Stopped(Box::new(StoppedDirectory { directory, twin, transport: asking })))
     }
 
     /// The given settings, and those of the node's last start in place of defaults.
@@ -250,8 +288,12 @@ impl TargetSettings {
 }
 
 /// Connects to the controllers, which must belong to the directory's cluster.
-async fn connect(config: &Config, directory: &NodeDirectory) -> Result<ClusterPlace, AccessError> {
-    let running = RunningControllers::connect(&controllers(config)).await?;
+async fn connect(
+    config: &Config,
+    directory: &NodeDirectory,
+    transport: NodeTransport,
+) -> Result<ClusterPlace, AccessError> {
+    let running = RunningControllers::connect(&controllers(config), transport).await?;
     match directory.identity {
         Some(identity) if identity.cluster != running.cluster => Err(AccessError::TwoClusters {
             first: directory.path.display().to_string(),

@@ -4,6 +4,8 @@
 //! knows for a leader of that cluster. Brokers without controllers, and controllers without a quorum, acknowledge nothing:
 //! they are what a disaster leaves, and do not count.
 //!
+//! A controller that requires TLS tells a command without a node's certificate nothing, and counts as a sign.
+//!
 //! A cluster that this machine cannot reach shows itself only while it writes. An idle one is then indistinguishable from
 //! a lost one. The restore fences it, and it loses no acknowledged record.
 
@@ -17,9 +19,9 @@ use ottla_control_api::{ControlPlane, Query};
 use ottla_control_plane::archive::{ArchiveListing, ArchivedState, newest_claim};
 use ottla_env::{Random, VitalTasks, delay};
 use ottla_format::claim::ClaimKind;
-use ottla_model::{BrokerId, ClusterId, HostPort};
+use ottla_model::{ClusterId, HostPort};
 use ottla_object_io::Store;
-use ottla_rpc::{LocalNode, Peers};
+use ottla_rpc::{COMMAND_NODE_ID, LocalNode, NodeTransport, Peers};
 use ottla_telemetry::Metrics;
 use tokio::time::timeout;
 
@@ -37,15 +39,15 @@ const WATCH_TIME: Duration = Duration::from_millis(1_500);
 /// Addresses that are asked. Those of the controllers come first.
 const ADDRESSES_MAX: usize = 64;
 
-/// The id under which a restore calls nodes. No node has it.
-const CALLER: BrokerId = BrokerId(i32::MAX);
-
 /// The evidence that a cluster runs.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LifeSign {
     /// A leader answered a query through this address.
     #[error("its control plane answers at {0}")]
     Answers(HostPort),
+    /// A port at a controller's address requires TLS, and the restore has no certificate.
+    #[error("{0} requires TLS, and only a node's tls.* settings let this command ask it")]
+    RequiresTls(HostPort),
     /// It wrote to the bucket during the restore.
     #[error("it writes to the bucket")]
     Writes,
@@ -58,22 +60,23 @@ pub enum LifeSign {
 pub async fn find_life_sign(
     store: &dyn Store,
     archived: &ArchivedState,
-    known: &[HostPort],
+    (known, transport): (&[HostPort], &NodeTransport),
     random: &Random,
 ) -> Result<Option<LifeSign>, RestoreError> {
     let cluster = archived.state.cluster();
     let brokers = archived.state.living_brokers().map(|broker| broker.profile.internal.clone());
     let claim = newest_claim(store, cluster).await?;
     let leader: Option<HostPort> = claim.as_ref().and_then(|claim| claim.address.parse().ok());
-    let controllers = leader.iter().chain(known).chain(&archived.controllers).cloned();
+    let controllers = leader.iter().chain(known).chain(&archived.controllers);
+    let controllers: Vec<HostPort> = controllers.cloned().collect();
     let mut addresses: Vec<HostPort> = Vec::new();
-    for address in controllers.chain(brokers) {
+    for address in controllers.iter().cloned().chain(brokers) {
         if address.port != 0 && addresses.len() < ADDRESSES_MAX && !addresses.contains(&address) {
             addresses.push(address);
         }
     }
-    if let Some(address) = find_leader(cluster, &addresses, random).await {
-        return Ok(Some(LifeSign::Answers(address)));
+    if let Some(sign) = find_leader(cluster, (&addresses, &controllers), transport, random).await {
+        return Ok(Some(sign));
     }
     // The fence watches a lease for longer.
     if claim.is_some_and(|claim| claim.kind == ClaimKind::Held) {
@@ -85,13 +88,20 @@ pub async fn find_life_sign(
 /// The first of these addresses through which a leader of the cluster answers.
 async fn find_leader(
     cluster: ClusterId,
-    addresses: &[HostPort],
+    (addresses, controllers): (&[HostPort], &[HostPort]),
+    transport: &NodeTransport,
     random: &Random,
-) -> Option<HostPort> {
-    let (node, tasks) = (LocalNode::new(CALLER, Some(cluster)), VitalTasks::default());
+) -> Option<LifeSign> {
+    let node = LocalNode::new(COMMAND_NODE_ID, Some(cluster)).with_transport(transport.clone());
+    let tasks = VitalTasks::default();
     let peers = Peers::new(node, Metrics::new(), tasks.clone(), random.clone());
     let ask = async |address: &HostPort| {
-        let peer = peers.identify(address, IDENTIFY_WITHIN).await.ok()?;
+        let peer = match peers.identify(address, IDENTIFY_WITHIN).await {
+            Err(error) if error.is_tls_required() && controllers.contains(address) => {
+                return Some(LifeSign::RequiresTls(address.clone()));
+            }
+            answer => answer.ok()?,
+        };
         if peer.cluster != Some(cluster) {
             return None;
         }
@@ -103,7 +113,7 @@ async fn find_leader(
             tasks: tasks.clone(),
         }));
         timeout(LEADER_WITHIN, control.query(Query::Applied)).await.ok()?.ok()?;
-        Some(address.clone())
+        Some(LifeSign::Answers(address.clone()))
     };
     let mut answers = FuturesUnordered::new();
     for address in addresses {

@@ -55,6 +55,7 @@ use ottla_model::{AppliedIndex, BrokerId, ClusterId, HostPort, ObjectName};
 use ottla_object_io::{
     Store, bucket_cluster, bucket_owner, read_heights, repair_marker, write_height,
 };
+use ottla_rpc::NodeTransport;
 
 pub use backup::{BackupReport, back_up};
 pub use error::RestoreError;
@@ -161,7 +162,7 @@ async fn restore_checked(
     if let Some(directory) = &directory {
         directory.check().await?;
     }
-    let plan = RestorePlan::examine(store, &[], random).await?;
+    let plan = RestorePlan::examine(store, &[], &NodeTransport::Plaintext, random).await?;
     if directory.is_some() {
         plan.refuse_running()?;
     }
@@ -185,11 +186,13 @@ impl RestorePlan {
     pub async fn examine(
         store: &Arc<dyn Store>,
         addresses: &[HostPort],
+        transport: &NodeTransport,
         random: &Random,
     ) -> Result<Self, RestoreError> {
         let mut plan = Self::read(store, bucket_cluster(&**store).await?).await?;
         progress::begin("checking that the old cluster has stopped");
-        plan.life_sign = find_life_sign(&**store, &plan.archived, addresses, random).await?;
+        plan.life_sign =
+            find_life_sign(&**store, &plan.archived, (addresses, transport), random).await?;
         plan.gaps = ArchiveGaps::find(&**store, &plan.archived).await?;
         Ok(plan)
     }

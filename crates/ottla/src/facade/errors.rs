@@ -20,9 +20,9 @@ pub fn of_options(error: OptionsError) -> Error {
 pub fn of_start(error: NodeStartError) -> Error {
     let context = error.to_string();
     match error {
-        NodeStartError::AdminListen { source, .. } | NodeStartError::RpcListen { source, .. } => {
-            Error::new(source).context(context)
-        }
+        NodeStartError::AdminListen { source, .. }
+        | NodeStartError::MonitoringListen { source, .. }
+        | NodeStartError::RpcListen { source, .. } => Error::new(source).context(context),
         NodeStartError::ReadMarker(cause) => Error::new(cause).context(context),
         NodeStartError::Claim { source, .. } => Error::new(source).context(context),
         NodeStartError::Task(cause) => Error::new(cause).context(context),
@@ -33,6 +33,7 @@ pub fn of_start(error: NodeStartError) -> Error {
         NodeStartError::StaleCopy(cause) => of_stale_copy(cause),
         NodeStartError::StoreProof(cause) => Error::new(cause),
         NodeStartError::KafkaListen(_)
+        | NodeStartError::Security(_)
         | NodeStartError::DataDirectory(_)
         | NodeStartError::Controller(_)
         | NodeStartError::Migration { .. }

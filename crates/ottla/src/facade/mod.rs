@@ -8,5 +8,5 @@ mod options;
 mod restore;
 
 pub use node::{Node, StaleCopyCheck};
-pub use options::{NodeOptions, object_store};
+pub use options::{NodeOptions, WriteSettings, object_store};
 pub use restore::{OldCluster, RestoredDirectory, back_up, restore, restore_without_missing};

@@ -8,10 +8,11 @@ use anyhow::Result;
 use ottla_broker::BrokerOptions;
 use ottla_config::Config;
 use ottla_model::AppliedIndex;
-use ottla_node::{ClusterOptions, WriteSettings};
-use ottla_object_io::{StoreOptions, StoreUrl};
+use ottla_node::{ClusterOptions, SecurityOptions};
+use ottla_object_io::{Store, StoreOptions, StoreUrl};
 use ottla_storage::merge::MergeOptions;
 use ottla_storage::sweep::SweepOptions;
+use ottla_storage::write::WriteOptions;
 
 use super::errors;
 
@@ -28,7 +29,7 @@ pub struct NodeOptions {
     pub store_url: String,
     /// The options of the object store.
     pub store: StoreOptions,
-    /// The write path.
+    /// The write path, and the options without a field of their own, such as those of security.
     pub write: WriteSettings,
     /// Memory for cached object data.
     pub cache_bytes: usize,
@@ -48,6 +49,23 @@ pub struct NodeOptions {
     pub broker: BrokerOptions,
 }
 
+/// The settings of the write path. Some defaults depend on the opened store.
+///
+/// [`NodeOptions`] never gets another field, so this value also carries the node's security. Take it from the options
+/// of the same settings.
+#[derive(Clone, Debug)]
+pub struct WriteSettings {
+    write: ottla_node::WriteSettings,
+    security: SecurityOptions,
+}
+
+impl WriteSettings {
+    /// The options for a store.
+    pub fn for_store(&self, store: &dyn Store) -> WriteOptions {
+        self.write.for_store(store)
+    }
+}
+
 impl NodeOptions {
     /// Converts the settings, and checks how they fit together.
     ///
@@ -61,7 +79,7 @@ impl NodeOptions {
             admin_listen: config.admin.listen,
             store_url: options.store_url,
             store: options.store,
-            write: options.write,
+            write: WriteSettings { write: options.write, security: options.security },
             cache_bytes: options.cache_bytes,
             merge: options.merge,
             sweep: options.sweep,
@@ -85,7 +103,8 @@ impl NodeOptions {
             admin_listen: Some(self.admin_listen),
             store_url: self.store_url,
             store: self.store,
-            write: self.write,
+            write: self.write.write,
+            security: self.write.security,
             cache_bytes: self.cache_bytes,
             merge: self.merge,
             sweep: self.sweep,

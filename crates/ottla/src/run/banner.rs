@@ -4,14 +4,20 @@ use std::net::SocketAddr;
 use std::path::Path;
 
 use ottla_config::Roles;
-use ottla_model::{BrokerId, ClusterId, HostPort};
+use ottla_model::{BrokerId, ClusterId, HostPort, SecurityProtocol};
 
 /// The values in the banner.
 pub struct Banner<'a> {
     /// The address for clients, of a broker.
     pub kafka: Option<HostPort>,
+    /// The protocol at that address.
+    pub protocol: SecurityProtocol,
     /// The address of the admin listener.
     pub admin: Option<SocketAddr>,
+    /// Whether it speaks HTTPS.
+    pub has_https: bool,
+    /// The address of the listener for probes and metrics alone.
+    pub monitoring: Option<SocketAddr>,
     /// The data directory, of a controller.
     pub data_dir: Option<&'a Path>,
     /// The URL of the object store.
@@ -29,21 +35,27 @@ impl Banner<'_> {
     pub fn text(&self) -> String {
         let Self { admin, object_store, cluster, node, roles, .. } = self;
         let mut text = format!("Ottla {} is ready.\n\n", env!("CARGO_PKG_VERSION"));
+        let is_open = self.protocol == SecurityProtocol::Plaintext;
         let mut line = |name: &str, value: String| {
             text.push_str(&format!("  {name:<16} {value}\n"));
         };
         if let Some(kafka) = &self.kafka {
-            line("Kafka clients", kafka.to_string());
+            let protocol = if is_open { String::new() } else { format!("  ({})", self.protocol) };
+            line("Kafka clients", format!("{kafka}{protocol}"));
         }
         if let Some(admin) = admin {
-            line("Admin", format!("http://{admin}  (/livez /readyz /metrics)"));
+            let https = if self.has_https { "; also https" } else { "" };
+            line("Admin", format!("http://{admin}  (/livez /readyz /metrics{https})"));
+        }
+        if let Some(monitoring) = self.monitoring {
+            line("Monitoring", format!("http://{monitoring}"));
         }
         if let Some(data_dir) = self.data_dir {
             line("Data directory", data_dir.display().to_string());
         }
         line("Object store", (*object_store).to_owned());
         line("Cluster", format!("{cluster}, node {node} ({roles})"));
-        if let Some(kafka) = &self.kafka {
+        if let Some(kafka) = self.kafka.as_ref().filter(|_| is_open) {
             text.push_str(&format!(
                 "\nTry it:\n\n  echo hello | kcat -P -b {kafka} -t greetings\n  \
                  kcat -C -b {kafka} -t greetings -o beginning -e\n"

@@ -132,7 +132,7 @@ async fn an_archive_that_grows_shows_a_running_cluster() {
     let random = Random::seeded(4);
     let sign = tokio::select! {
         biased;
-        sign = find_life_sign(&*cluster.store, &archived, &[], &random) => sign.unwrap(),
+        sign = find_life_sign(&*cluster.store, &archived, (&[], &ottla_rpc::NodeTransport::Plaintext), &random) => sign.unwrap(),
         () = writing => None,
     };
     assert_eq!(sign, Some(LifeSign::Writes));
