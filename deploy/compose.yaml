@@ -5,6 +5,7 @@
 #   kcat -C -b localhost:29092 -t greetings -o beginning -e
 #   docker compose -f deploy/compose.yaml exec broker-a ottla cluster status
 #
+# The cluster has no security, so its ports are published on loopback only. To secure it, add compose.secure.yaml.
 # For a cluster that lasts, see docs/operations/cluster.md.
 name: ottla
 
@@ -66,7 +67,7 @@ services:
       - --kafka-advertise=localhost:19092
       - --rpc-listen=0.0.0.0:9093
       - --rpc-advertise=broker-a:9093
-    ports: ["19092:9092"]
+    ports: ["127.0.0.1:19092:9092"]
   broker-b:
     <<: *node
     command:
@@ -78,7 +79,7 @@ services:
       - --kafka-advertise=localhost:29092
       - --rpc-listen=0.0.0.0:9093
       - --rpc-advertise=broker-b:9093
-    ports: ["29092:9092"]
+    ports: ["127.0.0.1:29092:9092"]
   broker-c:
     <<: *node
     command:
@@ -90,7 +91,7 @@ services:
       - --kafka-advertise=localhost:39092
       - --rpc-listen=0.0.0.0:9093
       - --rpc-advertise=broker-c:9093
-    ports: ["39092:9092"]
+    ports: ["127.0.0.1:39092:9092"]
 
   # A bucket is a folder of the S3 server's folder.
   bucket:
