@@ -1,1 +1,2 @@
 //! TLS, SASL, ACLs and quotas, with real processes.
+mod nodes;

@@ -12,7 +12,7 @@ use std::time::Duration;
 use ottla_model::GroupMigration;
 
 pub use self::kafka::Kafka;
-pub use self::ports::{Admin, Rpc};
+pub use self::ports::{Admin, NameList, Rpc, RpcTls};
 pub use self::security::{Audiences, Oauth, SaslMechanisms, Security, SuperUsers};
 pub use self::tls::Tls;
 use crate::define::section;

@@ -8,7 +8,7 @@ use ottla_env::Random;
 use ottla_model::HostPort;
 use ottla_node::{NodeOptions, object_store};
 use ottla_object_io::StoreUrl;
-use ottla_operations::RestorePlan;
+use ottla_operations::{RestorePlan, node_transport};
 
 use super::places::{directory_warning, dry_run_text, new_directory, open_store};
 use super::report::restore_text;
@@ -55,7 +55,9 @@ pub async fn restore_in_place(
     }
     let listed = options.cluster.controllers.iter().map(|(_, address)| address.clone());
     let listed: Vec<HostPort> = listed.collect();
-    let plan = with_progress(RestorePlan::examine(&from.store, &listed, &random)).await?;
+    let transport = node_transport(&config)?;
+    let plan =
+        with_progress(RestorePlan::examine(&from.store, &listed, &transport, &random)).await?;
     let gaps = plan.gaps.clone();
     let complete = if args.without_missing { Ok(()) } else { plan.refuse_incomplete() };
     let complete = complete.map_err(|error| Failure::new(error).with_code(UNHEALTHY));

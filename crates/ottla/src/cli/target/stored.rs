@@ -4,8 +4,7 @@ use ottla_config::Config;
 use ottla_model::{ClusterId, HostPort};
 use ottla_node::{is_loopback, object_store};
 use ottla_operations::{
-    AccessError, ClusterPlace, FoundCluster, RunningControllers, TargetSettings, check_marker,
-    refuse_other_store,
+    AccessError, ClusterPlace, FoundCluster, TargetSettings, check_marker, refuse_other_store,
 };
 
 use super::TargetArgs;
@@ -50,7 +49,7 @@ impl TargetArgs {
             )));
         }
         let addresses: Vec<HostPort> = seen.controllers.iter().cloned().collect();
-        let running = RunningControllers::connect(&addresses).await?;
+        let running = settings.connect(&addresses).await?;
         let asked = format!("the controller at {}", running.addresses[0]);
         seen.check_same(&Sighting::by_controllers(&running, asked).await)?;
         Ok(FoundCluster::running(settings.config().clone(), running))
