@@ -1,5 +1,5 @@
 //! AlterClientQuotas (key 49), versions 0–1: sets and removes quotas. They are kept for the whole cluster,
-//! and nothing enforces them yet. Clients that a request names twice keep their quotas.
+//! and each broker enforces them by itself. Clients that a request names twice keep their quotas.
 //!
 //! - v1: flexible versions.
 //!
@@ -14,15 +14,13 @@ use kafka_protocol::messages::alter_client_quotas_response::{
 };
 use kafka_protocol::messages::{AlterClientQuotasRequest, AlterClientQuotasResponse, ApiKey};
 use kafka_protocol::protocol::StrBytes;
-use ottla_format::command::ChangeEntityConfigs;
 
 use super::Handler;
-use crate::configs::values::ConfigChanges;
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::security::quotas;
+use crate::security::quotas::entities;
 use crate::service::change_turns::ChangeTurns;
 use crate::service::repeated::repeated;
-use crate::service::{Caller, Service, ServiceError};
+use crate::service::{Caller, QuotaAlteration, Service, ServiceError};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::AlterClientQuotas,
@@ -37,22 +35,29 @@ type NamedClients = BTreeMap<StrBytes, Option<StrBytes>>;
 async fn handle(
     service: &Service,
     caller: &Caller,
-    _version: i16,
+    version: i16,
     mut request: AlterClientQuotasRequest,
 ) -> AlterClientQuotasResponse {
+    let editor = match service.quota_editor(caller) {
+        Ok(editor) => editor,
+        Err(kind) => return AlterClientQuotasResponse::refusal(request, version, &kind.into()),
+    };
     let twice = repeated(request.entries.iter().map(clients));
     request.entries.retain(|entry| !twice.contains(&clients(entry)));
-    let duplicate = quotas::invalid("Duplicate client quota entity.");
+    let duplicate = entities::invalid("Duplicate client quota entity.");
     let mut results = Vec::with_capacity(request.entries.len());
     results.extend(twice.into_iter().map(|named| result(named, Err(duplicate.clone()))));
     let mut turns = ChangeTurns::new();
-    for entry in request.entries {
-        let altered = match turns.next().await.and_then(|()| change(&entry)) {
-            Ok(change) if !request.validate_only => service.change_entity(caller, change).await,
-            checked => checked.map(drop),
-        };
-        results.push(result(clients(&entry), altered));
+    let mut checked = Vec::with_capacity(request.entries.len());
+    for entry in &request.entries {
+        checked.push(turns.next().await.and_then(|()| alteration(entry)));
     }
+    let altered = match request.validate_only {
+        true => checked.into_iter().map(|checked| checked.map(drop)).collect(),
+        false => editor.alter(checked).await,
+    };
+    let altered = request.entries.iter().zip(altered);
+    results.extend(altered.map(|(entry, altered)| result(clients(entry), altered)));
     AlterClientQuotasResponse::default().with_entries(results)
 }
 
@@ -91,18 +96,17 @@ fn result(clients: NamedClients, altered: Result<(), ServiceError>) -> EntryResu
     }
 }
 
-fn change(entry: &EntryData) -> Result<ChangeEntityConfigs, ServiceError> {
+fn alteration(entry: &EntryData) -> Result<QuotaAlteration, ServiceError> {
     let parts = entry.entity.iter().map(|part| (&*part.entity_type, part.entity_name.as_deref()));
-    let entity = quotas::entity(parts)?;
-    let mut changes = ConfigChanges::new();
+    let entity = entities::entity(parts)?;
+    let mut values = BTreeMap::new();
     for quota in &entry.ops {
-        let name = &*quota.key;
         // Also for a removal: the name must be one that clients of this kind can have.
-        let value = quotas::value(&entity, name, if quota.remove { 0.0 } else { quota.value })?;
-        let value = Some(value).filter(|_| !quota.remove);
-        if changes.insert(name.to_owned(), value).is_some() {
-            return Err(quotas::invalid(format!("Duplicate quota key {name}")));
+        let kind = entities::kind(&entity, &quota.key)?;
+        let value = (!quota.remove).then(|| entities::value(kind, quota.value)).transpose()?;
+        if values.insert(kind, value).is_some() {
+            return Err(entities::invalid(format!("Duplicate quota key {}", kind.name())));
         }
     }
-    Ok(ChangeEntityConfigs { entity, changes })
+    Ok(QuotaAlteration { entity, values })
 }

@@ -9,17 +9,20 @@ use std::collections::BTreeMap;
 use kafka_protocol::messages::describe_client_quotas_response::{EntityData, EntryData, ValueData};
 use kafka_protocol::messages::{ApiKey, DescribeClientQuotasRequest, DescribeClientQuotasResponse};
 use kafka_protocol::protocol::StrBytes;
-use ottla_format::command::{ConfigEntity, EntityKind};
+use ottla_control_api::security::{QuotaEntity, Quotas};
 
 use super::Handler;
 use crate::request::text::kafka_text;
-use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::security::quotas;
-use crate::service::{Caller, Service, ServiceError, ServiceErrorKind as Kind};
+use crate::request::{
+    self, ApiResponse, CloseConnection, EncodedResponse, ErrorCodes, PendingResponse,
+    RequestContext,
+};
+use crate::security::quotas::entities;
+use crate::service::{ServiceError, ServiceErrorKind as Kind};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::DescribeClientQuotas,
-    start: |request| Box::pin(request.respond(handle)),
+    start: |request| Box::pin(respond(request)),
     refuse: request::refuse::<DescribeClientQuotasResponse>,
 };
 
@@ -28,20 +31,29 @@ const EXACT: i8 = 0;
 const DEFAULT: i8 = 1;
 const ANY: i8 = 2;
 
-/// Answers a request.
-async fn handle(
-    service: &Service,
-    caller: &Caller,
-    _version: i16,
-    request: DescribeClientQuotasRequest,
-) -> DescribeClientQuotasResponse {
-    match describe(service, caller, request).await {
-        Ok(entries) => DescribeClientQuotasResponse::default().with_entries(Some(entries)),
-        Err(error) => DescribeClientQuotasResponse::default()
-            .with_error_code(error.code())
-            .with_error_message(error.text())
-            .with_entries(None),
-    }
+/// Answers a request. The response may be far longer than the request: its memory is reserved before it is made.
+async fn respond(scope: RequestContext<'_>) -> Result<PendingResponse, CloseConnection> {
+    let RequestContext { service, caller, mut request, memory, responses, .. } = scope;
+    let body: DescribeClientQuotasRequest = request.decode()?;
+    let (context, encoder) = (service.context(), request.encoder());
+    drop(request);
+    let found = async { Ok((service.stored_quotas(caller).await?, Filter::new(&body)?)) };
+    let (tables, filter) = match found.await {
+        Ok(found) => found,
+        Err(error) => {
+            let response = DescribeClientQuotasResponse::refusal(body, encoder.version, &error);
+            return encoder.encode(context, responses, response).await.map(PendingResponse::ready);
+        }
+    };
+    let matching = || tables.quotas().filter(|(entity, _)| filter.matches(entity));
+    let bytes: usize = matching().map(|(entity, quotas)| entry_bytes(entity, quotas)).sum();
+    let reserved = responses.reserve(bytes.min(responses.bytes_max())).await?;
+    let entries = matching().map(|(entity, quotas)| entry(entity, quotas)).collect();
+    let response = DescribeClientQuotasResponse::default().with_entries(Some(entries));
+    let frame = encoder.frame(context, response)?;
+    drop((body, memory));
+    let memory = responses.correct(reserved, frame.len()).await?;
+    Ok(PendingResponse::ready(EncodedResponse { frame, memory }))
 }
 
 impl ApiResponse for DescribeClientQuotasResponse {
@@ -65,22 +77,9 @@ impl ErrorCodes for DescribeClientQuotasResponse {
     }
 }
 
-async fn describe(
-    service: &Service,
-    caller: &Caller,
-    request: DescribeClientQuotasRequest,
-) -> Result<Vec<EntryData>, ServiceError> {
-    let filter = Filter::new(&request)?;
-    let set = service.entity_configs(caller).await?;
-    let matching = set.into_iter().filter(|(entity, _)| filter.matches(entity));
-    let entries = matching.map(|(entity, quotas)| entry(&entity, &quotas));
-    // A user may have credentials only.
-    Ok(entries.filter(|entry| !entry.values.is_empty()).collect())
-}
-
 /// The kinds of clients that a quota must be for; `Some`: with this name, or the default.
 struct Filter {
-    kinds: BTreeMap<EntityKind, Option<Option<String>>>,
+    kinds: BTreeMap<String, Option<Option<String>>>,
     /// It must be for no others.
     is_strict: bool,
 }
@@ -91,55 +90,61 @@ impl Filter {
         for component in &request.components {
             let name = &*component.entity_type;
             if name.is_empty() {
-                return Err(quotas::invalid("Unexpected empty filter component entity type"));
+                return Err(entities::invalid("Unexpected empty filter component entity type"));
             }
-            let Some(kind) = quotas::kind_of(name) else {
+            if !entities::is_entity_type(name) {
                 let message = format!("Unsupported entity type {name}");
                 return Err(ServiceError::new(Kind::Unsupported, message));
-            };
+            }
             let wanted = match (component.match_type, component._match.as_deref()) {
                 (EXACT, Some(name)) => Some(Some(name.to_owned())),
                 (DEFAULT, None) => Some(None),
                 (ANY, None) => None,
                 (other, _) => {
                     let message = format!("Match type {other} is not valid with this match string");
-                    return Err(quotas::invalid(message));
+                    return Err(entities::invalid(message));
                 }
             };
-            if kinds.insert(kind, wanted).is_some() {
+            if kinds.insert(name.to_owned(), wanted).is_some() {
                 let message =
                     format!("Entity type {name} cannot appear more than once in the filter.");
-                return Err(quotas::invalid(message));
+                return Err(entities::invalid(message));
             }
         }
-        if kinds.contains_key(&EntityKind::Ip) && kinds.len() > 1 {
-            return Err(quotas::invalid("An IP cannot be combined with a user or client id"));
+        if kinds.contains_key(entities::IP) && kinds.len() > 1 {
+            return Err(entities::invalid("An IP cannot be combined with a user or client id"));
         }
         Ok(Self { kinds, is_strict: request.strict })
     }
 
-    fn matches(&self, entity: &ConfigEntity) -> bool {
-        let matches = |(kind, wanted): (&EntityKind, &Option<Option<String>>)| {
-            let found = entity.get(kind);
-            found.is_some_and(|found| wanted.as_ref().is_none_or(|wanted| wanted == found))
+    fn matches(&self, entity: &QuotaEntity) -> bool {
+        let matches = |(kind, wanted): (&String, &Option<Option<String>>)| {
+            entities::parts(entity).any(|(found, name)| {
+                found == kind && wanted.as_ref().is_none_or(|wanted| wanted.as_deref() == name)
+            })
         };
-        // Brokers have configs of the same form.
-        !entity.contains_key(&EntityKind::Broker)
-            && !entity.contains_key(&EntityKind::Group)
-            && (!self.is_strict || entity.len() == self.kinds.len())
+        (!self.is_strict || entities::parts(entity).count() == self.kinds.len())
             && self.kinds.iter().all(matches)
     }
 }
 
-fn entry(entity: &ConfigEntity, quotas: &BTreeMap<String, String>) -> EntryData {
-    let parts = entity.iter().filter_map(|(kind, name)| {
-        let kind = StrBytes::from_static_str(quotas::name_of(*kind)?);
-        let name = name.as_deref().map(kafka_text);
-        Some(EntityData::default().with_entity_type(kind).with_entity_name(name))
+fn entry(entity: &QuotaEntity, quotas: &Quotas) -> EntryData {
+    let parts = entities::parts(entity).map(|(kind, name)| {
+        EntityData::default()
+            .with_entity_type(StrBytes::from_static_str(kind))
+            .with_entity_name(name.map(kafka_text))
     });
-    // Quotas are numbers. Credentials, which are configs of users too, are not.
-    let values = quotas.iter().filter_map(|(name, value)| {
-        Some(ValueData::default().with_key(kafka_text(name)).with_value(value.parse().ok()?))
+    let values = quotas.iter().map(|(kind, value)| {
+        ValueData::default().with_key(StrBytes::from_static_str(kind.name())).with_value(value)
     });
     EntryData::default().with_entity(parts.collect()).with_values(values.collect())
+}
+
+/// The memory of an entry as a structure, which is more than it takes encoded.
+fn entry_bytes(entity: &QuotaEntity, quotas: &Quotas) -> usize {
+    let part_bytes =
+        |(_, name): (_, Option<&str>)| size_of::<EntityData>() + name.map_or(0, str::len);
+    size_of::<EntryData>()
+        + entities::parts(entity).map(part_bytes).sum::<usize>()
+        + quotas.iter().count() * size_of::<ValueData>()
 }

@@ -1,5 +1,6 @@
 //! A request whose header was read and whose body was checked.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -11,9 +12,10 @@ use ottla_wire::request::{self, RequestHead};
 use tokio::time::Instant;
 
 use super::CloseConnection;
-use super::response::{ResponseEncoder, throttle_time_ms};
+use super::response::ResponseEncoder;
 use crate::caller::Caller;
 use crate::limits;
+use crate::security::quotas::QuotaTicket;
 
 /// A request of an API and a version that are served. One exception: see `is_unknown_version`.
 pub(crate) struct ReceivedRequest {
@@ -30,8 +32,10 @@ pub(crate) struct ReceivedRequest {
     pub elements: usize,
     /// Bytes that the body gained when its strings were made UTF-8.
     pub repair_bytes: usize,
-    /// The pause that its response asks of the client.
+    /// The pause that the admission policy asks of the client.
     pub throttle: Duration,
+    /// Its quotas; `None` when none applies.
+    pub quotas: Option<Arc<QuotaTicket>>,
     /// The time when the frame was complete.
     pub arrival: Instant,
 }
@@ -59,6 +63,7 @@ impl ReceivedRequest {
             elements: 0,
             repair_bytes: 0,
             throttle: Duration::ZERO,
+            quotas: None,
             arrival,
         };
         if !api.served.contains(version) {
@@ -101,11 +106,6 @@ impl ReceivedRequest {
     /// The encoder of the response, which outlives the request.
     pub fn encoder(&self) -> ResponseEncoder {
         let Self { api, version, correlation_id, throttle, .. } = *self;
-        ResponseEncoder {
-            api,
-            version,
-            correlation_id,
-            throttle_time_ms: throttle_time_ms(throttle),
-        }
+        ResponseEncoder { api, version, correlation_id, throttle, quotas: self.quotas.clone() }
     }
 }

@@ -1,5 +1,6 @@
 //! Responses: pending, encoded, and their error codes.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
@@ -12,7 +13,8 @@ use ottla_wire::response::{EncodeError, Frame};
 use super::{CloseConnection, ResponseMemory};
 use crate::context::Context;
 use crate::errors;
-use crate::service::ServiceError;
+use crate::security::quotas::QuotaTicket;
+use crate::service::{FetchOptions, ServiceError};
 
 /// The response to a request that was started. The requests behind it may start.
 pub(crate) enum PendingResponse {
@@ -61,20 +63,40 @@ pub(crate) fn throttle_time_ms(pause: Duration) -> i32 {
 }
 
 /// Encodes the response to one request.
-#[derive(Clone, Copy)]
 pub(crate) struct ResponseEncoder {
     pub api: &'static Api,
     pub version: i16,
     pub correlation_id: i32,
-    /// The pause that admission asks of the client.
-    pub throttle_time_ms: i32,
+    /// The pause that the admission policy asks of the client.
+    pub(super) throttle: Duration,
+    pub(super) quotas: Option<Arc<QuotaTicket>>,
 }
 
 impl ResponseEncoder {
+    /// The pause that a response asks of the client, if it is encoded now.
+    pub fn throttle_time_ms(&self) -> i32 {
+        let of_quotas = self.quotas.as_deref().map_or(Duration::ZERO, QuotaTicket::pause);
+        throttle_time_ms(self.throttle.max(of_quotas))
+    }
+
+    /// The options of a fetch within its client's quota.
+    pub fn within_quota(&self, options: FetchOptions) -> FetchOptions {
+        let allowed = self.quotas.as_deref().and_then(QuotaTicket::fetch_bytes_max);
+        let Some(max_bytes) = allowed.filter(|allowed| *allowed < options.max_bytes) else {
+            return options;
+        };
+        // Whole batches rarely reach the limit itself, and the fetch would wait in vain.
+        FetchOptions {
+            max_bytes,
+            min_bytes: options.min_bytes.min(max_bytes.div_ceil(2)),
+            ..options
+        }
+    }
+
     /// Encodes a response when there is memory for it, and not before: the responses to clients
     /// that do not read would exceed the budget.
     pub async fn encode<A: ApiResponse>(
-        self,
+        &self,
         context: &Context,
         responses: &ResponseMemory,
         response: A,
@@ -86,31 +108,39 @@ impl ResponseEncoder {
 
     /// Encodes a response whose memory is reserved.
     pub fn frame<A: ApiResponse>(
-        self,
+        &self,
         context: &Context,
         mut response: A,
     ) -> Result<Frame, EncodeError> {
         if let Some(field) = response.throttle_time_ms() {
-            *field = self.throttle_time_ms;
+            *field = self.throttle_time_ms();
         }
         self.count_errors(context, &response);
         Frame::encode(self.api, self.version, self.correlation_id, &response)
     }
 
-    /// The same for a Fetch, whose records are not copied.
+    /// The same for a Fetch, whose records are not copied. Charges it to its client's quota.
     pub fn fetch_frame(
-        self,
+        &self,
         context: &Context,
         mut response: FetchResponse,
     ) -> Result<Frame, EncodeError> {
-        response.throttle_time_ms = response.throttle_time_ms.max(self.throttle_time_ms);
+        let mut pieces = response.encode(self.version);
+        if let Some(quotas) = &self.quotas {
+            quotas.charge_fetch(pieces.iter().map(|piece| piece.len()).sum());
+        }
+        let throttle_time_ms = self.throttle_time_ms();
+        if throttle_time_ms > response.throttle_time_ms {
+            response.throttle_time_ms = throttle_time_ms;
+            pieces = response.encode(self.version);
+        }
         self.count_errors(context, &response);
         let flexible = self.api.response_is_flexible(self.version);
-        Frame::with_header(self.correlation_id, flexible, response.encode(self.version))
+        Frame::with_header(self.correlation_id, flexible, pieces)
     }
 
     /// Counts the errors of a response, or of a part of one, in the metrics.
-    pub fn count_errors(self, context: &Context, response: &impl ErrorCodes) {
+    pub fn count_errors(&self, context: &Context, response: &impl ErrorCodes) {
         response.for_each_code(&mut |code| {
             if code != 0 {
                 let error = errors::label(code);

@@ -1,4 +1,6 @@
 //! The one place where a request is admitted, throttled or refused.
+//!
+//! A request of a connection has waited for its quotas before: they apply before its frame is received.
 
 use std::time::Duration;
 
@@ -41,7 +43,7 @@ pub trait AdmissionPolicy: Send + Sync {
     fn decide(&self, caller: &Caller, request: RequestSummary) -> Verdict;
 }
 
-/// The policy of a broker without quotas.
+/// The default policy.
 #[derive(Clone, Copy, Debug)]
 pub struct AdmitAll;
 

@@ -1,0 +1,137 @@
+//! The accounts of all quotas that are in use at one broker.
+//!
+//! A client chooses its client id, so a default quota can have any number of accounts. A connection keeps at most
+//! four. Of the others, a sweep keeps at most [`limits::UNUSED_ACCOUNTS_MAX`].
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use ottla_control_api::security::{QuotaEntity, QuotaKind, SecuritySnapshot, SecurityWatch};
+use ottla_telemetry::Metrics;
+use tokio::time::Instant;
+
+use super::account::{QuotaAccount, QuotaLimit};
+use super::limits;
+use super::rules::{self, QuotaSharers};
+use crate::caller::Caller;
+
+/// The quotas of one broker. It enforces none before the tables are loaded, for which a broker's start waits.
+pub(crate) struct QuotaLedger {
+    pub(super) tables: SecurityWatch,
+    accounts: Mutex<QuotaAccounts>,
+    /// The connection rates of named addresses, with the revision of the quotas that they are from.
+    addresses: Mutex<(Option<u64>, BTreeMap<IpAddr, f64>)>,
+    metrics: Arc<Metrics>,
+}
+
+#[derive(Default)]
+struct QuotaAccounts {
+    by_sharers: BTreeMap<(QuotaKind, QuotaSharers), Arc<QuotaAccount>>,
+    /// The number of accounts at which the next sweep is due.
+    sweep_at: usize,
+}
+
+impl QuotaLedger {
+    pub fn new(tables: SecurityWatch, metrics: Arc<Metrics>) -> Self {
+        Self { tables, accounts: Mutex::default(), addresses: Mutex::default(), metrics }
+    }
+
+    /// Charges a new connection. Returns its wait; `None` when it must be closed.
+    pub fn admit_connection(&self, address: IpAddr) -> Option<Duration> {
+        const KIND: QuotaKind = QuotaKind::ConnectionCreationRate;
+        let address = address.to_canonical();
+        let Some(value) = self.connection_rate(address) else { return Some(Duration::ZERO) };
+        let limit = self.limit(KIND, QuotaSharers::Address(address), value);
+        let wait = limit.try_charge(1.0, limits::CONNECTION_WAIT_MAX).ok();
+        if wait != Some(Duration::ZERO) {
+            self.count_throttle(KIND, wait.unwrap_or_default());
+        }
+        wait
+    }
+
+    /// Charges the creation or deletion of partitions. Returns whether the caller's quota allows it (KIP-599).
+    pub fn admit_mutation(&self, caller: &Caller, partitions: i32) -> bool {
+        let Some(limit) = self.limit_of(caller, QuotaKind::ControllerMutationRate) else {
+            return true;
+        };
+        let debt_max = if caller.may_overdraw { Duration::MAX } else { Duration::ZERO };
+        limit.try_charge(partitions.into(), debt_max).is_ok()
+    }
+
+    /// The limit of a client; `None` without a quota of this kind.
+    pub(super) fn limit_of(&self, caller: &Caller, kind: QuotaKind) -> Option<QuotaLimit> {
+        let (tables, user) = (self.with_quotas()?, caller.principal.name().into());
+        let (sharers, value) = rules::of_client(&tables, kind, &user, &caller.client_id)?;
+        Some(self.limit(kind, sharers, value))
+    }
+
+    pub(super) fn count_throttle(&self, kind: QuotaKind, pause: Duration) {
+        self.metrics.security.throttles.with([kind.name()]).inc();
+        self.metrics.security.throttle_seconds.add(pause);
+    }
+
+    #[cfg(test)]
+    pub(super) fn account_count(&self) -> usize {
+        lock(&self.accounts).by_sharers.len()
+    }
+
+    /// The tables, if they have any quota.
+    fn with_quotas(&self) -> Option<Arc<SecuritySnapshot>> {
+        self.tables.borrow().as_ref().filter(|tables| tables.has_quotas()).cloned()
+    }
+
+    fn connection_rate(&self, address: IpAddr) -> Option<f64> {
+        let tables = self.with_quotas()?;
+        let revision = Some(tables.revisions().quotas);
+        let mut addresses = lock(&self.addresses);
+        if addresses.0 != revision {
+            *addresses = (revision, rules::of_addresses(&tables).collect());
+        }
+        let default =
+            || tables.quotas_of(&QuotaEntity::Ip(None)).get(QuotaKind::ConnectionCreationRate);
+        addresses.1.get(&address).copied().or_else(default)
+    }
+
+    fn limit(&self, kind: QuotaKind, sharers: QuotaSharers, value: f64) -> QuotaLimit {
+        let mut accounts = lock(&self.accounts);
+        if accounts.by_sharers.len() >= accounts.sweep_at {
+            accounts.sweep();
+        }
+        let open = || Arc::new(QuotaAccount::new(kind, value));
+        let account = accounts.by_sharers.entry((kind, sharers)).or_insert_with(open);
+        QuotaLimit::new(account.clone(), value)
+    }
+}
+
+impl QuotaAccounts {
+    /// Removes unused accounts. The time between sweeps grows with their cost.
+    fn sweep(&mut self) {
+        let now = Instant::now();
+        let mut unused = Vec::new();
+        self.by_sharers.retain(|key, account| {
+            if Arc::strong_count(account) > 1 {
+                return true;
+            }
+            let needed_until = account.needed_until();
+            if needed_until > now {
+                unused.push((Reverse(needed_until), key.clone()));
+            }
+            needed_until > now
+        });
+        if unused.len() > limits::UNUSED_ACCOUNTS_MAX {
+            unused.select_nth_unstable(limits::UNUSED_ACCOUNTS_MAX);
+            for (_, key) in &unused[limits::UNUSED_ACCOUNTS_MAX..] {
+                self.by_sharers.remove(key);
+            }
+        }
+        let kept = self.by_sharers.len();
+        self.sweep_at = kept + limits::SWEEP_ACCOUNTS_MIN.max(kept / 2);
+    }
+}
+
+pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,56 @@
+//! The quota that applies to a client, and the clients that share it.
+//!
+//! Source: Kafka's `ClientQuotaManager.DefaultQuotaCallback`.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use ottla_control_api::security::{QuotaEntity, QuotaKind, SecuritySnapshot};
+
+/// The clients that share a quota. A default gives each user, client id or address its own.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum QuotaSharers {
+    User(Arc<str>),
+    ClientId(Arc<str>),
+    UserAndClientId(Arc<str>, Arc<str>),
+    Address(IpAddr),
+}
+
+/// The value and the sharers of the most specific quota of a kind. Unlike in Kafka, a default also applies to an empty
+/// client id.
+pub(super) fn of_client(
+    tables: &SecuritySnapshot,
+    kind: QuotaKind,
+    user: &Arc<str>,
+    client_id: &Arc<str>,
+) -> Option<(QuotaSharers, f64)> {
+    let (named_user, named_id) = (|| Some(user.clone()), || Some(client_id.clone()));
+    let precedence = [
+        QuotaEntity::UserAndClientId(named_user(), named_id()),
+        QuotaEntity::UserAndClientId(named_user(), None),
+        QuotaEntity::User(named_user()),
+        QuotaEntity::UserAndClientId(None, named_id()),
+        QuotaEntity::UserAndClientId(None, None),
+        QuotaEntity::User(None),
+        QuotaEntity::ClientId(named_id()),
+        QuotaEntity::ClientId(None),
+    ];
+    precedence.iter().find_map(|entity| {
+        let value = tables.quotas_of(entity).get(kind)?;
+        let sharers = match entity {
+            QuotaEntity::User(_) => QuotaSharers::User(user.clone()),
+            QuotaEntity::ClientId(_) => QuotaSharers::ClientId(client_id.clone()),
+            _ => QuotaSharers::UserAndClientId(user.clone(), client_id.clone()),
+        };
+        Some((sharers, value))
+    })
+}
+
+/// The connection rates of named addresses, which may be stored in any spelling.
+pub(super) fn of_addresses(tables: &SecuritySnapshot) -> impl Iterator<Item = (IpAddr, f64)> {
+    tables.quotas().filter_map(|(entity, quotas)| {
+        let QuotaEntity::Ip(Some(address)) = entity else { return None };
+        let address = address.parse::<IpAddr>().ok()?.to_canonical();
+        Some((address, quotas.get(QuotaKind::ConnectionCreationRate)?))
+    })
+}
