@@ -29,6 +29,9 @@ pub struct Caller {
     pub software: Software,
     /// The time when it connected. A client may not know of later changes of the brokers.
     pub connected: Instant,
+    /// Whether its last request changes topics in a version before KIP-599. Such a request waits for its quota, and is
+    /// never refused.
+    pub may_overdraw: bool,
 }
 
 impl Caller {
@@ -43,6 +46,7 @@ impl Caller {
             listener,
             software: Software::default(),
             connected: Instant::now(),
+            may_overdraw: false,
         }
     }
 

@@ -29,6 +29,7 @@ impl ServiceErrorKind {
             Self::TimedOut => Kafka::RequestTimedOut,
             Self::ShuttingDown => Kafka::NotController,
             Self::WrongBroker => Kafka::NotLeaderOrFollower,
+            Self::QuotaExceeded => Kafka::ThrottlingQuotaExceeded,
             Self::Internal => Kafka::UnknownServerError,
             Self::InvalidAcks => Kafka::InvalidRequiredAcks,
             Self::BatchTooLarge => Kafka::MessageTooLarge,

@@ -7,6 +7,7 @@
 use std::fmt;
 
 use bytes::Bytes;
+use ottla_control_api::security::SecurityError;
 use ottla_control_api::{CallError, CallErrorKind};
 use ottla_format::command::{BatchRefusal, CreatePartitionsRefusal, CreateTopicRefusal};
 use ottla_model::NameError;
@@ -51,6 +52,8 @@ pub enum ServiceErrorKind {
     ShuttingDown,
     /// Nothing happened. Look up the broker of the partition, and retry there.
     WrongBroker,
+    /// The caller has used up its quota. Retry after the pause.
+    QuotaExceeded,
     /// A defect of the broker.
     Internal,
     /// `acks` is none of −1, 0 and 1.
@@ -252,6 +255,16 @@ impl ServiceErrorKind {
 impl From<ServiceErrorKind> for ServiceError {
     fn from(kind: ServiceErrorKind) -> Self {
         Self::fixed(kind, "")
+    }
+}
+
+impl From<SecurityError> for ServiceError {
+    fn from(error: SecurityError) -> Self {
+        match error {
+            SecurityError::Call(error) => error.into(),
+            SecurityError::TooLong(_) => Self::new(Kind::InvalidRequest, error.to_string()),
+            SecurityError::Refused(_) => Self::new(Kind::PolicyViolation, error.to_string()),
+        }
     }
 }
 

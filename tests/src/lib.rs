@@ -45,6 +45,7 @@ pub mod kafka_tools;
 pub mod kcat;
 pub mod member;
 pub mod payload;
+pub mod quota;
 pub mod raw;
 pub mod real_clients;
 pub mod records;

@@ -15,6 +15,7 @@
 //! | `backlog` | whether a consumer far behind disturbs one at the tail (`OTTLA_SCALE_BACKLOG_GIB`) |
 //! | `memory` | whether a node with all roles stays within a memory limit under full load (`OTTLA_SCALE_MEMORY_MIB`) |
 //! | `merging` | what a merge is worth to a reader of old records, and what it costs (`OTTLA_SCALE_MERGE_GIB`) |
+//! | `quotas` | whether byte rates hold, and whether a throttled tenant disturbs another one |
 //! | `retention` | what it costs to find and to trim expired records, without a server |
 //! | `flat` | whether anything grows while records come and expire (`FOR=10m`, an hour by default) |
 //! | `steady` | what grows during an hour of many small batches (`OTTLA_SCALE_SECONDS`) |
@@ -37,6 +38,7 @@ mod memory;
 mod merging;
 mod partitions;
 mod producers;
+mod quotas;
 mod retention;
 mod scan;
 mod steady;
@@ -62,6 +64,7 @@ async fn main() -> Result<()> {
             "backlog" => backlog::run().await,
             "memory" => memory::run().await,
             "merging" => merging::run().await,
+            "quotas" => quotas::run().await,
             "retention" => retention::run().await,
             "flat" => flat::run().await,
             "steady" => steady::run().await,
@@ -69,7 +72,7 @@ async fn main() -> Result<()> {
             "brokers" => brokers::run().await,
             "scan" => scan::run().await,
             other => bail!(
-                "there is no case {other}; there are {}, memory, merging, retention, flat, steady, cluster, brokers and scan",
+                "there is no case {other}; there are {}, memory, merging, quotas, retention, flat, steady, cluster, brokers and scan",
                 CASES.join(", ")
             ),
         }

@@ -61,7 +61,7 @@ async fn respond(scope: RequestContext<'_>) -> Result<PendingResponse, CloseConn
         result.with_name(names[*at].clone())
     };
     let encoded =
-        list_response::encode(encoder, context, responses, created.len(), element).await?;
+        list_response::encode(&encoder, context, responses, created.len(), element).await?;
     // The topics exist, so an error would mislead.
     let bytes = responses.bytes_max();
     let encoded = encoded.map_err(|_| CloseConnection::NoResponseMemory { bytes })?;

@@ -47,7 +47,7 @@ async fn respond(scope: RequestContext<'_>) -> Result<PendingResponse, CloseConn
         result(&body, named, describe(&reader, named))
     };
     let encoded =
-        match list_response::encode(encoder, context, responses, body.resources.len(), element)
+        match list_response::encode(&encoder, context, responses, body.resources.len(), element)
             .await?
         {
             Ok(encoded) => encoded,

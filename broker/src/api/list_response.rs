@@ -21,7 +21,7 @@ const TOO_LONG: &str = "the response would exceed `kafka.answer_bytes`; name few
 
 /// Encodes the elements with the positions below `count`. The inner error says that there is no memory for them.
 pub(super) async fn encode<E: Encodable + ErrorCodes>(
-    encoder: ResponseEncoder,
+    encoder: &ResponseEncoder,
     context: &Context,
     responses: &ResponseMemory,
     count: usize,
@@ -41,7 +41,7 @@ pub(super) async fn encode<E: Encodable + ErrorCodes>(
     };
     let is_flexible = encoder.api.response_is_flexible(encoder.version);
     let mut body = BytesMut::with_capacity(bytes);
-    body.put_i32(encoder.throttle_time_ms);
+    body.put_i32(encoder.throttle_time_ms());
     put_count(&mut body, count, is_flexible);
     for at in 0..count {
         take_turns(at).await;

@@ -18,6 +18,8 @@
 //!
 //! # Admission
 //!
+//! A request waits for its client's quotas before its frame is received (`throttle`).
+//!
 //! Every request passes [`Service::admit`] before it is decoded. A refused one is answered with the error in each of
 //! its parts. The response to a throttled one has the length of the pause, and the connection is not read for that
 //! time (KIP-219).
@@ -112,8 +114,11 @@ mod farewell;
 mod log;
 mod read;
 mod receive;
+mod throttle;
 mod unwritten;
 mod write;
+
+use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use ottla_env::net::Socket;
@@ -126,6 +131,7 @@ use tokio::time::Instant;
 
 use crate::limits;
 use crate::request::CloseConnection;
+use crate::security::quotas::ConnectionUsage;
 use crate::service::{Caller, LongPolls, Service};
 use unwritten::UnwrittenResponse;
 
@@ -259,9 +265,12 @@ async fn serve_halves(
     let (outgoing, queue) = mpsc::channel(limits::IN_FLIGHT_MAX);
     let channel = service.open_channel(&info.caller);
     let long_polls = channel.long_polls().clone();
-    let read = read::read_requests(service, input, info, outgoing, channel);
+    let usage = Arc::<ConnectionUsage>::default();
+    let meter = service.quota_meter(usage.clone());
+    let read = read::read_requests(service, input, info, outgoing, channel, meter);
     let write = write::write_responses(&service.context().metrics.kafka, output, queue);
     tokio::pin!(read, write);
+    let (mut read, mut write) = (usage.timed(read), usage.timed(write));
     tokio::select! {
         // Both are polled whenever the task wakes. A request that is read now is in the writing
         // half's queue when that is polled.

@@ -10,14 +10,14 @@ use ottla_wire::frame::{FrameHead, FrameReader};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::time::{Instant, timeout};
 
-use super::farewell;
 use super::receive::{self, closed_for_long};
 use super::unwritten::UnwrittenResponses;
-use super::{ConnectionEnd, ConnectionInfo, Outgoing, ReadyResponse};
+use super::{ConnectionEnd, ConnectionInfo, Outgoing, ReadyResponse, farewell, throttle};
 use crate::context::Context;
 use crate::fetch_sessions::FetchSession;
 use crate::request::{PendingResponse, ReceivedRequest, RequestContext, ResponseMemory};
 use crate::routing::client_zone::client_zone;
+use crate::security::quotas::QuotaMeter;
 use crate::service::{Caller, ClientChannel, RequestSummary, Service, Verdict};
 use crate::{api, limits};
 
@@ -29,6 +29,7 @@ pub(super) async fn read_requests(
     info: &mut ConnectionInfo,
     outgoing: mpsc::Sender<Outgoing>,
     channel: ClientChannel,
+    meter: QuotaMeter,
 ) -> ConnectionEnd {
     let (context, client) = (service.context(), info.caller.key());
     let budget = &context.budgets.responses;
@@ -41,6 +42,7 @@ pub(super) async fn read_requests(
         outgoing: Some(outgoing),
         responses: ResponseMemory::new(budget.clone(), client, channel.long_polls().clone()),
         channel,
+        meter,
         in_flight: Arc::new(Semaphore::new(limits::IN_FLIGHT_MAX)),
         fetches: Arc::new(Semaphore::new(limits::FETCHES_IN_FLIGHT_MAX)),
         fetch_session: None,
@@ -86,6 +88,7 @@ struct ReadingHalf<'a> {
     outgoing: Option<mpsc::Sender<Outgoing>>,
     responses: ResponseMemory,
     channel: ClientChannel,
+    meter: QuotaMeter,
     in_flight: Arc<Semaphore>,
     fetches: Arc<Semaphore>,
     fetch_session: Option<FetchSession>,
@@ -126,6 +129,8 @@ impl ReadingHalf<'_> {
         let kind = Api::find(head.api_key).map_or(ApiKind::Call, |api| api.kind);
         let in_flight = self.wait_for_others(acquire(&self.in_flight)).await?;
         let fetch_permit = self.wait_for_turn(kind).await?;
+        let Self { context, frames, meter, info, .. } = self;
+        let quotas = throttle::admit(context, frames, meter, &mut info.caller, head).await?;
         let (frame, reserved) =
             receive::frame(self.context, &mut self.frames, self.client, kind, head).await?;
         if self.outgoing.is_none() && kind != ApiKind::Produce {
@@ -147,7 +152,7 @@ impl ReadingHalf<'_> {
                 Verdict::Throttle(throttle) => (None, throttle),
                 Verdict::Refuse { error, throttle } => (Some(error), throttle),
             };
-        request.throttle = throttle;
+        (request.throttle, request.quotas) = (throttle, quotas);
         let scope = RequestContext {
             service: self.service,
             caller,

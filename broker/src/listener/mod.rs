@@ -7,7 +7,8 @@
 //! system's queue. The bound on all stays below the process's limit on open files:
 //! the log and the object store need some, too.
 //!
-//! A connection's task begins with the TLS handshake, if its listener has one (`secure`).
+//! A connection's task waits for its address's `connection_creation_rate`. The TLS handshake follows, if its listener
+//! has one (`secure`).
 
 mod secure;
 
@@ -238,9 +239,15 @@ impl Connections {
             }
             return false;
         }
+        let Some(wait) = self.service.admit_connection(ip) else { return false };
         self.service.context().metrics.kafka.connections_accepted.inc();
-        let task =
-            self.tasks.spawn(serve_connection(self.service.clone(), listener, socket, address));
+        let service = self.service.clone();
+        let task = self.tasks.spawn(async move {
+            if !wait.is_zero() {
+                ottla_env::delay(wait).await;
+            }
+            serve_connection(service, listener, socket, address).await;
+        });
         self.shares.insert(task.id(), share);
         *self.per_share.entry(share).or_default() += 1;
         true

@@ -26,6 +26,7 @@
 //! | `topics` | creates, grows, deletes and describes topics |
 //! | `configs` | describes and alters configs |
 //! | `cluster` | the quorum, brokers and features |
+//! | `quotas` | describes and alters quotas; charges connections and changes of topics |
 //! | `groups` | members of groups, and committed offsets |
 //! | `change_turns`, `repeated` | rules for requests with many parts |
 
@@ -39,6 +40,7 @@ mod fetch;
 mod groups;
 mod offsets;
 mod produce;
+mod quotas;
 pub(crate) mod repeated;
 mod resolver;
 mod topics;
@@ -60,6 +62,7 @@ pub use offsets::{FoundOffset, OffsetTarget};
 pub use produce::{
     AcknowledgedBatch, BatchRejection, PendingProduce, ProduceOutcome, ProduceParams,
 };
+pub(crate) use quotas::QuotaAlteration;
 pub use resolver::TopicKey;
 #[cfg(test)]
 pub(crate) use resolver::TopicLookup;
@@ -84,6 +87,7 @@ use std::sync::atomic::AtomicU64;
 use self::resolver::Resolver;
 use crate::context::Context;
 use crate::security::BrokerSecurity;
+use crate::security::quotas::QuotaLedger;
 
 /// The operations of one broker. Cheap to clone.
 #[derive(Clone)]
@@ -91,6 +95,7 @@ pub struct Service {
     context: Arc<Context>,
     policy: Arc<dyn AdmissionPolicy>,
     security: Arc<BrokerSecurity>,
+    quotas: Arc<QuotaLedger>,
     /// The number of channels that were opened.
     channels: Arc<AtomicU64>,
 }
@@ -101,7 +106,9 @@ impl Service {
         policy: Arc<dyn AdmissionPolicy>,
         security: BrokerSecurity,
     ) -> Self {
-        Self { context, policy, security: Arc::new(security), channels: Arc::default() }
+        let quotas =
+            Arc::new(QuotaLedger::new(security.store.subscribe(), context.metrics.clone()));
+        Self { context, policy, security: Arc::new(security), quotas, channels: Arc::default() }
     }
 
     /// The broker's protections.

@@ -1,25 +1,25 @@
-//! A client that speaks the protocol by hand over a real socket, and the batches that it sends.
+//! A client that speaks the protocol by hand over a socket, and the batches that it sends.
 
 use std::net::SocketAddr;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use kafka_protocol::messages::{ApiKey, RequestHeader, ResponseHeader};
 use kafka_protocol::protocol::{Decodable, Encodable, Request, StrBytes};
+use ottla_env::net::{self, Socket};
 use ottla_test_kit::batch::{changed, of_values};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 
 use super::NOW;
 
 /// A client without any wisdom: frames out, frames in.
 pub struct Client {
-    socket: TcpStream,
+    socket: Socket,
     correlation_id: i32,
 }
 
 impl Client {
     pub async fn connect(address: SocketAddr) -> Self {
-        Self { socket: TcpStream::connect(address).await.unwrap(), correlation_id: 0 }
+        Self { socket: net::connect(address).await.unwrap(), correlation_id: 0 }
     }
 
     /// Sends a request and returns its correlation id.

@@ -16,6 +16,7 @@ mod limits;
 mod moving;
 mod order;
 mod panics;
+mod quotas;
 mod records;
 mod replicas;
 mod service;

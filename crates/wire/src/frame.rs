@@ -125,6 +125,11 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         self.buffer.len().saturating_sub(LENGTH_BYTES).min(head.length)
     }
 
+    /// Those bytes.
+    pub fn peek(&self, head: FrameHead) -> &[u8] {
+        self.buffer.get(LENGTH_BYTES..LENGTH_BYTES + self.received(head)).unwrap_or_default()
+    }
+
     /// Reads until `upto` bytes of the frame are received, at most the whole frame. Cancel safe.
     /// The caller sets the deadlines ([`FrameError::Stalled`], [`FrameError::TooSlow`]).
     pub async fn fill(&mut self, head: FrameHead, upto: usize) -> Result<(), FrameError> {

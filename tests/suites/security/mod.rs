@@ -1,2 +1,3 @@
 //! TLS, SASL, ACLs and quotas, with real processes.
 mod nodes;
+mod quota;

@@ -89,6 +89,7 @@ fn start(scope: RequestContext<'_>) -> Result<PendingResponse, CloseConnection> 
         ignores_refusals = kept.ignores_refusals;
     }
     let options = FetchOptions { ignores_refusals, ..options(&body, encoder.version, has_session) };
+    let options = encoder.within_quota(options);
     let fetch = match &session {
         Ok(Some(session)) => {
             service.fetch(caller, channel, keyed(session.lock().wanted(), named_by), &options)

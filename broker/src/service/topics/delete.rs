@@ -80,6 +80,7 @@ impl Service {
             }
         };
         check_changeable(&topic)?;
+        self.admit_mutation(resolver.access.caller(), topic.partitions)?;
         let entry = resolver.access.audit("DeleteTopics", ResourceType::Topic, topic.name.as_str());
         let entry = entry.with("id", topic.id);
         let mut first_try = true;

@@ -68,12 +68,13 @@ impl Service {
         let may_create = may_create && self.context.options.auto_create_topics;
         let mut creations = if may_create { limits::TOPICS_PER_REQUEST_MAX } else { 0 };
         let deadline = Instant::now() + limits::REQUEST_WAIT_MAX;
+        let has_quota = || self.admit_mutation(caller, self.context.options.num_partitions).is_ok();
         let mut found = Vec::with_capacity(requested.len());
         for key in requested {
             found.push(match (resolver.topic(AclOperation::Describe, key), key) {
                 (Err(Kind::UnknownTopic), TopicKey::Name(name)) => {
                     match missing_name(resolver, name, may_create) {
-                        Ok(name) if creations > 0 && Instant::now() < deadline => {
+                        Ok(name) if creations > 0 && Instant::now() < deadline && has_quota() => {
                             creations -= 1;
                             let created =
                                 create_automatically(&self.context, resolver, name, deadline);
