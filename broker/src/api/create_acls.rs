@@ -1,16 +1,21 @@
-//! CreateAcls (key 30), versions 1–3: refused, as there is no authorizer. See
-//! [`super::describe_acls`].
+//! CreateAcls (key 30), versions 1–3: each ACL is checked and created by itself.
 //!
-//! Sources: Kafka's `CreateAclsRequest.json`, `AclApis.handleCreateAcls`.
+//! An ACL with a code that only filters have is INVALID_REQUEST; Kafka fails the whole request. See
+//! [`super::describe_acls`] for the versions.
+//!
+//! Sources: Kafka's `CreateAclsRequest.json`, `AclApis.handleCreateAcls`, `AclControlManager.validateNewAcl`.
 
-use kafka_protocol::ResponseError as Kafka;
+use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::create_acls_response::AclCreationResult;
 use kafka_protocol::messages::{ApiKey, CreateAclsRequest, CreateAclsResponse};
-use kafka_protocol::protocol::StrBytes;
+use ottla_model::{
+    AclBinding, AclOperation, AclPermission, AclResource, PatternType, Principal, ResourceType,
+};
 
 use super::Handler;
+use crate::request::text::text;
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::service::{Caller, Service, ServiceError};
+use crate::service::{Caller, Service, ServiceError, ServiceErrorKind};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::CreateAcls,
@@ -18,20 +23,44 @@ pub(super) const HANDLER: Handler = Handler {
     refuse: request::refuse::<CreateAclsResponse>,
 };
 
-/// Kafka's words.
-pub(super) const NO_AUTHORIZER: &str = "No Authorizer is configured.";
-
 /// Answers a request.
 async fn handle(
-    _service: &Service,
-    _caller: &Caller,
-    _version: i16,
+    service: &Service,
+    caller: &Caller,
+    version: i16,
     request: CreateAclsRequest,
 ) -> CreateAclsResponse {
-    let refused = AclCreationResult::default()
-        .with_error_code(Kafka::SecurityDisabled.code())
-        .with_error_message(Some(StrBytes::from_static_str(NO_AUTHORIZER)));
-    CreateAclsResponse::default().with_results(vec![refused; request.creations.len()])
+    let result = |result: Result<(), ServiceError>| match result {
+        Ok(()) => AclCreationResult::default(),
+        Err(error) => AclCreationResult::default()
+            .with_error_code(error.code())
+            .with_error_message(error.text()),
+    };
+    match service.create_acls(caller, request.creations.iter().map(binding).collect()).await {
+        Ok(results) => {
+            CreateAclsResponse::default().with_results(results.into_iter().map(result).collect())
+        }
+        Err(error) => CreateAclsResponse::refusal(request, version, &error),
+    }
+}
+
+fn binding(acl: &AclCreation) -> Result<AclBinding, ServiceError> {
+    let invalid = |problem| ServiceError::fixed(ServiceErrorKind::InvalidRequest, problem);
+    let resource = AclResource {
+        kind: ResourceType::of_code(acl.resource_type).ok_or(invalid("Invalid resourceType"))?,
+        pattern: PatternType::of_code(acl.resource_pattern_type)
+            .ok_or(invalid("Invalid patternType; expected LITERAL or PREFIXED"))?,
+        name: text(&acl.resource_name),
+    };
+    Ok(AclBinding {
+        resource,
+        operation: AclOperation::of_code(acl.operation).ok_or(invalid("Invalid operation"))?,
+        permission: AclPermission::of_code(acl.permission_type)
+            .ok_or(invalid("Invalid permissionType; expected ALLOW or DENY"))?,
+        principal: Principal::parse(&acl.principal)
+            .ok_or(invalid("Could not parse principal; expected Type:name, as in User:alice"))?,
+        host: text(&acl.host),
+    })
 }
 
 impl ApiResponse for CreateAclsResponse {

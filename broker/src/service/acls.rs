@@ -1,0 +1,177 @@
+//! Lists, creates and deletes ACLs.
+//!
+//! The broker matches filters against a snapshot that is as new as the leader's, and the state deletes exact ACLs. An
+//! ACL that is created in between stays, as if it had been created afterwards.
+//!
+//! Sources: Kafka's `AclApis`, `AclControlManager`.
+
+use std::collections::BTreeMap;
+
+use ottla_authorizer::{AclFilter, AuditEntry, PatternFilter};
+use ottla_control_api::security::{
+    SecurityChange, SecurityEntry, SecurityError, SecurityKey, SecuritySnapshot,
+};
+use ottla_model::{AclBinding, AclOperation, AclResource, ResourceType};
+
+use super::change_turns::ChangeTurns;
+use super::{Caller, Service};
+use crate::limits::{CHANGES_PER_REQUEST_MAX, VIEW_REFRESH_MAX};
+use crate::service_error::{ServiceError, ServiceErrorKind as Kind};
+
+/// ACLs in the results of one deletion. Each filter lists its own, so they may repeat.
+const DELETED_LISTED_MAX: usize = 10 * CHANGES_PER_REQUEST_MAX;
+
+/// The ACLs that one filter selected, each with the result of its deletion.
+pub type DeletedAcls = Vec<(AclBinding, Result<(), ServiceError>)>;
+
+impl Service {
+    /// The ACLs that a filter selects; none without a filter. The ACLs of one resource are adjacent. Without a leader,
+    /// they are those that this broker enforces.
+    pub async fn describe_acls(
+        &self,
+        caller: &Caller,
+        filter: Option<&AclFilter>,
+    ) -> Result<Vec<AclBinding>, ServiceError> {
+        self.check_acl_access(caller, AclOperation::Describe)?;
+        let Some(filter) = filter else { return Ok(Vec::new()) };
+        let store = &self.security().store;
+        let snapshot = match tokio::time::timeout(VIEW_REFRESH_MAX, store.current()).await {
+            Ok(Ok(snapshot)) => snapshot,
+            Ok(Err(_)) | Err(_) => store.snapshot().ok_or(Kind::TimedOut)?,
+        };
+        let mut acls: Vec<_> = selected(&snapshot, filter).cloned().collect();
+        acls.sort();
+        Ok(acls)
+    }
+
+    /// Creates ACLs, and returns when this broker enforces them. An existing ACL is no error. An element that the front
+    /// end could not translate keeps its error.
+    pub async fn create_acls(
+        &self,
+        caller: &Caller,
+        acls: Vec<Result<AclBinding, ServiceError>>,
+    ) -> Result<Vec<Result<(), ServiceError>>, ServiceError> {
+        self.check_acl_access(caller, AclOperation::Alter)?;
+        if acls.len() > CHANGES_PER_REQUEST_MAX {
+            let message = format!("one request can create at most {CHANGES_PER_REQUEST_MAX} ACLs");
+            return Err(ServiceError::new(Kind::PolicyViolation, message));
+        }
+        let acls: Vec<_> = acls.into_iter().map(|acl| acl.and_then(check_new)).collect();
+        let put = |acl| SecurityChange::Put(SecurityEntry::Acl(acl));
+        let valid = acls.iter().flatten().collect();
+        let mut results = self.change_acls(caller, "CreateAcls", valid, put).await.into_iter();
+        let mut next = || results.next().expect("each change has a result");
+        Ok(acls.into_iter().map(|acl| acl.and_then(|_| next())).collect())
+    }
+
+    /// Deletes the ACLs that filters select, and returns when this broker has dropped them. If the filters select too
+    /// many, none is deleted.
+    pub async fn delete_acls(
+        &self,
+        caller: &Caller,
+        filters: Vec<Result<AclFilter, ServiceError>>,
+    ) -> Result<Vec<Result<DeletedAcls, ServiceError>>, ServiceError> {
+        self.check_acl_access(caller, AclOperation::Alter)?;
+        let snapshot = self.security().store.current().await?;
+        let mut turns = ChangeTurns::new();
+        // The result of each distinct ACL.
+        let mut deletions = BTreeMap::new();
+        let (mut selections, mut listed) = (Vec::with_capacity(filters.len()), 0);
+        for filter in filters {
+            turns.next().await?;
+            let acls: Result<Vec<_>, _> = filter.map(|filter| {
+                selected(&snapshot, &filter).take(CHANGES_PER_REQUEST_MAX + 1).cloned().collect()
+            });
+            listed += acls.as_ref().map_or(0, Vec::len);
+            deletions.extend(acls.iter().flatten().map(|acl| (acl.clone(), Ok(()))));
+            if deletions.len() > CHANGES_PER_REQUEST_MAX || listed > DELETED_LISTED_MAX {
+                let message = format!(
+                    "one request can delete at most {CHANGES_PER_REQUEST_MAX} ACLs; narrow the filters"
+                );
+                return Err(ServiceError::new(Kind::InvalidRequest, message));
+            }
+            selections.push(acls);
+        }
+        let remove = |acl| SecurityChange::Remove(SecurityKey::Acl(acl));
+        let results =
+            self.change_acls(caller, "DeleteAcls", deletions.keys().collect(), remove).await;
+        deletions.values_mut().zip(results).for_each(|(deletion, result)| *deletion = result);
+        let with_result = |acl| {
+            let result = deletions[&acl].clone();
+            (acl, result)
+        };
+        let with_results = |acls: Vec<_>| acls.into_iter().map(with_result).collect();
+        Ok(selections.into_iter().map(|acls| acls.map(with_results)).collect())
+    }
+
+    fn check_acl_access(
+        &self,
+        caller: &Caller,
+        operation: AclOperation,
+    ) -> Result<(), ServiceError> {
+        if self.security().authorizer.is_none() {
+            // Kafka's words.
+            let message = match operation {
+                AclOperation::Describe => "No Authorizer is configured on the broker",
+                _ => "No Authorizer is configured.",
+            };
+            return Err(ServiceError::fixed(Kind::SecurityDisabled, message));
+        }
+        self.access(caller).cluster(operation).map_err(ServiceError::explained)
+    }
+
+    /// Makes and audits one change for each ACL.
+    async fn change_acls(
+        &self,
+        caller: &Caller,
+        action: &'static str,
+        acls: Vec<&AclBinding>,
+        change: fn(AclBinding) -> SecurityChange,
+    ) -> Vec<Result<(), ServiceError>> {
+        let entries: Vec<_> = acls.iter().map(|acl| self.audit_acl(caller, action, acl)).collect();
+        let changes = acls.into_iter().cloned().map(change).collect();
+        let results = self.security().store.change(changes).await;
+        let finish = |(entry, result): (AuditEntry, Result<bool, SecurityError>)| {
+            let result = result.map(drop).map_err(ServiceError::from);
+            entry.finish(&result);
+            result
+        };
+        entries.into_iter().zip(results).map(finish).collect()
+    }
+
+    fn audit_acl(&self, caller: &Caller, action: &'static str, acl: &AclBinding) -> AuditEntry {
+        self.access(caller)
+            .audit(action, acl.resource.kind, &acl.resource.name)
+            .with("pattern_type", acl.resource.pattern)
+            .with("acl_principal", &acl.principal)
+            .with("acl_host", &acl.host)
+            .with("operation", acl.operation)
+            .with("permission", acl.permission)
+    }
+}
+
+fn check_new(acl: AclBinding) -> Result<AclBinding, ServiceError> {
+    let AclResource { kind, name, .. } = &acl.resource;
+    let problem = if *kind == ResourceType::Cluster && &**name != AclResource::CLUSTER_NAME {
+        "The only valid name for the CLUSTER resource is kafka-cluster"
+    } else if name.is_empty() {
+        "Invalid empty resource name"
+    } else {
+        return Ok(acl);
+    };
+    Err(ServiceError::fixed(Kind::InvalidRequest, problem))
+}
+
+/// The ACLs that a filter selects. A filter of one pattern reads no other: tools send one for each ACL.
+fn selected<'a>(
+    snapshot: &'a SecuritySnapshot,
+    filter: &'a AclFilter,
+) -> impl Iterator<Item = &'a AclBinding> {
+    let (of_pattern, all) = match (filter.kind, filter.pattern, &filter.name) {
+        (Some(kind), PatternFilter::Exact(pattern), Some(name)) => {
+            (snapshot.acls_of(kind, pattern, name), None)
+        }
+        _ => (&[][..], Some(snapshot.acls())),
+    };
+    of_pattern.iter().chain(all.into_iter().flatten()).filter(|acl| filter.matches(acl))
+}
