@@ -53,6 +53,7 @@ impl ServiceErrorKind {
             Self::DuplicateResource => Kafka::DuplicateResource,
             Self::ResourceNotFound => Kafka::ResourceNotFound,
             Self::InvalidFeatureLevel => Kafka::InvalidUpdateVersion,
+            Self::SecurityDisabled => Kafka::SecurityDisabled,
             Self::UnknownBroker => Kafka::BrokerIdNotRegistered,
             Self::TopicDenied => Kafka::TopicAuthorizationFailed,
             Self::ClusterDenied => Kafka::ClusterAuthorizationFailed,

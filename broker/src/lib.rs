@@ -73,5 +73,6 @@ pub use options::{
 };
 pub use security::BrokerSecurity;
 pub use security::credentials::StoredCredentials;
+pub use security::rights::reference_page as rights_page;
 pub use security::tls::ListenerTls;
 pub use session::{BrokerEnd, JobSession};

@@ -100,6 +100,8 @@ pub enum ServiceErrorKind {
     ResourceNotFound,
     /// A feature cannot have the level.
     InvalidFeatureLevel,
+    /// The broker has no authorizer.
+    SecurityDisabled,
     /// No broker has the id.
     UnknownBroker,
     /// The caller lacks a right on the topic, which need not exist.

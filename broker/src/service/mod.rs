@@ -27,10 +27,12 @@
 //! | `configs` | describes and alters configs |
 //! | `cluster` | the quorum, brokers and features |
 //! | `quotas` | describes and alters quotas; charges connections and changes of topics |
+//! | `acls` | lists, creates and deletes ACLs |
 //! | `groups` | members of groups, and committed offsets |
 //! | `change_turns`, `repeated` | rules for requests with many parts |
 
 mod access;
+mod acls;
 mod admission;
 pub(crate) mod change_turns;
 mod channel;
@@ -46,6 +48,7 @@ mod resolver;
 mod topics;
 
 pub(crate) use access::Access;
+pub use acls::DeletedAcls;
 pub use admission::{AdmissionPolicy, AdmitAll, RequestSummary, Verdict};
 pub use channel::ClientChannel;
 pub(crate) use channel::ProducerHabits;

@@ -1,5 +1,6 @@
 //! A whole broker over real sockets, against a control plane and a store in memory.
 
+mod acls;
 mod admin;
 mod admission;
 mod authorization;

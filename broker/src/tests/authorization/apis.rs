@@ -15,10 +15,11 @@ use uuid::Uuid;
 
 use super::groups::commit_as_admin;
 use super::{
-    CLUSTER_DENIED, GROUP_DENIED, GuardedWorld, TOPIC_DENIED, TRANSACTION_DENIED, add, denied,
-    errors, on_cluster, on_group, on_topic, text,
+    CLUSTER_DENIED, GROUP_DENIED, GuardedWorld, TOPIC_DENIED, TRANSACTION_DENIED, add, allow,
+    denied, errors, on_cluster, on_group, on_topic, text,
 };
 use crate::request::ErrorCodes;
+use crate::security::rights::RIGHTS;
 use crate::testing::batch;
 use crate::tests::{fetch, metadata, produce};
 
@@ -44,7 +45,7 @@ struct RightsProbe {
 }
 
 impl RightsProbe {
-    /// `needs` has each right of the request.
+    /// `needs` has each right of the request. The API counts as checked if they are those of its row in the table.
     async fn check<Q>(&mut self, needs: &[NeededRight], fill: impl Fn(&mut Q, Subject))
     where
         Q: Request<Response: ErrorCodes + Debug> + Default,
@@ -55,6 +56,12 @@ impl RightsProbe {
             fill(&mut request, subject);
             request
         };
+        let row = RIGHTS.iter().find(|row| row.key == api.key).unwrap();
+        let rights = needs.iter().map(|(right, _)| (right.operation, right.resource.kind));
+        let is_row = rights.eq(row.needs.iter().copied());
+        let mut sufficient = vec![needs.iter().map(|(right, _)| right.clone()).collect()];
+        let instead = row.instead.filter(|_| is_row);
+        sufficient.extend(instead.map(|(operation, kind)| vec![allow(kind, "*", operation)]));
         for version in api.served.min..=api.served.max {
             let case = format!("{} v{version}", api.name);
             let present = Subject { name: PRESENT, id: guarded.topic(PRESENT).await, version };
@@ -74,12 +81,14 @@ impl RightsProbe {
                 let response = guarded.client.call(version, &request(present)).await;
                 assert_eq!(errors(&response), [*code].into(), "{case} without {right:?}");
             }
-            guarded.set(&needs.iter().map(|(right, _)| right.clone()).collect::<Vec<_>>());
-            let response = guarded.client.call(version, &request(present)).await;
-            let denials = [TOPIC_DENIED, GROUP_DENIED, CLUSTER_DENIED, TRANSACTION_DENIED];
-            assert!(errors(&response).is_disjoint(&denials.into()), "{case}: {response:?}");
+            for rights in &sufficient {
+                guarded.set(rights);
+                let response = guarded.client.call(version, &request(present)).await;
+                let denials = [TOPIC_DENIED, GROUP_DENIED, CLUSTER_DENIED, TRANSACTION_DENIED];
+                assert!(errors(&response).is_disjoint(&denials.into()), "{case}: {response:?}");
+            }
         }
-        self.checked.insert(Q::KEY);
+        self.checked.extend(is_row.then_some(Q::KEY));
     }
 }
 
@@ -172,7 +181,8 @@ async fn check_topics(probe: &mut RightsProbe) {
 }
 
 async fn check_configs(probe: &mut RightsProbe) {
-    let kinds: [(i8, fn(AclOperation) -> NeededRight); 5] =
+    type Right = fn(AclOperation) -> NeededRight;
+    let kinds: [(i8, Right); 5] =
         [(2, topic), (4, cluster), (8, cluster), (16, cluster), (32, group)];
     for (kind, right) in kinds {
         let fill = |r: &mut DescribeConfigsRequest, s: Subject| {
@@ -289,6 +299,12 @@ async fn check_cluster(probe: &mut RightsProbe) {
     probe.check(&[], |_: &mut PushTelemetryRequest, _| {}).await;
 }
 
+async fn check_security(probe: &mut RightsProbe) {
+    probe.check(&[cluster(Describe)], |_: &mut DescribeAclsRequest, _| {}).await;
+    probe.check(&[cluster(Alter)], |r: &mut CreateAclsRequest, _| _ = add(&mut r.creations)).await;
+    probe.check(&[cluster(Alter)], |r: &mut DeleteAclsRequest, _| _ = add(&mut r.filters)).await;
+}
+
 #[tokio::test]
 async fn every_api_needs_its_rights_and_tells_nothing_without_them() {
     let guarded = GuardedWorld::start().await;
@@ -300,6 +316,7 @@ async fn every_api_needs_its_rights_and_tells_nothing_without_them() {
     check_records(&mut probe).await;
     check_configs(&mut probe).await;
     check_cluster(&mut probe).await;
+    check_security(&mut probe).await;
     check_topics(&mut probe).await;
     assert_eq!(probe.guarded.topic_names().await, [""; 0], "a denied request created a topic");
 
@@ -308,8 +325,8 @@ async fn every_api_needs_its_rights_and_tells_nothing_without_them() {
         probe.guarded.client.call(0, &GetTelemetrySubscriptionsRequest::default()).await;
     assert_eq!(subscribed.error_code, 0);
     probe.checked.insert(GetTelemetrySubscriptionsRequest::KEY);
-    // The APIs of security have tests of their own.
-    let elsewhere = ["ApiVersions", "Sasl", "Acls", "Quotas", "Scram", "Token"];
+    // The other APIs of security have tests of their own.
+    let elsewhere = ["ApiVersions", "Sasl", "Quotas", "Scram", "Token"];
     let wanted = APIS.iter().filter(|api| !elsewhere.iter().any(|part| api.name.contains(part)));
     assert_eq!(probe.checked, wanted.map(|api| api.key as i16).collect());
 }

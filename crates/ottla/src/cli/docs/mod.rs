@@ -21,13 +21,14 @@ const DIRECTORY: &str = "docs/reference";
 /// The command that renews stale pages.
 const RENEW: &str = "cargo run -p ottla -- docs --write";
 
-fn pages(root: Command) -> [(&'static str, String); 6] {
+fn pages(root: Command) -> [(&'static str, String); 7] {
     [
         ("config.md", ottla_config::reference_markdown()),
         ("metrics.md", metrics_page()),
         ("kafka-api.md", ottla_wire::apis::reference_page()),
         ("topic-configs.md", ottla_control_api::topic_configs::reference_page()),
         ("broker-configs.md", ottla_broker::broker_configs_page()),
+        ("rights.md", ottla_broker::rights_page()),
         ("cli.md", cli_page(root)),
     ]
     .map(|(name, page)| (name, with_notice(&page)))
