@@ -13,6 +13,8 @@ use crate::limits;
 pub struct Caller {
     /// The authenticated identity.
     pub principal: Principal,
+    /// Whether it has authenticated by a delegation token.
+    pub has_delegation_token: bool,
     /// The client id of the last request, at most [`limits::CLIENT_ID_BYTES_MAX`] of it; empty when
     /// it has none.
     pub client_id: Arc<str>,
@@ -39,6 +41,7 @@ impl Caller {
     pub fn new(listener: Arc<str>, address: SocketAddr) -> Self {
         Self {
             principal: Principal::anonymous(),
+            has_delegation_token: false,
             client_id: "".into(),
             api: "",
             address,

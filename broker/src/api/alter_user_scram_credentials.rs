@@ -12,14 +12,11 @@ use kafka_protocol::messages::{
     AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse, ApiKey,
 };
 use kafka_protocol::protocol::StrBytes;
-use ottla_format::command::{ChangeEntityConfigs, EntityConfigs};
 
 use super::Handler;
-use crate::configs::values::ConfigChanges;
 use crate::request::{self, ApiResponse, ErrorCodes};
 use crate::security::scram;
-use crate::service::change_turns::ChangeTurns;
-use crate::service::{Caller, Service, ServiceError, ServiceErrorKind as Kind};
+use crate::service::{Caller, CredentialChange, Service, ServiceError, ServiceErrorKind as Kind};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::AlterUserScramCredentials,
@@ -27,47 +24,37 @@ pub(super) const HANDLER: Handler = Handler {
     refuse: request::refuse::<AlterUserScramCredentialsResponse>,
 };
 
-/// The changed config of a user, or the reason for none.
-type CredentialChange = Result<ConfigChanges, ServiceError>;
+/// The change of a user, or the reason for none.
+type CheckedChange = Result<CredentialChange, ServiceError>;
 
 /// Answers a request: each user once.
 async fn handle(
     service: &Service,
     caller: &Caller,
-    _version: i16,
+    version: i16,
     request: AlterUserScramCredentialsRequest,
 ) -> AlterUserScramCredentialsResponse {
-    let set = service.entity_configs(caller).await;
-    let mut changes: BTreeMap<StrBytes, CredentialChange> = BTreeMap::new();
-    let deletions = request.deletions.into_iter().map(|deletion| {
-        let change = set.as_ref().map_err(|error| ServiceError::from(*error));
-        let change = change.and_then(|set| delete(set, &deletion));
-        (deletion.name, change)
-    });
-    let upsertions = request.upsertions.into_iter().map(|upsertion| {
-        let change = upsert(&upsertion);
-        (upsertion.name, change)
-    });
+    let mut changes: BTreeMap<StrBytes, CheckedChange> = BTreeMap::new();
+    let deletions = request.deletions.iter().map(|one| (one.name.clone(), delete(one)));
+    let upsertions = request.upsertions.iter().map(|one| (one.name.clone(), upsert(one)));
     for (user, change) in deletions.chain(upsertions) {
         changes.entry(user).and_modify(refuse_second).or_insert(change);
+        // Each upsertion takes three hashes.
+        tokio::task::coop::consume_budget().await;
     }
-    let mut results = Vec::with_capacity(changes.len());
-    let mut turns = ChangeTurns::new();
-    for (user, change) in changes {
-        let changed = match turns.next().await.and(change) {
-            Ok(changes) => {
-                let change = ChangeEntityConfigs { entity: scram::entity(&user), changes };
-                service.change_entity(caller, change).await
-            }
-            Err(refused) => Err(refused),
-        };
+    let (users, changes): (Vec<_>, Vec<_>) = changes.into_iter().unzip();
+    let outcomes = match service.alter_users(caller, changes).await {
+        Ok(outcomes) => outcomes,
+        Err(error) => return AlterUserScramCredentialsResponse::refusal(request, version, &error),
+    };
+    let results = users.into_iter().zip(outcomes).map(|(user, outcome)| {
         let result = AlterUserScramCredentialsResult::default().with_user(user);
-        results.push(match changed {
+        match outcome {
             Ok(()) => result.with_error_message(None),
             Err(error) => result.with_error_code(error.code()).with_error_message(error.text()),
-        });
-    }
-    AlterUserScramCredentialsResponse::default().with_results(results)
+        }
+    });
+    AlterUserScramCredentialsResponse::default().with_results(results.collect())
 }
 
 impl ApiResponse for AlterUserScramCredentialsResponse {
@@ -98,26 +85,21 @@ impl ErrorCodes for AlterUserScramCredentialsResponse {
 }
 
 /// An earlier refusal of the user stays.
-fn refuse_second(first: &mut CredentialChange) {
+fn refuse_second(first: &mut CheckedChange) {
     if first.is_ok() {
         let message = "A user credential cannot be altered twice in the same request";
         *first = Err(ServiceError::new(Kind::DuplicateResource, message));
     }
 }
 
-fn delete(set: &EntityConfigs, deletion: &ScramCredentialDeletion) -> CredentialChange {
+fn delete(deletion: &ScramCredentialDeletion) -> CheckedChange {
     let mechanism = scram::mechanism(&deletion.name, deletion.mechanism)?;
-    let configs = set.get(&scram::entity(&deletion.name));
-    if !configs.is_some_and(|configs| configs.contains_key(mechanism)) {
-        let message = "Attempt to delete a user credential that does not exist";
-        return Err(ServiceError::new(Kind::ResourceNotFound, message));
-    }
-    Ok([(mechanism.to_owned(), None)].into())
+    Ok(CredentialChange { user: deletion.name.as_str().into(), mechanism, credential: None })
 }
 
-fn upsert(upsertion: &ScramCredentialUpsertion) -> CredentialChange {
+fn upsert(upsertion: &ScramCredentialUpsertion) -> CheckedChange {
     let mechanism = scram::mechanism(&upsertion.name, upsertion.mechanism)?;
     let (salt, password) = (&upsertion.salt, &upsertion.salted_password);
-    let credential = scram::credential(mechanism, upsertion.iterations, salt, password)?;
-    Ok([(mechanism.to_owned(), Some(credential))].into())
+    let credential = Some(scram::credential(mechanism, upsertion.iterations, salt, password)?);
+    Ok(CredentialChange { user: upsertion.name.as_str().into(), mechanism, credential })
 }

@@ -24,9 +24,11 @@ use ottla_wire::apis::APIS;
 
 use super::Handler;
 use crate::cluster_settings::CONSUMER_GROUPS_FROM;
+use crate::context::Context;
 use crate::limits::CLIENT_ID_BYTES_MAX;
 use crate::request::{
-    self, ApiResponse, CloseConnection, ErrorCodes, PendingResponse, RequestContext,
+    self, ApiResponse, CloseConnection, ErrorCodes, PendingResponse, ReceivedRequest,
+    RequestContext,
 };
 use crate::routing::libraries::JAVA_CLIENT;
 use crate::service::{Caller, ServiceError, Software};
@@ -75,20 +77,26 @@ pub(super) const FEATURES: &[Feature] = &[
 const OF_CONSUMER_GROUPS: [ApiKey; 2] =
     [ApiKey::ConsumerGroupHeartbeat, ApiKey::ConsumerGroupDescribe];
 
-/// Answers a request, and notes the client's library.
 async fn respond(scope: RequestContext<'_>) -> Result<PendingResponse, CloseConnection> {
     let RequestContext { service, caller, mut request, responses, .. } = scope;
-    let context = service.context();
-    let level = context.cluster.feature_level();
-    let response = if request.is_unknown_version {
-        unsupported_version(level)
-    } else {
-        let body = request.decode()?;
-        caller.software = software(&body);
-        supported_apis(caller, request.version, &body, level)
-    };
-    let response = request.encoder().encode(context, responses, response).await?;
+    let response = answer(service.context(), caller, &mut request)?;
+    let response = request.encoder().encode(service.context(), responses, response).await?;
     Ok(PendingResponse::ready(response))
+}
+
+/// Answers a request, also before a login, and notes the client's library.
+pub(crate) fn answer(
+    context: &Context,
+    caller: &mut Caller,
+    request: &mut ReceivedRequest,
+) -> Result<ApiVersionsResponse, CloseConnection> {
+    let level = context.cluster.feature_level();
+    if request.is_unknown_version {
+        return Ok(unsupported_version(level));
+    }
+    let body = request.decode()?;
+    caller.software = software(&body);
+    Ok(supported_apis(caller, request.version, &body, level))
 }
 
 impl ApiResponse for ApiVersionsResponse {

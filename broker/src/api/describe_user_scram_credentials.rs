@@ -13,12 +13,11 @@ use kafka_protocol::messages::{
     ApiKey, DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse,
 };
 use kafka_protocol::protocol::StrBytes;
-use ottla_format::command::{EntityConfigs, EntityKind};
+use ottla_control_api::security::SecuritySnapshot;
 
 use super::Handler;
 use crate::request::text::kafka_text;
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::security::scram;
 use crate::service::{Caller, Service, ServiceError};
 
 pub(super) const HANDLER: Handler = Handler {
@@ -31,13 +30,13 @@ pub(super) const HANDLER: Handler = Handler {
 async fn handle(
     service: &Service,
     caller: &Caller,
-    _version: i16,
+    version: i16,
     request: DescribeUserScramCredentialsRequest,
 ) -> DescribeUserScramCredentialsResponse {
-    let set = match service.entity_configs(caller).await {
-        Ok(set) => set,
+    let tables = match service.describe_users(caller).await {
+        Ok(tables) => tables,
         Err(error) => {
-            return DescribeUserScramCredentialsResponse::default().with_error_code(error.code());
+            return DescribeUserScramCredentialsResponse::refusal(request, version, &error);
         }
     };
     // How often the request has each user.
@@ -46,17 +45,24 @@ async fn handle(
         *asked.entry(user.name).or_default() += 1;
     }
     if asked.is_empty() {
-        asked.extend(users(&set).map(|user| (kafka_text(user), 1)));
+        asked.extend(tables.users().map(|user| (kafka_text(user), 1)));
     }
-    let results = asked.into_iter().map(|(user, times)| describe(&set, user, times));
+    let results = asked.into_iter().map(|(user, times)| describe(&tables, user, times));
     DescribeUserScramCredentialsResponse::default().with_results(results.collect())
 }
 
 impl ApiResponse for DescribeUserScramCredentialsResponse {
     type Request = DescribeUserScramCredentialsRequest;
 
-    fn refusal(_request: Self::Request, _version: i16, error: &ServiceError) -> Self {
-        Self::default().with_error_code(error.code()).with_error_message(error.text())
+    fn refusal(request: Self::Request, _version: i16, error: &ServiceError) -> Self {
+        let results = request.users.into_iter().flatten().map(|user| {
+            DescribeUserScramCredentialsResult::default()
+                .with_user(user.name)
+                .with_error_code(error.code())
+                .with_error_message(error.text())
+        });
+        let response = Self::default().with_results(results.collect());
+        response.with_error_code(error.code()).with_error_message(error.text())
     }
 
     fn throttle_time_ms(&mut self) -> Option<&mut i32> {
@@ -71,28 +77,16 @@ impl ErrorCodes for DescribeUserScramCredentialsResponse {
     }
 }
 
-/// The users with a credential.
-fn users(set: &EntityConfigs) -> impl Iterator<Item = &str> {
-    let has_one = |name: &&str| !credentials(set, name).is_empty();
-    let names = set.keys().filter(|entity| entity.len() == 1);
-    names.filter_map(|entity| entity.get(&EntityKind::User)?.as_deref()).filter(has_one)
-}
-
-fn credentials(set: &EntityConfigs, user: &str) -> Vec<CredentialInfo> {
-    let configs = set.get(&scram::entity(user));
-    let found = scram::MECHANISMS.iter().filter_map(|(number, name)| {
-        let iterations = scram::iterations(configs?.get(*name)?)?;
-        Some(CredentialInfo::default().with_mechanism(*number).with_iterations(iterations))
-    });
-    found.collect()
-}
-
 fn describe(
-    set: &EntityConfigs,
+    tables: &SecuritySnapshot,
     user: StrBytes,
     times: usize,
 ) -> DescribeUserScramCredentialsResult {
-    let found = credentials(set, &user);
+    let found = tables.credentials_of(&user).map(|(mechanism, credential)| {
+        let iterations = i32::try_from(credential.iterations).unwrap_or(i32::MAX);
+        CredentialInfo::default().with_mechanism(mechanism.code()).with_iterations(iterations)
+    });
+    let found: Vec<_> = found.collect();
     let refusal = if times > 1 {
         let message =
             "Cannot describe SCRAM credentials for the same user twice in a single request";

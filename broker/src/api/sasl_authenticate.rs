@@ -1,7 +1,7 @@
 //! SaslAuthenticate (key 36), versions 0–2.
 //!
-//! The listener has no authentication: see [`super::sasl_handshake`], which comes first and writes
-//! the log line. The bytes of the request may be a password, and are not read.
+//! `connection::sasl` answers the requests of a login. This handler gets those outside one: see
+//! [`super::sasl_handshake`]. The bytes of the request may be a password, and are not read.
 //!
 //! - v1: lifetime of the session (KIP-368). v2: flexible versions.
 //!
@@ -28,7 +28,7 @@ async fn handle(
     _version: i16,
     _request: SaslAuthenticateRequest,
 ) -> SaslAuthenticateResponse {
-    let reason = StrBytes::from_static_str("this listener has no authentication");
+    let reason = StrBytes::from_static_str("no authentication is in progress on this connection");
     SaslAuthenticateResponse::default()
         .with_error_code(Kafka::IllegalSaslState.code())
         .with_error_message(Some(reason))

@@ -1,8 +1,8 @@
 //! SaslHandshake (key 17), versions 0 and 1.
 //!
-//! The listener has no authentication. A client that is configured for it sends this request first.
-//! The response is ILLEGAL_SASL_STATE without mechanisms, which the client reports at once, as with
-//! a plain listener of Kafka. The connection stays open.
+//! `connection::sasl` answers the handshake of a login. This handler gets the others: on a listener without SASL,
+//! and in a session that never expires. The response is ILLEGAL_SASL_STATE without mechanisms, which the client
+//! reports at once, as with Kafka. The connection stays open.
 //!
 //! - v1: the exchange continues with SaslAuthenticate (KIP-152).
 //!
@@ -23,17 +23,20 @@ pub(super) const HANDLER: Handler = Handler {
 
 /// Answers a request.
 async fn handle(
-    _service: &Service,
+    service: &Service,
     caller: &Caller,
     _version: i16,
     request: SaslHandshakeRequest,
 ) -> SaslHandshakeResponse {
-    tracing::warn!(
-        client = %caller.address, client_id = &*caller.client_id,
-        mechanism = request.mechanism.as_str(),
-        "a client wants to authenticate, and this listener has no authentication: remove SASL from \
-         the client's settings (security.protocol=PLAINTEXT)"
-    );
+    let mut listeners = service.context().options.listeners.iter();
+    if !listeners.any(|one| *one.name == *caller.listener && one.protocol.has_sasl()) {
+        tracing::warn!(
+            client = %caller.address, client_id = &*caller.client_id,
+            mechanism = request.mechanism.as_str(),
+            "a client wants to authenticate, and this listener has no authentication by SASL: \
+             remove SASL from the client's settings (security.protocol=PLAINTEXT or SSL)"
+        );
+    }
     SaslHandshakeResponse::default().with_error_code(Kafka::IllegalSaslState.code())
 }
 

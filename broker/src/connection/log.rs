@@ -25,6 +25,12 @@ pub(super) fn ended(connection: &ConnectionInfo, end: &ConnectionEnd) {
             tracing::debug!(%client, reason = %end, "connection ended");
         }
         ConnectionEnd::SlowReader => closing!(warn),
+        ConnectionEnd::Unauthenticated(_) => closing!(warn),
+        ConnectionEnd::LoginFailed(_) => closing!(warn),
+        ConnectionEnd::LoginUnavailable(_) => closing!(warn),
+        ConnectionEnd::LoginTimedOut => closing!(info),
+        ConnectionEnd::Evicted => closing!(warn),
+        ConnectionEnd::SessionEnded(_) => closing!(info),
         ConnectionEnd::Frame(_) => closing!(warn),
         ConnectionEnd::Request(error) => match error {
             CloseConnection::Unsupported { .. } => closing!(warn),

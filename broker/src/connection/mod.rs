@@ -16,6 +16,11 @@
 //! in that order. When it fails, the connection is closed: Kafka's protocol has no other signal for
 //! such a client.
 //!
+//! # Authentication
+//!
+//! On a listener with SASL, the client logs in before both halves start (`login`, `sasl`). Its shares are therefore
+//! those of its principal. Until then it waits in the `lobby`.
+//!
 //! # Admission
 //!
 //! A request waits for its client's quotas before its frame is received (`throttle`).
@@ -111,9 +116,13 @@
 //! in a handler ends this task, and with it this connection only.
 
 mod farewell;
+mod lobby;
 mod log;
+mod login;
+mod login_limits;
 mod read;
 mod receive;
+mod sasl;
 mod throttle;
 mod unwritten;
 mod write;
@@ -124,7 +133,7 @@ use futures_util::future::BoxFuture;
 use ottla_env::net::Socket;
 use ottla_telemetry::Metrics;
 use ottla_telemetry::metrics::Gauge;
-use ottla_wire::frame::FrameError;
+use ottla_wire::frame::{FrameError, FrameReader};
 use ottla_wire::limits::READ_AHEAD_BYTES;
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::time::Instant;
@@ -133,6 +142,8 @@ use crate::limits;
 use crate::request::CloseConnection;
 use crate::security::quotas::ConnectionUsage;
 use crate::service::{Caller, LongPolls, Service};
+pub(crate) use lobby::{Lobby, LobbyTicket};
+use sasl::SaslSession;
 use unwritten::UnwrittenResponse;
 
 /// Why a connection ended.
@@ -150,6 +161,24 @@ enum ConnectionEnd {
     /// The client does not read its responses.
     #[error("the client does not read its responses")]
     SlowReader,
+    /// The client does not follow the order of a login.
+    #[error("{0}")]
+    Unauthenticated(&'static str),
+    /// The client's credential or mechanism is refused.
+    #[error("authentication failed: {0}")]
+    LoginFailed(String),
+    /// The credential cannot be checked at present.
+    #[error("cannot authenticate the client: {0}")]
+    LoginUnavailable(&'static str),
+    /// The client has not logged in in time.
+    #[error("timed out waiting for the login")]
+    LoginTimedOut,
+    /// Another connection needs the place of this one, which has not logged in.
+    #[error("too many connections have not logged in")]
+    Evicted,
+    /// A request after the end of the SASL session.
+    #[error("the session has ended: {0}")]
+    SessionEnded(&'static str),
     /// A frame that is invalid or incomplete.
     #[error(transparent)]
     Frame(FrameError),
@@ -178,6 +207,12 @@ impl ConnectionEnd {
             Self::Drained => Some("drain"),
             Self::Idle => Some("idle"),
             Self::SlowReader => Some("slow_reader"),
+            Self::Unauthenticated(_) | Self::LoginFailed(_) | Self::LoginUnavailable(_) => {
+                Some("authentication")
+            }
+            Self::LoginTimedOut => Some("login_timeout"),
+            Self::Evicted => Some("evicted"),
+            Self::SessionEnded(_) => Some("session"),
             Self::Frame(_) => Some("frame"),
             Self::Request(error) => Some(match error {
                 CloseConnection::Unsupported { .. } => "unsupported",
@@ -216,15 +251,22 @@ struct ConnectionInfo {
     caller: Caller,
     /// API key and version of the last request, as sent.
     last_request: Option<(i16, i16)>,
+    /// `None` on a listener without SASL, and before the login.
+    session: Option<SaslSession>,
 }
 
-/// Serves one connection until it ends.
-pub(crate) async fn serve(service: Service, socket: Socket, caller: Caller) {
-    let mut info = ConnectionInfo { caller, last_request: None };
+/// Serves one connection until it ends. One of a listener with SASL brings its place in the lobby.
+pub(crate) async fn serve(
+    service: Service,
+    socket: Socket,
+    caller: Caller,
+    ticket: Option<LobbyTicket>,
+) {
+    let mut info = ConnectionInfo { caller, last_request: None, session: None };
     let metrics = service.context().metrics.clone();
     let _open = OpenGuard::new(&metrics);
     let end = match socket.set_nodelay(true) {
-        Ok(()) => serve_halves(&service, socket, &mut info).await,
+        Ok(()) => serve_halves(&service, socket, &mut info, ticket).await,
         Err(error) => ConnectionEnd::Io(error),
     };
     if let Some(reason) = end.reason() {
@@ -260,8 +302,15 @@ async fn serve_halves(
     service: &Service,
     socket: Socket,
     info: &mut ConnectionInfo,
+    ticket: Option<LobbyTicket>,
 ) -> ConnectionEnd {
-    let (input, output) = socket.into_split();
+    let (input, mut output) = socket.into_split();
+    let mut input = FrameReader::new(input);
+    // In a box: a connection does not keep the room for its login.
+    let gate = Box::pin(login::pass_gate(service, &mut input, &mut output, info, ticket));
+    if let Err(end) = gate.await {
+        return end;
+    }
     let (outgoing, queue) = mpsc::channel(limits::IN_FLIGHT_MAX);
     let channel = service.open_channel(&info.caller);
     let long_polls = channel.long_polls().clone();

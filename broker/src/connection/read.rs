@@ -11,11 +11,14 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::time::{Instant, timeout};
 
 use super::receive::{self, closed_for_long};
+use super::sasl::SaslReply;
 use super::unwritten::UnwrittenResponses;
 use super::{ConnectionEnd, ConnectionInfo, Outgoing, ReadyResponse, farewell, throttle};
 use crate::context::Context;
 use crate::fetch_sessions::FetchSession;
-use crate::request::{PendingResponse, ReceivedRequest, RequestContext, ResponseMemory};
+use crate::request::{
+    EncodedResponse, PendingResponse, ReceivedRequest, RequestContext, ResponseMemory,
+};
 use crate::routing::client_zone::client_zone;
 use crate::security::quotas::QuotaMeter;
 use crate::service::{Caller, ClientChannel, RequestSummary, Service, Verdict};
@@ -25,7 +28,7 @@ use crate::{api, limits};
 /// responses to all of them.
 pub(super) async fn read_requests(
     service: &Service,
-    input: SocketReader,
+    frames: FrameReader<SocketReader>,
     info: &mut ConnectionInfo,
     outgoing: mpsc::Sender<Outgoing>,
     channel: ClientChannel,
@@ -36,7 +39,7 @@ pub(super) async fn read_requests(
     let mut half = ReadingHalf {
         service,
         context,
-        frames: FrameReader::new(input),
+        frames,
         client,
         info,
         outgoing: Some(outgoing),
@@ -66,7 +69,7 @@ pub(super) async fn read_requests(
             Ok(Ok(None)) => return ConnectionEnd::Closed,
             Ok(Ok(Some(head))) => head,
         };
-        let throttle = match half.read_request(head).await {
+        let throttle = match half.read_next(head).await {
             Ok(throttle) => throttle,
             Err(end) => return end,
         };
@@ -116,11 +119,23 @@ impl ReadingHalf<'_> {
                 () = silence => break,
             };
             let Ok(Some(head)) = head else { break };
-            if self.read_request(head).await.is_err() {
+            if self.read_next(head).await.is_err() {
                 break;
             }
         }
         ConnectionEnd::Drained
+    }
+
+    /// Reads the frame that begins with `head`, if the SASL session allows it. Returns the pause before the next one.
+    async fn read_next(&mut self, head: FrameHead) -> Result<Duration, ConnectionEnd> {
+        match &self.info.session {
+            Some(session) if session.is_renewed_by(head.api_key) => {
+                return Box::pin(self.reauthenticate()).await.map(|()| Duration::ZERO);
+            }
+            Some(session) => session.check()?,
+            None => {}
+        }
+        self.read_request(head).await
     }
 
     /// Reads the request whose frame begins with `head`, and starts it. Returns the pause before the next one.
@@ -139,7 +154,7 @@ impl ReadingHalf<'_> {
         let arrival = Instant::now();
         let bytes = frame.len() + 4;
 
-        let ConnectionInfo { caller, last_request } = &mut *self.info;
+        let ConnectionInfo { caller, last_request, .. } = &mut *self.info;
         let mut request = ReceivedRequest::parse(frame, arrival, caller, last_request)?;
         let locality = count_locality(self.context, caller, kind);
         self.context.metrics.kafka.received_bytes.with([locality]).add(bytes as u64);
@@ -194,6 +209,34 @@ impl ReadingHalf<'_> {
             queue.send(outgoing).await.map_err(|_| ConnectionEnd::Closed)?;
         }
         Ok(throttle)
+    }
+
+    /// Answers the frames of another login (KIP-368). Its responses queue behind those of earlier requests, so the
+    /// client may pause between them for as long as a fetch waits.
+    async fn reauthenticate(&mut self) -> Result<(), ConnectionEnd> {
+        let queue = self.outgoing.clone().ok_or(ConnectionEnd::Drained)?;
+        let mut session = self.info.session.take().expect("the caller has found a session");
+        loop {
+            let in_flight = self.wait_for_others(acquire(&self.in_flight)).await?;
+            let next = session.answer_next(self.service, &mut self.frames, self.info);
+            let reply = tokio::select! {
+                biased;
+                () = self.context.until_draining() => return Err(ConnectionEnd::Drained),
+                reply = timeout(self.context.options.edge.idle_max, next) => reply,
+            };
+            let SaslReply { frame, api, end } = reply.map_err(|_| ConnectionEnd::Idle)??;
+            let response = self.unwritten.add(EncodedResponse { frame, memory: None });
+            let locality = count_locality(self.context, &self.info.caller, ApiKind::Call);
+            let ready =
+                ReadyResponse { response, api, locality, arrival: Instant::now(), in_flight };
+            let outgoing = Outgoing::Response(Box::pin(std::future::ready(Ok(ready))));
+            queue.send(outgoing).await.map_err(|_| ConnectionEnd::Closed)?;
+            end.map_or(Ok(()), Err)?;
+            if session.is_established() {
+                self.info.session = Some(session);
+                return Ok(());
+            }
+        }
     }
 
     /// Waits until a request of this kind may start, before it holds memory: the wait may take

@@ -1,48 +1,39 @@
-//! SCRAM credentials, which are configs of their users. Shared by DescribeUserScramCredentials and
-//! AlterUserScramCredentials.
+//! The rules for new SCRAM credentials.
 //!
 //! A credential is stored as Kafka stores it: the salt, the number of iterations, and two keys that follow from the
-//! salted password. The keys check a password, and whoever reads them cannot log in with them. No listener has
-//! authentication yet, so nothing else reads them.
+//! salted password. The keys check a password, and whoever reads them cannot log in with them.
 //!
 //! Sources: RFC 5802, section 3; `ScramFormatter`, `ScramControlManager`.
 
-use hmac::{Hmac, KeyInit, Mac};
-use ottla_format::command::{ConfigEntity, EntityKind};
-use sha2::{Digest, Sha256, Sha512};
+use bytes::Bytes;
+use ottla_control_api::security::ScramCredential;
+use ottla_model::ScramMechanism;
+use ottla_sasl::ScramKeys;
+use ottla_sasl::limits::{ITERATIONS_MAX, ITERATIONS_MIN};
 
 use crate::service_error::{ServiceError, ServiceErrorKind as Kind};
 
-/// Kafka's numbers of the mechanisms, and their names, which are those of the configs.
-pub(crate) const MECHANISMS: [(i8, &str); 2] = [(1, "SCRAM-SHA-256"), (2, "SCRAM-SHA-512")];
-
-/// Kafka's bounds, for both mechanisms.
-const ITERATIONS_MIN: i32 = 4_096;
-const ITERATIONS_MAX: i32 = 16_384;
-
-/// The user whose configs have the credentials.
-pub(crate) fn entity(user: &str) -> ConfigEntity {
-    [(EntityKind::User, Some(user.to_owned()))].into()
-}
-
-/// Checks the name of a user, and returns the name of the mechanism.
-pub(crate) fn mechanism(user: &str, number: i8) -> Result<&'static str, ServiceError> {
+/// Checks the name of a user, and returns the mechanism with Kafka's number.
+pub(crate) fn mechanism(user: &str, number: i8) -> Result<ScramMechanism, ServiceError> {
     if user.is_empty() {
-        return Err(ServiceError::new(Kind::UnacceptableCredential, "Username must not be empty"));
+        return Err(ServiceError::fixed(
+            Kind::UnacceptableCredential,
+            "Username must not be empty",
+        ));
     }
-    let known = MECHANISMS.iter().find(|(known, _)| *known == number);
-    let unknown = || ServiceError::new(Kind::UnsupportedMechanism, "Unknown SCRAM mechanism");
-    known.map(|(_, name)| *name).ok_or_else(unknown)
+    let unknown = || ServiceError::fixed(Kind::UnsupportedMechanism, "Unknown SCRAM mechanism");
+    ScramMechanism::of_code(number).ok_or_else(unknown)
 }
 
 /// A credential as it is stored.
 pub(crate) fn credential(
-    mechanism: &str,
+    mechanism: ScramMechanism,
     iterations: i32,
     salt: &[u8],
     salted_password: &[u8],
-) -> Result<String, ServiceError> {
-    let refuse = |message| Err(ServiceError::new(Kind::UnacceptableCredential, message));
+) -> Result<ScramCredential, ServiceError> {
+    let refuse = |message| Err(ServiceError::fixed(Kind::UnacceptableCredential, message));
+    let iterations = u32::try_from(iterations).unwrap_or(0);
     if iterations < ITERATIONS_MIN {
         return refuse("Too few iterations");
     }
@@ -52,38 +43,20 @@ pub(crate) fn credential(
     if salted_password.is_empty() {
         return refuse("The salted password must not be empty");
     }
-    let (client_key, server_key, stored_key);
-    if mechanism == MECHANISMS[0].1 {
-        client_key = sign::<Hmac<Sha256>>(salted_password, b"Client Key");
-        server_key = sign::<Hmac<Sha256>>(salted_password, b"Server Key");
-        stored_key = Sha256::digest(&client_key).to_vec();
-    } else {
-        client_key = sign::<Hmac<Sha512>>(salted_password, b"Client Key");
-        server_key = sign::<Hmac<Sha512>>(salted_password, b"Server Key");
-        stored_key = Sha512::digest(&client_key).to_vec();
-    }
-    let [salt, stored_key, server_key] = [salt, &stored_key, &server_key].map(hexadecimal);
-    Ok(format!(
-        "iterations={iterations},salt={salt},stored_key={stored_key},server_key={server_key}"
-    ))
-}
-
-/// The number of iterations of a stored credential.
-pub(crate) fn iterations(credential: &str) -> Option<i32> {
-    credential.strip_prefix("iterations=")?.split(',').next()?.parse().ok()
-}
-
-fn sign<M: Mac + KeyInit>(key: &[u8], message: &[u8]) -> Vec<u8> {
-    let mac = <M as KeyInit>::new_from_slice(key).expect("HMAC takes keys of any length");
-    mac.chain_update(message).finalize().into_bytes().to_vec()
-}
-
-fn hexadecimal(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+    let keys = ScramKeys::of_salted_password(mechanism, salted_password);
+    Ok(ScramCredential {
+        iterations,
+        // A slice would keep the request in memory.
+        salt: Bytes::copy_from_slice(salt),
+        stored_key: keys.stored_key.into(),
+        server_key: keys.server_key.into(),
+    })
 }
 
 #[cfg(test)]
 mod tests {
+    use ScramMechanism::{Sha256, Sha512};
+
     use super::*;
 
     /// The salted password of the example in RFC 7677: "pencil", 4,096 iterations.
@@ -94,19 +67,19 @@ mod tests {
     ];
 
     /// Computed with Python's `hmac`; the server key signs the example as the RFC says.
-    const EXPECTED: &str = "iterations=4096,salt=73616c74,\
-        stored_key=586e5df283e6dceb5c3e791d8b8528ec191e664045ce971792e2e6b5bb13e2a6,\
-        server_key=c1f3cbc1c13a9d35a14c0990eed97629ea225863e566a4314ab99f3f00e5d9d5";
+    const EXPECTED: [&str; 2] = [
+        "586e5df283e6dceb5c3e791d8b8528ec191e664045ce971792e2e6b5bb13e2a6",
+        "c1f3cbc1c13a9d35a14c0990eed97629ea225863e566a4314ab99f3f00e5d9d5",
+    ];
 
     #[test]
     fn a_stored_credential_has_keys_and_no_password() {
-        let stored = credential("SCRAM-SHA-256", 4_096, b"salt", &SALTED_PASSWORD).unwrap();
-        assert_eq!(iterations(&stored), Some(4_096));
-        assert!(!stored.contains(&hexadecimal(&SALTED_PASSWORD)));
-        assert_eq!(stored, EXPECTED);
-        let longer = credential("SCRAM-SHA-512", 16_384, b"salt", &SALTED_PASSWORD).unwrap();
-        assert_eq!(iterations(&longer), Some(16_384));
-        assert_eq!(longer.len(), stored.len() + 1 + 2 * 2 * 32);
+        let stored = credential(Sha256, 4_096, b"salt", &SALTED_PASSWORD).unwrap();
+        assert_eq!((stored.iterations, &stored.salt[..]), (4_096, &b"salt"[..]));
+        assert_eq!([stored.stored_key, stored.server_key].map(|key| format!("{key:x}")), EXPECTED);
+        let longer = credential(Sha512, 16_384, b"salt", &SALTED_PASSWORD).unwrap();
+        let lengths = (longer.stored_key.len(), longer.server_key.len());
+        assert_eq!((longer.iterations, lengths), (16_384, (64, 64)));
     }
 
     #[test]
@@ -117,7 +90,7 @@ mod tests {
             assert_eq!(refused.kind, Kind::UnsupportedMechanism);
         }
         for (iterations, password) in [(4_095, "p"), (16_385, "p"), (4_096, "")] {
-            let refused = credential("SCRAM-SHA-256", iterations, b"", password.as_bytes());
+            let refused = credential(Sha256, iterations, b"", password.as_bytes());
             assert_eq!(refused.unwrap_err().kind, Kind::UnacceptableCredential);
         }
     }

@@ -21,7 +21,9 @@ use std::time::Duration;
 use bytes::{BufMut, Bytes, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt};
 
-use crate::limits::{FRAME_BYTES_MAX, FRAME_GROWTH_BYTES, READ_AHEAD_BYTES, REQUEST_HEAD_BYTES};
+use crate::limits::{
+    FRAME_BYTES_MAX, FRAME_GROWTH_BYTES, LOGIN_READ_BYTES, READ_AHEAD_BYTES, REQUEST_HEAD_BYTES,
+};
 
 /// Length of the length field.
 const LENGTH_BYTES: usize = 4;
@@ -35,6 +37,9 @@ pub enum FrameError {
         hint = other_protocol(*.0)
     )]
     Length(i32),
+    /// A frame of a login is too long.
+    #[error("a frame of {0} bytes is too long for a login; check the client's security.protocol")]
+    TooLongForLogin(usize),
     /// The peer closed the connection within a frame.
     #[error("the connection closed in the middle of a frame")]
     CutOff,
@@ -99,6 +104,31 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
             if self.io.read_buf(&mut self.buffer).await? == 0 {
                 let between_frames = self.buffer.is_empty();
                 return if between_frames { Ok(None) } else { Err(FrameError::CutOff) };
+            }
+        }
+    }
+
+    /// Reads a whole frame of a login, without its length field; `None` when the peer closed the connection between
+    /// two frames. It may be a SASL token, which has no header. There is next to no read-ahead. Cancel safe.
+    pub async fn short_frame(&mut self, bytes_max: usize) -> Result<Option<Bytes>, FrameError> {
+        loop {
+            if let Some(claimed) = self.buffer.first_chunk().copied().map(i32::from_be_bytes) {
+                let length =
+                    usize::try_from(claimed).ok().filter(|length| *length <= FRAME_BYTES_MAX);
+                let length = length.ok_or(FrameError::Length(claimed))?;
+                if length > bytes_max {
+                    return Err(FrameError::TooLongForLogin(length));
+                }
+                if self.buffer.len() >= LENGTH_BYTES + length {
+                    let frame = self.buffer.split_to(LENGTH_BYTES + length);
+                    return Ok(Some(frame.freeze().split_off(LENGTH_BYTES)));
+                }
+            }
+            if self.buffer.capacity() == self.buffer.len() {
+                self.buffer.reserve(LOGIN_READ_BYTES);
+            }
+            if self.io.read_buf(&mut self.buffer).await? == 0 {
+                return if self.buffer.is_empty() { Ok(None) } else { Err(FrameError::CutOff) };
             }
         }
     }

@@ -76,6 +76,9 @@ pub const OTLP_TEXT_BYTES_MAX: usize = 256;
 /// Bytes that a connection reads ahead. A record in memory keeps at most one such block.
 pub const READ_AHEAD_BYTES: usize = 16 * 1024;
 
+/// The same before a login: the frames of one with a password fit.
+pub const LOGIN_READ_BYTES: usize = 1024;
+
 /// Bytes of the shortest request: API key, version and correlation id.
 pub const REQUEST_HEAD_BYTES: usize = 8;
 

@@ -72,6 +72,13 @@ impl Frame {
         Ok(Self { pieces, length: after_length + LENGTH_BYTES })
     }
 
+    /// A frame without a header: a SASL token after version 0 of SaslHandshake.
+    pub fn raw(token: Bytes) -> Result<Self, EncodeError> {
+        let length = i32::try_from(token.len()).map_err(|error| EncodeError(error.to_string()))?;
+        let whole = Bytes::from([&length.to_be_bytes()[..], &token].concat());
+        Ok(Self { length: whole.len(), pieces: [whole].into() })
+    }
+
     /// The number of unwritten bytes.
     pub fn len(&self) -> usize {
         self.length

@@ -4,6 +4,7 @@
 mod admin;
 mod consumers;
 mod telemetry;
+mod tokens;
 
 use kafka_protocol::messages::ApiKey;
 
@@ -401,6 +402,10 @@ pub const APIS: &[Api] = &[
             Fixed(BOOL).always(),  // only check
         ]),
     ),
+    tokens::CREATE,
+    tokens::RENEW,
+    tokens::EXPIRE,
+    tokens::DESCRIBE,
     admin::DELETE_GROUPS,
     admin::ELECT_LEADERS,
     admin::INCREMENTAL_ALTER_CONFIGS,

@@ -1,0 +1,200 @@
+//! Delegation tokens (KIP-48, KIP-373): short-lived credentials that a user hands to its workers.
+//!
+//! Only a client that has authenticated, and not by a token, may use these operations. Times are those of this
+//! broker's wall clock.
+//!
+//! Sources: Kafka's `KafkaApis`, `DelegationTokenControlManager` and `DelegationTokenManager.filterToken`.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ottla_control_api::security::{
+    DelegationToken, SecurityChange, SecurityEntry, SecurityError, SecurityKey, SecurityRefusal,
+};
+use ottla_model::{AclOperation, Principal, ResourceType, TimestampMs};
+use ottla_sasl::{TokenKey, TokenLifetimes};
+
+use super::{Caller, Service};
+use crate::service_error::{ServiceErrorKind as Kind, TokenRefusal};
+
+/// A token with its secret.
+pub(crate) struct IssuedToken {
+    pub token: Arc<DelegationToken>,
+    pub hmac: Vec<u8>,
+}
+
+impl Service {
+    /// Bytes that all brokers share, and that no client sees before its login.
+    pub(crate) fn cluster_key(&self) -> [u8; 16] {
+        self.context.cluster.id.0.to_be_bytes()
+    }
+
+    /// Creates a token. Another owner than the caller needs CREATE_TOKENS on that user.
+    pub(crate) async fn create_token(
+        &self,
+        caller: &Caller,
+        owner: Principal,
+        renewers: Vec<Principal>,
+        lifetime: Option<Duration>,
+    ) -> Result<IssuedToken, Kind> {
+        check_session(caller)?;
+        let (access, requester) = (self.access(caller), caller.principal.clone());
+        if owner != requester {
+            access.require(AclOperation::CreateTokens, ResourceType::User, owner.as_str())?;
+        }
+        if renewers.iter().chain([&owner]).any(|principal| principal.kind() != "User") {
+            return Err(Kind::Token(TokenRefusal::PrincipalType));
+        }
+        let (key, lifetimes) = self.token_settings().await?;
+        let (id, issued): (Arc<str>, _) = (TokenKey::new_id().into(), self.context.clock.now());
+        let expires_max = after(issued, at_most(lifetimes.total, lifetime));
+        let expires = after(issued, lifetimes.renewal).min(expires_max);
+        let audit = access.audit("CreateDelegationToken", ResourceType::DelegationToken, &id);
+        let audit = audit.with("owner", &owner).with("expires", expires);
+        let token =
+            DelegationToken { id, owner, requester, renewers, issued, expires, expires_max };
+        let token = Arc::new(token);
+        let stored =
+            self.change_token(SecurityChange::Put(SecurityEntry::Token(token.clone()))).await;
+        audit.finish(&stored);
+        stored.map_err(kind_of)?;
+        Ok(IssuedToken { hmac: key.hmac(&token.id), token })
+    }
+
+    /// Moves the expiry to `period` from now, at most to the renewal interval. Returns the expiry.
+    pub(crate) async fn renew_token(
+        &self,
+        caller: &Caller,
+        hmac: &[u8],
+        period: Option<Duration>,
+    ) -> Result<TimestampMs, Kind> {
+        let (token, lifetimes) = self.own_token(caller, hmac).await?;
+        let period = at_most(lifetimes.renewal, period);
+        self.move_expiry(caller, "RenewDelegationToken", &token, period).await
+    }
+
+    /// Moves the expiry to `period` from now, and returns it. Without a period, deletes the token.
+    pub(crate) async fn expire_token(
+        &self,
+        caller: &Caller,
+        hmac: &[u8],
+        period: Option<Duration>,
+    ) -> Result<Option<TimestampMs>, Kind> {
+        const ACTION: &str = "ExpireDelegationToken";
+        let (token, _) = self.own_token(caller, hmac).await?;
+        if let Some(period) = period {
+            return self.move_expiry(caller, ACTION, &token, period).await.map(Some);
+        }
+        let audit = self.access(caller).audit(ACTION, ResourceType::DelegationToken, &token.id);
+        let removal = SecurityChange::Remove(SecurityKey::Token(token.id.clone()));
+        let removed = self.change_token(removal).await;
+        audit.finish(&removed);
+        removed.map(|()| None).map_err(kind_of)
+    }
+
+    /// The tokens that the caller may see; with `users`, those that one of them owns, has requested or may renew.
+    pub(crate) async fn describe_tokens(
+        &self,
+        caller: &Caller,
+        users: Option<BTreeSet<Principal>>,
+    ) -> Result<Vec<IssuedToken>, Kind> {
+        check_session(caller)?;
+        let ((key, _), access) = (self.token_settings().await?, self.access(caller));
+        let tables = self.security().store.current().await.map_err(|e| Kind::of_change(&e))?;
+        let mut found = Vec::new();
+        for token in tables.tokens() {
+            // There may be very many.
+            tokio::task::coop::consume_budget().await;
+            let parties = || token.renewers.iter().chain([&token.owner, &token.requester]);
+            let is_wanted = users.as_ref().is_none_or(|users| parties().any(|p| users.contains(p)));
+            let owner = token.owner.as_str();
+            let is_visible = || {
+                parties().any(|party| *party == caller.principal)
+                    || access.permits(
+                        AclOperation::Describe,
+                        ResourceType::DelegationToken,
+                        &token.id,
+                    )
+                    || access.permits(AclOperation::DescribeTokens, ResourceType::User, owner)
+            };
+            if is_wanted && is_visible() {
+                found.push(IssuedToken { hmac: key.hmac(&token.id), token: token.clone() });
+            }
+        }
+        Ok(found)
+    }
+
+    async fn token_settings(&self) -> Result<(TokenKey, TokenLifetimes), Kind> {
+        let disabled = Kind::Token(TokenRefusal::Disabled);
+        let authenticator = self.security().authenticator.as_ref().ok_or(disabled)?;
+        let key = authenticator.token_key(&self.cluster_key()).await.ok_or(disabled)?;
+        Ok((key, authenticator.token_lifetimes()))
+    }
+
+    /// The token with this HMAC, if the caller is its owner or one of its renewers.
+    async fn own_token(
+        &self,
+        caller: &Caller,
+        hmac: &[u8],
+    ) -> Result<(Arc<DelegationToken>, TokenLifetimes), Kind> {
+        check_session(caller)?;
+        let (key, lifetimes) = self.token_settings().await?;
+        let id = key.id_of(hmac).ok_or(Kind::Token(TokenRefusal::NotFound))?;
+        let tables = self.security().store.current().await.map_err(|e| Kind::of_change(&e))?;
+        let token = tables.token(&id).ok_or(Kind::Token(TokenRefusal::NotFound))?;
+        if token.owner != caller.principal && !token.renewers.contains(&caller.principal) {
+            return Err(Kind::Token(TokenRefusal::OwnerMismatch));
+        }
+        Ok((token.clone(), lifetimes))
+    }
+
+    async fn move_expiry(
+        &self,
+        caller: &Caller,
+        action: &'static str,
+        token: &DelegationToken,
+        period: Duration,
+    ) -> Result<TimestampMs, Kind> {
+        let now = self.context.clock.now();
+        if token.expires <= now {
+            return Err(Kind::Token(TokenRefusal::Expired));
+        }
+        let (id, expires) = (token.id.clone(), after(now, period).min(token.expires_max));
+        let audit = self.access(caller).audit(action, ResourceType::DelegationToken, &id);
+        let audit = audit.with("expires", expires);
+        let moved = self.change_token(SecurityChange::RenewToken { id, expires }).await;
+        audit.finish(&moved);
+        moved.map(|()| expires).map_err(kind_of)
+    }
+
+    async fn change_token(&self, change: SecurityChange) -> Result<(), SecurityError> {
+        let mut results = self.security().store.change(vec![change]).await;
+        results.pop().expect("one result for each change").map(drop)
+    }
+}
+
+/// A token could otherwise prolong itself for ever.
+fn check_session(caller: &Caller) -> Result<(), Kind> {
+    match caller.principal.is_anonymous() || caller.has_delegation_token {
+        true => Err(Kind::Token(TokenRefusal::NotAllowed)),
+        false => Ok(()),
+    }
+}
+
+fn kind_of(error: SecurityError) -> Kind {
+    match error {
+        SecurityError::Refused(SecurityRefusal::UnknownToken) => {
+            Kind::Token(TokenRefusal::NotFound)
+        }
+        error => super::ServiceError::from(error).kind,
+    }
+}
+
+fn at_most(limit: Duration, wanted: Option<Duration>) -> Duration {
+    wanted.filter(|wanted| !wanted.is_zero()).map_or(limit, |wanted| wanted.min(limit))
+}
+
+fn after(time: TimestampMs, period: Duration) -> TimestampMs {
+    TimestampMs(time.0.saturating_add(i64::try_from(period.as_millis()).unwrap_or(i64::MAX)))
+}

@@ -1,0 +1,75 @@
+//! The SCRAM credentials of users (KIP-554).
+
+use std::sync::Arc;
+
+use ottla_control_api::security::{
+    ScramCredential, SecurityChange, SecurityEntry, SecurityKey, SecuritySnapshot,
+};
+use ottla_model::{AclOperation, ResourceType, ScramMechanism};
+
+use super::{Caller, Service, ServiceError, ServiceErrorKind as Kind};
+
+/// The change of one credential.
+pub(crate) struct CredentialChange {
+    pub user: Arc<str>,
+    pub mechanism: ScramMechanism,
+    /// `None` deletes it.
+    pub credential: Option<ScramCredential>,
+}
+
+impl Service {
+    /// The tables with the users, including every acknowledged change.
+    pub(crate) async fn describe_users(
+        &self,
+        caller: &Caller,
+    ) -> Result<Arc<SecuritySnapshot>, ServiceError> {
+        self.access(caller).cluster(AclOperation::Describe).map_err(ServiceError::explained)?;
+        Ok(self.security().store.current().await?)
+    }
+
+    /// Stores and deletes credentials. A change that the caller has found invalid keeps its error.
+    pub(crate) async fn alter_users(
+        &self,
+        caller: &Caller,
+        changes: Vec<Result<CredentialChange, ServiceError>>,
+    ) -> Result<Vec<Result<(), ServiceError>>, ServiceError> {
+        let (access, store) = (self.access(caller), &self.security().store);
+        access.cluster(AclOperation::Alter).map_err(ServiceError::explained)?;
+        let tables = store.current().await?;
+        let (mut results, mut accepted, mut audits) = (Vec::new(), Vec::new(), Vec::new());
+        for change in changes {
+            let change = change.and_then(|change| deletes_nothing_missing(&tables, change));
+            results.push(change.map(|CredentialChange { user, mechanism, credential }| {
+                let audit = access.audit("AlterUserScramCredentials", ResourceType::User, &user);
+                let action = if credential.is_some() { "set" } else { "delete" };
+                audits.push(audit.with("mechanism", mechanism).with("credential", action));
+                accepted.push(match credential.map(Arc::new) {
+                    Some(credential) => SecurityChange::Put(SecurityEntry::Credential {
+                        user,
+                        mechanism,
+                        credential,
+                    }),
+                    None => SecurityChange::Remove(SecurityKey::Credential { user, mechanism }),
+                });
+            }));
+        }
+        let outcomes = store.change(accepted).await.into_iter().zip(audits);
+        let places = results.iter_mut().filter(|result| result.is_ok());
+        for (result, (outcome, audit)) in places.zip(outcomes) {
+            audit.finish(&outcome);
+            *result = outcome.map(drop).map_err(ServiceError::from);
+        }
+        Ok(results)
+    }
+}
+
+fn deletes_nothing_missing(
+    tables: &SecuritySnapshot,
+    change: CredentialChange,
+) -> Result<CredentialChange, ServiceError> {
+    if change.credential.is_none() && tables.credential(&change.user, change.mechanism).is_none() {
+        let message = "Attempt to delete a user credential that does not exist";
+        return Err(ServiceError::fixed(Kind::ResourceNotFound, message));
+    }
+    Ok(change)
+}
