@@ -3,6 +3,7 @@
 mod batches;
 mod format_1;
 mod formats;
+mod logins;
 mod requests;
 mod transport;
 
@@ -33,6 +34,13 @@ pub struct Target {
 
 /// All targets.
 pub fn all() -> Vec<Target> {
-    [requests::TARGETS, batches::TARGETS, formats::TARGETS, format_1::TARGETS, transport::TARGETS]
-        .concat()
+    [
+        requests::TARGETS,
+        batches::TARGETS,
+        formats::TARGETS,
+        format_1::TARGETS,
+        transport::TARGETS,
+        logins::TARGETS,
+    ]
+    .concat()
 }
