@@ -8,7 +8,7 @@ use kafka_protocol::ResponseError as Kafka;
 use kafka_protocol::protocol::StrBytes;
 
 use crate::group::GroupError;
-use crate::service_error::{ServiceError, ServiceErrorKind};
+use crate::service_error::{ServiceError, ServiceErrorKind, TokenRefusal};
 
 impl ServiceErrorKind {
     /// Kafka's error.
@@ -59,6 +59,12 @@ impl ServiceErrorKind {
             Self::ClusterDenied => Kafka::ClusterAuthorizationFailed,
             Self::TransactionalIdDenied => Kafka::TransactionalIdAuthorizationFailed,
             Self::TokenDenied => Kafka::DelegationTokenAuthorizationFailed,
+            Self::Token(TokenRefusal::Disabled) => Kafka::DelegationTokenAuthDisabled,
+            Self::Token(TokenRefusal::NotAllowed) => Kafka::DelegationTokenRequestNotAllowed,
+            Self::Token(TokenRefusal::NotFound) => Kafka::DelegationTokenNotFound,
+            Self::Token(TokenRefusal::OwnerMismatch) => Kafka::DelegationTokenOwnerMismatch,
+            Self::Token(TokenRefusal::Expired) => Kafka::DelegationTokenExpired,
+            Self::Token(TokenRefusal::PrincipalType) => Kafka::InvalidPrincipalType,
             Self::Group(error) => group(error),
         }
     }

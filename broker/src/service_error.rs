@@ -112,8 +112,27 @@ pub enum ServiceErrorKind {
     TransactionalIdDenied,
     /// The caller lacks a right on the delegation token, or on its owner.
     TokenDenied,
+    /// An operation on delegation tokens is refused.
+    Token(TokenRefusal),
     /// The group coordinator refused.
     Group(GroupError),
+}
+
+/// The reason why an operation on delegation tokens is refused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TokenRefusal {
+    /// The broker has no secret for tokens.
+    Disabled,
+    /// The caller is anonymous, or has logged in by a token.
+    NotAllowed,
+    /// No token has the HMAC.
+    NotFound,
+    /// The caller neither owns the token nor is one of its renewers.
+    OwnerMismatch,
+    /// The token has expired.
+    Expired,
+    /// An owner or renewer is not a user.
+    PrincipalType,
 }
 
 /// The kind of an error, with a text for people.

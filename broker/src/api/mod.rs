@@ -15,10 +15,11 @@ mod alter_configs;
 mod alter_partition_reassignments;
 mod alter_replica_log_dirs;
 mod alter_user_scram_credentials;
-mod api_versions;
+pub(crate) mod api_versions;
 pub(crate) mod consumer_group_describe;
 pub(crate) mod consumer_group_heartbeat;
 mod create_acls;
+mod create_delegation_token;
 mod create_partitions;
 mod create_topics;
 mod delete_acls;
@@ -29,6 +30,7 @@ mod describe_acls;
 mod describe_client_quotas;
 mod describe_cluster;
 mod describe_configs;
+mod describe_delegation_token;
 pub(crate) mod describe_groups;
 mod describe_log_dirs;
 mod describe_producers;
@@ -36,6 +38,7 @@ mod describe_quorum;
 mod describe_topic_partitions;
 mod describe_user_scram_credentials;
 mod elect_leaders;
+mod expire_delegation_token;
 mod fetch;
 pub(crate) mod find_coordinator;
 mod get_telemetry_subscriptions;
@@ -56,9 +59,11 @@ pub(crate) mod offset_fetch;
 mod offset_for_leader_epoch;
 mod produce;
 mod push_telemetry;
+mod renew_delegation_token;
 mod sasl_authenticate;
 mod sasl_handshake;
 pub(crate) mod sync_group;
+mod token_fields;
 mod unregister_broker;
 mod update_features;
 
@@ -108,6 +113,10 @@ const HANDLERS: &[Handler; APIS.len()] = &[
     describe_log_dirs::HANDLER,
     sasl_authenticate::HANDLER,
     create_partitions::HANDLER,
+    create_delegation_token::HANDLER,
+    renew_delegation_token::HANDLER,
+    expire_delegation_token::HANDLER,
+    describe_delegation_token::HANDLER,
     delete_groups::HANDLER,
     elect_leaders::HANDLER,
     incremental_alter_configs::HANDLER,

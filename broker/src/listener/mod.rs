@@ -8,7 +8,7 @@
 //! the log and the object store need some, too.
 //!
 //! A connection's task waits for its address's `connection_creation_rate`. The TLS handshake follows, if its listener
-//! has one (`secure`).
+//! has one (`secure`). A connection that has not authenticated gives its place to a new one ([`Lobby`]).
 
 mod secure;
 
@@ -18,13 +18,13 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::select_all;
+use futures_util::future::{OptionFuture, select_all};
 use ottla_env::net::{Bound, Listener, Socket};
 use ottla_model::ClientKey;
 use tokio::task::{Id, JoinError, JoinSet};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-use crate::connection;
+use crate::connection::{self, Lobby, LobbyTicket};
 use crate::limits;
 use crate::options::ListenerOptions;
 use crate::service::Service;
@@ -70,6 +70,7 @@ struct Connections {
     /// The number of connections, by share key.
     per_share: BTreeMap<ClientKey, usize>,
     connections_max: usize,
+    lobby: Lobby,
     /// The time of the last line in the log about a refused one.
     refusal_logged: Option<Instant>,
 }
@@ -119,12 +120,20 @@ async fn serve_connection(
     listener: Arc<ListenerOptions>,
     socket: Socket,
     address: SocketAddr,
+    ticket: Option<LobbyTicket>,
 ) {
-    let Some(opened) = secure::open(&service, &listener, socket, address).await else { return };
+    let opened = tokio::select! {
+        biased;
+        opened = secure::open(&service, &listener, socket, address) => opened,
+        Some(()) = OptionFuture::from(ticket.as_ref().map(LobbyTicket::evicted)) => {
+            return service.context().metrics.kafka.connections_closed.with(["evicted"]).inc();
+        }
+    };
+    let Some(opened) = opened else { return };
     tokio::select! {
         biased;
         () = secure::until_invalid(&service, opened.tls.as_ref()) => {}
-        () = connection::serve(service.clone(), opened.socket, opened.caller) => {}
+        () = connection::serve(service.clone(), opened.socket, opened.caller, ticket) => {}
     }
 }
 
@@ -204,6 +213,7 @@ impl Connections {
             shares: BTreeMap::new(),
             per_share: BTreeMap::new(),
             connections_max,
+            lobby: Lobby::default(),
             refusal_logged: None,
         }
     }
@@ -224,10 +234,11 @@ impl Connections {
         let tls = self.service.security().tls.as_ref().filter(|_| listener.protocol.has_tls());
         let no_room = if tls.is_some_and(|tls| tls.acceptor.is_throttling(ip)) {
             Some("tls.handshakes_per_address")
-        } else if all >= self.connections_max {
-            Some("kafka.connections_max")
+        } else if !has_room(ip, of_address, of_address_max) {
+            (!self.lobby.evict(Some(share))).then_some("kafka.connections_per_address")
         } else {
-            (!has_room(ip, of_address, of_address_max)).then_some("kafka.connections_per_address")
+            (all >= self.connections_max && !self.lobby.evict(None))
+                .then_some("kafka.connections_max")
         };
         if let Some(setting) = no_room {
             self.service.context().metrics.kafka.connections_closed.with(["too_many"]).inc();
@@ -241,12 +252,13 @@ impl Connections {
         }
         let Some(wait) = self.service.admit_connection(ip) else { return false };
         self.service.context().metrics.kafka.connections_accepted.inc();
-        let service = self.service.clone();
+        let is_secured = listener.protocol.has_tls() || listener.protocol.has_sasl();
+        let (service, ticket) = (self.service.clone(), is_secured.then(|| self.lobby.enter(share)));
         let task = self.tasks.spawn(async move {
             if !wait.is_zero() {
                 ottla_env::delay(wait).await;
             }
-            serve_connection(service, listener, socket, address).await;
+            serve_connection(service, listener, socket, address, ticket).await;
         });
         self.shares.insert(task.id(), share);
         *self.per_share.entry(share).or_default() += 1;

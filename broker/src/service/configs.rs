@@ -8,7 +8,7 @@ use ottla_authorizer::{AuditEntry, Authorizer};
 use ottla_control_api::topic_configs::REPLICAS;
 use ottla_control_api::view::TopicInfo;
 use ottla_control_api::{ConfigsRefusal, OpError, retry};
-use ottla_format::command::{ChangeEntityConfigs, ChangeTopicConfigs, EntityConfigs};
+use ottla_format::command::{ChangeTopicConfigs, EntityConfigs};
 use ottla_model::{AclResource, GroupId, ResourceType, TopicName};
 use tokio::time::Instant;
 
@@ -298,22 +298,6 @@ impl Service {
         };
         let key = |at: usize| requested[at].0.change_key();
         ChangeTurns::new().in_slices(requested.len(), key, edit).await
-    }
-
-    /// The stored configs of everything but topics, with the quotas and credentials of clients.
-    pub(crate) async fn entity_configs(&self, caller: &Caller) -> Result<EntityConfigs, Kind> {
-        self.resolver(caller).cluster(AclOperation::DescribeConfigs)?;
-        entity::set_configs(&self.context).await
-    }
-
-    /// Stores checked quotas or credentials of clients.
-    pub(crate) async fn change_entity(
-        &self,
-        caller: &Caller,
-        change: ChangeEntityConfigs,
-    ) -> Result<(), ServiceError> {
-        self.resolver(caller).cluster(AclOperation::AlterConfigs)?;
-        entity::change_entity(&self.context, change).await
     }
 
     /// Changes configs that the caller may change, of a resource other than a topic. `compute` makes the change from

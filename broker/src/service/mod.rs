@@ -29,6 +29,7 @@
 //! | `quotas` | describes and alters quotas; charges connections and changes of topics |
 //! | `acls` | lists, creates and deletes ACLs |
 //! | `groups` | members of groups, and committed offsets |
+//! | `users`, `tokens` | SCRAM credentials; delegation tokens |
 //! | `change_turns`, `repeated` | rules for requests with many parts |
 
 mod access;
@@ -45,7 +46,9 @@ mod produce;
 mod quotas;
 pub(crate) mod repeated;
 mod resolver;
+mod tokens;
 mod topics;
+mod users;
 
 pub(crate) use access::Access;
 pub use acls::DeletedAcls;
@@ -70,11 +73,13 @@ pub use resolver::TopicKey;
 #[cfg(test)]
 pub(crate) use resolver::TopicLookup;
 pub(crate) use resolver::{AclOperation, is_internal, partition_of};
+pub(crate) use tokens::IssuedToken;
 pub(crate) use topics::random_id;
 pub use topics::{
     CreatedTopic, NewPartitions, NewTopic, TopicChangeOptions, TopicDeletion, TopicResults,
     TopicSizes,
 };
+pub(crate) use users::CredentialChange;
 
 pub use crate::caller::{Caller, Software};
 pub use crate::configs::edits::{ConfigEdit, EditKind};
@@ -82,7 +87,7 @@ pub use crate::configs::values::DescribedConfig;
 pub use crate::fetch_sessions::WantedPartition;
 pub use crate::routing::libraries::FollowedRefusals;
 pub use crate::routing::route::{LeaderEndpoint, LeaderHint};
-pub use crate::service_error::{ServiceError, ServiceErrorKind};
+pub use crate::service_error::{ServiceError, ServiceErrorKind, TokenRefusal};
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;

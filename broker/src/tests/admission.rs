@@ -187,6 +187,10 @@ async fn check_whole_requests(probe: &mut Probe) {
     probe.check::<DescribeAclsRequest>(|_, _| {}).await;
     probe.check::<DescribeLogDirsRequest>(|_, _| {}).await;
     probe.check::<SaslAuthenticateRequest>(|_, _| {}).await;
+    probe.check::<CreateDelegationTokenRequest>(|_, _| {}).await;
+    probe.check::<RenewDelegationTokenRequest>(|_, _| {}).await;
+    probe.check::<ExpireDelegationTokenRequest>(|_, _| {}).await;
+    probe.check::<DescribeDelegationTokenRequest>(|_, _| {}).await;
     probe.check::<AlterPartitionReassignmentsRequest>(|_, _| {}).await;
     probe.check::<ListPartitionReassignmentsRequest>(|_, _| {}).await;
     probe.check::<OffsetDeleteRequest>(|_, _| {}).await;
