@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 
-use ottla_authorizer::{AuditEntry, Authorizer};
+use ottla_authorizer::AuditEntry;
 use ottla_control_api::topic_configs::REPLICAS;
 use ottla_control_api::view::TopicInfo;
 use ottla_control_api::{ConfigsRefusal, OpError, retry};
@@ -86,7 +86,7 @@ pub struct ConfigReader<'a> {
     context: &'a Context,
     /// Its denials are audited already.
     resolver: Resolver<'a>,
-    authorizer: Option<&'a Authorizer>,
+    protections: broker::NodeProtections<'a>,
     /// The configs that are set for everything but topics.
     set: Result<EntityConfigs, Kind>,
 }
@@ -108,7 +108,9 @@ impl ConfigReader<'_> {
         let entity = NamedEntity::of(resource)?;
         let set = self.set.as_ref().map_err(|kind| *kind)?;
         match entity {
-            NamedEntity::Broker(name) => broker::describe(self.context, self.authorizer, set, name),
+            NamedEntity::Broker(name) => {
+                broker::describe(self.context, self.protections, set, name)
+            }
             NamedEntity::ClientMetrics(name) => client_metrics::describe(set, name),
             NamedEntity::Group(id) => group::describe(self.context, set, id.as_str()),
         }
@@ -186,8 +188,11 @@ impl Service {
         if allowed.iter().any(|resource| resource.kind == ResourceKind::TOPIC) {
             resolver.refresh(is_missing).await;
         }
-        let authorizer = self.security().authorizer.as_deref();
-        ConfigReader { context, resolver: resolver.quiet(), authorizer, set }
+        let protections = broker::NodeProtections {
+            authorizer: self.security().authorizer.as_ref().map(|one| one.options()),
+            session_max: self.security().authenticator.as_ref().and_then(|one| one.session_max()),
+        };
+        ConfigReader { context, resolver: resolver.quiet(), protections, set }
     }
 
     /// The resources of these kinds, with their names: groups and subscriptions that have configs, brokers, topics. As

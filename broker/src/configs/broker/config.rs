@@ -1,9 +1,9 @@
 //! A config of brokers, and the origins of its value.
 
-use ottla_authorizer::Authorizer;
 use ottla_control_api::topic_configs::{ConfigEffect, TopicConfig};
 use ottla_model::FeatureLevel;
 
+use super::security::NodeProtections;
 use crate::configs::values::number_of;
 use crate::options::BrokerOptions;
 
@@ -23,8 +23,8 @@ pub struct BrokerConfig {
 pub enum ConfigOrigin {
     /// From this setting of the node.
     Setting(&'static str, fn(&BrokerOptions) -> String),
-    /// From this setting of the node's authorizer, if it has one.
-    Authorization(&'static str, fn(Option<&Authorizer>) -> String),
+    /// From this setting of the node's security.
+    Protection(&'static str, fn(NodeProtections<'_>) -> String),
     /// It is always the same.
     Fixed(&'static str),
     /// From the feature level of the cluster.
@@ -38,11 +38,11 @@ pub enum ConfigOrigin {
 }
 
 impl BrokerConfig {
-    /// Its value while no request has set one, on a broker without an authorizer.
+    /// Its value while no request has set one, on a broker without protections.
     pub fn initial_value(&self, options: &BrokerOptions, level: FeatureLevel) -> String {
         match self.origin {
             ConfigOrigin::Setting(_, value) => value(options),
-            ConfigOrigin::Authorization(_, value) => value(None),
+            ConfigOrigin::Protection(_, value) => value(NodeProtections::default()),
             ConfigOrigin::Level(value) => value(level).to_owned(),
             ConfigOrigin::Fixed(value)
             | ConfigOrigin::Accepted(value)

@@ -14,12 +14,12 @@ mod table;
 
 pub use page::reference_page;
 
-use ottla_authorizer::Authorizer;
 use ottla_control_api::topic_configs::TopicDefaults;
 use ottla_format::command::{ChangeEntityConfigs, ConfigEntity, EntityConfigs, EntityKind};
 use ottla_model::FeatureLevel;
 
 use self::config::{BrokerConfig, ConfigOrigin};
+pub(crate) use self::security::NodeProtections;
 pub(crate) use self::table::BROKER_CONFIGS;
 use super::entity::{change_entity, set_configs};
 use super::values::{
@@ -44,7 +44,7 @@ pub(crate) fn entity(name: &str) -> ConfigEntity {
 /// that were set.
 pub(crate) fn describe(
     context: &Context,
-    authorizer: Option<&Authorizer>,
+    protections: NodeProtections<'_>,
     set: &EntityConfigs,
     name: &str,
 ) -> Result<Vec<DescribedConfig>, ServiceError> {
@@ -59,8 +59,8 @@ pub(crate) fn describe(
     let defaults = BrokerOptions::default();
     let all = BROKER_CONFIGS.iter().map(|config| {
         let is_live = config.is_live();
-        let value = match (config.origin, authorizer) {
-            (ConfigOrigin::Authorization(_, value), Some(_)) => value(authorizer),
+        let value = match config.origin {
+            ConfigOrigin::Protection(_, value) => value(protections),
             _ => config.initial_value(&context.options, level),
         };
         let is_changed = value != config.initial_value(&defaults, level);
@@ -164,7 +164,7 @@ fn check(name: &str, value: &str, broker: &str) -> Result<(), ServiceError> {
         Some((ConfigOrigin::TopicDefault(config), _)) => {
             return config.check(value).or_else(refuse);
         }
-        Some((ConfigOrigin::Setting(setting, _) | ConfigOrigin::Authorization(setting, _), _)) => {
+        Some((ConfigOrigin::Setting(setting, _) | ConfigOrigin::Protection(setting, _), _)) => {
             let message = format!(
                 "{name} cannot be changed dynamically: change the node setting `{setting}` and \
                  restart"

@@ -25,7 +25,7 @@ pub fn reference_page() -> String {
     options.listeners.iter_mut().for_each(|one| one.advertise.port = one.listen.port());
     for config in BROKER_CONFIGS.iter() {
         let (effect, live) = match config.origin {
-            ConfigOrigin::Setting(setting, _) | ConfigOrigin::Authorization(setting, _) => {
+            ConfigOrigin::Setting(setting, _) | ConfigOrigin::Protection(setting, _) => {
                 ("honoured", format!("no: `{setting}`"))
             }
             ConfigOrigin::Fixed(_) | ConfigOrigin::Level(_) => ("fixed", "no".to_owned()),

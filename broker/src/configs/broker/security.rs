@@ -1,31 +1,48 @@
 //! The configs that show a broker's security. None of them has a secret or a path.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
-use ottla_authorizer::{Authorizer, AuthorizerOptions};
-use ottla_model::Principal;
+use ottla_authorizer::AuthorizerOptions;
+use ottla_model::{ClientAuth, Principal, SecurityProtocol};
 
 use super::config::{BrokerConfig, ConfigOrigin, fixed, setting};
-use crate::configs::values::{BOOLEAN, LIST, PASSWORD, STRING};
+use crate::configs::values::{BOOLEAN, LIST, LONG, PASSWORD, STRING};
 use crate::options::BrokerOptions;
 
 /// Tools recognize an authorizer with Kafka's rules by this name.
 const STANDARD_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 
+/// The protections of a node that are not among a broker's options. The default has none.
+#[derive(Clone, Copy, Default)]
+pub struct NodeProtections<'a> {
+    /// The options of its authorizer.
+    pub authorizer: Option<&'a AuthorizerOptions>,
+    /// The longest session of a client that has authenticated.
+    pub session_max: Option<Duration>,
+}
+
 pub(super) const SECURITY_CONFIGS: &[BrokerConfig] = &[
-    of_authorizer(
+    of_node(
         AuthorizerOptions::ALLOW_EVERYONE_CONFIG,
         BOOLEAN,
         "security.allow_everyone_if_no_acl_found",
-        |found| found.is_some_and(|one| one.options().allow_everyone_if_no_acl_found).to_string(),
+        |node| node.authorizer.is_some_and(|one| one.allow_everyone_if_no_acl_found).to_string(),
         "Whether everybody may use a resource that has no ACL.",
     ),
-    of_authorizer(
+    of_node(
         "authorizer.class.name",
         STRING,
         "security.authorization",
-        |found| found.map_or("", |_| STANDARD_AUTHORIZER).to_owned(),
+        |node| node.authorizer.map_or("", |_| STANDARD_AUTHORIZER).to_owned(),
         "Kafka's StandardAuthorizer when ACLs are enforced; otherwise empty.",
+    ),
+    of_node(
+        "connections.max.reauth.ms",
+        LONG,
+        "security.reauthentication_interval",
+        |node| node.session_max.unwrap_or_default().as_millis().to_string(),
+        "The time after which a SASL session must authenticate again; 0 for no limit.",
     ),
     setting(
         "listener.security.protocol.map",
@@ -42,7 +59,13 @@ pub(super) const SECURITY_CONFIGS: &[BrokerConfig] = &[
         "The SASL mechanisms of all listeners together.",
     ),
     of_java("ssl.cipher.suites", LIST),
-    of_java("ssl.client.auth", STRING),
+    setting(
+        "ssl.client.auth",
+        STRING,
+        "tls.client_auth",
+        client_auth,
+        "Whether the first SSL listener asks for a client certificate.",
+    ),
     fixed("ssl.enabled.protocols", LIST, "TLSv1.2,TLSv1.3", "The versions of TLS."),
     of_java("ssl.endpoint.identification.algorithm", STRING),
     of_java("ssl.key.password", PASSWORD),
@@ -61,7 +84,7 @@ pub(super) const SECURITY_CONFIGS: &[BrokerConfig] = &[
     of_java("ssl.truststore.location", STRING),
     of_java("ssl.truststore.password", PASSWORD),
     fixed("ssl.truststore.type", STRING, "PEM", "The format of the authorities' certificates."),
-    of_authorizer(
+    of_node(
         AuthorizerOptions::SUPER_USERS_CONFIG,
         STRING,
         "security.super_users",
@@ -70,14 +93,14 @@ pub(super) const SECURITY_CONFIGS: &[BrokerConfig] = &[
     ),
 ];
 
-const fn of_authorizer(
+const fn of_node(
     name: &'static str,
     value_type: i8,
     setting: &'static str,
-    value: fn(Option<&Authorizer>) -> String,
+    value: fn(NodeProtections<'_>) -> String,
     doc: &'static str,
 ) -> BrokerConfig {
-    BrokerConfig { name, value_type, origin: ConfigOrigin::Authorization(setting, value), doc }
+    BrokerConfig { name, value_type, origin: ConfigOrigin::Protection(setting, value), doc }
 }
 
 /// A config of Java's TLS, which tools expect in the list.
@@ -96,7 +119,12 @@ fn mechanisms(options: &BrokerOptions) -> String {
     all.into_iter().map(|one| one.name()).collect::<Vec<_>>().join(",")
 }
 
-fn super_users(authorizer: Option<&Authorizer>) -> String {
-    let users = authorizer.into_iter().flat_map(|one| &one.options().super_users);
+fn client_auth(options: &BrokerOptions) -> String {
+    let first = options.listeners.iter().find(|one| one.protocol == SecurityProtocol::Ssl);
+    first.map_or(ClientAuth::None, |one| one.client_auth).name().to_owned()
+}
+
+fn super_users(node: NodeProtections<'_>) -> String {
+    let users = node.authorizer.into_iter().flat_map(|one| &one.super_users);
     users.map(Principal::as_str).collect::<Vec<_>>().join(";")
 }

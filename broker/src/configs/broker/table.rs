@@ -59,7 +59,6 @@ const OTHER_CONFIGS: &[BrokerConfig] = &[
         |options| options.edge.idle_max.as_millis().to_string(),
         "The time after which an idle connection is closed.",
     ),
-    fixed("connections.max.reauth.ms", LONG, "0", "Authentication is not supported yet."),
     setting(
         "default.replication.factor",
         INT,

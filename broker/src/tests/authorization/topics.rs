@@ -122,6 +122,8 @@ async fn the_configs_of_a_broker_show_its_security() {
         ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
         ("listener.security.protocol.map", "PLAINTEXT:PLAINTEXT"),
         ("sasl.enabled.mechanisms", ""),
+        ("ssl.client.auth", "none"),
+        ("connections.max.reauth.ms", "0"),
     ] {
         let config = configs.iter().find(|config| &*config.name == name).unwrap();
         assert_eq!((config.value.as_deref(), config.read_only), (Some(value), true), "{name}");
