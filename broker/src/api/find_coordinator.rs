@@ -23,7 +23,7 @@ use kafka_protocol::ResponseError as Kafka;
 use kafka_protocol::messages::find_coordinator_response::Coordinator;
 use kafka_protocol::messages::{ApiKey, BrokerId, FindCoordinatorRequest, FindCoordinatorResponse};
 use kafka_protocol::protocol::StrBytes;
-use ottla_model::GroupId;
+use ottla_model::{AclOperation, GroupId, ResourceType};
 
 use super::Handler;
 use crate::group::Coordinators;
@@ -40,8 +40,11 @@ pub(super) const HANDLER: Handler = Handler {
 
 /// The key type of groups.
 const GROUP: i8 = 0;
-/// The key type of transactional ids; 2 are share partitions.
+/// The key type of transactional ids.
 const TRANSACTION: i8 = 1;
+/// The key type of share partitions, for which only nodes may ask, and its first version.
+const SHARE: i8 = 2;
+const SHARE_FROM: i16 = 6;
 
 /// From this version on a request has a list of keys, and the response a coordinator for each.
 const KEY_LIST: i16 = 4;
@@ -88,6 +91,12 @@ pub(crate) async fn respond(
     version: i16,
     request: FindCoordinatorRequest,
 ) -> FindCoordinatorResponse {
+    if request.key_type == SHARE
+        && version >= SHARE_FROM
+        && let Err(kind) = groups.access().cluster(AclOperation::ClusterAction)
+    {
+        return ApiResponse::refusal(request, version, &ServiceError::explained(kind));
+    }
     let mut finder = Finder::new(groups, request.key_type);
     if version >= KEY_LIST {
         let mut coordinators = Vec::with_capacity(request.coordinator_keys.len());
@@ -123,6 +132,13 @@ impl<'a> Finder<'a> {
     }
 
     fn find(&mut self, key: &StrBytes) -> Coordinator {
+        let access = self.groups.access();
+        if self.key_type == TRANSACTION
+            && let Err(kind) =
+                access.require(AclOperation::Describe, ResourceType::TransactionalId, key)
+        {
+            return failed(key, kind.kafka(), None);
+        }
         if self.key_type != GROUP {
             let message = "only consumer groups have a coordinator in this version of Ottla";
             let error = match self.key_type {

@@ -5,7 +5,7 @@
 //!
 //! Source: Kafka's `AuthHelper`.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use ottla_authorizer::{AuditEntry, Authorizer};
 use ottla_model::{AclOperation, AclResource, ResourceType};
@@ -24,7 +24,12 @@ pub(crate) struct Access<'a> {
     /// `None`: every check passes.
     authorizer: Option<&'a Arc<Authorizer>>,
     audits_denials: bool,
+    any_topic: Option<&'a AnyTopicMemo>,
 }
+
+/// The first result of [`Access::permits_any_topic`] in a request. It may take a look at all of the caller's ACLs, and
+/// a request may have very many unknown ids.
+pub(super) type AnyTopicMemo = OnceLock<(AclOperation, bool)>;
 
 impl Service {
     /// The checks of a caller.
@@ -35,7 +40,8 @@ impl Service {
 
 impl<'a> Access<'a> {
     pub(super) fn new(security: &'a BrokerSecurity, caller: &'a Caller) -> Self {
-        Self { caller, security, authorizer: security.authorizer.as_ref(), audits_denials: true }
+        let authorizer = security.authorizer.as_ref();
+        Self { caller, security, authorizer, audits_denials: true, any_topic: None }
     }
 
     /// The caller.
@@ -46,6 +52,11 @@ impl<'a> Access<'a> {
     /// The same checks, whose denials are not audited.
     pub fn quiet(self) -> Self {
         Self { audits_denials: false, ..self }
+    }
+
+    /// The same checks, for a request that names topics by id.
+    pub(super) fn remembering(self, memo: &'a AnyTopicMemo) -> Self {
+        Self { any_topic: Some(memo), ..self }
     }
 
     /// No further checks, for the rest of an operation that is authorized as a whole.
@@ -85,9 +96,13 @@ impl<'a> Access<'a> {
         let Some(authorizer) = self.authorizer else { return true };
         let allows = |one| authorizer.allows_any(self.caller.requester(), one, ResourceType::Topic);
         // Kafka's check by type knows no implied operations.
-        match operation {
+        let decide = || match operation {
             Describe => [Describe, Read, Write, Delete, Alter].into_iter().any(allows),
             _ => allows(operation),
+        };
+        match self.any_topic.map(|memo| *memo.get_or_init(|| (operation, decide()))) {
+            Some((decided, is_allowed)) if decided == operation => is_allowed,
+            _ => decide(),
         }
     }
 

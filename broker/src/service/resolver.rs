@@ -19,7 +19,7 @@ pub(crate) use ottla_model::AclOperation;
 use ottla_model::{GroupId, PartitionId, PartitionIndex, ResourceType, TopicId, TopicName};
 
 use super::PartitionsOf;
-use super::access::Access;
+use super::access::{Access, AnyTopicMemo};
 use crate::context::Context;
 use crate::group::GroupError;
 use crate::limits::VIEW_REFRESH_MAX;
@@ -85,7 +85,12 @@ pub(super) struct Resolver<'a> {
     pub access: Access<'a>,
 }
 
-impl Resolver<'_> {
+impl<'a> Resolver<'a> {
+    /// The same for a request that names topics by id.
+    pub fn remembering(self, memo: &'a AnyTopicMemo) -> Self {
+        Self { access: self.access.remembering(memo), ..self }
+    }
+
     /// The same for probes and second looks, whose denials are not audited.
     pub fn quiet(self) -> Self {
         Self { access: self.access.quiet(), ..self }

@@ -13,6 +13,7 @@ use super::preferred_replica::PreferredReplicas;
 use super::{FetchOptions, FetchOutcome, TopicRecords};
 use crate::limits;
 use crate::routing::route::ClientRoute;
+use crate::service::access::AnyTopicMemo;
 use crate::service::resolver::{AclOperation, Resolver, partition_of};
 use crate::service::{TopicKey, WantedPartition};
 use crate::service_error::{NamedBy, ServiceErrorKind as Kind};
@@ -57,7 +58,8 @@ impl ResponseTopics {
         requested: impl Iterator<Item = (TopicKey<'a>, WantedPartition)>,
     ) -> (Self, FetchPartitions) {
         let (mut response, mut partitions) = (Self::default(), FetchPartitions::default());
-        let mut current = None;
+        let (mut current, memo) = (None, AnyTopicMemo::new());
+        let resolver = resolver.remembering(&memo);
         for (position, (named, wanted)) in requested.enumerate() {
             let (_, topic) = match current.take_if(|(last, _)| *last == named) {
                 Some(current) => current,

@@ -14,6 +14,7 @@ use crate::record_check::UncheckedBatch;
 use crate::routing::departures::Departures;
 use crate::routing::libraries::FollowedRefusals;
 use crate::routing::route::LeaderHint;
+use crate::service::access::AnyTopicMemo;
 use crate::service::repeated::RepeatedPartitions;
 use crate::service::resolver::{AclOperation, is_internal, partition_of};
 use crate::service::{Access, Caller, PartitionsOf, Service, TopicKey};
@@ -189,11 +190,13 @@ fn check_headers(
     terms: BatchTerms<'_>,
 ) -> Vec<ReceivedTopic> {
     let BatchTerms { acks, allows_zstd, departures, transaction } = terms;
+    let memo = AnyTopicMemo::new();
+    let resolver = service.resolver(caller).remembering(&memo);
     let acks_are_valid = matches!(acks, -1..=1);
     let repeated =
         RepeatedPartitions::of(topics.iter().map(|named| (named.topic, named.indexes())));
     let received_topic = |(topic_at, named): (usize, PartitionsOf<TopicKey<'_>, Bytes>)| {
-        let resolve = |()| service.resolver(caller).topic(AclOperation::Write, named.topic);
+        let resolve = |()| resolver.topic(AclOperation::Write, named.topic);
         let topic = match transaction.and_then(resolve) {
             Ok(topic) if is_internal(&topic) => Err(Kind::InvalidTopic),
             topic => topic.map(|topic| (service.context.cluster.of_topic(&topic), topic)),

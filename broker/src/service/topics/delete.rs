@@ -9,6 +9,7 @@ use ottla_model::{ResourceType, TopicId};
 use tokio::time::Instant;
 
 use super::{TopicResults, change_deadline, change_each, refuse_repeated, wait_for};
+use crate::service::access::AnyTopicMemo;
 use crate::service::resolver::{Resolver, check_changeable};
 use crate::service::{AclOperation, Caller, Service, TopicKey};
 use crate::service_error::{NamedBy, ServiceError, ServiceErrorKind as Kind};
@@ -30,8 +31,8 @@ impl Service {
         requested: Vec<TopicDeletion<'_>>,
         timeout: Duration,
     ) -> TopicResults<Arc<TopicInfo>> {
-        let deadline = change_deadline(timeout);
-        let resolver = self.resolver(caller).or_cluster(AclOperation::Delete);
+        let (deadline, memo) = (change_deadline(timeout), AnyTopicMemo::new());
+        let resolver = self.resolver(caller).remembering(&memo).or_cluster(AclOperation::Delete);
         let (mut results, others) = refuse_repeated(&requested, |topic| *topic);
         let is_missing = others.iter().any(|at| {
             let TopicDeletion { name, id } = requested[*at];
@@ -48,8 +49,11 @@ impl Service {
 
     /// The name of a topic that the caller may describe.
     pub(crate) fn visible_name(&self, caller: &Caller, id: TopicId) -> Option<String> {
-        let topic = self.resolver(caller).quiet().topic(AclOperation::Describe, TopicKey::Id(id));
-        topic.ok().map(|topic| topic.name.to_string())
+        let resolver = self.resolver(caller);
+        let topic = resolver.granted().topic(AclOperation::Describe, TopicKey::Id(id)).ok()?;
+        resolver
+            .permits(AclOperation::Describe, topic.name.as_str())
+            .then(|| topic.name.to_string())
     }
 
     async fn delete_topic(

@@ -12,6 +12,7 @@ use tokio::time::Instant;
 use super::create::create_automatically;
 use crate::context::Context;
 use crate::limits;
+use crate::service::access::AnyTopicMemo;
 use crate::service::resolver::Resolver;
 use crate::service::{
     AclOperation, Caller, PartitionsOf, Service, TopicKey, is_internal, partition_of,
@@ -60,7 +61,8 @@ impl Service {
         requested: Vec<TopicKey<'_>>,
         may_create: bool,
     ) -> Vec<Result<Arc<TopicInfo>, Kind>> {
-        let resolver = self.resolver(caller);
+        let memo = AnyTopicMemo::new();
+        let resolver = self.resolver(caller).remembering(&memo);
         let is_missing = requested.iter().any(|key| resolver.lacks(AclOperation::Describe, *key));
         if !requested.is_empty() {
             resolver.refresh(is_missing).await;

@@ -30,6 +30,7 @@ const MISSING: &str = "missing";
 
 /// A right, with the code of its denial.
 type NeededRight = (AclBinding, i16);
+type RightOf = fn(AclOperation) -> NeededRight;
 
 /// The subject of a request.
 #[derive(Clone, Copy)]
@@ -181,8 +182,12 @@ async fn check_topics(probe: &mut RightsProbe) {
 }
 
 async fn check_configs(probe: &mut RightsProbe) {
+<<<<<<< HEAD
     type Right = fn(AclOperation) -> NeededRight;
     let kinds: [(i8, Right); 5] =
+=======
+    let kinds: [(i8, RightOf); 5] =
+>>>>>>> 0c2a257b (wip)
         [(2, topic), (4, cluster), (8, cluster), (16, cluster), (32, group)];
     for (kind, right) in kinds {
         let fill = |r: &mut DescribeConfigsRequest, s: Subject| {
@@ -210,6 +215,13 @@ async fn check_members(probe: &mut RightsProbe) {
         _ => r.coordinator_keys.push(text(s.name)),
     };
     probe.check(&[group(Describe)], fill).await;
+    probe.guarded.set(&[]);
+    for (key_type, code) in [(1, TRANSACTION_DENIED), (2, CLUSTER_DENIED)] {
+        let other = FindCoordinatorRequest::default().with_key_type(key_type);
+        let response =
+            probe.guarded.client.call(6, &other.with_coordinator_keys(vec![text("k")])).await;
+        assert_eq!(errors(&response), [code].into());
+    }
     probe.check(&[group(Read)], |r: &mut JoinGroupRequest, s| r.group_id = text(s.name)).await;
     probe.check(&[group(Read)], |r: &mut HeartbeatRequest, s| r.group_id = text(s.name)).await;
     probe.check(&[group(Read)], |r: &mut LeaveGroupRequest, s| r.group_id = text(s.name)).await;
