@@ -167,6 +167,11 @@ impl Authenticator {
         self.tokens
     }
 
+    /// The time after which every session must authenticate again.
+    pub fn session_max(&self) -> Option<Duration> {
+        self.session_max
+    }
+
     /// The key of delegation tokens; `None` without a secret and a bootstrap user. `cluster` is that of
     /// [`ServerExchange::new`](crate::ServerExchange::new).
     pub async fn token_key(&self, cluster: &[u8]) -> Option<TokenKey> {

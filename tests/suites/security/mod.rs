@@ -1,4 +1,5 @@
 //! TLS, SASL, ACLs and quotas, with real processes.
+mod enforce;
 mod nodes;
 mod quota;
 mod sasl;
