@@ -182,12 +182,7 @@ async fn check_topics(probe: &mut RightsProbe) {
 }
 
 async fn check_configs(probe: &mut RightsProbe) {
-<<<<<<< HEAD
-    type Right = fn(AclOperation) -> NeededRight;
-    let kinds: [(i8, Right); 5] =
-=======
     let kinds: [(i8, RightOf); 5] =
->>>>>>> 0c2a257b (wip)
         [(2, topic), (4, cluster), (8, cluster), (16, cluster), (32, group)];
     for (kind, right) in kinds {
         let fill = |r: &mut DescribeConfigsRequest, s: Subject| {
