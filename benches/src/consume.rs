@@ -29,6 +29,8 @@ pub struct ReadLoad<'a> {
     pub records: Option<u64>,
     /// The consumers' `max.partition.fetch.bytes`.
     pub partition_fetch_bytes: usize,
+    /// Additional settings of the client.
+    pub settings: &'a [(&'a str, &'a str)],
 }
 
 impl<'a> ReadLoad<'a> {
@@ -41,6 +43,7 @@ impl<'a> ReadLoad<'a> {
             rounds: 1,
             records: None,
             partition_fetch_bytes: 1 << 20,
+            settings: &[],
         }
     }
 
@@ -58,7 +61,11 @@ impl<'a> ReadLoad<'a> {
     }
 
     fn run_consumer(&self, bootstrap: &str, number: i32) -> Result<()> {
-        let consumer: BaseConsumer = ClientConfig::new()
+        let mut config = ClientConfig::new();
+        for (name, value) in self.settings {
+            config.set(*name, *value);
+        }
+        let consumer: BaseConsumer = config
             .set("bootstrap.servers", bootstrap)
             .set("group.id", "bench")
             .set("enable.auto.commit", "false")

@@ -11,6 +11,7 @@
 //! | Case | Measures |
 //! | --- | --- |
 //! | `throughput` | four idempotent producers, 16 partitions, then consumers: from the cache, and from cold objects |
+//! | `tls` | the producers and the tail of `throughput`, over TLS |
 //! | `merged` | catching up on small pieces of 1,000 partitions, before and after a merge |
 //! | `codecs` | the same producers with text and each codec |
 //! | `one` | one idempotent producer, one partition |
@@ -76,8 +77,9 @@ struct Bench {
 }
 
 /// The cases of a run that names none.
-const DEFAULT_CASES: [&str; 12] = [
+const DEFAULT_CASES: [&str; 13] = [
     "throughput",
+    "tls",
     "merged",
     "codecs",
     "one",
@@ -138,6 +140,7 @@ async fn measure(cases: &[String]) -> Result<()> {
 async fn run_case(bench: &mut Bench, case: &str) -> Result<()> {
     match case {
         "throughput" => cases::throughput::run(bench).await,
+        "tls" => cases::tls::run(bench).await,
         "merged" => cases::merged::run(bench).await,
         "codecs" => cases::codecs::run(bench).await,
         "one" => cases::one::run(bench).await,

@@ -112,7 +112,7 @@ impl Side {
 /// A running server.
 pub struct Running {
     pub server: Server,
-    scratch: Scratch,
+    pub scratch: Scratch,
 }
 
 /// Seconds on the clock and of the server's processors.

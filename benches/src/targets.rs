@@ -66,6 +66,16 @@ pub const TAIL: [Measure; 2] = [
     measure("Consume the tail", WALL, Target::None),
     measure("Consume the tail", CPU, TimesKafka(1.5)),
 ];
+/// [`PRODUCE`] over TLS.
+pub const TLS_PRODUCE: [Measure; 2] = [
+    measure("Produce over TLS, 4 producers", WALL, Target::None),
+    measure("Produce over TLS, 4 producers", CPU, TimesKafka(2.5)),
+];
+/// [`TAIL`] over TLS.
+pub const TLS_TAIL: [Measure; 2] = [
+    measure("Consume the tail over TLS", WALL, Target::None),
+    measure("Consume the tail over TLS", CPU, TimesKafka(2.5)),
+];
 /// After a restart, with the page cache dropped.
 pub const CATCH_UP: [Measure; 2] = [
     measure("Catch up, cold page cache", WALL, Target::None),

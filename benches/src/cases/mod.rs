@@ -15,3 +15,4 @@ pub mod overhead;
 pub mod remote;
 pub mod start;
 pub mod throughput;
+pub mod tls;

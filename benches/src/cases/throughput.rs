@@ -22,9 +22,9 @@ use ottla_benches::consume::ReadLoad;
 use ottla_benches::produce::Load;
 
 /// 61 MB: by default a third of the tail's part of Ottla's cache.
-const TAIL_RECORDS: u64 = 60_000;
+pub const TAIL_RECORDS: u64 = 60_000;
 /// The number of times that each is read.
-const TAIL_ROUNDS: u64 = 20;
+pub const TAIL_ROUNDS: u64 = 20;
 
 pub async fn run(bench: &mut Bench) -> Result<()> {
     for run in 1..=bench.runs {

@@ -36,12 +36,13 @@ struct Section {
     comparison: Option<&'static str>,
 }
 
-const SECTIONS: [Section; 4] = [
+const SECTIONS: [Section; 5] = [
     Section {
         region: "one-node",
         cases: &["throughput", "one", "merged", "latency"],
         comparison: Some("One node of Kafka and of Ottla"),
     },
+    Section { region: "tls", cases: &["tls"], comparison: Some("One node of each, over TLS") },
     Section {
         region: "three-nodes",
         cases: &["cluster"],
