@@ -4,7 +4,9 @@
 
 use ottla_broker::ListenerOptions;
 use ottla_config::{Config, Kafka, Role, is_secure_scheme};
+use ottla_env::Clock;
 use ottla_model::{ClientAuth, SecurityProtocol};
+use ottla_tls::{Certificates, TlsFiles};
 
 use crate::options_error::{OptionsError, require};
 
@@ -106,6 +108,38 @@ fn check_needs(listeners: &[ListenerOptions], config: &Config) -> Result<(), Opt
          kafka.listener_client_auth to SASL_SSL:required"
     );
     Ok(())
+}
+
+/// The reasons for which clients will refuse the certificate. They are warnings: a client can turn its checks off.
+pub(super) fn certificate_warnings(listeners: &[ListenerOptions], config: &Config) -> Vec<String> {
+    let with_tls: Vec<_> = listeners.iter().filter(|one| one.protocol.has_tls()).collect();
+    if with_tls.is_empty() || !config.node.roles.has(Role::Broker) {
+        return Vec::new();
+    }
+    let (certificate, key) = (config.tls.certificate_file.clone(), config.tls.key_file.clone());
+    let (files, clock) = (TlsFiles { certificate, key, ..TlsFiles::default() }, Clock::system());
+    let Some(own) =
+        Certificates::load("tls", files, clock.clone()).ok().and_then(|loaded| loaded.own())
+    else {
+        return Vec::new();
+    };
+    let uncovered =
+        with_tls.iter().filter(|one| !own.is_valid_for(&one.advertise.host)).map(|one| {
+            format!(
+                "lacks the subject alternative name {}, which listener {} advertises",
+                one.advertise.host, one.name
+            )
+        });
+    let others = [
+        (!own.may_serve()).then(|| "lacks the extended key usage serverAuth".to_owned()),
+        (clock.now() < own.not_before()).then(|| "is not valid yet".to_owned()),
+    ];
+    let flaws = uncovered.chain(others.into_iter().flatten());
+    flaws
+        .map(|flaw| {
+            format!("tls.certificate_file: clients will refuse the certificate, because it {flaw}")
+        })
+        .collect()
 }
 
 #[cfg(test)]
