@@ -35,7 +35,7 @@ pub async fn run(bench: &mut Bench) -> Result<()> {
     for run in 1..=bench.runs {
         println!("delayed, run {run} of {}", bench.runs);
         let scratch = Scratch::new("bench-delayed")?;
-        let node = start(&scratch).await?;
+        let node = Box::pin(start(&scratch)).await?;
         let bootstrap = node.kafka_address().context("no broker")?.to_string();
         measure(bench, &bootstrap, ("large", &LARGE), DELAYED_LARGE).await?;
         measure(bench, &bootstrap, ("default", &[]), DELAYED_DEFAULT).await?;
