@@ -44,17 +44,31 @@ impl Kafka {
 
     /// The same with more settings: lines of a properties file.
     pub async fn start_with(scratch: &Scratch, settings: &str) -> Result<Self> {
-        let mut nodes = Self::start_nodes(scratch, 1, settings).await?;
+        Self::start_with_listeners(scratch, &[], settings).await
+    }
+
+    /// The same with more listeners, such as `SASL_PLAINTEXT://127.0.0.1:9095`.
+    pub async fn start_with_listeners(
+        scratch: &Scratch,
+        listeners: &[&str],
+        settings: &str,
+    ) -> Result<Self> {
+        let mut nodes = Self::start_nodes(scratch, 1, listeners, settings).await?;
         nodes.pop().context("no node")
     }
 
     /// Starts the nodes of a cluster and waits until each of them knows all. A topic without another
     /// replication factor has a replica on every node, of which a majority acknowledges.
     pub async fn start_cluster(scratch: &Scratch, nodes: usize) -> Result<Vec<Self>> {
-        Self::start_nodes(scratch, nodes, "").await
+        Self::start_nodes(scratch, nodes, &[], "").await
     }
 
-    async fn start_nodes(scratch: &Scratch, nodes: usize, more: &str) -> Result<Vec<Self>> {
+    async fn start_nodes(
+        scratch: &Scratch,
+        nodes: usize,
+        listeners: &[&str],
+        more: &str,
+    ) -> Result<Vec<Self>> {
         let ports: Vec<(u16, u16)> =
             (0..nodes).map(|_| Ok((ports::free()?, ports::free()?))).collect::<Result<_>>()?;
         let voters: Vec<String> = (1..)
@@ -64,7 +78,7 @@ impl Kafka {
         let mut cluster = Vec::new();
         for (id, ports) in (1..).zip(&ports) {
             let settings = scratch.path().join(format!("kafka-{id}.properties"));
-            fs::write(&settings, properties(scratch, id, *ports, &voters) + more)?;
+            fs::write(&settings, properties(scratch, id, *ports, &voters, listeners) + more)?;
             let process = start(scratch, id, &settings).await?;
             cluster.push(Self { port: ports.0, process });
         }
@@ -104,15 +118,17 @@ fn properties(
     id: usize,
     (port, controller): (u16, u16),
     voters: &[String],
+    listeners: &[&str],
 ) -> String {
+    let more = listeners.iter().fold(String::new(), |more, listener| more + "," + listener);
     let replicas = voters.len();
     let majority = replicas / 2 + 1;
     format!(
         "process.roles=broker,controller\n\
          node.id={id}\n\
          controller.quorum.voters={}\n\
-         listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller}\n\
-         advertised.listeners=PLAINTEXT://127.0.0.1:{port}\n\
+         listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller}{more}\n\
+         advertised.listeners=PLAINTEXT://127.0.0.1:{port}{more}\n\
          controller.listener.names=CONTROLLER\n\
          log.dirs={}\n\
          default.replication.factor={replicas}\n\

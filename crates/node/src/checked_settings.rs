@@ -9,6 +9,7 @@ use ottla_config::{ByteSize, Config, LoadedConfig, Role, is_secure_scheme};
 use ottla_object_io::StoreUrl;
 
 use crate::advertised_address::unusable_addresses;
+use crate::listener_security::certificate_warnings;
 use crate::memory::{MachineMemory, MemoryPlan};
 use crate::options::NodeOptions;
 use crate::options_error::{OptionsError, require};
@@ -52,6 +53,7 @@ impl CheckedSettings {
         let mut warnings = settings.warnings.clone();
         warnings.extend(check_local_store(config, &options)?);
         warnings.extend(misleading_listeners(config));
+        warnings.extend(certificate_warnings(&options.broker.listeners, config));
         warnings.extend(memory.as_ref().and_then(MemoryPlan::warning));
         let mut problems = unusable_addresses(&options);
         problems.extend(memory.as_ref().and_then(MemoryPlan::problem));

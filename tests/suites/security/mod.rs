@@ -3,3 +3,4 @@ mod enforce;
 mod nodes;
 mod quota;
 mod sasl;
+mod tls;
