@@ -6,8 +6,9 @@
 //! A small debt is tolerated, so bursts pass. Beyond it the account is *strict*: clients wait for all of the debt, the
 //! burst included. A run from a cold start therefore has the rate of the quota.
 //!
-//! A request is served before it is paid for, so a flood is always one request ahead. A megabyte is a tenth of ten
-//! seconds at 1 MB/s. A strict account of bytes therefore charges its largest request once more, as a *deposit*.
+//! A request is served before it is paid for, so a flood is up to one request ahead. A megabyte is a tenth of ten
+//! seconds at 1 MB/s. A strict account of bytes therefore charges half of its largest request and its credit once more,
+//! as a *deposit*. The flood is then within half a request of its quota, in either direction.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -64,7 +65,8 @@ impl QuotaBalance {
             return;
         }
         if matches!(kind, QuotaKind::ProducerByteRate | QuotaKind::ConsumerByteRate) {
-            let increase = cost.min(limits::DEPOSIT_MAX).saturating_sub(self.deposit);
+            let deposit = cost.min(cost / 2 + limits::CREDIT_MAX).min(limits::DEPOSIT_MAX);
+            let increase = deposit.saturating_sub(self.deposit);
             self.deposit += increase;
             self.paid_at += increase;
         }
