@@ -3,13 +3,18 @@
 use std::collections::BTreeMap;
 
 /// Fields that differ between any two servers, or between two runs.
-const NOT_COMPARED: [&str; 23] = [
+const NOT_COMPARED: [&str; 31] = [
     "broker_port",
     "cluster_id",
     "controller_id",
+    "expiry_timestamp",
+    "expiry_timestamp_ms",
     "finalized_features_epoch",
+    "hmac",
     "host",
     "host_name",
+    "issue_timestamp",
+    "issue_timestamp_ms",
     "last_caught_up_timestamp",
     "last_fetch_timestamp",
     "last_timestamp",
@@ -17,6 +22,8 @@ const NOT_COMPARED: [&str; 23] = [
     "listeners",
     "log_dir",
     "log_end_offset",
+    "max_timestamp",
+    "max_timestamp_ms",
     "member_id",
     "offset_lag",
     "port",
@@ -24,6 +31,7 @@ const NOT_COMPARED: [&str; 23] = [
     "replica_directory_id",
     "size",
     "throttle_time_ms",
+    "token_id",
     "topic_id",
     "total_bytes",
     "usable_bytes",

@@ -4,11 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use ottla_env::delay;
 use tokio::time::Instant;
 
-use super::KNOWN;
 use super::answer::PRESENT;
 use super::case::Case;
 use super::server::{CONNECTION, Fields, SILENT, Server};
@@ -46,12 +45,14 @@ pub struct Comparison {
     shared: BTreeSet<(i16, i16)>,
     /// Those with a varied question.
     varied: BTreeSet<(i16, i16)>,
+    /// The APIs with a question of users.
+    asked_by_users: BTreeSet<i16>,
     /// Questions that no version can ask.
     never_asked: Vec<String>,
     /// The list of known differences.
     known: BTreeSet<String>,
-    /// The differences in the known form: `API case field: Kafka's value | Ottla's value`, each with its versions.
-    found: BTreeMap<String, BTreeSet<i16>>,
+    /// The differences in the known form: `API case field: Kafka's value | Ottla's value`, each with its versions or users.
+    found: BTreeMap<String, BTreeSet<String>>,
 }
 
 impl Comparison {
@@ -65,8 +66,8 @@ impl Comparison {
         }
         let is_difference = |line: &&str| !line.is_empty() && !line.starts_with('#');
         let known = known.lines().filter(is_difference).map(str::to_owned).collect();
-        let (varied, never_asked, found) = (BTreeSet::new(), Vec::new(), BTreeMap::new());
-        Self { kafka, ottla, shared, varied, never_asked, known, found }
+        let (varied, asked_by_users, never_asked, found) = Default::default();
+        Self { kafka, ottla, shared, varied, asked_by_users, never_asked, known, found }
     }
 
     /// The versions that can ask a question, with the bodies for both servers.
@@ -120,9 +121,73 @@ impl Comparison {
         Ok(())
     }
 
-    /// Sends a request to both servers.
+    /// Asks a question as each user: the first one in every version, the others in the oldest and the newest.
+    /// `setup` is asked anonymously before each. Differences that an anonymous super user sees too are not repeated,
+    /// and texts for people do not count.
+    pub async fn ask_as_each(
+        &mut self,
+        users: &[String],
+        case: &Case,
+        setup: Option<&Case>,
+    ) -> Result<()> {
+        let requests = self.requests(case);
+        ensure!(!requests.is_empty(), "no version can ask {} {}", case.api(), case.name);
+        let mut found: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+        for (at, (version, bodies)) in requests.iter().enumerate() {
+            let is_for_all = at + 1 == requests.len() || (at == 0 && setup.is_none());
+            let users = if is_for_all { users } else { &users[..1] };
+            let mut usual = Vec::new();
+            // The second answer of the super user shows the state that the first question leaves.
+            for user in [None, None].into_iter().chain(users.iter().map(|user| Some(&**user))) {
+                if let Some(setup) = setup {
+                    self.tell(setup).await?;
+                }
+                let deadline = Instant::now() + LEARNT_WITHIN;
+                let differences = loop {
+                    let mut new =
+                        self.differences_of(user, case, case.name, *version, bodies).await?;
+                    new.retain(|found| !usual.contains(found) && !found.contains("error_message"));
+                    if !case.follows_change || new.is_empty() || Instant::now() >= deadline {
+                        break new;
+                    }
+                    delay(Duration::from_millis(50)).await;
+                };
+                match user {
+                    None => usual.extend(differences),
+                    Some(user) => differences.into_iter().for_each(|difference| {
+                        found.entry(difference).or_default().insert(user.to_owned());
+                    }),
+                }
+            }
+        }
+        for (difference, users) in found {
+            let line = format!("{} {} ({} users) {difference}", case.api(), case.name, users.len());
+            self.found.insert(line, users);
+        }
+        self.asked_by_users.insert(case.key);
+        Ok(())
+    }
+
+    /// Sends a request in its newest version, for its effect alone.
+    pub async fn tell(&mut self, case: &Case) -> Result<()> {
+        let (version, bodies) = self.requests(case).pop().context("no version can ask")?;
+        self.differences(case, case.name, version, &bodies).await.map(drop)
+    }
+
+    /// Sends an anonymous request to both servers.
     async fn differences(
         &mut self,
+        case: &Case,
+        name: &str,
+        version: i16,
+        bodies: &[Vec<u8>; 2],
+    ) -> Result<Vec<String>> {
+        self.differences_of(None, case, name, version, bodies).await
+    }
+
+    async fn differences_of(
+        &mut self,
+        user: Option<&str>,
         case: &Case,
         name: &str,
         version: i16,
@@ -131,8 +196,8 @@ impl Comparison {
         let silence = format!("{} {name} {CONNECTION}: {SILENT} | {ANSWERED}", case.api());
         let of_kafka = if self.known.contains(&silence) { SILENCE } else { ANSWER_WITHIN };
         let answers = tokio::try_join!(
-            self.kafka.ask(case, version, theirs, of_kafka),
-            self.ottla.ask(case, version, ours, ANSWER_WITHIN)
+            self.kafka.ask(user, case, version, theirs, of_kafka),
+            self.ottla.ask(user, case, version, ours, ANSWER_WITHIN)
         );
         let question = || format!("{} {version}, {}: {name}", case.api(), case.name);
         let (theirs, ours) = answers.with_context(question)?;
@@ -142,30 +207,30 @@ impl Comparison {
     fn note(&mut self, case: &Case, name: &str, version: i16, differences: Vec<String>) {
         for difference in differences {
             let line = format!("{} {name} {difference}", case.api());
-            self.found.entry(line).or_default().insert(version);
+            self.found.entry(line).or_default().insert(format!("v{version}"));
         }
     }
 
-    /// All that has to be decided or changed, in the form of the list of known differences. Empty: the list is right,
-    /// and the questions cover every version.
-    pub fn report(&self) -> Result<String> {
+    /// All that has to be decided or changed, in the form of the list of known differences. Empty: the list in
+    /// `file` is right.
+    pub fn report(&self, file: &str) -> Result<String> {
         let mut report = String::new();
         // Differences of the same versions often have the same reason.
-        let mut new: BTreeMap<&BTreeSet<i16>, Vec<&str>> = BTreeMap::new();
+        let mut new: BTreeMap<&BTreeSet<String>, Vec<&str>> = BTreeMap::new();
         for (line, versions) in &self.found {
             if !self.known.contains(line) {
                 new.entry(versions).or_default().push(line);
             }
         }
         if !new.is_empty() {
-            writeln!(report, "\nAdd to {KNOWN}, each with its reason (Kafka | Ottla):")?;
+            writeln!(report, "\nAdd to {file}, each with its reason (Kafka | Ottla):")?;
         }
         for (versions, lines) in new {
-            writeln!(report, "\n# Why? In versions {versions:?}.\n{}", lines.join("\n"))?;
+            writeln!(report, "\n# Why? For {versions:?}.\n{}", lines.join("\n"))?;
         }
         let mut gone = self.known.iter().filter(|line| !self.found.contains_key(*line)).peekable();
         if gone.peek().is_some() {
-            writeln!(report, "\nRemove from {KNOWN}, no difference any more:\n")?;
+            writeln!(report, "\nRemove from {file}, no difference any more:\n")?;
         }
         for line in gone {
             writeln!(report, "{line}")?;
@@ -173,11 +238,23 @@ impl Comparison {
         if !self.never_asked.is_empty() {
             writeln!(report, "\nNo version can ask: {}", self.never_asked.join(", "))?;
         }
-        let missing: Vec<(i16, i16)> = self.shared.difference(&self.varied).copied().collect();
-        if missing != ONLY_ADVERTISED {
-            writeln!(report, "\nNo varied question for these API keys and versions: {missing:?}")?;
-        }
         Ok(report)
+    }
+
+    /// Fails unless every version of every API has a varied question.
+    pub fn check_all_varied(&self) -> Result<()> {
+        let missing: Vec<(i16, i16)> = self.shared.difference(&self.varied).copied().collect();
+        ensure!(
+            missing == ONLY_ADVERTISED,
+            "no varied question for these API keys and versions: {missing:?}"
+        );
+        Ok(())
+    }
+
+    /// The keys of the APIs without a question of users.
+    pub fn not_asked_by_users(&self) -> BTreeSet<i16> {
+        let keys = self.shared.iter().map(|(key, _)| *key);
+        keys.filter(|key| !self.asked_by_users.contains(key)).collect()
     }
 }
 

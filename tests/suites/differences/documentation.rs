@@ -7,7 +7,7 @@ use std::{env, fs};
 use anyhow::{Context, Result, ensure};
 use ottla_tests::root;
 
-use super::KNOWN;
+use super::{KNOWN, KNOWN_WITH_ACLS};
 
 const PAGE: &str = "docs/reference/differences.md";
 const HEADING: &str = "\n## Answers that differ\n";
@@ -16,8 +16,14 @@ const RENEW: &str =
 
 #[test]
 fn the_page_lists_every_known_difference() -> Result<()> {
-    let (known, page) = (root().join(KNOWN), root().join(PAGE));
-    let wanted = section(&fs::read_to_string(known)?)?;
+    let page = root().join(PAGE);
+    let list = |file| points(&fs::read_to_string(root().join(file))?);
+    let wanted = format!(
+        "\n<!-- Generated from {KNOWN} and {KNOWN_WITH_ACLS}: {RENEW} -->\n\n\
+         Kafka's value is before the arrow, Ottla's behind it.\n\n{}\n### With authorization\n\n{}",
+        list(KNOWN)?,
+        list(KNOWN_WITH_ACLS)?
+    );
     let text = fs::read_to_string(&page)?;
     let (before, found) = text.split_once(HEADING).context("the section is not there")?;
     if found != wanted && env::var_os("OTTLA_WRITE_GOLDEN").is_some() {
@@ -29,11 +35,10 @@ fn the_page_lists_every_known_difference() -> Result<()> {
 }
 
 /// The list of differences in Markdown: a point for each reason, with the questions below it.
-fn section(known: &str) -> Result<String> {
-    let mut section = format!("\n<!-- Generated from {KNOWN}: {RENEW} -->\n\n");
+fn points(known: &str) -> Result<String> {
+    let mut section = String::new();
     // The first paragraph describes the file.
     let paragraphs = known.split("\n\n").skip(1).map(str::lines);
-    section.push_str("Kafka's value is before the arrow, Ottla's behind it.\n\n");
     for lines in paragraphs {
         let (reason, answers): (Vec<&str>, Vec<&str>) =
             lines.partition(|line| line.starts_with('#'));

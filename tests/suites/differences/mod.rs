@@ -6,7 +6,10 @@
 //!
 //! `known.txt` has the differences that stay, each with its reason. A new difference fails the test, and so does
 //! one in the list that is gone. [The page for users](documentation) lists the same.
+//!
+//! A second test ([`rights`]) has both servers authorize, and asks as users with different rights.
 
+mod acls;
 mod admin;
 mod answer;
 mod case;
@@ -15,8 +18,10 @@ mod configs;
 mod consumers;
 mod documentation;
 mod groups;
+mod logins;
 mod members;
 mod records;
+mod rights;
 mod security;
 mod server;
 mod versions;
@@ -34,6 +39,8 @@ use server::Server;
 
 /// The list of differences.
 const KNOWN: &str = "tests/suites/differences/known.txt";
+/// The list of further differences with authorization.
+const KNOWN_WITH_ACLS: &str = "tests/suites/differences/known_with_acls.txt";
 
 #[tokio::test]
 async fn ottla_answers_as_kafka_does() -> Result<()> {
@@ -56,6 +63,7 @@ async fn ottla_answers_as_kafka_does() -> Result<()> {
         groups::cases(),
         records::cases(),
         security::cases(),
+        security::tokens(),
         consumers::cases(),
     ];
     let cases: Vec<Case> = cases.into_iter().flatten().collect();
@@ -73,8 +81,9 @@ async fn ottla_answers_as_kafka_does() -> Result<()> {
             comparison.vary(case).await?;
         }
     }
-    let report = comparison.report()?;
+    let report = comparison.report(KNOWN)?;
     ensure!(report.is_empty(), "{report}");
+    comparison.check_all_varied()?;
     scratch.done();
     Ok(())
 }

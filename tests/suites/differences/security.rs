@@ -8,8 +8,10 @@ use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
 use kafka_protocol::messages::describe_user_scram_credentials_request::UserName;
 use kafka_protocol::messages::{
-    AlterUserScramCredentialsRequest, ApiVersionsRequest, CreateAclsRequest, DeleteAclsRequest,
-    DescribeQuorumRequest, DescribeUserScramCredentialsRequest, SaslAuthenticateRequest,
+    AlterUserScramCredentialsRequest, ApiVersionsRequest, CreateAclsRequest,
+    CreateDelegationTokenRequest, DeleteAclsRequest, DescribeDelegationTokenRequest,
+    DescribeQuorumRequest, DescribeUserScramCredentialsRequest, ExpireDelegationTokenRequest,
+    RenewDelegationTokenRequest, SaslAuthenticateRequest,
 };
 use ottla_tests::raw::topic_name;
 
@@ -90,5 +92,25 @@ pub fn cases() -> Vec<Case> {
             "an unknown one",
             AlterUserScramCredentialsRequest::default().with_deletions(vec![deletion]),
         ),
+    ]
+}
+
+/// Questions about a delegation token that does not exist.
+pub fn tokens() -> Vec<Case> {
+    let create = |version| {
+        let create = CreateDelegationTokenRequest::default().with_max_lifetime_ms(-1);
+        // Null means the caller; older versions lack the fields.
+        match version {
+            ..3 => create,
+            _ => create.with_owner_principal_type(None).with_owner_principal_name(None),
+        }
+    };
+    vec![
+        case("an unknown token", RenewDelegationTokenRequest::default().with_hmac("none".into()))
+            .varied(),
+        case("an unknown token", ExpireDelegationTokenRequest::default().with_hmac("none".into()))
+            .varied(),
+        case("of no owner", DescribeDelegationTokenRequest::default()).varied(),
+        by_version("for the caller", create).varied(),
     ]
 }

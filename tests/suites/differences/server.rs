@@ -19,6 +19,7 @@ use uuid::Uuid;
 
 use super::answer::fields;
 use super::case::{COMPACTED, Case, MISSING, TOPIC, WRITTEN, id_of, own_name, text};
+use super::logins;
 
 /// Kafka's UNKNOWN_MEMBER_ID.
 const UNKNOWN_MEMBER: i16 = 25;
@@ -43,6 +44,10 @@ pub struct Server {
     topic_ids: Vec<(&'static str, Uuid)>,
     /// The last member id that each version of JoinGroup has answered.
     members: BTreeMap<i16, StrBytes>,
+    /// The address of the listener with SASL; empty without one.
+    pub sasl_address: String,
+    /// The open connection of each user.
+    sessions: BTreeMap<String, RawClient>,
 }
 
 impl Server {
@@ -63,7 +68,8 @@ impl Server {
             let topic = topics.iter().find(|topic| topic.name == named).context("no such topic")?;
             topic_ids.push((name, topic.topic_id));
         }
-        Ok(Self { bootstrap, versions, topic_ids, members: BTreeMap::new() })
+        let (members, sasl_address, sessions) = Default::default();
+        Ok(Self { bootstrap, versions, topic_ids, members, sasl_address, sessions })
     }
 
     /// The member that joined the classic group of a version.
@@ -71,10 +77,11 @@ impl Server {
         self.members.get(&version).cloned().unwrap_or_default()
     }
 
-    /// Sends a request on a new connection. A server that closes the connection has answered, too.
-    /// One that is silent for so long does not answer.
+    /// Sends a request on the connection of a user, or anonymously on a new one. A server that closes the connection
+    /// has answered, too. One that is silent for so long does not answer.
     pub async fn ask(
         &mut self,
+        user: Option<&str>,
         case: &Case,
         version: i16,
         body: &[u8],
@@ -85,12 +92,19 @@ impl Server {
             replace(&mut body, id_of(name).as_bytes(), id.as_bytes());
         }
         let frame = Frames::default().frame_of(case.key, version, &body)?;
-        let client = RawClient::connect(&self.bootstrap).await?;
+        let client = match (user, user.and_then(|user| self.sessions.remove(user))) {
+            (_, Some(session)) => session,
+            (Some(user), None) => logins::log_in(&self.sasl_address, user).await?,
+            (None, None) => RawClient::connect(&self.bootstrap).await?,
+        };
         let mut client = client.with_response_timeout(within);
         client.send_bytes(&frame).await?;
         let end = match client.receive_frame().await {
             Ok(frame) => match case.answer_text(frame, version) {
-                Ok(answer) => return Ok(self.comparable(case.key, version, answer)),
+                Ok(answer) => {
+                    self.sessions.extend(user.map(|user| (user.to_owned(), client)));
+                    return Ok(self.comparable(case.key, version, answer));
+                }
                 Err(_) => "malformed",
             },
             Err(error) if error.is::<Elapsed>() => SILENT,
