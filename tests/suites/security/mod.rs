@@ -1,4 +1,6 @@
 //! TLS, SASL, ACLs and quotas, with real processes.
+
+mod acl;
 mod enforce;
 mod nodes;
 mod quota;

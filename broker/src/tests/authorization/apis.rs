@@ -310,6 +310,12 @@ async fn check_security(probe: &mut RightsProbe) {
     probe.check(&[cluster(Describe)], |_: &mut DescribeAclsRequest, _| {}).await;
     probe.check(&[cluster(Alter)], |r: &mut CreateAclsRequest, _| _ = add(&mut r.creations)).await;
     probe.check(&[cluster(Alter)], |r: &mut DeleteAclsRequest, _| _ = add(&mut r.filters)).await;
+    probe.check(&[cluster(DescribeConfigs)], |_: &mut DescribeClientQuotasRequest, _| {}).await;
+    let fill = |r: &mut AlterClientQuotasRequest, _| _ = add(&mut r.entries);
+    probe.check(&[cluster(AlterConfigs)], fill).await;
+    probe.check(&[cluster(Describe)], |_: &mut DescribeUserScramCredentialsRequest, _| {}).await;
+    let fill = |r: &mut AlterUserScramCredentialsRequest, _| _ = add(&mut r.deletions);
+    probe.check(&[cluster(Alter)], fill).await;
 }
 
 #[tokio::test]
@@ -332,8 +338,8 @@ async fn every_api_needs_its_rights_and_tells_nothing_without_them() {
         probe.guarded.client.call(0, &GetTelemetrySubscriptionsRequest::default()).await;
     assert_eq!(subscribed.error_code, 0);
     probe.checked.insert(GetTelemetrySubscriptionsRequest::KEY);
-    // The other APIs of security have tests of their own.
-    let elsewhere = ["ApiVersions", "Sasl", "Quotas", "Scram", "Token"];
+    // These need a login or precede it, and have tests of their own.
+    let elsewhere = ["ApiVersions", "Sasl", "Token"];
     let wanted = APIS.iter().filter(|api| !elsewhere.iter().any(|part| api.name.contains(part)));
     assert_eq!(probe.checked, wanted.map(|api| api.key as i16).collect());
 }
