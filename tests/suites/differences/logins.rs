@@ -23,6 +23,8 @@ const FAILED: i16 = 58;
 
 /// Kafka's settings for a listener named SASL_PLAINTEXT.
 pub const KAFKA_SETTINGS: &str = "sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256\n\
+    listener.security.protocol.map=\
+    PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT\n\
     listener.name.sasl_plaintext.plain.sasl.jaas.config=\
     org.apache.kafka.common.security.plain.PlainLoginModule required;\n\
     listener.name.sasl_plaintext.scram-sha-256.sasl.jaas.config=\
