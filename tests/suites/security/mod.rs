@@ -5,4 +5,5 @@ mod enforce;
 mod nodes;
 mod quota;
 mod sasl;
+mod state;
 mod tls;
