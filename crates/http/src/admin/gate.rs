@@ -155,29 +155,22 @@ impl AdminGate {
         Ok(entry.resource(ResourceType::Cluster, AclResource::CLUSTER_NAME))
     }
 
-    /// Whether the metrics include the samples with names. A scraper that sends a wrong password gets an error.
-    pub async fn shows_names(
-        &self,
-        client: &AdminClient,
-        headers: &HeaderMap,
-    ) -> Result<bool, HttpRefusal> {
+    /// Whether the metrics include the samples with names. No credential makes a scrape fail: Prometheus often
+    /// sends a token that is meant for other targets.
+    pub async fn shows_names(&self, client: &AdminClient, headers: &HeaderMap) -> bool {
         if client.port == PortPurpose::Monitoring || self.check_browser(headers).is_err() {
-            return Ok(false);
+            return false;
         }
-        let Some(login) = &self.security.login else { return Ok(true) };
+        let Some(login) = &self.security.login else { return true };
         if !headers.contains_key(header::AUTHORIZATION) && client.certificate.is_none() {
-            return Ok(false);
+            return false;
         }
         let request = AdminRequest { client, headers, line: "GET /metrics" };
-        let user = match self.authenticate(login, request).await {
-            // Metrics matter most while a node has no leader.
-            Err((StatusCode::SERVICE_UNAVAILABLE, _)) => return Ok(false),
-            user => user?,
-        };
+        let Ok(user) = self.authenticate(login, request).await else { return false };
         let may_describe = |authorizer: &Arc<Authorizer>| {
             authorizer.allows_cluster(request.by(&user.principal), AclOperation::Describe)
         };
-        Ok(user.is_node || login.authorizer.as_ref().is_none_or(may_describe))
+        user.is_node || login.authorizer.as_ref().is_none_or(may_describe)
     }
 
     /// The error has the reason for the audit log, and the text for the client.

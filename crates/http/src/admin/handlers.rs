@@ -137,11 +137,11 @@ pub(super) async fn metrics(
     State(shared): State<Shared>,
     Extension(client): Extension<AdminClient>,
     headers: HeaderMap,
-) -> Result<impl IntoResponse, HttpRefusal> {
-    let shows_names = shared.gate.shows_names(&client, &headers).await?;
+) -> impl IntoResponse {
+    let shows_names = shared.gate.shows_names(&client, &headers).await;
     let mut text = shared.metrics.render();
     if !shows_names {
         text = text.split_inclusive('\n').filter(|line| !line.starts_with(NAMED_SAMPLES)).collect();
     }
-    Ok(([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], text))
+    ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], text)
 }

@@ -215,6 +215,7 @@ async fn metrics_show_names_only_to_those_who_may_describe_the_cluster() {
     let monitoring = net::connect(node.admin.monitoring_address().unwrap()).await.unwrap();
     for (answer, has_names) in [
         (node.over_http("GET /metrics", "").await, false),
+        (node.over_http("GET /metrics", "authorization: Bearer for-others\r\n").await, false),
         (node.over_https(Some(&stranger), "GET /metrics", "").await, false),
         (exchange(monitoring, "GET /metrics", &as_root()).await, false),
         (node.over_https(Some(&viewer), "GET /metrics", "").await, true),
