@@ -21,7 +21,7 @@ pub const EXIT_CODES: [(u8, &str); 8] = [
     (WRONG_USAGE, "Invalid usage"),
     (PARTLY_DONE, "Partial success"),
     (NOT_FOUND, "Not found"),
-    (DENIED, "Access denied by the object store"),
+    (DENIED, "Authentication or authorization failed, at a node or the object store"),
     (TIMED_OUT, "Timeout"),
     (UNHEALTHY, "Unhealthy cluster or damaged data"),
 ];
@@ -31,8 +31,8 @@ const FAILED: u8 = 1;
 pub const WRONG_USAGE: u8 = 2;
 /// Some of what the command is for was done.
 pub const PARTLY_DONE: u8 = 3;
-/// The object store refuses the credentials.
-const DENIED: u8 = 5;
+/// A node or the object store refuses the credentials or the request, or a node's certificate is not trusted.
+pub const DENIED: u8 = 5;
 /// What the command is about does not exist.
 pub const NOT_FOUND: u8 = 4;
 /// What the command waits for has not happened in time.
@@ -41,7 +41,7 @@ pub const TIMED_OUT: u8 = 6;
 pub const UNHEALTHY: u8 = 10;
 
 /// The errors of a failed command, one per line.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Failure {
     text: String,
     code: u8,
@@ -59,6 +59,11 @@ impl Failure {
         Self::new(lines.iter().map(|line| printable(line)).collect::<Vec<_>>().join("\n"))
     }
 
+    /// The failure for arguments that make no sense together.
+    pub fn of_usage(reason: &str) -> Self {
+        Self::new(printable(reason)).with_code(WRONG_USAGE)
+    }
+
     /// The failure of an address that has another service.
     pub fn of_wrong_port(reason: String) -> Self {
         Self { is_wrong_port: true, ..Self::new(reason) }
@@ -72,6 +77,11 @@ impl Failure {
     /// Whether an answer did not come in time.
     pub fn is_timeout(&self) -> bool {
         self.code == TIMED_OUT
+    }
+
+    /// Whether credentials or a request were refused, so that no retry helps.
+    pub fn is_denied(&self) -> bool {
+        self.code == DENIED
     }
 
     /// The same with another exit code.

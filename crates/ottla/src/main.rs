@@ -1,13 +1,15 @@
 //! `ottla`: the server and the operations command line in one binary.
 //!
 //! [`cli`] defines the commands and prints their results. [`run`] runs a node, and [`client`] talks
-//! to a running one. The work on stored data is in `ottla-operations`.
+//! to a running one, with the [`credentials`] of the command.
+//! The work on stored data is in `ottla-operations`.
 //!
 //! Results go to standard output, logs and errors to standard error. A failed command prints one
 //! line and has an exit code ([`exit`]).
 
 mod cli;
 mod client;
+mod credentials;
 mod deadline;
 mod exit;
 mod output;

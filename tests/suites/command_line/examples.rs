@@ -38,6 +38,18 @@ const ORDERS: &str = "ottla topic delete orders --yes
     ottla topic produce orders --partition 0 --key-separator : < orders.txt &&
     ottla group reset-offsets billing --topic orders --to earliest --create --yes";
 
+/// The nouns whose examples need a cluster with security.
+const SECURED_NOUNS: [&str; 4] = ["user", "acl", "quota", "profile"];
+
+/// Writes the files that their examples name.
+const CREDENTIALS: &str = "for user in admin alice bob; do echo $user-secret > $user.password; done &&
+    printf '%s\\n' security.protocol=SASL_PLAINTEXT sasl.username=admin sasl.password=admin-secret \\
+    > client.properties";
+
+const SECURED_SERVER: &str = "OTTLA__KAFKA__SECURITY_PROTOCOL=SASL_PLAINTEXT \
+    OTTLA__SECURITY__AUTHORIZATION=true OTTLA__SECURITY__BOOTSTRAP_USER=admin \
+    OTTLA__SECURITY__BOOTSTRAP_PASSWORD_FILE=admin.password ottla server";
+
 /// The words by which an example needs more than a fresh server.
 const NEEDS: [&str; 7] = ["orders", "billing", "ottla.toml", "s3://", "10.0.0.", " 11", "$"];
 
@@ -50,6 +62,8 @@ enum Stage {
     Fresh,
     /// A cluster runs with [`SETTINGS`], topics and groups.
     Cluster,
+    /// A server runs with SASL and authorization, and variables name its bootstrap user.
+    Secured,
     /// Only the bucket of that cluster is left.
     Lost,
 }
@@ -89,6 +103,7 @@ async fn examples() -> Result<Vec<Example>> {
             let stage = match line {
                 _ if line.contains("controller restore") => Stage::Lost,
                 _ if line.contains("ottla server") => Stage::Start,
+                _ if SECURED_NOUNS.iter().any(|noun| page.starts_with(noun)) => Stage::Secured,
                 _ if page.is_empty() || (at == 0 && is_plain) => Stage::Fresh,
                 _ => Stage::Cluster,
             };
@@ -137,6 +152,8 @@ async fn the_examples_start_a_server_work_on_a_fresh_one_and_restore_it() -> Res
         stop(server).await?;
     }
 
+    run_secured(&mut machine, &examples).await?;
+
     machine.enter_new_directory("lost")?;
     write_settings(&machine)?;
     machine.variables.push(("TIME", "0s".to_owned()));
@@ -149,6 +166,20 @@ async fn the_examples_start_a_server_work_on_a_fresh_one_and_restore_it() -> Res
     drop(machine);
     scratch.done();
     Ok(())
+}
+
+async fn run_secured(machine: &mut Machine, examples: &[Example]) -> Result<()> {
+    machine.enter_new_directory("secured")?;
+    machine.run(CREDENTIALS).await?;
+    let server = machine.serve("secured", SECURED_SERVER).await?;
+    let anonymous = machine.variables.clone();
+    let login = [("OTTLA_USER", "admin"), ("OTTLA_PASSWORD", "admin-secret")];
+    machine.variables.extend(login.map(|(name, value)| (name, value.to_owned())));
+    for example in of(examples, Stage::Secured) {
+        example.run(machine).await?;
+    }
+    machine.variables = anonymous;
+    stop(server).await
 }
 
 #[tokio::test]

@@ -1,5 +1,6 @@
 //! The command line. Each noun has a module with its arguments, its printing and its examples.
 
+mod acl;
 mod args;
 mod change_report;
 mod cluster;
@@ -16,7 +17,9 @@ mod merge;
 mod node;
 mod object;
 mod object_store;
+mod profile;
 mod quorum;
+mod quota;
 mod server;
 mod storage;
 mod sweep;
@@ -24,6 +27,7 @@ mod target;
 #[cfg(test)]
 mod tests;
 mod topic;
+mod user;
 
 use clap::{Command, CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
@@ -31,6 +35,7 @@ use clap_complete::Shell;
 use crate::exit::Failure;
 use crate::output::{print, print_bytes};
 use crate::{deadline, program};
+use acl::AclCommand;
 use args::SettingArgs;
 use cluster::ClusterCommand;
 use config::ConfigCommand;
@@ -43,9 +48,12 @@ use merge::MergeCommand;
 use node::NodeCommand;
 use object::StoredObjectCommand;
 use object_store::ObjectStoreCommand;
+use profile::ProfileCommand;
 use quorum::QuorumCommand;
+use quota::QuotaCommand;
 use sweep::SweepCommand;
 use topic::TopicCommand;
+use user::UserCommand;
 
 /// The examples of the commands that have no module.
 const EXAMPLES: &[Examples] = &[
@@ -91,6 +99,17 @@ pub enum Subcommands {
     /// Show consumer groups, their members and their lag.
     #[command(subcommand)]
     Group(GroupCommand),
+    /// Manage the users that log in with a password.
+    #[command(subcommand)]
+    User(UserCommand),
+    /// Manage access control lists, and explain their decisions.
+    ///
+    /// These commands need `security.authorization=true` on the nodes.
+    #[command(subcommand)]
+    Acl(AclCommand),
+    /// Manage the quotas of users, client ids and addresses.
+    #[command(subcommand)]
+    Quota(QuotaCommand),
     /// Show a running cluster's status, health and cost.
     #[command(subcommand)]
     Cluster(ClusterCommand),
@@ -135,6 +154,12 @@ pub enum Subcommands {
     /// Print and validate settings.
     #[command(subcommand)]
     Config(ConfigCommand),
+    /// Save the addresses and credentials of clusters under names.
+    ///
+    /// Commands select a profile by `--profile` or `OTTLA_PROFILE`. Each is a file in
+    /// `~/.config/ottla/profiles` that only its owner can read.
+    #[command(subcommand)]
+    Profile(ProfileCommand),
     /// List the supported Kafka APIs and versions.
     ApiVersions,
     /// Print a shell completion script.
@@ -160,6 +185,10 @@ fn all_examples() -> Vec<Examples> {
         server::EXAMPLES,
         topic::EXAMPLES,
         group::EXAMPLES,
+        user::EXAMPLES,
+        acl::EXAMPLES,
+        quota::EXAMPLES,
+        profile::EXAMPLES,
         cluster::EXAMPLES,
         cluster::UPGRADE_EXAMPLES,
         node::EXAMPLES,
@@ -199,6 +228,10 @@ pub fn run(subcommand: Subcommands) -> Result<(), Failure> {
         Subcommands::Server(settings) => server::run_server(settings),
         Subcommands::Topic(command) => topic::run_topic(&command),
         Subcommands::Group(command) => group::run_group(&command),
+        Subcommands::User(command) => user::run_user(&command),
+        Subcommands::Acl(command) => acl::run_acl(&command),
+        Subcommands::Quota(command) => quota::run_quota(&command),
+        Subcommands::Profile(command) => profile::run_profile(&command),
         Subcommands::Cluster(command) => cluster::run_cluster(&command),
         Subcommands::Node(command) => node::run_node(&command),
         Subcommands::Quorum(command) => quorum::run_quorum(&command),

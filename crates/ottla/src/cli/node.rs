@@ -162,7 +162,7 @@ fn is_absent(asked: &NodeArgs, node: i32) -> Result<bool, Failure> {
         if let Ok(Some(absent)) = admin.report::<Vec<i32>>("/nodes/absent").await {
             return Ok(absent.contains(&node));
         }
-        let findings = admin.health().await?;
+        let findings = admin.health().await?.findings;
         Ok(findings.iter().any(|one| one.id == "broker_vanished" && one.node == Some(node)))
     })
 }
@@ -194,7 +194,7 @@ async fn until_drained(node: &NodeClient, broker: i32) -> Result<(), Failure> {
     if listeners.is_empty() {
         return Ok(());
     }
-    let mut client = KafkaClient::connect(&listeners).await?;
+    let mut client = KafkaClient::connect_to_suitable(&listeners).await?;
     loop {
         let metadata = client.brokers().await?;
         if metadata.brokers.iter().all(|listed| listed.node_id.0 != broker) {

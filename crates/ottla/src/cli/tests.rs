@@ -82,9 +82,12 @@ fn the_reference_has_every_command_and_each_shared_flag_once() {
     for name in names(&command(), "ottla").iter().skip(1) {
         assert_eq!(page.matches(&format!("# {name}\n")).count(), 1, "{name}");
     }
-    for flag in
-        ["| `--data-dir ", "| `-b, --bootstrap ", "| Output format. ", "| `--if-not-exists`"]
-    {
+    for flag in [
+        "| `--data-dir ",
+        "| `-b, --bootstrap ",
+        "| Output format. ",
+        "| `--if-not-exists` | Succeed if the topic",
+    ] {
         assert_eq!(page.matches(flag).count(), 1, "{flag}");
     }
 }

@@ -3,18 +3,19 @@
 //! Commands about topics and groups speak the Kafka protocol, the others ask an admin listener. Each address leads to the
 //! other: an admin listener reports the brokers, and a broker has the address of its admin listener among its configs.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use kafka_protocol::messages::DescribeConfigsRequest;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
-use kafka_protocol::protocol::StrBytes;
 use ottla_broker::ADMIN_LISTEN_CONFIG;
-use ottla_config::parse_address;
+use ottla_config::{is_secure_scheme, parse_address};
 use ottla_http::ClusterReport;
 use ottla_model::HostPort;
 
 use crate::client::admin::NodeClient;
-use crate::client::kafka::{KafkaClient, host_port};
+use crate::client::cluster::check_code;
+use crate::client::kafka::{KafkaClient, host_port, text};
 use crate::exit::Failure;
 
 const DESCRIBE_CONFIGS_VERSION: i16 = 4;
@@ -34,6 +35,11 @@ pub struct ListenerSet {
 }
 
 impl ListenerSet {
+    /// All addresses.
+    pub fn all(&self) -> impl Iterator<Item = &HostPort> {
+        self.bootstrap.iter().chain(&self.admin)
+    }
+
     /// Connects to a broker.
     ///
     /// # Errors
@@ -44,8 +50,8 @@ impl ListenerSet {
         }
         let report = self.admin().await?.cluster().await?;
         let advice = "see `ottla cluster nodes`, or name a broker with --bootstrap";
-        let connected = KafkaClient::connect(&client_addresses(report)).await;
-        connected.map_err(|failure| failure.with_advice(advice))
+        let connected = KafkaClient::connect_to_suitable(&client_addresses(report)).await;
+        connected.map_err(|failure| advised(failure, advice))
     }
 
     /// Finds an admin listener.
@@ -67,12 +73,23 @@ impl ListenerSet {
 
 /// Parses the address of a broker.
 pub fn kafka_address(text: &str) -> Result<HostPort, String> {
-    parse_address(text, Some(9092))
+    parse_address(without_secure_scheme(text), Some(9092))
 }
 
 /// Parses the address or the URL of an admin listener.
 pub fn admin_address(text: &str) -> Result<HostPort, String> {
-    parse_address(text, Some(9094))
+    parse_address(without_secure_scheme(text), Some(9094))
+}
+
+/// An address without a scheme such as `SASL_SSL://`, which is an option of the client.
+fn without_secure_scheme(text: &str) -> &str {
+    match text.trim().split_once("://") {
+        // With its scheme, an error hides the password of a URL.
+        Some((scheme, rest)) if is_secure_scheme(scheme) && !rest.contains('@') => {
+            rest.strip_suffix('/').unwrap_or(rest)
+        }
+        _ => text,
+    }
 }
 
 /// The addresses of the brokers for clients. Those that drain come last.
@@ -84,7 +101,16 @@ fn client_addresses(mut report: ClusterReport) -> Vec<HostPort> {
 
 async fn connect_to_bootstrap(brokers: &[HostPort]) -> Result<KafkaClient, Failure> {
     let advice = "start a node with `ottla server`, or name a running one with --bootstrap";
-    KafkaClient::connect(brokers).await.map_err(|failure| failure.with_advice(advice))
+    KafkaClient::connect(brokers).await.map_err(|failure| advised(failure, advice))
+}
+
+/// Adds the advice for a broker that was not reached. One that has answered needs another.
+fn advised(failure: Failure, advice: &str) -> Failure {
+    if failure.is_denied() || failure.is_wrong_port() {
+        failure
+    } else {
+        failure.with_advice(advice)
+    }
 }
 
 async fn find_admin_listener(brokers: &[HostPort]) -> Result<NodeClient, Failure> {
@@ -109,23 +135,42 @@ pub async fn admin_listener_of(
     (id, address): (i32, &HostPort),
     cluster: &str,
 ) -> Result<NodeClient, Failure> {
-    let resource = DescribeConfigsResource::default()
-        .with_resource_type(BROKER_RESOURCE)
-        .with_resource_name(StrBytes::from_string(id.to_string()))
-        .with_configuration_keys(Some(vec![StrBytes::from_static_str(ADMIN_LISTEN_CONFIG)]));
-    let request = DescribeConfigsRequest::default().with_resources(vec![resource]);
     let mut client = KafkaClient::connect(std::slice::from_ref(address)).await?;
-    let described = client.call(DESCRIBE_CONFIGS_VERSION, &request).await?;
-    let mut configs = described.results.into_iter().flat_map(|result| result.configs);
-    let listen = configs.find_map(|config| config.value?.parse().ok());
+    let configs = broker_configs(&mut client, id, &[ADMIN_LISTEN_CONFIG]).await?;
+    let listen = configs.get(ADMIN_LISTEN_CONFIG).and_then(|value| value.parse().ok());
     let listen = listen
         .ok_or_else(|| Failure::new(format!("broker {id} does not report an admin listener")))?;
     let node = NodeClient(reached_at(listen, address.clone()));
-    // An address such as 127.0.0.1:9094 can be that of another cluster here, which must get no order.
-    if node.cluster().await?.cluster != cluster {
+    // An address such as 127.0.0.1:9094 can be that of another cluster here, which must get no order and no password.
+    if node.cluster_id().await? != cluster {
         return Err(Failure::new(format!("{} is not the admin listener of broker {id}", node.0)));
     }
     Ok(node)
+}
+
+/// The values of these configs of a broker, as far as it has them.
+///
+/// # Errors
+/// When the broker refuses.
+pub async fn broker_configs(
+    client: &mut KafkaClient,
+    id: i32,
+    names: &[&str],
+) -> Result<BTreeMap<String, String>, Failure> {
+    let resource = DescribeConfigsResource::default()
+        .with_resource_type(BROKER_RESOURCE)
+        .with_resource_name(text(&id.to_string()))
+        .with_configuration_keys(Some(names.iter().copied().map(text).collect()));
+    let request = DescribeConfigsRequest::default().with_resources(vec![resource]);
+    let mut configs = BTreeMap::new();
+    for result in client.call(DESCRIBE_CONFIGS_VERSION, &request).await?.results {
+        let subject = format_args!("cannot read the configs of broker {id}");
+        check_code(subject, result.error_code, &result.error_message)?;
+        let values = result.configs.into_iter();
+        configs
+            .extend(values.filter_map(|one| Some((one.name.to_string(), one.value?.to_string()))));
+    }
+    Ok(configs)
 }
 
 /// The address of a listener on the machine of a broker.

@@ -1,20 +1,26 @@
 //! Questions of the command line to the admin listener of a node.
 
-use std::borrow::Cow;
 use std::time::Duration;
 
+use hyper::Method;
+use hyper::header::{AUTHORIZATION, CONNECTION, UPGRADE, WWW_AUTHENTICATE};
+use hyper::http::request::Builder;
+use hyper::upgrade::Upgraded;
 use ottla_env::{delay, net};
-use ottla_http::health::{Finding, HealthReport, findings};
-use ottla_http::{COMMAND_HEADER, ClusterReport};
+use ottla_http::health::{HealthReport, findings};
+use ottla_http::{COMMAND_HEADER, ClusterReport, TUNNEL_PROTOCOL};
 use ottla_model::HostPort;
 use ottla_operations::PortKind;
 use serde::de::DeserializeOwned;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 
+use crate::client::handshake::{refused_certificate, secured};
+use crate::client::http::{self, HttpAnswer, percent_encoded};
 use crate::client::wrong_port::wrong_port;
+use crate::credentials::{self, LOGIN_FLAGS};
 use crate::deadline;
-use crate::exit::{Failure, NOT_FOUND, TIMED_OUT};
+use crate::exit::{DENIED, Failure, NOT_FOUND, TIMED_OUT};
 use crate::output::printable;
 
 /// The time for an answer: a node may have to wait for an election.
@@ -27,9 +33,6 @@ const LEADER_PAUSE: Duration = Duration::from_millis(250);
 /// The time for a sign of life, before the next listener is tried.
 const ALIVE_WITHIN: Duration = Duration::from_secs(3);
 
-/// The longest answer. A report of a thousand nodes has a quarter of a megabyte.
-const ANSWER_BYTES_MAX: u64 = 16 << 20;
-
 /// The part of a refusal that an error repeats. A node's longest one names every silent controller.
 const REASON_CHARS_MAX: usize = 4_000;
 
@@ -39,26 +42,11 @@ const CHECK_THE_PORT: &str = "check that it is a node's admin port (--admin)";
 #[derive(Clone, Debug)]
 pub struct NodeClient(pub HostPort);
 
-/// The bytes that a port has sent back.
-struct HttpAnswer(Vec<u8>);
-
-impl HttpAnswer {
-    fn status(&self) -> Option<u16> {
-        let code = self.0.strip_prefix(b"HTTP/")?.split(|byte| *byte == b' ').nth(1)?;
-        std::str::from_utf8(code.get(..3)?).ok()?.parse().ok()
-    }
-
-    fn body(&self) -> Cow<'_, str> {
-        let end = self.0.windows(4).position(|window| window == b"\r\n\r\n");
-        String::from_utf8_lossy(end.map_or(&[], |end| &self.0[end + 4..]))
-    }
-
-    /// Whether it has the form of a node's refusal: one of its statuses, and a sentence that is no markup.
-    fn is_refusal(&self) -> bool {
-        let body = self.body();
-        let is_sentence = body.starts_with(char::is_alphanumeric) && body.ends_with('\n');
-        matches!(self.status(), Some(409 | 500 | 503)) && is_sentence
-    }
+/// Whether an answer has the form of a node's refusal: one of its statuses, and a sentence that is no markup.
+fn is_refusal(answer: &HttpAnswer) -> bool {
+    let body = String::from_utf8_lossy(&answer.body);
+    let is_sentence = body.starts_with(char::is_alphanumeric) && body.ends_with('\n');
+    matches!(answer.status, Some(401 | 403 | 409 | 429 | 500 | 502 | 503)) && is_sentence
 }
 
 impl NodeClient {
@@ -67,18 +55,36 @@ impl NodeClient {
     /// # Errors
     /// One line that says why there is no answer.
     pub async fn cluster(&self) -> Result<ClusterReport, Failure> {
-        self.read(&self.exchange("GET", "/cluster").await?, from_json).await
+        self.read(&self.exchange(Method::GET, "/cluster").await?, from_json).await
+    }
+
+    /// Asks for the id of the cluster, without the login. A node that demands one names the cluster as its realm.
+    ///
+    /// # Errors
+    /// One line that says why there is no answer.
+    pub async fn cluster_id(&self) -> Result<String, Failure> {
+        let answer = self.send(self.request(Method::GET, "/cluster")).await?;
+        let challenges = answer.headers.get_all(WWW_AUTHENTICATE).iter();
+        let mut realms = challenges
+            .filter_map(|one| one.to_str().ok()?.split_once("realm=\"")?.1.split('"').next());
+        match realms.next() {
+            Some(cluster) => Ok(cluster.to_owned()),
+            None => Ok(self.read(&answer, from_json::<ClusterReport>).await?.cluster),
+        }
     }
 
     /// Asks for the problems of the cluster.
     ///
     /// # Errors
     /// One line that says why there is no answer.
-    pub async fn health(&self) -> Result<Vec<Finding>, Failure> {
+    pub async fn health(&self) -> Result<HealthReport, Failure> {
         match self.report::<HealthReport>("/cluster/health").await? {
-            Some(report) => Ok(report.findings),
+            Some(report) => Ok(report),
             // A node of an earlier release knows only controllers and brokers.
-            None => Ok(findings(&self.cluster().await?.into())),
+            None => {
+                let findings = findings(&self.cluster().await?.into());
+                Ok(HealthReport { findings, warnings: Vec::new() })
+            }
         }
     }
 
@@ -87,8 +93,8 @@ impl NodeClient {
     /// # Errors
     /// One line that says why there is no answer.
     pub async fn report<T: DeserializeOwned>(&self, path: &str) -> Result<Option<T>, Failure> {
-        let answer = self.exchange("GET", path).await?;
-        match answer.status() {
+        let answer = self.exchange(Method::GET, path).await?;
+        match answer.status {
             Some(404) => Ok(None),
             _ => self.read(&answer, from_json).await.map(Some),
         }
@@ -99,7 +105,7 @@ impl NodeClient {
     /// # Errors
     /// One line that says why there is no answer.
     pub async fn metrics(&self) -> Result<String, Failure> {
-        let answer = self.exchange("GET", "/metrics").await?;
+        let answer = self.exchange(Method::GET, "/metrics").await?;
         self.read(&answer, |body| body.contains("ottla_").then(|| body.to_owned())).await
     }
 
@@ -111,9 +117,9 @@ impl NodeClient {
         let path = format!("/{order}");
         let give_up_at = Instant::now() + deadline::within(LEADER_WITHIN);
         loop {
-            let answer = self.exchange("POST", &path).await?;
+            let answer = self.exchange(Method::POST, &path).await?;
             // The node answers with this status while the controllers elect a leader.
-            let is_electing = answer.status() == Some(503);
+            let is_electing = answer.status == Some(503);
             if is_electing && Instant::now() + LEADER_PAUSE < give_up_at {
                 delay(LEADER_PAUSE).await;
                 continue;
@@ -126,12 +132,27 @@ impl NodeClient {
         }
     }
 
+    /// Opens a stream to the node port of a controller. `None`: this node has no tunnels.
+    ///
+    /// # Errors
+    /// One line that says why it is refused.
+    pub async fn tunnel(&self, node: &HostPort) -> Result<Option<Upgraded>, Failure> {
+        let path = format!("/tunnel/{}", percent_encoded(&node.to_string()));
+        let request = self.request(Method::POST, &path);
+        let request = request.header(CONNECTION, "upgrade").header(UPGRADE, TUNNEL_PROTOCOL);
+        let mut answer = self.send(with_login(request).await?).await?;
+        match answer.upgraded.take() {
+            None if answer.status != Some(404) => self.read(&answer, |_| None).await,
+            stream => Ok(stream.map(Mutex::into_inner)),
+        }
+    }
+
     /// Whether the listener answers at all.
     pub async fn is_alive(&self) -> bool {
         // The next listener needs a part of `--timeout` too.
         let within = ALIVE_WITHIN.min(deadline::within(Duration::MAX) / 2);
-        let answer = timeout(within, self.exchange("GET", "/livez")).await;
-        matches!(answer, Ok(Ok(answer)) if answer.status() == Some(200))
+        let answer = timeout(within, self.send(self.request(Method::GET, "/livez"))).await;
+        matches!(answer, Ok(Ok(answer)) if answer.status == Some(200))
     }
 
     /// The value in the body of a successful answer.
@@ -140,17 +161,24 @@ impl NodeClient {
         answer: &HttpAnswer,
         parse: impl FnOnce(&str) -> Option<T>,
     ) -> Result<T, Failure> {
-        let (status, body) = (answer.status(), answer.body());
+        let (status, body) = (answer.status, String::from_utf8_lossy(&answer.body));
         if let Some(value) = (status == Some(200)).then(|| parse(&body)).flatten() {
             return Ok(value);
         }
-        if !answer.is_refusal()
-            && let Some(failure) = Box::pin(wrong_port(&self.0, PortKind::Admin, &answer.0)).await
-        {
+        let security = credentials::current();
+        let mismatch = match (&security.admin_tls, &answer.error) {
+            _ if is_refusal(answer) => None,
+            (Some(_), Some(reason)) if status.is_none() => refused_certificate(&self.0, reason),
+            (Some(_), _) => None,
+            (None, _) => Box::pin(wrong_port(&self.0, PortKind::Admin, &answer.foreign)).await,
+        };
+        if let Some(failure) = mismatch {
             return Err(failure);
         }
         let reason = match status {
-            None if answer.0.is_empty() => format!("the connection was closed; {CHECK_THE_PORT}"),
+            None if answer.foreign.is_empty() => {
+                format!("the connection was closed; {CHECK_THE_PORT}")
+            }
             None => format!("the answer is not HTTP; {CHECK_THE_PORT}"),
             Some(200) => {
                 "the answer cannot be read; use the ottla of the node's release".to_owned()
@@ -159,38 +187,49 @@ impl NodeClient {
             Some(_) => printable(&body.trim().chars().take(REASON_CHARS_MAX).collect::<String>()),
         };
         let failure = Failure::new(format!("{}: {reason}", self.0));
-        Err(if status == Some(404) { failure.with_code(NOT_FOUND) } else { failure })
+        Err(match status {
+            Some(401) if security.login.is_none() => {
+                failure.with_advice(LOGIN_FLAGS).with_code(DENIED)
+            }
+            Some(401 | 403) => failure.with_code(DENIED),
+            Some(404) => failure.with_code(NOT_FOUND),
+            _ => failure,
+        })
     }
 
-    async fn exchange(&self, method: &str, path: &str) -> Result<HttpAnswer, Failure> {
+    fn request(&self, method: Method, path: &str) -> Builder {
+        http::request(method, &self.0, path).header(COMMAND_HEADER, "1")
+    }
+
+    async fn exchange(&self, method: Method, path: &str) -> Result<HttpAnswer, Failure> {
+        self.send(with_login(self.request(method, path)).await?).await
+    }
+
+    async fn send(&self, request: Builder) -> Result<HttpAnswer, Failure> {
         let exchange = async {
             let HostPort { host, port } = &self.0;
-            let mut stream = net::connect_host(host, *port).await.map_err(|error| {
+            let socket = net::connect_host(host, *port).await.map_err(|error| {
                 Failure::new(printable(&format!("cannot connect to {}: {error}", self.0)))
                     .with_advice(
                         "start a node with `ottla server`, or name a running one with --admin",
                     )
             })?;
-            let request = format!(
-                "{method} {path} HTTP/1.0\r\nhost: {}\r\n{COMMAND_HEADER}: 1\r\ncontent-length: 0\r\n\r\n",
-                self.0
-            );
-            let (mut answer, sent) = (Vec::new(), stream.write_all(request.as_bytes()).await);
-            let mut stream = stream.take(ANSWER_BYTES_MAX);
-            // Another service may keep its connection open.
-            let mut read = (&mut stream).take(9).read_to_end(&mut answer).await;
-            if answer.starts_with(b"HTTP") {
-                read = stream.read_to_end(&mut answer).await;
-            }
-            // A body that a reset has cut off is no answer. Its first bytes still name a wrong port.
-            if sent.and(read).is_err() && answer.starts_with(b"HTTP/1.0 200") {
-                answer.clear();
-            }
-            Ok(HttpAnswer(answer))
+            let tls = credentials::current().admin_tls.as_ref();
+            let socket = secured(socket, &self.0, tls, PortKind::Admin).await?;
+            Ok(http::send(socket, request, String::new()).await)
         };
-        let answer = timeout(deadline::within(ANSWER_TIMEOUT), exchange).await;
+        let answer = timeout(deadline::within(ANSWER_TIMEOUT), Box::pin(exchange)).await;
         answer.unwrap_or_else(|_| Err(deadline::no_answer(&self.0, ANSWER_TIMEOUT)))
     }
+}
+
+/// Adds the command's login, if it has one.
+async fn with_login(request: Builder) -> Result<Builder, Failure> {
+    let Some(login) = &credentials::current().login else { return Ok(request) };
+    let header = login.credentials().await?.http_header().ok_or_else(|| {
+        Failure::new("admin listeners take no delegation token; log in as a user").with_code(DENIED)
+    })?;
+    Ok(request.header(AUTHORIZATION, header))
 }
 
 fn from_json<T: DeserializeOwned>(body: &str) -> Option<T> {

@@ -20,8 +20,11 @@ use crate::client::limits::{
     RETRY_PAUSE_MAX, RETRY_PAUSE_MIN, RETRY_SILENCE_MAX, RETRY_TIME_DEFAULT,
 };
 use crate::deadline;
-use crate::exit::Failure;
+use crate::exit::{DENIED, Failure};
 use crate::output::{print_error, printable};
+
+const ASK_FOR_AN_ACL: &str =
+    "log in as another user, or have an administrator run `ottla acl check` and `ottla acl create`";
 
 /// See the module.
 pub struct ClusterClient {
@@ -78,7 +81,10 @@ impl ClusterClient {
         inspection: &str,
     ) -> Result<R::Response, Failure> {
         let response = self.call(version, request).await;
-        response.map_err(|failure| failure.with_advice(&outcome_unknown(inspection)))
+        response.map_err(|failure| match failure.is_denied() {
+            true => failure,
+            false => failure.with_advice(&outcome_unknown(inspection)),
+        })
     }
 
     /// Sends a request once. After a failure, the next request goes to another broker.
@@ -165,10 +171,10 @@ impl RetryTimer {
     /// Pauses before the next attempt.
     ///
     /// # Errors
-    /// The reason of the last attempt, when the time is over.
+    /// The reason of the last attempt, when the time is over or that was a denial.
     pub async fn pause(&mut self, reason: Failure) -> Result<(), Failure> {
         let elapsed = self.begin.elapsed();
-        if elapsed + self.pause >= self.time_max {
+        if reason.is_denied() || elapsed + self.pause >= self.time_max {
             return Err(reason);
         }
         if elapsed >= RETRY_SILENCE_MAX && !self.is_reported {
@@ -190,10 +196,31 @@ pub fn is_transient(code: i16) -> bool {
     }
 }
 
+/// Fails with [`refusal`] unless the code is 0.
+pub fn check_code(
+    subject: impl Display,
+    code: i16,
+    message: &Option<StrBytes>,
+) -> Result<(), Failure> {
+    if code == 0 { Ok(()) } else { Err(refusal(subject, code, message.as_deref())) }
+}
+
 /// A broker's refusal of something, such as `topic orders, partition 2`.
 pub fn refusal(subject: impl Display, code: i16, message: Option<&str>) -> Failure {
     let reason = error_text(code, message).unwrap_or_default();
-    Failure::new(printable(&format!("{subject}: {}", reason.trim_end_matches('.'))))
+    let failure = Failure::new(printable(&format!("{subject}: {}", reason.trim_end_matches('.'))));
+    match ResponseError::try_from_code(code) {
+        Some(
+            ResponseError::TopicAuthorizationFailed
+            | ResponseError::GroupAuthorizationFailed
+            | ResponseError::ClusterAuthorizationFailed
+            | ResponseError::TransactionalIdAuthorizationFailed,
+        ) => failure.with_advice(ASK_FOR_AN_ACL).with_code(DENIED),
+        Some(ResponseError::SecurityDisabled) => {
+            failure.with_advice("ACLs need security.authorization=true on the nodes")
+        }
+        _ => failure,
+    }
 }
 
 #[cfg(test)]
@@ -212,6 +239,12 @@ mod tests {
         };
         assert_eq!(failure.to_string(), "6");
         assert!(begin.elapsed() < Duration::from_secs(2));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_denial_is_not_retried() {
+        let denied = refusal("topic a", ResponseError::TopicAuthorizationFailed.code(), None);
+        assert!(RetryTimer::start().pause(denied).await.unwrap_err().is_denied());
     }
 
     #[test]

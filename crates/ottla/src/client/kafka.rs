@@ -1,6 +1,7 @@
 //! A small Kafka client for the command line: one connection, one request at a time.
 //!
-//! A first request that fails or stays unanswered makes it ask whether the port is a Kafka listener at all.
+//! A first request that fails or stays unanswered makes it ask whether the port is a Kafka listener at all,
+//! and whether it demands a login.
 
 use std::io;
 use std::time::Duration;
@@ -18,11 +19,14 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
 use crate::client::error_words::error_words;
+use crate::client::handshake::{refused_certificate, secured};
+use crate::client::limits::DENYING_LISTENERS_MAX;
+use crate::client::sasl::{self, SaslSession};
 use crate::client::topics::METADATA_VERSION;
 use crate::client::wrong_port::{until_found_wrong, wrong_port};
-use crate::deadline;
 use crate::exit::{Failure, TIMED_OUT};
 use crate::output::printable;
+use crate::{credentials, deadline};
 
 /// The time for a connection. A machine that is gone refuses none, and the next broker is tried.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -33,6 +37,8 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The longest response: the metadata of a hundred thousand partitions has a few megabytes.
 const RESPONSE_BYTES_MAX: u32 = 256 << 20;
 
+const CLIENT_ID: &str = "ottla-cli";
+
 /// A connection to a broker.
 pub struct KafkaClient {
     broker: HostPort,
@@ -41,10 +47,11 @@ pub struct KafkaClient {
     last: i32,
     /// The first bytes of the last answer. They name the service behind a wrong port.
     head: Vec<u8>,
+    session: Option<SaslSession>,
 }
 
 impl KafkaClient {
-    /// Connects to the first of the brokers that accepts.
+    /// Connects to the first of the brokers that accepts, and logs in.
     ///
     /// # Errors
     /// One line with the reason of each.
@@ -57,7 +64,11 @@ impl KafkaClient {
             let connecting = net::connect_host(&broker.host, broker.port);
             let reason = match timeout(share.min(CONNECT_TIMEOUT), connecting).await {
                 Ok(Ok(socket)) => {
-                    return Ok(Self { broker: broker.clone(), socket, last: 0, head: Vec::new() });
+                    let mut client = Box::pin(Self::on(socket, broker)).await?;
+                    if credentials::current().has_sasl {
+                        client.session = Some(Box::pin(sasl::log_in(&mut client)).await?);
+                    }
+                    return Ok(client);
                 }
                 Ok(Err(error)) => error.to_string(),
                 Err(_) => {
@@ -72,6 +83,52 @@ impl KafkaClient {
         }
         let failure = Failure::new(reasons.join("; "));
         Err(if is_late { failure.with_code(TIMED_OUT) } else { failure })
+    }
+
+    /// Connects to the first of a cluster's listeners that answers. They may have different protocols.
+    ///
+    /// # Errors
+    /// The reason of the first that has refused the credentials, or else that of each.
+    pub async fn connect_to_suitable(listeners: &[HostPort]) -> Result<Self, Failure> {
+        let mut failures: Vec<Failure> = Vec::new();
+        for listener in listeners {
+            let answered = async {
+                let mut client = Self::connect(std::slice::from_ref(listener)).await?;
+                client.brokers().await.map(|_| client)
+            };
+            match answered.await {
+                Ok(client) => return Ok(client),
+                Err(failure) => failures.push(failure),
+            }
+            if failures.iter().filter(|one| one.is_denied()).count() >= DENYING_LISTENERS_MAX {
+                break;
+            }
+        }
+        if let Some(denied) = failures.iter().find(|one| one.is_denied()) {
+            return Err(denied.clone());
+        }
+        match failures.into_iter().reduce(|all, next| all.with_advice(&next.to_string())) {
+            Some(all) => Err(all),
+            None => Self::connect(&[]).await,
+        }
+    }
+
+    /// Connects without a login.
+    pub(super) async fn open(broker: &HostPort) -> Result<Self, Failure> {
+        let connecting = net::connect_host(&broker.host, broker.port);
+        match timeout(deadline::within(CONNECT_TIMEOUT), connecting).await {
+            Ok(Ok(socket)) => Box::pin(Self::on(socket, broker)).await,
+            Ok(Err(error)) => {
+                Err(Failure::new(printable(&format!("cannot connect to {broker}: {error}"))))
+            }
+            Err(_) => Err(deadline::no_answer(broker, CONNECT_TIMEOUT)),
+        }
+    }
+
+    async fn on(socket: Socket, broker: &HostPort) -> Result<Self, Failure> {
+        let tls = credentials::current().kafka_tls.as_ref();
+        let socket = secured(socket, broker, tls, PortKind::Kafka).await?;
+        Ok(Self { broker: broker.clone(), socket, last: 0, head: Vec::new(), session: None })
     }
 
     /// The address of the broker.
@@ -96,7 +153,20 @@ impl KafkaClient {
         version: i16,
         request: &R,
     ) -> Result<R::Response, Failure> {
+        if let Some(session) = self.session.filter(SaslSession::is_due) {
+            self.session = Some(Box::pin(sasl::renew(self, session)).await?);
+        }
+        self.send(version, request).await
+    }
+
+    /// [`Self::call`] without a look at the session.
+    pub(super) async fn send<R: Request>(
+        &mut self,
+        version: i16,
+        request: &R,
+    ) -> Result<R::Response, Failure> {
         let (broker, is_first) = (self.broker.clone(), self.last == 0);
+        let is_probed = is_first && credentials::current().kafka_tls.is_none();
         let exchange = timeout(deadline::within(RESPONSE_TIMEOUT), self.exchange(version, request));
         let error = tokio::select! {
             biased;
@@ -105,19 +175,17 @@ impl KafkaClient {
                 Ok(Err(error)) => error,
                 Err(_) => return Err(deadline::no_answer(&broker, RESPONSE_TIMEOUT)),
             },
-            failure = Box::pin(until_found_wrong(&broker, PortKind::Kafka)), if is_first => {
+            failure = Box::pin(until_found_wrong(&broker, PortKind::Kafka)), if is_probed => {
                 return Err(failure);
             }
         };
-        if is_first
-            && let Some(failure) = Box::pin(wrong_port(&broker, PortKind::Kafka, &self.head)).await
-        {
-            return Err(failure);
-        }
         let reason = match error.downcast_ref::<io::Error>().map(io::Error::kind) {
             Some(io::ErrorKind::UnexpectedEof) => "the connection was closed".to_owned(),
             _ => printable(&format!("{error:#}")),
         };
+        if is_first && let Some(failure) = Box::pin(mismatch(&broker, &self.head, &reason)).await {
+            return Err(failure);
+        }
         let advice = match is_first {
             true => "check that it is a Kafka port (--bootstrap), and see the broker's log",
             false => "see `ottla cluster health` and the broker's log",
@@ -125,17 +193,19 @@ impl KafkaClient {
         Err(Failure::new(format!("{broker}: {reason}")).with_advice(advice))
     }
 
-    async fn exchange<R: Request>(
+    /// Sends a request and reads its response. The caller bounds the time.
+    pub(super) async fn exchange<R: Request>(
         &mut self,
         version: i16,
         request: &R,
     ) -> anyhow::Result<R::Response> {
         self.last += 1;
+        let client_id = credentials::current().client_id.as_deref().unwrap_or(CLIENT_ID);
         let header = RequestHeader::default()
             .with_request_api_key(R::KEY)
             .with_request_api_version(version)
             .with_correlation_id(self.last)
-            .with_client_id(Some(StrBytes::from_static_str("ottla-cli")));
+            .with_client_id(Some(StrBytes::from_static_str(client_id)));
         let mut body = BytesMut::new();
         header.encode(&mut body, R::header_version(version))?;
         request.encode(&mut body, version)?;
@@ -143,6 +213,7 @@ impl KafkaClient {
         frame.put_u32(u32::try_from(body.len())?);
         frame.put(body);
         self.socket.write_all(&frame).await?;
+        self.socket.flush().await?;
 
         let mut head = [0; 8];
         self.head.clear();
@@ -171,6 +242,22 @@ impl KafkaClient {
     }
 }
 
+/// The error, if a first request has failed because the port needs another protocol or credentials.
+async fn mismatch(broker: &HostPort, answer: &[u8], reason: &str) -> Option<Failure> {
+    let security = credentials::current();
+    let wrong = match &security.kafka_tls {
+        None => wrong_port(broker, PortKind::Kafka, answer).await,
+        Some(_) if answer.starts_with(b"HTTP") => {
+            Some(Failure::of_wrong_port(PortKind::Admin.instead_of(PortKind::Kafka, broker)))
+        }
+        Some(_) => refused_certificate(broker, reason),
+    };
+    if wrong.is_some() || security.has_sasl {
+        return wrong;
+    }
+    timeout(deadline::within(CONNECT_TIMEOUT), sasl::demanded_login(broker)).await.ok()?
+}
+
 /// The broker's message on one line, or else the meaning of the error code; `None` for 0.
 pub fn error_text(code: i16, message: Option<&str>) -> Option<String> {
     let error = ResponseError::try_from_code(code)?;
@@ -189,7 +276,12 @@ pub fn host_port(host: &str, port: i32) -> Result<HostPort, Failure> {
     Ok(HostPort::new(host, port))
 }
 
+/// A text as messages hold it.
+pub fn text(value: &str) -> StrBytes {
+    StrBytes::from_string(value.to_owned())
+}
+
 /// A topic name as messages hold it.
 pub fn topic_name(name: &str) -> TopicName {
-    TopicName(StrBytes::from_string(name.to_owned()))
+    TopicName(text(name))
 }

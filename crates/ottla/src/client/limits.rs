@@ -72,3 +72,33 @@ pub const QUESTION_ROWS_MAX: usize = 20;
 
 /// A time that is further ahead is in the future; a nearer one may come from another clock.
 pub const CLOCK_SKEW_MS_MAX: i64 = 60_000;
+
+/// Bytes of an HTTP answer. A report of a thousand nodes has a quarter of a megabyte.
+pub const HTTP_ANSWER_BYTES_MAX: usize = 16 << 20;
+
+/// The first bytes of an HTTP answer that are kept to name the service behind a wrong port.
+pub const HTTP_HEAD_BYTES: usize = 512;
+
+/// Bytes of a properties file, a key store or a secret. Java's store of all public authorities has a fifth of a MiB.
+pub const CREDENTIAL_FILE_BYTES_MAX: u64 = 4 << 20;
+
+/// Bytes of a profile's name, which is part of a file's.
+pub const PROFILE_NAME_BYTES_MAX: usize = 100;
+
+/// The time that a token endpoint has for its answer.
+pub const TOKEN_ANSWER_WITHIN: Duration = Duration::from_secs(15);
+
+/// The time in which the connections of a command share an access token.
+pub const TOKEN_REUSE_MAX: Duration = Duration::from_secs(60);
+
+/// The part of a SASL session after which the next request authenticates again. Java's client takes 85 to 95 percent.
+pub const SESSION_USED_PERCENT: u32 = 80;
+
+/// Messages of one SASL exchange. SCRAM and a refused token have two.
+pub const SASL_MESSAGES_MAX: usize = 4;
+
+/// ACLs that one request creates or deletes.
+pub const REQUEST_ACLS_MAX: usize = 500;
+
+/// Listeners that refuse a command's credentials before it gives up. Each broker repeats the same few listeners.
+pub const DENYING_LISTENERS_MAX: usize = 3;

@@ -1,14 +1,19 @@
 //! The clients of the command line: for Kafka's protocol, and for a node's admin listener.
 
+pub mod acls;
 pub mod address;
 pub mod admin;
 pub mod batches;
 pub mod cluster;
 mod error_words;
 pub mod groups;
+mod handshake;
+pub mod http;
 pub mod kafka;
 pub mod limits;
 pub mod reader;
+mod sasl;
 pub mod topics;
+pub mod tunnel;
 pub mod writer;
 mod wrong_port;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use ottla_env::delay;
-use ottla_http::health::Finding;
+use ottla_http::health::{Finding, HealthReport};
 use ottla_operations::progress;
 use serde::Serialize;
 use tokio::time::Instant;
@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use crate::cli::args::{NodeArgs, wait_time};
 use crate::deadline;
 use crate::exit::{Failure, TIMED_OUT, UNHEALTHY};
-use crate::output::{JsonOutput, OutputFormat, print, print_document, printable};
+use crate::output::{JsonOutput, OutputFormat, print, print_document, print_error, printable};
 use crate::progress::with_progress;
 use crate::runtime::block_on;
 
@@ -27,31 +27,34 @@ struct HealthOutput<'a> {
     #[serde(flatten)]
     problems: JsonOutput<'a, &'a str>,
     findings: &'a [Finding],
+    warnings: &'a [Finding],
 }
 
 /// Checks the cluster, and with `--wait` again until it is healthy.
 pub fn check_health(node: &NodeArgs, wait: Option<Option<Duration>>) -> Result<(), Failure> {
     let wait = wait.map(|given| wait_time(given, HEALTH_WAIT));
-    let findings = block_on(with_progress(async {
+    let report = block_on(with_progress(async {
         let began = Instant::now();
-        let mut findings = findings_of(node).await;
-        while let Some(first) = findings.first()
+        let mut report = health_of(node).await?;
+        while let Some(first) = report.findings.first()
             && let Some(left) = wait.and_then(|wait| wait.checked_sub(began.elapsed()))
         {
             progress::begin(format!("waiting for a healthy cluster: {}", first.message));
             delay(HEALTH_PAUSE.min(left)).await;
-            let latest = findings_of(node).await;
+            let latest = health_of(node).await?;
             // A question that `--timeout` has cut off says nothing about the cluster.
-            if latest.is_empty() || !deadline::is_over() {
-                findings = latest;
+            if latest.findings.is_empty() || !deadline::is_over() {
+                report = latest;
             }
         }
-        Ok(findings)
+        Ok(report)
     }))?;
+    print_warnings(&report);
+    let findings = &report.findings;
     match node.output {
         OutputFormat::Json => {
             let messages: Vec<&str> = findings.iter().map(|one| one.message.as_str()).collect();
-            print_document(&output(&messages, &findings))?
+            print_document(&output(&messages, &report))?
         }
         OutputFormat::Table if findings.is_empty() => print("healthy\n")?,
         OutputFormat::Table => {}
@@ -60,19 +63,30 @@ pub fn check_health(node: &NodeArgs, wait: Option<Option<Duration>>) -> Result<(
         return Ok(());
     }
     let code = if wait.is_some() || deadline::is_over() { TIMED_OUT } else { UNHEALTHY };
-    Err(Failure::new(lines(&findings)).with_code(code))
+    Err(Failure::new(lines(findings)).with_code(code))
 }
 
-/// The findings of the named node. A node without an answer is a finding itself.
-pub async fn findings_of(node: &NodeArgs) -> Vec<Finding> {
-    let answer = async { node.address.admin().await?.health().await };
-    answer.await.unwrap_or_else(|failure| {
-        let remedy = match failure.is_wrong_port() {
-            true => "correct the address",
-            false => "retry, or ask another node",
-        };
-        vec![Finding::new("no_answer", None, failure.to_string(), remedy)]
-    })
+/// The report of the named node. A node without an answer is a finding itself.
+///
+/// # Errors
+/// When the command's credentials are invalid or refused, which says nothing about the cluster.
+pub async fn health_of(node: &NodeArgs) -> Result<HealthReport, Failure> {
+    node.address.as_target().signed_in()?;
+    let failure = match async { node.address.admin().await?.health().await }.await {
+        Err(failure) if !failure.is_denied() => failure,
+        answer => return answer,
+    };
+    let remedy = match failure.is_wrong_port() {
+        true => "correct the address",
+        false => "retry, or ask another node",
+    };
+    let findings = vec![Finding::new("no_answer", None, failure.to_string(), remedy)];
+    Ok(HealthReport { findings, warnings: Vec::new() })
+}
+
+/// Writes the warnings of a report to standard error. They do not make a cluster unhealthy.
+pub fn print_warnings(report: &HealthReport) {
+    lines(&report.warnings).lines().for_each(|line| print_error(&format!("warning: {line}")));
 }
 
 /// One line for each finding, whatever text another node has put into it.
@@ -81,8 +95,9 @@ fn lines(findings: &[Finding]) -> String {
     findings.iter().map(line).collect::<Vec<_>>().join("\n")
 }
 
-fn output<'a>(messages: &'a [&'a str], findings: &'a [Finding]) -> HealthOutput<'a> {
-    HealthOutput { problems: JsonOutput::new("Problem", messages), findings }
+fn output<'a>(messages: &'a [&'a str], report: &'a HealthReport) -> HealthOutput<'a> {
+    let HealthReport { findings, warnings } = report;
+    HealthOutput { problems: JsonOutput::new("Problem", messages), findings, warnings }
 }
 
 #[cfg(test)]
@@ -99,13 +114,15 @@ mod tests {
 
     #[test]
     fn the_items_of_the_json_output_are_texts_beside_the_findings() {
-        let findings = [Finding::new("no_broker", None, "none".to_owned(), "start one")];
+        let findings = vec![Finding::new("no_broker", None, "none".to_owned(), "start one")];
+        let report = HealthReport { findings, warnings: Vec::new() };
         let expected = json!({
             "kind": "Problem",
             "apiVersion": "ottla/v1",
             "items": ["none"],
             "findings": [{"id": "no_broker", "node": null, "message": "none", "remedy": "start one"}],
+            "warnings": [],
         });
-        assert_eq!(serde_json::to_value(output(&["none"], &findings)).unwrap(), expected);
+        assert_eq!(serde_json::to_value(output(&["none"], &report)).unwrap(), expected);
     }
 }

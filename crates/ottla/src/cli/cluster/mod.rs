@@ -18,7 +18,7 @@ use crate::exit::Failure;
 use crate::output::{OutputFormat, counted, print, print_json, printable, table};
 use crate::runtime::block_on;
 use cost::{CostArgs, run_cost};
-use health::{check_health, findings_of};
+use health::{check_health, health_of, print_warnings};
 pub use upgrade::EXAMPLES as UPGRADE_EXAMPLES;
 use upgrade::{UpgradeCommand, run_upgrade};
 
@@ -96,8 +96,9 @@ pub fn run_cluster(command: &ClusterCommand) -> Result<(), Failure> {
             let report = report_of(node)?;
             match node.output {
                 OutputFormat::Table => {
-                    let findings = block_on(async { Ok(findings_of(node).await) })?;
-                    print(&summary(&report, findings.len()))
+                    let health = block_on(health_of(node))?;
+                    print_warnings(&health);
+                    print(&summary(&report, health.findings.len()))
                 }
                 OutputFormat::Json => print_json("Cluster", &[report]),
             }

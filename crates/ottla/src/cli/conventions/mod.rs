@@ -21,6 +21,10 @@ pub const COMMAND_ALIASES: &[(&str, &[&str])] = &[
     ("topic", &["topics"]),
     ("group", &["groups", "consumer-groups"]),
     ("node", &["nodes", "broker", "brokers"]),
+    ("user", &["users"]),
+    ("acl", &["acls"]),
+    ("quota", &["quotas"]),
+    ("profile", &["profiles"]),
     ("cluster", &["clusters"]),
     ("controller", &["controllers"]),
     ("object", &["objects"]),
@@ -39,6 +43,11 @@ pub const COMMAND_ALIASES: &[(&str, &[&str])] = &[
     ("alter", &["alter-config"]),
     ("trim", &["trim-prefix", "delete-records"]),
     ("reset-offsets", &["seek"]),
+    ("user alter", &["update"]),
+    ("acl create", &["add"]),
+    ("acl list", &["describe"]),
+    ("quota list", &["describe"]),
+    ("quota set", &["alter"]),
     ("cluster status", &["info", "describe"]),
     ("cluster nodes", &["brokers"]),
     ("quorum status", &["list", "ls", "describe"]),
@@ -50,6 +59,10 @@ pub const COMMAND_ALIASES: &[(&str, &[&str])] = &[
 pub const FLAG_ALIASES: &[(&str, &[&str])] = &[
     ("bootstrap", &["bootstrap-server", "bootstrap-servers", "brokers", "broker-list"]),
     ("admin", &["admin-url", "api-urls"]),
+    ("command-config", &["consumer.config", "producer.config"]),
+    ("user", &["username", "sasl-username"]),
+    ("tls", &["tls-enabled"]),
+    ("tls-ca", &["tls-truststore"]),
     ("output", &["format"]),
     (TIMEOUT, &["request-timeout"]),
     ("yes", &["no-confirm"]),
@@ -64,7 +77,29 @@ const WAITING_FOR_A_STORE: [&str; 2] = ["ottla controller restore", "ottla objec
 const STREAMING: [&str; 2] = ["ottla topic produce", "ottla topic consume"];
 
 /// The flags that may stand before the last word of a command. Each takes a value.
-const LEADING_FLAGS: [&str; 5] = ["bootstrap", "admin", "config", "output", TIMEOUT];
+const LEADING_FLAGS: &[&str] = &[
+    "bootstrap",
+    "admin",
+    "config",
+    "output",
+    TIMEOUT,
+    "profile",
+    "command-config",
+    "command-property",
+    "user",
+    "password-file",
+    "password",
+    "token-file",
+    "token",
+    "sasl-mechanism",
+    "security-protocol",
+    "tls-ca",
+    "tls-cert",
+    "tls-key",
+];
+
+/// The same for the flags without a value.
+const LEADING_SWITCHES: [&str; 2] = ["--tls", "--tls-enabled"];
 
 /// Adds the shared spellings to the command `name` and to those below it.
 pub fn with_conventions(mut command: Command, name: &str) -> Command {
@@ -192,9 +227,12 @@ pub fn in_parsing_order(
     ordered.into_iter().chain(words).collect()
 }
 
-/// Whether the word holds the value too, if it is one of [`LEADING_FLAGS`].
+/// Whether the word needs no value after it, if it is one of [`LEADING_FLAGS`].
 fn leading_flag(word: &str) -> Option<bool> {
-    if let Some(value) = word.strip_prefix("-b").or_else(|| word.strip_prefix("-o")) {
+    if LEADING_SWITCHES.contains(&word) {
+        return Some(true);
+    }
+    if let Some(value) = ["-b", "-o", "-X"].iter().find_map(|short| word.strip_prefix(short)) {
         return Some(!value.is_empty());
     }
     let name = word.strip_prefix("--")?.split('=').next()?;

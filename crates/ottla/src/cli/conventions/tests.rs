@@ -130,6 +130,10 @@ fn other_spellings_mean_the_same() {
     for (line, other) in [
         ("topic list --bootstrap localhost:9092", "topics ls --bootstrap-server localhost"),
         ("topic list -b a:1,b:9092 -o json", "-b a:1 topic --brokers=b -oJSON list"),
+        (
+            "user list --tls --tls-ca c --user a --command-config f --profile p",
+            "--tls -X user=a --profile=p users ls --tls-truststore c --consumer.config f",
+        ),
         ("topic delete a --yes", "topic rm a -y"),
         ("object ls --admin a:9094", "--admin http://a/ objects list"),
         ("cluster health --wait 90 --timeout 120", "--timeout 2m cluster health --wait=1m30s"),

@@ -5,7 +5,7 @@ use clap::{Arg, Command};
 use crate::cli::args::SETTINGS_HEADING;
 use crate::cli::conventions::{COMMAND_ALIASES, FLAG_ALIASES};
 use crate::cli::examples::EXAMPLES_HEADING;
-use crate::cli::target::CONNECTION_HEADING;
+use crate::cli::target::{CONNECTION_HEADING, SECURITY_HEADING};
 use crate::exit::EXIT_CODES;
 
 const OUTPUT_HEADING: &str = "Output";
@@ -14,12 +14,17 @@ const OUTPUT_HEADING: &str = "Output";
 const OUTPUT_HELP: &str = "Output format";
 
 /// The groups of shared flags: the heading of each, and its introduction.
-const SHARED: [(&str, &str); 3] = [
+const SHARED: [(&str, &str); 4] = [
     (
         CONNECTION_HEADING,
         "These flags select a running cluster. A command discovers the address that it needs from the \
          other one. A flag overrides both environment variables. The node settings select a cluster too; see \
          [Naming the target](../operations/targets.md).",
+    ),
+    (
+        SECURITY_HEADING,
+        "These flags give the credentials for Kafka and admin listeners; see \
+         [Credentials of the command line](../security/cli.md).",
     ),
     (OUTPUT_HEADING, "JSON output is one object with the keys `kind`, `apiVersion` and `items`."),
     (
@@ -70,7 +75,7 @@ fn spellings() -> String {
     format!(
         "\n## Other spellings\n\nA duration has units, as in `500ms`, `30s` or `1h30m`; a bare number is seconds. \
          An address may lack its port, and may be a URL such as `PLAINTEXT://broker:9092` or \
-         `http://node:9094/`. The connection flags, `--config` and `--output` may stand before the \
+         `http://node:9094/`. The connection and security flags, `--config` and `--output` may stand before the \
          command. `text`, `plain` and `wide` mean the format `table`.\n\n\
          | Name | Also accepted |\n| --- | --- |\n{}",
         flags.chain(commands).collect::<String>()

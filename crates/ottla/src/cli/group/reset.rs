@@ -16,7 +16,7 @@ use kafka_protocol::messages::offset_commit_request::{
 use super::{GroupArg, active_group, check_inactive};
 use crate::cli::args::NodeArgs;
 use crate::cli::change_report::ChangeReport;
-use crate::cli::topic::change::{OffsetMove, OffsetMoves, connect, wrong_usage};
+use crate::cli::topic::change::{OffsetMove, OffsetMoves, connect};
 use crate::cli::topic::position::{Position, PositionFlags, out_of_range, time};
 use crate::client::cluster::{ClusterClient, RetryTimer, is_transient, outcome_unknown};
 use crate::client::groups::{
@@ -102,7 +102,9 @@ impl ResetOffsetsArgs {
         let start = self.to_earliest.then_some(Position::Start);
         let position = self.to.position().or(start).or(self.by_duration);
         let rule = position.map(ResetRule::To).or(self.shift_by.map(ResetRule::ShiftBy));
-        rule.ok_or_else(|| wrong_usage("pass --to with earliest, latest, a time or an offset"))
+        rule.ok_or_else(|| {
+            Failure::of_usage("pass --to with earliest, latest, a time or an offset")
+        })
     }
 
     /// The selected topics, each with the partitions of every mention.

@@ -13,7 +13,7 @@ use ottla_operations::{
 
 use super::sighting::Sighting;
 use super::stored::check_store_of;
-use super::{AddressFlags, PLACE_FLAGS, TargetArgs, print_target};
+use super::{PLACE_FLAGS, TargetArgs, print_target, with_connection_flags};
 use crate::cli::args::SettingArgs;
 use crate::client::address::ListenerSet;
 use crate::client::admin::NodeClient;
@@ -62,7 +62,11 @@ impl NodeAddress {
     pub async fn announced_admin(&self) -> Result<(NodeClient, Option<ClusterReport>), Failure> {
         let node = self.admin().await?;
         let report = match node.cluster().await {
-            Err(failure) if failure.is_wrong_port() || failure.is_timeout() => return Err(failure),
+            Err(failure)
+                if failure.is_wrong_port() || failure.is_timeout() || failure.is_denied() =>
+            {
+                return Err(failure);
+            }
             report => report.ok(),
         };
         let cluster = report.as_ref().map(|report| report.cluster.as_str());
@@ -93,13 +97,17 @@ impl TargetArgs {
 
     /// All admin listeners that were given, or else one of the target.
     pub async fn admin_listeners(&self) -> Result<Vec<HostPort>, Failure> {
-        match self.given_addresses() {
+        match self.signed_in()?.given_addresses() {
             Some(given) if !given.admin.is_empty() => Ok(given.admin.clone()),
             _ => Ok(vec![self.listeners().await?.admin().await?.0]),
         }
     }
 
     async fn listeners(&self) -> Result<ListenerSet, Failure> {
+        self.signed_in()?.find_listeners().await
+    }
+
+    async fn find_listeners(&self) -> Result<ListenerSet, Failure> {
         // The environment of a server's container is no target beside an address flag, and need not be valid.
         let settings = match self.has_setting_flags() {
             true => Some(self.load()?),
@@ -231,7 +239,7 @@ fn names_kafka(settings: &TargetSettings) -> bool {
     settings.is_given("kafka.listen") || settings.is_given("kafka.advertise")
 }
 
-fn names_listeners(settings: &TargetSettings) -> bool {
+pub(super) fn names_listeners(settings: &TargetSettings) -> bool {
     names_kafka(settings) || settings.is_given("admin.listen")
 }
 
@@ -273,9 +281,7 @@ fn own_listeners(config: &Config, is_here: bool) -> ListenerSet {
 
 impl Args for NodeAddress {
     fn augment_args(command: Command) -> Command {
-        SettingArgs::add_flags(AddressFlags::augment_args(command), |flag| {
-            PLACE_FLAGS.contains(&flag)
-        })
+        SettingArgs::add_flags(with_connection_flags(command), |flag| PLACE_FLAGS.contains(&flag))
     }
 
     fn augment_args_for_update(command: Command) -> Command {

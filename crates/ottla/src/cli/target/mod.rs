@@ -12,9 +12,12 @@
 //! | a broker or an admin listener | `listeners` |
 //! | the control plane, or the object store | `stored` |
 //! | the comparison of two parts | `sighting` |
+//! | credentials and profiles | `login_flags`, `sign_in` |
 
 mod listeners;
+mod login_flags;
 mod sighting;
+mod sign_in;
 mod stored;
 #[cfg(test)]
 mod tests;
@@ -27,9 +30,12 @@ use ottla_operations::{Intent, TargetSettings};
 
 use crate::cli::args::{SettingArgs, warn_once};
 use crate::client::address::{ListenerSet, admin_address, kafka_address};
+use crate::credentials::{self, ClientOptions, ClientProperty};
 use crate::exit::Failure;
 use crate::output::{print_error, printable};
 pub use listeners::NodeAddress;
+pub use login_flags::SECURITY_HEADING;
+use login_flags::{LoginFlags, profile_flag};
 
 /// The heading of the address flags in the help.
 pub const CONNECTION_HEADING: &str = "Connection";
@@ -84,12 +90,14 @@ pub struct TargetArgs {
     addresses: ListenerSet,
     source: ValueSource,
     settings: SettingArgs,
+    login: Box<LoginFlags>,
 }
 
 impl TargetArgs {
     fn load(&self) -> Result<TargetSettings, Failure> {
         let settings = TargetSettings::load(self.settings.clone().sources())?;
-        warn_once(settings.warnings());
+        let warnings = settings.warnings().iter().filter(|one| !LoginFlags::explains(one));
+        warn_once(&warnings.cloned().collect::<Vec<_>>());
         Ok(settings)
     }
 
@@ -139,12 +147,17 @@ impl TargetArgs {
 /// Writes to standard error, so that the result of a command stays what scripts expect.
 fn print_target(cluster: Option<&str>, place: &str) {
     let cluster = cluster.map_or("the cluster".to_owned(), |id| format!("cluster {id}"));
-    print_error(&printable(&format!("target: {cluster} {place}")));
+    let profile = credentials::current().profile.as_ref().map(|name| format!(" (profile {name})"));
+    print_error(&printable(&format!("target: {cluster} {place}{}", profile.unwrap_or_default())));
+}
+
+fn with_connection_flags(command: Command) -> Command {
+    LoginFlags::augment_args(AddressFlags::augment_args(command).arg(profile_flag()))
 }
 
 impl Args for TargetArgs {
     fn augment_args(command: Command) -> Command {
-        SettingArgs::augment_args(AddressFlags::augment_args(command))
+        SettingArgs::augment_args(with_connection_flags(command))
     }
 
     fn augment_args_for_update(command: Command) -> Command {
@@ -163,11 +176,64 @@ impl FromArgMatches for TargetArgs {
             bootstrap: strongest("bootstrap", bootstrap),
             admin: strongest("admin", admin),
         };
-        Ok(Self { addresses, source, settings: SettingArgs::from_arg_matches(matches)? })
+        let mut login = Box::new(LoginFlags::from_arg_matches(matches)?);
+        for (id, key) in
+            [("bootstrap", ClientProperty::Bootstrap), ("admin", ClientProperty::Admin)]
+        {
+            let texts = matches.get_raw(id).filter(|_| source_of(id) == source);
+            for text in texts.into_iter().flatten() {
+                login.flags.note_schemes(key, &text.to_string_lossy());
+            }
+        }
+        Ok(Self { addresses, source, settings: SettingArgs::from_arg_matches(matches)?, login })
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
         *self = Self::from_arg_matches(matches)?;
         Ok(())
+    }
+}
+
+/// The addresses and credentials that a profile saves.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ProfileFlags(TargetArgs);
+
+impl ProfileFlags {
+    /// The options, with the addresses among them.
+    ///
+    /// # Errors
+    /// Without an address.
+    pub fn options(&self) -> Result<ClientOptions, Failure> {
+        let mut target = self.0.clone();
+        let mut options = target.options_with_addresses()?;
+        let missing = || Failure::of_usage("a profile needs --bootstrap or --admin");
+        let ListenerSet { bootstrap, admin } = target.given_addresses().ok_or_else(missing)?;
+        for (key, addresses) in
+            [(ClientProperty::Bootstrap, bootstrap), (ClientProperty::Admin, admin)]
+        {
+            let addresses: Vec<String> = addresses.iter().map(HostPort::to_string).collect();
+            options.set(key, &addresses.join(","));
+        }
+        Ok(options)
+    }
+}
+
+impl Args for ProfileFlags {
+    fn augment_args(command: Command) -> Command {
+        LoginFlags::augment_args(AddressFlags::augment_args(command))
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        Self::augment_args(command)
+    }
+}
+
+impl FromArgMatches for ProfileFlags {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        TargetArgs::from_arg_matches(matches).map(Self)
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        self.0.update_from_arg_matches(matches)
     }
 }

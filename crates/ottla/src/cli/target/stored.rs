@@ -1,16 +1,21 @@
 //! The target's control plane and object store.
 
+use std::sync::Arc;
+
 use ottla_config::Config;
 use ottla_model::{ClusterId, HostPort};
 use ottla_node::{is_loopback, object_store};
 use ottla_operations::{
-    AccessError, ClusterPlace, FoundCluster, TargetSettings, check_marker, refuse_other_store,
+    AccessError, ClusterPlace, FoundCluster, NodeTransport, TargetSettings, check_marker,
+    node_transport, refuse_other_store,
 };
 
 use super::TargetArgs;
 use super::listeners::{given_listeners, names_node};
 use super::sighting::Sighting;
 use crate::client::address::ListenerSet;
+use crate::client::tunnel::{AdminTunnel, only_on_its_machine};
+use crate::credentials;
 use crate::exit::Failure;
 use crate::runtime::block_on;
 
@@ -20,6 +25,10 @@ impl TargetArgs {
     /// # Errors
     /// When there is none, or two.
     pub async fn find(&self) -> Result<FoundCluster, Failure> {
+        Box::pin(self.signed_in()?.find_cluster()).await
+    }
+
+    async fn find_cluster(&self) -> Result<FoundCluster, Failure> {
         self.note_server_flags();
         let settings = self.load()?;
         let Some((listeners, seen)) =
@@ -41,15 +50,18 @@ impl TargetArgs {
         }
         let node = listeners.admin().await?;
         let seen = Sighting::by_admin(&node).await?;
-        if !is_loopback(&node.0) && seen.controllers.iter().all(is_loopback) {
-            return Err(Failure::new(format!(
-                "the controllers of {} listen only on their own machine: run this command there, \
-                 with --data-dir or a loopback address",
-                node.0
-            )));
-        }
         let addresses: Vec<HostPort> = seen.controllers.iter().cloned().collect();
-        let running = settings.connect(&addresses).await?;
+        let has_certificate =
+            !matches!(node_transport(settings.config())?, NodeTransport::Plaintext);
+        let running = if credentials::current().has_identity() && !has_certificate {
+            let tunnel = Arc::new(AdminTunnel::new(node));
+            let connected = settings.clone().with_tunnel(tunnel.clone()).connect(&addresses).await;
+            connected.map_err(|error| tunnel.explain(error.into()))?
+        } else if !is_loopback(&node.0) && addresses.iter().all(is_loopback) {
+            return Err(only_on_its_machine(&node));
+        } else {
+            settings.connect(&addresses).await?
+        };
         let asked = format!("the controller at {}", running.addresses[0]);
         seen.check_same(&Sighting::by_controllers(&running, asked).await)?;
         Ok(FoundCluster::running(settings.config().clone(), running))
@@ -106,6 +118,10 @@ impl TargetArgs {
     /// # Errors
     /// When parts of the target disagree, or an address is all of it.
     pub fn store_settings(&self) -> Result<Config, Failure> {
+        self.signed_in()?.find_store_settings()
+    }
+
+    fn find_store_settings(&self) -> Result<Config, Failure> {
         let settings = self.load()?;
         let has_url = settings.is_given("object_store.url");
         block_on(async {

@@ -1,11 +1,17 @@
 //! Every command of the definition has a target, and every flag reaches its command.
 
-use clap::{Arg, Command, CommandFactory, Parser};
+use std::cell::RefCell;
+
+use clap::{Arg, Command, CommandFactory, FromArgMatches};
 
 use crate::cli::Cli;
 
 /// Commands that work on no existing cluster.
-const WITHOUT_TARGET: [&str; 10] = [
+const WITHOUT_TARGET: [&str; 14] = [
+    "profile list",
+    "profile describe",
+    "profile use",
+    "profile delete",
     "server",
     "controller restore",
     "object-store check",
@@ -35,6 +41,12 @@ fn all_leaves() -> Vec<(Vec<String>, Command)> {
     leaves(&root, &["ottla".to_owned()])
 }
 
+/// Parses with one definition, which takes long to build.
+fn parse(words: &[String]) -> Result<Cli, clap::Error> {
+    thread_local!(static ROOT: RefCell<Command> = RefCell::new(Cli::command()));
+    Cli::from_arg_matches(&ROOT.with_borrow_mut(|root| root.try_get_matches_from_mut(words))?)
+}
+
 /// The ways to give an argument, of which its parser accepts at least one.
 fn spellings(arg: &Arg) -> Vec<String> {
     let flag = arg.get_long().map(|long| format!("--{long}"));
@@ -42,7 +54,7 @@ fn spellings(arg: &Arg) -> Vec<String> {
         return flag.into_iter().collect();
     }
     let listed = arg.get_possible_values().pop().map(|value| value.get_name().to_owned());
-    let samples = ["7", "n:7", "7@n:7", "get=7", "7m"].map(str::to_owned);
+    let samples = ["7", "n:7", "7@n:7", "get=7", "7m", "user=7"].map(str::to_owned);
     let spell =
         |value: String| flag.as_ref().map_or(value.clone(), |flag| format!("{flag}={value}"));
     listed.into_iter().chain(samples).map(spell).collect()
@@ -53,14 +65,13 @@ fn with(words: &[String], arg: &Arg) -> Vec<String> {
     use clap::error::ErrorKind::{InvalidValue, ValueValidation};
     let lines = spellings(arg).into_iter().map(|spelling| [words, &[spelling]].concat());
     let is_valid = |line: &Vec<String>| {
-        !Cli::try_parse_from(line)
-            .is_err_and(|error| matches!(error.kind(), InvalidValue | ValueValidation))
+        !parse(line).is_err_and(|error| matches!(error.kind(), InvalidValue | ValueValidation))
     };
     lines.into_iter().find(is_valid).unwrap_or_else(|| panic!("{words:?}: no sample fits {arg}"))
 }
 
 fn parsed(words: &[String]) -> Option<String> {
-    Cli::try_parse_from(words).ok().map(|cli| format!("{cli:?}"))
+    parse(words).ok().map(|cli| format!("{cli:?}"))
 }
 
 #[test]
@@ -72,8 +83,10 @@ fn every_command_about_a_cluster_takes_every_way_to_name_it() {
             assert!(!has("admin") && !has("bootstrap"), "{name} would ignore an address");
             continue;
         }
-        for flag in ["admin", "bootstrap", "config"].into_iter().chain(super::PLACE_FLAGS) {
-            assert!(has(flag), "{name} lacks --{flag}");
+        assert!(["admin", "bootstrap", "command-config", "user"].into_iter().all(has), "{name}");
+        for flag in ["profile", "config"].into_iter().chain(super::PLACE_FLAGS) {
+            // A profile saves addresses, and names no node.
+            assert_eq!(has(flag), name != "profile create", "{name} --{flag}");
         }
     }
 }

@@ -12,7 +12,7 @@ use kafka_protocol::protocol::StrBytes;
 use serde::Serialize;
 
 use super::TopicArg;
-use super::change::{connect, print_change, wrong_usage};
+use super::change::{connect, print_change};
 use super::create::{ConfigArg, config, topic_configs, without_unit};
 use crate::cli::args::NodeArgs;
 use crate::cli::change_report::ChangeReport;
@@ -147,11 +147,15 @@ pub async fn alter(args: &AlterTopicArgs) -> Result<(), Failure> {
     let mut wanted = BTreeMap::new();
     for (config, value) in set.map(|(name, value)| (name, Some(value))).chain(deleted) {
         if wanted.insert(config.clone(), value.clone()).is_some_and(|other| other != value) {
-            return Err(wrong_usage(&format!("config {config} is given twice; pass it once")));
+            return Err(Failure::of_usage(&format!(
+                "config {config} is given twice; pass it once"
+            )));
         }
     }
     if wanted.is_empty() && args.partitions.is_none() {
-        return Err(wrong_usage("nothing to change: pass --set, --delete-config or --partitions"));
+        return Err(Failure::of_usage(
+            "nothing to change: pass --set, --delete-config or --partitions",
+        ));
     }
     let mut client = connect(&address, args.dry_run).await?;
     let before = TopicLayout::read(&mut client, name).await?.leaders.len() as i32;
@@ -165,7 +169,7 @@ pub async fn alter(args: &AlterTopicArgs) -> Result<(), Failure> {
 /// Adds partitions to a topic.
 pub async fn add_partitions(args: &AddPartitionsArgs) -> Result<(), Failure> {
     if args.num.is_none() && args.total.is_none() {
-        return Err(wrong_usage(
+        return Err(Failure::of_usage(
             "pass --num with the partitions to add, or --total with their number afterwards",
         ));
     }

@@ -1,4 +1,4 @@
-//! The steps that changes of topics and groups share: connect, ask, report.
+//! The steps that changes over the Kafka protocol share: connect, ask, report.
 
 use serde::Serialize;
 
@@ -6,8 +6,8 @@ use crate::cli::change_report::ChangeReport;
 use crate::cli::target::NodeAddress;
 use crate::client::cluster::ClusterClient;
 use crate::client::limits::QUESTION_ROWS_MAX;
-use crate::exit::{Failure, WRONG_USAGE};
-use crate::output::{OutputFormat, print, print_json, printable, table};
+use crate::exit::Failure;
+use crate::output::{OutputFormat, print, print_json, table};
 
 /// Connects for a change. A real one prints its target.
 pub async fn connect(address: &NodeAddress, dry_run: bool) -> Result<ClusterClient, Failure> {
@@ -16,11 +16,6 @@ pub async fn connect(address: &NodeAddress, dry_run: bool) -> Result<ClusterClie
         false => address.announced_broker().await?,
     };
     ClusterClient::open(first).await
-}
-
-/// The failure for arguments that make no sense together.
-pub fn wrong_usage(reason: &str) -> Failure {
-    Failure::new(printable(reason)).with_code(WRONG_USAGE)
 }
 
 /// A change with the keys of its details.

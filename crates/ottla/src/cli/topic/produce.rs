@@ -16,7 +16,7 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use super::TopicArg;
-use super::change::{connect, wrong_usage};
+use super::change::connect;
 use super::lines::LineSplitter;
 use super::record_format::{is_true, property};
 use crate::cli::target::NodeAddress;
@@ -63,7 +63,7 @@ impl ProduceArgs {
                 _ => {
                     let reason =
                         format!("unknown property {name}; expected parse.key or key.separator");
-                    return Err(wrong_usage(&reason));
+                    return Err(Failure::of_usage(&reason));
                 }
             }
         }

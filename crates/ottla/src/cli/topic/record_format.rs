@@ -11,7 +11,6 @@ use ottla_model::TimestampMs;
 use ottla_node::utc;
 use serde::Serialize;
 
-use super::change::wrong_usage;
 use crate::client::batches::FetchedRecord;
 use crate::exit::Failure;
 use crate::output::{OutputFormat, json_line, print_error, printable};
@@ -50,7 +49,7 @@ pub fn property(text: &str) -> Result<(String, String), &'static str> {
 
 /// The value of a boolean property.
 pub fn is_true(name: &str, value: &str) -> Result<bool, Failure> {
-    let invalid = |_| wrong_usage(&format!("property {name}: expected true or false"));
+    let invalid = |_| Failure::of_usage(&format!("property {name}: expected true or false"));
     value.trim().to_ascii_lowercase().parse().map_err(invalid)
 }
 
@@ -80,7 +79,7 @@ impl RecordFormat {
                 "print.value" if is_true(name, value)? => {}
                 "key.separator" => fields.key_separator = Some(value.clone()),
                 _ => {
-                    return Err(wrong_usage(&format!(
+                    return Err(Failure::of_usage(&format!(
                         "unknown property {name}; expected key.separator, or print. and one of \
                          key, headers, offset, partition and timestamp"
                     )));

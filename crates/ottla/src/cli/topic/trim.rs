@@ -7,7 +7,7 @@ use kafka_protocol::messages::delete_records_request::{
 };
 
 use super::TopicArg;
-use super::change::{OffsetMove, OffsetMoves, connect, wrong_usage};
+use super::change::{OffsetMove, OffsetMoves, connect};
 use super::position::{Position, PositionFlags, out_of_range};
 use crate::cli::args::NodeArgs;
 use crate::cli::change_report::ChangeReport;
@@ -47,10 +47,10 @@ pub struct TrimTopicArgs {
 pub async fn trim(args: &TrimTopicArgs) -> Result<(), Failure> {
     let name = args.topic.name();
     let missing =
-        || wrong_usage("pass --to with the first record to keep: an offset, a time or end");
+        || Failure::of_usage("pass --to with the first record to keep: an offset, a time or end");
     let position = args.to.position().ok_or_else(missing)?;
     if position.is_future() {
-        return Err(wrong_usage(&format!(
+        return Err(Failure::of_usage(&format!(
             "{position} is in the future, and a time without a zone is in UTC; `--to end` deletes \
              all records"
         )));

@@ -1,0 +1,145 @@
+//! `ottla acl check`: the brokers' authorizer, run on the cluster's ACLs.
+
+use std::net::{IpAddr, Ipv4Addr};
+
+use clap::Args;
+use ottla_authorizer::{AccessQuery, AclIndex, AuthorizerOptions, PatternFilter};
+use ottla_model::{AclBinding, AclOperation};
+use serde::Serialize;
+
+use super::selection::{AclOperationArgs, AclResourceArgs, user_principal};
+use super::{AclRow, acl_table};
+use crate::cli::args::NodeArgs;
+use crate::client::acls::describe_acls;
+use crate::client::address::broker_configs;
+use crate::client::cluster::{ClusterClient, broker_addresses};
+use crate::exit::{DENIED, Failure};
+use crate::output::{OutputFormat, print, print_error, print_json, printable};
+
+/// The access that `ottla acl check` asks about.
+#[derive(Debug, Args)]
+pub struct CheckAclArgs {
+    /// Principal, as in User:alice or alice.
+    #[arg(long, value_name = "PRINCIPAL")]
+    principal: String,
+    /// IP address of the client. Without it, only the ACLs for all hosts apply.
+    #[arg(long, value_name = "IP")]
+    host: Option<String>,
+    #[command(flatten)]
+    operations: AclOperationArgs,
+    #[command(flatten)]
+    resources: AclResourceArgs,
+    #[command(flatten)]
+    node: NodeArgs,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct DecisionRow {
+    principal: String,
+    host: Option<IpAddr>,
+    operation: &'static str,
+    resource_type: &'static str,
+    resource_name: String,
+    allowed: bool,
+    reason: &'static str,
+    message: String,
+    denying: Vec<AclRow>,
+    /// Among them those that a denial overrules.
+    allowing: Vec<AclRow>,
+    /// Those that would apply to a client on another host.
+    other_hosts: Vec<AclRow>,
+}
+
+/// Explains each decision. Fails if one is a denial.
+pub async fn check(args: &CheckAclArgs) -> Result<(), Failure> {
+    let (principal, accesses) =
+        (user_principal(&args.principal)?, args.operations.on(&args.resources)?);
+    if accesses.iter().any(|(.., operation)| *operation == AclOperation::All) {
+        return Err(Failure::of_usage("no request has the operation ALL; name each operation"));
+    }
+    let host = args.host.as_deref().map(str::parse::<IpAddr>).transpose();
+    let host = host.map_err(|_| Failure::of_usage("--host takes an IP address"))?;
+    let mut client = ClusterClient::open(args.node.address.broker().await?).await?;
+    let mut acls = Vec::new();
+    for (kind, name) in args.operations.with_implied(&args.resources) {
+        acls.extend(describe_acls(&mut client, Some((kind, name)), PatternFilter::Match).await?);
+    }
+    acls.sort();
+    acls.dedup();
+    let index: AclIndex = acls.into_iter().collect();
+    let options = authorizer_options(&args.node).await?;
+    let rows = accesses.into_iter().map(|(kind, name, operation)| {
+        // No client has the unspecified address.
+        let from = host.unwrap_or(Ipv4Addr::UNSPECIFIED.into());
+        let query = AccessQuery { principal: &principal, host: from, operation, kind, name };
+        let found = index.explain(&options, query);
+        let rows = |acls: &[AclBinding]| acls.iter().map(AclRow::from).collect();
+        DecisionRow {
+            principal: principal.to_string(),
+            host,
+            operation: operation.name(),
+            resource_type: kind.name(),
+            resource_name: name.to_owned(),
+            allowed: found.decision.is_allowed(),
+            reason: found.decision.name(),
+            message: found.decision.to_string(),
+            denying: rows(&found.denying),
+            allowing: rows(&found.allowing),
+            other_hosts: rows(&found.other_hosts),
+        }
+    });
+    let rows: Vec<DecisionRow> = rows.collect();
+    match args.node.output {
+        OutputFormat::Json => print_json("AclDecision", &rows)?,
+        OutputFormat::Table => print(&rows.iter().map(explanation).collect::<String>())?,
+    }
+    match rows.iter().all(|row| row.allowed) {
+        true => Ok(()),
+        false => Err(Failure::new(printable(&format!("{principal} is denied"))).with_code(DENIED)),
+    }
+}
+
+/// The super users and the default of a broker. They are among its configs, which need a right of their own.
+async fn authorizer_options(node: &NodeArgs) -> Result<AuthorizerOptions, Failure> {
+    let mut client = node.address.broker().await?;
+    let names = [AuthorizerOptions::SUPER_USERS_CONFIG, AuthorizerOptions::ALLOW_EVERYONE_CONFIG];
+    let mut brokers: Vec<_> = broker_addresses(&client.brokers().await?).into_iter().collect();
+    brokers.sort_by_key(|(_, address)| address != client.address());
+    // A broker describes only itself, and the given address may not be the advertised one.
+    let mut configs = Err(Failure::new("no broker serves clients"));
+    for (id, _) in brokers {
+        if configs.as_ref().is_err_and(|failure| !failure.is_denied()) {
+            configs = broker_configs(&mut client, id, &names).await;
+        }
+    }
+    let configs = match configs {
+        Err(failure) if failure.is_denied() => {
+            print_error(
+                "warning: without DESCRIBE_CONFIGS on the cluster, the answer ignores super users \
+                 and security.allow_everyone_if_no_acl_found",
+            );
+            Default::default()
+        }
+        configs => configs?,
+    };
+    Ok(AuthorizerOptions::from_broker_configs(|name| configs.get(name).map(String::as_str)))
+}
+
+fn explanation(row: &DecisionRow) -> String {
+    let DecisionRow { principal, operation, resource_type, resource_name, message, .. } = row;
+    let verdict = if row.allowed { "allowed" } else { "denied" };
+    let line = format!(
+        "{verdict}: {principal}, {operation} on {resource_type} {resource_name}: {message}"
+    );
+    let mut text = format!("{}\n", printable(&line));
+    let matching: Vec<&AclRow> = row.denying.iter().chain(&row.allowing).collect();
+    let elsewhere: Vec<&AclRow> = row.other_hosts.iter().collect();
+    for (heading, acls) in [("", matching), ("  For other hosts (--host):\n", elsewhere)] {
+        if !acls.is_empty() {
+            text.push_str(heading);
+            text.extend(acl_table(acls).lines().map(|line| format!("  {line}\n")));
+        }
+    }
+    text
+}

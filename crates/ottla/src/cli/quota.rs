@@ -1,0 +1,359 @@
+//! `ottla quota`: the limits of users, client ids and addresses, over the Kafka protocol (KIP-546).
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use clap::{Args, Subcommand};
+use kafka_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
+use kafka_protocol::messages::describe_client_quotas_request::ComponentData;
+use kafka_protocol::messages::{AlterClientQuotasRequest, DescribeClientQuotasRequest};
+use ottla_config::parse_size;
+use serde::Serialize;
+
+use crate::cli::args::NodeArgs;
+use crate::cli::change_report::ChangeReport;
+use crate::cli::examples::Examples;
+use crate::cli::topic::change::{cell, connect, print_change};
+use crate::client::cluster::{ClusterClient, check_code};
+use crate::client::kafka::text;
+use crate::exit::{Failure, NOT_FOUND};
+use crate::output::{OutputFormat, print, print_json, printable, table};
+use crate::runtime::block_on;
+
+const VERSION: i16 = 1;
+
+/// Kafka's ways to match a part of an entity.
+const MATCH_NAME: i8 = 0;
+const MATCH_DEFAULT: i8 = 1;
+
+const LIST: &str = "ottla quota list";
+
+const TYPES: [&str; 3] = ["user", "client-id", "ip"];
+const QUOTAS: [&str; 5] = [
+    "producer_byte_rate",
+    "consumer_byte_rate",
+    "request_percentage",
+    "controller_mutation_rate",
+    "connection_creation_rate",
+];
+
+/// The examples in the help of `ottla quota`.
+pub const EXAMPLES: &[Examples] = &[
+    ("ottla quota", &["ottla quota list"]),
+    ("ottla quota list", &["ottla quota list", "ottla quota list --name user=alice -o json"]),
+    (
+        "ottla quota set",
+        &[
+            "ottla quota set --name user=alice producer_byte_rate=10MiB consumer_byte_rate=20MiB",
+            "ottla quota set --name user=alice --default client-id request_percentage=50",
+            "ottla quota set --default ip connection_creation_rate=100 --dry-run",
+        ],
+    ),
+    (
+        "ottla quota delete",
+        &[
+            "ottla quota delete --name user=alice consumer_byte_rate",
+            "ottla quota delete --name user=alice --default client-id",
+        ],
+    ),
+];
+
+/// The commands about quotas.
+#[derive(Debug, Subcommand)]
+pub enum QuotaCommand {
+    /// List the quotas of all entities, or of those with the given parts.
+    List {
+        #[command(flatten)]
+        entity: QuotaEntityArgs,
+        #[command(flatten)]
+        node: NodeArgs,
+    },
+    /// Set quotas of an entity. Its other quotas stay.
+    Set(SetQuotaArgs),
+    /// Delete some or all quotas of an entity.
+    Delete(DeleteQuotaArgs),
+}
+
+/// The clients that quotas are for.
+#[derive(Debug, Args)]
+pub struct QuotaEntityArgs {
+    /// Part of the entity; TYPE is user, client-id or ip. A user and a client id can be combined.
+    #[arg(long, value_name = "TYPE=NAME")]
+    name: Vec<String>,
+    /// Part of the entity that stands for each user, client-id or ip without a quota of its own.
+    #[arg(long, value_name = "TYPE")]
+    default: Vec<String>,
+}
+
+/// The quotas that `ottla quota set` sets.
+#[derive(Debug, Args)]
+pub struct SetQuotaArgs {
+    /// producer_byte_rate and consumer_byte_rate, with units such as 10MiB; request_percentage;
+    /// controller_mutation_rate; or connection_creation_rate for an ip. Rates are per second and broker.
+    #[arg(required = true, value_name = "QUOTA=VALUE", value_delimiter = ',')]
+    quotas: Vec<String>,
+    #[command(flatten)]
+    entity: QuotaEntityArgs,
+    /// Validate the change, without making it.
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    node: NodeArgs,
+}
+
+/// The quotas that `ottla quota delete` deletes.
+#[derive(Debug, Args)]
+pub struct DeleteQuotaArgs {
+    /// Names of quotas. The default is all of the entity.
+    #[arg(value_name = "QUOTA", value_delimiter = ',')]
+    quotas: Vec<String>,
+    #[command(flatten)]
+    entity: QuotaEntityArgs,
+    /// Succeed if no such quota exists.
+    #[arg(long)]
+    if_exists: bool,
+    /// Show what would be deleted, without deleting it.
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    node: NodeArgs,
+}
+
+/// Names by their types. `None` is the default entity.
+type EntityParts = BTreeMap<String, Option<String>>;
+
+#[derive(Serialize)]
+struct QuotaRow {
+    entity: EntityParts,
+    quotas: BTreeMap<String, f64>,
+}
+
+impl QuotaEntityArgs {
+    fn parts(&self) -> Result<EntityParts, Failure> {
+        let mut parts = EntityParts::new();
+        let names = self.name.iter().map(|part| part.split_once('=').unwrap_or((part, "")));
+        let defaults = self.default.iter().map(|kind| (kind.as_str(), None));
+        for (kind, name) in names.map(|(kind, name)| (kind, Some(name))).chain(defaults) {
+            let kind = match kind.to_ascii_lowercase().replace('_', "-").trim_end_matches('s') {
+                "client" => "client-id".to_owned(),
+                kind => kind.to_owned(),
+            };
+            if !TYPES.contains(&kind.as_str()) || name == Some("") {
+                return Err(Failure::of_usage(
+                    "expected --name TYPE=NAME or --default TYPE, with the TYPE user, client-id or ip",
+                ));
+            }
+            let address =
+                name.filter(|_| kind == "ip").and_then(|name| name.parse::<IpAddr>().ok());
+            let name = address.map(|address| address.to_string()).or(name.map(str::to_owned));
+            if parts.insert(kind, name).is_some() {
+                return Err(Failure::of_usage("an entity has each type once; repeat the command"));
+            }
+        }
+        Ok(parts)
+    }
+
+    fn required_parts(&self) -> Result<EntityParts, Failure> {
+        let missing =
+            "name the entity, as in --name user=alice or --default user; --user is the login";
+        Some(self.parts()?)
+            .filter(|parts| !parts.is_empty())
+            .ok_or_else(|| Failure::of_usage(missing))
+    }
+}
+
+fn quota_name(text: &str) -> Result<String, Failure> {
+    let name = text.trim().to_ascii_lowercase().replace(['-', '.'], "_");
+    let unknown =
+        || Failure::of_usage(&format!("unknown quota {text}; expected {}", QUOTAS.join(", ")));
+    QUOTAS.contains(&name.as_str()).then_some(name).ok_or_else(unknown)
+}
+
+fn assignment(text: &str) -> Result<(String, f64), Failure> {
+    let (name, value) = text.split_once('=').unwrap_or((text, ""));
+    let (name, value) = (quota_name(name)?, value.trim().trim_end_matches("/s"));
+    let number = match value.parse::<f64>() {
+        Err(_) if name.ends_with("byte_rate") => parse_size(value).ok().map(|size| size.0 as f64),
+        Err(_) if name.ends_with("percentage") => value.trim_end_matches('%').parse().ok(),
+        number => number.ok(),
+    };
+    match number.filter(|number| number.is_finite() && *number > 0.0) {
+        Some(number) => Ok((name, number)),
+        None => Err(Failure::of_usage(&format!(
+            "{text}: expected a number above 0; `ottla quota delete` removes a limit"
+        ))),
+    }
+}
+
+/// Runs a command about quotas.
+pub fn run_quota(command: &QuotaCommand) -> Result<(), Failure> {
+    match command {
+        QuotaCommand::List { entity, node } => block_on(list(entity, node)),
+        QuotaCommand::Set(args) => block_on(set(args)),
+        QuotaCommand::Delete(args) => block_on(delete(args)),
+    }
+}
+
+/// The entities with these parts. `strict`: and with no other.
+async fn quotas(
+    client: &mut ClusterClient,
+    parts: &EntityParts,
+    strict: bool,
+) -> Result<Vec<QuotaRow>, Failure> {
+    let components = parts.iter().map(|(kind, name)| {
+        ComponentData::default()
+            .with_entity_type(text(kind))
+            .with_match_type(if name.is_some() { MATCH_NAME } else { MATCH_DEFAULT })
+            .with_match(name.as_deref().map(text))
+    });
+    let request = DescribeClientQuotasRequest::default().with_components(components.collect());
+    let response = client.read(VERSION, &request.with_strict(strict)).await?;
+    check_code("cannot read the quotas", response.error_code, &response.error_message)?;
+    let rows = response.entries.into_iter().flatten().map(|entry| QuotaRow {
+        entity: (entry.entity.into_iter())
+            .map(|part| (part.entity_type.to_string(), part.entity_name.map(|it| it.to_string())))
+            .collect(),
+        quotas: entry.values.into_iter().map(|one| (one.key.to_string(), one.value)).collect(),
+    });
+    let mut rows: Vec<QuotaRow> = rows.collect();
+    rows.sort_by(|a, b| a.entity.cmp(&b.entity));
+    Ok(rows)
+}
+
+fn shown_name(name: Option<&str>) -> &str {
+    name.unwrap_or("<default>")
+}
+
+fn entity_text(parts: &EntityParts) -> String {
+    let parts =
+        parts.iter().rev().map(|(kind, name)| format!("{kind}={}", shown_name(name.as_deref())));
+    parts.collect::<Vec<_>>().join(",")
+}
+
+fn quota_table(rows: &[QuotaRow]) -> String {
+    let heads = ["USER", "CLIENT-ID", "IP", "QUOTA", ">VALUE"].map(str::to_owned);
+    let cells = rows.iter().flat_map(|row| {
+        row.quotas.iter().map(|(name, value)| {
+            let part = |kind| cell(row.entity.get(kind).map(|name| shown_name(name.as_deref())));
+            let [user, client, ip] = TYPES.map(part);
+            [user, client, ip, name.clone(), value.to_string()]
+        })
+    });
+    table(&[heads].into_iter().chain(cells).collect::<Vec<_>>())
+}
+
+async fn list(entity: &QuotaEntityArgs, node: &NodeArgs) -> Result<(), Failure> {
+    let parts = entity.parts()?;
+    let mut client = ClusterClient::open(node.address.broker().await?).await?;
+    let rows = quotas(&mut client, &parts, false).await?;
+    match node.output {
+        OutputFormat::Json => print_json("Quota", &rows),
+        OutputFormat::Table => print(&quota_table(&rows)),
+    }
+}
+
+/// The request that sets the quotas of a row, or that deletes them.
+fn alteration(row: &QuotaRow, remove: bool) -> AlterClientQuotasRequest {
+    let entity = row.entity.iter().map(|(kind, name)| {
+        EntityData::default()
+            .with_entity_type(text(kind))
+            .with_entity_name(name.as_deref().map(text))
+    });
+    let operations = row.quotas.iter().map(|(name, value)| {
+        OpData::default().with_key(text(name)).with_value(*value).with_remove(remove)
+    });
+    let entry = EntryData::default().with_entity(entity.collect()).with_ops(operations.collect());
+    AlterClientQuotasRequest::default().with_entries(vec![entry])
+}
+
+async fn alter(
+    client: &mut ClusterClient,
+    target: &str,
+    request: &AlterClientQuotasRequest,
+) -> Result<(), Failure> {
+    let response = client.change(VERSION, request, LIST).await?;
+    let result =
+        response.entries.first().ok_or_else(|| Failure::new("the broker reports no result"))?;
+    check_code(target, result.error_code, &result.error_message)
+}
+
+async fn set(args: &SetQuotaArgs) -> Result<(), Failure> {
+    let values: Result<_, _> = args.quotas.iter().map(|text| assignment(text)).collect();
+    let row = QuotaRow { entity: args.entity.required_parts()?, quotas: values? };
+    let (mut client, target) =
+        (connect(&args.node.address, args.dry_run).await?, entity_text(&row.entity));
+    let before = quotas(&mut client, &row.entity, true).await?.pop();
+    let is_set =
+        |(name, value)| before.as_ref().and_then(|it| it.quotas.get::<String>(name)) == Some(value);
+    // The request goes out in any case: this broker's view may lag.
+    alter(&mut client, &target, &alteration(&row, false).with_validate_only(args.dry_run)).await?;
+    let change = if args.dry_run {
+        ChangeReport::dry_run("set", &target, "valid; nothing was changed".to_owned())
+    } else if row.quotas.iter().all(is_set) {
+        ChangeReport::unchanged("set", &target, "already set; nothing was changed".to_owned())
+    } else {
+        ChangeReport::done("set", &target)
+    };
+    print_change(change, &row, &quota_table(std::slice::from_ref(&row)), args.node.output)
+}
+
+async fn delete(args: &DeleteQuotaArgs) -> Result<(), Failure> {
+    let names: Vec<String> =
+        args.quotas.iter().map(|text| quota_name(text)).collect::<Result<_, _>>()?;
+    let entity = args.entity.required_parts()?;
+    let (mut client, target) =
+        (connect(&args.node.address, args.dry_run).await?, entity_text(&entity));
+    let found = quotas(&mut client, &entity, true).await?.pop();
+    let mut row = found.unwrap_or(QuotaRow { entity, quotas: BTreeMap::new() });
+    row.quotas.retain(|name, _| names.is_empty() || names.contains(name));
+    let (none, unchanged) = (format!("{target} has no such quota"), "nothing was deleted");
+    let change = match (row.quotas.is_empty(), args.dry_run) {
+        (true, _) if !args.if_exists => {
+            return Err(
+                Failure::new(printable(&format!("{none}; see `{LIST}`"))).with_code(NOT_FOUND)
+            );
+        }
+        (_, true) => ChangeReport::dry_run("delete", &target, unchanged.to_owned()),
+        (true, false) => ChangeReport::unchanged("delete", &target, format!("{none}; {unchanged}")),
+        (false, false) => {
+            alter(&mut client, &target, &alteration(&row, true)).await?;
+            ChangeReport::done("delete", &target)
+        }
+    };
+    print_change(change, &row, &quota_table(std::slice::from_ref(&row)), args.node.output)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_value_has_the_units_of_its_quota() {
+        for (text, expected) in [
+            ("producer_byte_rate=1MiB/s", Some(1_048_576.0)),
+            ("consumer-byte-rate=1e3", Some(1_000.0)),
+            ("request_percentage=12.5%", Some(12.5)),
+            ("controller_mutation_rate=1MiB", None),
+            ("producer_byte_rate=0", None),
+            ("producer_byte_rate=NaN", None),
+            ("producer_byte_rate", None),
+            ("rate=1", None),
+        ] {
+            assert_eq!(assignment(text).ok().map(|(_, value)| value), expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn an_entity_keeps_the_text_of_its_names() {
+        let entity = |name: &[&str], default: &[&str]| {
+            let [name, default] =
+                [name, default].map(|all| all.iter().map(|&one| one.into()).collect());
+            QuotaEntityArgs { name, default }.required_parts().ok().map(|parts| entity_text(&parts))
+        };
+        let both = entity(&["users=CN=a,O=b"], &["clients"]);
+        assert_eq!(both.unwrap(), "user=CN=a,O=b,client-id=<default>");
+        for (name, default) in [(&["alice"][..], &[][..]), (&["user=a"], &["user"]), (&[], &[])] {
+            assert_eq!(entity(name, default), None, "{name:?}");
+        }
+    }
+}

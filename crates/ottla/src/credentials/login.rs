@@ -1,0 +1,89 @@
+//! The login of a command: a password or a bearer token, for SASL and for admin listeners.
+
+use std::path::PathBuf;
+
+use ottla_model::SaslMechanism;
+use ottla_sasl::ClientCredentials;
+
+use super::keys::ClientProperty;
+use super::options::ClientOptions;
+use super::secrets::{ask, has_terminal, read_secret};
+use super::token::TokenEndpoint;
+use crate::exit::Failure;
+
+/// The source of credentials.
+pub enum ClientLogin {
+    Fixed(ClientCredentials),
+    /// A file that is read for each login, because its token is renewed.
+    TokenFile(PathBuf),
+    TokenEndpoint(Box<TokenEndpoint>),
+}
+
+impl ClientLogin {
+    /// The login of the options. A terminal is asked for a missing password.
+    pub(super) fn of(options: &ClientOptions) -> Result<Option<Self>, Failure> {
+        let mechanism = options.named(ClientProperty::Mechanism, SaslMechanism::ALL)?;
+        let is_oauth = mechanism == Some(SaslMechanism::OauthBearer);
+        if let Some(user) = options.get(ClientProperty::User).filter(|_| !is_oauth) {
+            let (user, password) = (user.to_owned(), password_of(user, options)?);
+            return Ok(Some(Self::Fixed(
+                match options.switch(ClientProperty::IsDelegationToken)? {
+                    Some(true) => ClientCredentials::DelegationToken { id: user, hmac: password },
+                    _ => ClientCredentials::Password { user, password },
+                },
+            )));
+        }
+        let login =
+            match (options.get(ClientProperty::Token), options.path(ClientProperty::TokenFile)) {
+                (_, Some(path)) if path.is_file() => Self::TokenFile(path),
+                // A pipe has its token once.
+                (_, Some(path)) => Self::Fixed(bearer(&read_secret(&path, "Token")?)),
+                (Some(token), None) => Self::Fixed(bearer(token)),
+                (None, None) => match TokenEndpoint::of(options)? {
+                    Some(endpoint) => Self::TokenEndpoint(Box::new(endpoint)),
+                    None if is_oauth => {
+                        return Err(Failure::of_usage(
+                            "OAUTHBEARER needs a token: pass --token-file, or set OTTLA_TOKEN or \
+                         sasl.oauthbearer.token.endpoint.url",
+                        ));
+                    }
+                    None => return Ok(None),
+                },
+            };
+        match mechanism {
+            Some(other) if !is_oauth => {
+                Err(Failure::of_usage(&format!("{other} needs --user; a token needs OAUTHBEARER")))
+            }
+            _ => Ok(Some(login)),
+        }
+    }
+
+    /// The credentials for one login.
+    ///
+    /// # Errors
+    /// When no token can be had.
+    pub async fn credentials(&self) -> Result<ClientCredentials, Failure> {
+        match self {
+            Self::Fixed(credentials) => Ok(credentials.clone()),
+            Self::TokenFile(path) => Ok(bearer(&read_secret(path, "Token")?)),
+            Self::TokenEndpoint(endpoint) => Ok(bearer(&Box::pin(endpoint.token()).await?)),
+        }
+    }
+}
+
+fn bearer(token: &str) -> ClientCredentials {
+    ClientCredentials::Bearer { token: token.trim().to_owned(), extensions: Vec::new() }
+}
+
+fn password_of(user: &str, options: &ClientOptions) -> Result<String, Failure> {
+    let prompt = format!("Password of {user}");
+    match (options.path(ClientProperty::PasswordFile), options.get(ClientProperty::Password)) {
+        (Some(path), _) => read_secret(&path, &prompt),
+        (None, Some(password)) => Ok(password.to_owned()),
+        (None, None) if has_terminal() => ask(&prompt),
+        (None, None) => Err(Failure::of_usage(&format!(
+            "user {user} has no password: pass --password-file (- for standard input), or set \
+             OTTLA_PASSWORD"
+        ))),
+    }
+}

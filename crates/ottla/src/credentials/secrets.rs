@@ -1,0 +1,90 @@
+//! Secrets from files, standard input and the terminal.
+
+use std::fs::File;
+use std::io::{self, BufRead as _, IsTerminal as _, Read as _};
+use std::path::Path;
+
+use console::Term;
+use ottla_model::decode_text;
+
+use crate::client::limits::CREDENTIAL_FILE_BYTES_MAX;
+use crate::deadline;
+use crate::exit::Failure;
+use crate::output::printable;
+
+/// The name of standard input in place of a file.
+pub const STANDARD_INPUT: &str = "-";
+
+/// An error about a file.
+pub fn file_failure(path: &Path, reason: impl std::fmt::Display) -> Failure {
+    Failure::new(printable(&format!("{}: {reason}", path.display())))
+}
+
+/// Reads a file of credentials, which may be a pipe.
+pub fn read_small(path: &Path) -> Result<Vec<u8>, Failure> {
+    let mut bytes = Vec::new();
+    let read = File::open(path)
+        .and_then(|file| file.take(CREDENTIAL_FILE_BYTES_MAX + 1).read_to_end(&mut bytes));
+    match read {
+        Ok(count) if count as u64 <= CREDENTIAL_FILE_BYTES_MAX => Ok(bytes),
+        Ok(_) => Err(file_failure(path, "the file is too large for credentials")),
+        Err(error) => Err(file_failure(path, format!("cannot read the file: {error}"))),
+    }
+}
+
+/// Reads the secret in a file, or the next line of standard input for `-`. A terminal gets the `prompt`.
+pub fn read_secret(path: &Path, prompt: &str) -> Result<String, Failure> {
+    if path != Path::new(STANDARD_INPUT) {
+        return one_line(&read_small(path)?).map_err(|reason| file_failure(path, reason));
+    }
+    if has_terminal() {
+        return ask(prompt);
+    }
+    let (mut line, mut input) = (Vec::new(), io::stdin().lock().take(CREDENTIAL_FILE_BYTES_MAX));
+    let read = deadline::excluding(|| input.read_until(b'\n', &mut line));
+    let secret = read.map_err(|error| error.to_string()).and_then(|_| one_line(&line));
+    secret.map_err(|reason| Failure::new(format!("standard input: {reason}")))
+}
+
+/// The secret without the line ends that editors add. Spaces are part of it.
+fn one_line(bytes: &[u8]) -> Result<String, String> {
+    let text = decode_text(bytes).map_err(|_| "the secret is not UTF-8 text")?;
+    match text.trim_matches(['\r', '\n']) {
+        "" => Err("the secret is empty".to_owned()),
+        line if line.contains('\n') => Err("expected one line with nothing but the secret".into()),
+        line => Ok(line.to_owned()),
+    }
+}
+
+/// Whether a person can answer a prompt.
+pub fn has_terminal() -> bool {
+    io::stdin().is_terminal() && io::stderr().is_terminal()
+}
+
+/// Asks on the terminal, without an echo.
+pub fn ask(prompt: &str) -> Result<String, Failure> {
+    let terminal = Term::stderr();
+    let answer = deadline::excluding(|| {
+        terminal.write_str(&printable(&format!("{prompt}: ")))?;
+        terminal.read_secure_line()
+    });
+    match answer {
+        Ok(secret) if secret.is_empty() => Err(Failure::new("nothing was entered")),
+        Ok(secret) => Ok(secret),
+        Err(error) => Err(Failure::new(format!("cannot read from the terminal: {error}"))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_secret_loses_its_line_end_and_byte_order_mark_but_no_space() {
+        for bytes in [&b" a b "[..], b" a b \r\n\r\n", b"\xef\xbb\xbf a b \n"] {
+            assert_eq!(one_line(bytes).unwrap(), " a b ");
+        }
+        assert_eq!(one_line(b"\xff\xfea\0\r\0\n\0").unwrap(), "a");
+        assert!([&b"\n"[..], b"user\nsecret\n"].iter().all(|bytes| one_line(bytes).is_err()));
+    }
+}

@@ -1,0 +1,183 @@
+//! Certificates and keys in PEM, PKCS#12 and JKS. The first bytes of a file name its format.
+
+use std::path::Path;
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use ottla_model::decode_text;
+use ottla_tls::pem;
+use p12_keystore::Pkcs12Archive;
+use p12_keystore::error::Error as Pkcs12Error;
+use pkcs5::EncryptionScheme;
+
+use super::jks;
+use super::secrets::{file_failure, read_small};
+use crate::exit::Failure;
+
+pub const WRONG_PASSWORD: &str = "the password is wrong or missing; check ssl.truststore.password, \
+                                  ssl.keystore.password and ssl.key.password";
+
+const DER_SEQUENCE: u8 = 0x30;
+const CERTIFICATE: &str = "CERTIFICATE";
+
+/// The contents of a store in DER.
+#[derive(Default)]
+pub struct KeyMaterial {
+    /// The chain of the key, or the trusted certificates.
+    pub certificates: Vec<Vec<u8>>,
+    /// A key in PKCS#8.
+    pub key: Option<Vec<u8>>,
+}
+
+/// The passwords of a store.
+#[derive(Clone, Copy, Default)]
+pub struct StorePasswords<'a> {
+    pub store: Option<&'a str>,
+    /// `None`: a trust store, whose keys are not read.
+    pub key: Option<&'a str>,
+}
+
+/// Reads a file of any format as PEM, with its key decrypted.
+pub fn read_as_pem(path: &Path, passwords: StorePasswords<'_>) -> Result<Vec<u8>, Failure> {
+    as_pem(&read_small(path)?, passwords).map_err(|reason| file_failure(path, reason))
+}
+
+/// The same for the bytes of a file, or a value of a properties file.
+pub fn as_pem(bytes: &[u8], passwords: StorePasswords<'_>) -> Result<Vec<u8>, String> {
+    let material = match decode_text(bytes) {
+        _ if bytes.starts_with(&jks::MAGIC) => jks::read(bytes, passwords.store, passwords.key)?,
+        Ok(text) if text.contains("-----BEGIN ") => return normal_pem(&text, passwords.key),
+        _ if bytes.first() == Some(&DER_SEQUENCE) => of_der(bytes, passwords.store)?,
+        _ => return Err("expected certificates or a key in PEM, PKCS#12 or JKS".to_owned()),
+    };
+    let certificates = material.certificates.iter().map(|der| pem(CERTIFICATE, der));
+    let key = material.key.filter(|_| passwords.key.is_some()).map(|der| pem("PRIVATE KEY", &der));
+    Ok(certificates.chain(key).flatten().collect())
+}
+
+/// Reads a PKCS#12 store, or one certificate.
+fn of_der(bytes: &[u8], password: Option<&str>) -> Result<KeyMaterial, String> {
+    if p12_keystore::Certificate::from_der(bytes).is_ok() {
+        return Ok(KeyMaterial { certificates: vec![bytes.to_vec()], key: None });
+    }
+    let mut archive = match Pkcs12Archive::from_pkcs12(bytes, password.unwrap_or_default()) {
+        Ok(archive) => archive,
+        Err(Pkcs12Error::MacError(_)) => return Err(WRONG_PASSWORD.to_owned()),
+        Err(error) => return Err(format!("cannot read the PKCS#12 store: {error}")),
+    };
+    let key = archive.keys.first();
+    let id = key.and_then(|key| key.local_key_id.as_ref()).map(|id| &id.0);
+    archive.certs.sort_by_key(|bag| id.is_none() || bag.local_key_id.as_ref() != id);
+    Ok(KeyMaterial {
+        certificates: archive.certs.iter().map(|bag| bag.cert.as_der().to_vec()).collect(),
+        key: key.map(|bag| bag.key.as_der().to_vec()),
+    })
+}
+
+/// Writes the blocks of a text again. In a properties file, a block is one line.
+fn normal_pem(text: &str, key_password: Option<&str>) -> Result<Vec<u8>, String> {
+    let mut normal = Vec::new();
+    for block in text.split("-----BEGIN ").skip(1) {
+        let parts = block.split_once("-----");
+        let parts = parts.and_then(|(label, rest)| Some((label, rest.split_once("-----END ")?.0)));
+        let (label, body) = parts.ok_or("a PEM block has no end")?;
+        if label != CERTIFICATE && key_password.is_none() {
+            continue;
+        }
+        if body.contains("Proc-Type") {
+            return Err(
+                "the key has a legacy encryption; convert it with `openssl pkcs8 -topk8`".into()
+            );
+        }
+        let der = BASE64_STANDARD.decode(body.split_whitespace().collect::<String>());
+        let der = der.map_err(|_| "a PEM block is damaged")?;
+        normal.extend(match (label, key_password) {
+            ("ENCRYPTED PRIVATE KEY", Some(password)) => {
+                pem("PRIVATE KEY", &decrypted(&der, password)?)
+            }
+            _ => pem(label, &der),
+        });
+    }
+    Ok(normal)
+}
+
+fn decrypted(der: &[u8], password: &str) -> Result<Vec<u8>, String> {
+    let (algorithm, hidden) = encrypted_key_parts(der).ok_or("the encrypted key is damaged")?;
+    let scheme = EncryptionScheme::try_from(algorithm).ok().filter(|one| one.pbes2().is_some());
+    let scheme = scheme.ok_or(
+        "the key's cipher is not supported; convert it with `openssl pkcs8 -topk8 -v2 aes256`",
+    )?;
+    // The padding alone accepts one wrong password in 256.
+    let key = scheme.decrypt(password, hidden).ok();
+    let key = key.filter(|key| der_value(key).is_some_and(|(_, rest)| rest.is_empty()));
+    key.ok_or_else(|| WRONG_PASSWORD.to_owned())
+}
+
+/// The algorithm, in DER, and the encrypted bytes of an `EncryptedPrivateKeyInfo` (RFC 5958).
+pub fn encrypted_key_parts(der: &[u8]) -> Option<(&[u8], &[u8])> {
+    let (both, _) = der_value(der)?;
+    let (_, rest) = der_value(both)?;
+    Some((&both[..both.len() - rest.len()], der_value(rest)?.0))
+}
+
+/// The content of the first value, and the bytes after it.
+fn der_value(der: &[u8]) -> Option<(&[u8], &[u8])> {
+    match *der {
+        [_, length @ 0..=0x7f, ref rest @ ..] | [_, 0x81, length, ref rest @ ..] => {
+            rest.split_at_checked(length.into())
+        }
+        [_, 0x82, high, low, ref rest @ ..] => {
+            rest.split_at_checked(u16::from_be_bytes([high, low]).into())
+        }
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// One key and its certificate, as OpenSSL and `keytool` write them. `samples/README.md` has the commands.
+    const PLAIN: &str = include_str!("samples/plain.pem");
+    const ENCRYPTED: &[u8] = include_bytes!("samples/encrypted.pem");
+    const PKCS12: &[u8] = include_bytes!("samples/store.p12");
+    const JKS: &[u8] = include_bytes!("samples/store.jks");
+
+    const RIGHT: StorePasswords<'_> =
+        StorePasswords { store: Some("changeit"), key: Some("key-secret") };
+
+    #[test]
+    fn every_format_gives_the_same_certificate_and_key() {
+        let expected = as_pem(PLAIN.as_bytes(), RIGHT).unwrap();
+        let (trust, one_line) = (StorePasswords { key: None, ..RIGHT }, PLAIN.replace('\n', " "));
+        let certificate = as_pem(PLAIN.as_bytes(), trust).unwrap();
+        assert!(!certificate.is_empty() && certificate.len() < expected.len());
+        for bytes in [ENCRYPTED, PKCS12, JKS, one_line.as_bytes()] {
+            assert_eq!(as_pem(bytes, RIGHT).unwrap(), expected);
+            assert_eq!(as_pem(bytes, trust).unwrap(), certificate);
+        }
+        assert_eq!(as_pem(JKS, StorePasswords::default()).unwrap(), certificate);
+    }
+
+    #[test]
+    fn a_wrong_password_is_named() {
+        let of_store = StorePasswords { store: Some("wrong"), ..RIGHT };
+        let of_key = StorePasswords { key: Some("wrong"), ..RIGHT };
+        for (bytes, wrong) in
+            [(PKCS12, of_store), (JKS, of_store), (JKS, of_key), (ENCRYPTED, of_key)]
+        {
+            assert_eq!(as_pem(bytes, wrong).unwrap_err(), WRONG_PASSWORD);
+        }
+    }
+
+    #[test]
+    fn a_damaged_store_is_an_error_and_no_panic() {
+        let unchecked = StorePasswords { store: None, ..RIGHT };
+        for at in 0..JKS.len() {
+            let mut flipped = JKS.to_vec();
+            flipped[at] ^= 0xff;
+            assert!(as_pem(&flipped, RIGHT).is_err() && as_pem(&JKS[..at], unchecked).is_err());
+            drop(as_pem(&flipped, unchecked));
+        }
+    }
+}
