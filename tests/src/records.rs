@@ -12,7 +12,7 @@
 //! `produce` writes records 0 to C−1 of the seed, record i to partition i mod N, and pauses after
 //! each. With `--pause-until FILE` the pauses end once that file exists. With `--retries default` a driver keeps
 //! the library's number of retries, which some drivers raise otherwise. `consume` reads C records from the beginning; `group` subscribes, reads C records, commits exactly these, leaves.
-//! Java's consumer also takes `--settings`.
+//! Java's consumer also takes `--settings`. `--login FILE` connects by SASL_SSL (`security::Login`).
 //! `--reset latest` begins where `auto.offset.reset` says (Java, librdkafka, franz-go). `admin` calls the library's
 //! methods for operators about a topic with these records and a new group, and prints `done`. `load` writes records of
 //! 1 KiB, one for each pause or as fast as the library accepts them, with its own defaults but for the settings, until it

@@ -28,7 +28,7 @@ LANES=(
   "node-native node azurite"
   "java kafka"
   "python kafka-python-tests old-confluent"
-  "minio kcat promtool rsyslog postgres linters"
+  "minio vault kcat promtool rsyslog postgres linters"
 )
 
 say() { printf 'tools: %s\n' "$*"; }
@@ -45,6 +45,7 @@ version_of() {
     rust-tests) echo "$LIBRDKAFKA_VERSION $(checksum tests/clients/rust-tests)" ;;
     node-native) echo "$LIBRDKAFKA_VERSION $(checksum tests/clients/node-native)" ;;
     node) echo "$NODE_VERSION $(checksum tests/clients/node)" ;;
+    vault) echo "$VAULT_VERSION" ;;
     azurite) echo "$AZURITE_VERSION" ;;
     java) checksum tests/clients/java ;;
     kafka) checksum tests/tools/kafka/pom.xml ;;
@@ -298,6 +299,12 @@ install_minio() {
     link_from_path minio || give_up "neither minio nor micromamba is on the PATH" "install MinIO, or micromamba 2 or newer"
   fi
   "$tools/bin/minio" --version
+}
+
+install_vault() {
+  need micromamba "install micromamba 2 or newer"
+  from_conda "$tools/vault" "vault=$VAULT_VERSION"
+  link vault "$tools/vault/bin/vault"
 }
 
 install_kcat() {

@@ -56,11 +56,16 @@ public final class Driver {
     private Properties librarySettings() throws Exception {
         Properties settings = new Properties();
         settings.load(new StringReader(options.getOrDefault("settings", "").replace(' ', '\n')));
+        if (options.containsKey("login")) {
+            settings.load(new StringReader(Files.readString(Path.of(options.get("login")))));
+            System.setProperty("org.apache.kafka.sasl.oauthbearer.allowed.urls",
+                    settings.getProperty("sasl.oauthbearer.token.endpoint.url", ""));
+        }
         return settings;
     }
 
     private void produce() throws Exception {
-        Properties settings = new Properties();
+        Properties settings = librarySettings();
         settings.put("bootstrap.servers", options.get("bootstrap"));
         settings.put("enable.idempotence", options.get("idempotent"));
         settings.put("acks", "all");

@@ -7,10 +7,10 @@ import { Lines, run, write } from '../node/records.js'
 
 const { Kafka, logLevel } = confluent.KafkaJS
 
-const connectTo = brokers => new Kafka({ kafkaJS: { brokers, logLevel: logLevel.ERROR } })
+const connectTo = a => new Kafka({ ...a.login, kafkaJS: { brokers: a.brokers, logLevel: logLevel.ERROR } })
 
 async function produce(a) {
-  const producer = connectTo(a.brokers).producer({ kafkaJS: { idempotent: a.idempotent, compression: a.codec } })
+  const producer = connectTo(a).producer({ kafkaJS: { idempotent: a.idempotent, compression: a.codec } })
   await producer.connect()
   await write(a, records => producer.send({
     topic: a.topic,
@@ -23,7 +23,7 @@ async function produce(a) {
 
 // It reads as the member of a group only.
 async function read(a) {
-  const consumer = connectTo(a.brokers).consumer({
+  const consumer = connectTo(a).consumer({
     kafkaJS: { groupId: a.group, fromBeginning: true, autoCommit: false }
   })
   await consumer.connect()

@@ -3,7 +3,7 @@
 import kafkajs from 'kafkajs'
 import snappy from 'kafkajs-snappy'
 
-import { LOAD_VALUE, Lines, loadWith, run, write } from './records.js'
+import { LOAD_VALUE, Lines, loadWith, partsOf, run, write } from './records.js'
 
 const { CompressionCodecs, CompressionTypes, Kafka, Partitioners, logLevel } = kafkajs
 CompressionCodecs[CompressionTypes.Snappy] = snappy
@@ -12,7 +12,13 @@ const CODECS = { none: CompressionTypes.None, gzip: CompressionTypes.GZIP, snapp
 // The default of five retries can end before a broker has started again.
 const RETRY = { retries: 60, maxRetryTime: 1000 }
 const retryOf = a => a.hasDefaultRetries ? {} : { retry: RETRY }
-const connectTo = a => new Kafka({ brokers: a.brokers, logLevel: logLevel.ERROR, ...retryOf(a) })
+const connectTo = a => new Kafka({ brokers: a.brokers, logLevel: logLevel.ERROR, ...retryOf(a), ...loginOf(a) })
+
+function loginOf(a) {
+  if (!a.login) return {}
+  const { tls, ...sasl } = partsOf(a.login)
+  return { ssl: tls, sasl: { ...sasl, oauthBearerProvider: async () => ({ value: sasl.password }) } }
+}
 
 async function produce(a) {
   const producer = connectTo(a).producer({

@@ -4,16 +4,23 @@ import { once } from 'node:events'
 
 import { Consumer, Producer } from '@platformatic/kafka'
 
-import { LOAD_VALUE, Lines, loadWith, run, write } from './records.js'
+import { LOAD_VALUE, Lines, loadWith, partsOf, run, write } from './records.js'
 
 // The default of three can end before a broker has started again.
 const retriesOf = a => a.hasDefaultRetries ? {} : { retries: 60 }
+
+function loginOf(a) {
+  if (!a.login) return {}
+  const { tls, ...sasl } = partsOf(a.login)
+  return { tls, sasl: sasl.mechanism === 'OAUTHBEARER' ? { mechanism: sasl.mechanism, token: sasl.password } : sasl }
+}
 
 async function produce(a) {
   const producer = new Producer({
     clientId: 'driver',
     bootstrapBrokers: a.brokers,
     ...retriesOf(a),
+    ...loginOf(a),
     idempotent: a.idempotent,
     compression: a.codec
   })
@@ -46,6 +53,7 @@ async function read(a) {
     clientId: 'driver',
     bootstrapBrokers: a.brokers,
     ...retriesOf(a),
+    ...loginOf(a),
     groupId: a.group,
     autocommit: false,
     // The end waits for the last fetch.

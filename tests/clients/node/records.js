@@ -2,7 +2,7 @@
 // tests/src/records.rs describes them.
 
 import { createHash } from 'node:crypto'
-import { existsSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 
@@ -98,6 +98,19 @@ function settingsOf(text) {
   return Object.fromEntries(settings.map(([name, value]) => [name, JSON.parse(value)]))
 }
 
+function loginOf(file) {
+  const lines = readFileSync(file, 'utf8').trim().split('\n')
+  return Object.fromEntries(lines.map(line => line.split(/=(.*)/, 2)))
+}
+
+/** The parts of a login for a library that is not librdkafka. */
+export const partsOf = login => ({
+  tls: { ca: readFileSync(login['ssl.ca.location']) },
+  mechanism: login['sasl.mechanism'],
+  username: login['sasl.username'],
+  password: login['sasl.password']
+})
+
 /**
  * Does what the command line asks for. `read` gets a name for its group, whether or not it may commit; `load` does not
  * end.
@@ -105,7 +118,7 @@ function settingsOf(text) {
 export async function run({ produce, read, load }) {
   const names = [
     'bootstrap', 'topic', 'partitions', 'count', 'seed', 'codec', 'idempotent', 'pause', 'group', 'settings',
-    'pause-until', 'retries'
+    'pause-until', 'retries', 'login'
   ]
   const options = Object.fromEntries(names.map(name => [name, { type: 'string' }]))
   const { values, positionals: [mode] } = parseArgs({ options, allowPositionals: true })
@@ -119,6 +132,7 @@ export async function run({ produce, read, load }) {
     pause: number('pause'),
     idempotent: values.idempotent === 'true',
     settings: settingsOf(values.settings ?? ''),
+    login: values.login && loginOf(values.login),
     hasDefaultRetries: values.retries === 'default',
     commits: mode === 'group',
     group: values.group ?? `reader-${process.pid}`

@@ -4,8 +4,31 @@ import asyncio
 import time
 
 from aiokafka import AIOKafkaConsumer, AIOKafkaProducer, TopicPartition
+from aiokafka.abc import AbstractTokenProvider
+from aiokafka.helpers import create_ssl_context
 
 import records
+
+
+class Token(AbstractTokenProvider):
+    def __init__(self, text):
+        self.text = text
+
+    async def token(self):
+        return self.text
+
+
+def login(a):
+    if not a.login:
+        return {}
+    return {
+        "security_protocol": "SASL_SSL",
+        "ssl_context": create_ssl_context(cafile=a.login["ssl.ca.location"]),
+        "sasl_mechanism": a.login["sasl.mechanism"],
+        "sasl_plain_username": a.login["sasl.username"],
+        "sasl_plain_password": a.login["sasl.password"],
+        "sasl_oauth_token_provider": Token(a.login["sasl.password"]),
+    }
 
 
 async def produce(a):
@@ -15,6 +38,7 @@ async def produce(a):
         enable_idempotence=a.idempotent,
         compression_type=None if a.codec == "none" else a.codec,
         linger_ms=5,
+        **login(a),
     )
     await producer.start()
     sent = []
@@ -55,7 +79,7 @@ async def read(consumer, a):
 
 async def consume(a):
     consumer = AIOKafkaConsumer(bootstrap_servers=a.bootstrap, enable_auto_commit=False,
-                                auto_offset_reset="earliest")
+                                auto_offset_reset="earliest", **login(a))
     consumer.assign([TopicPartition(a.topic, p) for p in range(a.partitions)])
     await consumer.start()
     records.report(await read(consumer, a))
@@ -64,7 +88,7 @@ async def consume(a):
 
 async def group(a):
     consumer = AIOKafkaConsumer(a.topic, bootstrap_servers=a.bootstrap, group_id=a.group,
-                                enable_auto_commit=False, auto_offset_reset="earliest")
+                                enable_auto_commit=False, auto_offset_reset="earliest", **login(a))
     await consumer.start()
     lines = await read(consumer, a)
     await consumer.commit({TopicPartition(a.topic, p): end

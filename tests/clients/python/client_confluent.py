@@ -15,6 +15,7 @@ def produce(a):
         "compression.type": a.codec,
         "linger.ms": 5,
         "queue.buffering.max.messages": 1000000,
+        **a.login,
     })
     failed = []
 
@@ -65,7 +66,7 @@ def read(consumer, a):
 
 def consume(a):
     consumer = Consumer({"bootstrap.servers": a.bootstrap, "group.id": "unused",
-                         "enable.auto.commit": False})
+                         "enable.auto.commit": False, **a.login})
     consumer.assign([TopicPartition(a.topic, p, 0) for p in range(a.partitions)])
     records.report(read(consumer, a))
     consumer.close()
@@ -73,7 +74,7 @@ def consume(a):
 
 def group(a):
     consumer = Consumer({"bootstrap.servers": a.bootstrap, "group.id": a.group,
-                         "enable.auto.commit": False, "auto.offset.reset": "earliest"})
+                         "enable.auto.commit": False, "auto.offset.reset": "earliest", **a.login})
     consumer.subscribe([a.topic])
     lines = read(consumer, a)
     consumer.commit(offsets=[TopicPartition(a.topic, p, o) for p, o in records.ends(lines).items()],

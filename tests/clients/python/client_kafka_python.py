@@ -4,6 +4,7 @@ import time
 from collections import deque
 
 from kafka import KafkaConsumer, KafkaProducer, TopicPartition
+from kafka.net.sasl.oauth import AbstractTokenProvider
 from kafka.structs import OffsetAndMetadata
 
 import admin_kafka_python
@@ -11,6 +12,27 @@ import records
 
 # The library bounds neither the records that wait nor their memory.
 PENDING_MAX = 10_000
+
+
+class Token(AbstractTokenProvider):
+    def __init__(self, text):
+        self.text = text
+
+    def token(self):
+        return self.text
+
+
+def login(a):
+    if not a.login:
+        return {}
+    return {
+        "security_protocol": "SASL_SSL",
+        "ssl_cafile": a.login["ssl.ca.location"],
+        "sasl_mechanism": a.login["sasl.mechanism"],
+        "sasl_plain_username": a.login["sasl.username"],
+        "sasl_plain_password": a.login["sasl.password"],
+        "sasl_oauth_token_provider": Token(a.login["sasl.password"]),
+    }
 
 
 def load(a):
@@ -31,6 +53,7 @@ def produce(a):
         enable_idempotence=a.idempotent,
         compression_type=None if a.codec == "none" else a.codec,
         linger_ms=5,
+        **login(a),
     )
     futures = []
     for index in range(a.count):
@@ -61,7 +84,8 @@ def read(consumer, a):
 def consumer_of(a, **settings):
     # A consumer that subscribes while its first metadata request is under way forgets the subscription until it asks
     # again, by default after five minutes.
-    return KafkaConsumer(bootstrap_servers=a.bootstrap, enable_auto_commit=False, metadata_max_age_ms=1000, **settings)
+    return KafkaConsumer(bootstrap_servers=a.bootstrap, enable_auto_commit=False, metadata_max_age_ms=1000,
+                         **login(a), **settings)
 
 
 def consume(a):

@@ -100,7 +100,9 @@ def arguments():
     parser.add_argument("--retries", help="no effect: these drivers have the libraries' defaults")
     parser.add_argument("--group", default="")
     parser.add_argument("--settings", default="")
+    parser.add_argument("--login", type=argparse.FileType(), default=[])
     arguments = parser.parse_args()
+    arguments.login = dict(line.rstrip("\n").split("=", 1) for line in arguments.login)
     arguments.idempotent = arguments.idempotent == "true"
     settings = (setting.split("=") for setting in arguments.settings.split())
     arguments.settings = {name: json.loads(value) for name, value in settings}

@@ -1,5 +1,6 @@
 //! Driver for rskafka. The command line is described in tests/src/records.rs; the library has no groups.
 
+mod login;
 #[path = "../../src/records.rs"]
 #[allow(dead_code, reason = "a driver parses no report")]
 mod records;
@@ -35,7 +36,11 @@ async fn main() -> Result<()> {
         options.0.insert(name.trim_start_matches("--").to_owned(), value);
     }
     let brokers = options.text("bootstrap")?.split(',').map(str::to_owned).collect();
-    let client = ClientBuilder::new(brokers).build().await?;
+    let mut builder = ClientBuilder::new(brokers);
+    if let Some(file) = options.0.get("login") {
+        builder = login::apply(builder, &std::fs::read_to_string(file)?)?;
+    }
+    let client = builder.build().await?;
     match mode.as_str() {
         "produce" => produce(&client, &options).await,
         "consume" => consume(&client, &options).await,

@@ -50,6 +50,17 @@ impl Options {
     fn number(&self, name: &str) -> Result<u64> {
         Ok(self.text(name)?.parse()?)
     }
+
+    /// The settings that every client has: the brokers and the login.
+    fn config(&self) -> Result<ClientConfig> {
+        let mut config = ClientConfig::new();
+        config.set("bootstrap.servers", self.text("bootstrap")?);
+        let login = self.0.get("login").map(std::fs::read_to_string).transpose()?;
+        for (name, value) in login.unwrap_or_default().lines().filter_map(|line| line.split_once('=')) {
+            config.set(name, value);
+        }
+        Ok(config)
+    }
 }
 
 /// Counts deliveries and keeps the first failure.
@@ -75,8 +86,7 @@ impl ProducerContext for Deliveries {
 #[allow(clippy::print_stdout, reason = "the driver's report")]
 fn produce(options: &Options) -> Result<()> {
     let deliveries = Deliveries::default();
-    let producer: ThreadedProducer<Deliveries> = ClientConfig::new()
-        .set("bootstrap.servers", options.text("bootstrap")?)
+    let producer: ThreadedProducer<Deliveries> = options.config()?
         .set("enable.idempotence", options.text("idempotent")?)
         .set("compression.type", options.text("codec")?)
         .set("queue.buffering.max.messages", "1000000")
@@ -153,8 +163,7 @@ fn administer(options: &Options) -> Result<()> {
 }
 
 fn consumer(options: &Options, group: &str) -> Result<BaseConsumer> {
-    Ok(ClientConfig::new()
-        .set("bootstrap.servers", options.text("bootstrap")?)
+    Ok(options.config()?
         .set("group.id", group)
         .set("enable.auto.commit", "false")
         .set("auto.offset.reset", options.text("reset").unwrap_or("earliest"))

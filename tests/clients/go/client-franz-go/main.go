@@ -21,7 +21,7 @@ func open(options ...kgo.Opt) *kgo.Client {
 	// Brokers die, also before their first answer to a connection. The client would take that for wrong settings of TLS
 	// or SASL, and give up.
 	options = append(options, kgo.AlwaysRetryEOF(), kgo.SeedBrokers(records.Brokers()...))
-	client, err := kgo.NewClient(options...)
+	client, err := kgo.NewClient(append(options, loginOptions()...)...)
 	if err != nil {
 		log.Fatal(err)
 	}

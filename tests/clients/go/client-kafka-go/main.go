@@ -31,6 +31,7 @@ func produce(ctx context.Context) {
 	}
 	writer := &kafka.Writer{
 		Addr:         kafka.TCP(records.Brokers()...),
+		Transport:    transport(),
 		Topic:        *records.Topic,
 		Balancer:     kafka.BalancerFunc(func(m kafka.Message, _ ...int) int { return m.WriterData.(int) }),
 		BatchTimeout: 5 * time.Millisecond,
@@ -102,7 +103,7 @@ func load(ctx context.Context) {
 func consume(ctx context.Context) records.Lines {
 	messages := make(chan kafka.Message)
 	for p := 0; p < *records.Partitions; p++ {
-		reader := kafka.NewReader(kafka.ReaderConfig{Brokers: records.Brokers(), Topic: *records.Topic, Partition: p})
+		reader := kafka.NewReader(kafka.ReaderConfig{Brokers: records.Brokers(), Topic: *records.Topic, Partition: p, Dialer: dialer()})
 		go func() {
 			for {
 				message, err := reader.FetchMessage(ctx)
@@ -126,6 +127,7 @@ func consume(ctx context.Context) records.Lines {
 func group(ctx context.Context) records.Lines {
 	reader := kafka.NewReader(kafka.ReaderConfig{
 		Brokers: records.Brokers(), Topic: *records.Topic, GroupID: *records.Group, StartOffset: kafka.FirstOffset,
+		Dialer: dialer(),
 		// Close waits for the last fetch.
 		MaxWait:     500 * time.Millisecond,
 		MaxAttempts: records.Retries(attempts, 0),

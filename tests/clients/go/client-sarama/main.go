@@ -19,7 +19,7 @@ func main() { records.Driver{Produce: produce, Consume: consume, Group: group, L
 const retries = 600
 
 func produce(context.Context) {
-	config := sarama.NewConfig()
+	config := newConfig()
 	if err := config.Producer.Compression.UnmarshalText([]byte(*records.Codec)); err != nil {
 		log.Fatal(err)
 	}
@@ -47,7 +47,7 @@ func produce(context.Context) {
 }
 
 func load(context.Context) {
-	config := sarama.NewConfig()
+	config := newConfig()
 	config.Producer.RequiredAcks = sarama.WaitForAll
 	flag.BoolVar(&config.Producer.Idempotent, "Producer.Idempotent", false, "")
 	flag.IntVar(&config.Net.MaxOpenRequests, "Net.MaxOpenRequests", config.Net.MaxOpenRequests, "")
@@ -81,7 +81,7 @@ func message(r records.Record) *sarama.ProducerMessage {
 }
 
 func consume(ctx context.Context) records.Lines {
-	consumer, err := sarama.NewConsumer(records.Brokers(), nil)
+	consumer, err := sarama.NewConsumer(records.Brokers(), newConfig())
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -98,7 +98,7 @@ func consume(ctx context.Context) records.Lines {
 }
 
 func group(ctx context.Context) records.Lines {
-	config := sarama.NewConfig()
+	config := newConfig()
 	config.Consumer.Offsets.Initial = sarama.OffsetOldest
 	config.Consumer.Offsets.AutoCommit.Enable = false
 	config.Consumer.Return.Errors = true
