@@ -191,7 +191,8 @@ impl NodeClient {
             Some(401) if security.login.is_none() => {
                 failure.with_advice(LOGIN_FLAGS).with_code(DENIED)
             }
-            Some(401 | 403) => failure.with_code(DENIED),
+            Some(401) => failure.with_advice("check the password or the token").with_code(DENIED),
+            Some(403) => failure.with_code(DENIED),
             Some(404) => failure.with_code(NOT_FOUND),
             _ => failure,
         })

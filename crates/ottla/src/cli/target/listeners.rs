@@ -220,7 +220,11 @@ async fn listeners_beside(
         Some(seen) if ours.check_same(&seen).is_ok() => kafka.bootstrap,
         _ => ours.brokers.iter().cloned().collect(),
     };
-    let admin = match by_admin?.map(|seen| ours.check_same(&seen)) {
+    let by_admin = by_admin?;
+    // A listener that refuses the login has the better error.
+    let is_refusing = by_admin.is_none() && ours.is_named_by(own.admin.first()).await;
+    let admin = match by_admin.map(|seen| ours.check_same(&seen)) {
+        None if is_refusing => own.admin,
         Some(Ok(())) => own.admin,
         // Without a leader, no listener can be compared.
         None if ours.controllers.is_empty() || bootstrap.is_empty() => own.admin,

@@ -96,6 +96,13 @@ impl Sighting {
         Ok(all.into_iter().next())
     }
 
+    /// Whether an admin listener of this machine names this cluster, which it also does without a login.
+    pub async fn is_named_by(&self, admin: Option<&HostPort>) -> bool {
+        let Some(node) = admin.cloned().filter(is_loopback).map(NodeClient) else { return false };
+        let named = timeout(SIGHTING_WITHIN, Box::pin(node.cluster_id())).await;
+        matches!(named, Ok(Ok(cluster)) if cluster == self.cluster)
+    }
+
     /// Fails unless both are of one cluster.
     pub fn check_same(&self, other: &Self) -> Result<(), Failure> {
         let differ = |ours: &BTreeSet<HostPort>, theirs: &BTreeSet<HostPort>| {
