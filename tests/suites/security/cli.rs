@@ -182,6 +182,7 @@ async fn acls_decide(desk: &Desk) -> Result<()> {
     ensure!(desk.items(grant).await?[0]["target"] == "3 ACLs");
     ensure!(desk.items(grant).await?[0]["changed"] == false);
     desk.typed(&produce, "one\n", 0, "").await?;
+    desk.ends(&format!("topic describe orders -b KAFKA {alice}"), 0, "DESCRIBE_CONFIGS").await?;
     desk.items("acl create --deny-principal alice --deny-host 10.0.0.7 --topic * --operation all")
         .await?;
     let check = "acl check --profile root --topic orders --operation write --principal";
@@ -190,6 +191,7 @@ async fn acls_decide(desk: &Desk) -> Result<()> {
     desk.ends(&format!("{check} root -o json"), 0, "super_user").await?;
 
     desk.items("acl create --allow-principal alice --cluster --operation describe").await?;
+    desk.ends(&format!("topic consume orders -b KAFKA {alice}"), 5, "ottla acl check").await?;
     desk.ends(&format!("merge status --admin ADMIN {alice}"), 5, "super_users").await?;
 
     let delete = "acl delete --allow-principal alice --profile root";

@@ -259,6 +259,17 @@ impl TopicConfigValue {
     }
 }
 
+/// [`configs`] for a command that works without them. Empty for a user without DESCRIBE_CONFIGS, such as a producer.
+pub async fn visible_configs(
+    client: &mut ClusterClient,
+    name: &str,
+) -> Result<BTreeMap<String, TopicConfigValue>, Failure> {
+    match configs(client, name).await {
+        Err(failure) if failure.is_denied() => Ok(BTreeMap::new()),
+        configs => configs,
+    }
+}
+
 /// All configs of a topic, by name.
 pub async fn configs(
     client: &mut ClusterClient,

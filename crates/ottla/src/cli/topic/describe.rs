@@ -14,10 +14,10 @@ use crate::cli::storage::StorageArgs;
 use crate::cli::target::NodeAddress;
 use crate::client::cluster::ClusterClient;
 use crate::client::topics::{
-    METADATA_VERSION, TopicConfigValue, TopicLayout, configs, offset_ranges,
+    METADATA_VERSION, TopicConfigValue, TopicLayout, offset_ranges, visible_configs,
 };
 use crate::exit::Failure;
-use crate::output::{OutputFormat, print, print_json, print_json_with, print_rows};
+use crate::output::{OutputFormat, print, print_error, print_json, print_json_with, print_rows};
 use crate::runtime::block_on;
 
 /// The configs that decide when records are deleted. They are shown even with their defaults.
@@ -134,7 +134,11 @@ async fn read(
         log_start: range.start,
         log_end: range.end,
     });
-    let configs = configs(&mut client, name).await?.into_iter().filter(|(name, config)| {
+    let configs = visible_configs(&mut client, name).await?;
+    if configs.is_empty() {
+        print_error("note: the configs need DESCRIBE_CONFIGS on the topic");
+    }
+    let configs = configs.into_iter().filter(|(name, config)| {
         all_configs || config.source != "default" || RETENTION_CONFIGS.contains(&name.as_str())
     });
     let topic = TopicOverview {

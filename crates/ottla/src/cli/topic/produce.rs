@@ -21,9 +21,9 @@ use super::lines::LineSplitter;
 use super::record_format::{is_true, property};
 use crate::cli::target::NodeAddress;
 use crate::client::limits::{INPUT_BLOCK_BYTES, INPUT_BLOCKS_MAX, LINGER, PRODUCE_BYTES};
-use crate::client::topics::{TopicLayout, configs};
+use crate::client::topics::{TopicLayout, visible_configs};
 use crate::client::writer::{PartitionedRecords, TopicWriter};
-use crate::exit::Failure;
+use crate::exit::{DENIED, Failure};
 use crate::output::printable;
 
 /// Bytes of a record besides its key and value, at most.
@@ -78,7 +78,7 @@ pub async fn produce(args: &ProduceArgs) -> Result<(), Failure> {
     let mut client = connect(&args.address, false).await?;
     let layout = TopicLayout::read(&mut client, name).await?;
     let partitions: Vec<i32> = layout.select(args.partition.as_slice())?.into_iter().collect();
-    let batch_bytes_max = configs(&mut client, name).await?.remove("max.message.bytes");
+    let batch_bytes_max = visible_configs(&mut client, name).await?.remove("max.message.bytes");
     let batch_bytes_max = batch_bytes_max.and_then(|config| config.value?.parse().ok());
     let batch_bytes_max = batch_bytes_max.unwrap_or(FRAME_BYTES_MAX).min(FRAME_BYTES_MAX);
     let splitter = LineSplitter::new(args.raw, batch_bytes_max + separator.map_or(0, str::len));
@@ -101,8 +101,9 @@ pub async fn produce(args: &ProduceArgs) -> Result<(), Failure> {
         }
         if let Err(failure) = writer.write(records).await {
             let in_doubt = if writer.may_have_stored() { count } else { 0 };
-            let reason = format!("{}: {failure}", line_numbers(stored + 1, count));
-            return Err(Failure::new(reason).with_advice(&outcome(stored, in_doubt)));
+            let reason = Failure::new(format!("{}: {failure}", line_numbers(stored + 1, count)));
+            let reason = if failure.is_denied() { reason.with_code(DENIED) } else { reason };
+            return Err(reason.with_advice(&outcome(stored, in_doubt)));
         }
         stored += count;
         if let Some(line) = lines.get(count) {

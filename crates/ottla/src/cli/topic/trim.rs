@@ -14,7 +14,7 @@ use crate::cli::change_report::ChangeReport;
 use crate::client::cluster::{ClusterClient, is_transient, outcome_unknown, refusal};
 use crate::client::kafka::topic_name;
 use crate::client::limits::CHANGE_TIMEOUT_MS;
-use crate::client::topics::{TopicLayout, configs, describe_command, offset_ranges};
+use crate::client::topics::{TopicLayout, describe_command, offset_ranges, visible_configs};
 use crate::exit::{Failure, PARTLY_DONE};
 use crate::output::{confirm, counted, print_error};
 
@@ -92,7 +92,7 @@ async fn plan(
     if layout.is_internal {
         return Err(Failure::new(format!("topic {name} is internal and cannot be trimmed")));
     }
-    let policy = configs(client, name).await?.remove("cleanup.policy");
+    let policy = visible_configs(client, name).await?.remove("cleanup.policy");
     if policy.and_then(|policy| policy.value).is_some_and(|policy| !policy.contains("delete")) {
         return Err(Failure::new(format!(
             "topic {name} cannot be trimmed: its cleanup.policy lacks `delete`; see `ottla topic \
