@@ -1,6 +1,7 @@
 //! TLS, SASL, ACLs and quotas, with real processes.
 
 mod acl;
+mod cli;
 mod enforce;
 mod nodes;
 mod quota;
