@@ -38,6 +38,7 @@ mod method;
 mod node_names;
 mod node_tls;
 mod peers;
+mod pending_callers;
 mod server;
 mod services;
 mod transport;

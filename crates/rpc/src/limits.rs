@@ -17,6 +17,9 @@ pub(crate) const CALLS_PER_CONNECTION_MAX: u32 = 256;
 /// Connections to a server at a time: some for each node of a large cluster.
 pub(crate) const CONNECTIONS_MAX: usize = 4096;
 
+/// Those of them that have not finished the TLS handshake. A node needs milliseconds for it.
+pub(crate) const PENDING_CALLERS_MAX: usize = 512;
+
 /// Messages of a stream that its caller has sent and the connection has not.
 pub(crate) const STREAM_MESSAGES_MAX: usize = 16;
 

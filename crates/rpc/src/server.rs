@@ -23,6 +23,7 @@ use crate::limits::{
     CONNECTIONS_MAX, DRAIN_TIMEOUT, KEEP_ALIVE_INTERVAL, KEEP_ALIVE_TIMEOUT, STREAM_WINDOW_BYTES,
 };
 use crate::metered_socket::MeteredSocket;
+use crate::pending_callers::{PendingCallers, PendingMark};
 use crate::services::Services;
 
 /// Answers other nodes.
@@ -43,7 +44,7 @@ impl RpcServer {
     /// the calls in flight for a few seconds.
     pub async fn serve(self, listener: Listener, stop: impl Future<Output = ()>) {
         let (drain, is_draining) = watch::channel(false);
-        let mut connections = JoinSet::new();
+        let (mut connections, mut pending) = (JoinSet::new(), PendingCallers::default());
         let check = Arc::new(CallerCheck::new(self.local.transport(), &self.metrics));
         let mut stop = pin!(stop);
         loop {
@@ -60,8 +61,11 @@ impl RpcServer {
                     }
                     Ok((socket, address)) => {
                         let (check, is_draining) = (Arc::clone(&check), is_draining.clone());
-                        let serving = self.clone().serve_caller(check, (socket, address), is_draining);
-                        connections.spawn(log_end(address, serving));
+                        pending.start(address.ip(), |mark| {
+                            let caller = (socket, address, mark);
+                            let serving = self.clone().serve_caller(check, caller, is_draining);
+                            connections.spawn(log_end(address, serving))
+                        });
                     }
                     Err(error) => {
                         tracing::warn!(%error, "cannot accept a connection from another node");
@@ -79,10 +83,11 @@ impl RpcServer {
     async fn serve_caller(
         self,
         check: Arc<CallerCheck>,
-        (socket, address): (Socket, SocketAddr),
+        (socket, address, mark): (Socket, SocketAddr, PendingMark),
         is_draining: watch::Receiver<bool>,
     ) -> Result<(), String> {
         let Some((socket, proof)) = check.admit(socket, address).await else { return Ok(()) };
+        drop(mark);
         let Self { local, services, metrics, tasks } = self;
         let _panics = tasks.guard("a connection of another node");
         let peer = watch::Sender::new(None);
