@@ -16,7 +16,7 @@ pub mod limits;
 
 pub use admin::{
     Admin, AdminLogin, AdminSecurity, AdminTls, AllowedHosts, COMMAND_HEADER, Phase,
-    TUNNEL_PROTOCOL,
+    TUNNEL_PROTOCOL, realm_of,
 };
 pub use cluster_report::{
     BrokerOrder, BrokerReport, ClusterReport, ClusterReporter, ControllerReport,

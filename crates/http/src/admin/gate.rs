@@ -44,6 +44,8 @@ pub struct AdminTls {
     pub accept: AcceptOptions,
     /// The principals of certificates.
     pub rules: PrincipalRules,
+    /// Whether the holder of this node's certificate is a super user. Only if it opens the node port too.
+    pub trusts_own_certificate: bool,
 }
 
 /// Users and their rights.
@@ -225,8 +227,10 @@ impl AdminGate {
     }
 
     fn holder_of(&self, certificate: &PeerCertificate) -> Option<AdminUser> {
-        let AdminTls { certificates, rules, .. } = self.security.tls.as_ref()?;
-        if certificates.own().is_some_and(|own| is_same_holder(&own, certificate)) {
+        let AdminTls { certificates, rules, trusts_own_certificate, .. } =
+            self.security.tls.as_ref()?;
+        let own = certificates.own().filter(|_| *trusts_own_certificate);
+        if own.is_some_and(|own| is_same_holder(&own, certificate)) {
             return Some(AdminUser {
                 principal: Principal::user(certificate.subject()),
                 is_node: true,

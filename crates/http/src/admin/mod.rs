@@ -34,6 +34,7 @@ use self::connections::{AdminPort, PortPurpose};
 use self::gate::AdminGate;
 pub use self::gate::{AdminLogin, AdminSecurity, AdminTls};
 pub use self::hosts::AllowedHosts;
+pub use self::routes::realm_of;
 use self::tunnel::Tunnels;
 use crate::cluster_report::ClusterReporter;
 use crate::controller_roll::ControllerRoll;

@@ -10,6 +10,7 @@ use axum::routing::{MethodRouter, get, post};
 use super::connections::{AdminClient, PortPurpose};
 use super::gate::{AdminRequest, AdminRight};
 use super::{Shared, handlers, tunnel};
+use crate::limits::REALM_CHARS;
 
 /// One route.
 pub(super) struct AdminRoute {
@@ -83,10 +84,17 @@ async fn guard(
     response
 }
 
-/// Adds the challenge to a 401. Its realm is the cluster, so a command can check where it sends a password.
+/// The realm of a cluster's admin ports, by which a command checks where it sends a password. The rest of the id stays
+/// unknown to strangers: the decoy salts of SCRAM follow from it.
+pub fn realm_of(cluster: &str) -> &str {
+    cluster.get(..REALM_CHARS).unwrap_or(cluster)
+}
+
+/// Adds the challenge to a 401.
 fn challenged(mut response: Response, shared: &Shared) -> Response {
     let cluster = shared.sources.roll.get().and_then(|roll| roll.peers.local().cluster());
-    let realm = cluster.map_or_else(|| "ottla".to_owned(), |cluster| cluster.to_string());
+    let realm =
+        cluster.map_or_else(|| "ottla".to_owned(), |id| realm_of(&id.to_string()).to_owned());
     if response.status() == StatusCode::UNAUTHORIZED
         && let Ok(challenge) = HeaderValue::try_from(format!("Basic realm=\"{realm}\""))
     {

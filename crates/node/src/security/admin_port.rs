@@ -13,6 +13,8 @@ use crate::options_error::{OptionsError, require};
 #[derive(Clone, Debug)]
 pub(super) struct AdminOptions {
     pub needs_credential: bool,
+    /// False if settings make the node port stricter than the certificate for clients: a tunnel would bypass them.
+    pub trusts_own_certificate: bool,
     pub hosts: AllowedHosts,
     pub monitoring_listen: Option<SocketAddr>,
 }
@@ -42,6 +44,12 @@ impl AdminOptions {
         names
             .extend(listed.chain(advertised).chain([&cluster.advertise]).map(|at| at.host.clone()));
         let hosts = AllowedHosts { names, exempts_programs };
-        Ok(Self { needs_credential, hosts, monitoring_listen: admin.monitoring_listen })
+        let rpc = &config.rpc;
+        let trusts_own_certificate = rpc.allowed_names.0.is_empty()
+            && [&rpc.certificate_file, &rpc.ca_file, &rpc.crl_file]
+                .iter()
+                .all(|file| file.is_none());
+        let monitoring_listen = admin.monitoring_listen;
+        Ok(Self { needs_credential, trusts_own_certificate, hosts, monitoring_listen })
     }
 }

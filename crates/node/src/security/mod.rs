@@ -176,6 +176,7 @@ impl NodeSecurity {
                 certificates,
                 accept: tls.accept_options("admin"),
                 rules: tls.rules.clone(),
+                trusts_own_certificate: options.admin.trusts_own_certificate,
             }),
             login,
             hosts: options.admin.hosts.clone(),

@@ -91,3 +91,16 @@ fn a_certificate_gets_a_warning_two_weeks_ahead_or_in_the_last_fifth_of_a_short_
     assert!(warning(24, 19).is_none() && warning(24, 20).is_some());
     assert!(warning(24, 25).unwrap().message.contains("tls.ca_file expired at 1970-01-02"));
 }
+
+#[test]
+fn stricter_rules_of_the_node_port_end_the_rights_of_the_own_certificate_on_the_admin_port() {
+    for stricter in [
+        "",
+        "RPC__ALLOWED_NAMES=n1.example",
+        "RPC__CA_FILE=@-ca.crt",
+        "RPC__CERTIFICATE_FILE=@.crt RPC__KEY_FILE=@.key",
+    ] {
+        let admin = options(&format!("{TLS} {stricter}")).unwrap().security.admin;
+        assert_eq!(admin.trusts_own_certificate, stricter.is_empty(), "{stricter}");
+    }
+}

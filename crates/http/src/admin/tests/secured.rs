@@ -72,6 +72,7 @@ impl SecuredAdmin {
             certificates: authority.with(&own),
             accept: AcceptOptions::new("admin"),
             rules: PrincipalRules::default(),
+            trusts_own_certificate: true,
         };
         let (tls, login, hosts) = (Some(tls), Some(login), AllowedHosts::default());
         let security = AdminSecurity { tls, login, hosts, is_audited: true };
@@ -236,4 +237,29 @@ async fn a_password_from_another_machine_needs_https() {
         let request = AdminRequest { client: &client, headers: &headers, line: "GET /cluster" };
         assert_eq!(gate.admit(request, AdminRight::Describe).await.is_ok(), is_encrypted);
     }
+}
+
+#[tokio::test]
+async fn the_certificate_for_clients_opens_no_tunnel_to_a_stricter_node_port() {
+    let mut headers = axum::http::HeaderMap::new();
+    headers.insert(COMMAND_HEADER, axum::http::HeaderValue::from_static("1"));
+    for is_trusted in [true, false] {
+        let mut security = SecuredAdmin::start().security;
+        let tls = security.tls.as_mut().unwrap();
+        tls.trusts_own_certificate = is_trusted;
+        let (address, certificate) = (IpAddr::from([10, 0, 0, 9]), tls.certificates.own());
+        let client =
+            AdminClient { address, port: PortPurpose::Admin, is_encrypted: true, certificate };
+        let request = AdminRequest { client: &client, headers: &headers, line: "POST /tunnel/a:1" };
+        let gate = AdminGate::new(security, &Metrics::new());
+        assert_eq!(
+            gate.admit(request, AdminRight::SuperUser("OpenTunnel")).await.is_ok(),
+            is_trusted
+        );
+    }
+}
+
+#[test]
+fn the_realm_has_only_the_beginning_of_the_cluster_id() {
+    assert_eq!([realm_of("0123456789abcdefghijkA"), realm_of("ab")], ["012345", "ab"]);
 }
