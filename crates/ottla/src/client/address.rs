@@ -10,7 +10,7 @@ use kafka_protocol::messages::DescribeConfigsRequest;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use ottla_broker::ADMIN_LISTEN_CONFIG;
 use ottla_config::{is_secure_scheme, parse_address};
-use ottla_http::ClusterReport;
+use ottla_http::{ClusterReport, realm_of};
 use ottla_model::HostPort;
 
 use crate::client::admin::NodeClient;
@@ -142,7 +142,8 @@ pub async fn admin_listener_of(
         .ok_or_else(|| Failure::new(format!("broker {id} does not report an admin listener")))?;
     let node = NodeClient(reached_at(listen, address.clone()));
     // An address such as 127.0.0.1:9094 can be that of another cluster here, which must get no order and no password.
-    if node.cluster_id().await? != cluster {
+    let found = node.cluster_id().await?;
+    if found != cluster && found != realm_of(cluster) {
         return Err(Failure::new(format!("{} is not the admin listener of broker {id}", node.0)));
     }
     Ok(node)

@@ -58,7 +58,7 @@ impl NodeClient {
         self.read(&self.exchange(Method::GET, "/cluster").await?, from_json).await
     }
 
-    /// Asks for the id of the cluster, without the login. A node that demands one names the cluster as its realm.
+    /// Asks for the id of the cluster, without the login. A node that demands one tells only its realm.
     ///
     /// # Errors
     /// One line that says why there is no answer.
