@@ -25,12 +25,13 @@ pub(crate) struct IssuedToken {
 }
 
 impl Service {
-    /// Bytes that all brokers share, and that no client sees before its login.
+    /// The cluster's id, for the keys of tokens and decoy salts.
     pub(crate) fn cluster_key(&self) -> [u8; 16] {
         self.context.cluster.id.0.to_be_bytes()
     }
 
-    /// Creates a token. Another owner than the caller needs CREATE_TOKENS on that user.
+    /// Creates a token. Another owner than the caller needs CREATE_TOKENS on that user, and is never the
+    /// bootstrap user.
     pub(crate) async fn create_token(
         &self,
         caller: &Caller,
@@ -42,6 +43,9 @@ impl Service {
         let (access, requester) = (self.access(caller), caller.principal.clone());
         if owner != requester {
             access.require(AclOperation::CreateTokens, ResourceType::User, owner.as_str())?;
+            if self.is_bootstrap_user(owner.name()) {
+                return Err(Kind::TokenDenied);
+            }
         }
         if renewers.iter().chain([&owner]).any(|principal| principal.kind() != "User") {
             return Err(Kind::Token(TokenRefusal::PrincipalType));
@@ -110,12 +114,14 @@ impl Service {
             let is_wanted = users.as_ref().is_none_or(|users| parties().any(|p| users.contains(p)));
             let owner = token.owner.as_str();
             let is_visible = || {
-                parties().any(|party| *party == caller.principal)
-                    || access.permits(
-                        AclOperation::Describe,
-                        ResourceType::DelegationToken,
-                        &token.id,
-                    )
+                if parties().any(|party| *party == caller.principal) {
+                    return true;
+                }
+                // Its HMAC is a password of its owner.
+                if self.is_bootstrap_user(token.owner.name()) {
+                    return false;
+                }
+                access.permits(AclOperation::Describe, ResourceType::DelegationToken, &token.id)
                     || access.permits(AclOperation::DescribeTokens, ResourceType::User, owner)
             };
             if is_wanted && is_visible() {

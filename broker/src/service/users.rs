@@ -39,6 +39,7 @@ impl Service {
         let (mut results, mut accepted, mut audits) = (Vec::new(), Vec::new(), Vec::new());
         for change in changes {
             let change = change.and_then(|change| deletes_nothing_missing(&tables, change));
+            let change = change.and_then(|change| self.spares_bootstrap_user(change));
             results.push(change.map(|CredentialChange { user, mechanism, credential }| {
                 let audit = access.audit("AlterUserScramCredentials", ResourceType::User, &user);
                 let action = if credential.is_some() { "set" } else { "delete" };
@@ -60,6 +61,23 @@ impl Service {
             *result = outcome.map(drop).map_err(ServiceError::from);
         }
         Ok(results)
+    }
+
+    /// Whether this is the name of the bootstrap user.
+    pub(super) fn is_bootstrap_user(&self, name: &str) -> bool {
+        self.security().authenticator.as_ref().is_some_and(|logins| logins.is_bootstrap_user(name))
+    }
+
+    /// A stored credential of the bootstrap user would never log in.
+    fn spares_bootstrap_user(
+        &self,
+        change: CredentialChange,
+    ) -> Result<CredentialChange, ServiceError> {
+        if change.credential.is_some() && self.is_bootstrap_user(&change.user) {
+            let message = "This is the bootstrap user; its password is security.bootstrap_password";
+            return Err(ServiceError::fixed(Kind::UnacceptableCredential, message));
+        }
+        Ok(change)
     }
 }
 

@@ -232,6 +232,7 @@ async fn a_user_has_its_own_rights_and_is_served_until_it_is_deleted() {
     log_in(&mut alice, Plain, &password("alice")).await.unwrap();
     assert_eq!(add_user(&mut root, "alice").await, 0, "a new credential ends no session");
     assert_eq!(add_user(&mut alice, "bob").await, 31);
+    assert_eq!(add_user(&mut root, "root").await, 93);
     let described = alice.call(0, &DescribeUserScramCredentialsRequest::default()).await;
     assert_eq!((described.error_code, described.results.len()), (31, 0));
 

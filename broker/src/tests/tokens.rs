@@ -90,9 +90,9 @@ async fn the_tokens_of_another_user_need_rights_on_that_user() {
         .with_owner_principal_name(Some(text("alice")));
     assert_eq!(scheduler.call(3, &for_alice).await.error_code, 65);
     let allow = async |user: &str, operation| {
-        let (kind, pattern) = (ResourceType::User, PatternType::Literal);
+        let (kind, pattern) = (ResourceType::User, PatternType::Prefixed);
         let acl = AclBinding {
-            resource: AclResource { kind, pattern, name: "User:alice".into() },
+            resource: AclResource { kind, pattern, name: "User:".into() },
             principal: Principal::user(user),
             host: "*".into(),
             operation,
@@ -108,6 +108,11 @@ async fn the_tokens_of_another_user_need_rights_on_that_user() {
     assert!(visible(&mut auditor).await.is_empty());
     allow("auditor", AclOperation::DescribeTokens).await;
     assert_eq!(visible(&mut auditor).await, [token.hmac]);
+
+    let for_root = for_alice.with_owner_principal_name(Some(text("root")));
+    assert_eq!(scheduler.call(3, &for_root).await.error_code, 65);
+    assert_eq!(client_of(&world, "root").await.call(3, &for_root).await.error_code, 0);
+    assert_eq!(visible(&mut auditor).await.len(), 1, "the bootstrap user's token is hidden");
 }
 
 #[tokio::test]

@@ -110,7 +110,7 @@ impl fmt::Debug for BootstrapUser {
 
 /// Checks credentials. Until the store is loaded, only the bootstrap user and bearer tokens pass.
 ///
-/// A stored credential with the bootstrap user's name is valid beside its password: nobody can lock it out.
+/// Neither a stored credential nor a bearer token logs in under the bootstrap user's name. Others can make those.
 pub struct Authenticator {
     bootstrap: Mutex<Option<BootstrapUser>>,
     issuer: Option<TokenIssuer>,
@@ -160,6 +160,11 @@ impl Authenticator {
         let mut bootstrap = self.bootstrap.lock().unwrap_or_else(PoisonError::into_inner);
         let outdated = bootstrap.as_mut().filter(|user| !user.has_password(password));
         outdated.map(|user| *user = BootstrapUser::new(&user.name, password)).is_some()
+    }
+
+    /// Whether this is the name of the bootstrap user.
+    pub fn is_bootstrap_user(&self, name: &str) -> bool {
+        self.bootstrap_user(name).is_some()
     }
 
     /// The lifetimes of delegation tokens.
@@ -249,10 +254,12 @@ impl Authenticator {
         let refusal = self.wrong_password(is_known.then_some(user));
         let (user, password) = (user.to_owned(), password.to_owned());
         let check = move || {
-            if bootstrap.is_some_and(|bootstrap| bootstrap.has_password(&password)) {
+            if bootstrap.as_ref().is_some_and(|bootstrap| bootstrap.has_password(&password)) {
                 return Ok(Login::by_password(&user, LoginSource::Bootstrap));
             }
-            let fits = |&mechanism| fits(mechanism, store.verifier(&user, mechanism), &password);
+            let stored =
+                |mechanism| store.verifier(&user, mechanism).filter(|_| bootstrap.is_none());
+            let fits = |&mechanism| fits(mechanism, stored(mechanism), &password);
             match ScramMechanism::ALL.iter().any(fits) {
                 true => Ok(Login::by_password(&user, LoginSource::User)),
                 false => Err(refusal),
@@ -266,10 +273,20 @@ impl Authenticator {
         token: &str,
         client: IpAddr,
     ) -> Result<Login, LoginError> {
-        match &self.issuer {
-            Some(issuer) => issuer.verify(token, self.clock.now(), &self.attempts, client).await,
-            None => Err(LoginError::refused("a bearer token, but oauth.jwks_url is not set")),
+        let no_issuer = || LoginError::refused("a bearer token, but oauth.jwks_url is not set");
+        let issuer = self.issuer.as_ref().ok_or_else(no_issuer)?;
+        let login = issuer.verify(token, self.clock.now(), &self.attempts, client).await?;
+        if self.is_bootstrap_user(login.principal.name()) {
+            return Err(LoginError::refused("the token names security.bootstrap_user"));
         }
+        Ok(login)
+    }
+
+    /// The key of decoy salts. The bootstrap password is never part of it: strangers could guess at it offline.
+    pub(crate) async fn decoy_key(&self, cluster: &[u8]) -> Result<Vec<u8>, LoginError> {
+        let Some(secret) = &self.token_secret else { return Ok(cluster.to_vec()) };
+        let key = secret.key(cluster).await.map(|key| key.decoy_key());
+        key.ok_or(LoginError::Unavailable("the node is shutting down"))
     }
 
     pub(crate) fn bootstrap_user(&self, name: &str) -> Option<BootstrapUser> {

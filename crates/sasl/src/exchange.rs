@@ -39,8 +39,8 @@ pub struct ServerExchange {
 }
 
 impl ServerExchange {
-    /// A login of the client at this address. The salts of unknown users follow from `cluster`: bytes that all
-    /// brokers share and no stranger knows.
+    /// A login of the client at this address. `cluster` is the cluster's id. The salts of unknown users follow from it,
+    /// and from the secret of delegation tokens if that is set.
     pub fn new(
         authenticator: Arc<Authenticator>,
         mechanism: SaslMechanism,
@@ -107,8 +107,9 @@ impl ServerExchange {
     async fn first(&mut self, message: &[u8]) -> Result<ServerStep, LoginError> {
         let authenticator = &self.authenticator;
         if let Some(mechanism) = self.mechanism.scram() {
+            let decoy_key = authenticator.decoy_key(&self.cluster).await?;
             let (challenge, response) =
-                ScramChallenge::new(authenticator, mechanism, &self.cluster, message)?;
+                ScramChallenge::new(authenticator, mechanism, &decoy_key, message)?;
             self.stage = ServerStage::ScramFinal(Box::new(challenge));
             return Ok(ServerStep::Continue(response));
         }

@@ -73,6 +73,11 @@ impl TokenKey {
         hmac
     }
 
+    /// The key of decoy salts. No id has a space, so no HMAC shows it.
+    pub(crate) fn decoy_key(&self) -> Vec<u8> {
+        hmac::sign(&self.0, b"decoy salts").as_ref().to_vec()
+    }
+
     /// The id of the token with this HMAC; `None` unless this key has made it.
     pub fn id_of(&self, hmac: &[u8]) -> Option<String> {
         let id = BASE64_URL_SAFE_NO_PAD.encode(hmac.get(..ID_BYTES)?);

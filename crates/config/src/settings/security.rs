@@ -36,7 +36,8 @@ section! {
         reauthentication_interval: Duration = "0us", range "0ms" to "365d";
         /// Secret from which the passwords of delegation tokens are derived
         /// (`delegation.token.secret.key`). A change invalidates all tokens. Not set:
-        /// `bootstrap_password`, and without that there are no delegation tokens.
+        /// `bootstrap_password`, and without that there are no delegation tokens. When set, it also
+        /// keys the decoy salts that hide which users exist. Use a long random text.
         token_secret: Option<Secret> = "";
         /// Time beyond which a delegation token cannot be renewed
         /// (`delegation.token.max.lifetime.ms`).

@@ -37,7 +37,8 @@ impl ScramChallenge {
         let first = ScramClientFirst::parse(message)?;
         let decoy = (decoy_salt(decoy_key, mechanism, &first.user), limits::ITERATIONS_MIN);
         let stored = authenticator.store.verifier(&first.user, mechanism);
-        let stored = stored.filter(|_| !first.is_token);
+        let stored =
+            stored.filter(|_| !first.is_token && !authenticator.is_bootstrap_user(&first.user));
         let (salt, iterations) = stored.map_or(decoy, |stored| (stored.salt, stored.iterations));
         let nonce = format!("{}{}", first.nonce, new_nonce());
         let response = format!("r={nonce},s={},i={iterations}", BASE64_STANDARD.encode(&salt));
@@ -93,25 +94,24 @@ impl ScramChallenge {
         proof: ScramProof,
     ) -> Result<(Vec<u8>, Login), LoginError> {
         let Self { mechanism, user, salt, iterations, .. } = self;
-        let mut candidates = Vec::new();
-        if let Some(bootstrap) = authenticator.bootstrap_user(&user) {
-            let keys = match bootstrap.known_keys(mechanism, &salt, iterations) {
+        let bootstrap_keys = match authenticator.bootstrap_user(&user) {
+            Some(bootstrap) => Some(match bootstrap.known_keys(mechanism, &salt, iterations) {
                 Some(keys) => keys,
                 None => {
                     let derive = move || Ok(bootstrap.derive_keys(mechanism, salt, iterations));
                     authenticator.attempts.hashed(client, derive).await?
                 }
-            };
-            candidates.push((keys, LoginSource::Bootstrap));
-        }
+            }),
+            None => None,
+        };
         let check = || {
-            let stored = authenticator.store.verifier(&user, mechanism);
-            candidates.extend(stored.map(|stored| (stored.keys, LoginSource::User)));
-            let is_known = !candidates.is_empty();
-            let accepted = candidates.into_iter().find_map(|(keys, source)| {
-                Some((proof.response(&keys)?, Login::by_password(&user, source)))
+            let known = bootstrap_keys.map(|keys| (keys, LoginSource::Bootstrap)).or_else(|| {
+                Some((authenticator.store.verifier(&user, mechanism)?.keys, LoginSource::User))
             });
-            accepted.ok_or_else(|| authenticator.wrong_password(is_known.then_some(&user)))
+            let (keys, source) = known.ok_or_else(|| authenticator.wrong_password(None))?;
+            let response = proof.response(&keys);
+            let response = response.ok_or_else(|| authenticator.wrong_password(Some(&user)))?;
+            Ok((response, Login::by_password(&user, source)))
         };
         authenticator.attempts.quick(client, check).await
     }

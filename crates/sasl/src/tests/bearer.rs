@@ -67,7 +67,9 @@ async fn serve(listener: TcpListener, document: Arc<Mutex<String>>) {
 async fn keys_are_fetched_after_an_outage_and_a_rotation_and_outlast_bad_responses() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let oauth = Some(options(&format!("http://{}/keys", listener.local_addr().unwrap())));
-    let server = Server::new(AuthenticatorOptions { oauth, ..AuthenticatorOptions::default() });
+    let bootstrap = Some(BootstrapUser::new("root", "sesame"));
+    let server =
+        Server::new(AuthenticatorOptions { oauth, bootstrap, ..AuthenticatorOptions::default() });
     let (document, mut tasks) = (Arc::new(Mutex::new(String::new())), JoinSet::new());
     tasks.spawn(serve(listener, document.clone()));
     let authenticator = server.authenticator.clone();
@@ -82,6 +84,10 @@ async fn keys_are_fetched_after_an_outage_and_a_rotation_and_outlast_bad_respons
     assert_eq!(login.principal, Principal::user("alice"));
     assert_eq!(server.authenticator.session_lifetime(&login), Some(Duration::from_millis(60_500)));
     assert!(is_refused(log_in(token(2, 1)).await));
+    let mut of_root = claims();
+    of_root["sub"] = json!("root");
+    let of_root = signed(1, &json!({"alg": "EdDSA"}), &of_root);
+    assert!(is_refused(server.authenticator.check_bearer(&of_root, CLIENT).await));
     assert_eq!(requests("ok"), 1);
 
     publish(jwks(2));

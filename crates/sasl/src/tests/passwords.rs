@@ -54,7 +54,7 @@ async fn the_bootstrap_user_logs_in_by_every_mechanism_before_the_tables_are_loa
 }
 
 #[tokio::test]
-async fn the_bootstrap_password_changes_and_counts_beside_a_stored_one() {
+async fn the_bootstrap_password_changes_and_a_stored_one_never_counts() {
     let server = server();
     server.store("root", ScramMechanism::Sha256, "stored");
     server.log_in(ScramSha256, &password("root", "sesame")).await.unwrap();
@@ -62,10 +62,9 @@ async fn the_bootstrap_password_changes_and_counts_beside_a_stored_one() {
     assert!(server.authenticator.change_bootstrap_password("rotated"));
     for mechanism in [Plain, ScramSha256] {
         assert!(is_refused(server.log_in(mechanism, &password("root", "sesame")).await));
-        for (text, source) in [("rotated", LoginSource::Bootstrap), ("stored", LoginSource::User)] {
-            let login = server.log_in(mechanism, &password("root", text)).await;
-            assert_eq!(login.unwrap().source, source);
-        }
+        assert!(is_refused(server.log_in(mechanism, &password("root", "stored")).await));
+        let login = server.log_in(mechanism, &password("root", "rotated")).await;
+        assert_eq!(login.unwrap().source, LoginSource::Bootstrap);
     }
 }
 
@@ -99,6 +98,22 @@ async fn an_unknown_user_has_one_salt_on_all_brokers() {
     };
     assert_eq!(salt("nobody").await, salt("nobody").await);
     assert_ne!(salt("nobody").await, salt("somebody").await);
+}
+
+#[tokio::test]
+async fn a_decoy_salt_follows_from_the_token_secret_and_never_from_the_bootstrap_password() {
+    let salt = async |secret: Option<&str>, password: &str| {
+        let server = Server::new(AuthenticatorOptions {
+            bootstrap: Some(BootstrapUser::new("root", password)),
+            token_secret: secret.map(TokenSecret::new),
+            ..AuthenticatorOptions::default()
+        });
+        let (_, challenge) = server.challenge("n,,n=nobody,r=abc").await;
+        ScramServerFirst::parse(&challenge).unwrap().salt
+    };
+    let (public, secret) = (salt(None, "a").await, salt(Some("secret"), "a").await);
+    assert_ne!(public, secret);
+    assert_eq!((salt(None, "b").await, salt(Some("secret"), "b").await), (public, secret));
 }
 
 #[tokio::test]
