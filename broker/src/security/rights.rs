@@ -43,7 +43,7 @@ impl ApiRights {
 }
 
 const OF_CONFIGS: &str = "For a group's configs, on the GROUP. For those of brokers, loggers and client metrics, on the CLUSTER.";
-const OF_TOKEN: &str = "Only the token's owner, requester and renewers.";
+const OF_TOKEN: &str = "Only the token's owner and renewers.";
 
 /// One row for each API, in the order of their keys.
 pub(crate) const RIGHTS: &[ApiRights] = &[
