@@ -71,6 +71,7 @@ pub(super) fn filter(sent: &DeleteAclsFilter) -> Option<AclFilter> {
 fn filter_result(result: Result<DeletedAcls, ServiceError>) -> DeleteAclsFilterResult {
     match result {
         Ok(acls) => DeleteAclsFilterResult::default()
+            .with_error_message(None)
             .with_matching_acls(acls.into_iter().map(matching).collect()),
         Err(error) => DeleteAclsFilterResult::default()
             .with_error_code(error.code())
