@@ -133,6 +133,7 @@ impl Comparison {
         let requests = self.requests(case);
         ensure!(!requests.is_empty(), "no version can ask {} {}", case.api(), case.name);
         let mut found: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+        let deadline = Instant::now() + LEARNT_WITHIN;
         for (at, (version, bodies)) in requests.iter().enumerate() {
             let is_for_all = at + 1 == requests.len() || (at == 0 && setup.is_none());
             let users = if is_for_all { users } else { &users[..1] };
@@ -142,7 +143,6 @@ impl Comparison {
                 if let Some(setup) = setup {
                     self.tell(setup).await?;
                 }
-                let deadline = Instant::now() + LEARNT_WITHIN;
                 let differences = loop {
                     let mut new =
                         self.differences_of(user, case, case.name, *version, bodies).await?;

@@ -87,6 +87,7 @@ async fn ottla_authorizes_as_kafka_does() -> Result<()> {
     let mut ottla = Ottla::new(&scratch, "ottla")?
         .env("OTTLA__KAFKA__LISTENERS", &format!("SASL_PLAINTEXT://{of_ottla}"))
         .env("OTTLA__SECURITY__AUTHORIZATION", "true")
+        .env("OTTLA__SECURITY__TOKEN_SECRET", "0123456789abcdef0123456789abcdef")
         .env("OTTLA__SECURITY__SUPER_USERS", "User:ANONYMOUS");
     ottla.start().await?;
     let mut servers =
