@@ -26,7 +26,7 @@ struct Desk {
 
 impl Desk {
     fn command(&self, line: &str) -> Result<Command> {
-        let line = line.replace("KAFKA", &self.kafka).replace("ADMIN", &self.admin);
+        let line = line.replace("$KAFKA", &self.kafka).replace("$ADMIN", &self.admin);
         let mut words = line.split(' ').peekable();
         let mut command = Command::new(binary()?.canonicalize()?);
         command.env_clear().env("HOME", &self.home).current_dir(&self.home);
@@ -105,7 +105,8 @@ async fn commands_log_in_on_every_port_and_manage_users_acls_and_quotas() -> Res
     let (kafka, admin) = (node.bootstrap(), format!("127.0.0.1:{}", node.admin_port()));
     let desk = Desk { home: scratch.path().to_owned(), kafka, admin };
 
-    let profile = "profile create root -b KAFKA --tls-ca node-ca.crt --user root --password-file -";
+    let profile =
+        "profile create root -b $KAFKA --tls-ca node-ca.crt --user root --password-file -";
     desk.typed(profile, "hush-root\n", 0, "done").await?;
     desk.ends("profile describe root -o json", 0, "\"pass\": \"***\"").await?;
     every_port_takes_the_credentials(&desk, ssl, plain).await?;
@@ -130,12 +131,12 @@ async fn every_port_takes_the_credentials(desk: &Desk, ssl: u16, plain: u16) -> 
         "cluster nodes --profile root",
         "merge status --profile root",
         "topic list --profile root --sasl-mechanism plain",
-        "topic list --config node.toml -b KAFKA",
-        "merge status --config node.toml --admin ADMIN",
+        "topic list --config node.toml -b $KAFKA",
+        "merge status --config node.toml --admin $ADMIN",
         &format!("topic list --config node.toml -b 127.0.0.1:{plain}"),
         &format!("OTTLA_USER=root OTTLA_PASSWORD=hush-root acl list -b 127.0.0.1:{plain}"),
         &format!("acl list -b SSL://localhost:{ssl} {carol}"),
-        &format!("acl list --admin https://ADMIN {carol}"),
+        &format!("acl list --admin https://$ADMIN {carol}"),
     ] {
         desk.ends(line, 0, "").await?;
     }
@@ -145,21 +146,21 @@ async fn every_port_takes_the_credentials(desk: &Desk, ssl: u16, plain: u16) -> 
 async fn mistakes_name_the_next_step(desk: &Desk, ssl: u16, plain: u16) -> Result<()> {
     let wrong = "OTTLA_PASSWORD=hush-wrong --user root --tls-ca node-ca.crt";
     for (line, code, text) in [
-        ("topic list -b KAFKA --tls-ca node-ca.crt", 5, "requires a SASL login"),
-        ("topic list -b KAFKA --tls-ca other.crt", 5, "--tls-ca"),
+        ("topic list -b $KAFKA --tls-ca node-ca.crt", 5, "requires a SASL login"),
+        ("topic list -b $KAFKA --tls-ca other.crt", 5, "--tls-ca"),
         (&format!("topic list -b 127.0.0.1:{plain}"), 5, "requires a SASL login"),
         (&format!("topic list -b 127.0.0.1:{ssl} --tls-ca node-ca.crt"), 5, "--tls-cert"),
-        (&format!("{wrong} topic list -b KAFKA"), 5, "check the user name and the password"),
-        (&format!("{wrong} cluster health --wait --admin ADMIN"), 5, ""),
-        ("node drain 1 --admin ADMIN", 5, "--user"),
-        ("OTTLA_TOKEN=hush topic list -b KAFKA --tls-ca node-ca.crt", 5, "offers only"),
-        ("topic list -b KAFKA --user root", 2, "OTTLA_PASSWORD"),
+        (&format!("{wrong} topic list -b $KAFKA"), 5, "check the user name and the password"),
+        (&format!("{wrong} cluster health --wait --admin $ADMIN"), 5, ""),
+        ("node drain 1 --admin $ADMIN", 5, "--user"),
+        ("OTTLA_TOKEN=hush topic list -b $KAFKA --tls-ca node-ca.crt", 5, "offers only"),
+        ("topic list -b $KAFKA --user root", 2, "OTTLA_PASSWORD"),
     ] {
         desk.ends(line, code, text).await?;
     }
     // A probe has seconds for its answer, which a busy machine can exceed.
     for (line, text) in [
-        ("topic list -b KAFKA", "--tls"),
+        ("topic list -b $KAFKA", "--tls"),
         (&format!("topic list -b 127.0.0.1:{plain} --tls-ca node-ca.crt"), "without TLS"),
     ] {
         let wait = Wait::new("the name of a wrong protocol", SOON);
@@ -174,15 +175,15 @@ async fn acls_decide(desk: &Desk) -> Result<()> {
     let create = "user create alice --mechanism scram-sha-512 --profile root";
     desk.typed(create, "hush alice\r\n", 0, "done").await?;
     let alice = "--command-config alice.properties";
-    let produce = format!("topic produce orders -b KAFKA {alice}");
+    let produce = format!("topic produce orders -b $KAFKA {alice}");
     desk.typed(&produce, "one\n", 5, "ottla acl check").await?;
-    desk.ends(&format!("cluster nodes --admin ADMIN {alice}"), 5, "").await?;
+    desk.ends(&format!("cluster nodes --admin $ADMIN {alice}"), 5, "").await?;
 
     let grant = "acl create --allow-principal alice --producer --topic ord --pattern-type prefixed";
     ensure!(desk.items(grant).await?[0]["target"] == "3 ACLs");
     ensure!(desk.items(grant).await?[0]["changed"] == false);
     desk.typed(&produce, "one\n", 0, "").await?;
-    desk.ends(&format!("topic describe orders -b KAFKA {alice}"), 0, "DESCRIBE_CONFIGS").await?;
+    desk.ends(&format!("topic describe orders -b $KAFKA {alice}"), 0, "DESCRIBE_CONFIGS").await?;
     desk.items("acl create --deny-principal alice --deny-host 10.0.0.7 --topic * --operation all")
         .await?;
     let check = "acl check --profile root --topic orders --operation write --principal";
@@ -191,8 +192,8 @@ async fn acls_decide(desk: &Desk) -> Result<()> {
     desk.ends(&format!("{check} root -o json"), 0, "super_user").await?;
 
     desk.items("acl create --allow-principal alice --cluster --operation describe").await?;
-    desk.ends(&format!("topic consume orders -b KAFKA {alice}"), 5, "ottla acl check").await?;
-    desk.ends(&format!("merge status --admin ADMIN {alice}"), 5, "super_users").await?;
+    desk.ends(&format!("topic consume orders -b $KAFKA {alice}"), 5, "ottla acl check").await?;
+    desk.ends(&format!("merge status --admin $ADMIN {alice}"), 5, "super_users").await?;
 
     let delete = "acl delete --allow-principal alice --profile root";
     desk.typed(delete, "no\n", 1, "PREFIXED").await?;
@@ -212,7 +213,7 @@ async fn users_and_quotas_change(desk: &Desk) -> Result<()> {
     ensure!(
         desk.items("user list").await? == json!([{"name": "alice", "credentials": credentials}])
     );
-    desk.ends("topic list -b KAFKA --command-config alice.properties", 5, "user alice").await?;
+    desk.ends("topic list -b $KAFKA --command-config alice.properties", 5, "user alice").await?;
     desk.ends("OTTLA_PASSWORD=hush-2 topic list --profile root --user alice", 0, "").await?;
     desk.items("user delete alice --yes").await?;
     desk.ends("user describe alice --profile root", 4, "does not exist").await?;
@@ -238,10 +239,10 @@ async fn a_profile_stays_with_its_cluster(desk: &Desk) -> Result<()> {
     ensure!(listener.accept().is_err(), "a command has connected to the other address");
 
     // Without the profile's credentials, the admin listener refuses.
-    desk.ends("OTTLA_PROFILE=root cluster nodes --admin ADMIN", 5, "is not used").await?;
+    desk.ends("OTTLA_PROFILE=root cluster nodes --admin $ADMIN", 5, "is not used").await?;
     desk.ends("profile use root", 0, "done").await?;
-    desk.ends("cluster nodes --admin ADMIN", 5, "--user").await?;
-    desk.ends("topic create second -b KAFKA", 0, "(profile root)").await
+    desk.ends("cluster nodes --admin $ADMIN", 5, "--user").await?;
+    desk.ends("topic create second -b $KAFKA", 0, "(profile root)").await
 }
 
 async fn a_long_command_logs_in_again(desk: &Desk, node: &Ottla) -> Result<()> {
