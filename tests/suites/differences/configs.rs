@@ -35,14 +35,17 @@ const OF_THE_TEST: [&str; 9] = [
     "process.roles",
 ];
 
-/// The other configs of a broker that Ottla shows. It has no more: the page says so. Those of features that it lacks,
-/// such as TLS, have no values to compare.
+/// The beginnings of the configs that show Ottla's own settings of security. Kafka's defaults describe those of Java,
+/// and it shows those of its authorizer only when it has one.
+const OF_SECURITY: [&str; 5] =
+    ["allow.everyone.", "listener.security.", "sasl.", "ssl.", "super.users"];
+
+/// The other configs of a broker that Ottla shows. It has no more: the page says so.
 fn of_brokers() -> Vec<&'static str> {
     let rows = include_str!("../../../docs/reference/broker-configs.md").lines();
-    let lacking = ["TLS", "Authentication", "Authorization"].map(|one| format!("{one} is not"));
-    rows.filter(|row| !lacking.iter().any(|feature| row.contains(feature)))
-        .filter_map(|row| row.strip_prefix("| `")?.split('`').next())
+    rows.filter_map(|row| row.strip_prefix("| `")?.split('`').next())
         .filter(|name| !OF_THE_TEST.contains(name))
+        .filter(|name| !OF_SECURITY.iter().any(|beginning| name.starts_with(beginning)))
         .collect()
 }
 
