@@ -30,6 +30,7 @@ const MAY_USE: &[(&str, &str)] = &[
     ("object-io", "model env telemetry"),
     ("tls", "model env telemetry"),
     ("sasl", "model env telemetry"),
+    ("client-files", "model tls"),
     ("rpc", "model env telemetry tls test-kit"),
     ("control-api", "model env telemetry format rpc test-kit"),
     ("authorizer", "model env telemetry format control-api test-kit"),
@@ -55,7 +56,7 @@ const MAY_USE: &[(&str, &str)] = &[
     ),
     ("test-kit", "model env format control-api state"),
     ("simulated-system", ""),
-    ("fuzz", "model env format format-1 wire tls sasl control-api"),
+    ("fuzz", "model env format format-1 wire tls sasl client-files control-api"),
     (
         "sim",
         "model env telemetry config format wire object-io control-api control-plane storage broker \
@@ -76,6 +77,7 @@ const OWNERS: &[(&str, &[&str])] = &[
             "ottla",
             "ottla-operations",
             "ottla-wire",
+            "ottla-benches",
             "ottla-broker",
             "ottla-fuzz",
             "ottla-sim",
@@ -320,11 +322,7 @@ fn every_select_has_an_order() -> Result<()> {
 const FIELDS_MAX: usize = 15;
 
 /// Structs with more fields. The list only gets shorter.
-const FIELDS_EXCEPTIONS: &[&str] = &[
-    // One field for each group.
-    "crates/telemetry/src/metrics/mod.rs: Metrics has 16",
-    "tests/src/torture/report.rs: Counts has 17",
-];
+const FIELDS_EXCEPTIONS: &[&str] = &["tests/src/torture/report.rs: Counts has 17"];
 
 #[test]
 fn structs_hold_one_concept() -> Result<()> {

@@ -99,7 +99,13 @@ impl PortKind {
                  as a super user"
                     .to_owned()
             }
-            Self::Tls => "; if that port requires TLS, pass --tls or --command-config".to_owned(),
+            Self::Tls => {
+                return format!(
+                    "wrong port: {address} is {}, and the command has no TLS; pass --tls-ca, --tls \
+                     or --command-config, or else {right}",
+                    self.name()
+                );
+            }
             Self::Node | Self::OtherHttp | Self::Ssh => String::new(),
         };
         format!("wrong port: {address} is {}, not {}; {right}{other}", self.name(), expected.name())

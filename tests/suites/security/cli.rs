@@ -259,3 +259,27 @@ async fn a_long_command_logs_in_again(desk: &Desk, node: &Ottla) -> Result<()> {
         wait.pause().await?;
     }
 }
+
+#[tokio::test]
+async fn the_admin_port_is_found_under_the_only_name_of_its_certificate() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let (scratch, authority) = (Scratch::new("security-cli-name")?, TestAuthority::new("cluster"));
+    let home = scratch.path().to_owned();
+    authority.write(&authority.server(&["localhost"]), &home, "node")?;
+    let file = |name: &str| home.join(name).display().to_string();
+    let mut node = Ottla::new(&scratch, "ottla")?
+        .env("OTTLA__KAFKA__SECURITY_PROTOCOL", "SASL_SSL")
+        .env("OTTLA__TLS__CERTIFICATE_FILE", &file("node.crt"))
+        .env("OTTLA__TLS__KEY_FILE", &file("node.key"))
+        .env("OTTLA__SECURITY__BOOTSTRAP_USER", "root")
+        .env("OTTLA__SECURITY__BOOTSTRAP_PASSWORD", "hush-root");
+    let kafka = node.bootstrap().replace("127.0.0.1", "localhost");
+    node.set_env("OTTLA__KAFKA__ADVERTISE", &kafka);
+    node.start().await?;
+    let desk = Desk { home, kafka, admin: String::new() };
+    let line = "OTTLA_PASSWORD=hush-root cluster nodes -b $KAFKA --tls-ca node-ca.crt --user root";
+    desk.ends(line, 0, "localhost").await?;
+    node.stop().await?;
+    scratch.done();
+    Ok(())
+}

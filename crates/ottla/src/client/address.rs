@@ -16,6 +16,7 @@ use ottla_model::HostPort;
 use crate::client::admin::NodeClient;
 use crate::client::cluster::check_code;
 use crate::client::kafka::{KafkaClient, host_port, text};
+use crate::credentials;
 use crate::exit::Failure;
 
 const DESCRIBE_CONFIGS_VERSION: i16 = 4;
@@ -140,9 +141,20 @@ pub async fn admin_listener_of(
     let listen = configs.get(ADMIN_LISTEN_CONFIG).and_then(|value| value.parse().ok());
     let listen = listen
         .ok_or_else(|| Failure::new(format!("broker {id} does not report an admin listener")))?;
-    let node = NodeClient(reached_at(listen, address.clone()));
+    let mut node = NodeClient(reached_at(listen, address.clone()));
+    if credentials::current().would_misplace_login(&node.0) {
+        let reason =
+            format!("the admin listener of broker {id} is on that machine's loopback address");
+        return Err(Failure::new(reason));
+    }
+    let mut found = node.cluster_id().await;
+    if found.as_ref().is_err_and(Failure::is_denied) && node.0.host != address.host {
+        // The certificate may name the broker's host, and not its IP address.
+        node.0.host = address.host.clone();
+        found = node.cluster_id().await.or(found);
+    }
     // An address such as 127.0.0.1:9094 can be that of another cluster here, which must get no order and no password.
-    let found = node.cluster_id().await?;
+    let found = found?;
     if found != cluster && found != realm_of(cluster) {
         return Err(Failure::new(format!("{} is not the admin listener of broker {id}", node.0)));
     }

@@ -21,7 +21,7 @@ use tokio::time::timeout;
 use crate::client::error_words::error_words;
 use crate::client::handshake::{refused_certificate, secured};
 use crate::client::limits::DENYING_LISTENERS_MAX;
-use crate::client::sasl::{self, SaslSession};
+use crate::client::sasl::{self, ClientSaslSession};
 use crate::client::topics::METADATA_VERSION;
 use crate::client::wrong_port::{until_found_wrong, wrong_port};
 use crate::exit::{Failure, TIMED_OUT};
@@ -47,7 +47,7 @@ pub struct KafkaClient {
     last: i32,
     /// The first bytes of the last answer. They name the service behind a wrong port.
     head: Vec<u8>,
-    session: Option<SaslSession>,
+    session: Option<ClientSaslSession>,
 }
 
 impl KafkaClient {
@@ -153,7 +153,7 @@ impl KafkaClient {
         version: i16,
         request: &R,
     ) -> Result<R::Response, Failure> {
-        if let Some(session) = self.session.filter(SaslSession::is_due) {
+        if let Some(session) = self.session.filter(ClientSaslSession::is_due) {
             self.session = Some(Box::pin(sasl::renew(self, session)).await?);
         }
         self.send(version, request).await

@@ -29,12 +29,12 @@ static ACCEPTED: OnceLock<SaslMechanism> = OnceLock::new();
 
 /// A login that has succeeded.
 #[derive(Clone, Copy)]
-pub struct SaslSession {
+pub struct ClientSaslSession {
     mechanism: SaslMechanism,
     renew_at: Option<Instant>,
 }
 
-impl SaslSession {
+impl ClientSaslSession {
     /// Whether the next request needs a new login.
     pub fn is_due(&self) -> bool {
         self.renew_at.is_some_and(|at| at <= Instant::now())
@@ -43,14 +43,14 @@ impl SaslSession {
 
 /// The end of one attempt. After a refusal, the broker closes the connection.
 enum SaslOutcome {
-    Accepted(SaslSession),
+    Accepted(ClientSaslSession),
     /// The broker offers these mechanisms instead.
     NotOffered(Vec<String>),
     Refused(Failure),
 }
 
 /// Logs in on a new connection. Without a given mechanism, it tries those that suit the credentials.
-pub async fn log_in(client: &mut KafkaClient) -> Result<SaslSession, Failure> {
+pub async fn log_in(client: &mut KafkaClient) -> Result<ClientSaslSession, Failure> {
     let (broker, credentials) = (client.address().clone(), credentials_for(client).await?);
     let security = credentials::current();
     let is_private = security.kafka_tls.is_some() || is_loopback(&broker);
@@ -85,7 +85,10 @@ pub async fn log_in(client: &mut KafkaClient) -> Result<SaslSession, Failure> {
 }
 
 /// Logs in again on the same connection, with a new token if there is one.
-pub async fn renew(client: &mut KafkaClient, old: SaslSession) -> Result<SaslSession, Failure> {
+pub async fn renew(
+    client: &mut KafkaClient,
+    old: ClientSaslSession,
+) -> Result<ClientSaslSession, Failure> {
     let credentials = credentials_for(client).await?;
     match attempt(client, old.mechanism, &credentials).await? {
         SaslOutcome::Accepted(session) => Ok(session),
@@ -174,7 +177,7 @@ async fn attempt(
                 let used =
                     lifetime.map(|ms| Duration::from_millis(ms) / 100 * SESSION_USED_PERCENT);
                 let renew_at = used.and_then(|used| began.checked_add(used));
-                return Ok(SaslOutcome::Accepted(SaslSession { mechanism, renew_at }));
+                return Ok(SaslOutcome::Accepted(ClientSaslSession { mechanism, renew_at }));
             }
         }
     }

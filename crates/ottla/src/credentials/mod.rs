@@ -5,22 +5,19 @@
 //!
 //! No type here shows a secret in its `Debug` form, and no error repeats the value of a secret key.
 
-mod jaas;
-mod jks;
 mod keys;
 mod login;
 mod options;
 pub mod profiles;
-mod properties;
 pub mod secrets;
-mod stores;
 mod tls;
 mod token;
 
 use std::sync::{LazyLock, OnceLock};
 
 use ottla_config::Config;
-use ottla_model::{SaslMechanism, SecurityProtocol};
+use ottla_model::{HostPort, SaslMechanism, SecurityProtocol};
+use ottla_node::is_loopback;
 
 use crate::exit::Failure;
 pub use keys::ClientProperty;
@@ -80,6 +77,11 @@ impl ConnectionSecurity {
         })
     }
 
+    /// Whether this admin listener would get a secret of a remote cluster on this machine, without a certificate's proof.
+    pub fn would_misplace_login(&self, admin: &HostPort) -> bool {
+        self.is_remote && self.login.is_some() && self.admin_tls.is_none() && is_loopback(admin)
+    }
+
     /// Whether admin listeners get a login or a certificate.
     pub fn has_identity(&self) -> bool {
         self.login.is_some() || self.admin_tls.as_ref().is_some_and(|tls| tls.has_certificate)
@@ -99,6 +101,7 @@ pub fn current() -> &'static ConnectionSecurity {
 
 #[cfg(test)]
 mod tests {
+    use ottla_client_files::properties;
     use ottla_tls::testing::TestAuthority;
 
     use super::*;
@@ -122,5 +125,15 @@ mod tests {
             let found = [made.kafka_tls.is_some(), made.admin_tls.is_some(), made.has_sasl];
             assert_eq!(found, expected, "{text}");
         }
+    }
+
+    #[test]
+    fn the_password_of_a_remote_cluster_goes_to_no_local_listener() {
+        let options = ClientOptions::parse("user=a\npass=b").unwrap();
+        let local = ConnectionSecurity::new(&options, None).unwrap();
+        let [here, there] = ["127.0.0.1", "broker-1"].map(|host| HostPort::new(host, 9094));
+        assert!(!local.would_misplace_login(&here));
+        let remote = ConnectionSecurity { is_remote: true, ..local };
+        assert!(remote.would_misplace_login(&here) && !remote.would_misplace_login(&there));
     }
 }

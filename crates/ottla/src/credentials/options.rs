@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{self, Path, PathBuf};
 
+use ottla_client_files::{jaas, properties};
 use ottla_config::Config;
 use ottla_model::{HostPort, SaslMechanism, SecurityProtocol, decode_text};
 
 use super::keys::{ClientProperty, ClientValueKind};
 use super::secrets::{STANDARD_INPUT, read_small};
-use super::{jaas, properties};
 use crate::client::address::{ListenerSet, admin_address, kafka_address};
 use crate::exit::Failure;
 use crate::output::printable;

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use ottla_client_files::stores::{StorePasswords, as_pem};
 use ottla_config::Config;
 use ottla_env::Clock;
 use ottla_env::net::Socket;
@@ -11,7 +12,7 @@ use ottla_tls::{Certificates, Connector, HandshakeError, ServerCheck, TlsPem};
 
 use super::keys::ClientProperty;
 use super::options::ClientOptions;
-use super::stores::{StorePasswords, as_pem, read_as_pem};
+use super::secrets::{file_failure, read_small};
 use crate::exit::Failure;
 
 /// Makes handshakes.
@@ -67,7 +68,9 @@ impl TlsClient {
                 peer.is_valid_for(host) || node.own().is_some_and(|own| own.der() == peer.der())
             });
             if !is_right {
-                return Err(HandshakeError::Certificate(format!("it is not valid for {host}")));
+                return Err(HandshakeError::Certificate(format!(
+                    "the certificate is not valid for {host}"
+                )));
             }
         }
         Ok(secured.socket)
@@ -127,7 +130,7 @@ fn lend(node: &Config, pem: &mut TlsPem) -> Option<Arc<Certificates>> {
     let own = Certificates::from_pem(own, Clock::system()).ok()?;
     // The bootstrap user is enough for SASL, and a listener refuses a certificate that it cannot verify.
     let is_needed = node.security.bootstrap_user.is_none()
-        || node.kafka.security_protocol == SecurityProtocol::Ssl;
+        || node.kafka_security.security_protocol == SecurityProtocol::Ssl;
     if pem.certificate.is_none()
         && is_needed
         && node.tls.ca_file.is_some()
@@ -136,4 +139,9 @@ fn lend(node: &Config, pem: &mut TlsPem) -> Option<Arc<Certificates>> {
         (pem.certificate, pem.key) = (certificate, key);
     }
     Some(own)
+}
+
+/// Reads a file of any format as PEM, with its key decrypted.
+fn read_as_pem(path: &Path, passwords: StorePasswords<'_>) -> Result<Vec<u8>, Failure> {
+    as_pem(&read_small(path)?, passwords).map_err(|reason| file_failure(path, reason))
 }

@@ -187,7 +187,11 @@ impl FromArgMatches for LoginFlags {
                 None => {}
             }
         }
-        if matches.get_flag(TLS) {
+        // A protocol without TLS in a weaker source must not leave a certificate flag unused.
+        let has_files = ClientProperty::TLS.iter().any(|key| args.flags.get(*key).is_some());
+        let chooses =
+            [ClientProperty::Protocol, ClientProperty::Tls].map(|key| args.flags.get(key));
+        if matches.get_flag(TLS) || (has_files && chooses == [None; 2]) {
             args.flags.set(ClientProperty::Tls, "true");
         }
         Ok(args)
@@ -196,5 +200,28 @@ impl FromArgMatches for LoginFlags {
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
         *self = Self::from_arg_matches(matches)?;
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_certificate_flag_turns_tls_on_unless_a_flag_names_the_protocol() {
+        for (line, expected) in [
+            ("ottla --tls-ca ca.pem", Some("true")),
+            ("ottla -X ssl.keystore.location=store.p12", Some("true")),
+            ("ottla --tls-ca ca.pem --security-protocol SASL_PLAINTEXT", None),
+            ("ottla --tls-ca ca.pem -X tls.enabled=false", Some("false")),
+            ("ottla --user alice", None),
+        ] {
+            let command = LoginFlags::augment_args(Command::new("ottla"));
+            let flags = LoginFlags::from_arg_matches(&command.get_matches_from(line.split(' ')));
+            let mut weaker = ClientOptions::default();
+            weaker.set(ClientProperty::Protocol, "SASL_PLAINTEXT");
+            let options = weaker.below(&flags.unwrap().flags);
+            assert_eq!(options.get(ClientProperty::Tls), expected, "{line}");
+        }
     }
 }

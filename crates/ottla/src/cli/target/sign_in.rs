@@ -173,8 +173,8 @@ fn protocol_at(config: &Config, given: Option<&ListenerSet>) -> SecurityProtocol
         let advertised = kafka.advertised_listeners.0.get(*name).map(|address| address.port);
         port.is_some() && [Some(listen.port()), advertised].contains(&port)
     });
-    further.map_or(kafka.security_protocol, |(name, _)| {
-        let mapped = kafka.listener_protocols.0.get(name).copied();
+    further.map_or(config.kafka_security.security_protocol, |(name, _)| {
+        let mapped = config.kafka_security.listener_protocols.0.get(name).copied();
         SecurityProtocol::of_name(name).or(mapped).unwrap_or(SecurityProtocol::Plaintext)
     })
 }

@@ -6,6 +6,7 @@
 pub struct PropertyLine {
     /// The line on which it begins, from 1.
     pub number: usize,
+    /// Without its escapes.
     pub key: String,
     /// The value with its escapes. librdkafka's tools know none.
     pub raw: String,

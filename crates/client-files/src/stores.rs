@@ -1,7 +1,5 @@
 //! Certificates and keys in PEM, PKCS#12 and JKS. The first bytes of a file name its format.
 
-use std::path::Path;
-
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use ottla_model::decode_text;
@@ -10,11 +8,9 @@ use p12_keystore::Pkcs12Archive;
 use p12_keystore::error::Error as Pkcs12Error;
 use pkcs5::EncryptionScheme;
 
-use super::jks;
-use super::secrets::{file_failure, read_small};
-use crate::exit::Failure;
+use crate::jks;
 
-pub const WRONG_PASSWORD: &str = "the password is wrong or missing; check ssl.truststore.password, \
+pub(crate) const WRONG_PASSWORD: &str = "the password is wrong or missing; check ssl.truststore.password, \
                                   ssl.keystore.password and ssl.key.password";
 
 const DER_SEQUENCE: u8 = 0x30;
@@ -22,7 +18,7 @@ const CERTIFICATE: &str = "CERTIFICATE";
 
 /// The contents of a store in DER.
 #[derive(Default)]
-pub struct KeyMaterial {
+pub(crate) struct KeyMaterial {
     /// The chain of the key, or the trusted certificates.
     pub certificates: Vec<Vec<u8>>,
     /// A key in PKCS#8.
@@ -32,17 +28,16 @@ pub struct KeyMaterial {
 /// The passwords of a store.
 #[derive(Clone, Copy, Default)]
 pub struct StorePasswords<'a> {
+    /// `None`: the checksum of a JKS store is not verified.
     pub store: Option<&'a str>,
     /// `None`: a trust store, whose keys are not read.
     pub key: Option<&'a str>,
 }
 
-/// Reads a file of any format as PEM, with its key decrypted.
-pub fn read_as_pem(path: &Path, passwords: StorePasswords<'_>) -> Result<Vec<u8>, Failure> {
-    as_pem(&read_small(path)?, passwords).map_err(|reason| file_failure(path, reason))
-}
-
-/// The same for the bytes of a file, or a value of a properties file.
+/// Converts a store of any format to PEM, with its key decrypted.
+///
+/// # Errors
+/// The reason, for a sentence that has named the file.
 pub fn as_pem(bytes: &[u8], passwords: StorePasswords<'_>) -> Result<Vec<u8>, String> {
     let material = match decode_text(bytes) {
         _ if bytes.starts_with(&jks::MAGIC) => jks::read(bytes, passwords.store, passwords.key)?,
@@ -114,7 +109,7 @@ fn decrypted(der: &[u8], password: &str) -> Result<Vec<u8>, String> {
 }
 
 /// The algorithm, in DER, and the encrypted bytes of an `EncryptedPrivateKeyInfo` (RFC 5958).
-pub fn encrypted_key_parts(der: &[u8]) -> Option<(&[u8], &[u8])> {
+pub(crate) fn encrypted_key_parts(der: &[u8]) -> Option<(&[u8], &[u8])> {
     let (both, _) = der_value(der)?;
     let (_, rest) = der_value(both)?;
     Some((&both[..both.len() - rest.len()], der_value(rest)?.0))
