@@ -1,6 +1,8 @@
 //! The targets of fuzzing.
 
 mod batches;
+mod certificates;
+mod client_files;
 mod format_1;
 mod formats;
 mod logins;
@@ -41,6 +43,8 @@ pub fn all() -> Vec<Target> {
         format_1::TARGETS,
         transport::TARGETS,
         logins::TARGETS,
+        certificates::TARGETS,
+        client_files::TARGETS,
     ]
     .concat()
 }
