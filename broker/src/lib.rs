@@ -65,6 +65,7 @@ mod testing;
 #[cfg(test)]
 mod tests;
 
+pub use api::rights::reference_page as rights_page;
 pub use broker::{Broker, BrokerParts, BrokerStartError};
 pub use configs::broker::reference_page as broker_configs_page;
 pub use options::{
@@ -73,6 +74,5 @@ pub use options::{
 };
 pub use security::BrokerSecurity;
 pub use security::credentials::StoredCredentials;
-pub use security::rights::reference_page as rights_page;
 pub use security::tls::ListenerTls;
 pub use session::{BrokerEnd, JobSession};

@@ -60,6 +60,7 @@ mod offset_for_leader_epoch;
 mod produce;
 mod push_telemetry;
 mod renew_delegation_token;
+pub(crate) mod rights;
 mod sasl_authenticate;
 mod sasl_handshake;
 pub(crate) mod sync_group;

@@ -146,8 +146,9 @@ impl ReadingHalf<'_> {
         let fetch_permit = self.wait_for_turn(kind).await?;
         let Self { context, frames, meter, info, .. } = self;
         let quotas = throttle::admit(context, frames, meter, &mut info.caller, head).await?;
+        let received = receive::frame(context, frames, self.client, kind, head).await;
         let (frame, reserved) =
-            receive::frame(self.context, &mut self.frames, self.client, kind, head).await?;
+            received.inspect_err(|_| throttle::refund(&quotas, frames, head))?;
         if self.outgoing.is_none() && kind != ApiKind::Produce {
             return Ok(Duration::ZERO);
         }

@@ -48,8 +48,6 @@ pub(super) async fn admit(
     let refusals_from = key.and_then(quota_errors_from);
     caller.may_overdraw = refusals_from.is_some_and(|from| version < from);
     let demand = match key {
-        // A session must not expire because its renewal waits.
-        Some(ApiKey::SaslHandshake | ApiKey::SaslAuthenticate) => return Ok(None),
         Some(ApiKey::Produce) => QuotaDemand::Produce(head.length),
         Some(ApiKey::Fetch) => QuotaDemand::Fetch,
         _ if refusals_from.is_some() => QuotaDemand::Mutation,
@@ -74,6 +72,17 @@ pub(super) async fn admit(
         ticket = admitted => Ok(ticket.map(Arc::new)),
         () = context.stop.until(StopPhase::Parting) => Ok(None),
         end = given_up => Err(end),
+    }
+}
+
+/// Refunds the part of a Produce that was charged, and has not arrived.
+pub(super) fn refund(
+    quotas: &Option<Arc<QuotaTicket>>,
+    frames: &FrameReader<SocketReader>,
+    head: FrameHead,
+) {
+    if let Some(ticket) = quotas.as_ref().filter(|_| head.api_key == ApiKey::Produce as i16) {
+        ticket.refund_produce(head.length, frames.received(head));
     }
 }
 

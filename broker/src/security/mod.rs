@@ -4,7 +4,6 @@ mod audit;
 pub(crate) mod authorized_operations;
 pub(crate) mod credentials;
 pub(crate) mod quotas;
-pub(crate) mod rights;
 pub(crate) mod scram;
 pub(crate) mod tls;
 

@@ -96,7 +96,7 @@ async fn a_consumer_of_large_fetches_gets_its_rate_and_all_that_was_read() {
     }
     let rate = offset as f64 * 10_000.0 / began.elapsed().as_secs_f64();
     assert!((0.9 * RATE..=1.1 * RATE).contains(&rate) && pauses > 0, "{rate}");
-    assert!(world.metrics.security.throttles.with(["consumer_byte_rate"]).get() > 0);
+    assert!(world.metrics.security().throttles.with(["consumer_byte_rate"]).get() > 0);
 }
 
 #[tokio::test(start_paused = true)]
@@ -112,6 +112,19 @@ async fn a_waiting_produce_holds_no_memory_and_follows_the_removal_of_its_quota(
     set(&mut admin, "user", "producer_byte_rate", None).await;
     let response = timeout(Duration::from_secs(1), client.receive::<ProduceRequest>(9, id)).await;
     assert_eq!(response.unwrap().throttle_time_ms, 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_produce_that_breaks_off_costs_only_the_bytes_that_arrived() {
+    let _network = TestNetwork::default().enter();
+    let (world, mut other) = world_with("producer_byte_rate", 10_000.0).await;
+    let mut client = world.client().await;
+    let frame = client.frame(9, &produce("t", -1, &[(0, record(900_000))]));
+    client.send_raw(&frame[..1_000]).await;
+    delay(Duration::from_secs(1)).await;
+    let id = other.send(9, &produce("t", -1, &[(0, record(1))])).await;
+    drop(client);
+    timeout(RUN, other.receive::<ProduceRequest>(9, id)).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
@@ -191,4 +204,8 @@ async fn the_time_of_requests_counts_for_their_percentage() {
     // Ten nanoseconds in each second: any request exceeds it.
     let (_world, mut client) = world_with("request_percentage", 1e-6).await;
     assert_eq!(client.call(12, &metadata("t")).await.throttle_time_ms, 1_000);
+    // A request of a login outside of one is no exception.
+    let began = Instant::now();
+    client.call(1, &SaslHandshakeRequest::default()).await;
+    assert!(began.elapsed() >= Duration::from_secs(1));
 }

@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use ottla_tests::ottla::Ottla;
 use ottla_tests::process::output;
 use ottla_tests::wait::SOON;
-use ottla_tests::{Scratch, isolate, kcat, quota, topic};
+use ottla_tests::{Scratch, kcat, ports, quota, topic};
 use tokio::time::Instant;
 
 const TOPIC: &str = "limited";
@@ -35,7 +35,7 @@ async fn kcat_as(
 
 #[tokio::test]
 async fn kcat_is_throttled_by_stored_quotas_and_loses_nothing() -> Result<()> {
-    isolate!(Light, "kcat");
+    ottla_tests::isolate!(Light, "kcat");
     let scratch = Scratch::new("security-quota")?;
     let mut server = Ottla::start_new(&scratch).await?;
     topic::create(&server.bootstrap(), TOPIC, 1).await?;
@@ -60,6 +60,34 @@ async fn kcat_is_throttled_by_stored_quotas_and_loses_nothing() -> Result<()> {
     ensure!(!messages.contains("throttled"), "{messages}");
     let throttles = [("quota", "producer_byte_rate")];
     ensure!(server.scrape().await?.sum("ottla_quota_throttles_total", &throttles) > 0.0);
+    server.stop().await?;
+    scratch.done();
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_quota_of_a_user_follows_its_login() -> Result<()> {
+    ottla_tests::isolate!(Light, "kcat");
+    let scratch = Scratch::new("security-user-quota")?;
+    let address = format!("127.0.0.1:{}", ports::free()?);
+    let mut server = Ottla::new(&scratch, "ottla")?
+        .env("OTTLA__KAFKA__LISTENERS", &format!("SASL_PLAINTEXT://{address}"))
+        .env("OTTLA__SECURITY__BOOTSTRAP_USER", "root")
+        .env("OTTLA__SECURITY__BOOTSTRAP_PASSWORD", "secret");
+    server.start().await?;
+    topic::create(&server.bootstrap(), TOPIC, 1).await?;
+    server.ask_as_client("quota set --name user=root producer_byte_rate=100").await?;
+
+    let large = "v".repeat(100_000) + "\n";
+    let (.., messages) = kcat_as(&server, "app", &["-P"], &large).await?;
+    ensure!(!messages.contains("throttled"), "{messages}");
+    let login = format!(
+        "-P -b {address} -X security.protocol=SASL_PLAINTEXT -X sasl.mechanism=SCRAM-SHA-256 \
+         -X sasl.username=root -X sasl.password=secret"
+    );
+    let login: Vec<&str> = login.split_whitespace().collect();
+    let (.., messages) = kcat_as(&server, "app", &login, &large).await?;
+    ensure!(messages.contains("throttled request for 30000ms"), "{messages}");
     server.stop().await?;
     scratch.done();
     Ok(())

@@ -29,7 +29,7 @@ pub(super) struct QuotaAccount {
     turn: tokio::sync::Mutex<()>,
     /// The number of waiting requests.
     waiting: AtomicU32,
-    /// Notifies the first one of the end of an expected cost.
+    /// Notifies the first one of a refund, and of the end of an expected cost.
     settled: Notify,
 }
 
@@ -115,6 +115,7 @@ pub(super) struct QuotaLimit {
 impl QuotaLimit {
     /// The limit of an account. A raised quota pays the debt sooner; a lowered one does not prolong it.
     pub fn new(account: Arc<QuotaAccount>, value: f64) -> Self {
+        assert!(value > 0.0, "a quota of {value}");
         let (mut balance, now) = (account.balance(), Instant::now());
         if value > balance.value && balance.paid_at > now {
             let factor = balance.value / value;
@@ -160,6 +161,19 @@ impl QuotaLimit {
     /// Charges an amount whose use began at this time.
     pub fn charge(&self, amount: f64, began: Instant) {
         self.account.balance().charge(self.kind(), self.cost(amount), began, Instant::now());
+    }
+
+    /// Returns `unused` of an amount that was charged at this time, as far as its cost is still in the future.
+    pub fn refund(&self, amount: f64, unused: f64, charged: Instant) {
+        debug_assert!(unused <= amount, "{unused} of {amount}");
+        let (mut balance, now) = (self.account.balance(), Instant::now());
+        let unpaid = (charged + self.cost(amount)).saturating_duration_since(now);
+        let refund = unpaid.min(self.cost(amount) - self.cost(amount - unused));
+        let debt = balance.paid_at.saturating_duration_since(now);
+        balance.paid_at -= refund.min(debt);
+        balance.strict_until = balance.strict_until.min(balance.paid_at + limits::RECOVERY);
+        drop(balance);
+        self.account.settled.notify_waiters();
     }
 
     /// Charges an amount, unless the debt exceeds `debt_max`. Returns the debt before, as the error if it does.

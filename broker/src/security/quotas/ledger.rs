@@ -69,8 +69,8 @@ impl QuotaLedger {
     }
 
     pub(super) fn count_throttle(&self, kind: QuotaKind, pause: Duration) {
-        self.metrics.security.throttles.with([kind.name()]).inc();
-        self.metrics.security.throttle_seconds.add(pause);
+        self.metrics.security().throttles.with([kind.name()]).inc();
+        self.metrics.security().throttle_seconds.add(pause);
     }
 
     #[cfg(test)]
@@ -91,7 +91,7 @@ impl QuotaLedger {
             *addresses = (revision, rules::of_addresses(&tables).collect());
         }
         let default =
-            || tables.quotas_of(&QuotaEntity::Ip(None)).get(QuotaKind::ConnectionCreationRate);
+            || rules::value_of(&tables, &QuotaEntity::Ip(None), QuotaKind::ConnectionCreationRate);
         addresses.1.get(&address).copied().or_else(default)
     }
 

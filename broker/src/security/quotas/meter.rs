@@ -163,6 +163,14 @@ impl QuotaTicket {
         }
     }
 
+    /// Refunds the bytes of a Produce of this length that never arrived.
+    pub fn refund_produce(&self, length: usize, received: usize) {
+        if let Some(limit) = &self.demanded {
+            debug_assert_eq!(limit.kind(), QuotaKind::ProducerByteRate);
+            limit.refund(length as f64, (length - received) as f64, self.admitted);
+        }
+    }
+
     /// The pause that the response asks of the client: the longest of its quotas.
     pub fn pause(&self) -> Duration {
         self.usage.charge_so_far();

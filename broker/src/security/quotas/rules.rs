@@ -36,7 +36,7 @@ pub(super) fn of_client(
         QuotaEntity::ClientId(None),
     ];
     precedence.iter().find_map(|entity| {
-        let value = tables.quotas_of(entity).get(kind)?;
+        let value = value_of(tables, entity, kind)?;
         let sharers = match entity {
             QuotaEntity::User(_) => QuotaSharers::User(user.clone()),
             QuotaEntity::ClientId(_) => QuotaSharers::ClientId(client_id.clone()),
@@ -48,9 +48,19 @@ pub(super) fn of_client(
 
 /// The connection rates of named addresses, which may be stored in any spelling.
 pub(super) fn of_addresses(tables: &SecuritySnapshot) -> impl Iterator<Item = (IpAddr, f64)> {
-    tables.quotas().filter_map(|(entity, quotas)| {
+    tables.quotas().filter_map(|(entity, _)| {
         let QuotaEntity::Ip(Some(address)) = entity else { return None };
         let address = address.parse::<IpAddr>().ok()?.to_canonical();
-        Some((address, quotas.get(QuotaKind::ConnectionCreationRate)?))
+        Some((address, value_of(tables, entity, QuotaKind::ConnectionCreationRate)?))
     })
+}
+
+/// The value of an entity's own quota. A 0, which only earlier releases have accepted, is none: it would lock out
+/// the operator who comes to remove it.
+pub(super) fn value_of(
+    tables: &SecuritySnapshot,
+    entity: &QuotaEntity,
+    kind: QuotaKind,
+) -> Option<f64> {
+    tables.quotas_of(entity).get(kind).filter(|value| *value > 0.0)
 }

@@ -303,3 +303,15 @@ async fn accounts_are_bounded_and_keep_the_largest_debts() {
     }
     assert!(books.produce(&debtor, 1).await.0 >= Duration::from_secs(20));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_zero_that_an_earlier_release_has_stored_limits_nobody() {
+    let books = Books::with(ANY_USER, ProducerByteRate, 0.0);
+    books.set(QuotaEntity::Ip(None), ConnectionCreationRate, Some(0.0));
+    books.set(QuotaEntity::Ip(Some("10.0.0.1".into())), ConnectionCreationRate, Some(0.0));
+    for _ in 0..3 {
+        assert_eq!(books.produce(&client("alice", "app"), MB).await, Default::default());
+        let wait = books.ledger.admit_connection(IpAddr::from([10, 0, 0, 1]));
+        assert_eq!(wait, Some(Duration::ZERO));
+    }
+}

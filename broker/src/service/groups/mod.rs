@@ -49,7 +49,7 @@ impl<'a> GroupService<'a> {
         caller: &'a Caller,
     ) -> Self {
         use std::sync::LazyLock;
-        static OPEN: LazyLock<crate::BrokerSecurity> = LazyLock::new(Default::default);
+        static OPEN: LazyLock<crate::security::BrokerSecurity> = LazyLock::new(Default::default);
         Self::of(coordinator, Resolver { topics, access: Access::new(&OPEN, caller) })
     }
 

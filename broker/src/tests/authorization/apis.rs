@@ -18,8 +18,8 @@ use super::{
     CLUSTER_DENIED, GROUP_DENIED, GuardedWorld, TOPIC_DENIED, TRANSACTION_DENIED, add, allow,
     denied, errors, on_cluster, on_group, on_topic, text,
 };
+use crate::api::rights::RIGHTS;
 use crate::request::ErrorCodes;
-use crate::security::rights::RIGHTS;
 use crate::testing::batch;
 use crate::tests::{fetch, metadata, produce};
 

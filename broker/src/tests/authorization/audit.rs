@@ -10,7 +10,7 @@ use crate::tests::{metadata, produce};
 
 fn denials(guarded: &GuardedWorld) -> [u64; 3] {
     ["topic", "group", "cluster"]
-        .map(|kind| guarded.world.metrics.security.denials.with([kind]).get())
+        .map(|kind| guarded.world.metrics.security().denials.with([kind]).get())
 }
 
 #[tokio::test]

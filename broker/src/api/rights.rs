@@ -48,7 +48,8 @@ const OF_TOKEN: &str = "Only the token's owner and renewers.";
 /// One row for each API, in the order of their keys.
 pub(crate) const RIGHTS: &[ApiRights] = &[
     row(Key::Produce, &[(Write, Topic)]),
-    row(Key::Fetch, &[(Read, Topic)]),
+    row(Key::Fetch, &[(Read, Topic)])
+        .note("A fetch with a replica id needs CLUSTER_ACTION on CLUSTER, and is never served."),
     row(Key::ListOffsets, &[(Describe, Topic)]),
     row(Key::Metadata, &[(Describe, Topic)]).note(
         "The list of all topics omits the others. Automatic creation needs the right of CreateTopics.",
