@@ -20,6 +20,16 @@ impl ConnectionTasks {
         let (sender, lifeline) = watch::channel(());
         (Lifeline(sender), Self { vital, lifeline })
     }
+
+    /// Tasks that end with these, or else at `end`.
+    pub fn until(&self, end: impl Future<Output = ()> + Send + 'static) -> Self {
+        let (lifeline, tasks) = Self::new(self.vital.clone());
+        self.execute(async move {
+            end.await;
+            drop(lifeline);
+        });
+        tasks
+    }
 }
 
 impl<F: Future<Output: Send> + Send + 'static> Executor<F> for ConnectionTasks {

@@ -76,7 +76,10 @@ impl Link {
             )),
             other => other,
         };
-        let (lifeline, tasks) = ConnectionTasks::new(vital);
+        let (lifeline, mut tasks) = ConnectionTasks::new(vital);
+        if let Some(proof) = proof.clone() {
+            tasks = tasks.until(async move { proof.until_invalid().await });
+        }
         let mut builder = Builder::new(tasks.clone());
         builder
             .timer(TokioTimer::new())

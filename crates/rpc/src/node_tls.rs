@@ -45,7 +45,7 @@ pub struct NodeTls {
 }
 
 /// The certificate of a peer that is a node.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct NodeProof {
     tls: Arc<NodeTls>,
     certificate: Arc<PeerCertificate>,

@@ -6,8 +6,8 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_env::{Random, VitalTasks, net};
-use ottla_model::{BrokerId, ClusterId, HostPort};
+use ottla_env::{Clock, Random, VitalTasks, net};
+use ottla_model::{BrokerId, ClusterId, HostPort, TimestampMs};
 use ottla_rpc::NodeTlsMode::{Accept, Connect, Require};
 use ottla_rpc::{
     LocalNode, NodeNames, NodeTls, NodeTlsMode, NodeTransport, Peers, RpcError, RpcServer, Services,
@@ -119,4 +119,27 @@ async fn bound_ids_are_checked_in_both_directions() {
         let error = refused.unwrap_err().to_string();
         assert!(error.contains("does not give the node id 3"), "{error}");
     }
+}
+
+#[tokio::test]
+async fn a_caller_closes_its_connection_when_the_certificate_of_the_called_node_expires() {
+    const HOUR_MS: i64 = 3_600_000;
+    let authority = TestAuthority::new("test");
+    let end = TimestampMs((Clock::system().now().0 / HOUR_MS + 2) * HOUR_MS);
+    let subject =
+        TestSubject { hosts: &["n1.example"], not_after: Some(end), ..Default::default() };
+    let address = serve(1, tls(Require, authority.with(&authority.issue(&subject)), &["*"]));
+    // Only the caller's clock reaches the end.
+    let (clock, own) = (Clock::manual(TimestampMs(end.0 - 100)), of_node(&authority, 2));
+    let own = Certificates::from_pem(authority.pem_with(&own), clock.clone()).unwrap();
+    let local = node(2).with_transport(tls(Require, own, &["*"]));
+    let peers = Peers::new(local, Metrics::new(), VitalTasks::default(), Random::seeded(1));
+    peers.identify(&address, WITHIN).await.unwrap();
+    clock.advance(HOUR_MS);
+    let closed = async {
+        while peers.identify(&address, WITHIN).await.is_ok() {
+            ottla_env::delay(Duration::from_millis(20)).await;
+        }
+    };
+    tokio::time::timeout(WITHIN, closed).await.unwrap();
 }
