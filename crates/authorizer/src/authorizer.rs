@@ -62,7 +62,7 @@ impl Authorizer {
             current: ArcSwap::from_pointee(SeenAcls::newest(tables)),
             refreshing: Mutex::default(),
             log: AccessLog::default(),
-            denials: metrics.security.denials.clone(),
+            denials: metrics.security().denials.clone(),
         }
     }
 

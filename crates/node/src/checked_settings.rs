@@ -13,6 +13,7 @@ use crate::listener_security::certificate_warnings;
 use crate::memory::{MachineMemory, MemoryPlan};
 use crate::options::NodeOptions;
 use crate::options_error::{OptionsError, require};
+use crate::security::lockouts;
 
 /// Settings with which a node can start.
 #[derive(Clone, Debug)]
@@ -54,6 +55,7 @@ impl CheckedSettings {
         warnings.extend(check_local_store(config, &options)?);
         warnings.extend(misleading_listeners(config));
         warnings.extend(certificate_warnings(&options.broker.listeners, config));
+        warnings.extend(lockouts(&options, config));
         warnings.extend(memory.as_ref().and_then(MemoryPlan::warning));
         let mut problems = unusable_addresses(&options);
         problems.extend(memory.as_ref().and_then(MemoryPlan::problem));
@@ -113,7 +115,7 @@ fn collide(one: SocketAddr, other: SocketAddr) -> bool {
 /// Listeners with a name such as `EXTERNAL_TLS`. A proxy in front of the node may justify it.
 fn misleading_listeners(config: &Config) -> impl Iterator<Item = String> {
     let is_stated = |name: &String| {
-        is_secure_scheme(name) || config.kafka.listener_protocols.0.contains_key(name)
+        is_secure_scheme(name) || config.kafka_security.listener_protocols.0.contains_key(name)
     };
     let names = config.kafka.listeners.0.keys().filter(move |name| !is_stated(name));
     names.filter(|name| name.split(['_', '-']).any(is_secure_scheme)).map(|name| {

@@ -16,7 +16,7 @@ use crate::options_error::{OptionsError, require};
 /// That one is named after its protocol. Brokers then never send a client to a port with another protocol while
 /// `kafka.security_protocol` changes, and `kafka.listen` can take over the clients of an additional listener.
 pub(super) fn listeners(config: &Config) -> Result<Vec<ListenerOptions>, OptionsError> {
-    let (kafka, main) = (&config.kafka, config.kafka.security_protocol.name());
+    let (kafka, main) = (&config.kafka, config.kafka_security.security_protocol.name());
     let advertised = advertise("kafka", "clients", kafka.listen, kafka.advertise.as_ref())?;
     let first = (main.to_owned(), kafka.listen, advertised);
     let mut listeners = vec![listener(first, "kafka.advertise")?];

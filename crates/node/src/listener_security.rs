@@ -3,7 +3,7 @@
 //! A setting that would have no effect is refused: its author expects a protection.
 
 use ottla_broker::ListenerOptions;
-use ottla_config::{Config, Kafka, Role, is_secure_scheme};
+use ottla_config::{Config, KafkaSecurity, Role, is_secure_scheme};
 use ottla_env::Clock;
 use ottla_model::{ClientAuth, SecurityProtocol};
 use ottla_tls::{Certificates, TlsFiles};
@@ -15,7 +15,7 @@ pub(super) fn secure(
     listeners: &mut [ListenerOptions],
     config: &Config,
 ) -> Result<(), OptionsError> {
-    let (kafka, tls) = (&config.kafka, &config.tls);
+    let (kafka, tls) = (&config.kafka_security, &config.tls);
     for listener in listeners.iter_mut() {
         let name = &listener.name;
         listener.protocol = protocol(name, kafka)?;
@@ -40,7 +40,7 @@ fn protocol_of_name(name: &str) -> Option<SecurityProtocol> {
         .filter(|named| *named == SecurityProtocol::Plaintext || is_secure_scheme(name))
 }
 
-fn protocol(name: &str, kafka: &Kafka) -> Result<SecurityProtocol, OptionsError> {
+fn protocol(name: &str, kafka: &KafkaSecurity) -> Result<SecurityProtocol, OptionsError> {
     if let Some(protocol) = protocol_of_name(name).or(kafka.listener_protocols.0.get(name).copied())
     {
         return Ok(protocol);
@@ -54,7 +54,7 @@ fn protocol(name: &str, kafka: &Kafka) -> Result<SecurityProtocol, OptionsError>
 }
 
 /// A misspelt name would leave a listener with the defaults.
-fn check_names(listeners: &[ListenerOptions], kafka: &Kafka) -> Result<(), OptionsError> {
+fn check_names(listeners: &[ListenerOptions], kafka: &KafkaSecurity) -> Result<(), OptionsError> {
     let protocol =
         |name: &str| listeners.iter().find(|one| one.name == name).map(|one| one.protocol);
     for (name, mapped) in &kafka.listener_protocols.0 {

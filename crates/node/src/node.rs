@@ -41,7 +41,7 @@ use crate::start_error::NodeStartError;
 /// A running node. Dropping its runtime has the effect of a crash.
 pub struct Node {
     // In the order of their start.
-    security: NodeSecurity,
+    security: Box<NodeSecurity>,
     /// `None` without an address for it.
     admin: Option<Admin>,
     rpc: NodeRpc,
@@ -100,7 +100,7 @@ impl Node {
             }
         };
         let mut node = Self {
-            security,
+            security: Box::new(security),
             admin,
             rpc,
             controller: None,
@@ -342,7 +342,7 @@ impl Node {
     /// objects. That has no bound of its own while the store or the control plane is away; callers
     /// set one.
     pub async fn stop(self) {
-        self.stop_parts().await;
+        Box::pin(self.stop_parts()).await;
         tracing::info!(target: "ottla::server::node", "stopped");
     }
 

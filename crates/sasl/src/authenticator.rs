@@ -140,7 +140,7 @@ impl Authenticator {
             session_max: options.session_max,
             token_secret: options.token_secret,
             tokens: options.tokens,
-            outcomes: metrics.security.authentications.clone(),
+            outcomes: metrics.security().authentications.clone(),
             store,
             attempts: Attempts::new(),
             clock,

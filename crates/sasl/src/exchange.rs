@@ -21,7 +21,7 @@ pub enum ServerStep {
     Done(Vec<u8>, Login),
 }
 
-enum ServerStage {
+enum ExchangeStage {
     First,
     ScramFinal(Box<ScramChallenge>),
     /// The bearer token is refused, and the client has to acknowledge that.
@@ -35,7 +35,7 @@ pub struct ServerExchange {
     mechanism: SaslMechanism,
     client: IpAddr,
     cluster: Vec<u8>,
-    stage: ServerStage,
+    stage: ExchangeStage,
 }
 
 impl ServerExchange {
@@ -47,7 +47,7 @@ impl ServerExchange {
         client: IpAddr,
         cluster: Vec<u8>,
     ) -> Self {
-        Self { authenticator, mechanism, client, cluster, stage: ServerStage::First }
+        Self { authenticator, mechanism, client, cluster, stage: ExchangeStage::First }
     }
 
     /// Answers the client's next message.
@@ -55,24 +55,24 @@ impl ServerExchange {
     /// # Errors
     /// See [`LoginError`], and [`Self::failure_text`].
     pub async fn step(&mut self, message: &[u8]) -> Result<ServerStep, LoginError> {
-        let step = match std::mem::replace(&mut self.stage, ServerStage::Ended) {
-            ServerStage::First => self.first(message).await,
-            ServerStage::ScramFinal(challenge) => {
+        let step = match std::mem::replace(&mut self.stage, ExchangeStage::Ended) {
+            ExchangeStage::First => self.first(message).await,
+            ExchangeStage::ScramFinal(challenge) => {
                 let finished = challenge
                     .finish(&self.authenticator, self.client, &self.cluster, message)
                     .await;
                 finished.map(|(response, login)| ServerStep::Done(response, login))
             }
             // Counted with the challenge: many clients leave without an answer.
-            ServerStage::Refusing(error) => return Err(error),
-            ServerStage::Ended => return Err(LoginError::Malformed("the exchange has ended")),
+            ExchangeStage::Refusing(error) => return Err(error),
+            ExchangeStage::Ended => return Err(LoginError::Malformed("the exchange has ended")),
         };
         if matches!(step, Ok(ServerStep::Continue(_))) {
             return step;
         }
         match self.authenticator.counted(self.mechanism, step) {
             Err(error @ LoginError::Refused(_)) if self.mechanism == SaslMechanism::OauthBearer => {
-                self.stage = ServerStage::Refusing(error);
+                self.stage = ExchangeStage::Refusing(error);
                 Ok(ServerStep::Continue(INVALID_TOKEN.into()))
             }
             step => step,
@@ -82,7 +82,7 @@ impl ServerExchange {
     /// The error with which the next step ends, after the challenge for a wrong bearer token.
     pub fn refusal(&self) -> Option<&LoginError> {
         match &self.stage {
-            ServerStage::Refusing(error) => Some(error),
+            ExchangeStage::Refusing(error) => Some(error),
             _ => None,
         }
     }
@@ -110,7 +110,7 @@ impl ServerExchange {
             let decoy_key = authenticator.decoy_key(&self.cluster).await?;
             let (challenge, response) =
                 ScramChallenge::new(authenticator, mechanism, &decoy_key, message)?;
-            self.stage = ServerStage::ScramFinal(Box::new(challenge));
+            self.stage = ExchangeStage::ScramFinal(Box::new(challenge));
             return Ok(ServerStep::Continue(response));
         }
         let login = if self.mechanism == SaslMechanism::Plain {

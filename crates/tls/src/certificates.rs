@@ -20,7 +20,7 @@ use tokio::time::timeout;
 
 use crate::files::{CertificateError, OwnIdentity, PemFiles, TlsFiles, TlsPem};
 use crate::limits;
-use crate::x509::{PeerCertificate, TrustedPeers, date};
+use crate::x509::{PeerCertificate, PeerUsage, TrustedPeers, date};
 
 /// The own certificate and the trusted authorities of a process. Either may be absent.
 pub struct Certificates {
@@ -82,6 +82,16 @@ impl Certificates {
         self.trusted.borrow().is_some()
     }
 
+    /// Whether a peer with the same CA file would refuse the own certificate as a server's.
+    pub fn distrusts_own(&self) -> bool {
+        let (Some(own), Some(trusted), Some(now)) =
+            (self.identity(), self.trusted(), self.time().current_time())
+        else {
+            return false;
+        };
+        trusted.verify(&own.certificate, &own.intermediates, PeerUsage::Server, now).is_err()
+    }
+
     /// Waits until a peer's certificate has expired or is revoked. The removal of its authority is neither: a
     /// rotation leaves connections open.
     pub async fn until_invalid(&self, peer: &PeerCertificate) -> Invalidity {
@@ -107,7 +117,7 @@ impl Certificates {
             return std::future::pending().await;
         };
         for outcome in ["ok", "failed"] {
-            metrics.security.reloads.with([outcome]).add(0);
+            metrics.security().reloads.with([outcome]).add(0);
         }
         let read = || {
             let files = files.clone();
@@ -132,7 +142,7 @@ impl Certificates {
                 let (subject, expiry) = (identity.certificate.subject(), date(identity.not_after));
                 tracing::info!(subject, expiry, "new connections use the renewed certificate");
                 self.identity.send_replace(Some(Arc::new(identity)));
-                metrics.security.reloads.with(["ok"]).inc();
+                metrics.security().reloads.with(["ok"]).inc();
             }
             self.report_expiry(&metrics);
         }
@@ -151,7 +161,7 @@ impl Certificates {
         let Ok((identity, trusted)) = ottla_env::spawn_blocking(parse).await else { return };
         let failed = |error: CertificateError| {
             tracing::warn!(%error, "cannot use the changed TLS files; the previous ones stay in use");
-            metrics.security.reloads.with(["failed"]).inc();
+            metrics.security().reloads.with(["failed"]).inc();
         };
         if found.own != seen.own {
             *upcoming = identity.map_err(failed).ok().flatten();
@@ -168,7 +178,7 @@ impl Certificates {
         {
             self.trusted.send_replace(Some(Arc::new(trusted)));
             tracing::info!("reloaded the trusted authorities and revocation lists");
-            metrics.security.reloads.with(["ok"]).inc();
+            metrics.security().reloads.with(["ok"]).inc();
         }
     }
 
@@ -183,7 +193,7 @@ impl Certificates {
 
     fn report_expiry(&self, metrics: &Metrics) {
         for (setting, TimestampMs(ms)) in self.expiries() {
-            metrics.security.certificate_not_after.with([&setting]).set(ms / 1000);
+            metrics.security().certificate_not_after.with([&setting]).set(ms / 1000);
         }
     }
 

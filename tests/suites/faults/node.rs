@@ -53,7 +53,7 @@ pub struct FaultyNode {
 }
 
 struct Running {
-    node: Node,
+    node: Box<Node>,
     control: Arc<FaultyControlPlane>,
     runtime: OwnRuntime,
 }
@@ -151,7 +151,7 @@ impl FaultyNode {
         let runtime = OwnRuntime(Some(runtime));
         let node = timeout(CHANGE_WITHIN, starting).await.context("the start hangs")???;
         let control = control_in.try_recv().context("the control plane was not wrapped")?;
-        self.running = Some(Running { node, control, runtime });
+        self.running = Some(Running { node: Box::new(node), control, runtime });
         Ok(())
     }
 

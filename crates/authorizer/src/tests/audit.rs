@@ -75,7 +75,7 @@ fn a_denial_is_logged_with_its_acl_and_counted_unless_it_filters() {
         "acl": {"pattern_type": "PREFIXED", "resource": "t", "principal": "User:*", "host": "*", "operation": "WRITE"},
     });
     assert_eq!(lines.take(), [expected]);
-    assert_eq!(metrics.security.denials.with(["topic"]).get(), 1);
+    assert_eq!(metrics.security().denials.with(["topic"]).get(), 1);
 
     authorizer.audit_refusal(who, "wrong_credential");
     let line = &lines.take()[0];

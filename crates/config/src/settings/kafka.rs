@@ -18,9 +18,6 @@ section! {
         /// Host and port advertised to clients. Not set: `listen`. Required when `listen` is a
         /// wildcard address such as 0.0.0.0.
         advertise: Option<HostPort> = "", flag "kafka-advertise";
-        /// Protocol of the listener on `listen`, and also its name. SSL and SASL_SSL need
-        /// `tls.certificate_file` and `tls.key_file`.
-        security_protocol: SecurityProtocol = "PLAINTEXT";
         /// Additional listeners, each with a name and a bind address:
         /// `INSIDE://10.0.0.1:9095,OUTSIDE://0.0.0.0:9096`. A client is given the addresses of the
         /// listener it connected to, for all brokers that have that listener. A listener named
@@ -30,16 +27,6 @@ section! {
         /// `OUTSIDE://broker-1.example.com:9096`. A listener without an entry advertises its bind
         /// address.
         advertised_listeners: ListenerAddresses<HostPort> = "";
-        /// Protocols of the `listeners` that have other names (`listener.security.protocol.map`):
-        /// `INSIDE:SSL,OUTSIDE:SASL_SSL`. A listener without an entry is plaintext, which is refused
-        /// unless `security_protocol` is PLAINTEXT.
-        listener_protocols: ListenerMap<SecurityProtocol> = "";
-        /// SASL mechanisms by listener: `INSIDE:PLAIN,SCRAM-SHA-512,OUTSIDE:OAUTHBEARER`. A listener
-        /// without an entry has `security.sasl_mechanisms`.
-        listener_mechanisms: ListenerMap<SaslMechanisms> = "";
-        /// Demand for client certificates by listener: `SASL_SSL:required`. Without an entry, an SSL
-        /// listener has `tls.client_auth`, and a SASL_SSL listener asks for none.
-        listener_client_auth: ListenerMap<ClientAuth> = "";
         /// Zones of clients that set none in their client id or `client.rack`, by listener or CIDR
         /// block: `OUTSIDE=eu-1a,10.1.0.0/16=eu-1b`. A listener takes precedence over an address.
         /// Use the same value on all brokers.
@@ -74,5 +61,24 @@ section! {
         /// When it is full, responses above 16 KiB wait, and a client that reads nothing for 10
         /// seconds is disconnected. A small `node.memory_limit` lowers the default.
         answer_bytes: ByteSize = "256MiB", range "64MiB" to "1TiB";
+    }
+}
+
+section! {
+    /// The encryption and authentication of the listeners for Kafka clients.
+    pub struct KafkaSecurity in "kafka" {
+        /// Protocol of the listener on `listen`, and also its name. SSL and SASL_SSL need
+        /// `tls.certificate_file` and `tls.key_file`.
+        security_protocol: SecurityProtocol = "PLAINTEXT";
+        /// Protocols of the `listeners` that have other names (`listener.security.protocol.map`):
+        /// `INSIDE:SSL,OUTSIDE:SASL_SSL`. A listener without an entry is plaintext, which is refused
+        /// unless `security_protocol` is PLAINTEXT.
+        listener_protocols: ListenerMap<SecurityProtocol> = "";
+        /// SASL mechanisms by listener: `INSIDE:PLAIN,SCRAM-SHA-512,OUTSIDE:OAUTHBEARER`. A listener
+        /// without an entry has `security.sasl_mechanisms`.
+        listener_mechanisms: ListenerMap<SaslMechanisms> = "";
+        /// Demand for client certificates by listener: `SASL_SSL:required`. Without an entry, an SSL
+        /// listener has `tls.client_auth`, and a SASL_SSL listener asks for none.
+        listener_client_auth: ListenerMap<ClientAuth> = "";
     }
 }

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use ottla_model::GroupMigration;
 
-pub use self::kafka::Kafka;
+pub use self::kafka::{Kafka, KafkaSecurity};
 pub use self::ports::{Admin, NameList, Rpc, RpcTls};
 pub use self::security::{Audiences, Oauth, SaslMechanisms, Security, SuperUsers};
 pub use self::tls::Tls;
@@ -275,7 +275,7 @@ macro_rules! config {
         /// All settings of a process.
         #[derive(Clone, Debug, PartialEq)]
         pub struct Config {
-            $(#[doc = concat!("Section `[", stringify!($field), "]`.")] pub $field: $section,)+
+            $(#[doc = concat!("See `", stringify!($section), "`.")] pub $field: $section,)+
         }
 
         impl Config {
@@ -294,9 +294,10 @@ macro_rules! config {
             [$($section::SETTINGS,)+].into_iter().flatten()
         }
 
-        /// Every section: its name and its description.
+        /// Every section: its name and its description. A large one has further structs, under other names.
         pub(crate) fn sections() -> impl Iterator<Item = (&'static str, &'static str)> {
-            [$((stringify!($field), $section::DOC),)+].into_iter()
+            let all = [$((stringify!($field), $section::DOC),)+].into_iter();
+            all.filter(|(name, _)| settings().any(|setting| setting.section == *name))
         }
     };
 }
@@ -304,6 +305,7 @@ macro_rules! config {
 config! {
     node: Node,
     kafka: Kafka,
+    kafka_security: KafkaSecurity,
     security: Security,
     oauth: Oauth,
     tls: Tls,

@@ -38,6 +38,7 @@ use self::node_port::NodeTlsOptions;
 pub use self::node_port::node_transport;
 use self::sasl::SaslSettings;
 use self::tls::TlsOptions;
+pub(crate) use self::warnings::lockouts;
 use crate::cluster_options::ClusterOptions;
 use crate::options::NodeOptions;
 use crate::options_error::OptionsError;

@@ -1,11 +1,11 @@
 //! The protections that follow from settings.
 
-use ottla_config::Sources;
+use ottla_config::{Config, Sources};
 use ottla_model::TimestampMs;
 use ottla_rpc::NodeTlsMode;
 use ottla_tls::testing::TestAuthority;
 
-use super::warnings::{expiring, unsecured_listeners};
+use super::warnings::{expiring, lockouts, unsecured_listeners};
 use crate::options::NodeOptions;
 
 const TLS: &str = "TLS__CERTIFICATE_FILE=@.crt TLS__KEY_FILE=@.key TLS__CA_FILE=@-ca.crt";
@@ -13,16 +13,21 @@ const USER: &str = "SECURITY__BOOTSTRAP_USER=root SECURITY__BOOTSTRAP_PASSWORD=l
 
 /// The options of these settings, each `SECTION__KEY=value`. `@` is the stem of a node's files.
 fn options(settings: &str) -> Result<NodeOptions, String> {
+    with_config(settings, |config| NodeOptions::new(config).map_err(|error| error.to_string()))
+}
+
+/// Uses these settings while their files exist. `@-other.crt` is another authority.
+fn with_config<T>(settings: &str, with: impl FnOnce(&Config) -> T) -> T {
     let (directory, authority) = (tempfile::tempdir().unwrap(), TestAuthority::new("test"));
     authority.write(&authority.server(&["n1.example"]), directory.path(), "node").unwrap();
     let stem = directory.path().join("node").display().to_string();
+    std::fs::write(format!("{stem}-other.crt"), TestAuthority::new("other").pem()).unwrap();
     let variable = |setting: &str| {
         let (name, value) = setting.split_once('=').unwrap();
         (format!("OTTLA__{name}").into(), value.replace('@', &stem).into())
     };
     let environment = settings.split_whitespace().map(variable).collect();
-    let config = Sources { environment, ..Sources::default() }.load().unwrap().config;
-    NodeOptions::new(&config).map_err(|error| error.to_string())
+    with(&Sources { environment, ..Sources::default() }.load().unwrap().config)
 }
 
 #[test]
@@ -102,5 +107,24 @@ fn stricter_rules_of_the_node_port_end_the_rights_of_the_own_certificate_on_the_
     ] {
         let admin = options(&format!("{TLS} {stricter}")).unwrap().security.admin;
         assert_eq!(admin.trusts_own_certificate, stricter.is_empty(), "{stricter}");
+    }
+}
+
+#[test]
+fn settings_that_lock_nodes_or_the_operator_out_are_warned_of() {
+    let (sasl, acls) = ("KAFKA__SECURITY_PROTOCOL=SASL_PLAINTEXT", "SECURITY__AUTHORIZATION=true");
+    for (settings, expected) in [
+        (String::new(), None),
+        (format!("{TLS} {USER} {sasl} {acls}"), None),
+        (format!("{acls} SECURITY__SUPER_USERS=User:ANONYMOUS"), None),
+        (format!("{acls} SECURITY__ALLOW_EVERYONE_IF_NO_ACL_FOUND=true"), None),
+        (TLS.replace("@-ca", "@-other"), Some("rpc.ca_file")),
+        (acls.to_owned(), Some("no super user")),
+        (format!("{TLS} {USER} {acls} KAFKA__SECURITY_PROTOCOL=SSL"), Some("no super user")),
+        (sasl.to_owned(), Some("the first user")),
+    ] {
+        let found = with_config(&settings, |it| lockouts(&NodeOptions::new(it).unwrap(), it));
+        assert_eq!(found.len(), usize::from(expected.is_some()), "{settings}: {found:?}");
+        assert!(found.concat().contains(expected.unwrap_or_default()), "{settings}: {found:?}");
     }
 }

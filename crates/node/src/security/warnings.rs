@@ -1,10 +1,12 @@
-//! Risks that leave a node healthy: listeners that anybody can use, and certificates that expire soon.
+//! Risks that leave a node healthy: listeners that anybody can use, settings that lock somebody out, and certificates
+//! that expire soon.
 
 use std::net::SocketAddr;
 
-use ottla_config::Role;
+use ottla_config::{Config, Role};
+use ottla_env::Clock;
 use ottla_http::health::Finding;
-use ottla_model::{ClientAuth, SecurityProtocol, TimestampMs};
+use ottla_model::{ClientAuth, SaslMechanism, SecurityProtocol, TimestampMs};
 use ottla_rpc::NodeTlsMode;
 use ottla_tls::Certificates;
 
@@ -62,6 +64,41 @@ pub(super) fn unsecured_listeners(options: &NodeOptions) -> Vec<Finding> {
         warn("the admin listener", listen, "remove controllers and drain brokers", remedy);
     }
     found
+}
+
+/// The settings that lock other nodes or the operator out. They are warnings, because another node or a stored user
+/// can make up for them.
+pub(crate) fn lockouts(options: &NodeOptions, config: &Config) -> Vec<String> {
+    let (security, listeners) = (&config.security, &options.broker.listeners);
+    let nodes = options.security.nodes.as_ref();
+    let nodes = nodes.and_then(|nodes| nodes.load(None, &Clock::system()).ok());
+    let is_distrusted = nodes.is_some_and(|nodes| nodes.certificates().distrusts_own());
+    let mut mechanisms = listeners.iter().flat_map(|one| &one.mechanisms);
+    let has_password = mechanisms.clone().any(|one| *one != SaslMechanism::OauthBearer);
+    let has_operator = !options.cluster.roles.has(Role::Broker)
+        || options.security.super_users.len() > usize::from(security.bootstrap_user.is_some())
+        || (security.bootstrap_user.is_some() && has_password);
+    let needs_user = listeners.iter().all(|one| one.protocol.has_sasl())
+        && !mechanisms.any(|one| *one == SaslMechanism::OauthBearer);
+    let is_closed = security.authorization && !security.allow_everyone_if_no_acl_found;
+    let warnings = [
+        (
+            is_distrusted,
+            "nodes and commands will refuse this node's certificate, because its CA file does not \
+             trust it; add its authority to tls.ca_file, or set rpc.ca_file",
+        ),
+        (
+            !has_operator && is_closed,
+            "security.authorization is on, but no super user can reach a Kafka listener to create \
+             ACLs; set security.bootstrap_user with a SASL listener, or security.super_users",
+        ),
+        (
+            !has_operator && !is_closed && needs_user,
+            "every Kafka listener needs a password, so nobody can create the first user of a new \
+             cluster; set security.bootstrap_user",
+        ),
+    ];
+    warnings.into_iter().filter(|(applies, _)| *applies).map(|(_, text)| text.to_owned()).collect()
 }
 
 /// The warnings about a node's own chain and its authorities.

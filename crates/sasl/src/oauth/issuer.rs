@@ -39,7 +39,7 @@ pub(crate) struct TokenIssuer {
 impl TokenIssuer {
     pub fn new(options: OauthOptions, metrics: &Metrics) -> Result<Self, OauthSetupError> {
         let (client, url) = options.client()?;
-        let refreshes = metrics.security.key_refreshes.clone();
+        let refreshes = metrics.security().key_refreshes.clone();
         let fetched = watch::Sender::new(FetchedKeys::default());
         Ok(Self { options, client, url, fetched, wanted: Notify::new(), refreshes })
     }

@@ -76,7 +76,7 @@ async fn keys_are_fetched_after_an_outage_and_a_rotation_and_outlast_bad_respons
     tasks.spawn(async move { authenticator.keep_keys_fresh().await });
     let log_in = async |token| server.log_in(SaslMechanism::OauthBearer, &token).await;
     let publish = |text: String| *document.lock().unwrap() = text;
-    let requests = |outcome| server.metrics.security.key_refreshes.with([outcome]).get();
+    let requests = |outcome| server.metrics.security().key_refreshes.with([outcome]).get();
 
     assert!(matches!(log_in(token(1, 1)).await, Err(LoginError::Unavailable(_))));
     publish(jwks(1));

@@ -46,7 +46,7 @@ async fn the_bootstrap_user_logs_in_by_every_mechanism_before_the_tables_are_loa
         let other = server.log_in(mechanism, &password("alice", "sesame")).await;
         assert!(matches!(other, Err(LoginError::Unavailable(_))));
         for outcome in ["ok", "failed", "unavailable"] {
-            let count = server.metrics.security.authentications.with([mechanism.name(), outcome]);
+            let count = server.metrics.security().authentications.with([mechanism.name(), outcome]);
             assert_eq!(count.get(), 1);
         }
     }

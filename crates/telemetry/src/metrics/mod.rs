@@ -87,16 +87,15 @@ pub struct Metrics {
     pub archive: ArchiveMetrics,
     /// The read cache of the zone.
     pub zone: ZoneMetrics,
-    /// TLS, authentication, authorization and quotas.
-    pub security: SecurityMetrics,
     /// The lasting faults of this process.
     pub faults: Faults,
-    scrape: ScrapeSource,
+    rest: PrivateMetrics,
 }
 
-/// The parts that only a scrape reads.
+/// The parts that the library does not show as fields.
 #[derive(Debug)]
-struct ScrapeSource {
+struct PrivateMetrics {
+    security: SecurityMetrics,
     process: ProcessMetrics,
     registry: Registry,
 }
@@ -119,18 +118,26 @@ impl Metrics {
             sweep: SweepMetrics::register(&registry),
             archive: ArchiveMetrics::register(&registry),
             zone: ZoneMetrics::register(&registry),
-            security: SecurityMetrics::register(&registry),
             faults: Faults::new(FaultMetrics::register(&registry).active),
-            scrape: ScrapeSource { process: ProcessMetrics::register(&registry), registry },
+            rest: PrivateMetrics {
+                security: SecurityMetrics::register(&registry),
+                process: ProcessMetrics::register(&registry),
+                registry,
+            },
         })
+    }
+
+    /// TLS, authentication, authorization and quotas.
+    pub fn security(&self) -> &SecurityMetrics {
+        &self.rest.security
     }
 
     /// The current values in Prometheus' text format (version 0.0.4).
     pub fn render(&self) -> String {
-        self.scrape.process.refresh();
+        self.rest.process.refresh();
         let mut text = String::new();
         TextEncoder::new()
-            .encode_utf8(&self.scrape.registry.gather(), &mut text)
+            .encode_utf8(&self.rest.registry.gather(), &mut text)
             .expect("writing into a String cannot fail, and gathered families are never empty");
         text
     }

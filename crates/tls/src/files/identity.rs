@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use ottla_model::TimestampMs;
 use rustls::crypto::aws_lc_rs::sign::any_supported_type;
+use rustls::pki_types::CertificateDer;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 
 use super::{CertificateError, PemFile, sections};
@@ -15,6 +16,7 @@ pub(crate) struct OwnIdentity {
     pub certificate: Arc<PeerCertificate>,
     /// The earliest expiry in the chain.
     pub not_after: TimestampMs,
+    pub intermediates: Vec<CertificateDer<'static>>,
     pub signer: Arc<SingleCertAndKey>,
 }
 
@@ -47,6 +49,8 @@ impl OwnIdentity {
                 "the certificate {subject:?} expired on {expiry}; renew it, or correct the clock"
             )));
         }
-        Ok(Self { certificate, not_after, signer: Arc::new(CertifiedKey::new(chain, key).into()) })
+        let intermediates = chain[1..].to_vec();
+        let signer = Arc::new(CertifiedKey::new(chain, key).into());
+        Ok(Self { certificate, not_after, intermediates, signer })
     }
 }

@@ -160,7 +160,7 @@ impl Acceptor {
     }
 
     fn count(&self, outcome: &str) {
-        self.metrics.security.handshakes.with([self.options.port, outcome]).inc();
+        self.metrics.security().handshakes.with([self.options.port, outcome]).inc();
     }
 }
 

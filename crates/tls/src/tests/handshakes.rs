@@ -142,7 +142,7 @@ async fn a_handshake_is_bounded_and_its_outcome_is_counted() {
         assert!(error.to_string().contains(expected), "{sent:?}: {error}");
     }
     let counts = ["plaintext", "protocol", "timeout"]
-        .map(|one| metrics.security.handshakes.with(["kafka", one]).get());
+        .map(|one| metrics.security().handshakes.with(["kafka", one]).get());
     assert_eq!(counts, [1, 3, 2]);
 }
 

@@ -36,7 +36,7 @@ impl Following {
     async fn settled(&self) -> (String, [u64; 2]) {
         ottla_env::delay(3 * limits::RELOAD_INTERVAL).await;
         let reloads =
-            ["ok", "failed"].map(|outcome| self.metrics.security.reloads.with([outcome]).get());
+            ["ok", "failed"].map(|outcome| self.metrics.security().reloads.with([outcome]).get());
         (self.certificates.own().unwrap().subject().to_owned(), reloads)
     }
 }
@@ -57,7 +57,7 @@ async fn a_pair_is_used_only_when_it_is_whole_and_valid() {
     let node = Following::start(
         authority.write(&valid(&authority, "1", [0, 9]), folder.path(), "a").unwrap(),
     );
-    let expiry = node.metrics.security.certificate_not_after.with(["tls.certificate_file"]);
+    let expiry = node.metrics.security().certificate_not_after.with(["tls.certificate_file"]);
     assert_eq!((node.settled().await, expiry.get()), (("CN=1".into(), [0, 0]), 9 * 86_400));
     let second = valid(&authority, "2", [0, 20]);
     fs::write(folder.path().join("a.crt"), &second.certificate).unwrap();
