@@ -26,3 +26,8 @@ fn wrong_names_ids_and_clocks_do_no_harm() {
 fn clients_see_consistent_leaders_stable_replicas_and_their_records() {
     assert_rules_hold(Subject::ClientView);
 }
+
+#[test]
+fn users_and_rights_count_at_every_broker_and_outlast_failures() {
+    assert_rules_hold(Subject::Rights);
+}

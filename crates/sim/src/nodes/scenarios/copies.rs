@@ -278,7 +278,11 @@ impl World {
         self.start_again(earlier);
         self.begin()?;
         self.pass(COPY_AGE_MS)?;
+        // A claim follows the last object. Otherwise the check of later objects would hide the planted defect.
+        self.client().set_idle(true);
+        self.pass(COPY_AGE_MS)?;
         self.kill_for_good()?;
+        self.client().set_idle(false);
         let (newest, acknowledged) = (self.copy_bucket(), self.owner.acknowledged());
         let keys =
             if self.has(RuleDefect::OlderBucketNotNoticed) { KeySet::Records } else { KeySet::All };

@@ -15,6 +15,7 @@ mod copies;
 mod half_broken;
 mod identities;
 mod restores;
+mod rights;
 mod rule_defect;
 mod steps;
 
@@ -47,6 +48,8 @@ pub enum Subject {
     Identities,
     /// The leaders, replicas and records that clients see.
     ClientView,
+    /// Users and ACLs.
+    Rights,
 }
 
 struct Scenario {
@@ -58,8 +61,14 @@ struct Scenario {
 }
 
 impl Subject {
-    const ALL: [Self; 5] =
-        [Self::Copies, Self::Restores, Self::HalfBroken, Self::Identities, Self::ClientView];
+    const ALL: [Self; 6] = [
+        Self::Copies,
+        Self::Restores,
+        Self::HalfBroken,
+        Self::Identities,
+        Self::ClientView,
+        Self::Rights,
+    ];
 
     fn scenarios(self) -> &'static [Scenario] {
         match self {
@@ -68,6 +77,7 @@ impl Subject {
             Self::HalfBroken => half_broken::SCENARIOS,
             Self::Identities => identities::SCENARIOS,
             Self::ClientView => client_view::SCENARIOS,
+            Self::Rights => rights::SCENARIOS,
         }
     }
 }

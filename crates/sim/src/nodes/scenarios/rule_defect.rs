@@ -14,7 +14,7 @@ use ottla_control_api::watch::{InterestChange, Watch, WatchStart};
 use ottla_control_api::{
     AppliedCommand, CallError, CallFuture, ControlPlane, ObjectStanding, Query, QueryResult,
 };
-use ottla_format::command::{CommandBody, CommandReply};
+use ottla_format::command::{CommandBody, CommandReply, SecurityChange};
 use ottla_model::{AppliedIndex, Offset};
 use tokio::time::timeout;
 
@@ -85,6 +85,10 @@ pub enum RuleDefect {
     GraceIgnored,
     /// A deleted offset leaves no record in the offsets topic.
     TombstonesLost,
+    /// Nodes do not hear that an ACL was deleted.
+    RevocationNotShown,
+    /// A starting node gets empty tables of users and ACLs.
+    StoredRightsNotShown,
 }
 
 /// Whether the scenario's fault has begun. Some defects would break the cluster before it, in another way.
@@ -193,6 +197,11 @@ impl ControlPlane for BrokenRule {
             RuleDefect::AbsentBrokersNotShown => {
                 Box::new(WatchWithout(watch, |change| matches!(change, Change::AbsentBrokers(_))))
             }
+            RuleDefect::RevocationNotShown => Box::new(WatchWithout(
+                watch,
+                |change| matches!(change, Change::Security(change) if matches!(**change, SecurityChange::Remove(_))),
+            )),
+            RuleDefect::StoredRightsNotShown => Box::new(EmptyTablesWatch(watch)),
             _ => watch,
         }
     }
@@ -208,6 +217,24 @@ impl Watch for FaithfulWatch {
             std::future::pending::<()>().await;
         }
         self.0.next().await
+    }
+
+    fn change_interest(&mut self, change: InterestChange) {
+        self.0.change_interest(change);
+    }
+}
+
+/// A watch that shows the changes of the security tables, and nothing that they had before.
+struct EmptyTablesWatch(Box<dyn Watch>);
+
+#[async_trait]
+impl Watch for EmptyTablesWatch {
+    async fn next(&mut self) -> Option<WatchEvent> {
+        let mut event = self.0.next().await?;
+        if let WatchEvent::Security(piece) = &mut event {
+            piece.entries = Default::default();
+        }
+        Some(event)
     }
 
     fn change_interest(&mut self, change: InterestChange) {
