@@ -15,6 +15,7 @@
 //! | `backlog` | whether a consumer far behind disturbs one at the tail (`OTTLA_SCALE_BACKLOG_GIB`) |
 //! | `memory` | whether a node with all roles stays within a memory limit under full load (`OTTLA_SCALE_MEMORY_MIB`) |
 //! | `merging` | what a merge is worth to a reader of old records, and what it costs (`OTTLA_SCALE_MERGE_GIB`) |
+//! | `acls` | what 10,000 users and 100,000 ACLs cost a produce and a fetch |
 //! | `quotas` | whether byte rates hold, and whether a throttled tenant disturbs another one |
 //! | `retention` | what it costs to find and to trim expired records, without a server |
 //! | `flat` | whether anything grows while records come and expire (`FOR=10m`, an hour by default) |
@@ -27,6 +28,7 @@
 
 #![allow(clippy::print_stdout, reason = "a program for people")]
 
+mod acls;
 mod backlog;
 mod brokers;
 mod cluster;
@@ -64,6 +66,7 @@ async fn main() -> Result<()> {
             "backlog" => backlog::run().await,
             "memory" => memory::run().await,
             "merging" => merging::run().await,
+            "acls" => acls::run().await,
             "quotas" => quotas::run().await,
             "retention" => retention::run().await,
             "flat" => flat::run().await,
@@ -72,7 +75,7 @@ async fn main() -> Result<()> {
             "brokers" => brokers::run().await,
             "scan" => scan::run().await,
             other => bail!(
-                "there is no case {other}; there are {}, memory, merging, quotas, retention, flat, steady, cluster, brokers and scan",
+                "there is no case {other}; there are {}, memory, merging, acls, quotas, retention, flat, steady, cluster, brokers and scan",
                 CASES.join(", ")
             ),
         }
