@@ -97,12 +97,13 @@ async fn tools_find_committed_offsets_in_their_topic() -> Result<()> {
     }
 
     let mut tools = KafkaTools::start(&bootstrap)?;
-    let decoded = "--topic __consumer_offsets --from-beginning --max-messages 2 \
+    // A random group id could fall into a partition whose records are counted.
+    let decoded = "--topic __consumer_offsets --group decoders --from-beginning --max-messages 2 \
                    --formatter org.apache.kafka.tools.consumer.OffsetsMessageFormatter";
     let shown = [r#""group":"readers","topic":"orders","partition":0"#, r#""offset":50"#];
     tools.expect("console-consumer", decoded, &shown).await?;
     // A subscription by pattern leaves internal topics out.
-    let all = "--include .* --from-beginning --timeout-ms 5000";
+    let all = "--include .* --group patterns --from-beginning --timeout-ms 5000";
     let consumed = tools.run("console-consumer", all).await?.text;
     ensure!(consumed.contains("Processed a total of 100 messages"), "{consumed}");
     follow_as_a_group(&mut tools).await?;
