@@ -50,16 +50,34 @@ impl ConnectWorker {
         bootstrap: &str,
         heartbeat: Duration,
     ) -> Result<Self> {
+        let heartbeat = format!("heartbeat.interval.ms={}\n", heartbeat.as_millis());
+        Self::spawn_with(scratch, id, bootstrap, &heartbeat, "")
+    }
+
+    /// Starts the only worker, with the settings of its logins, and the endpoint of their tokens.
+    pub fn spawn_secured(
+        scratch: &Scratch,
+        bootstrap: &str,
+        logins: &str,
+        token_url: &str,
+    ) -> Result<Self> {
+        Self::spawn_with(scratch, 1, bootstrap, logins, token_url)
+    }
+
+    fn spawn_with(
+        scratch: &Scratch,
+        id: usize,
+        bootstrap: &str,
+        more: &str,
+        token_url: &str,
+    ) -> Result<Self> {
         let port = ports::free()?;
         let settings = scratch.path().join(format!("connect-{id}.properties"));
-        let heartbeat = heartbeat.as_millis();
-        let own = format!(
-            "bootstrap.servers={bootstrap}\nlisteners=http://127.0.0.1:{port}\n\
-             heartbeat.interval.ms={heartbeat}\n"
-        );
+        let own =
+            format!("bootstrap.servers={bootstrap}\nlisteners=http://127.0.0.1:{port}\n{more}");
         fs::write(&settings, format!("{SETTINGS}{own}"))?;
         let mut command = jvm::command("kafka")?;
-        command.args(["-Xmx256m", "-Dlog4j2.level=WARN"]);
+        command.args(["-Xmx256m", "-Dlog4j2.level=WARN", &jvm::allow_token_url(token_url)]);
         command.arg("org.apache.kafka.connect.cli.ConnectDistributed").arg(settings);
         let log = scratch.path().join(format!("connect-{id}.log"));
         Ok(Self { port, process: Process::start("connect", command, &log)? })

@@ -15,3 +15,8 @@ pub fn command(jars: &str) -> Result<Command> {
     command.args(["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xshare:auto", "-cp", &classes]);
     Ok(command)
 }
+
+/// The option without which Kafka's clients fetch no token from this endpoint.
+pub fn allow_token_url(url: &str) -> String {
+    format!("-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={url}")
+}

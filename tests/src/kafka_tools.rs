@@ -27,6 +27,7 @@ const CLASSES: &[(&str, &str)] = &[
     ("console-producer", "org.apache.kafka.tools.ConsoleProducer"),
     ("consumer-groups", "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand"),
     ("consumer-perf-test", "org.apache.kafka.tools.ConsumerPerformance"),
+    ("delegation-tokens", "org.apache.kafka.tools.DelegationTokenCommand"),
     ("delete-records", "org.apache.kafka.tools.DeleteRecordsCommand"),
     ("features", "org.apache.kafka.tools.FeatureCommand"),
     ("get-offsets", "org.apache.kafka.tools.GetOffsetShell"),
@@ -66,8 +67,13 @@ pub struct KafkaTools {
 impl KafkaTools {
     /// Starts the process. Its tools connect to `bootstrap`.
     pub fn start(bootstrap: &str) -> Result<Self> {
+        Self::start_secured(bootstrap, "")
+    }
+
+    /// The same for tools that may fetch tokens from this endpoint.
+    pub fn start_secured(bootstrap: &str, token_url: &str) -> Result<Self> {
         let mut command = jvm::command("kafka")?;
-        command.args(JVM).arg("Tools");
+        command.args(JVM).arg(jvm::allow_token_url(token_url)).arg("Tools");
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
         let mut process = command.kill_on_drop(true).spawn().context("start java")?;
         let input = process.stdin.take().context("no input")?;

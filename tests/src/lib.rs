@@ -32,6 +32,7 @@ pub mod node_network;
 pub mod ottla;
 pub mod remote_store;
 pub mod s3_server;
+pub mod security;
 pub mod server;
 pub mod versitygw;
 

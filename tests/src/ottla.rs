@@ -105,8 +105,18 @@ impl Ottla {
 
     /// Sets an environment variable for the next start.
     pub fn set_env(&mut self, name: &str, value: &str) {
-        self.environment.retain(|(present, _)| present != name);
+        self.remove_env(name);
         self.environment.push((name.to_owned(), value.to_owned()));
+    }
+
+    /// Removes an environment variable for the next start.
+    pub fn remove_env(&mut self, name: &str) {
+        self.environment.retain(|(present, _)| present != name);
+    }
+
+    /// Moves its main listener for the next start.
+    pub fn set_kafka_port(&mut self, port: u16) {
+        self.kafka = port;
     }
 
     /// Chooses the binary for the next start; `None` is the one under test.

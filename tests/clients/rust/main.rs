@@ -56,7 +56,9 @@ impl Options {
         let mut config = ClientConfig::new();
         config.set("bootstrap.servers", self.text("bootstrap")?);
         let login = self.0.get("login").map(std::fs::read_to_string).transpose()?;
-        for (name, value) in login.unwrap_or_default().lines().filter_map(|line| line.split_once('=')) {
+        for (name, value) in
+            login.unwrap_or_default().lines().filter_map(|line| line.split_once('='))
+        {
             config.set(name, value);
         }
         Ok(config)
@@ -86,7 +88,8 @@ impl ProducerContext for Deliveries {
 #[allow(clippy::print_stdout, reason = "the driver's report")]
 fn produce(options: &Options) -> Result<()> {
     let deliveries = Deliveries::default();
-    let producer: ThreadedProducer<Deliveries> = options.config()?
+    let producer: ThreadedProducer<Deliveries> = options
+        .config()?
         .set("enable.idempotence", options.text("idempotent")?)
         .set("compression.type", options.text("codec")?)
         .set("queue.buffering.max.messages", "1000000")
@@ -163,7 +166,8 @@ fn administer(options: &Options) -> Result<()> {
 }
 
 fn consumer(options: &Options, group: &str) -> Result<BaseConsumer> {
-    Ok(options.config()?
+    Ok(options
+        .config()?
         .set("group.id", group)
         .set("enable.auto.commit", "false")
         .set("auto.offset.reset", options.text("reset").unwrap_or("earliest"))

@@ -3,8 +3,10 @@
 mod acl;
 mod cli;
 mod enforce;
+mod libraries;
 mod nodes;
 mod quota;
+mod rollout;
 mod sasl;
 mod state;
 mod tls;

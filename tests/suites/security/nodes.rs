@@ -7,7 +7,7 @@ use ottla_sasl::ClientCredentials;
 use ottla_tests::cluster::Cluster;
 use ottla_tests::ottla::{Ottla, binary};
 use ottla_tests::wait::{SOON, within};
-use ottla_tests::{Scratch, http, isolate, ports, process};
+use ottla_tests::{Scratch, http, ports, process};
 use ottla_tls::testing::{TestAuthority, TestSubject, TestUsage};
 use ottla_tls::{Connector, ServerCheck};
 use serde_json::Value;
@@ -118,7 +118,7 @@ async fn check_node_port(authority: &TestAuthority, node: &Ottla) -> Result<()> 
 
 #[tokio::test]
 async fn only_nodes_and_authorized_operators_get_in() -> Result<()> {
-    isolate!(Light);
+    ottla_tests::isolate!(Light);
     let (scratch, authority, monitoring) =
         (Scratch::new("security-nodes")?, TestAuthority::new("ca"), ports::free()?);
     let mut cluster = cluster(&scratch, &authority, monitoring)?;
