@@ -61,7 +61,8 @@ async fn start(side: Side, address: &str, keys: &Path) -> Result<Running> {
     let (listener, keys) = (format!("SSL://{address}"), keys.display().to_string());
     let server = if side == Side::Kafka {
         let settings = format!(
-            "ssl.keystore.type=PEM\nssl.keystore.location={keys}\nssl.cipher.suites=TLS_AES_128_GCM_SHA256\n"
+            "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SSL:SSL\n\
+             ssl.keystore.type=PEM\nssl.keystore.location={keys}\nssl.cipher.suites=TLS_AES_128_GCM_SHA256\n"
         );
         Server::Kafka(Box::new(
             Kafka::start_with_listeners(&scratch, &[&listener], &settings).await?,
