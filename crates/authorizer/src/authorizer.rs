@@ -2,7 +2,7 @@
 //!
 //! The authorizer has no task. Each decision reads the version of the watch, which is one atomic load, and the first
 //! one after a change copies the pointer to the new snapshot. So a decision is never older than the watch, and the
-//! serving threads share no lock between changes.
+//! serving threads wait for no lock between changes.
 
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -19,6 +19,7 @@ use crate::decision::{AccessDecision, AccessQuery};
 use crate::index::{AclIndex, DecisionWithAcl};
 use crate::operations::supported_operations;
 use crate::options::AuthorizerOptions;
+use crate::recent::RecentlyAllowed;
 
 /// Decides by the ACLs of the replicated state, and audits denials.
 pub struct Authorizer {
@@ -36,12 +37,13 @@ struct SeenAcls {
     index: Option<AclIndex>,
     /// A receiver that has seen this value and no later one.
     watch: SecurityWatch,
+    allowed: RecentlyAllowed,
 }
 
 impl SeenAcls {
     fn newest(mut watch: SecurityWatch) -> Self {
         let index = watch.borrow_and_update().clone().map(AclIndex);
-        Self { index, watch }
+        Self { index, watch, allowed: RecentlyAllowed::default() }
     }
 
     /// A closed watch counts as changed, because its last value may be unseen.
@@ -84,8 +86,11 @@ impl Authorizer {
         name: &str,
     ) -> bool {
         let (seen, query) = (self.seen(), query(requester, operation, kind, name));
-        let (decision, acl) =
-            self.decide(&seen, query.principal, |index| index.decide(&self.options, query));
+        // The line of an allowed operation needs its ACL.
+        if !AccessLog::has_allowed() && seen.allowed.contains(query) {
+            return true;
+        }
+        let (decision, acl) = self.decide_query(&seen, query);
         self.audit(AccessRecord { requester, operation, kind, name: Some(name), decision, acl })
     }
 
@@ -98,9 +103,7 @@ impl Authorizer {
         name: &str,
     ) -> bool {
         let (seen, query) = (self.seen(), query(requester, operation, kind, name));
-        self.decide(&seen, query.principal, |index| index.decide(&self.options, query))
-            .0
-            .is_allowed()
+        seen.allowed.contains(query) || self.decide_query(&seen, query).0.is_allowed()
     }
 
     /// [`Self::authorize`] for the cluster.
@@ -196,6 +199,15 @@ impl Authorizer {
     /// Waits until the ACLs are loaded.
     pub async fn loaded(&self) {
         self.changed(0).await;
+    }
+
+    fn decide_query<'a>(&self, seen: &'a SeenAcls, query: AccessQuery<'a>) -> DecisionWithAcl<'a> {
+        let decided =
+            self.decide(seen, query.principal, |index| index.decide(&self.options, query));
+        if decided.0.is_allowed() {
+            seen.allowed.insert(query);
+        }
+        decided
     }
 
     fn decide<'a>(

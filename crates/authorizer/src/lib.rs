@@ -22,6 +22,7 @@ mod index;
 pub mod limits;
 mod operations;
 mod options;
+mod recent;
 #[cfg(test)]
 mod tests;
 

@@ -17,3 +17,9 @@ pub const AUDIT_TEXT_CHARS_MAX: usize = 1_024;
 
 /// Configs in one audit line: more than a topic, group or broker has.
 pub const AUDIT_CONFIGS_MAX: usize = 128;
+
+/// The allowed queries that a node remembers. With their names, they take at most 2.5 MiB.
+pub const RECENT_QUERIES_MAX: usize = 4_096;
+
+/// The longest principal and resource name of such a query, together.
+pub const RECENT_NAME_BYTES_MAX: usize = 512;

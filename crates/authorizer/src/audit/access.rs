@@ -79,6 +79,11 @@ enum DenialFate {
 }
 
 impl AccessLog {
+    /// Whether the log has lines for allowed operations.
+    pub(crate) fn has_allowed() -> bool {
+        tracing::event_enabled!(target: AUDIT_ACCESS_TARGET, tracing::Level::DEBUG)
+    }
+
     pub(crate) fn write(&self, record: AccessRecord<'_>) {
         if record.decision.is_allowed() {
             tracing::debug!(target: AUDIT_ACCESS_TARGET, "{}", record.line("allowed"));
