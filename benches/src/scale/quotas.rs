@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Result, anyhow};
 use ottla_benches::consume::ReadLoad;
-use ottla_benches::latency::{Stream, StreamLatencies};
+use ottla_benches::latency::Stream;
 use ottla_benches::produce::{Load, PARTITIONS, RECORD_BYTES};
 use ottla_tests::ottla::Ottla;
 use ottla_tests::{Scratch, quota, topic};
@@ -21,8 +21,8 @@ const FLOODER: &str = "rdkafka";
 const RUN_SECONDS: u64 = 10;
 /// The other tenant's records per second.
 const STEADY_RATE: u64 = 500;
-/// The runs of the other tenant, alone and beside the flood in turns.
-const ROUNDS: usize = 3;
+/// The runs of the other tenant, alone and beside the flood in turns. The table has the medians.
+const ROUNDS: usize = 5;
 /// An account is cold after this time without a request.
 const COOLING: Duration = Duration::from_secs(5);
 
@@ -70,7 +70,7 @@ async fn isolation(bootstrap: &str) -> Result<()> {
         records_per_second: Some(10.0 * RECORDS_PER_SECOND as f64),
         ..Load::of("flood", (RUN_SECONDS + 2) * RECORDS_PER_SECOND)
     };
-    let mut sums = [StreamLatencies::default(), StreamLatencies::default()];
+    let mut p99s = [Vec::new(), Vec::new()];
     for round in 0..2 * ROUNDS {
         let name = format!("steady-{round}");
         topic::create(bootstrap, &name, PARTITIONS).await?;
@@ -83,18 +83,15 @@ async fn isolation(bootstrap: &str) -> Result<()> {
             }
             latencies
         })?;
-        sums[round % 2].acknowledged.extend(latencies.acknowledged);
-        sums[round % 2].consumed.extend(latencies.consumed);
+        p99s[round % 2].push(latencies.consumed.quantile_ms(0.99));
     }
-    let table = Table::begin(&["p99 until", "alone (ms)", "beside a flood (ms)", "growth (%)"]);
-    let [alone, beside] = sums;
-    for (until, alone, beside) in [
-        ("acknowledged", alone.acknowledged, beside.acknowledged),
-        ("consumed", alone.consumed, beside.consumed),
-    ] {
-        let (alone, beside) = (alone.quantile_ms(0.99), beside.quantile_ms(0.99));
-        let growth = one_digit(100.0 * (beside / alone - 1.0));
-        table.row(&[until.to_owned(), one_digit(alone), one_digit(beside), growth]);
-    }
+    let table =
+        Table::begin(&["produce to poll", "alone (ms)", "beside a flood (ms)", "growth (%)"]);
+    let [(alone, of_alone), (beside, of_beside)] = p99s.map(|mut runs| {
+        runs.sort_by(f64::total_cmp);
+        let [least, median, most] = [0, ROUNDS / 2, ROUNDS - 1].map(|at| runs[at]);
+        (median, format!("{median:.1} ({least:.1}–{most:.1})"))
+    });
+    table.row(&["p99".to_owned(), of_alone, of_beside, one_digit(100.0 * (beside / alone - 1.0))]);
     Ok(())
 }
