@@ -56,7 +56,10 @@ version_of() {
     kcat | promtool) command -v "$1" || echo packaged ;;
     rsyslog) command -v rsyslogd || echo packaged ;;
     postgres) system_postgres || echo "$POSTGRES_VERSION" ;;
-    linters) echo "$RUFF_VERSION $MYPY_VERSION $SHELLCHECK_VERSION" ;;
+    linters)
+      echo "$RUFF_VERSION $MYPY_VERSION $SHELLCHECK_VERSION $ESLINT_VERSION $ESLINT_JS_VERSION" \
+        "$ESLINT_GLOBALS_VERSION $(checksum tests/lint)"
+      ;;
     *) return 1 ;;
   esac
 }
@@ -359,7 +362,7 @@ install_postgres() {
   "$tools/postgres/bin/psql" --version
 }
 
-# ruff, mypy and shellcheck, for `make verify`.
+# ruff, mypy, ESLint and shellcheck, for `make verify`.
 install_linters() {
   local to=$tools/shellcheck
   need_python
@@ -367,6 +370,11 @@ install_linters() {
   pip_of linters install --no-compile "ruff==$RUFF_VERSION" "mypy==$MYPY_VERSION"
   link ruff "$tools/linters/bin/ruff"
   link mypy "$tools/linters/bin/mypy"
+  need_npm
+  npm install --no-audit --no-fund --prefix "$tools/linters" \
+    "eslint@$ESLINT_VERSION" "@eslint/js@$ESLINT_JS_VERSION" "globals@$ESLINT_GLOBALS_VERSION"
+  cp tests/lint/eslint.config.mjs "$tools/linters/"
+  link eslint "$tools/linters/node_modules/.bin/eslint"
   { from_conda "$to" "shellcheck=$SHELLCHECK_VERSION" && link shellcheck "$to/bin/shellcheck"; } ||
     link_from_path shellcheck ||
     { from_debian_with_libraries "$to" shellcheck && wrap shellcheck "$to" usr/bin/shellcheck; } ||
