@@ -113,11 +113,25 @@ impl Controller {
     /// Waits until this controller has applied everything that was committed before this call. That needs a
     /// leader, and takes as long as there is none: the caller sets the bound.
     pub async fn until_caught_up(&self) {
-        let mut applied = self.machine.applied();
-        let committed = self.until_led().await;
-        // The sender lives as long as this controller.
-        let _ = applied.wait_for(|applied| *applied >= committed).await;
+        self.until_holds(self.until_led().await).await;
         self.raft.runtime_config().elect(true);
+    }
+
+    /// Waits until both the state and the log have reached an entry.
+    pub(super) async fn until_holds(&self, index: AppliedIndex) {
+        // The sender lives as long as this controller.
+        let _ = self.machine.applied().wait_for(|applied| *applied >= index).await;
+        while self.is_log_behind_snapshot() {
+            ottla_env::delay(READ_INDEX_PAUSE).await;
+        }
+    }
+
+    /// Raft installs a leader's snapshot first, and purges the log up to it later. In between, the log lacks entries
+    /// that the state has, like that of a clone.
+    fn is_log_behind_snapshot(&self) -> bool {
+        self.machine.position().installed.is_some_and(|installed| {
+            self.log.ends().1.is_none_or(|last| last.index < installed.index)
+        })
     }
 
     /// Waits until a leader answers, and returns the last entry that was committed by then.

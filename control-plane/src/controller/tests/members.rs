@@ -16,7 +16,7 @@ use tokio::time::{Instant, timeout};
 use super::cluster::{ClusterMember, TestCluster, address, propose, until_equal};
 use crate::controller::Controller;
 use crate::controller::data_dir::DataDirectory;
-use crate::limits::JOIN_PAUSE;
+use crate::limits::{HOUSEKEEPING_STEP, JOIN_PAUSE};
 use crate::raft::messages::quorum::{QuorumReply, QuorumRequest};
 use crate::raft_log::{AppliedIndexes, LogIdentity, LogOptions, LogWrite, open};
 
@@ -305,4 +305,31 @@ async fn a_follower_whose_entries_were_purged_gets_a_snapshot() {
     let (_, applied) = propose(&members, CommandBody::Tick).await;
     members.insert(behind, cluster.start(behind).await.unwrap());
     until_equal(&members, applied.index.0).await;
+}
+
+/// A start compares the log with the bucket at that moment. A log that ends before the state would pass for a clone's.
+#[tokio::test(start_paused = true)]
+async fn a_follower_has_caught_up_by_a_snapshot_only_when_its_log_has_followed() {
+    let cluster = TestCluster::new(3);
+    let _entered = cluster.network.enter();
+    let mut members = cluster.start_all().await;
+    let (leader, _) = propose(&members, CommandBody::Tick).await;
+    let behind = leader % 3 + 1;
+    members.remove(&behind).unwrap().kill().await;
+    let lacking = propose(&members, CommandBody::Tick).await.1.index;
+    // The second snapshot purges the log up to the first.
+    for _ in 0..2 {
+        propose(&members, CommandBody::Tick).await;
+        members[&leader].controller.snapshot().await.unwrap();
+        ottla_env::delay(3 * HOUSEKEEPING_STEP).await;
+    }
+    let member = cluster.start(behind).await.unwrap();
+    // As a task, it continues before Raft does.
+    let caught_up = tokio::spawn(async move {
+        member.controller.until_holds(lacking).await;
+        let installed = member.controller.progress().installed.expect("it needs a snapshot");
+        assert_eq!(member.controller.log_ids(installed.index).first(), Some(&installed));
+        member.kill().await;
+    });
+    timeout(Duration::from_secs(60), caught_up).await.unwrap().unwrap();
 }
