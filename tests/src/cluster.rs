@@ -14,6 +14,7 @@ use crate::wait::{SOON, Wait};
 
 /// The bound of the wait for all nodes. On a busy machine, starting their processes alone can take ten seconds.
 const READY_WITHIN: Duration = Duration::from_secs(60);
+const EXIT_NOTICED_WITHIN: Duration = Duration::from_secs(1);
 /// Time until there is a leader, at most.
 const LED_WITHIN: Duration = Duration::from_secs(10);
 /// Time between two looks at the controllers.
@@ -126,8 +127,16 @@ impl Cluster {
         for node in self.nodes().filter(|node| !node.is_running()) {
             node.spawn()?;
         }
-        for node in self.nodes() {
-            node.until_ready(READY_WITHIN.saturating_sub(begin.elapsed())).await?;
+        for at in 0..self.nodes().count() {
+            loop {
+                let node = self.nodes().nth(at).expect("there are so many nodes");
+                let Err(error) = node.until_ready(EXIT_NOTICED_WITHIN).await else { break };
+                if !node.is_running() || begin.elapsed() >= READY_WITHIN {
+                    return Err(error.context(format!("{:?} after the start", begin.elapsed())));
+                }
+                // This node may be waiting for one that has exited.
+                self.nodes().try_for_each(Ottla::check_running)?;
+            }
         }
         Ok(begin.elapsed())
     }

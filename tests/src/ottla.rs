@@ -234,14 +234,16 @@ impl Ottla {
         self.until_ready(within).await
     }
 
+    /// Fails when the process has exited. The server is not running afterwards.
+    pub fn check_running(&mut self) -> Result<()> {
+        self.process()?.check_running().inspect_err(|_| self.process = None)
+    }
+
     /// Waits until a spawned process is ready; returns how long that took.
     pub async fn until_ready(&mut self, within: Duration) -> Result<Duration> {
         let begin = Instant::now();
         while !self.is_ready().await {
-            if let Err(ended) = self.process()?.check_running() {
-                self.process = None;
-                return Err(ended);
-            }
+            self.check_running()?;
             ensure!(begin.elapsed() < within, "{} is not ready after {within:?}", self.name());
             delay(READY_POLL).await;
         }
