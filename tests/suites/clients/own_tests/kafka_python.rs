@@ -23,9 +23,10 @@ const EXCLUDED: [(&str, &str); 3] = [
 async fn kafka_pythons_own_tests_pass() -> Result<()> {
     ottla_tests::isolate!(Heavy, "python", "kafka-python-tests");
     let scratch = Scratch::new("kafka-python-tests")?;
-    // Groups do not wait for members, and sessions are short.
+    // Sessions are short, and groups hardly wait for members. Without any wait, the library's leader can assign before
+    // it has its topic's metadata, and then stays without partitions.
     let settings =
-        [("KAFKA__GROUP_INITIAL_REBALANCE_DELAY", "0ms"), ("GROUPS__SESSION_TIMEOUT_MIN", "1s")];
+        [("KAFKA__GROUP_INITIAL_REBALANCE_DELAY", "500ms"), ("GROUPS__SESSION_TIMEOUT_MIN", "1s")];
     let server = start_server(&scratch, &settings).await?;
 
     let tests = tool("kafka-python-tests")?;
