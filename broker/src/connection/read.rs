@@ -128,7 +128,7 @@ impl ReadingHalf<'_> {
 
     /// Reads the frame that begins with `head`, if the SASL session allows it. Returns the pause before the next one.
     async fn read_next(&mut self, head: FrameHead) -> Result<Duration, ConnectionEnd> {
-        match &self.info.session {
+        match &mut self.info.session {
             Some(session) if session.is_renewed_by(head.api_key) => {
                 return Box::pin(self.reauthenticate()).await.map(|()| Duration::ZERO);
             }

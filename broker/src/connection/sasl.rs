@@ -22,6 +22,7 @@ use kafka_protocol::messages::{
     SaslHandshakeRequest, SaslHandshakeResponse,
 };
 use kafka_protocol::protocol::StrBytes;
+use ottla_control_api::security::SecurityWatch;
 use ottla_env::net::SocketReader;
 use ottla_model::SaslMechanism;
 use ottla_sasl::limits::FAILURE_DELAY;
@@ -48,6 +49,8 @@ pub(super) struct SaslSession {
     mechanisms: Vec<SaslMechanism>,
     pending: Option<PendingLogin>,
     current: Option<CurrentLogin>,
+    /// Has seen no later tables than those in which the user was last found.
+    tables: SecurityWatch,
 }
 
 /// A login behind its handshake.
@@ -90,7 +93,8 @@ impl SaslSession {
         let missing = ConnectionEnd::Unauthenticated("the broker has no authenticator");
         let authenticator = service.security().authenticator.clone().ok_or(missing)?;
         let mechanisms = listener.mechanisms.clone();
-        Ok(Some(Self { authenticator, mechanisms, pending: None, current: None }))
+        let tables = service.security().store.subscribe();
+        Ok(Some(Self { authenticator, mechanisms, pending: None, current: None, tables }))
     }
 
     /// Whether the client has logged in, and is not in the middle of another login.
@@ -105,10 +109,16 @@ impl SaslSession {
     }
 
     /// Checks that the session may start a request.
-    pub fn check(&self) -> Result<(), ConnectionEnd> {
+    pub fn check(&mut self) -> Result<(), ConnectionEnd> {
         let current = self.current.as_ref().expect("requests are read only behind the gate");
         if current.lifetime.is_some_and(|lifetime| current.since.elapsed() > lifetime) {
             return Err(ConnectionEnd::SessionEnded("it expired without a re-authentication"));
+        }
+        // A search among all users is too slow for every request. Unlike a token, a user ends only by a change.
+        if self.tables.has_changed().unwrap_or(true) {
+            self.tables.mark_unchanged();
+        } else if matches!(current.login.source, LoginSource::User) {
+            return Ok(());
         }
         if self.authenticator.is_revoked(&current.login) {
             return Err(ConnectionEnd::SessionEnded("its user or delegation token is deleted"));
