@@ -1,16 +1,42 @@
-//! Sets `OTTLA_COMMIT` for `ottla version` and `ottla_build_info`.
+//! Sets `OTTLA_COMMIT` for `ottla version` and `ottla_build_info`, and chooses the arguments of the linker.
 //!
 //! The variable of the same name takes precedence, for builds from sources without `.git`.
 
-use std::env;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::{env, fs};
+
+/// A linker that refuses one of them builds without it.
+const LINK_ARGUMENTS: [&str; 2] = [
+    // With GCC's unwinder in it, the binary needs only the C library.
+    "-Wl,--whole-archive,-lgcc_eh,--no-whole-archive",
+    // Equal functions are stored once, which saves two megabytes.
+    "-Wl,--icf=all",
+];
 
 fn main() {
+    for argument in LINK_ARGUMENTS.into_iter().filter(|one| links_with(one) == Some(true)) {
+        println!("cargo::rustc-link-arg-bins={argument}");
+    }
     println!("cargo::rerun-if-env-changed=OTTLA_COMMIT");
     let named = env::var("OTTLA_COMMIT").ok().filter(|commit| !commit.trim().is_empty());
     let commit = named.or_else(checked_out).unwrap_or_else(|| "unknown".to_owned());
     println!("cargo::rustc-env=OTTLA_COMMIT={}", commit.trim());
+}
+
+/// Whether a program links with this argument, by the linker and the flags of this build.
+fn links_with(argument: &str) -> Option<bool> {
+    let folder = PathBuf::from(env::var_os("OUT_DIR")?);
+    fs::write(folder.join("probe.rs"), "fn main() {}").ok()?;
+    let flags = env::var("CARGO_ENCODED_RUSTFLAGS").ok()?;
+    let linked = Command::new(env::var_os("RUSTC")?)
+        .args(["probe.rs", "--target", &env::var("TARGET").ok()?])
+        .args(flags.split('\x1f').filter(|flag| !flag.is_empty()))
+        .args(env::var("RUSTC_LINKER").map(|linker| format!("-Clinker={linker}")))
+        .arg(format!("-Clink-arg={argument}"))
+        .current_dir(folder)
+        .output();
+    Some(linked.ok()?.status.success())
 }
 
 /// The commit of this checkout.
