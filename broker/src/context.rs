@@ -88,6 +88,19 @@ impl Context {
         Departures::of(&self.options, caller, membership, since, is_aside)
     }
 
+    /// Whether a client should reconnect, so that its load balancer can choose another broker. One that has connected
+    /// to a drained broker stays, unless that cannot store records. So does one that needs a farewell.
+    pub fn should_reconnect(&self, caller: &Caller, may_be_kafkajs: bool) -> bool {
+        if !self.options.is_balanced(&caller.listener) {
+            return false;
+        }
+        let BrokerRoster { placement, is_cut_off, .. } = self.membership(&caller.listener);
+        placement.is_replaced()
+            && ((caller.connected < self.view.brokers_since() && !may_be_kafkajs)
+                || is_cut_off
+                || self.metrics.faults.is_active(FaultKind::SteppedAside))
+    }
+
     /// Whether another broker may be closing the connections of its producers (`connection::farewell`).
     pub fn may_another_say_farewell(&self) -> bool {
         let drains = |other: &BrokerInfo| other.draining && other.profile.serves_clients();

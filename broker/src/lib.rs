@@ -13,6 +13,7 @@
 //! | `session` | the registration of a node, renewed and replaced; a broker that steps aside; a node without clients |
 //! | `listener` | accepts connections |
 //! | `connection` | frames, the order of requests, responses |
+//! | `forwarding` | requests about groups that arrive through a load balancer |
 //! | `api` | the handlers, one file per API |
 //! | `request` | a request on its way from a connection to a handler, and its response on the way back |
 //! | `errors` | Kafka's error codes |
@@ -40,6 +41,7 @@ mod connection;
 mod context;
 mod errors;
 mod fetch_sessions;
+mod forwarding;
 pub mod group;
 pub mod limits;
 mod listener;
@@ -72,6 +74,7 @@ pub use options::{
     ADMIN_LISTEN_CONFIG, BrokerOptions, ConsumerGroupOptions, EdgeOptions, LISTENER_DEFAULT,
     ListenerOptions,
 };
+pub use routing::placement::balanced::is_virtual;
 pub use security::BrokerSecurity;
 pub use security::credentials::StoredCredentials;
 pub use security::tls::ListenerTls;

@@ -54,6 +54,18 @@ pub struct BrokerOptions {
 }
 
 impl BrokerOptions {
+    /// The addresses that this broker shares with others.
+    pub fn shared_addresses(&self) -> impl Iterator<Item = &HostPort> {
+        let balanced =
+            self.listeners.iter().filter(|one| one.is_balanced).map(|one| &one.advertise);
+        balanced.chain(self.listeners.iter().filter_map(|one| one.fallback.as_ref()))
+    }
+
+    /// Whether the listener of this name is behind a load balancer.
+    pub fn is_balanced(&self, listener: &str) -> bool {
+        self.listeners.iter().any(|one| one.is_balanced && one.name == listener)
+    }
+
     /// The profile to register with. The ports of all listeners are known by then.
     pub fn profile(&self) -> BrokerProfile {
         let endpoints = self.listeners.iter().map(|listener| Endpoint {
@@ -152,6 +164,10 @@ pub struct ListenerOptions {
     pub mechanisms: Vec<SaslMechanism>,
     /// Its demand for client certificates; `None` unless the protocol has TLS.
     pub client_auth: ClientAuth,
+    /// Whether other brokers advertise the same address, that of a load balancer.
+    pub is_balanced: bool,
+    /// A lasting address that leads to this listener of any broker.
+    pub fallback: Option<HostPort>,
 }
 
 /// The bounds on connections and their memory.
@@ -197,6 +213,8 @@ impl Default for ListenerOptions {
             advertise: HostPort::new("127.0.0.1", 0),
             protocol: SecurityProtocol::Plaintext,
             mechanisms: Vec::new(),
+            is_balanced: false,
+            fallback: None,
         }
     }
 }

@@ -40,7 +40,8 @@ const MAY_USE: &[(&str, &str)] = &[
     ("control-plane", "model env telemetry format object-io rpc control-api state test-kit"),
     (
         "broker",
-        "model env telemetry format wire object-io tls sasl control-api authorizer storage test-kit",
+        "model env telemetry format wire object-io tls sasl rpc control-api authorizer storage \
+         test-kit",
     ),
     ("format-1", "model env format object-io control-api control-plane"),
     ("http", "model env telemetry tls sasl rpc control-api authorizer control-plane"),

@@ -17,6 +17,7 @@ const READING_ORDER: &[(&str, &[&str])] = &[
             "session",
             "listener",
             "connection",
+            "forwarding",
             "api",
             "request",
             "errors",

@@ -117,7 +117,7 @@ fn led_topics(
     let zone = client_zone::serving_zone(&context.options, caller, &placement);
     let topics = sizes.iter().map(|sizes| {
         let ranked = placement.topic(&sizes.topic);
-        let is_led = |index| ranked.leader(index, zone) == Some(context.options.node_id);
+        let is_led = |index| ranked.leader(index, zone) == Some(placement.own());
         let led = sizes.partitions().filter(|(index, _)| is_led(*index)).map(|(index, size)| {
             DescribeLogDirsPartition::default()
                 .with_partition_index(index)

@@ -38,7 +38,7 @@ use crate::request::{
     self, ApiResponse, CloseConnection, EncodedResponse, ErrorCodes, PendingResponse,
     RequestContext,
 };
-use crate::routing::libraries::needs_previous_coordinator;
+use crate::routing::libraries::{needs_fallback, needs_previous_coordinator};
 use crate::routing::placement::{Placement, RankedTopic};
 use crate::routing::route::ClientRoute;
 use crate::service::{Caller, Service, ServiceError, ServiceErrorKind, TopicKey, is_internal};
@@ -192,13 +192,14 @@ impl FoundTopics {
     }
 }
 
-/// The brokers that serve, and for a client that needs them, those that drain.
+/// The brokers that serve, and for a client that needs them, those that drain and the fallback.
 fn listed_brokers<'a>(
     placement: &'a Placement,
     caller: &Caller,
 ) -> impl Iterator<Item = &'a BrokerInfo> {
     let leaving = needs_previous_coordinator(&caller.software).then(|| placement.leaving());
-    placement.brokers().iter().chain(leaving.into_iter().flatten())
+    let fallback = placement.fallback().filter(|_| needs_fallback(&caller.software));
+    placement.brokers().iter().chain(leaving.into_iter().flatten()).chain(fallback)
 }
 
 /// The most bytes of header, throttle time, cluster id, controller and counts.

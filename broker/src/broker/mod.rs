@@ -60,7 +60,6 @@ use crate::budgets::Budgets;
 use crate::cluster_settings::ClusterSettings;
 use crate::context::{Context, CurrentWriter, ProducerServices};
 use crate::group::{GroupCoordinator, GroupMemory, GroupSurroundings};
-use crate::limits;
 use crate::listener::{self, BoundListener, NamedListener};
 use crate::options::{BrokerOptions, ListenerOptions};
 use crate::partition_reader::PartitionReader;
@@ -73,6 +72,7 @@ use crate::security::BrokerSecurity;
 use crate::service::{AdmissionPolicy, AdmitAll, Service};
 use crate::session::{BrokerEnd, HeldSession, SessionHolder, SessionWriter};
 use crate::stop::{StopPhase, StopProgress};
+use crate::{forwarding, limits};
 
 /// The parts of a broker.
 pub struct BrokerParts {
@@ -127,7 +127,7 @@ pub enum BrokerStartError {
 
 /// A running broker. Dropping it ends its tasks at once; [`Broker::drain`] is the orderly way.
 pub struct Broker {
-    service: Service,
+    service: Arc<Service>,
     /// In the order of the listeners.
     local_addresses: Vec<SocketAddr>,
     phase: watch::Sender<StopPhase>,
@@ -185,8 +185,10 @@ impl Broker {
         let context = Arc::new(context);
 
         let vital = VitalTasks::default();
-        let peers =
-            parts.zone.map(|member| peer_watches(member, &context, store, session.author()));
+        let peers = parts
+            .zone
+            .clone()
+            .map(|member| peer_watches(member, &context, store, session.author()));
         let detection = detect_faults(
             context.clone(),
             session.author(),
@@ -203,8 +205,10 @@ impl Broker {
         let group_loading = vital.spawn("the group loader", load_groups(context.clone()));
         let refresh = refresh_settings(context.clone());
         let settings_refresh = vital.spawn("the cluster config refresh", refresh);
-        let service = Service::new(context, policy, parts.security);
-        let listener = listener::serve(listening, service.clone());
+        let peers = parts.zone.as_ref().map(|member| member.peers.clone());
+        let service = Arc::new(Service::new(context, policy, parts.security, peers));
+        parts.zone.inspect(|member| forwarding::offer(&member.services, &service));
+        let listener = listener::serve(listening, Service::clone(&service));
         let listener = vital.spawn("the listener", listener);
         tracing::info!(addresses = ?local_addresses, "serving Kafka clients");
         Ok(Self {
@@ -383,7 +387,8 @@ fn context(
 ) -> Context {
     let profile = options.profile().into();
     let own = BrokerInfo { author: author.author(), profile, draining: false };
-    let placements = Placements::new(own);
+    let mut placements = Placements::new(own);
+    placements.listeners.clone_from(&options.listeners);
     let (seen, cut_off) = (view.clone(), placements.cut_off.clone());
     let groups = GroupCoordinator::new(
         parts.control.clone(),

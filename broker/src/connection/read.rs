@@ -22,7 +22,7 @@ use crate::request::{
 use crate::routing::client_zone::client_zone;
 use crate::security::quotas::QuotaMeter;
 use crate::service::{Caller, ClientChannel, RequestSummary, Service, Verdict};
-use crate::{api, limits};
+use crate::{forwarding, limits};
 
 /// Reads and starts requests until the connection ends; returns why. The writing half then has the
 /// responses to all of them.
@@ -76,6 +76,9 @@ pub(super) async fn read_requests(
         if !throttle.is_zero() {
             // A drain ends the pause.
             let _ = timeout(throttle, context.until_draining()).await;
+        }
+        if context.should_reconnect(&half.info.caller, half.channel.producer.may_be_kafkajs) {
+            break;
         }
     }
     half.read_late_requests().await
@@ -178,7 +181,7 @@ impl ReadingHalf<'_> {
             channel: &mut self.channel,
             fetch_session: &mut self.fetch_session,
         };
-        let start = api::start(scope, refusal);
+        let start = forwarding::start(scope, refusal);
         let pending = if kind == ApiKind::Rebalance {
             tokio::select! {
                 biased;

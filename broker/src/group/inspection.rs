@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ottla_control_api::{GroupSummary, retry};
-use ottla_model::{ClientKey, GroupId};
+use ottla_model::{BrokerId, ClientKey, GroupId};
 use ottla_storage::budget::Reservation;
 use tokio::time::{Instant, timeout_at};
 use tracing::warn;
@@ -17,6 +17,7 @@ use tracing::warn;
 use super::coordinator::GroupCoordinator;
 use super::error::GroupError;
 use super::limits::LIST_PAGE_GROUPS;
+use super::placement::Coordinators;
 use super::request::GroupRequest;
 use super::response::{
     ConsumerGroupDescription, GroupDescription, GroupPhase, GroupResponse, ListedGroup,
@@ -68,11 +69,18 @@ impl GroupCoordinator {
         client: ClientKey,
         deadline: Instant,
     ) -> Result<(Vec<ListedGroup>, Reservation), GroupError> {
-        let author = self.author.author();
-        let coordinators = self.coordinators();
-        let is_here = |id: &GroupId| {
-            coordinators.of(id).is_ok_and(|broker| broker.author.broker == author.broker)
-        };
+        self.list_of((self.coordinators(), self.author.author().broker), client, deadline).await
+    }
+
+    /// The same for one of these coordinators. A group that another broker has in memory is listed as it is stored.
+    pub(crate) async fn list_of(
+        &self,
+        (coordinators, own): (Coordinators, BrokerId),
+        client: ClientKey,
+        deadline: Instant,
+    ) -> Result<(Vec<ListedGroup>, Reservation), GroupError> {
+        let is_here =
+            |id: &GroupId| coordinators.of(id).is_ok_and(|broker| broker.author.broker == own);
         let mut memory = self.reserve(client, 0).ok_or(GroupError::NotAvailable)?;
         let mut listed: BTreeMap<GroupId, (GroupPhase, Arc<str>)> = BTreeMap::new();
         let mut after = None;

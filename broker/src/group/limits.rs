@@ -40,6 +40,9 @@ pub const CLIENT_SHARE: usize = ottla_storage::limits::CLIENT_SHARE;
 /// A loaded group handles its requests at once.
 pub const REQUESTS_BYTES_MAX: usize = 64 << 20;
 
+/// A forwarded request holds memory for this long. It has left by then, or its connection is about to fail.
+pub const FORWARDED_SENT_WITHIN: Duration = Duration::from_secs(1);
+
 /// The memory of groups on a node with little of it: some 6,000 consumers behind one address, or a member of the
 /// largest size.
 pub const GROUPS_BYTES: ScaledBound =

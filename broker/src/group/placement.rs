@@ -16,6 +16,11 @@ use super::validation;
 pub struct Coordinators(pub(super) Vec<BrokerInfo>);
 
 impl Coordinators {
+    /// These brokers.
+    pub(crate) fn among(brokers: Vec<BrokerInfo>) -> Self {
+        Self(brokers)
+    }
+
     /// The broker that coordinates a group.
     ///
     /// # Errors

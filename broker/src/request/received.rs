@@ -54,18 +54,7 @@ impl ReceivedRequest {
         *last_request = Some((key, version));
         let unsupported = || CloseConnection::Unsupported { key, version };
         let api = Api::find(key).ok_or_else(unsupported)?;
-        let mut request = Self {
-            api,
-            version,
-            correlation_id,
-            is_unknown_version: false,
-            body: Bytes::new(),
-            elements: 0,
-            repair_bytes: 0,
-            throttle: Duration::ZERO,
-            quotas: None,
-            arrival,
-        };
+        let request = Self { correlation_id, ..Self::empty(api, version, arrival) };
         if !api.served.contains(version) {
             return match api.key {
                 ApiKey::ApiVersions => Ok(Self { version: 0, is_unknown_version: true, ..request }),
@@ -76,16 +65,47 @@ impl ReceivedRequest {
         let client_id = request::take_client_id(&mut frame, flexible)?.unwrap_or_default();
         caller.note_client_id(&client_id);
         caller.api = api.name;
-        let checked = api.shape.check(&frame, version, flexible)?;
-        request.elements = checked.elements;
-        request.body = frame;
-        if checked.has_malformed_text {
-            let repaired: Bytes =
-                api.shape.with_valid_text(&request.body, version, flexible)?.into();
-            request.repair_bytes = repaired.len().saturating_sub(request.body.len());
-            request.body = repaired;
+        request.with_body(frame)
+    }
+
+    /// A request without a header, in a version that is served.
+    pub fn of_body(api: &'static Api, version: i16, body: Bytes) -> Result<Self, CloseConnection> {
+        Self::empty(api, version, Instant::now()).with_body(body)
+    }
+
+    fn empty(api: &'static Api, version: i16, arrival: Instant) -> Self {
+        Self {
+            api,
+            version,
+            correlation_id: 0,
+            is_unknown_version: false,
+            body: Bytes::new(),
+            elements: 0,
+            repair_bytes: 0,
+            throttle: Duration::ZERO,
+            quotas: None,
+            arrival,
         }
-        Ok(request)
+    }
+
+    /// Checks a body, and makes its strings UTF-8.
+    fn with_body(mut self, body: Bytes) -> Result<Self, CloseConnection> {
+        let Self { api, version, .. } = self;
+        let flexible = api.request_is_flexible(version);
+        let checked = api.shape.check(&body, version, flexible)?;
+        self.elements = checked.elements;
+        self.body = body;
+        if checked.has_malformed_text {
+            let repaired: Bytes = api.shape.with_valid_text(&self.body, version, flexible)?.into();
+            self.repair_bytes = repaired.len().saturating_sub(self.body.len());
+            self.body = repaired;
+        }
+        Ok(self)
+    }
+
+    /// Decodes the body, and keeps it.
+    pub fn peek<Q: Decodable>(&self) -> Option<Q> {
+        Q::decode(&mut self.body.clone(), self.version).ok()
     }
 
     /// Bytes that the decoded request takes in addition to its frame; 0 when that is little.

@@ -50,8 +50,7 @@ impl FollowedRefusals {
         let is_known = match &*software.name {
             JAVA_CLIENT | "kgo" | "sarama" => true,
             KAFKA_PYTHON => version >= FOLLOWS_FROM,
-            // Its wrappers have names of their own.
-            name => name.contains("rdkafka") || name.starts_with("confluent-kafka"),
+            name => is_librdkafka(name),
         };
         match version {
             _ if acks == 0 => Self::Never,
@@ -60,6 +59,17 @@ impl FollowedRefusals {
             _ => Self::Never,
         }
     }
+}
+
+/// Its wrappers have names of their own.
+fn is_librdkafka(name: &str) -> bool {
+    name.contains("rdkafka") || name.starts_with("confluent-kafka")
+}
+
+/// Whether a client forgets its bootstrap address. Java before 4.0 never returns to it, and librdkafka from 2.10 can take
+/// five minutes. Other libraries get no fallback: their tools would count the groups of the broker behind it twice.
+pub(crate) fn needs_fallback(software: &Software) -> bool {
+    &*software.name == JAVA_CLIENT || is_librdkafka(&software.name)
 }
 
 /// Whether the sender of a Produce may be KafkaJS, whose connection must not close during a request.

@@ -92,6 +92,8 @@ pub use crate::service_error::{ServiceError, ServiceErrorKind, TokenRefusal};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
+use ottla_rpc::Peers;
+
 use self::resolver::Resolver;
 use crate::context::Context;
 use crate::security::BrokerSecurity;
@@ -106,6 +108,8 @@ pub struct Service {
     quotas: Arc<QuotaLedger>,
     /// The number of channels that were opened.
     channels: Arc<AtomicU64>,
+    /// The other nodes; `None` for a broker that reaches none.
+    peers: Option<Peers>,
 }
 
 impl Service {
@@ -113,10 +117,18 @@ impl Service {
         context: Arc<Context>,
         policy: Arc<dyn AdmissionPolicy>,
         security: BrokerSecurity,
+        peers: Option<Peers>,
     ) -> Self {
         let quotas =
             Arc::new(QuotaLedger::new(security.store.subscribe(), context.metrics.clone()));
-        Self { context, policy, security: Arc::new(security), quotas, channels: Arc::default() }
+        Self {
+            context,
+            policy,
+            security: Arc::new(security),
+            quotas,
+            channels: Arc::default(),
+            peers,
+        }
     }
 
     /// The broker's protections.
@@ -129,9 +141,16 @@ impl Service {
         &self.context
     }
 
+    /// The other nodes.
+    pub(crate) fn peers(&self) -> Option<&Peers> {
+        self.peers.as_ref()
+    }
+
     /// The operations on groups, on behalf of a caller.
     pub fn groups<'a>(&'a self, caller: &'a Caller) -> GroupService<'a> {
-        GroupService::of(&self.context.groups, self.resolver(caller))
+        let context = &*self.context;
+        let balanced = context.options.is_balanced(&caller.listener).then_some(context);
+        GroupService::of(&context.groups, self.resolver(caller), balanced)
     }
 
     fn resolver<'a>(&'a self, caller: &'a Caller) -> Resolver<'a> {

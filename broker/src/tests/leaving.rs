@@ -39,7 +39,7 @@ async fn with_replicas(world: World, factor: i16) -> World {
 }
 
 /// A client that names its library.
-async fn library(world: &World, name: &'static str) -> Client {
+pub async fn library(world: &World, name: &'static str) -> Client {
     let mut client = world.client().await;
     let request = ApiVersionsRequest::default()
         .with_client_software_name(StrBytes::from_static_str(name))

@@ -39,6 +39,20 @@ async fn clients_see_the_addresses_of_the_listener_that_they_use() {
 }
 
 #[tokio::test]
+async fn a_library_that_forgets_its_bootstrap_address_sees_a_fallback_that_leads_nothing() {
+    let fallback = Some(HostPort::new("service.example", 9092));
+    let world = World::with(|options| options.listeners[0].fallback = fallback).await;
+    for (name, listed) in [("apache-kafka-java", 2), ("librdkafka", 2), ("sarama", 1), ("kgo", 1)] {
+        let mut client = super::leaving::library(&world, name).await;
+        let metadata = create(&mut client, "t").await;
+        assert_eq!(metadata.brokers.len(), listed, "{name}");
+        assert!(metadata.brokers[1..].iter().all(|one| &*one.host == "service.example"));
+        assert_eq!(metadata.topics[0].partitions[0].replica_nodes, [metadata.brokers[0].node_id]);
+        assert_eq!(client.call(0, &DescribeClusterRequest::default()).await.brokers.len(), 1);
+    }
+}
+
+#[tokio::test]
 async fn the_leader_is_in_the_clients_zone_as_soon_as_that_has_a_broker() {
     let world = World::with(zones("b")).await;
     let mut client = world.client().await;

@@ -1,15 +1,18 @@
 //! The listeners for Kafka clients: their names, their addresses, and the addresses that clients see.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use ottla_broker::ListenerOptions;
-use ottla_config::Config;
+use ottla_config::{Config, KafkaAddressing};
 use ottla_format::limits::{ENDPOINTS_BYTES_MAX, HOST_BYTES_MAX};
 use ottla_model::HostPort;
 
 use crate::advertised_address::advertise;
 use crate::listener_security::secure;
 use crate::options_error::{OptionsError, require};
+
+/// Leaves room in a host name for the longest IPv6 address and a dot.
+const DOMAIN_BYTES_MAX: usize = HOST_BYTES_MAX - 40;
 
 /// The listeners, that of `kafka.listen` first.
 ///
@@ -33,6 +36,7 @@ pub(super) fn listeners(config: &Config) -> Result<Vec<ListenerOptions>, Options
         let further = (name.clone(), *listen, advertised);
         listeners.push(listener(further, "kafka.advertised_listeners")?);
     }
+    share_addresses(&mut listeners, &config.kafka_addressing)?;
     let exists = |name: &str| listeners.iter().any(|listener| listener.name == name);
     for name in kafka.advertised_listeners.0.keys() {
         require!(
@@ -60,6 +64,57 @@ pub(super) fn listeners(config: &Config) -> Result<Vec<ListenerOptions>, Options
     );
     secure(&mut listeners, config)?;
     Ok(listeners)
+}
+
+/// Marks the listeners behind a load balancer. Gives the others their fallbacks, and their IP addresses names.
+fn share_addresses(
+    listeners: &mut [ListenerOptions],
+    settings: &KafkaAddressing,
+) -> Result<(), OptionsError> {
+    for name in &settings.balanced_listeners.0 {
+        require!(
+            listeners.iter().any(|listener| listener.name == *name),
+            "kafka.balanced_listeners names {name}, but this node has no such listener"
+        );
+    }
+    for (name, address) in &settings.fallback_addresses.0 {
+        let is_own = |one: &ListenerOptions| one.name == *name;
+        require!(
+            listeners.iter().any(is_own) && !settings.balanced_listeners.0.contains(name),
+            "kafka.fallback_addresses names {name}, but this node has no such listener outside \
+             kafka.balanced_listeners"
+        );
+        require!(
+            address.host.len() <= HOST_BYTES_MAX,
+            "the host in kafka.fallback_addresses is too long; use at most {HOST_BYTES_MAX} bytes"
+        );
+    }
+    let domain = settings.advertise_domain.as_deref();
+    require!(
+        domain.is_none_or(is_domain),
+        "kafka.advertise_domain is {:?}: use a DNS name of at most {DOMAIN_BYTES_MAX} bytes, \
+         such as prod.pod.cluster.local",
+        domain.unwrap_or_default()
+    );
+    for listener in listeners {
+        listener.is_balanced = settings.balanced_listeners.0.contains(&listener.name);
+        listener.fallback = settings.fallback_addresses.0.get(&listener.name).cloned();
+        let ip = listener.advertise.host.parse::<IpAddr>().ok().filter(|_| !listener.is_balanced);
+        // The checks of advertised addresses must still recognise these.
+        let ip = ip.filter(|ip| !ip.is_loopback() && !ip.is_unspecified());
+        if let (Some(ip), Some(domain)) = (ip, domain) {
+            listener.advertise.host =
+                format!("{}.{domain}", ip.to_string().replace(['.', ':'], "-"));
+        }
+    }
+    Ok(())
+}
+
+fn is_domain(text: &str) -> bool {
+    let is_label = |label: &str| {
+        !label.is_empty() && label.chars().all(|one| one.is_ascii_alphanumeric() || one == '-')
+    };
+    text.len() <= DOMAIN_BYTES_MAX && text.split('.').all(is_label)
 }
 
 /// Every controller stores the host, and clients of all zones receive it.
@@ -120,10 +175,32 @@ mod tests {
     }
 
     #[test]
+    fn a_domain_names_the_addresses_of_single_brokers() {
+        let listeners = of(&[
+            ("listeners", "A://10.0.1.7:1,B://[fd00::7]:2,C://10.0.1.7:3,D://0.0.0.0:4"),
+            ("advertised_listeners", "D://b1.example:4"),
+            ("balanced_listeners", "C"),
+            ("advertise_domain", "prod.pod"),
+        ]);
+        let shown = listeners.unwrap().into_iter().map(|l| (l.advertise.host, l.is_balanced));
+        let expected = [
+            ("127.0.0.1", false),
+            ("10-0-1-7.prod.pod", false),
+            ("fd00--7.prod.pod", false),
+            ("10.0.1.7", true),
+            ("b1.example", false),
+        ];
+        assert_eq!(shown.collect::<Vec<_>>(), expected.map(|(host, is)| (host.to_owned(), is)));
+    }
+
+    #[test]
     fn listeners_that_do_not_fit_together_are_refused() {
         assert_refused(&[("listeners", "A://0.0.0.0:1")], "add A://HOST:PORT");
         assert_refused(&[("listeners", "PLAINTEXT://10.0.0.1:1")], "another name");
         assert_refused(&[("advertised_listeners", "A://a:1")], "no such listener");
+        assert_refused(&[("balanced_listeners", "A")], "this node has no such listener");
+        assert_refused(&[("fallback_addresses", "A://a:1")], "this node has no such listener");
+        assert_refused(&[("advertise_domain", "*.pod")], "use a DNS name");
         assert_refused(&[("client_zones", "A=a")], "this node has no such listener");
     }
 }

@@ -53,7 +53,7 @@ pub use node_tls::{NodeTls, NodeTlsMode};
 pub use peers::{Peers, RpcStream};
 pub use server::RpcServer;
 pub use services::{
-    BlocksService, ControlService, HealthService, MessageStream, RaftService, ReplyStream,
-    Services, WitnessService,
+    BlocksService, ControlService, GroupsService, HealthService, MessageStream, RaftService,
+    ReplyStream, Services, WitnessService,
 };
 pub use transport::{NodeStream, NodeTransport, NodeTunnel};

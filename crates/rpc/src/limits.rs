@@ -14,6 +14,9 @@ pub(crate) const VERSION_BYTES_MAX: usize = 64;
 /// Calls and streams at a time on one connection. More of them wait, within their deadlines.
 pub(crate) const CALLS_PER_CONNECTION_MAX: u32 = 256;
 
+/// The same for requests about groups, and the most that a server accepts. All members of a group wait at once.
+pub(crate) const WAITING_CALLS_PER_CONNECTION_MAX: u32 = 16_384;
+
 /// Connections to a server at a time: some for each node of a large cluster.
 pub(crate) const CONNECTIONS_MAX: usize = 4096;
 

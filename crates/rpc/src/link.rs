@@ -26,13 +26,12 @@ use tonic_prost::ProstCodec;
 use crate::connection_tasks::{ConnectionTasks, Lifeline};
 use crate::error::TLS_REQUIRED;
 use crate::limits::{
-    CALLS_PER_CONNECTION_MAX, CONNECTION_WINDOW_BYTES, DOUBTED_LINK_KEPT, ENVELOPE_BYTES_MAX,
-    KEEP_ALIVE_INTERVAL, KEEP_ALIVE_TIMEOUT, MESSAGE_BYTES_MAX, STREAM_MESSAGES_MAX,
-    STREAM_WINDOW_BYTES,
+    CONNECTION_WINDOW_BYTES, DOUBTED_LINK_KEPT, ENVELOPE_BYTES_MAX, KEEP_ALIVE_INTERVAL,
+    KEEP_ALIVE_TIMEOUT, MESSAGE_BYTES_MAX, STREAM_MESSAGES_MAX, STREAM_WINDOW_BYTES,
 };
 use crate::messages::Message;
 use crate::metered_socket::MeteredSocket;
-use crate::method::HELLO_PATH;
+use crate::method::{HELLO_PATH, ServiceKind};
 use crate::peers::RpcStream;
 use crate::{LocalNode, PeerNode, RpcError};
 
@@ -61,6 +60,7 @@ impl Link {
     /// Connects and exchanges identities.
     pub async fn open(
         address: &HostPort,
+        service: ServiceKind,
         local: LocalNode,
         metrics: &Metrics,
         vital: VitalTasks,
@@ -100,7 +100,7 @@ impl Link {
             local,
             is_joined: AtomicBool::new(false),
             peer_level: AtomicU16::new(FeatureLevel::NONE.0),
-            in_flight: Arc::new(Semaphore::new(CALLS_PER_CONNECTION_MAX as usize)),
+            in_flight: Arc::new(Semaphore::new(service.calls_max() as usize)),
             calls: AtomicU64::new(0),
             opened: Instant::now(),
             is_doubted: AtomicBool::new(false),

@@ -1,5 +1,7 @@
 //! The methods of `proto/ottla.proto`.
 
+use crate::limits::{CALLS_PER_CONNECTION_MAX, WAITING_CALLS_PER_CONNECTION_MAX};
+
 /// A group of methods that one part of a node answers. Each has a connection of its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum ServiceKind {
@@ -7,6 +9,17 @@ pub(crate) enum ServiceKind {
     Control,
     Blocks,
     Health,
+    Groups,
+}
+
+impl ServiceKind {
+    /// Calls and streams at a time on its connection.
+    pub const fn calls_max(self) -> u32 {
+        match self {
+            Self::Groups => WAITING_CALLS_PER_CONNECTION_MAX,
+            _ => CALLS_PER_CONNECTION_MAX,
+        }
+    }
 }
 
 /// The first call of a connection.
@@ -79,6 +92,8 @@ methods! {
         Witness = Blocks "witness",
         /// A node's report about its own health.
         Report = Health "report",
+        /// A client's request about a group, for the broker that coordinates it.
+        Forward = Groups "forward",
     }
 }
 

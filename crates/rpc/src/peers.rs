@@ -271,7 +271,7 @@ impl PeerLinks {
         links.insert(key.clone(), state.clone());
         // Not held while it opens: the last owner may be gone before.
         let connections = Arc::downgrade(self);
-        let opening = self.clone().open(key.0.clone(), key.2, failures);
+        let opening = self.clone().open(key.clone(), failures);
         drop(self.tasks.spawn("a connection to another node", async move {
             let opened = opening.await;
             let link = match &opened {
@@ -288,13 +288,9 @@ impl PeerLinks {
         Ok(state)
     }
 
-    async fn open(
-        self: Arc<Self>,
-        peer: HostPort,
-        node: Option<BrokerId>,
-        failures: u32,
-    ) -> LinkState {
-        let opening = Link::open(&peer, self.local.clone(), &self.metrics, self.tasks.clone());
+    async fn open(self: Arc<Self>, (peer, service, node): LinkKey, failures: u32) -> LinkState {
+        let opening =
+            Link::open(&peer, service, self.local.clone(), &self.metrics, self.tasks.clone());
         let within = self.local.transport().connect_timeout();
         let late = || RpcError::Unreachable(no_answer(within));
         let opened = timeout(within, opening).await.unwrap_or_else(|_| Err(late()));

@@ -85,6 +85,13 @@ pub trait HealthService: Send + Sync + 'static {
     async fn report(&self, request: Bytes) -> Result<Bytes, RpcError>;
 }
 
+/// The group coordinator of this node, for the clients of other brokers.
+#[async_trait]
+pub trait GroupsService: Send + Sync + 'static {
+    /// Answers a request that another broker has received.
+    async fn forward(&self, request: Bytes) -> Result<Bytes, RpcError>;
+}
+
 /// The services that this node offers; cheap to clone. They can be added while the server runs. A call for a
 /// missing one is [`RpcError::Unreachable`].
 #[derive(Clone, Default)]
@@ -97,6 +104,7 @@ struct OfferedServices {
     blocks: Option<Arc<dyn BlocksService>>,
     witness: Option<Arc<dyn WitnessService>>,
     health: Option<Arc<dyn HealthService>>,
+    groups: Option<Arc<dyn GroupsService>>,
 }
 
 impl Services {
@@ -133,6 +141,15 @@ impl Services {
         self.with(|offered| offered.health.clone()).ok_or_else(|| missing("health"))
     }
 
+    /// Offers the group coordinator from now on.
+    pub fn offer_groups(&self, service: Arc<dyn GroupsService>) {
+        self.with(|offered| offered.groups = Some(service));
+    }
+
+    pub(crate) fn groups(&self) -> Result<Arc<dyn GroupsService>, RpcError> {
+        self.with(|offered| offered.groups.clone()).ok_or_else(|| missing("groups"))
+    }
+
     pub(crate) fn raft(&self) -> Result<Arc<dyn RaftService>, RpcError> {
         self.with(|offered| offered.raft.clone()).ok_or_else(|| missing("Raft"))
     }
@@ -156,13 +173,14 @@ fn missing(service: &str) -> RpcError {
 
 impl fmt::Debug for Services {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.with(|OfferedServices { raft, control, blocks, witness, health }| {
+        self.with(|OfferedServices { raft, control, blocks, witness, health, groups }| {
             f.debug_struct("Services")
                 .field("raft", &raft.is_some())
                 .field("control", &control.is_some())
                 .field("blocks", &blocks.is_some())
                 .field("witness", &witness.is_some())
                 .field("health", &health.is_some())
+                .field("groups", &groups.is_some())
                 .finish()
         })
     }

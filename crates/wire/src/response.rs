@@ -122,6 +122,11 @@ impl Frame {
         self.pieces.iter().for_each(|piece| whole.put_slice(piece));
         whole.freeze()
     }
+
+    /// The response in an unwritten frame of this API and version, without length and header.
+    pub fn into_body(self, api: &Api, version: i16) -> Bytes {
+        self.to_bytes().slice(LENGTH_BYTES + header_bytes(api.response_is_flexible(version))..)
+    }
 }
 
 /// A correlation id, and in flexible versions the number of tagged fields.

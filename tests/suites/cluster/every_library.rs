@@ -21,18 +21,18 @@ use super::{ClusterStore, UNDISTURBED};
 
 /// The partitions of every client have leaders at all of these brokers.
 const ZONES: [&str; 3] = ["a"; 3];
-const PARTITIONS: u64 = 6;
+pub(super) const PARTITIONS: u64 = 6;
 /// With their pauses, the records last for three minutes.
 const RECORDS: u64 = 3_600;
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// The work of one library.
 #[derive(Clone)]
-struct Workload {
-    client: Client,
-    bootstrap: String,
+pub(super) struct Workload {
+    pub client: Client,
+    pub bootstrap: String,
     /// The file that ends the pauses.
-    end: PathBuf,
+    pub end: PathBuf,
 }
 
 impl Workload {
@@ -89,7 +89,7 @@ impl Workload {
         Ok(())
     }
 
-    async fn write_and_read(&self, topic: &str) -> Result<()> {
+    pub async fn write_and_read(&self, topic: &str) -> Result<()> {
         let can_write = self.client.has_idempotence() && self.client != Client::Kcat;
         let writer = if can_write { self.client } else { Client::FranzGo };
         let write = self.write(topic, true);
@@ -118,7 +118,7 @@ fn check_running(clients: &mut JoinSet<Result<()>>) -> Result<()> {
 }
 
 /// Waits until each topic grows.
-async fn until_all_write(
+pub(super) async fn until_all_write(
     bootstrap: &str,
     topics: &[String],
     clients: &mut JoinSet<Result<()>>,

@@ -16,7 +16,7 @@ pub use page::reference_page;
 
 use ottla_control_api::topic_configs::TopicDefaults;
 use ottla_format::command::{ChangeEntityConfigs, ConfigEntity, EntityConfigs, EntityKind};
-use ottla_model::FeatureLevel;
+use ottla_model::{BrokerId, FeatureLevel};
 
 use self::config::{BrokerConfig, ConfigOrigin};
 pub(crate) use self::security::NodeProtections;
@@ -27,6 +27,7 @@ use super::values::{
 };
 use crate::context::Context;
 use crate::options::BrokerOptions;
+use crate::routing::placement::balanced::virtual_id;
 use crate::service_error::{ServiceError, ServiceErrorKind as Kind};
 
 /// The first feature level whose controllers heed the defaults of topic configs.
@@ -49,7 +50,9 @@ pub(crate) fn describe(
     name: &str,
 ) -> Result<Vec<DescribedConfig>, ServiceError> {
     let own = context.options.node_id;
-    if !name.is_empty() && name.parse() != Ok(own.0) {
+    let mut virtual_ids = context.options.shared_addresses().map(virtual_id);
+    let is_own = |id| id == own || virtual_ids.any(|one| one == id);
+    if !name.is_empty() && !name.parse().map(BrokerId).is_ok_and(is_own) {
         let message = format!(
             "broker {own} can only describe or alter its own configs, not those of {name:?}"
         );

@@ -3,12 +3,13 @@
 //! Any broker serves any partition, but Kafka's clients need one leader. Rendezvous hashing chooses
 //! it among the brokers of the client's zone. Every broker chooses the same one, and a broker that
 //! joins or leaves moves only its own share. [`ranks`] has the rules, and [`assignment`] the replicas
-//! that somebody has chosen.
+//! that somebody has chosen. Behind a load balancer, the brokers are virtual ([`balanced`]).
 //!
 //! The brokers of a partition are ranked once per change of membership. A [`Placement`] keeps the
 //! ranks of one membership for the clients of one listener.
 
 pub(crate) mod assignment;
+pub(crate) mod balanced;
 mod ranks;
 #[cfg(test)]
 mod tests;
@@ -23,6 +24,7 @@ use ottla_model::{Az, BrokerId, TopicId};
 pub(crate) use self::ranks::{RankedBrokers, RankedTopic};
 use super::cut_off::CutOffBrokers;
 use crate::limits::PLACED_REPLICAS_MAX;
+use crate::options::ListenerOptions;
 use crate::session_status::SessionStatus;
 
 /// The placements for the present membership, by listener.
@@ -34,13 +36,15 @@ pub(crate) struct Placements {
     pub cut_off: CutOffBrokers,
     /// Whether this broker's session is overdue.
     pub session: SessionStatus,
+    /// This broker's listeners.
+    pub listeners: Vec<ListenerOptions>,
     by_listener: Mutex<BTreeMap<Arc<str>, Arc<Placement>>>,
 }
 
 impl Placements {
     pub fn new(own: BrokerInfo) -> Self {
         let (cut_off, session) = (CutOffBrokers::default(), SessionStatus::default());
-        Self { own, cut_off, session, by_listener: Mutex::default() }
+        Self { own, cut_off, session, listeners: Vec::new(), by_listener: Mutex::default() }
     }
 
     /// The placement for the clients of a listener while these brokers are registered, and those absent.
@@ -59,7 +63,13 @@ impl Placements {
         match placements.get(listener) {
             Some(placement) if is_current(placement) => placement.clone(),
             before => {
-                let mut placement = Placement::new(registered, absent, listener, &self.own);
+                let options = self.listeners.iter().find(|one| one.name == listener);
+                let mut placement = match options.is_some_and(|one| one.is_balanced) {
+                    true => Placement::balanced(registered, absent, listener, &self.own),
+                    false => Placement::new(registered, absent, listener, &self.own),
+                };
+                placement.fallback =
+                    options.and_then(|one| balanced::fallback_broker(&self.own, one));
                 let earlier = before.iter().flat_map(|before| &before.brokers);
                 placement.earlier = earlier.map(|broker| broker.author.broker).collect();
                 let placement = Arc::new(placement);
@@ -82,13 +92,18 @@ pub(crate) fn serving(registered: &[BrokerInfo]) -> Vec<BrokerInfo> {
 pub(crate) struct Placement {
     registered: Arc<[BrokerInfo]>,
     absent: Arc<[BrokerInfo]>,
+    /// The registered ones as these clients see them.
+    shown: Arc<[BrokerInfo]>,
     /// Those that serve and have the listener, by id; at least one.
     brokers: Vec<BrokerInfo>,
     /// The same in the placement before this one.
     earlier: BTreeSet<BrokerId>,
     own: BrokerId,
+    fallback: Option<BrokerInfo>,
     /// This broker is drained, and others serve its clients.
     is_drained: bool,
+    /// This broker drains, and others serve at its address.
+    is_replaced: bool,
     /// Their zones, in order.
     zones: Vec<Az>,
     replicas: Arc<RankedBrokers>,
@@ -126,16 +141,42 @@ impl Placement {
         let others = reachable.iter().chain(absent.iter().filter(has_listener));
         let replicas = Arc::new(RankedBrokers::new(&brokers, others));
         Self {
+            shown: registered.clone(),
             registered,
             absent,
             brokers,
             earlier: BTreeSet::new(),
             own: own.author.broker,
+            fallback: None,
             is_drained,
+            is_replaced: false,
             zones,
             replicas,
             ranks: Mutex::default(),
         }
+    }
+
+    /// The same with one virtual broker for each address.
+    fn balanced(
+        registered: Arc<[BrokerInfo]>,
+        absent: Arc<[BrokerInfo]>,
+        listener: &str,
+        own: &BrokerInfo,
+    ) -> Self {
+        let shown = |brokers: &[BrokerInfo]| balanced::virtual_brokers(brokers, listener);
+        let shown_own = shown(std::slice::from_ref(own)).pop().expect("it has the listener");
+        let placement =
+            Self::new(shown(&registered).into(), shown(&absent).into(), listener, &shown_own);
+        let drains =
+            registered.iter().any(|one| one.draining && one.author.broker == own.author.broker);
+        let serves = |one: &BrokerInfo| one.author.broker == placement.own && !one.draining;
+        let is_replaced = drains && placement.brokers.iter().any(serves);
+        Self { registered, absent, is_replaced, ..placement }
+    }
+
+    /// Whether the clients of this broker should reconnect to the same address, to reach another one.
+    pub fn is_replaced(&self) -> bool {
+        self.is_replaced
     }
 
     /// Whether the clients of this broker should use others.
@@ -163,11 +204,16 @@ impl Placement {
         &self.brokers
     }
 
+    /// The virtual broker at the listener's fallback address.
+    pub fn fallback(&self) -> Option<&BrokerInfo> {
+        self.fallback.as_ref()
+    }
+
     /// The brokers that run and lead nothing, because they drain.
     pub fn leaving(&self) -> impl Iterator<Item = &BrokerInfo> {
         let is_shown =
             |one: &BrokerInfo| self.brokers.iter().any(|shown| shown.author == one.author);
-        self.registered.iter().filter(move |one| one.draining && !is_shown(one))
+        self.shown.iter().filter(move |one| one.draining && !is_shown(one))
     }
 
     /// The brokers that can be replicas: these, and those that are away.

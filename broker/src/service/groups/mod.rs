@@ -21,6 +21,7 @@ use tokio::time::Instant;
 
 use super::resolver::{AclOperation, Resolver};
 use super::{Access, Caller, TopicKey};
+use crate::context::Context;
 use crate::group::limits::LOAD_WAIT;
 use crate::group::{
     ConsumerGroupDescription, ConsumerHeartbeat, ConsumerLeave, ConsumerProgress, Coordinators,
@@ -34,11 +35,17 @@ use crate::group::{
 pub struct GroupService<'a> {
     coordinator: &'a GroupCoordinator,
     resolver: Resolver<'a>,
+    /// Set for a caller behind a load balancer, which sees virtual brokers as coordinators.
+    balanced: Option<&'a Context>,
 }
 
 impl<'a> GroupService<'a> {
-    pub(super) fn of(coordinator: &'a GroupCoordinator, resolver: Resolver<'a>) -> Self {
-        Self { coordinator, resolver }
+    pub(super) fn of(
+        coordinator: &'a GroupCoordinator,
+        resolver: Resolver<'a>,
+        balanced: Option<&'a Context>,
+    ) -> Self {
+        Self { coordinator, resolver, balanced }
     }
 
     /// The operations of a broker without security.
@@ -50,7 +57,7 @@ impl<'a> GroupService<'a> {
     ) -> Self {
         use std::sync::LazyLock;
         static OPEN: LazyLock<crate::security::BrokerSecurity> = LazyLock::new(Default::default);
-        Self::of(coordinator, Resolver { topics, access: Access::new(&OPEN, caller) })
+        Self::of(coordinator, Resolver { topics, access: Access::new(&OPEN, caller) }, None)
     }
 
     /// The caller.
@@ -68,9 +75,15 @@ impl<'a> GroupService<'a> {
         self.coordinator.reserve(self.caller().key(), bytes)
     }
 
-    /// The brokers that can coordinate groups at this moment.
+    /// The brokers that the caller sees as coordinators at this moment.
     pub fn coordinators(self) -> Coordinators {
-        self.coordinator.coordinators()
+        self.virtual_coordinators().map_or_else(|| self.coordinator.coordinators(), |shown| shown.0)
+    }
+
+    /// For a caller behind a load balancer: the virtual brokers, and the one that this broker is part of.
+    fn virtual_coordinators(self) -> Option<(Coordinators, BrokerId)> {
+        let placement = self.balanced?.placement(&self.caller().listener);
+        Some((Coordinators::among(placement.brokers().to_vec()), placement.own()))
     }
 
     /// The coordinator of a group, with its endpoint for the caller's listener.
@@ -205,7 +218,11 @@ impl<'a> GroupService<'a> {
     /// right to describe the cluster shows all of them.
     pub async fn list(self) -> Result<(Vec<ListedGroup>, Reservation), GroupError> {
         let deadline = Instant::now() + LOAD_WAIT;
-        let (mut groups, memory) = self.coordinator.list(self.caller().key(), deadline).await?;
+        let client = self.caller().key();
+        let (mut groups, memory) = match self.virtual_coordinators() {
+            Some(shown) => self.coordinator.list_of(shown, client, deadline).await?,
+            None => self.coordinator.list(client, deadline).await?,
+        };
         let access = self.resolver.or_cluster(AclOperation::Describe).access;
         groups.retain(|one| {
             access.permits(AclOperation::Describe, ResourceType::Group, one.id.as_str())

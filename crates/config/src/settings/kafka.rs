@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use ottla_model::{ClientAuth, ClientZones, HostPort, SecurityProtocol};
 
-use super::SaslMechanisms;
+use super::{NameList, SaslMechanisms};
 use crate::ByteSize;
 use crate::define::section;
 use crate::listeners::{ListenerAddresses, ListenerMap};
@@ -80,5 +80,22 @@ section! {
         /// Demand for client certificates by listener: `SASL_SSL:required`. Without an entry, an SSL
         /// listener has `tls.client_auth`, and a SASL_SSL listener asks for none.
         listener_client_auth: ListenerMap<ClientAuth> = "";
+    }
+}
+
+section! {
+    /// The addresses of brokers that have no lasting name of their own.
+    pub struct KafkaAddressing in "kafka" {
+        /// Listeners behind a load balancer, by name. Their clients see all brokers that advertise
+        /// one address as one broker, however many there are. Use the same value on all brokers.
+        balanced_listeners: NameList = "";
+        /// Lasting addresses that lead to a listener of any broker, by name:
+        /// `PLAINTEXT://ottla.prod.svc:9092`. Java and librdkafka clients see each as one more
+        /// broker without partitions, and so find the cluster when all brokers have new addresses.
+        fallback_addresses: ListenerAddresses<HostPort> = "";
+        /// Advertise IP addresses as names in this domain, so that one wildcard certificate covers
+        /// all brokers: with `prod.pod.cluster.local`, 10.0.1.7 becomes
+        /// `10-0-1-7.prod.pod.cluster.local`. Does not apply to `balanced_listeners`.
+        advertise_domain: Option<String> = "";
     }
 }

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use ottla_model::GroupMigration;
 
-pub use self::kafka::{Kafka, KafkaSecurity};
+pub use self::kafka::{Kafka, KafkaAddressing, KafkaSecurity};
 pub use self::ports::{Admin, NameList, Rpc, RpcTls};
 pub use self::security::{Audiences, Oauth, SaslMechanisms, Security, SuperUsers};
 pub use self::tls::Tls;
@@ -306,6 +306,7 @@ config! {
     node: Node,
     kafka: Kafka,
     kafka_security: KafkaSecurity,
+    kafka_addressing: KafkaAddressing,
     security: Security,
     oauth: Oauth,
     tls: Tls,

@@ -31,3 +31,8 @@ fn clients_see_consistent_leaders_stable_replicas_and_their_records() {
 fn users_and_rights_count_at_every_broker_and_outlast_failures() {
     assert_rules_hold(Subject::Rights);
 }
+
+#[test]
+fn clients_behind_load_balancers_do_not_notice_which_brokers_serve_them() {
+    assert_rules_hold(Subject::Balanced);
+}

@@ -10,6 +10,7 @@
 
 #![allow(clippy::print_stdout, reason = "the caller reads the findings")]
 
+mod balanced;
 mod client_view;
 mod copies;
 mod half_broken;
@@ -50,6 +51,8 @@ pub enum Subject {
     ClientView,
     /// Users and ACLs.
     Rights,
+    /// Clients behind load balancers.
+    Balanced,
 }
 
 struct Scenario {
@@ -61,13 +64,14 @@ struct Scenario {
 }
 
 impl Subject {
-    const ALL: [Self; 6] = [
+    const ALL: [Self; 7] = [
         Self::Copies,
         Self::Restores,
         Self::HalfBroken,
         Self::Identities,
         Self::ClientView,
         Self::Rights,
+        Self::Balanced,
     ];
 
     fn scenarios(self) -> &'static [Scenario] {
@@ -78,6 +82,7 @@ impl Subject {
             Self::Identities => identities::SCENARIOS,
             Self::ClientView => client_view::SCENARIOS,
             Self::Rights => rights::SCENARIOS,
+            Self::Balanced => balanced::SCENARIOS,
         }
     }
 }

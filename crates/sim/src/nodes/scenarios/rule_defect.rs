@@ -89,6 +89,8 @@ pub enum RuleDefect {
     RevocationNotShown,
     /// A starting node gets empty tables of users and ACLs.
     StoredRightsNotShown,
+    /// Brokers behind a load balancer show themselves, and forward nothing.
+    BalancerIgnored,
 }
 
 /// Whether the scenario's fault has begun. Some defects would break the cluster before it, in another way.

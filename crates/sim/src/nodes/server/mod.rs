@@ -160,6 +160,9 @@ impl Server {
             key_id_file: None,
             secret_file: None,
         });
+        if shared.rule_defect == Some(RuleDefect::BalancerIgnored) {
+            options.broker.listeners.iter_mut().for_each(|listener| listener.is_balanced = false);
+        }
         options.controller.snapshot_entries = place.snapshot_entries;
         options.archive_tail_pieces_max = place.archive_tail_pieces_max;
         let bare =

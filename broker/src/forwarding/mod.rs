@@ -1,0 +1,232 @@
+//! Requests about groups that arrive through a load balancer.
+//!
+//! Such a client cannot choose its broker, and a group has one coordinator. So the broker that receives the request
+//! forwards it over the node port, with the client's identity. The coordinator checks the client's rights and runs the
+//! API's handler. Admission and quotas apply where the client is connected.
+//!
+//! # Contract
+//!
+//! * A request is forwarded once. A receiver that does not coordinate the group answers NOT_COORDINATOR.
+//! * A request that cannot be forwarded, or has no reply, gets COORDINATOR_NOT_AVAILABLE. Clients retry after both.
+//! * The connection waits for the reply as for a handler, so its requests keep their order.
+//! * A request, while it is sent, and its replies are charged to the client's share of `group_requests`. A member that
+//!   waits for others holds none of it, because they need it.
+
+mod envelope;
+mod parts;
+
+use std::sync::{Arc, Weak};
+
+use async_trait::async_trait;
+use bytes::{Bytes, BytesMut};
+use futures_util::{StreamExt as _, stream};
+use kafka_protocol::messages::{
+    ApiKey, ConsumerGroupDescribeResponse, ConsumerGroupHeartbeatResponse, DeleteGroupsResponse,
+    DescribeGroupsResponse, HeartbeatResponse, JoinGroupResponse, LeaveGroupResponse,
+    OffsetCommitResponse, OffsetDeleteResponse, OffsetFetchResponse, SyncGroupResponse,
+};
+use kafka_protocol::protocol::Encodable;
+use ottla_control_api::BrokerInfo;
+use ottla_model::GroupId;
+use ottla_rpc::{GroupsService, Method, RpcError, Services};
+use ottla_storage::budget::Reservation;
+use ottla_wire::apis::{Api, ApiKind};
+use tokio::time::Instant;
+
+use self::envelope::Envelope;
+use self::parts::AboutGroups;
+use crate::group::limits::{FORWARDED_SENT_WITHIN, LOOKUPS_AT_ONCE, REBALANCE_TIMEOUT_MAX};
+use crate::group::{Coordinators, GroupError};
+use crate::request::text::text;
+use crate::request::{
+    HandlerFuture, PendingResponse, RequestContext, RequestMemory, ResponseMemory,
+};
+use crate::service::{Caller, Service, ServiceError, ServiceErrorKind};
+use crate::{api, limits};
+
+/// Starts a request: at its groups' coordinators if it has come through a load balancer, and otherwise here.
+pub(crate) fn start(scope: RequestContext<'_>, refusal: Option<ServiceError>) -> HandlerFuture<'_> {
+    let is_balanced = scope.service.context().options.is_balanced(&scope.caller.listener);
+    match router(scope.request.api.key).filter(|_| is_balanced && refusal.is_none()) {
+        Some(route) => route(scope),
+        None => api::start(scope, refusal),
+    }
+}
+
+/// The function that routes the requests of an API; `None` if any broker can answer them.
+fn router(key: ApiKey) -> Option<for<'a> fn(RequestContext<'a>) -> HandlerFuture<'a>> {
+    Some(match key {
+        ApiKey::JoinGroup => route::<JoinGroupResponse>,
+        ApiKey::SyncGroup => route::<SyncGroupResponse>,
+        ApiKey::Heartbeat => route::<HeartbeatResponse>,
+        ApiKey::LeaveGroup => route::<LeaveGroupResponse>,
+        ApiKey::ConsumerGroupHeartbeat => route::<ConsumerGroupHeartbeatResponse>,
+        ApiKey::OffsetCommit => route::<OffsetCommitResponse>,
+        ApiKey::OffsetFetch => route::<OffsetFetchResponse>,
+        ApiKey::OffsetDelete => route::<OffsetDeleteResponse>,
+        ApiKey::DescribeGroups => route::<DescribeGroupsResponse>,
+        ApiKey::ConsumerGroupDescribe => route::<ConsumerGroupDescribeResponse>,
+        ApiKey::DeleteGroups => route::<DeleteGroupsResponse>,
+        _ => return None,
+    })
+}
+
+fn route<A: AboutGroups>(scope: RequestContext<'_>) -> HandlerFuture<'_> {
+    let (context, api) = (scope.service.context(), scope.request.api);
+    let (coordinators, own) = (context.groups.coordinators(), context.options.node_id);
+    let is_elsewhere = |request: &A::Request| {
+        let mut groups = A::groups(request).map(|group| coordinators.of(&GroupId(text(group))));
+        groups.any(|found| found.is_ok_and(|broker| broker.author.broker != own))
+    };
+    // The handler reports a request that cannot be decoded.
+    if !scope.request.peek().is_some_and(|request| is_elsewhere(&request)) {
+        return api::start(scope, None);
+    }
+    let wait = match api.kind {
+        ApiKind::Rebalance => REBALANCE_TIMEOUT_MAX,
+        _ => limits::REQUEST_WAIT_MAX,
+    };
+    let deadline = Instant::now() + wait;
+    Box::pin(scope.respond_with_memory(move |service, caller, version, request| async move {
+        Forwarder { service, caller, api, version, coordinators, deadline }.all::<A>(request).await
+    }))
+}
+
+/// Takes the parts of one request to their coordinators.
+struct Forwarder<'a> {
+    service: &'a Service,
+    caller: &'a Caller,
+    api: &'static Api,
+    version: i16,
+    coordinators: Coordinators,
+    deadline: Instant,
+}
+
+impl Forwarder<'_> {
+    /// The response to a request, and its memory.
+    async fn all<A: AboutGroups>(&self, request: A::Request) -> (A, Option<Reservation>) {
+        let Some(mut memory) = self.service.groups(self.caller).reserve(0) else {
+            return (self.unavailable(request), None);
+        };
+        let replies = stream::iter(A::split(request)).map(|part| self.one::<A>(part));
+        let (mut replies, mut whole) = (replies.buffered(LOOKUPS_AT_ONCE), None::<A>);
+        while let Some((mut refusal, reply)) = replies.next().await {
+            let reply = reply.filter(|body| memory.try_grow(body.len()));
+            let response = reply.and_then(|mut body| A::decode(&mut body, self.version).ok());
+            let response = response.or_else(|| A::decode(&mut refusal, self.version).ok());
+            let response = response.expect("a refusal is a valid response");
+            match &mut whole {
+                Some(whole) => whole.append(response),
+                None => whole = Some(response),
+            }
+        }
+        (whole.expect("a forwarded request names a group"), Some(memory))
+    }
+
+    /// The bodies of the refusal of a part with one group, and of its response. Nothing of the part is kept meanwhile.
+    async fn one<A: AboutGroups>(&self, part: A::Request) -> (Bytes, Option<Bytes>) {
+        let group = A::groups(&part).next().map(|group| GroupId(text(group)));
+        let coordinator = group.and_then(|group| self.coordinators.of(&group).ok());
+        let body = self.encoded(&part);
+        let refusal = self.encoded(&self.unavailable::<A>(part)).unwrap_or_default();
+        let reply = match body {
+            Ok(body) => self.exchange(coordinator, body).await,
+            Err(error) => Err(error),
+        };
+        let (api, client) = (self.api.name, self.caller.address);
+        let reply = reply.inspect_err(|error| {
+            tracing::warn!(api, %client, %error, "cannot forward a request to its group's coordinator");
+        });
+        (refusal, reply.ok())
+    }
+
+    fn encoded(&self, message: &impl Encodable) -> Result<Bytes, RpcError> {
+        let mut body = BytesMut::new();
+        let encoded = message.encode(&mut body, self.version);
+        encoded.map(|()| body.freeze()).map_err(|error| RpcError::Refused(error.to_string()))
+    }
+
+    /// Sends a request to a coordinator. Without one, this broker gives the reason.
+    async fn exchange(
+        &self,
+        coordinator: Option<&BrokerInfo>,
+        body: Bytes,
+    ) -> Result<Bytes, RpcError> {
+        let unsent = |reason: &str| RpcError::Unreachable(reason.to_owned());
+        let within = self.deadline.checked_duration_since(Instant::now());
+        let within = within.ok_or_else(|| unsent("the request has timed out"))?;
+        let memory = self.service.groups(self.caller).reserve(body.len());
+        let memory = memory.ok_or_else(|| unsent("the memory for group requests is full"))?;
+        let envelope =
+            Envelope { caller: self.caller.clone(), api: self.api, version: self.version, body };
+        let own = self.service.context().options.node_id;
+        let Some(other) = coordinator.filter(|broker| broker.author.broker != own) else {
+            return Box::pin(answer(self.service, envelope)).await;
+        };
+        let peers = self.service.peers().ok_or_else(|| unsent("this broker has no node port"))?;
+        let (peers, request) = (peers.expecting(other.author.broker), envelope.encode());
+        drop(envelope);
+        let until_given_up = async {
+            ottla_env::delay(FORWARDED_SENT_WITHIN).await;
+            drop(memory);
+            // As the members that wait at this broker's own coordinator.
+            self.service.context().until_draining().await;
+        };
+        tokio::select! {
+            biased;
+            reply = Box::pin(peers.call(&other.profile.internal, Method::Forward, request, within)) => reply,
+            () = until_given_up => Err(RpcError::OutcomeUnknown("this broker stops".to_owned())),
+        }
+    }
+
+    fn unavailable<A: AboutGroups>(&self, request: A::Request) -> A {
+        A::refusal(request, self.version, &ServiceErrorKind::Group(GroupError::NotAvailable).into())
+    }
+}
+
+/// Runs the handler of a forwarded request, and returns the body of its response.
+async fn answer(service: &Service, envelope: Envelope) -> Result<Bytes, RpcError> {
+    let (mut caller, request) = envelope.open()?;
+    let (api, version) = (request.api, request.version);
+    if router(api.key).is_none() {
+        return Err(RpcError::Refused(format!("{} is not forwarded", api.name)));
+    }
+    let mut channel = service.open_channel(&caller);
+    let budget = service.context().budgets.responses.clone();
+    let responses = ResponseMemory::new(budget, caller.key(), channel.long_polls().clone());
+    let scope = RequestContext {
+        service,
+        caller: &mut caller,
+        request,
+        // The sender holds it.
+        memory: RequestMemory::default(),
+        responses: &responses,
+        channel: &mut channel,
+        fetch_session: &mut None,
+    };
+    let failed = |error: &dyn std::error::Error| RpcError::OutcomeUnknown(error.to_string());
+    let pending = api::start(scope, None).await.map_err(|error| failed(&error))?;
+    let PendingResponse::Response(response) = pending else {
+        unreachable!("only a Produce has no response");
+    };
+    let response = response.await.map_err(|error| failed(&error))?;
+    Ok(response.frame.into_body(api, version))
+}
+
+/// Answers the requests that other brokers forward, as long as the service exists.
+pub(crate) fn offer(services: &Services, service: &Arc<Service>) {
+    services.offer_groups(Arc::new(ForwardedRequests(Arc::downgrade(service))));
+}
+
+/// Weak, because the broker's parts hold the list of services.
+struct ForwardedRequests(Weak<Service>);
+
+#[async_trait]
+impl GroupsService for ForwardedRequests {
+    async fn forward(&self, request: Bytes) -> Result<Bytes, RpcError> {
+        let stopped = || RpcError::Unreachable("the broker has stopped".to_owned());
+        let service = self.0.upgrade().ok_or_else(stopped)?;
+        let envelope = Envelope::decode(&request);
+        answer(&service, envelope.map_err(|error| RpcError::Refused(error.to_string()))?).await
+    }
+}
