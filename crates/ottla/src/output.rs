@@ -202,8 +202,13 @@ pub fn print_json_with<T: Serialize>(
 
 /// The same for a [`JsonOutput`] with further keys beside it.
 pub fn print_document(output: &impl Serialize) -> Result<(), Failure> {
+    print(&json_text(output)?)
+}
+
+/// The text of such a document, with escapes for all that a terminal would act on.
+pub fn json_text(output: &impl Serialize) -> Result<String, Failure> {
     let text = serde_json::to_string_pretty(output).context("cannot encode the output as JSON")?;
-    print(&format!("{}\n", inert_json(&text)))
+    Ok(format!("{}\n", inert_json(&text)))
 }
 
 /// A value as JSON on one line, without the line end.

@@ -4,29 +4,17 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use clap::{Args, Subcommand};
-use kafka_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
-use kafka_protocol::messages::describe_client_quotas_request::ComponentData;
-use kafka_protocol::messages::{AlterClientQuotasRequest, DescribeClientQuotasRequest};
 use ottla_config::parse_size;
-use serde::Serialize;
 
 use crate::cli::args::NodeArgs;
 use crate::cli::change_report::ChangeReport;
 use crate::cli::examples::Examples;
 use crate::cli::topic::change::{cell, connect, print_change};
-use crate::client::cluster::{ClusterClient, check_code};
-use crate::client::kafka::text;
+use crate::client::cluster::ClusterClient;
+use crate::client::quotas::{EntityParts, LIST, QuotaRow, alter, alteration, quotas};
 use crate::exit::{Failure, NOT_FOUND};
 use crate::output::{OutputFormat, print, print_json, printable, table};
 use crate::runtime::block_on;
-
-const VERSION: i16 = 1;
-
-/// Kafka's ways to match a part of an entity.
-const MATCH_NAME: i8 = 0;
-const MATCH_DEFAULT: i8 = 1;
-
-const LIST: &str = "ottla quota list";
 
 const TYPES: [&str; 3] = ["user", "client-id", "ip"];
 const QUOTAS: [&str; 5] = [
@@ -79,10 +67,10 @@ pub enum QuotaCommand {
 pub struct QuotaEntityArgs {
     /// Part of the entity; TYPE is user, client-id or ip. A user and a client id can be combined.
     #[arg(long, value_name = "TYPE=NAME")]
-    name: Vec<String>,
+    pub name: Vec<String>,
     /// Part of the entity that stands for each user, client-id or ip without a quota of its own.
     #[arg(long, value_name = "TYPE")]
-    default: Vec<String>,
+    pub default: Vec<String>,
 }
 
 /// The quotas that `ottla quota set` sets.
@@ -119,17 +107,9 @@ pub struct DeleteQuotaArgs {
     node: NodeArgs,
 }
 
-/// Names by their types. `None` is the default entity.
-type EntityParts = BTreeMap<String, Option<String>>;
-
-#[derive(Serialize)]
-struct QuotaRow {
-    entity: EntityParts,
-    quotas: BTreeMap<String, f64>,
-}
-
 impl QuotaEntityArgs {
-    fn parts(&self) -> Result<EntityParts, Failure> {
+    /// The parts, of which there may be none.
+    pub fn parts(&self) -> Result<EntityParts, Failure> {
         let mut parts = EntityParts::new();
         let names = self.name.iter().map(|part| part.split_once('=').unwrap_or((part, "")));
         let defaults = self.default.iter().map(|kind| (kind.as_str(), None));
@@ -169,7 +149,8 @@ fn quota_name(text: &str) -> Result<String, Failure> {
     QUOTAS.contains(&name.as_str()).then_some(name).ok_or_else(unknown)
 }
 
-fn assignment(text: &str) -> Result<(String, f64), Failure> {
+/// Parses `QUOTA=VALUE`.
+pub fn assignment(text: &str) -> Result<(String, f64), Failure> {
     let (name, value) = text.split_once('=').unwrap_or((text, ""));
     let (name, value) = (quota_name(name)?, value.trim().trim_end_matches("/s"));
     let number = match value.parse::<f64>() {
@@ -194,37 +175,12 @@ pub fn run_quota(command: &QuotaCommand) -> Result<(), Failure> {
     }
 }
 
-/// The entities with these parts. `strict`: and with no other.
-async fn quotas(
-    client: &mut ClusterClient,
-    parts: &EntityParts,
-    strict: bool,
-) -> Result<Vec<QuotaRow>, Failure> {
-    let components = parts.iter().map(|(kind, name)| {
-        ComponentData::default()
-            .with_entity_type(text(kind))
-            .with_match_type(if name.is_some() { MATCH_NAME } else { MATCH_DEFAULT })
-            .with_match(name.as_deref().map(text))
-    });
-    let request = DescribeClientQuotasRequest::default().with_components(components.collect());
-    let response = client.read(VERSION, &request.with_strict(strict)).await?;
-    check_code("cannot read the quotas", response.error_code, &response.error_message)?;
-    let rows = response.entries.into_iter().flatten().map(|entry| QuotaRow {
-        entity: (entry.entity.into_iter())
-            .map(|part| (part.entity_type.to_string(), part.entity_name.map(|it| it.to_string())))
-            .collect(),
-        quotas: entry.values.into_iter().map(|one| (one.key.to_string(), one.value)).collect(),
-    });
-    let mut rows: Vec<QuotaRow> = rows.collect();
-    rows.sort_by(|a, b| a.entity.cmp(&b.entity));
-    Ok(rows)
-}
-
 fn shown_name(name: Option<&str>) -> &str {
     name.unwrap_or("<default>")
 }
 
-fn entity_text(parts: &EntityParts) -> String {
+/// An entity for people.
+pub fn entity_text(parts: &EntityParts) -> String {
     let parts =
         parts.iter().rev().map(|(kind, name)| format!("{kind}={}", shown_name(name.as_deref())));
     parts.collect::<Vec<_>>().join(",")
@@ -250,31 +206,6 @@ async fn list(entity: &QuotaEntityArgs, node: &NodeArgs) -> Result<(), Failure> 
         OutputFormat::Json => print_json("Quota", &rows),
         OutputFormat::Table => print(&quota_table(&rows)),
     }
-}
-
-/// The request that sets the quotas of a row, or that deletes them.
-fn alteration(row: &QuotaRow, remove: bool) -> AlterClientQuotasRequest {
-    let entity = row.entity.iter().map(|(kind, name)| {
-        EntityData::default()
-            .with_entity_type(text(kind))
-            .with_entity_name(name.as_deref().map(text))
-    });
-    let operations = row.quotas.iter().map(|(name, value)| {
-        OpData::default().with_key(text(name)).with_value(*value).with_remove(remove)
-    });
-    let entry = EntryData::default().with_entity(entity.collect()).with_ops(operations.collect());
-    AlterClientQuotasRequest::default().with_entries(vec![entry])
-}
-
-async fn alter(
-    client: &mut ClusterClient,
-    target: &str,
-    request: &AlterClientQuotasRequest,
-) -> Result<(), Failure> {
-    let response = client.change(VERSION, request, LIST).await?;
-    let result =
-        response.entries.first().ok_or_else(|| Failure::new("the broker reports no result"))?;
-    check_code(target, result.error_code, &result.error_message)
 }
 
 async fn set(args: &SetQuotaArgs) -> Result<(), Failure> {

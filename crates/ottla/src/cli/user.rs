@@ -1,37 +1,21 @@
 //! `ottla user`: the users that log in with a password, over the Kafka protocol (KIP-554).
-//!
-//! A password never leaves this process: brokers get it salted and hashed.
 
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use kafka_protocol::ResponseError;
-use kafka_protocol::messages::alter_user_scram_credentials_request::{
-    ScramCredentialDeletion, ScramCredentialUpsertion,
-};
-use kafka_protocol::messages::describe_user_scram_credentials_request::UserName;
-use kafka_protocol::messages::{
-    AlterUserScramCredentialsRequest, DescribeUserScramCredentialsRequest,
-};
 use ottla_model::ScramMechanism;
-use ottla_sasl::{new_salt, salted_password};
-use serde::Serialize;
 
 use crate::cli::args::NodeArgs;
 use crate::cli::change_report::ChangeReport;
 use crate::cli::examples::Examples;
 use crate::cli::topic::change::connect;
-use crate::client::cluster::{ClusterClient, check_code};
-use crate::client::kafka::text;
+use crate::client::cluster::ClusterClient;
+use crate::client::users::{CredentialRow, LIST, delete_user, set_password, users};
 use crate::credentials::secrets::{STANDARD_INPUT, ask, has_terminal, read_secret};
-use crate::exit::{Failure, NOT_FOUND, PARTLY_DONE};
+use crate::exit::{Failure, NOT_FOUND};
 use crate::output::{OutputFormat, confirm, print_json, print_rows, printable};
 use crate::runtime::block_on;
 
-const VERSION: i16 = 0;
-const NO_SUCH_USER: i16 = ResponseError::ResourceNotFound.code();
-
-const LIST: &str = "ottla user list";
 const NEW_PASSWORD_VARIABLE: &str = "OTTLA_NEW_PASSWORD";
 
 /// The examples in the help of `ottla user`.
@@ -116,20 +100,6 @@ pub struct DeleteUserArgs {
     node: NodeArgs,
 }
 
-#[derive(Serialize)]
-struct UserRow {
-    name: String,
-    credentials: Vec<CredentialRow>,
-}
-
-#[derive(Serialize)]
-struct CredentialRow {
-    mechanism: &'static str,
-    iterations: i32,
-    #[serde(skip)]
-    hash: ScramMechanism,
-}
-
 /// Runs a command about users.
 pub fn run_user(command: &UserCommand) -> Result<(), Failure> {
     match command {
@@ -141,25 +111,6 @@ pub fn run_user(command: &UserCommand) -> Result<(), Failure> {
         UserCommand::Alter(password) => block_on(alter(password)),
         UserCommand::Delete(args) => block_on(delete(args)),
     }
-}
-
-/// The user with this name, or all.
-async fn users(client: &mut ClusterClient, name: Option<&str>) -> Result<Vec<UserRow>, Failure> {
-    let asked = name.map(|name| vec![UserName::default().with_name(text(name))]);
-    let request = DescribeUserScramCredentialsRequest::default().with_users(asked);
-    let response = client.read(VERSION, &request).await?;
-    check_code("cannot read the users", response.error_code, &response.error_message)?;
-    let mut users = Vec::new();
-    for one in response.results.iter().filter(|one| one.error_code != NO_SUCH_USER) {
-        check_code(format_args!("user {}", one.user), one.error_code, &one.error_message)?;
-        let credentials = one.credential_infos.iter().filter_map(|info| {
-            let hash = ScramMechanism::of_code(info.mechanism)?;
-            Some(CredentialRow { mechanism: hash.name(), iterations: info.iterations, hash })
-        });
-        users.push(UserRow { name: one.user.to_string(), credentials: credentials.collect() });
-    }
-    users.sort_by(|a, b| a.name.cmp(&b.name));
-    Ok(users)
 }
 
 fn missing_user(name: &str) -> Failure {
@@ -214,7 +165,6 @@ async fn alter(args: &NewPasswordArgs) -> Result<(), Failure> {
     ChangeReport::done("alter", &args.name).print(args.node.output)
 }
 
-/// Stores the new password, and then deletes the credentials that still have the old one.
 async fn store_password(
     client: &mut ClusterClient,
     args: &NewPasswordArgs,
@@ -225,24 +175,11 @@ async fn store_password(
         true => old.is_empty() || had(hash).is_some(),
         false => args.mechanism.iter().any(|name| name.eq_ignore_ascii_case(hash.name())),
     };
-    let password = new_password(args)?;
-    let upsertions =
-        ScramMechanism::ALL.iter().copied().filter(|hash| is_wanted(*hash)).map(|hash| {
-            let kept = had(hash).and_then(|one| u16::try_from(one.iterations).ok());
-            let iterations =
-                args.iterations.or(kept).map_or(ottla_sasl::limits::ITERATIONS_MIN, u32::from);
-            let salt = new_salt();
-            let upsertion = ScramCredentialUpsertion::default()
-                .with_name(text(&args.name))
-                .with_mechanism(hash.code())
-                .with_iterations(iterations.cast_signed())
-                .with_salted_password(salted_password(hash, &password, &salt, iterations).into())
-                .with_salt(salt.into());
-            AlterUserScramCredentialsRequest::default().with_upsertions(vec![upsertion])
-        });
-    let deletions =
-        old.iter().filter(|one| !is_wanted(one.hash)).map(|one| deletion(&args.name, one));
-    change(client, &args.name, upsertions.chain(deletions).collect()).await
+    let wanted = ScramMechanism::ALL.iter().copied().filter(|hash| is_wanted(*hash)).map(|hash| {
+        let kept = had(hash).and_then(|one| u16::try_from(one.iterations).ok());
+        (hash, args.iterations.or(kept).map_or(ottla_sasl::limits::ITERATIONS_MIN, u32::from))
+    });
+    set_password(client, &args.name, &new_password(args)?, &wanted.collect::<Vec<_>>(), old).await
 }
 
 fn new_password(args: &NewPasswordArgs) -> Result<String, Failure> {
@@ -262,32 +199,6 @@ fn new_password(args: &NewPasswordArgs) -> Result<String, Failure> {
     }
 }
 
-fn deletion(name: &str, credential: &CredentialRow) -> AlterUserScramCredentialsRequest {
-    let deletion = ScramCredentialDeletion::default().with_name(text(name));
-    let deletion = deletion.with_mechanism(credential.hash.code());
-    AlterUserScramCredentialsRequest::default().with_deletions(vec![deletion])
-}
-
-/// Sends the requests in order. Kafka's protocol changes one credential of a user at a time.
-async fn change(
-    client: &mut ClusterClient,
-    name: &str,
-    requests: Vec<AlterUserScramCredentialsRequest>,
-) -> Result<(), Failure> {
-    for (done, request) in requests.iter().enumerate() {
-        let result = client.change(VERSION, request, LIST).await.and_then(|response| {
-            let result = response.results.first();
-            let result = result.ok_or_else(|| Failure::new("the broker reports no result"))?;
-            check_code(format_args!("user {name}"), result.error_code, &result.error_message)
-        });
-        result.map_err(|failure| match done {
-            0 => failure,
-            _ => failure.with_advice("one mechanism is already changed").with_code(PARTLY_DONE),
-        })?;
-    }
-    Ok(())
-}
-
 async fn delete(args: &DeleteUserArgs) -> Result<(), Failure> {
     let (name, unchanged) = (&args.name, "nothing was deleted");
     let mut client = connect(&args.node.address, args.dry_run).await?;
@@ -303,8 +214,7 @@ async fn delete(args: &DeleteUserArgs) -> Result<(), Failure> {
             if !args.yes {
                 confirm(&format!("This deletes the password of user {name}."), name, unchanged)?;
             }
-            let deletions = user.credentials.iter().map(|one| deletion(name, one));
-            change(&mut client, name, deletions.collect()).await?;
+            delete_user(&mut client, &user).await?;
             ChangeReport::done("delete", name)
         }
     };

@@ -2,9 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use kafka_protocol::ResponseError;
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
-use kafka_protocol::messages::{CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest};
+use kafka_protocol::messages::{
+    CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest, DescribeAclsResponse,
+};
 use ottla_authorizer::PatternFilter;
 use ottla_model::{
     AclBinding, AclOperation, AclPermission, AclResource, PatternType, Principal, ResourceType,
@@ -29,7 +32,21 @@ pub async fn describe_acls(
     resource: Option<(ResourceType, &str)>,
     pattern: PatternFilter,
 ) -> Result<BTreeSet<AclBinding>, Failure> {
-    let request = DescribeAclsRequest::default()
+    bindings(&client.read(VERSION, &description(resource, pattern)).await?)
+}
+
+/// All ACLs; `None` when the cluster has no authorization.
+pub async fn all_acls(client: &mut ClusterClient) -> Result<Option<BTreeSet<AclBinding>>, Failure> {
+    let response = client.read(VERSION, &description(None, PatternFilter::Any)).await?;
+    let is_enabled = response.error_code != ResponseError::SecurityDisabled.code();
+    is_enabled.then(|| bindings(&response)).transpose()
+}
+
+fn description(
+    resource: Option<(ResourceType, &str)>,
+    pattern: PatternFilter,
+) -> DescribeAclsRequest {
+    DescribeAclsRequest::default()
         .with_resource_type_filter(resource.map_or(ANY, |(kind, _)| kind.code()))
         .with_resource_name_filter(resource.map(|(_, name)| text(name)))
         .with_pattern_type_filter(match pattern {
@@ -40,8 +57,10 @@ pub async fn describe_acls(
         .with_principal_filter(None)
         .with_host_filter(None)
         .with_operation(ANY)
-        .with_permission_type(ANY);
-    let response = client.read(VERSION, &request).await?;
+        .with_permission_type(ANY)
+}
+
+fn bindings(response: &DescribeAclsResponse) -> Result<BTreeSet<AclBinding>, Failure> {
     check_code("cannot read the ACLs", response.error_code, &response.error_message)?;
     let acls = response.resources.iter().flat_map(|one| {
         one.acls.iter().map(|acl| {

@@ -155,6 +155,15 @@ impl NodeClient {
         matches!(answer, Ok(Ok(answer)) if answer.status == Some(200))
     }
 
+    /// Succeeds if the node is ready. It needs no login.
+    ///
+    /// # Errors
+    /// The node's reason, or why there is no answer.
+    pub async fn readiness(&self) -> Result<(), Failure> {
+        let answer = self.send(self.request(Method::GET, "/readyz")).await?;
+        self.read(&answer, |body| body.starts_with("ready").then_some(())).await
+    }
+
     /// The value in the body of a successful answer.
     async fn read<T>(
         &self,

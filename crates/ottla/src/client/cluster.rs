@@ -51,6 +51,11 @@ impl ClusterClient {
         Ok(client)
     }
 
+    /// The broker that gets the next request.
+    pub fn address(&self) -> &HostPort {
+        &self.addresses[0]
+    }
+
     /// Sends further requests to this broker, over a new connection.
     pub fn move_to(&mut self, broker: &HostPort) {
         self.idle.remove(broker);

@@ -13,6 +13,7 @@ use tokio::time::Instant;
 
 use crate::client::kafka::{KafkaClient, error_text};
 use crate::client::limits::{SASL_MESSAGES_MAX, SESSION_USED_PERCENT};
+use crate::client::users::UserRow;
 use crate::credentials::{self, LOGIN_FLAGS};
 use crate::exit::{DENIED, Failure};
 use crate::output::printable;
@@ -95,6 +96,33 @@ pub async fn renew(
         SaslOutcome::NotOffered(names) => Err(not_offered(client.address(), &names)),
         SaslOutcome::Refused(failure) => Err(failure),
     }
+}
+
+/// Whether a user logs in with a password, by each of its mechanisms that the listener offers. `None`: it offers none.
+pub async fn has_password(
+    broker: &HostPort,
+    user: &UserRow,
+    password: &str,
+) -> Result<Option<bool>, Failure> {
+    if !credentials::current().has_sasl {
+        return Ok(None);
+    }
+    let login =
+        ClientCredentials::Password { user: user.name.clone(), password: password.to_owned() };
+    let is_stored = |hash| user.credentials.iter().any(|one| one.hash == hash);
+    let mut verdict = None;
+    for mechanism in mechanisms_for(&login, credentials::current().kafka_tls.is_some()) {
+        // PLAIN is checked against any of the credentials.
+        if !mechanism.scram().map_or(verdict.is_none(), is_stored) {
+            continue;
+        }
+        match attempt(&mut KafkaClient::open(broker).await?, mechanism, &login).await? {
+            SaslOutcome::Accepted(_) => verdict = Some(true),
+            SaslOutcome::NotOffered(_) => {}
+            SaslOutcome::Refused(_) => return Ok(Some(false)),
+        }
+    }
+    Ok(verdict)
 }
 
 /// The error, if a broker that has closed a connection demands a login.

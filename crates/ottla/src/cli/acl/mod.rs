@@ -21,7 +21,8 @@ use crate::exit::{Failure, NOT_FOUND};
 use crate::output::{OutputFormat, confirm, counted, print, print_error, print_json, table};
 use crate::runtime::block_on;
 use check::CheckAclArgs;
-use selection::{AclSelection, principal};
+use selection::AclSelection;
+pub use selection::principal;
 
 /// The examples in the help of `ottla acl`.
 pub const EXAMPLES: &[Examples] = &[

@@ -3,12 +3,6 @@
 use std::collections::BTreeMap;
 
 use clap::Args;
-use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
-use kafka_protocol::messages::incremental_alter_configs_request::{
-    AlterConfigsResource, AlterableConfig,
-};
-use kafka_protocol::messages::{CreatePartitionsRequest, IncrementalAlterConfigsRequest};
-use kafka_protocol::protocol::StrBytes;
 use serde::Serialize;
 
 use super::TopicArg;
@@ -17,20 +11,10 @@ use super::create::{ConfigArg, config, topic_configs, without_unit};
 use crate::cli::args::NodeArgs;
 use crate::cli::change_report::ChangeReport;
 use crate::client::cluster::ClusterClient;
-use crate::client::kafka::topic_name;
-use crate::client::limits::CHANGE_TIMEOUT_MS;
-use crate::client::topics::{
-    TOPIC_RESOURCE, TopicConfigValue, TopicLayout, check_change, configs, describe_command,
-};
+use crate::client::topic_changes::{grow_topic, set_topic_configs};
+use crate::client::topics::{TopicConfigValue, TopicLayout, configs, describe_command};
 use crate::exit::{Failure, PARTLY_DONE};
 use crate::output::{OutputFormat, counted, print_error, printable, table};
-
-const INCREMENTAL_ALTER_CONFIGS_VERSION: i16 = 1;
-const CREATE_PARTITIONS_VERSION: i16 = 3;
-
-/// Kafka's operations on a config.
-const SET: i8 = 0;
-const DELETE: i8 = 1;
 
 /// What `ottla topic alter` changes.
 #[derive(Clone, Debug, Args)]
@@ -270,24 +254,8 @@ impl TopicAlteration {
         if self.configs.is_empty() {
             return Ok(());
         }
-        let configs = self.configs.iter().map(|config| {
-            AlterableConfig::default()
-                .with_name(StrBytes::from_string(config.name.clone()))
-                .with_config_operation(if config.after.is_some() { SET } else { DELETE })
-                .with_value(config.after.clone().map(StrBytes::from_string))
-        });
-        let resource = AlterConfigsResource::default()
-            .with_resource_type(TOPIC_RESOURCE)
-            .with_resource_name(StrBytes::from_string(name.to_owned()))
-            .with_configs(configs.collect());
-        let request = IncrementalAlterConfigsRequest::default()
-            .with_resources(vec![resource])
-            .with_validate_only(validate_only);
-        let describe = describe_command(name);
-        let response =
-            client.change(INCREMENTAL_ALTER_CONFIGS_VERSION, &request, &describe).await?;
-        let mut results = response.responses.iter();
-        results.try_for_each(|one| check_change(name, one.error_code, one.error_message.as_deref()))
+        let configs = self.configs.iter().map(|one| (one.name.as_str(), one.after.as_deref()));
+        set_topic_configs(client, name, configs, validate_only).await
     }
 
     async fn grow(
@@ -299,18 +267,7 @@ impl TopicAlteration {
         if self.partition_count.after == self.partition_count.before {
             return Ok(());
         }
-        let topic = CreatePartitionsTopic::default()
-            .with_name(topic_name(name))
-            .with_count(self.partition_count.after)
-            .with_assignments(None);
-        let request = CreatePartitionsRequest::default()
-            .with_topics(vec![topic])
-            .with_timeout_ms(CHANGE_TIMEOUT_MS)
-            .with_validate_only(validate_only);
-        let describe = describe_command(name);
-        let response = client.change(CREATE_PARTITIONS_VERSION, &request, &describe).await?;
-        let mut results = response.results.iter();
-        results.try_for_each(|one| check_change(name, one.error_code, one.error_message.as_deref()))
+        grow_topic(client, name, self.partition_count.after, validate_only).await
     }
 }
 

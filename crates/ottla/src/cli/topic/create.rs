@@ -4,10 +4,6 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use kafka_protocol::ResponseError;
-use kafka_protocol::messages::CreateTopicsRequest;
-use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
-use kafka_protocol::protocol::StrBytes;
 use ottla_config::{parse_duration, parse_size};
 
 use super::TopicArg;
@@ -15,14 +11,9 @@ use super::change::connect;
 use crate::cli::args::NodeArgs;
 use crate::cli::change_report::ChangeReport;
 use crate::cli::target::NodeAddress;
-use crate::client::kafka::topic_name;
-use crate::client::limits::CHANGE_TIMEOUT_MS;
-use crate::client::topics::{check_change, describe_command};
+use crate::client::topic_changes::{WantedTopic, create_topic};
+use crate::client::topics::describe_command;
 use crate::exit::Failure;
-
-const CREATE_TOPICS_VERSION: i16 = 7;
-
-const TOPIC_EXISTS: i16 = ResponseError::TopicAlreadyExists.code();
 
 /// The topic that `ottla topic create` makes.
 #[derive(Clone, Debug, Args)]
@@ -112,28 +103,14 @@ pub fn without_unit(name: &str, value: &str) -> String {
 /// Creates a topic.
 pub async fn create(args: &CreateTopicArgs) -> Result<(), Failure> {
     let (name, mut address) = (args.topic.name(), args.node.address.clone());
-    let configs = topic_configs(&args.config, &mut address)?.into_iter().map(|(name, value)| {
-        CreatableTopicConfig::default()
-            .with_name(StrBytes::from_string(name))
-            .with_value(Some(StrBytes::from_string(value)))
-    });
-    let topic = CreatableTopic::default()
-        .with_name(topic_name(name))
-        .with_num_partitions(args.partitions)
-        .with_replication_factor(args.replication_factor)
-        .with_configs(configs.collect());
-    let request = CreateTopicsRequest::default()
-        .with_topics(vec![topic])
-        .with_timeout_ms(CHANGE_TIMEOUT_MS)
-        .with_validate_only(args.dry_run);
+    let topic = WantedTopic {
+        name: name.to_owned(),
+        partitions: args.partitions,
+        replication_factor: args.replication_factor,
+        configs: topic_configs(&args.config, &mut address)?,
+    };
     let (mut client, describe) = (connect(&address, args.dry_run).await?, describe_command(name));
-    let mut exists = false;
-    for result in client.change(CREATE_TOPICS_VERSION, &request, &describe).await?.topics {
-        match result.error_code {
-            TOPIC_EXISTS => exists = true,
-            code => check_change(name, code, result.error_message.as_deref())?,
-        }
-    }
+    let exists = !create_topic(&mut client, &topic, args.dry_run).await?;
     if exists && !args.if_not_exists {
         return Err(Failure::new(format!(
             "topic {name} already exists; see `{describe}`, or pass --if-not-exists"

@@ -1,21 +1,16 @@
 //! `ottla topic delete`.
 
 use clap::Args;
-use kafka_protocol::messages::DeleteTopicsRequest;
 
 use super::TopicArg;
 use super::change::connect;
 use crate::cli::args::NodeArgs;
 use crate::cli::change_report::ChangeReport;
 use crate::client::cluster::ClusterClient;
-use crate::client::kafka::topic_name;
-use crate::client::limits::CHANGE_TIMEOUT_MS;
-use crate::client::topics::{TopicLayout, check_change, offset_ranges};
+use crate::client::topic_changes::delete_topic;
+use crate::client::topics::{TopicLayout, offset_ranges};
 use crate::exit::Failure;
 use crate::output::{confirm, counted};
-
-/// The last version with topics by name alone.
-const DELETE_TOPICS_VERSION: i16 = 5;
 
 /// The topic that `ottla topic delete` deletes.
 #[derive(Clone, Debug, Args)]
@@ -67,13 +62,7 @@ async fn delete_existing(args: &DeleteTopicArgs) -> Result<ChangeReport, Failure
         )?;
         layout.read_again(&mut client).await?;
     }
-    let request = DeleteTopicsRequest::default()
-        .with_topic_names(vec![topic_name(name)])
-        .with_timeout_ms(CHANGE_TIMEOUT_MS);
-    let response = client.change(DELETE_TOPICS_VERSION, &request, "ottla topic list").await?;
-    for result in response.responses {
-        check_change(name, result.error_code, result.error_message.as_deref())?;
-    }
+    delete_topic(&mut client, name).await?;
     Ok(ChangeReport::done("delete", name))
 }
 

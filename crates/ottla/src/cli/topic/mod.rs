@@ -24,6 +24,7 @@ use crate::runtime::block_on;
 use alter::{AddPartitionsArgs, AlterTopicArgs};
 use consume::ConsumeArgs;
 use create::CreateTopicArgs;
+pub use create::without_unit;
 use delete::DeleteTopicArgs;
 use describe::DescribeTopicArgs;
 use produce::ProduceArgs;
