@@ -46,7 +46,7 @@ use openraft::impls::BasicNode;
 use ottla_env::{Random, spawn_blocking};
 use ottla_format::node_identity::NodeIdentity;
 use ottla_model::{BrokerId, ClusterId, HostPort};
-use ottla_rpc::{Method, RpcError};
+use ottla_rpc::{Method, Peers, RpcError};
 use tokio::time::Instant;
 
 use super::data_dir::DataDirectory;
@@ -279,6 +279,21 @@ async fn announce(raft: &Raft, options: &ControllerOptions) -> Result<(), String
 fn member(introduction: &Introduction, address: &HostPort) -> (u64, BasicNode) {
     let address = MemberAddress { node: Some(introduction.node), address: address.clone() };
     (introduction.raft_id, BasicNode { addr: address.to_string() })
+}
+
+/// Asks a controller for the cluster in its files. It knows that long before it has loaded them.
+///
+/// # Errors
+/// The reason why it has not said.
+pub async fn cluster_of_controller(
+    peers: &Peers,
+    node: BrokerId,
+    address: &HostPort,
+) -> Result<Option<ClusterId>, String> {
+    let (peers, request) = (peers.expecting(node), encode_request(0, &IntroductionRequest));
+    let reply = peers.call(address, Method::Bootstrap, request, INTRODUCTION_DEADLINE).await;
+    let reply = decode_reply::<Introduction>(&reply.map_err(|error| error.to_string())?);
+    Ok(reply.map_err(|error| error.to_string())?.cluster)
 }
 
 async fn ask_for_introduction(

@@ -56,7 +56,7 @@ mod tests;
 pub use archive_control::ArchiveOptions;
 pub use bucket_control::BucketOptions;
 pub use error::StartError;
-pub use founding::ListedMember;
+pub use founding::{ListedMember, cluster_of_controller};
 pub use options::{CondemnedDelay, ControllerOptions};
 pub use own_history::{BucketMarks, Divergence, HistoryComparison, OwnHistory};
 pub use start_commands::StartCommandError;

@@ -48,7 +48,7 @@ pub use ottla_node::node_transport;
 pub use ottla_rpc::{NodeStream, NodeTransport, NodeTunnel};
 pub use ports::PortKind;
 pub use restore::{
-    ArchiveGaps, BackupReport, CopyProgress, LifeSign, OldCluster, OldState, Recommitted,
-    RestoreError, RestoreOutcome, RestorePlan, RestoreReport, RestoredDirectory, back_up, restore,
-    restore_without_missing,
+    ArchiveGaps, BackupReport, CopyProgress, LifeSign, NextStart, OldCluster, OldState,
+    Recommitted, RestoreError, RestoreOutcome, RestorePlan, RestoreReport, RestoredDirectory,
+    back_up, restore, restore_without_missing,
 };

@@ -101,7 +101,9 @@ async fn examples() -> Result<Vec<Example>> {
         for (at, line) in lines.into_iter().enumerate() {
             let is_plain = !NEEDS.iter().any(|word| line.contains(word));
             let stage = match line {
-                _ if line.contains("controller restore") => Stage::Lost,
+                _ if line.contains("controller restore") || page == "controller prepare" => {
+                    Stage::Lost
+                }
                 _ if line.contains("ottla server") => Stage::Start,
                 _ if SECURED_NOUNS.iter().any(|noun| page.starts_with(noun)) => Stage::Secured,
                 _ if page.is_empty() || (at == 0 && is_plain) => Stage::Fresh,

@@ -1,5 +1,6 @@
-//! `ottla topic` and `ottla group`, as an operator types them.
+//! `ottla topic`, `ottla group` and `ottla apply`, as an operator types them.
 
+mod apply;
 mod groups;
 mod records;
 mod topics;

@@ -1,5 +1,6 @@
 //! Restore, repair and sweep never turn a mistake or a small damage into a larger loss.
 
+mod prepare;
 mod repair;
 mod restore;
 

@@ -29,6 +29,7 @@
 
 mod backup;
 mod error;
+mod first_start;
 mod gaps;
 mod late_objects;
 mod liveness;
@@ -59,6 +60,7 @@ use ottla_rpc::NodeTransport;
 
 pub use backup::{BackupReport, back_up};
 pub use error::RestoreError;
+pub use first_start::NextStart;
 pub use gaps::ArchiveGaps;
 pub use liveness::LifeSign;
 use liveness::find_life_sign;

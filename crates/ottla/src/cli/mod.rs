@@ -1,6 +1,7 @@
 //! The command line. Each noun has a module with its arguments, its printing and its examples.
 
 mod acl;
+mod apply;
 mod args;
 mod change_report;
 mod cluster;
@@ -29,6 +30,8 @@ mod tests;
 mod topic;
 mod user;
 
+use std::path::PathBuf;
+
 use clap::{Command, CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
 
@@ -36,6 +39,7 @@ use crate::exit::Failure;
 use crate::output::{print, print_bytes};
 use crate::{deadline, program};
 use acl::AclCommand;
+use apply::{ApplyArgs, ExportArgs};
 use args::SettingArgs;
 use cluster::ClusterCommand;
 use config::ConfigCommand;
@@ -110,10 +114,19 @@ pub enum Subcommands {
     /// Manage the quotas of users, client ids and addresses.
     #[command(subcommand)]
     Quota(QuotaCommand),
+    /// Create and update topics, users, ACLs and quotas from files.
+    ///
+    /// The command validates and prints its plan before the first change. A second run changes
+    /// nothing, and only --prune deletes.
+    Apply(ApplyArgs),
+    /// Print all topics, users, ACLs and quotas in the format of `ottla apply`.
+    ///
+    /// Passwords cannot be exported.
+    Export(ExportArgs),
     /// Show a running cluster's status, health and cost.
     #[command(subcommand)]
     Cluster(ClusterCommand),
-    /// List, drain, undrain or forget brokers.
+    /// List, drain, undrain or forget brokers, and check a node's readiness.
     #[command(subcommand)]
     Node(NodeCommand),
     /// Show and change the controllers' Raft quorum.
@@ -176,6 +189,9 @@ pub enum Subcommands {
         /// Regenerate the pages instead of checking them.
         #[arg(long)]
         write: bool,
+        /// Write the man pages into this directory instead.
+        #[arg(long, value_name = "DIRECTORY", conflicts_with = "write")]
+        man: Option<PathBuf>,
     },
 }
 
@@ -188,6 +204,7 @@ fn all_examples() -> Vec<Examples> {
         user::EXAMPLES,
         acl::EXAMPLES,
         quota::EXAMPLES,
+        apply::EXAMPLES,
         profile::EXAMPLES,
         cluster::EXAMPLES,
         cluster::UPGRADE_EXAMPLES,
@@ -231,6 +248,8 @@ pub fn run(subcommand: Subcommands) -> Result<(), Failure> {
         Subcommands::User(command) => user::run_user(&command),
         Subcommands::Acl(command) => acl::run_acl(&command),
         Subcommands::Quota(command) => quota::run_quota(&command),
+        Subcommands::Apply(args) => apply::run_apply(&args),
+        Subcommands::Export(args) => apply::run_export(&args),
         Subcommands::Profile(command) => profile::run_profile(&command),
         Subcommands::Cluster(command) => cluster::run_cluster(&command),
         Subcommands::Node(command) => node::run_node(&command),
@@ -251,8 +270,9 @@ pub fn run(subcommand: Subcommands) -> Result<(), Failure> {
         Subcommands::Version => {
             print(&format!("ottla {} ({})\n", env!("CARGO_PKG_VERSION"), program::THIS.commit))
         }
-        Subcommands::Docs { write: true } => docs::write(command()),
-        Subcommands::Docs { write: false } => docs::check(command()),
+        Subcommands::Docs { man: Some(directory), .. } => docs::write_man(command(), &directory),
+        Subcommands::Docs { write: true, .. } => docs::write(command()),
+        Subcommands::Docs { write: false, .. } => docs::check(command()),
     }
 }
 

@@ -3,19 +3,21 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use ottla_broker::is_virtual;
 use ottla_env::delay;
 use ottla_http::{BrokerReport, ClusterReport};
-use ottla_model::HostPort;
+use ottla_model::{BrokerId, HostPort};
 use ottla_operations::progress;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use crate::cli::args::{DURATION, NodeArgs, duration, wait_time};
 use crate::cli::change_report::ChangeReport;
 use crate::cli::cluster_report::{brokers_table, report_of};
 use crate::cli::examples::Examples;
+use crate::cli::target::NodeAddress;
 use crate::client::admin::NodeClient;
 use crate::client::kafka::KafkaClient;
-use crate::exit::{Failure, NOT_FOUND, TIMED_OUT};
+use crate::exit::{Failure, NOT_FOUND, TIMED_OUT, UNHEALTHY};
 use crate::output::{OutputFormat, confirm, print, print_json};
 use crate::progress::with_progress;
 use crate::runtime::block_on;
@@ -24,6 +26,7 @@ use crate::runtime::block_on;
 pub const EXAMPLES: &[Examples] = &[
     ("ottla node", &["ottla node list", "ottla node drain 11 --wait", "ottla node undrain 11"]),
     ("ottla node list", &["ottla node list", "ottla node list -o json"]),
+    ("ottla node ready", &["ottla node ready", "ottla node ready --wait 2m --admin 10.0.0.1:9094"]),
     (
         "ottla node drain",
         &[
@@ -44,11 +47,26 @@ const DRAIN_WAIT: Duration = Duration::from_secs(30);
 /// The pause between two looks at a broker that drains.
 const DRAIN_PAUSE: Duration = Duration::from_millis(50);
 
+/// The same two for a node that is not ready yet.
+const READY_WAIT: Duration = Duration::from_secs(60);
+const READY_PAUSE: Duration = Duration::from_millis(500);
+
 /// The commands about a broker.
 #[derive(Debug, Subcommand)]
 pub enum NodeCommand {
     /// List the brokers. `ottla cluster nodes` lists the controllers too.
     List(NodeArgs),
+    /// Check one node's `/readyz`; exit 10 with the reason if it is not ready.
+    ///
+    /// This is the health check for containers. Unlike `ottla cluster health`, it ignores the
+    /// other nodes.
+    Ready {
+        /// Wait up to DURATION (60s if omitted) until the node is ready; exit 6 on timeout.
+        #[arg(long, value_name = DURATION, value_parser = duration)]
+        wait: Option<Option<Duration>>,
+        #[command(flatten)]
+        address: NodeAddress,
+    },
     /// Move a broker's clients to other brokers, for example before maintenance.
     ///
     /// The broker keeps running and commits the records that it has received. It serves clients
@@ -91,10 +109,29 @@ pub struct BrokerArgs {
     asked: NodeArgs,
 }
 
+async fn check_ready(address: &NodeAddress, wait: Option<Option<Duration>>) -> Result<(), Failure> {
+    let node = address.own_admin()?;
+    let deadline = wait.map(|given| Instant::now() + wait_time(given, READY_WAIT));
+    loop {
+        match (node.readiness().await, deadline) {
+            (Ok(()), _) => return print("ready\n"),
+            (Err(failure), _) if failure.is_denied() || failure.is_wrong_port() => {
+                return Err(failure);
+            }
+            (Err(failure), None) => return Err(failure.with_code(UNHEALTHY)),
+            (Err(failure), Some(deadline)) if Instant::now() + READY_PAUSE >= deadline => {
+                return Err(failure.with_code(TIMED_OUT));
+            }
+            (Err(_), Some(_)) => delay(READY_PAUSE).await,
+        }
+    }
+}
+
 /// Runs a command about a broker.
 pub fn run_node(command: &NodeCommand) -> Result<(), Failure> {
     let (order, broker, wait) = match command {
         NodeCommand::List(node) => return list(node),
+        NodeCommand::Ready { wait, address } => return block_on(check_ready(address, *wait)),
         NodeCommand::Drain { broker, dry_run: true, .. } => return dry_run("drain", broker),
         NodeCommand::Forget { broker, dry_run: true, .. } => return dry_run("forget", broker),
         NodeCommand::Drain { broker, wait, .. } => ("drain", broker, *wait),
@@ -197,7 +234,15 @@ async fn until_drained(node: &NodeClient, broker: i32) -> Result<(), Failure> {
     let mut client = KafkaClient::connect_to_suitable(&listeners).await?;
     loop {
         let metadata = client.brokers().await?;
-        if metadata.brokers.iter().all(|listed| listed.node_id.0 != broker) {
+        let is_drained =
+            match metadata.brokers.iter().all(|one| is_virtual(BrokerId(one.node_id.0))) {
+                // Behind a load balancer no broker is listed by its own id.
+                true => (node.cluster().await?.brokers.iter()).any(|one| {
+                    one.node != broker && one.state == "serving" && !one.endpoints.is_empty()
+                }),
+                false => metadata.brokers.iter().all(|listed| listed.node_id.0 != broker),
+            };
+        if is_drained {
             return Ok(());
         }
         delay(DRAIN_PAUSE).await;

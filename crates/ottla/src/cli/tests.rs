@@ -1,7 +1,5 @@
 //! The definition of the command line, and its examples.
 
-use std::path::PathBuf;
-
 use super::*;
 
 #[test]

@@ -2,6 +2,7 @@
 
 mod cost;
 mod health;
+mod round_trip;
 mod upgrade;
 
 use std::collections::BTreeMap;
@@ -41,6 +42,7 @@ pub const EXAMPLES: &[Examples] = &[
             "ottla cluster health --wait 2m --admin 10.0.0.1:9094 && echo continue",
         ],
     ),
+    ("ottla cluster test", &["ottla cluster test", "ottla cluster test --bootstrap 10.0.0.1:9092"]),
     (
         "ottla cluster cost",
         &[
@@ -75,6 +77,11 @@ pub enum ClusterCommand {
         #[arg(long, value_name = DURATION, value_parser = duration)]
         wait: Option<Option<Duration>>,
     },
+    /// Produce and consume one record through each broker; exit 10 if one fails.
+    ///
+    /// The command connects to the advertised addresses, as a Kafka client does. It creates a topic
+    /// whose name begins with `ottla-test-`, and deletes it.
+    Test(NodeArgs),
     /// Estimate the monthly cost of object store requests, storage and cross-zone traffic.
     ///
     /// The estimate is in US dollars for 30 days. It covers all nodes, or names those that it lacks.
@@ -122,6 +129,7 @@ pub fn run_cluster(command: &ClusterCommand) -> Result<(), Failure> {
                 OutputFormat::Json => print_json("Zone", &zones),
             }
         }
+        ClusterCommand::Test(node) => block_on(Box::pin(round_trip::test_cluster(node))),
         ClusterCommand::Cost(args) => run_cost(args.clone()),
         ClusterCommand::Upgrade(command) => run_upgrade(command),
         ClusterCommand::Health { node, wait } => check_health(node, *wait),

@@ -2,6 +2,7 @@
 
 mod new_cluster;
 mod places;
+mod prepare;
 mod rebuild;
 mod report;
 mod start_command;
@@ -23,6 +24,7 @@ use crate::progress::with_progress;
 use crate::runtime::block_on_threads;
 use new_cluster::{NewClusterArgs, restore_as_new};
 use places::open_store;
+use prepare::{PrepareArgs, prepare};
 use rebuild::{RestoreArgs, restore_in_place};
 
 /// The examples in the help of `ottla controller`.
@@ -39,6 +41,12 @@ pub const EXAMPLES: &[Examples] = &[
         &[
             "ottla controller backup ./backups",
             "ottla controller backup s3://backups/ottla --object-store s3://records/ottla",
+        ],
+    ),
+    (
+        "ottla controller prepare",
+        &[
+            "ottla controller prepare --config ottla.toml --restore && ottla server --config ottla.toml",
         ],
     ),
     (
@@ -83,6 +91,18 @@ pub enum ControllerCommand {
         #[command(flatten)]
         settings: SettingArgs,
     },
+    /// Check before a controller's start that its cluster is not lost; exit 10 if it is.
+    ///
+    /// Run it with the controller's settings before every start, as the Helm chart does. A cluster
+    /// is lost when the bucket holds it and all listed controllers have empty data directories.
+    /// The controller with the lowest id finds that out, and waits for all others to answer.
+    /// After a restore, run `ottla quorum fill`.
+    Prepare {
+        #[command(flatten)]
+        args: PrepareArgs,
+        #[command(flatten)]
+        settings: SettingArgs,
+    },
 }
 
 /// Runs a command for a controller's files.
@@ -91,6 +111,9 @@ pub fn run_controller(command: ControllerCommand) -> Result<(), Failure> {
         ControllerCommand::Backup { url, target } => {
             let config = target.store_settings()?;
             block_on_threads(async { Ok(back_up_to(&config, &url).await?) })?
+        }
+        ControllerCommand::Prepare { args, settings } => {
+            block_on_threads(prepare(&settings, &args))?
         }
         ControllerCommand::Restore { args, new_cluster, settings } => {
             match (&args.from, new_cluster.at) {

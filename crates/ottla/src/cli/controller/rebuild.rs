@@ -35,6 +35,13 @@ pub struct RestoreArgs {
     yes: bool,
 }
 
+impl RestoreArgs {
+    /// The flags of a restore that nobody watches.
+    pub fn unattended() -> Self {
+        Self { from: None, dry_run: false, without_missing: false, yes: true }
+    }
+}
+
 /// Restores the cluster in its own bucket, and returns the report.
 pub async fn restore_in_place(
     settings: &SettingArgs,

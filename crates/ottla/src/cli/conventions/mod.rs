@@ -71,7 +71,8 @@ pub const FLAG_ALIASES: &[(&str, &[&str])] = &[
 const TIMEOUT: &str = "timeout";
 
 /// Commands without an address that wait for an object store.
-const WAITING_FOR_A_STORE: [&str; 2] = ["ottla controller restore", "ottla object-store check"];
+const WAITING_FOR_A_STORE: [&str; 3] =
+    ["ottla controller restore", "ottla controller prepare", "ottla object-store check"];
 
 /// Commands that run as long as their input or their topic.
 const STREAMING: [&str; 2] = ["ottla topic produce", "ottla topic consume"];
@@ -155,7 +156,9 @@ fn lists_setting(command: &str, flag: &str) -> bool {
     let words: Vec<&str> = command.split(' ').skip(1).collect();
     let listed: &[&str] = match words[..] {
         ["server" | "config", ..] => return true,
-        ["controller", "restore"] => &["node-id", "controllers", "data-dir", "object-store"],
+        ["controller", "restore" | "prepare"] => {
+            &["node-id", "controllers", "data-dir", "object-store"]
+        }
         ["controller", ..] | ["object", "inspect"] => &["data-dir", "object-store"],
         ["fsck"] | ["merge" | "sweep", "run"] | ["object", "verify" | "orphans"] => {
             &["controllers", "data-dir", "object-store"]

@@ -51,6 +51,12 @@ pub fn write(root: Command) -> Result<(), Failure> {
     Ok(())
 }
 
+/// Writes one man page for each command.
+pub fn write_man(root: Command, directory: &Path) -> Result<(), Failure> {
+    clap_mangen::generate_to(root, directory)
+        .map_err(|error| Failure::new(format!("cannot write to {}: {error}", directory.display())))
+}
+
 /// Fails when a page is missing or stale.
 pub fn check(root: Command) -> Result<(), Failure> {
     let fresh = |name: &str, page: &String| {

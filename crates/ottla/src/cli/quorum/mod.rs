@@ -1,5 +1,6 @@
 //! `ottla quorum`: the members of the control plane.
 
+mod fill;
 mod learner;
 
 use clap::{Args, Subcommand};
@@ -27,6 +28,10 @@ pub const EXAMPLES: &[Examples] = &[
     ),
     ("ottla quorum promote", &["ottla quorum promote \"$RAFT_ID\""]),
     (
+        "ottla quorum fill",
+        &["ottla quorum fill --voters 1", "ottla quorum fill --voters 2 --wait 5m"],
+    ),
+    (
         "ottla quorum remove",
         &["ottla quorum remove \"$RAFT_ID\" --dry-run", "ottla quorum remove \"$RAFT_ID\" --yes"],
     ),
@@ -49,6 +54,11 @@ pub enum QuorumCommand {
     AddLearner(AddLearnerArgs),
     /// Promote a learner that has caught up to a voter.
     Promote(MemberArgs),
+    /// Promote learners until the given number of voters answers.
+    ///
+    /// Use this after a controller got a new disk, or after a restore. A learner replaces the
+    /// voter that has its node id. The command adds no voter beyond the number, and is safe to repeat.
+    Fill(fill::FillArgs),
     /// Permanently remove a controller from the quorum; asks for confirmation.
     ///
     /// Use this after a disk loss, for example. The controller cannot rejoin with its old data
@@ -87,6 +97,7 @@ pub fn run_quorum(command: &QuorumCommand) -> Result<(), Failure> {
             };
         }
         QuorumCommand::AddLearner(args) => return run_add_learner(args),
+        QuorumCommand::Fill(args) => return block_on(Box::pin(fill::fill(args))),
         QuorumCommand::Promote(member) => ("promote", member),
         QuorumCommand::Remove { member, dry_run: true, .. } => {
             let message = without_controller(&report_of(&member.node)?, member.raft_id)?;

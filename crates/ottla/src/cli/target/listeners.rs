@@ -41,6 +41,24 @@ impl NodeAddress {
         self.0.listeners().await?.admin().await
     }
 
+    /// The admin listener of the one node that is named, and never that of another node of its cluster.
+    ///
+    /// # Errors
+    /// For a target that names only brokers, or several nodes.
+    pub fn own_admin(&self) -> Result<NodeClient, Failure> {
+        let target = self.0.signed_in()?;
+        let given = target.given_addresses().map_or(&[][..], |given| &given.admin);
+        let is_by_settings = target.has_setting_flags() && !target.has_address_flag();
+        match given {
+            [only] if !is_by_settings => Ok(NodeClient(only.clone())),
+            _ if is_by_settings || (given.is_empty() && !target.has_address_flag()) => {
+                let mut own = own_listeners(target.load()?.config(), !is_by_settings);
+                Ok(NodeClient(own.admin.remove(0)))
+            }
+            _ => Err(Failure::of_usage("name one node: pass its admin address to --admin")),
+        }
+    }
+
     /// Asks for the state of the cluster.
     ///
     /// # Errors

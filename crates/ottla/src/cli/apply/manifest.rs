@@ -1,0 +1,363 @@
+//! The file of `ottla apply` and `ottla export`, and the state that it declares.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
+use std::io::{self, Read as _};
+use std::path::{Path, PathBuf};
+
+use ottla_authorizer::{is_matchable_host, supported_operations};
+use ottla_config::ByteSize;
+use ottla_control_api::topic_configs;
+use ottla_model::{
+    AclBinding, AclOperation, AclPermission, AclResource, PatternType, ResourceType,
+    ScramMechanism, decode_text,
+};
+use ottla_sasl::limits::{ITERATIONS_MAX, ITERATIONS_MIN};
+use serde::{Deserialize, Serialize};
+use serde_yaml_ng::{Deserializer, Value};
+
+use crate::cli::acl::principal;
+use crate::cli::quota::{QuotaEntityArgs, assignment, entity_text};
+use crate::cli::topic::without_unit;
+use crate::client::quotas::EntityParts;
+use crate::credentials::secrets::{STANDARD_INPUT, file_failure, read_secret};
+use crate::exit::Failure;
+
+/// The longest file: a hundred thousand topics with some configs each.
+const FILE_BYTES_MAX: u64 = 32 << 20;
+
+/// The keys whose values name something.
+const NAMES: [&str; 6] = ["name", "principal", "resourceName", "user", "clientId", "passwordFile"];
+
+/// One document. A kind without a list is not managed by it.
+#[derive(Debug, Default, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct Manifest {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub topics: Option<Vec<TopicEntry>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub users: Option<Vec<UserEntry>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub acls: Option<Vec<AclEntry>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub quotas: Option<Vec<QuotaEntry>>,
+}
+
+/// A topic.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+pub struct TopicEntry {
+    pub name: String,
+    pub partitions: Option<i32>,
+    /// Applies when the topic is created.
+    pub replication_factor: Option<i16>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub configs: BTreeMap<String, String>,
+}
+
+/// A user. Without a password it must exist, and stays as it is.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+pub struct UserEntry {
+    pub name: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub password_file: Option<PathBuf>,
+    #[serde(default)]
+    pub mechanisms: Vec<String>,
+    pub iterations: Option<u32>,
+}
+
+/// The ACLs of one principal on one resource.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+pub struct AclEntry {
+    pub principal: String,
+    pub permission: Option<String>,
+    pub host: Option<String>,
+    pub resource_type: String,
+    pub resource_name: Option<String>,
+    pub pattern_type: Option<String>,
+    pub operations: Vec<String>,
+}
+
+/// The quotas of one entity.
+#[derive(Debug, Default, Deserialize, Serialize)]
+#[serde(deny_unknown_fields, rename_all = "camelCase")]
+pub struct QuotaEntry {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub user: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub client_id: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ip: Option<String>,
+    /// The parts of the entity that stand for everybody without a quota of their own.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub default: Vec<String>,
+    pub limits: BTreeMap<String, String>,
+}
+
+/// A declared user. It has no `Debug`, because of its password.
+pub struct DeclaredUser {
+    pub password: Option<String>,
+    /// Empty: both, or those that the user has.
+    pub mechanisms: Vec<ScramMechanism>,
+    pub iterations: Option<u32>,
+}
+
+/// The content of all files, in the forms that brokers store. `None`: no file has that kind.
+#[derive(Default)]
+pub struct Declared {
+    pub topics: Option<BTreeMap<String, TopicEntry>>,
+    pub users: Option<BTreeMap<String, DeclaredUser>>,
+    pub acls: Option<BTreeSet<AclBinding>>,
+    pub quotas: Option<BTreeMap<EntityParts, BTreeMap<String, f64>>>,
+}
+
+impl Declared {
+    /// Reads files, and standard input for `-`.
+    pub fn read(paths: &[PathBuf]) -> Result<Self, Failure> {
+        let mut declared = Self::default();
+        for path in paths {
+            let text = read_file(path).map_err(|error| file_failure(path, error))?;
+            let directory = path.parent().unwrap_or(Path::new(""));
+            declared.add_text(&text, directory).map_err(|error| file_failure(path, error))?;
+        }
+        Ok(declared)
+    }
+
+    /// Adds the documents of a file. Password files are relative to its `directory`.
+    pub fn add_text(&mut self, text: &str, directory: &Path) -> Result<(), String> {
+        let mut is_empty = true;
+        for Manifest { topics, users, acls, quotas } in documents(text)? {
+            is_empty &= topics.is_none() && users.is_none() && acls.is_none() && quotas.is_none();
+            add_all("topics", topics, &mut self.topics, |all, entry| {
+                insert_once(all, entry.name.clone(), stored_topic(entry), Clone::clone)
+            })?;
+            add_all("users", users, &mut self.users, |all, entry| {
+                insert_once(all, entry.name.clone(), entry.declared(directory)?, Clone::clone)
+            })?;
+            add_all("acls", acls, &mut self.acls, |all, entry| {
+                entry.bindings().map(|acls| all.extend(acls))
+            })?;
+            add_all("quotas", quotas, &mut self.quotas, |all, entry| {
+                insert_once(all, entry.entity()?, entry.values()?, entity_text)
+            })?;
+        }
+        match is_empty {
+            true => {
+                Err("expected a list of topics, users, acls or quotas; see `ottla export`".into())
+            }
+            false => Ok(()),
+        }
+    }
+}
+
+fn read_file(path: &Path) -> Result<String, String> {
+    let mut bytes = Vec::new();
+    let read = match path == Path::new(STANDARD_INPUT) {
+        true => io::stdin().take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes),
+        false => {
+            File::open(path).and_then(|it| it.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes))
+        }
+    };
+    if read.map_err(|error| format!("cannot read the file: {error}"))? as u64 > FILE_BYTES_MAX {
+        return Err(format!("the file is larger than {}; split it", ByteSize(FILE_BYTES_MAX)));
+    }
+    decode_text(&bytes).map_err(|error| error.to_string())
+}
+
+/// Each document is read twice. Only the untyped form shows repeated keys and nulls, and merges `<<`. Only the typed
+/// one keeps lines for errors, and the spelling of a name such as `1.10`.
+fn documents(text: &str) -> Result<Vec<Manifest>, String> {
+    let mut manifests = Vec::new();
+    for (untyped, typed) in Deserializer::from_str(text).zip(Deserializer::from_str(text)) {
+        let value = Value::deserialize(untyped).map_err(|error| error.to_string())?;
+        if value.is_null() {
+            continue;
+        }
+        // A null is what an empty variable leaves in a template, and must not mean a default.
+        if let Some(place) = find(&value, "", &|_, value| value.is_null()) {
+            return Err(format!("{place} has no value: give it one, or remove it"));
+        }
+        let mut merged = value.clone();
+        merged.apply_merge().map_err(|error| error.to_string())?;
+        let is_respelled = |key: &str, value: &Value| NAMES.contains(&key) && !value.is_string();
+        if let Some(place) = find(&merged, "", &is_respelled).filter(|_| merged != value) {
+            return Err(format!("{place} must be quoted in a document with a merge key (<<)"));
+        }
+        let manifest = match merged == value {
+            true => Manifest::deserialize(typed),
+            false => serde_yaml_ng::to_string(&merged).and_then(|it| serde_yaml_ng::from_str(&it)),
+        };
+        manifests.push(manifest.map_err(|error| error.to_string())?);
+    }
+    Ok(manifests)
+}
+
+/// The first place at or below `place` whose key and value are wanted.
+fn find(value: &Value, place: &str, is_wanted: &impl Fn(&str, &Value) -> bool) -> Option<String> {
+    if is_wanted(place.rsplit('.').next().unwrap_or(place), value) {
+        return Some(place.trim_start_matches('.').to_owned());
+    }
+    match value {
+        Value::Sequence(items) => (items.iter().enumerate())
+            .find_map(|(at, item)| find(item, &format!("{place}[{at}]"), is_wanted)),
+        Value::Mapping(entries) => entries.iter().find_map(|(key, value)| {
+            find(value, &format!("{place}.{}", key.as_str().unwrap_or("?")), is_wanted)
+        }),
+        _ => None,
+    }
+}
+
+/// Adds the entries of a kind, and names the place of an error.
+fn add_all<Entry, All: Default>(
+    kind: &str,
+    entries: Option<Vec<Entry>>,
+    all: &mut Option<All>,
+    add: impl Fn(&mut All, Entry) -> Result<(), String>,
+) -> Result<(), String> {
+    let Some(entries) = entries else { return Ok(()) };
+    let all = all.get_or_insert_default();
+    let mut entries = entries.into_iter().enumerate();
+    entries
+        .try_for_each(|(at, entry)| add(all, entry).map_err(|why| format!("{kind}[{at}]: {why}")))
+}
+
+fn insert_once<K: Ord, V>(
+    all: &mut BTreeMap<K, V>,
+    key: K,
+    value: V,
+    show: impl Fn(&K) -> String,
+) -> Result<(), String> {
+    let name = show(&key);
+    match all.insert(key, value) {
+        None => Ok(()),
+        Some(_) => Err(format!("{name} is declared twice; keep one entry")),
+    }
+}
+
+/// The topic with its configs as brokers store them. The broker judges those that this release does not accept.
+fn stored_topic(mut topic: TopicEntry) -> TopicEntry {
+    for (name, value) in &mut topic.configs {
+        *value = without_unit(name, value);
+        let stored = topic_configs::check([(name.as_str(), Some(value.as_str()))]).ok();
+        if let Some(stored) = stored.and_then(|stored| stored.into_values().next()) {
+            *value = stored;
+        }
+    }
+    topic
+}
+
+/// The value of this name among all.
+fn one_of<T: std::fmt::Display>(
+    key: &str,
+    name: &str,
+    all: &[T],
+    of_name: fn(&str) -> Option<T>,
+) -> Result<T, String> {
+    of_name(name).ok_or_else(|| {
+        let all: Vec<String> = all.iter().map(T::to_string).collect();
+        format!("{key} has {name:?}; expected one of {}", all.join(", "))
+    })
+}
+
+impl UserEntry {
+    fn declared(&self, directory: &Path) -> Result<DeclaredUser, String> {
+        if self.name.is_empty() || self.name.starts_with("User:") {
+            return Err("name must be a user's name, without User:".to_owned());
+        }
+        if self.iterations.is_some_and(|count| !(ITERATIONS_MIN..=ITERATIONS_MAX).contains(&count))
+        {
+            return Err(format!("iterations must be from {ITERATIONS_MIN} to {ITERATIONS_MAX}"));
+        }
+        let mechanism = |name: &String| {
+            one_of("mechanisms", name, ScramMechanism::ALL, ScramMechanism::of_name)
+        };
+        let mechanisms = self.mechanisms.iter().map(mechanism).collect::<Result<_, _>>()?;
+        // With a directory, `-` is no standard input.
+        let path =
+            self.password_file.as_ref().map(|file| Path::new(".").join(directory).join(file));
+        let password = path.map(|path| read_secret(&path, "")).transpose();
+        let password = password.map_err(|failure| failure.to_string())?;
+        Ok(DeclaredUser { password, mechanisms, iterations: self.iterations })
+    }
+}
+
+impl AclEntry {
+    fn bindings(&self) -> Result<Vec<AclBinding>, String> {
+        let kind =
+            one_of("resourceType", &self.resource_type, ResourceType::ALL, ResourceType::of_name)?;
+        let name = match (&self.resource_name, kind) {
+            (Some(name), _) => name.as_str().into(),
+            (None, ResourceType::Cluster) => AclResource::CLUSTER_NAME.into(),
+            (None, _) => return Err("resourceName is missing; '*' stands for all".to_owned()),
+        };
+        let pattern = self.pattern_type.as_deref().unwrap_or("literal");
+        let pattern = one_of("patternType", pattern, PatternType::ALL, PatternType::of_name)?;
+        let permission = self.permission.as_deref().unwrap_or("allow");
+        let permission =
+            one_of("permission", permission, AclPermission::ALL, AclPermission::of_name)?;
+        let principal = principal(&self.principal).map_err(|failure| failure.to_string())?;
+        if self.operations.is_empty() {
+            return Err("operations is empty; list some, such as read or all".to_owned());
+        }
+        let binding = |operation: &String| {
+            Ok(AclBinding {
+                resource: AclResource { kind, pattern, name: Clone::clone(&name) },
+                principal: principal.clone(),
+                host: self.host.as_deref().unwrap_or(AclBinding::WILDCARD).into(),
+                operation: one_of(
+                    "operations",
+                    operation,
+                    AclOperation::ALL,
+                    AclOperation::of_name,
+                )?,
+                permission,
+            })
+        };
+        self.operations.iter().map(binding).collect()
+    }
+}
+
+/// The reason why an ACL could never match. Other tools store such ACLs, so only a new one is refused.
+pub fn flaw_of(
+    AclBinding { resource, principal, host, operation, .. }: &AclBinding,
+) -> Option<&'static str> {
+    let AclResource { kind, pattern, name } = resource;
+    let is_misplaced_star = match &**name == AclBinding::WILDCARD {
+        true => *pattern == PatternType::Prefixed,
+        false => *kind == ResourceType::Topic && name.contains('*'),
+    };
+    let is_supported =
+        *operation == AclOperation::All || supported_operations(*kind).contains(operation);
+    Some(match () {
+        () if principal.kind() != "User" => "a client's principal is User:NAME",
+        () if !is_matchable_host(host) => "host must be an IP address or '*'",
+        () if name.is_empty() => "resourceName is empty",
+        () if is_misplaced_star => "only a literal '*' is a wildcard; use patternType: prefixed",
+        () if *kind == ResourceType::Cluster && &**name != AclResource::CLUSTER_NAME => {
+            "the cluster needs no resourceName"
+        }
+        () if !is_supported => "this type of resource has no such operation",
+        () => return None,
+    })
+}
+
+impl QuotaEntry {
+    fn entity(&self) -> Result<EntityParts, String> {
+        let named = [("user", &self.user), ("client-id", &self.client_id), ("ip", &self.ip)];
+        let name =
+            named.iter().filter_map(|(kind, name)| Some(format!("{kind}={}", name.as_ref()?)));
+        let default = self.default.iter().map(|kind| kind.replace("clientId", "client-id"));
+        let parts = QuotaEntityArgs { name: name.collect(), default: default.collect() }.parts();
+        parts.ok().filter(|parts| !parts.is_empty()).ok_or_else(|| {
+            "name each of user, clientId and ip at most once, as a key or in the list default"
+                .into()
+        })
+    }
+
+    fn values(&self) -> Result<BTreeMap<String, f64>, String> {
+        let values = self.limits.iter().map(|(name, value)| assignment(&format!("{name}={value}")));
+        values.collect::<Result<_, _>>().map_err(|failure| failure.to_string())
+    }
+}

@@ -1,0 +1,116 @@
+//! Files, and their plans.
+
+use super::*;
+use crate::client::quotas::QuotaRow;
+use crate::client::users::{CredentialRow, UserRow};
+
+const STATE: &str = r#"
+topics:
+  - {name: orders, partitions: 3, replicationFactor: 1, configs: {retention.ms: 1d, preallocate: True}}
+  - {name: 1.10, partitions: 1, replicationFactor: 1}
+users: [{name: alice}]
+acls:
+  - {principal: alice, resourceType: topic, resourceName: orders, operations: [read, write]}
+  - {principal: "Group:old", resourceType: cluster, permission: deny, operations: [alter]}
+quotas:
+  - {user: "a\u202e\n", default: [clientId], limits: {producer_byte_rate: 1KiB, request_percentage: 12.5}}
+"#;
+
+fn declared(text: &str) -> Result<Declared, String> {
+    let mut declared = Declared::default();
+    declared.add_text(text, Path::new("/")).map(|()| declared)
+}
+
+fn present() -> Present {
+    let Declared { topics, acls, quotas, .. } = declared(STATE).unwrap();
+    let hash = ottla_model::ScramMechanism::Sha512;
+    let credentials = vec![CredentialRow { mechanism: hash.name(), iterations: 4_096, hash }];
+    let quotas = quotas.unwrap().into_iter().map(|(entity, quotas)| QuotaRow { entity, quotas });
+    let users = vec![UserRow { name: "alice".to_owned(), credentials }];
+    Present { topics: topics.unwrap(), users, acls, quotas: quotas.collect() }
+}
+
+/// The errors of a plan, and then its lines.
+fn plan(text: &str, prunes: bool) -> Vec<String> {
+    let plan = ApplyPlan::new(&declared(text).unwrap(), &present(), &BTreeSet::new(), prunes);
+    let lines = plan.steps.iter().flat_map(PlanStep::lines);
+    let lines = lines.map(|one| format!("{} {} {} {}", one.action, one.kind, one.name, one.detail));
+    plan.errors.iter().cloned().chain(lines).collect()
+}
+
+#[test]
+fn an_export_applies_without_a_change() {
+    let exported = yaml(&present().into_manifest()).unwrap();
+    assert!(exported.split('\n').all(|line| printable(line) == line), "{exported}");
+    assert_eq!(plan(&exported, true), [""; 0], "{exported}");
+    assert_eq!(plan(STATE, true), [""; 0]);
+}
+
+#[test]
+fn only_prune_deletes_and_only_of_the_listed_kinds() {
+    let text = "topics: [{name: orders, partitions: 4, configs: {retention.ms: 1h}}]";
+    let changes = [
+        "update topic orders partitions: 3 -> 4",
+        "update config orders retention.ms: 86400000 -> 3600000",
+    ];
+    assert_eq!(plan(text, false), changes);
+    let pruned = [
+        changes[0],
+        "delete config orders preallocate: true -> (default)",
+        changes[1],
+        "delete topic 1.10 with all its records",
+    ];
+    assert_eq!(plan(text, true), pruned);
+    assert_eq!(plan("users: []", true), ["delete user alice "]);
+    assert_eq!(plan("acls: []\nquotas: []", true).len(), 4);
+}
+
+#[test]
+fn documents_add_up_and_keys_can_be_merged() {
+    let text =
+        "topics: [&a {name: a, partitions: 2}, {<<: *a, name: b}]\n---\n---\ntopics: [{name: c}]";
+    let expected =
+        ["create topic a 2 partitions", "create topic b 2 partitions", "create topic c "];
+    assert_eq!(plan(text, false), expected);
+}
+
+#[test]
+fn an_impossible_change_is_an_error_of_the_plan() {
+    let acl = |rest| format!("acls: [{{principal: a, resourceType: topic, {rest}}}]");
+    for (text, error) in [
+        ("topics: [{name: orders, partitions: 2}]".to_owned(), "cannot shrink to 2"),
+        ("users: [{name: bob}]".to_owned(), "give it a passwordFile"),
+        (acl("resourceName: 'a*', operations: [read]"), "only a literal '*'"),
+        (acl("resourceName: a, host: example.com, operations: [read]"), "an IP address"),
+        (acl("resourceName: a, operations: [cluster-action]"), "no such operation"),
+    ] {
+        assert!(plan(&text, false)[0].contains(error), "{text}: {:?}", plan(&text, false));
+    }
+}
+
+#[test]
+fn a_bad_file_is_refused_with_its_place() {
+    for (text, error) in [
+        ("", "expected a list of topics"),
+        ("# nothing\n{}", "expected a list of topics"),
+        (
+            "topics: [{name: 1.10}, &a {name: a}, {<<: *a, name: b}]",
+            "topics[0].name must be quoted",
+        ),
+        ("topics:\n", "topics has no value"),
+        ("topics:\n- name: a\n  partition: 3", "unknown field `partition`"),
+        ("topics:\n- name: a\n  partitions: many", "line 3"),
+        ("topics: [{name: a}, {name: a}]", "topics[1]: a is declared twice"),
+        ("topics: [{name: a, configs: {x: 1, x: 2}}]", "duplicate entry"),
+        ("users: [{name: a, password: secret}]", "unknown field `password`"),
+        ("users: [{name: a, passwordFile: missing}]", "users[0]: /missing: cannot read"),
+        ("users: [{name: a, mechanisms: [PLAIN]}]", "expected one of SCRAM-SHA-256"),
+        ("quotas: [{user: , clientId: a, limits: {}}]", "quotas[0].user has no value"),
+        ("quotas: [{limits: {producer_byte_rate: 1}}]", "quotas[0]: name each of"),
+        ("quotas: [{user: a, limits: {rate: 1}}]", "unknown quota rate"),
+        ("acls: [{principal: a, resourceType: topic, operations: [read]}]", "resourceName is"),
+    ] {
+        let found = declared(text).err().unwrap_or_default();
+        assert!(found.contains(error), "{text}: {found}");
+    }
+}

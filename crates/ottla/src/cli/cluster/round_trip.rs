@@ -1,0 +1,97 @@
+//! `ottla cluster test`: one record through each broker, at the address that it advertises.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use ottla_env::Random;
+use ottla_model::HostPort;
+use serde::Serialize;
+use tokio::time::{Instant, timeout};
+
+use crate::cli::args::NodeArgs;
+use crate::client::cluster::{ClusterClient, RetryTimer, broker_addresses};
+use crate::client::kafka::KafkaClient;
+use crate::client::reader::TopicReader;
+use crate::client::topic_changes::{WantedTopic, create_topic, delete_topic};
+use crate::client::topics::TopicLayout;
+use crate::client::writer::TopicWriter;
+use crate::deadline;
+use crate::exit::{Failure, UNHEALTHY};
+use crate::output::{OutputFormat, print_json, print_rows};
+
+/// The time for one broker, with the retries of its write and its read.
+const ROUND_TRIP_MAX: Duration = Duration::from_secs(60);
+
+#[derive(Serialize)]
+struct RoundTrip {
+    broker: i32,
+    address: String,
+    milliseconds: u128,
+}
+
+/// Tests all brokers on a topic of its own, which it deletes.
+pub async fn test_cluster(node: &NodeArgs) -> Result<(), Failure> {
+    let mut first = node.address.announced_broker().await?;
+    let brokers = broker_addresses(&first.brokers().await?);
+    let mut client = ClusterClient::open(first).await?;
+    let topic = WantedTopic {
+        name: format!("ottla-test-{:016x}", Random::system().u64()),
+        partitions: i32::try_from(brokers.len()).map_err(Failure::new)?,
+        replication_factor: -1,
+        configs: Vec::new(),
+    };
+    if !create_topic(&mut client, &topic, false).await? {
+        return Err(Failure::new(format!("topic {} exists; rerun the command", topic.name)));
+    }
+    let (mut trips, mut errors) = (Vec::new(), Vec::new());
+    for (partition, (broker, address)) in (0..).zip(brokers) {
+        let (began, within) = (Instant::now(), deadline::within(ROUND_TRIP_MAX));
+        let trip = timeout(within, Box::pin(round_trip(&address, &topic.name, partition))).await;
+        match trip.unwrap_or_else(|_| Err(deadline::no_answer(&address, ROUND_TRIP_MAX))) {
+            Ok(()) => {
+                let (address, milliseconds) = (address.to_string(), began.elapsed().as_millis());
+                trips.push(RoundTrip { broker, address, milliseconds });
+            }
+            Err(failure) => errors.push(format!("broker {broker}: {failure}")),
+        }
+    }
+    let deleted = delete_topic(&mut client, &topic.name).await;
+    errors.extend(deleted.err().map(|failure| format!("the test's topic remains: {failure}")));
+    match node.output {
+        OutputFormat::Json => print_json("RoundTrip", &trips)?,
+        OutputFormat::Table => {
+            let row = |one: &RoundTrip| {
+                [one.broker.to_string(), one.address.clone(), one.milliseconds.to_string()]
+            };
+            print_rows([">BROKER", "ADDRESS", ">MILLISECONDS"], trips.iter().map(row))?;
+        }
+    }
+    match errors.is_empty() {
+        true => Ok(()),
+        false => Err(Failure::of_lines(&errors).with_code(UNHEALTHY)),
+    }
+}
+
+/// Writes the first record of a partition, and reads it.
+async fn round_trip(broker: &HostPort, topic: &str, partition: i32) -> Result<(), Failure> {
+    let connect = async || {
+        ClusterClient::open(KafkaClient::connect(std::slice::from_ref(broker)).await?).await
+    };
+    let (mut client, mut retries) = (connect().await?, RetryTimer::start());
+    // This broker's view may lack the topic.
+    while let Err(failure) = TopicLayout::read(&mut client, topic).await {
+        retries.pause(failure).await?;
+    }
+    let value = Bytes::from(format!("through {broker}"));
+    let records = [(partition, vec![(None, value.clone())])];
+    TopicWriter::new(connect().await?, topic).write(records.into()).await?;
+    let (mut reader, mut is_same) = (TopicReader::new(topic, [(partition, 0..1)].into()), false);
+    while !reader.is_done() {
+        let polled = reader.poll(&mut client, |_, record| {
+            is_same = record.value == Some(&value);
+            Ok(true)
+        });
+        polled.await?;
+    }
+    is_same.then_some(()).ok_or_else(|| Failure::new("the record that was read is another one"))
+}
