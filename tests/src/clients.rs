@@ -8,7 +8,7 @@ use ottla_env::delay;
 use tokio::time::Instant;
 
 use crate::history::{self, ProducerKind};
-use crate::load::{Load, LoadOptions};
+use crate::load::{ATTEMPTS_MAX, Load, LoadOptions};
 use crate::real_clients::{self, OFFERED_PER_SECOND, RealClients};
 use crate::{Scratch, topic};
 
@@ -28,6 +28,7 @@ const OPTIONS: LoadOptions = LoadOptions {
     padding_max: 600,
     response_timeout: Duration::from_secs(150),
     finish_within: Duration::from_secs(60),
+    attempts_max: ATTEMPTS_MAX,
 };
 /// Topic of [`Clients::start_bulk`].
 const BULK: &str = "bulk";

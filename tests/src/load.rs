@@ -27,8 +27,8 @@ const STORED_BEFORE: i16 = 46;
 const NO_IDENTITY_YET: [i16; 2] = [7, 41];
 /// INVALID_PRODUCER_EPOCH, UNKNOWN_PRODUCER_ID: a resend cannot help.
 const FATAL: [i16; 2] = [47, 59];
-/// Attempts of a batch, at most; more mean that it is stuck.
-const ATTEMPTS_MAX: u32 = 300;
+/// The default of [`LoadOptions::attempts_max`].
+pub const ATTEMPTS_MAX: u32 = 300;
 /// Records of a batch, at most.
 const RECORDS_MAX: u64 = 12;
 /// The timestamp of every record.
@@ -45,6 +45,8 @@ pub struct LoadOptions {
     pub response_timeout: Duration,
     /// After [`Load::stop`], producers that retry have this long to be acknowledged.
     pub finish_within: Duration,
+    /// Attempts of a batch, at most; more mean that it is stuck.
+    pub attempts_max: u32,
 }
 
 impl Default for LoadOptions {
@@ -55,6 +57,7 @@ impl Default for LoadOptions {
             padding_max: 600,
             response_timeout: RESPONSE_WITHIN,
             finish_within: FINISH_WITHIN,
+            attempts_max: ATTEMPTS_MAX,
         }
     }
 }
@@ -263,7 +266,7 @@ impl Producer {
         self.prepare_retry(position);
         let Pending { number, attempt, sequence, .. } = self.window[position];
         ensure!(
-            attempt < ATTEMPTS_MAX,
+            attempt < self.options.attempts_max,
             "producer {} ({:?}): batch {number} (sequence {sequence}): {outcome:?} again",
             self.number,
             self.kind

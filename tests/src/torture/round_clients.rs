@@ -43,6 +43,8 @@ const RAW_OPTIONS: LoadOptions = LoadOptions {
     padding_max: 600,
     response_timeout: Duration::from_secs(120),
     finish_within: Duration::from_secs(90),
+    // Without a quorum every attempt is refused at once. At this pace, these last as long as the response timeout.
+    attempts_max: 1_500,
 };
 /// Delay of the second reader, which begins with records to catch up on.
 const LATE_READER: Duration = Duration::from_secs(5);
