@@ -159,9 +159,9 @@ async fn the_examples_start_a_server_work_on_a_fresh_one_and_restore_it() -> Res
     machine.enter_new_directory("lost")?;
     write_settings(&machine)?;
     machine.variables.push(("TIME", "0s".to_owned()));
-    for example in of(&examples, Stage::Lost) {
+    for (at, example) in of(&examples, Stage::Lost).enumerate() {
         match example.line.contains("ottla server") {
-            true => stop(machine.serve("restored", &example.line).await?).await?,
+            true => stop(machine.serve(&format!("restored-{at}"), &example.line).await?).await?,
             false => drop(machine.run(&example.line).await?),
         }
     }

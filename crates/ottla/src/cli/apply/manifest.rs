@@ -34,7 +34,7 @@ const NAMES: [&str; 6] = ["name", "principal", "resourceName", "user", "clientId
 #[serde(deny_unknown_fields)]
 pub struct Manifest {
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub topics: Option<Vec<TopicEntry>>,
+    pub topics: Option<Vec<DeclaredTopic>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub users: Option<Vec<UserEntry>>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -46,7 +46,7 @@ pub struct Manifest {
 /// A topic.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
-pub struct TopicEntry {
+pub struct DeclaredTopic {
     pub name: String,
     pub partitions: Option<i32>,
     /// Applies when the topic is created.
@@ -107,7 +107,7 @@ pub struct DeclaredUser {
 /// The content of all files, in the forms that brokers store. `None`: no file has that kind.
 #[derive(Default)]
 pub struct Declared {
-    pub topics: Option<BTreeMap<String, TopicEntry>>,
+    pub topics: Option<BTreeMap<String, DeclaredTopic>>,
     pub users: Option<BTreeMap<String, DeclaredUser>>,
     pub acls: Option<BTreeSet<AclBinding>>,
     pub quotas: Option<BTreeMap<EntityParts, BTreeMap<String, f64>>>,
@@ -237,7 +237,7 @@ fn insert_once<K: Ord, V>(
 }
 
 /// The topic with its configs as brokers store them. The broker judges those that this release does not accept.
-fn stored_topic(mut topic: TopicEntry) -> TopicEntry {
+fn stored_topic(mut topic: DeclaredTopic) -> DeclaredTopic {
     for (name, value) in &mut topic.configs {
         *value = without_unit(name, value);
         let stored = topic_configs::check([(name.as_str(), Some(value.as_str()))]).ok();

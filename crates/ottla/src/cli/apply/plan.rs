@@ -8,7 +8,7 @@ use ottla_model::{AclBinding, ScramMechanism};
 use ottla_sasl::limits::ITERATIONS_MIN;
 use serde::Serialize;
 
-use super::manifest::{Declared, DeclaredUser, TopicEntry, flaw_of};
+use super::manifest::{Declared, DeclaredTopic, DeclaredUser, flaw_of};
 use super::present::Present;
 use crate::cli::quota::entity_text;
 use crate::client::acls::{create_acls, delete_acls};
@@ -155,8 +155,8 @@ impl ApplyPlan {
 
     fn add_topics(
         &mut self,
-        topics: &BTreeMap<String, TopicEntry>,
-        present: &BTreeMap<String, TopicEntry>,
+        topics: &BTreeMap<String, DeclaredTopic>,
+        present: &BTreeMap<String, DeclaredTopic>,
     ) {
         for (name, topic) in topics {
             match present.get(name) {
@@ -173,7 +173,7 @@ impl ApplyPlan {
         self.deletions.extend(others.cloned().map(PlanStep::DeleteTopic));
     }
 
-    fn add_alteration(&mut self, topic: &TopicEntry, old: &TopicEntry) {
+    fn add_alteration(&mut self, topic: &DeclaredTopic, old: &DeclaredTopic) {
         let name = topic.name.clone();
         match old.partitions.zip(topic.partitions) {
             Some((before, after)) if after > before => {

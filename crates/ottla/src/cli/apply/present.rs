@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use kafka_protocol::messages::MetadataRequest;
 use ottla_model::AclBinding;
 
-use super::manifest::{AclEntry, Declared, Manifest, QuotaEntry, TopicEntry, UserEntry};
+use super::manifest::{AclEntry, Declared, DeclaredTopic, Manifest, QuotaEntry, UserEntry};
 use crate::client::acls::all_acls;
 use crate::client::cluster::ClusterClient;
 use crate::client::quotas::{EntityParts, QuotaRow, quotas};
@@ -17,7 +17,7 @@ use crate::exit::Failure;
 #[derive(Debug, Default)]
 pub struct Present {
     /// Without internal ones.
-    pub topics: BTreeMap<String, TopicEntry>,
+    pub topics: BTreeMap<String, DeclaredTopic>,
     pub users: Vec<UserRow>,
     /// `None`: the cluster has no authorization.
     pub acls: Option<BTreeSet<AclBinding>>,
@@ -69,8 +69,8 @@ impl Present {
 /// All topics. Only the `wanted` ones have their configs.
 async fn topics(
     client: &mut ClusterClient,
-    wanted: Option<&BTreeMap<String, TopicEntry>>,
-) -> Result<BTreeMap<String, TopicEntry>, Failure> {
+    wanted: Option<&BTreeMap<String, DeclaredTopic>>,
+) -> Result<BTreeMap<String, DeclaredTopic>, Failure> {
     let request = MetadataRequest::default().with_topics(None);
     let mut topics = BTreeMap::new();
     for topic in client.read(METADATA_VERSION, &request).await?.topics {
@@ -86,7 +86,7 @@ async fn topics(
         }
         let own = all?.into_iter().filter(|(_, config)| config.is_own());
         let replicas = topic.partitions.first().map_or(1, |first| first.replica_nodes.len());
-        let entry = TopicEntry {
+        let entry = DeclaredTopic {
             name: name.clone(),
             partitions: i32::try_from(topic.partitions.len()).ok(),
             replication_factor: i16::try_from(replicas).ok(),
