@@ -11,17 +11,20 @@ SUITES := --test suites --test architecture
 SIMULATE := $(CARGO) test --release --locked -p ottla-sim --test simulations --
 
 .DEFAULT_GOAL := help
-.PHONY: help run build check unit test programs librdkafka tools simulations sim fuzz e2e suites faults torture \
-	fix verify deny bench scale
+.PHONY: help run build check unit test programs test-programs librdkafka tools simulations sim fuzz e2e suites faults torture \
+	fix verify deny bench scale dist test-deploy deploy-suites test-kubernetes
 
 help: ## Lists the targets
-	@grep -hE '^[a-z0-9]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z0-9]+):.*## (.*)/  make \1\t\2/' | expand -t 16
+	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z0-9-]+):.*## (.*)/  make \1\t\2/' | expand -t 24
 
 run: build ## Runs the server: Kafka on 127.0.0.1:9092, data in ./ottla-data
 	$(BINARY) server
 
 build: ## Builds the release binary, target/release/ottla
 	$(CARGO) build --release --locked -p ottla
+
+dist: build ## Writes the packages, the image and the chart to dist/
+	deploy/package/dist.py $(BINARY) dist
 
 # Two tests per core: those of a controller mostly wait.
 check: librdkafka ## Runs the unit tests of all crates
@@ -34,9 +37,21 @@ unit: librdkafka
 # then the simulations are compiled and run beside everything else.
 test: librdkafka ## Installs what the tests need into .tools/ and runs all of them
 	$(MAKE) --jobs=2 tools programs
-	@$(MAKE) --jobs=2 --keep-going simulations unit suites; status=$$?; tests/tools/summary.sh; exit $$status
+	@$(MAKE) --jobs=2 --keep-going simulations unit deploy-suites suites; status=$$?; tests/tools/summary.sh; exit $$status
+
+test-deploy: build ## Tests the packages, and the chart without a cluster
+	$(MAKE) deploy-suites
+
+deploy-suites:
+	tests/deploy/run.sh
+
+test-kubernetes: build ## Tests the chart on a real Kubernetes; needs root (STEPS="scale drain" for some steps, KEEP=1)
+	tests/kubernetes/run.sh $(STEPS)
 
 programs: build
+	$(MAKE) test-programs
+
+test-programs:
 	$(TEST) --tests --no-run
 	$(TEST) $(SUITES) --no-run
 

@@ -1,15 +1,19 @@
 # The image of the one binary: docker build -f deploy/Dockerfile -t ottla .
+# `make dist` builds the same image without Docker, and reads its configuration from the last stage.
 FROM rust:1.95-bookworm AS build
 WORKDIR /ottla
 COPY . .
 # The context has no .git: --build-arg OTTLA_COMMIT=$(git rev-parse --short HEAD)
 ARG OTTLA_COMMIT
-RUN cargo build --release --locked -p ottla
+RUN cargo build --release --locked -p ottla \
+    && deploy/package/image-root.sh target/release/ottla /image \
+    && chown 65532:65532 /image/ottla-data
 
-FROM debian:bookworm-slim
-# Certificates for object stores with TLS.
-RUN apt-get update && apt-get install --yes --no-install-recommends ca-certificates \
-    && rm -rf /var/lib/apt/lists/*
-COPY --from=build /ottla/target/release/ottla /usr/local/bin/ottla
+FROM scratch
+COPY --from=build /image /
+ENV PATH=/usr/local/bin
+USER 65532:65532
+WORKDIR /
+EXPOSE 9092
 ENTRYPOINT ["ottla"]
-CMD ["server"]
+CMD ["server", "--config", "/etc/ottla/image.toml"]

@@ -7,7 +7,7 @@
 #
 # For a running cluster, see docs/security.md.
 x-secure: &secure
-  environment:
+  environment: &settings
     OTTLA__KAFKA__SECURITY_PROTOCOL: SASL_SSL
     OTTLA__TLS__CERTIFICATE_FILE: /secrets/node.crt
     OTTLA__TLS__KEY_FILE: /secrets/node.key
@@ -17,10 +17,14 @@ x-secure: &secure
     OTTLA__SECURITY__BOOTSTRAP_PASSWORD_FILE: /secrets/password
   volumes: ["./secrets/node:/secrets:ro"]
 
+x-secure-broker: &secure-broker
+  <<: *secure
+  environment: {<<: *settings, OTTLA__KAFKA__LISTENER_PROTOCOLS: "HOST:SASL_SSL"}
+
 services:
   controller-1: *secure
   controller-2: *secure
   controller-3: *secure
-  broker-a: *secure
-  broker-b: *secure
-  broker-c: *secure
+  broker-a: *secure-broker
+  broker-b: *secure-broker
+  broker-c: *secure-broker

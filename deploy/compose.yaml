@@ -14,6 +14,7 @@ x-node: &node
   build:
     context: ..
     dockerfile: deploy/Dockerfile
+  command: [server]
   restart: unless-stopped
   # The node sizes its buffers and caches for this limit.
   mem_limit: 1g
@@ -22,6 +23,8 @@ x-node: &node
   depends_on:
     s3:
       condition: service_started
+    prepare:
+      condition: service_completed_successfully
   environment: &settings
     OTTLA__NODE__CONTROLLERS: 1@controller-1:9093,2@controller-2:9093,3@controller-3:9093
     OTTLA__OBJECT_STORE__URL: s3://ottla
@@ -30,79 +33,81 @@ x-node: &node
     OTTLA__OBJECT_STORE__REGION: us-east-1
     OTTLA__OBJECT_STORE__ACCESS_KEY_ID: ottla
     OTTLA__OBJECT_STORE__SECRET_ACCESS_KEY: only-for-this-example
-  # The node's own readiness; `ottla cluster health` would also fail for a paused job. The image has no HTTP client.
+  # The node's own readiness; `ottla cluster health` would also fail for another node.
   healthcheck:
-    test:
-      - CMD
-      - bash
-      - -c
-      - exec 3<>/dev/tcp/127.0.0.1/9094 && printf 'GET /readyz HTTP/1.0\r\n\r\n' >&3 && head -1 <&3 | grep -q ' 200 '
+    test: [CMD, ottla, node, ready, --admin=127.0.0.1:9094]
     interval: 2s
     timeout: 5s
     retries: 30
 
+x-broker: &broker
+  <<: *settings
+  OTTLA__NODE__ROLES: broker,compactor
+  OTTLA__KAFKA__LISTEN: 0.0.0.0:9092
+  OTTLA__KAFKA__LISTENERS: HOST://0.0.0.0:9095
+  OTTLA__RPC__LISTEN: 0.0.0.0:9093
+
 services:
   controller-1:
     <<: *node
-    command: [server, --roles=controller, --node-id=1, --data-dir=/data]
-    volumes: [controller-1:/data]
+    environment: {<<: *settings, OTTLA__NODE__ROLES: controller, OTTLA__NODE__ID: "1"}
+    volumes: ["controller-1:/ottla-data"]
   controller-2:
     <<: *node
-    command: [server, --roles=controller, --node-id=2, --data-dir=/data]
-    volumes: [controller-2:/data]
+    environment: {<<: *settings, OTTLA__NODE__ROLES: controller, OTTLA__NODE__ID: "2"}
+    volumes: ["controller-2:/ottla-data"]
   controller-3:
     <<: *node
-    command: [server, --roles=controller, --node-id=3, --data-dir=/data]
-    volumes: [controller-3:/data]
+    environment: {<<: *settings, OTTLA__NODE__ROLES: controller, OTTLA__NODE__ID: "3"}
+    volumes: ["controller-3:/ottla-data"]
 
-  # Clients on this machine reach each broker by a port of its own. Brokers have no volume.
+  # Brokers have no volume. Other containers use their main listeners, and clients on this machine the listeners HOST.
+  # The settings are variables, so that commands inside a container find them.
   broker-a:
     <<: *node
-    command:
-      - server
-      - --roles=broker,compactor
-      - --node-id=11
-      - --zone=a
-      - --kafka-listen=0.0.0.0:9092
-      - --kafka-advertise=localhost:19092
-      - --rpc-listen=0.0.0.0:9093
-      - --rpc-advertise=broker-a:9093
-    ports: ["127.0.0.1:19092:9092"]
+    environment:
+      <<: *broker
+      OTTLA__NODE__ID: "11"
+      OTTLA__NODE__ZONE: a
+      OTTLA__KAFKA__ADVERTISE: broker-a:9092
+      OTTLA__KAFKA__ADVERTISED_LISTENERS: HOST://localhost:19092
+      OTTLA__RPC__ADVERTISE: broker-a:9093
+    ports: ["127.0.0.1:19092:9095"]
   broker-b:
     <<: *node
-    command:
-      - server
-      - --roles=broker,compactor
-      - --node-id=12
-      - --zone=b
-      - --kafka-listen=0.0.0.0:9092
-      - --kafka-advertise=localhost:29092
-      - --rpc-listen=0.0.0.0:9093
-      - --rpc-advertise=broker-b:9093
-    ports: ["127.0.0.1:29092:9092"]
+    environment:
+      <<: *broker
+      OTTLA__NODE__ID: "12"
+      OTTLA__NODE__ZONE: b
+      OTTLA__KAFKA__ADVERTISE: broker-b:9092
+      OTTLA__KAFKA__ADVERTISED_LISTENERS: HOST://localhost:29092
+      OTTLA__RPC__ADVERTISE: broker-b:9093
+    ports: ["127.0.0.1:29092:9095"]
   broker-c:
     <<: *node
-    command:
-      - server
-      - --roles=broker,compactor
-      - --node-id=13
-      - --zone=c
-      - --kafka-listen=0.0.0.0:9092
-      - --kafka-advertise=localhost:39092
-      - --rpc-listen=0.0.0.0:9093
-      - --rpc-advertise=broker-c:9093
-    ports: ["127.0.0.1:39092:9092"]
+    environment:
+      <<: *broker
+      OTTLA__NODE__ID: "13"
+      OTTLA__NODE__ZONE: c
+      OTTLA__KAFKA__ADVERTISE: broker-c:9092
+      OTTLA__KAFKA__ADVERTISED_LISTENERS: HOST://localhost:39092
+      OTTLA__RPC__ADVERTISE: broker-c:9093
+    ports: ["127.0.0.1:39092:9095"]
 
-  # A bucket is a folder of the S3 server's folder.
-  bucket:
+  # A bucket is a folder of the S3 server's folder. The controllers' volumes must belong to the image's user.
+  prepare:
     image: busybox:1.37
-    command: [mkdir, -p, /data/ottla]
-    volumes: ["objects:/data"]
+    command: [sh, -c, "mkdir -p /data/ottla && chown -R 65532:65532 /controllers"]
+    volumes:
+      - objects:/data
+      - controller-1:/controllers/1
+      - controller-2:/controllers/2
+      - controller-3:/controllers/3
   s3:
     image: ghcr.io/versity/versitygw:v1.8.0
     restart: unless-stopped
     depends_on:
-      bucket:
+      prepare:
         condition: service_completed_successfully
     environment:
       ROOT_ACCESS_KEY: ottla

@@ -13,4 +13,7 @@ key=(-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes)
 [ -e node/password ] || openssl rand -hex 16 >node/password
 openssl req "${key[@]}" -subj /CN=ottla -keyout node/node.key |
   openssl x509 -req -days 365 -CA node/ca.crt -CAkey ca.key -CAserial ca.srl -CAcreateserial -out node/node.crt \
-    -extfile <(printf 'subjectAltName=DNS:localhost,IP:127.0.0.1\nextendedKeyUsage=serverAuth\n')
+    -extfile <(printf 'subjectAltName=DNS:localhost,DNS:broker-a,DNS:broker-b,DNS:broker-c,IP:127.0.0.1\nextendedKeyUsage=serverAuth\n')
+# The image's user must read these. On this machine, the folder above them keeps other users out.
+chmod 700 .
+chmod -R a+rX node

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs the tools of the tests and benchmarks into .tools/ of the checkout, and nothing into the system.
 #
-#   install.sh            every tool except `linters`
+#   install.sh            every tool except `linters` and `kubernetes`
 #   install.sh NAME...    these tools and their prerequisites
 #
 # OTTLA_TOOL_JOBS limits the installations that run at a time (default 3). OTTLA_TOOLS names another folder.
@@ -26,9 +26,9 @@ LANES=(
   "versitygw go"
   "rskafka rust-tests"
   "node-native node azurite"
-  "java kafka"
-  "python kafka-python-tests old-confluent"
-  "minio vault kcat promtool rsyslog postgres linters"
+  "java kafka kubernetes"
+  "python kafka-python-tests old-confluent deploy-tests"
+  "minio helm vault kcat promtool rsyslog postgres linters"
 )
 
 say() { printf 'tools: %s\n' "$*"; }
@@ -52,6 +52,9 @@ version_of() {
     python) checksum tests/clients/python/requirements.txt ;;
     kafka-python-tests) checksum tests/clients/python/requirements.txt tests/clients/kafka-python-tests ;;
     old-confluent) echo "$OLD_CONFLUENT_VERSION" ;;
+    deploy-tests) checksum tests/deploy/requirements.txt ;;
+    helm) echo "$HELM_VERSION" ;;
+    kubernetes) echo "$KUBERNETES_PACKAGES" ;;
     minio) echo "$MINIO_VERSION" ;;
     kcat | promtool) command -v "$1" || echo packaged ;;
     rsyslog) command -v rsyslogd || echo packaged ;;
@@ -84,15 +87,15 @@ need() { # command remedy
 }
 need_go() { need go "install Go 1.26 or newer"; }
 need_npm() { need npm "install Node.js 20 or newer with npm"; }
-need_python() { need python3 "install Python 3.10 or newer with its venv module"; }
+need_python() { need python3 "install Python 3.11 or newer with its venv module"; }
 need_cargo() { need cargo "install a stable Rust toolchain"; }
 need_maven() {
   need javac "install a JDK, 17 or newer"
   need mvn "install Maven 3.8 or newer"
 }
 
-from_conda() { # folder package
-  has micromamba && rm -rf "$1" && micromamba create -y -q -p "$1" --override-channels -c conda-forge "$2"
+from_conda() { # folder package...
+  has micromamba && rm -rf "$1" && micromamba create -y -q -p "$1" --override-channels -c conda-forge "${@:2}"
 }
 
 # Unpacks Debian packages into a folder. An installation would need root and start servers.
@@ -179,7 +182,7 @@ install_versitygw() {
   go_cheaply install "github.com/versity/versitygw/cmd/versitygw@$VERSITYGW_VERSION"
 }
 
-# The Go clients, and an emulator of Google Cloud Storage.
+# The Go clients, an emulator of Google Cloud Storage, and a forwarder for pods.
 install_go() {
   need_go
   cd tests/clients/go
@@ -292,6 +295,33 @@ install_old_confluent() {
   rm -rf "$tools/old-confluent"
   pip_of python install --only-binary :all: --target "$tools/old-confluent" "confluent-kafka==$OLD_CONFLUENT_VERSION" ||
     give_up "pip has no wheel of confluent-kafka $OLD_CONFLUENT_VERSION for this Python" "install Python 3.10 to 3.13"
+}
+
+# The tests of the packages and of the chart.
+install_deploy_tests() {
+  need_python
+  python3 -m venv --clear "$tools/deploy-tests"
+  pip_of deploy-tests install --no-compile -r tests/deploy/requirements.txt
+}
+
+install_helm() {
+  need micromamba "install micromamba 2 or newer"
+  from_conda "$tools/helm" "kubernetes-helm=$HELM_VERSION"
+  link helm "$tools/helm/bin/helm"
+}
+
+# The components that tests/kubernetes/cluster.sh runs.
+install_kubernetes() {
+  local to=$tools/kubernetes
+  need micromamba "install micromamba 2 or newer"
+  need apt-get "use Debian 12"
+  # shellcheck disable=SC2086 # One word per package.
+  from_conda "$to/conda" $KUBERNETES_PACKAGES
+  from_debian "$to/containerd" containerd
+  from_debian_with_libraries "$to/nftables" nftables iproute2
+  mkdir -p "$to/bin"
+  tools=$to wrap nft "$to/nftables" usr/sbin/nft
+  tools=$to wrap ip "$to/nftables" bin/ip
 }
 
 install_minio() {
@@ -416,7 +446,8 @@ if [ "${1:-}" = --lane ]; then
 else
   wanted=" "
   all="librdkafka ${LANES[*]}"
-  names=${*:-${all/ linters/}}
+  usual=${all/ linters/}
+  names=${*:-${usual/ kubernetes/}}
   for name in $names; do
     version_of "$name" >/dev/null || { say "unknown tool $name; expected one of: $all" >&2 && exit 2; }
     wanted+="$name $(prerequisite_of "$name") "

@@ -2,5 +2,4 @@
 
 mod command_line;
 mod deadline;
-mod deploy;
 mod server_life;

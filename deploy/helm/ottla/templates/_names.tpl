@@ -1,0 +1,108 @@
+{{/* A text of at most `max` characters. A longer one keeps its beginning and gets a hash. */}}
+{{- define "ottla.shortened" -}}
+{{- if gt (len .text) .max -}}
+{{ trunc (int (sub .max 7)) .text | trimAll "-" }}-{{ sha256sum .text | trunc 6 }}
+{{- else -}}
+{{ .text }}
+{{- end -}}
+{{- end }}
+
+{{/* The prefix of all names. With a zone and a suffix it stays within the 63 characters of a Service's name. */}}
+{{- define "ottla.fullname" -}}
+{{- $chart := .Values.nameOverride | default .Chart.Name -}}
+{{- $name := ternary .Release.Name (printf "%s-%s" .Release.Name $chart) (contains $chart .Release.Name) -}}
+{{- $name = .Values.fullnameOverride | default $name | lower | replace "." "-" | replace "_" "-" -}}
+{{- $name = ternary $name (print "x" $name) (regexMatch "^[a-z]" $name) -}}
+{{ include "ottla.shortened" (dict "text" $name "max" 32) }}
+{{- end }}
+
+{{/* The DNS domain of the release's Services. */}}
+{{- define "ottla.serviceDomain" -}}
+{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+{{- end }}
+
+{{/* The domain of the controllers' pods. */}}
+{{- define "ottla.controllerDomain" -}}
+{{ include "ottla.fullname" . }}-controller.{{ include "ottla.serviceDomain" . }}
+{{- end }}
+
+{{/* The domain in which brokers advertise their IP addresses; empty when they advertise the addresses. */}}
+{{- define "ottla.brokerDomain" -}}
+{{- $mode := .Values.brokers.advertise -}}
+{{- if eq $mode "serviceName" -}}
+{{ include "ottla.fullname" . }}-broker.{{ include "ottla.serviceDomain" . }}
+{{- else if or (eq $mode "podName") (and (eq $mode "auto") .Values.tls.enabled) -}}
+{{ .Release.Namespace }}.pod.{{ .Values.clusterDomain }}
+{{- end -}}
+{{- end }}
+
+{{- define "ottla.serviceAccountName" -}}
+{{ .Values.serviceAccount.name | default (ternary (include "ottla.fullname" .) "default" .Values.serviceAccount.create) }}
+{{- end }}
+
+{{- define "ottla.tlsSecret" -}}
+{{ .Values.tls.existingSecret | default (print (include "ottla.fullname" .) "-tls") }}
+{{- end }}
+
+{{/* The Secret with the bootstrap user's password; empty when no port asks for one. */}}
+{{- define "ottla.passwordSecret" -}}
+{{- if or .Values.tls.enabled .Values.auth.enabled -}}
+{{ .Values.auth.existingSecret | default (print (include "ottla.fullname" .) "-bootstrap-user") }}
+{{- end -}}
+{{- end }}
+
+{{/* The protocol of all Kafka listeners. */}}
+{{- define "ottla.protocol" -}}
+{{ ternary "SASL_" "" .Values.auth.enabled }}{{ ternary "SSL" "PLAINTEXT" .Values.tls.enabled }}
+{{- end }}
+
+{{/* The labels that select pods: (list $ MORE). They never change. */}}
+{{- define "ottla.selector" -}}
+{{- $root := first . -}}
+{{- $own := dict "app.kubernetes.io/name" ($root.Values.nameOverride | default $root.Chart.Name) "app.kubernetes.io/instance" $root.Release.Name -}}
+{{ merge $own (last .) | toYaml }}
+{{- end }}
+
+{{/* All labels of a pod: (list $ MORE). They lack the chart's version, which alone restarts nothing. */}}
+{{- define "ottla.podLabels" -}}
+{{ merge (include "ottla.selector" . | fromYaml) (first .).Values.commonLabels | toYaml }}
+{{- end }}
+
+{{/* The name, namespace and labels of a resource: (list $ SUFFIX) or (list $ SUFFIX LABELS). */}}
+{{- define "ottla.metadata" -}}
+{{- $root := first . -}}
+{{- $more := dict "app.kubernetes.io/version" $root.Chart.AppVersion "app.kubernetes.io/managed-by" $root.Release.Service -}}
+{{- $_ := set $more "helm.sh/chart" (printf "%s-%s" $root.Chart.Name $root.Chart.Version | replace "+" "_") -}}
+{{- range slice . 2 }}{{ $more = merge $more . }}{{ end -}}
+name: {{ print (include "ottla.fullname" $root) (index . 1) | quote }}
+namespace: {{ quote $root.Release.Namespace }}
+labels: {{- include "ottla.podLabels" (list $root $more) | nindent 2 }}
+{{- end }}
+
+{{/*
+The groups of brokers as a JSON list: one for each zone, or one without a name. Each has its entry of `zones`, and:
+  suffix                    ends the names of its resources
+  selector                  selects its pods
+  listener, port, portName  the listener, on all brokers, whose clients are in this zone
+  externalHost, externalPort
+*/}}
+{{- define "ottla.zones" -}}
+{{- $zones := list -}}
+{{- $external := .Values.external -}}
+{{- range $index, $entry := .Values.zones | default (list "") -}}
+{{- $zone := dict "name" $entry -}}
+{{- if kindIs "map" $entry }}{{ $zone = deepCopy $entry }}{{ end -}}
+{{- $slug := include "ottla.shortened" (dict "text" (regexReplaceAll "[_.]" (lower $zone.name) "-") "max" 21) -}}
+{{- $_ := set $zone "suffix" (ternary "" (print "-" $slug) (empty $slug)) -}}
+{{- $_ = set $zone "selector" (dict "ottla/broker" "true" "ottla/zone" $zone.name) -}}
+{{- $_ = set $zone "listener" (print "ZONE_" (upper $slug | replace "-" "_")) -}}
+{{- $_ = set $zone "port" (add 9100 $index) -}}
+{{- $_ = set $zone "portName" (print "zone-" (sha256sum $zone.name | trunc 8)) -}}
+{{- $generated := ternary "" (printf "%s%s.%s" (include "ottla.fullname" $) $zone.suffix $external.domain) (empty $external.domain) -}}
+{{- $_ = set $zone "externalHost" ($zone.externalHost | default (ternary $external.host "" (empty $slug)) | default $generated) -}}
+{{- $nodePort := $zone.nodePort | default (add $external.nodePort $index) -}}
+{{- $_ = set $zone "externalPort" (ternary $nodePort $external.port (eq $external.type "NodePort")) -}}
+{{- $zones = append $zones $zone -}}
+{{- end -}}
+{{ toJson $zones }}
+{{- end }}

@@ -1,0 +1,107 @@
+{{/* The address of all interfaces, and that of the pod, as hosts before a port. */}}
+{{- define "ottla.anyHost" }}{{ ternary "[::]" "0.0.0.0" .Values.ipv6 }}{{ end }}
+{{- define "ottla.podHost" }}{{ ternary "[$(POD_IP)]" "$(POD_IP)" .Values.ipv6 }}{{ end }}
+
+{{/* The settings that are the same in all pods of a role, as a JSON map from `section.key` to a string. */}}
+{{- define "ottla.settings" -}}
+{{- $any := include "ottla.anyHost" . -}}
+{{- $protocol := include "ottla.protocol" . -}}
+{{- $store := .Values.objectStore -}}
+{{- $all := dict "node.data_dir" "/ottla-data" "rpc.listen" (print $any ":9093") "admin.listen" (print $any ":9094") -}}
+{{- $all = merge $all (dict "admin.monitoring_listen" (print $any ":9097") "kafka.security_protocol" $protocol) -}}
+{{- $all = merge $all (dict "object_store.url" $store.url "object_store.region" $store.region "object_store.endpoint" $store.endpoint) -}}
+{{- if hasPrefix "http://" $store.endpoint }}{{ $_ := set $all "object_store.allow_http" "true" }}{{ end -}}
+
+{{- if not .Values.singleNode -}}
+{{- $controllers := list -}}
+{{- range $id := until (int .Values.controllers.replicas) -}}
+{{- $controllers = append $controllers (printf "%d@%s-controller-%d.%s:9093" $id (include "ottla.fullname" $) $id (include "ottla.controllerDomain" $)) -}}
+{{- end -}}
+{{- $_ := set $all "node.controllers" (join "," $controllers) -}}
+{{- end -}}
+
+{{- if .Values.tls.enabled -}}
+{{- $all = merge $all (dict "tls.certificate_file" "/etc/ottla/tls/tls.crt" "tls.key_file" "/etc/ottla/tls/tls.key" "tls.ca_file" "/etc/ottla/tls/ca.crt") -}}
+{{- /* The brokers' wildcard can also be in the certificates of other pods of the namespace. */ -}}
+{{- $_ := set $all "rpc.allowed_names" (print "*." (include "ottla.controllerDomain" .)) -}}
+{{- end -}}
+{{- if include "ottla.passwordSecret" . -}}
+{{- $all = merge $all (dict "security.bootstrap_user" .Values.auth.bootstrapUser "security.bootstrap_password_file" "/etc/ottla/password/password") -}}
+{{- end -}}
+{{- if .Values.auth.enabled -}}
+{{- $all = merge $all (dict "security.authorization" (toString .Values.auth.authorization) "security.sasl_mechanisms" (join "," .Values.auth.mechanisms)) -}}
+{{- $_ := set $all "security.super_users" (join ";" .Values.auth.superUsers) -}}
+{{- end -}}
+
+{{- $listeners := list -}}
+{{- $protocols := list -}}
+{{- $clientZones := list -}}
+{{- $fullname := include "ottla.fullname" . -}}
+{{- $domain := include "ottla.serviceDomain" . -}}
+{{- $fallbacks := list (printf "%s://%s.%s:9092" $protocol $fullname $domain) -}}
+{{- range $zone := include "ottla.zones" . | fromJsonArray -}}
+{{- if $zone.name -}}
+{{- $listeners = append $listeners (printf "%s://%s:%d" $zone.listener $any (int $zone.port)) -}}
+{{- $protocols = append $protocols (printf "%s:%s" $zone.listener $protocol) -}}
+{{- $clientZones = append $clientZones (printf "%s=%s" $zone.listener $zone.name) -}}
+{{- $fallbacks = append $fallbacks (printf "%s://%s%s.%s:9092" $zone.listener $fullname $zone.suffix $domain) -}}
+{{- end -}}
+{{- end -}}
+{{- if ne .Values.external.type "none" -}}
+{{- $listeners = append $listeners (printf "OUTSIDE://%s:9096" $any) -}}
+{{- $protocols = append $protocols (print "OUTSIDE:" $protocol) -}}
+{{- $_ := set $all "kafka.balanced_listeners" "OUTSIDE" -}}
+{{- end -}}
+{{- if .Values.singleNode -}}
+{{- $listeners = append $listeners "FORWARDED://127.0.0.1:9095" -}}
+{{- $protocols = append $protocols (print "FORWARDED:" $protocol) -}}
+{{- end -}}
+{{- $added := dict "kafka.listeners" $listeners "kafka.listener_protocols" $protocols "kafka.client_zones" $clientZones -}}
+{{- if not .Values.singleNode }}{{ $_ := set $all "kafka.fallback_addresses" (join "," $fallbacks) }}{{ end -}}
+{{- range $name, $items := $added }}{{ $_ := set $all $name (join "," $items) }}{{ end -}}
+{{- $all = merge $all (dict "kafka.listen" (print $any ":9092") "kafka.advertise_domain" (include "ottla.brokerDomain" .)) -}}
+
+{{- range $section, $keys := .Values.settings -}}
+{{- range $key, $value := $keys -}}
+{{- $name := printf "%s.%s" $section $key -}}
+{{- $items := ternary (list (get $all $name)) list (hasKey $added $name) | compact -}}
+{{- /* toJson writes a large number without an exponent. */ -}}
+{{- range ternary $value (list $value) (kindIs "slice" $value) -}}
+{{- $items = append $items (ternary . (toJson .) (kindIs "string" .)) -}}
+{{- end -}}
+{{- $_ := set $all $name (join (ternary ";" "," (eq $name "security.super_users")) $items) -}}
+{{- end -}}
+{{- end -}}
+{{ toJson $all }}
+{{- end }}
+
+{{/*
+The data of a ConfigMap: (list $ IS_OF_BROKERS). The brokers have a second one, with the settings that concern only them.
+A change of it restarts no controller.
+*/}}
+{{- define "ottla.variables" -}}
+{{- $ofBrokers := "^(produce|fetch|cache|groups|consumer_groups)\\.|^kafka\\.(listen|advertise|client_zones|balanced|fallback)" -}}
+{{- $variables := dict -}}
+{{- range $name, $value := include "ottla.settings" (first .) | fromJson -}}
+{{- if and $value (eq (regexMatch $ofBrokers $name) (last $)) -}}
+{{- $_ := set $variables (print "OTTLA__" (replace "." "__" $name | upper)) $value -}}
+{{- end -}}
+{{- end -}}
+{{ toYaml $variables }}
+{{- end }}
+
+{{/* The manifest for `ottla apply`: (list $ IS_PRUNED). It has the lists that are pruned, or the others. */}}
+{{- define "ottla.manifest" -}}
+{{- $values := (first .).Values -}}
+{{- $users := list -}}
+{{- range $index, $user := $values.users -}}
+{{- $file := ternary (dict "passwordFile" (printf "/etc/ottla/users/%d" $index)) dict (hasKey $user "passwordSecret") -}}
+{{- $users = append $users (merge $file (omit $user "passwordSecret")) -}}
+{{- end -}}
+{{- $manifest := dict -}}
+{{- range $kind, $entries := dict "topics" $values.topics "users" $users "acls" $values.acls "quotas" $values.quotas -}}
+{{- $isPruned := has $kind $values.prune -}}
+{{- if and (eq $isPruned (last $)) (or $entries $isPruned) }}{{ $_ := set $manifest $kind $entries }}{{ end -}}
+{{- end -}}
+{{- if $manifest }}{{ toPrettyJson $manifest }}{{ end -}}
+{{- end }}
