@@ -148,6 +148,7 @@ mod tests {
     const OF_ONE_NODE: &str = "node rpc admin object_store fetch cache log tls security oauth \
         kafka.security_protocol kafka.listener_protocols kafka.listener_mechanisms \
         kafka.listener_client_auth kafka.listen \
+        kafka.balanced_listeners kafka.fallback_addresses kafka.advertise_domain \
         kafka.advertise kafka.listeners kafka.advertised_listeners kafka.connections_max \
         kafka.connections_per_address kafka.connections_rate kafka.connections_max_idle \
         kafka.answer_bytes controller.log_file_size controller.snapshot_entries \

@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use clap::builder::PossibleValue;
 use ottla_model::HostPort;
 use ottla_sasl::ClientCredentials;
 use serde::Serialize;
@@ -69,10 +70,18 @@ pub struct ApplyArgs {
 #[derive(Debug, Args)]
 pub struct ExportArgs {
     /// Output format.
-    #[arg(short, long, value_parser = ["yaml", "json"], default_value = "yaml")]
+    #[arg(short, long, value_parser = export_formats(), default_value = "yaml")]
     output: String,
     #[command(flatten)]
     address: NodeAddress,
+}
+
+/// The names that other commands have for their text mean YAML here.
+fn export_formats() -> [PossibleValue; 2] {
+    [
+        PossibleValue::new("yaml").aliases(["table", "text", "plain", "wide"]),
+        PossibleValue::new("json"),
+    ]
 }
 
 /// Prints the manifest of a cluster.

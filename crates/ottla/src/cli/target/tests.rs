@@ -7,12 +7,13 @@ use clap::{Arg, Command, CommandFactory, FromArgMatches};
 use crate::cli::Cli;
 
 /// Commands that work on no existing cluster.
-const WITHOUT_TARGET: [&str; 14] = [
+const WITHOUT_TARGET: [&str; 15] = [
     "profile list",
     "profile describe",
     "profile use",
     "profile delete",
     "server",
+    "controller prepare",
     "controller restore",
     "object-store check",
     "config print",
@@ -53,7 +54,10 @@ fn spellings(arg: &Arg) -> Vec<String> {
     if !arg.get_action().takes_values() {
         return flag.into_iter().collect();
     }
-    let listed = arg.get_possible_values().pop().map(|value| value.get_name().to_owned());
+    let shown = arg.get_possible_values().into_iter().filter(|value| !value.is_hide_set());
+    let mut names = shown.map(|value| value.get_name().to_owned());
+    let listed =
+        names.rfind(|name| arg.get_default_values().iter().all(|one| one != name.as_str()));
     let samples = ["7", "n:7", "7@n:7", "get=7", "7m", "user=7"].map(str::to_owned);
     let spell =
         |value: String| flag.as_ref().map_or(value.clone(), |flag| format!("{flag}={value}"));
