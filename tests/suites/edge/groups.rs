@@ -1,5 +1,7 @@
 //! F60: requests of consumer groups that cost little to send and much to keep.
 
+use std::time::Duration;
+
 use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
 use kafka_protocol::messages::join_group_request::JoinGroupRequestProtocol;
@@ -25,6 +27,10 @@ const FULL: i16 = 81;
 
 /// More than a broker keeps groups in memory.
 const UNKNOWN_GROUPS: usize = 51_200;
+/// More than one client may create.
+const NEW_GROUPS: usize = 12_000;
+/// No test outlasts it.
+const LONG_SESSION: Duration = Duration::from_secs(600);
 const CONNECTIONS: usize = 16;
 /// Requests that are sent before their responses are read.
 const AT_ONCE: usize = 32;
@@ -179,24 +185,15 @@ async fn f63_what_members_say_is_charged_and_refused_at_the_bound() -> Result<()
     edge.survived(320 << 20).await
 }
 
-/// Joins under ever new names: each response assigns an id that no member uses. The client reaches
-/// its bound, while other clients create groups and keep theirs.
-#[tokio::test]
-async fn f63_new_groups_are_refused_at_the_bound_of_a_client() -> Result<()> {
-    ottla_tests::isolate!(Light);
-    const NEW_GROUPS: usize = 12_000;
-    /// Three quarters of a client's share.
-    const BOUND: u64 = 48 << 20;
-    let mut edge = Edge::start("new-groups", &[]).await?;
-    let mut honest = RawClient::connect_from(HONEST, &edge.bootstrap).await?;
-    member::coordinator(&mut honest, GROUP).await?;
-    let member = Member::join(&mut honest, GROUP).await?;
-    let mut client = RawClient::connect(&edge.bootstrap).await?;
+/// Joins every [`CONNECTIONS`]th new group. Returns how many joins were accepted, and how many refused.
+async fn join_new_groups(bootstrap: String, first: usize) -> Result<(usize, usize)> {
+    let mut client = RawClient::connect(&bootstrap).await?;
     let (mut accepted, mut refused) = (0, 0);
-    let names: Vec<_> = (0..NEW_GROUPS).collect();
+    let names: Vec<_> = (first..NEW_GROUPS).step_by(CONNECTIONS).collect();
     for some in names.chunks(AT_ONCE) {
         for n in some {
             let request = join(format!("new-{n}"), vec![protocol("range", Bytes::new())]);
+            let request = request.with_session_timeout_ms(LONG_SESSION.as_millis().try_into()?);
             client.send(version::JOIN_GROUP, &request).await?;
         }
         for _ in some {
@@ -206,6 +203,29 @@ async fn f63_new_groups_are_refused_at_the_bound_of_a_client() -> Result<()> {
                 code => bail!("a join was answered with error {code}"),
             }
         }
+    }
+    Ok((accepted, refused))
+}
+
+/// Joins under ever new names: each response assigns an id that no member uses. The client reaches
+/// its bound, while other clients create groups and keep theirs.
+///
+/// An unused id expires after a minute, and makes room. Each new group waits for a sync of the log, so one connection
+/// would take that long on a busy machine.
+#[tokio::test]
+async fn f63_new_groups_are_refused_at_the_bound_of_a_client() -> Result<()> {
+    ottla_tests::isolate!(Heavy);
+    /// Three quarters of a client's share.
+    const BOUND: u64 = 48 << 20;
+    let mut edge = Edge::start("new-groups", &[]).await?;
+    let mut honest = RawClient::connect_from(HONEST, &edge.bootstrap).await?;
+    member::coordinator(&mut honest, GROUP).await?;
+    let member = Member::join_for(&mut honest, GROUP, LONG_SESSION).await?;
+    let flood = (0..CONNECTIONS).map(|first| join_new_groups(edge.bootstrap.clone(), first));
+    let (mut accepted, mut refused) = (0, 0);
+    for counts in flood.collect::<JoinSet<_>>().join_all().await {
+        let counts = counts?;
+        (accepted, refused) = (accepted + counts.0, refused + counts.1);
     }
     let held = groups_bytes(&edge).await?;
     edge.record_peak_memory()?;
