@@ -16,7 +16,7 @@ use ottla_object_io::{Store, StoreOptions, keys, reliable};
 use ottla_telemetry::Metrics;
 use tokio::time::timeout;
 
-use super::harness::{TOPIC, commit_many, copy_tree, kill, options, restarted, start};
+use super::harness::{TOPIC, commit_many, copy_tree, kill, options, register, restarted, start};
 use crate::archive::{ArchiveError, ArchivedState, LineWriter, read_archive};
 use crate::controller::restored_files::EmptyDirectory;
 use crate::controller::{ArchiveOptions, CondemnedDelay, Controller, ControllerOptions};
@@ -360,8 +360,8 @@ async fn a_rebuilt_controller_continues_and_the_old_one_ends() {
     let used = EmptyDirectory::open(&LocalDisk::default(), &new, node).unwrap_err().to_string();
     assert!(used.contains("choose an empty --data-dir"), "{used}");
 
-    // Its next write to the archive tells the old leader.
-    commit_many(&controller, 2, 1).await;
+    // Its next write to the archive tells the old leader. A second command would race with that write.
+    register(&controller.api(), 2).await;
     let reason = timeout(PATIENCE, controller.failed()).await.unwrap();
     assert!(reason.contains("was restored from its object store"), "{reason}");
     controller.stop().await;
