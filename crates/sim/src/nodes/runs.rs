@@ -142,7 +142,14 @@ pub fn end_late_run(seed: u64) {
 pub(super) fn process(machines: Machines, seed: u64) -> Command {
     let own = std::env::current_exe().expect("this program has a path");
     let mut command = Command::new(own);
-    command.args([machines.entry_point(), "--exact", "--ignored", "--nocapture"]);
+    // With one thread, as on one core, the test's name would stand in front of its result line.
+    command.args([
+        machines.entry_point(),
+        "--exact",
+        "--ignored",
+        "--nocapture",
+        "--test-threads=2",
+    ]);
     command.env(RUN, seed.to_string()).env_remove(DEFECT).env_remove(SCENARIO);
     // Each start of a node would read all authorities of the machine: a quarter of a run's time.
     let one = concat!(env!("CARGO_MANIFEST_DIR"), "/../client-files/src/samples/plain.pem");
