@@ -1,4 +1,4 @@
-//! The feature level of the cluster and the defaults of topic configs, as this broker knows them.
+//! The feature level of the cluster, the defaults of topic configs and the inline terms, as this broker knows them.
 //! It reads them again every few seconds, and after each change that it made itself.
 
 use std::sync::{Arc, PoisonError, RwLock};
@@ -7,6 +7,8 @@ use ottla_control_api::topic_configs::{TopicDefaults, TopicSettings};
 use ottla_control_api::view::TopicInfo;
 use ottla_format::command::EntityConfigs;
 use ottla_model::{ClusterId, FeatureLevel};
+
+use crate::inline_terms::InlineTerms;
 
 /// The feature level of a cluster whose leader has not told one. Leaders tell it from the next level on.
 const LEVEL_UNTOLD: FeatureLevel = FeatureLevel(5);
@@ -24,15 +26,19 @@ pub(crate) fn metadata_version_name(of_cluster: FeatureLevel) -> &'static str {
 pub(crate) struct ClusterSettings {
     /// The cluster.
     pub id: ClusterId,
+    /// Whether the store is a directory or memory.
+    pub has_local_store: bool,
     feature_level: RwLock<FeatureLevel>,
+    inline: RwLock<InlineTerms>,
     topic_defaults: RwLock<Arc<TopicDefaults>>,
 }
 
 impl ClusterSettings {
     /// The settings of a cluster that was not asked yet. `level_max` is the highest level that this broker serves.
-    pub fn new(id: ClusterId, level_max: FeatureLevel) -> Self {
+    pub fn new(id: ClusterId, level_max: FeatureLevel, has_local_store: bool) -> Self {
         let feature_level = RwLock::new(LEVEL_UNTOLD.min(level_max));
-        Self { id, feature_level, topic_defaults: RwLock::default() }
+        let (inline, topic_defaults) = Default::default();
+        Self { id, has_local_store, feature_level, inline, topic_defaults }
     }
 
     pub fn feature_level(&self) -> FeatureLevel {
@@ -41,6 +47,14 @@ impl ClusterSettings {
 
     pub fn set_feature_level(&self, level: FeatureLevel) {
         *self.feature_level.write().unwrap_or_else(PoisonError::into_inner) = level;
+    }
+
+    pub fn inline_terms(&self) -> InlineTerms {
+        *self.inline.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub fn set_inline_terms(&self, terms: InlineTerms) {
+        *self.inline.write().unwrap_or_else(PoisonError::into_inner) = terms;
     }
 
     pub fn topic_defaults(&self) -> Arc<TopicDefaults> {

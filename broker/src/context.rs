@@ -2,8 +2,9 @@
 
 use std::sync::{Arc, PoisonError, RwLock};
 
-use ottla_control_api::{BrokerInfo, CallError, ControlPlane, retry};
+use ottla_control_api::{BrokerInfo, CallError, ControlPlane, InlineConfigs, retry};
 use ottla_env::{Clock, Random, delay};
+use ottla_format::feature_level::INLINE_FROM;
 use ottla_model::LEADER_EPOCH;
 use ottla_storage::view::View;
 use ottla_storage::write::BatchWriter;
@@ -14,6 +15,7 @@ use crate::budgets::Budgets;
 use crate::caller::Caller;
 use crate::cluster_settings::ClusterSettings;
 use crate::group::GroupCoordinator;
+use crate::inline_terms::InlineTerms;
 use crate::limits;
 use crate::options::BrokerOptions;
 use crate::partition_reader::PartitionReader;
@@ -181,7 +183,17 @@ impl Context {
         let configs = self.control.entity_configs().await?;
         self.groups.configure(&configs);
         self.cluster.configure(&configs);
+        self.cluster.set_inline_terms(self.inline_terms(InlineConfigs::new(&configs)).await?);
         Ok(())
+    }
+
+    async fn inline_terms(&self, configs: InlineConfigs) -> Result<InlineTerms, CallError> {
+        if !configs.is_enabled || self.cluster.feature_level() < INLINE_FROM {
+            return Ok(InlineTerms::default());
+        }
+        let quorum = self.control.quorum().await?;
+        let local_node = self.cluster.has_local_store.then_some(self.options.node_id);
+        Ok(InlineTerms::new(&configs, &self.view.brokers(), &quorum, local_node))
     }
 }
 

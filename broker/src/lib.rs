@@ -20,7 +20,7 @@
 //! | [`service`] | admission, and the operations on records, offsets, topics, configs and groups |
 //! | `security`, `configs` | stored credentials and quotas; the configs of each kind of resource |
 //! | `service_error` | the errors of operations |
-//! | `context`, `cluster_settings`, `budgets` | the parts of a broker; defaults of topic configs; the memory of requests and responses |
+//! | `context`, `cluster_settings`, `inline_terms`, `budgets` | the parts of a broker; defaults of topic configs; the use of the inline route; the memory of requests and responses |
 //! | `fetch_sessions` | the partitions that clients fetch, so that requests name only changes |
 //! | `pushed_metrics` | metrics of clients |
 //! | [`group`] | the group coordinator |
@@ -43,6 +43,7 @@ mod errors;
 mod fetch_sessions;
 mod forwarding;
 pub mod group;
+mod inline_terms;
 pub mod limits;
 mod listener;
 pub mod memory_limits;

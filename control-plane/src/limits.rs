@@ -312,6 +312,16 @@ pub const ARCHIVE_LAST_MAX: std::time::Duration = std::time::Duration::from_secs
 /// An archive that has lacked entries for this long, and whose last write failed, is a fault.
 pub const ARCHIVE_BEHIND_REPORTED: std::time::Duration = std::time::Duration::from_secs(5);
 
+/// While inline records are written, an archive that is behind by this time is shipped at once, whatever its interval.
+pub const INLINE_LAG_HURRIED: std::time::Duration = std::time::Duration::from_secs(1);
+
+/// No inline flush is stored while the archive is behind by this time: its usual interval, and a slow write.
+pub const INLINE_LAG_MAX: std::time::Duration = std::time::Duration::from_secs(2);
+
+/// No object is committed while the archive is behind by this time and may lack an inline flush. A new leader claims the
+/// bucket and catches up in less.
+pub const UNARCHIVED_INLINE_MAX: std::time::Duration = std::time::Duration::from_secs(10);
+
 /// The shortest pause of the archiver after a failure, when commits wait for it.
 pub const ARCHIVE_RETRY_MIN: std::time::Duration = std::time::Duration::from_millis(100);
 

@@ -79,18 +79,29 @@ pub async fn create_with(
 
 /// Keeps the records of all topics that have no retention of their own, whatever their timestamps.
 pub async fn keep_records(bootstrap: &str) -> Result<()> {
-    /// The resource type of brokers. An empty name stands for all of them.
+    set_config(bootstrap, None, "log.retention.ms", "-1").await
+}
+
+/// Sets a config of a topic, or without one of all brokers.
+pub async fn set_config(
+    bootstrap: &str,
+    topic: Option<&str>,
+    name: &str,
+    value: &str,
+) -> Result<()> {
+    const TOPIC: i8 = 2;
     const BROKER: i8 = 4;
-    let retention = AlterableConfig::default()
-        .with_name(StrBytes::from_static_str("log.retention.ms"))
-        .with_value(Some(StrBytes::from_static_str("-1")));
-    let brokers =
-        AlterConfigsResource::default().with_resource_type(BROKER).with_configs(vec![retention]);
-    let request = IncrementalAlterConfigsRequest::default().with_resources(vec![brokers]);
+    let text = |text: &str| StrBytes::from_string(text.to_owned());
+    let config = AlterableConfig::default().with_name(text(name)).with_value(Some(text(value)));
+    let resource = AlterConfigsResource::default()
+        .with_resource_type(topic.map_or(BROKER, |_| TOPIC))
+        .with_resource_name(text(topic.unwrap_or_default()))
+        .with_configs(vec![config]);
+    let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
     let mut client = RawClient::connect(bootstrap).await?;
     let response = client.call(version::INCREMENTAL_ALTER_CONFIGS, &request).await?;
     let result = response.responses.first().context("no result in the response")?;
-    ensure!(result.error_code == 0, "retention of all topics: {result:?}");
+    ensure!(result.error_code == 0, "{name}={value}: {result:?}");
     Ok(())
 }
 

@@ -27,6 +27,7 @@ const READING_ORDER: &[(&str, &[&str])] = &[
             "service_error",
             "context",
             "cluster_settings",
+            "inline_terms",
             "budgets",
             "fetch_sessions",
             "pushed_metrics",

@@ -55,7 +55,7 @@ async fn respond(scope: RequestContext<'_>) -> Result<PendingResponse, CloseConn
     let element = |position: usize| {
         let (at, created) = &created[position];
         let result = match created {
-            Ok(created) => result(created, &inherited),
+            Ok(created) => result(&names[*at], created, &inherited),
             Err(error) => refused(error),
         };
         result.with_name(names[*at].clone())
@@ -120,7 +120,11 @@ fn new_topic(topic: &CreatableTopic) -> NewTopic<'_> {
     }
 }
 
-fn result(created: &CreatedTopic, inherited: &InheritedConfigs) -> CreatableTopicResult {
+fn result(
+    name: &str,
+    created: &CreatedTopic,
+    inherited: &InheritedConfigs,
+) -> CreatableTopicResult {
     let result = CreatableTopicResult::default()
         .with_error_message(None)
         .with_topic_id(Uuid::from_u128(created.id.0));
@@ -128,7 +132,7 @@ fn result(created: &CreatedTopic, inherited: &InheritedConfigs) -> CreatableTopi
         return result.with_topic_config_error_code(ServiceErrorKind::TopicDenied.code());
     }
     let configs = topic_configs::shown(&created.configs).map(|config| {
-        let (value, source) = inherited.value_in(&created.configs, config);
+        let (value, source) = inherited.value_in(name, &created.configs, config);
         CreatableTopicConfigs::default()
             .with_name(StrBytes::from_static_str(config.name))
             .with_value(Some(StrBytes::from(value)))

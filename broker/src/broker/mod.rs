@@ -404,7 +404,11 @@ fn context(
     .within(placements.session.clone());
     let (control, random) = (parts.control.clone(), parts.random.clone());
     Context {
-        cluster: ClusterSettings::new(parts.cluster, options.feature_level_max),
+        cluster: ClusterSettings::new(
+            parts.cluster,
+            options.feature_level_max,
+            !parts.store.charges_for_requests(),
+        ),
         control: control.clone(),
         view,
         placements,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_control_api::topic_configs::{
-    self, LINGER, REPLICAS, REPLICAS_DECLARED, TopicConfig, TopicDefaults,
+    self, LINGER, REPLICAS, REPLICAS_DECLARED, TopicConfig, TopicDefaults, WRITE_CLASS, WriteClass,
 };
 use ottla_control_api::view::TopicInfo;
 use ottla_control_api::{CallErrorKind, retry};
@@ -37,7 +37,10 @@ impl InheritedConfigs {
     }
 
     /// The value that a topic has without a config of its own, with its source.
-    pub fn value(&self, config: &TopicConfig) -> (String, i8) {
+    pub fn value(&self, topic: &str, config: &TopicConfig) -> (String, i8) {
+        if config.name == WRITE_CLASS {
+            return (WriteClass::default_of(topic).name().to_owned(), SOURCE_DEFAULT);
+        }
         if let Some(value) = self.of_all_brokers.get(config.name) {
             return (value.to_owned(), SOURCE_ALL_BROKERS);
         }
@@ -49,10 +52,15 @@ impl InheritedConfigs {
     }
 
     /// The value of a topic's config, with its source. `set` has the topic's own.
-    pub fn value_in(&self, set: &BTreeMap<String, String>, config: &TopicConfig) -> (String, i8) {
+    pub fn value_in(
+        &self,
+        topic: &str,
+        set: &BTreeMap<String, String>,
+        config: &TopicConfig,
+    ) -> (String, i8) {
         match set.get(config.name) {
             Some(value) => (value.clone(), SOURCE_TOPIC),
-            None => self.value(config),
+            None => self.value(topic, config),
         }
     }
 }
@@ -135,12 +143,12 @@ pub(crate) async fn check_level(
 pub(crate) fn describe(context: &Context, topic: &TopicInfo) -> Vec<DescribedConfig> {
     let inherited = InheritedConfigs::of(context);
     let configs = topic_configs::shown(&topic.configs).map(|config| {
-        let (value, source) = inherited.value_in(&topic.configs, config);
+        let (value, source) = inherited.value_in(topic.name.as_str(), &topic.configs, config);
         DescribedConfig {
             name: config.name,
             value,
             source,
-            inherited: Some(inherited.value(config)),
+            inherited: Some(inherited.value(topic.name.as_str(), config)),
             name_of_brokers: name_of_brokers(config.name),
             value_type: number_of(config.value_type),
             documentation: config.doc,

@@ -9,6 +9,7 @@ use ottla_model::TimestampMs;
 use ottla_object_io::Store;
 use ottla_telemetry::{FaultKind, Metrics};
 use tokio::sync::{Notify, watch};
+use tokio::time::Instant;
 
 use crate::limits::ARCHIVE_PIECES_KEPT_MAX;
 use crate::state::State;
@@ -47,6 +48,8 @@ pub(super) struct ArchiveControl {
     diverged: watch::Sender<Option<String>>,
     /// The archive has every command of an earlier time.
     pub archived: watch::Sender<Option<TimestampMs>>,
+    /// The archive has every entry that was applied by then, while this node leads.
+    pub complete: watch::Sender<Option<Instant>>,
     /// A state that the archive has, while this node leads.
     pub state: watch::Sender<Option<State>>,
     hurried: Arc<Notify>,

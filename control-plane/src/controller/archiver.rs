@@ -48,6 +48,7 @@ pub(super) async fn archive(parts: &ControllerParts, gate: &ProofGate, mut ended
     let Some(options) = options else { return };
     while Archiver::new(parts, gate, options.clone()).run(&mut ended).await.is_continue() {}
     parts.archive.state.send_replace(None);
+    parts.archive.complete.send_replace(None);
     parts.metrics.archive.behind_seconds.set(0);
     parts.metrics.faults.end(FaultKind::ArchiveBehind);
 }
@@ -73,6 +74,7 @@ impl Archiver {
             machine.with(|state| (state.cluster(), line_of(state), state.applied()));
         let writer = LineWriter { store: options.store.clone(), cluster, line };
         control.state.send_replace(None);
+        control.complete.send_replace(None);
         Self { raft, machine, log, metrics, writer, since, options, control, gate: gate.clone() }
     }
 
@@ -133,11 +135,13 @@ impl Archiver {
             }
             if !self.is_behind(*next) {
                 complete = now;
+                self.control.complete.send_replace(Some(now));
                 self.control.archived.send_replace(Some(time));
                 continue;
             }
             match self.ship_entries(next, tail).await {
                 Ok(()) => {
+                    self.control.complete.send_replace(Some(now));
                     self.control.archived.send_replace(Some(time));
                     self.metrics.archive.lag_seconds.time(complete.elapsed());
                     self.metrics.faults.end(FaultKind::ArchiveBehind);

@@ -4,7 +4,7 @@
 //! bucket would archive there what the brokers upload elsewhere. So a leader looks for the first new upload of each
 //! such broker, and commits nothing of that broker until it has found one.
 //!
-//! A compactor counts as a broker, and a merged object as its upload.
+//! A compactor counts as a broker, and a merged or moved object as its upload.
 //! A process that is fenced registers again without a proof. So the check goes by id, and includes fenced brokers.
 
 use std::collections::BTreeSet;
@@ -46,6 +46,7 @@ impl EarlierBrokers {
         let uploader = match command {
             CommandBody::CommitObjects(commit) => commit.author,
             CommandBody::CommitMerge(_) => state.lease(JobId::MERGE)?.holder,
+            CommandBody::CommitMove(_) => state.lease(JobId::MOVE)?.holder,
             _ => return None,
         };
         lock(&self.brokers).get(&uploader.broker).copied()
@@ -115,7 +116,7 @@ fn new_upload(state: &State, command: &CommandBody) -> Option<ObjectName> {
             let last = commit.objects.last()?;
             state.undecided_upload(commit.author, last.seq, last.attempt)
         }
-        CommandBody::CommitMerge(_) => {
+        CommandBody::CommitMerge(_) | CommandBody::CommitMove(_) => {
             // Only the state machine knows the nonce in the name, and whether the lease still counts.
             let known = state.objects().after(None).last().map(|(id, _)| id);
             let (mut trial, index) = (state.clone(), AppliedIndex(state.applied().0 + 1));

@@ -19,6 +19,7 @@
 
 mod applied_times;
 mod archive_control;
+mod archive_lag;
 mod archiver;
 mod bucket_control;
 mod bucket_steps;

@@ -14,9 +14,10 @@ use std::time::Duration;
 
 use ottla_control_api::{AppliedCommand, CallError, CallFuture, ObjectStanding};
 use ottla_env::Clock;
-use ottla_format::command::CommandBody;
+use ottla_format::command::{CommandBody, CommandReply, ObjectOutcome};
 use ottla_model::{
-    ArchiveLine, BrokerEpoch, BrokerId, ObjectName, ObjectOrigin, ObjectSeq, TimestampMs,
+    ArchiveLine, BrokerEpoch, BrokerId, ObjectName, ObjectOrigin, ObjectSeq, PartitionId,
+    TimestampMs,
 };
 use ottla_object_io::StoreError;
 use ottla_telemetry::{FaultKind, Metrics};
@@ -24,6 +25,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::archive_control::ArchiveControl;
+use super::archive_lag::ArchiveLag;
 use super::bucket_control::BucketOptions;
 use super::earlier_brokers::EarlierBrokers;
 use super::parts::ControllerParts;
@@ -102,6 +104,7 @@ pub(super) struct ProofGate {
     pub proof: watch::Sender<Proof>,
     options: watch::Receiver<Option<BucketOptions>>,
     archive: ArchiveControl,
+    lag: ArchiveLag,
     /// The line of the archive when the term began.
     line: ArchiveLine,
     earlier: EarlierBrokers,
@@ -116,6 +119,7 @@ impl ProofGate {
             proof: watch::Sender::default(),
             options: parts.bucket.options.subscribe(),
             archive: parts.archive.clone(),
+            lag: ArchiveLag::new(parts.archive.clone()),
             line: parts.machine.with(line_of),
             earlier: parts.machine.with(|state| EarlierBrokers::new(state, node)),
             machine: parts.machine.clone(),
@@ -131,9 +135,10 @@ impl ProofGate {
         }
         match command {
             _ if !self.has_bucket() => Box::pin(proposer.propose(command)),
-            CommandBody::CommitObjects(_) | CommandBody::CommitMerge(_) => {
-                self.clone().commit(proposer, command)
-            }
+            CommandBody::CommitObjects(_)
+            | CommandBody::CommitInline(_)
+            | CommandBody::CommitMerge(_)
+            | CommandBody::CommitMove(_) => self.clone().commit(proposer, command),
             CommandBody::CreateTopic(_) | CommandBody::CreatePartitions(_) => {
                 // The first records follow at once, and wait for the archive.
                 let (applied, archive) = (proposer.propose(command), self.archive.clone());
@@ -153,7 +158,7 @@ impl ProofGate {
         let is_unchecked =
             self.machine.with(|state| self.earlier.unchecked(state, &command).is_some());
         if is_open && !is_unchecked {
-            return Box::pin(self.confirm(proposer.propose(command)));
+            return self.submit(proposer, command);
         }
         // Later commits can pass it. The state machine answers those with "not yet".
         let proposer = proposer.clone();
@@ -168,17 +173,42 @@ impl ProofGate {
                 let (state, patience) = (self.machine.state(), patience.unwrap_or(PROOF_WAIT_MAX));
                 self.earlier.check((options.store, &state), &command, patience).await?;
             }
-            self.confirm(proposer.propose(command)).await
+            self.submit(&proposer, command).await
         })
     }
 
-    async fn confirm(
-        self,
-        applied: impl Future<Output = Result<AppliedCommand, CallError>>,
-    ) -> Result<AppliedCommand, CallError> {
-        let applied = applied.await?;
-        self.until_unblocked().await.map_err(CallError::OutcomeUnknown)?;
-        Ok(applied)
+    /// Hands a commit over, as far as the lag of the archive allows. Its reply needs the lease again.
+    fn submit(self, proposer: &Proposer, mut command: CommandBody) -> CallFuture<AppliedCommand> {
+        if let Err(error) = self.bound_lag(&mut command) {
+            return Box::pin(std::future::ready(Err(error)));
+        }
+        let is_inline = matches!(command, CommandBody::CommitInline(_));
+        let applied = proposer.propose(command);
+        Box::pin(async move {
+            let applied = applied.await?;
+            if let CommandReply::ObjectOutcomes(outcomes) = &applied.reply
+                && is_inline
+                && matches!(outcomes[..], [ObjectOutcome::Committed(_)])
+            {
+                self.lag.note_flush(applied.index);
+            }
+            self.until_unblocked().await.map_err(CallError::OutcomeUnknown)?;
+            Ok(applied)
+        })
+    }
+
+    /// Applies the rules of [`ArchiveLag`].
+    fn bound_lag(&self, command: &mut CommandBody) -> Result<(), CallError> {
+        match command {
+            _ if !self.has_archive() => {}
+            // Only the state machine can decline: an earlier send of the flush may be stored.
+            CommandBody::CommitInline(flush) if !self.lag.admits_flush() => flush.batches.clear(),
+            CommandBody::CommitObjects(_) if self.machine.with(State::is_inline_enabled) => {
+                self.lag.check_objects()?;
+            }
+            _ => {}
+        }
+        Ok(())
     }
 
     /// Whether the archived state has every partition that a command adds records to.
@@ -186,15 +216,28 @@ impl ProofGate {
     /// That state is unknown until the archiver of this term has caught up. When it is late, a partition's records
     /// stand in for it: the first of them passed this check, unless an accepted loss has begun another line since.
     fn is_placed(&self, command: &CommandBody, archived: Option<&State>) -> bool {
-        let CommandBody::CommitObjects(commit) = command else { return true };
-        if !self.options.borrow().as_ref().is_some_and(|options| options.has_archive) {
-            return true;
+        match command {
+            _ if !self.has_archive() => true,
+            CommandBody::CommitObjects(commit) => {
+                let batches = commit.objects.iter().flat_map(|object| &object.batches);
+                self.are_placed(batches.map(|batch| batch.partition), archived)
+            }
+            CommandBody::CommitInline(flush) => {
+                self.are_placed(flush.batches.iter().map(|batch| batch.partition), archived)
+            }
+            _ => true,
         }
+    }
+
+    fn are_placed(
+        &self,
+        mut partitions: impl Iterator<Item = PartitionId>,
+        archived: Option<&State>,
+    ) -> bool {
         let records_suffice = archived.is_none()
             && self.proof.borrow().is_archive_late
             && self.machine.with(line_of) == self.line;
-        let batches = commit.objects.iter().flat_map(|object| &object.batches);
-        batches.map(|batch| batch.partition).all(|partition| {
+        partitions.all(|partition| {
             if archived.is_some_and(|archived| archived.bounds(partition).is_some()) {
                 return true;
             }
@@ -231,6 +274,10 @@ impl ProofGate {
 
     fn has_bucket(&self) -> bool {
         self.options.borrow().is_some()
+    }
+
+    fn has_archive(&self) -> bool {
+        self.options.borrow().as_ref().is_some_and(|options| options.has_archive)
     }
 
     fn has_lease(&self, proof: &Proof) -> bool {

@@ -27,6 +27,7 @@ pub struct StateGauges {
     applied: Gauge,
     entries: [Gauge; KINDS.len()],
     bytes: Gauge,
+    inline_bytes: Gauge,
 }
 
 impl StateGauges {
@@ -36,6 +37,7 @@ impl StateGauges {
             applied: metrics.raft.applied_index.clone(),
             entries: KINDS.map(|kind| metrics.state.entries.with([kind])),
             bytes: metrics.memory.bytes.with(["state"]),
+            inline_bytes: metrics.inline().bytes.clone(),
         }
     }
 
@@ -51,6 +53,7 @@ impl StateGauges {
             gauge.set(gauge_value(count));
         }
         self.bytes.set(gauge_value(bytes));
+        self.inline_bytes.set(gauge_value(size.inline_bytes));
     }
 }
 

@@ -9,7 +9,7 @@
 //! | [`GroupStore`] | the group coordinator |
 //! | [`OffsetsTopicQueries`] | readers of `__consumer_offsets` |
 //! | [`Inspection`] | handlers and reports for operators |
-//! | [`MergeControl`], [`SweepControl`], [`JobLeases`] | the compactor's merge and sweep |
+//! | [`MergeControl`], [`MoveControl`], [`SweepControl`], [`JobLeases`] | the compactor's merge, move and sweep |
 //! | [`security::SecurityStore`] | authentication, authorization and quotas, on every role |
 //!
 //! [`ControlPlane`] is the transport below them. It has three messages: *propose* a command, *query*
@@ -37,6 +37,7 @@ pub mod codec;
 mod error;
 mod extents;
 mod groups;
+mod inline;
 mod inspection;
 mod jobs;
 mod lost_records;
@@ -60,6 +61,7 @@ pub mod watch;
 pub use error::{CallError, CallErrorKind, OpError};
 pub use extents::{ExtentPage, ExtentQueries, FindExtents, PartitionBounds, TimestampQuery};
 pub use groups::{GroupState, GroupStore, GroupSummary, OFFSET_PAGE, OldOffsets};
+pub use inline::{InlineConfigs, InlineExtent, InlinePage, MoveControl};
 pub use inspection::{Inspection, MemberRole, MemberStatus, ProducerStatus, QuorumStatus};
 pub use jobs::{HeldLease, JobLeases, pause_config};
 pub use lost_records::{retain_unmoved, trims_behind};

@@ -2,11 +2,13 @@
 
 use futures_util::future::BoxFuture;
 use ottla_format::command::{
-    AbandonObject, CommandBody, CommandReply, CommitObjects, ObjectOutcome,
+    AbandonObject, CommandBody, CommandReply, CommitInline, CommitObjects, ObjectOutcome,
 };
 use ottla_model::{PartitionId, ProducerId};
 
-use crate::{CallError, CallFuture, ControlPlane, ProducerStatus, Query, QueryResult};
+use crate::{
+    AppliedCommand, CallError, CallFuture, ControlPlane, ProducerStatus, Query, QueryResult,
+};
 
 /// Decides what becomes of uploaded objects. Commands are handed over before their call returns,
 /// in the order of the calls; the future is only the reply.
@@ -16,6 +18,9 @@ pub trait ObjectCommits: Send + Sync + 'static {
 
     /// Abandons an object, unless it is committed already: the outcome says which.
     fn abandon_object(&self, command: AbandonObject) -> CallFuture<ObjectOutcome>;
+
+    /// Commits an inline flush. [`ObjectOutcome::Abandoned`]: it is declined.
+    fn commit_inline(&self, command: CommitInline) -> CallFuture<ObjectOutcome>;
 
     /// Producers as their partitions remember them, in order; `None`: not at all.
     fn find_producers(
@@ -37,15 +42,11 @@ impl<C: ControlPlane> ObjectCommits for C {
     }
 
     fn abandon_object(&self, command: AbandonObject) -> CallFuture<ObjectOutcome> {
-        let proposed = self.propose(CommandBody::AbandonObject(command));
-        Box::pin(async move {
-            match proposed.await?.reply {
-                CommandReply::ObjectOutcomes(mut outcomes) if outcomes.len() == 1 => {
-                    Ok(outcomes.remove(0))
-                }
-                other => Err(CallError::unexpected(&other)),
-            }
-        })
+        only_outcome(self.propose(CommandBody::AbandonObject(command)))
+    }
+
+    fn commit_inline(&self, command: CommitInline) -> CallFuture<ObjectOutcome> {
+        only_outcome(self.propose(CommandBody::CommitInline(command)))
     }
 
     fn find_producers(
@@ -60,4 +61,15 @@ impl<C: ControlPlane> ObjectCommits for C {
             }
         })
     }
+}
+
+fn only_outcome(proposed: CallFuture<AppliedCommand>) -> CallFuture<ObjectOutcome> {
+    Box::pin(async move {
+        match proposed.await?.reply {
+            CommandReply::ObjectOutcomes(mut outcomes) if outcomes.len() == 1 => {
+                Ok(outcomes.remove(0))
+            }
+            other => Err(CallError::unexpected(&other)),
+        }
+    })
 }

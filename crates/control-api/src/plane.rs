@@ -9,8 +9,8 @@ use ottla_model::AppliedIndex;
 use crate::watch::{Watch, WatchStart};
 use crate::{
     BrokerSessions, CallError, ExtentQueries, GroupStore, Inspection, JobLeases, MergeControl,
-    ObjectCommits, OffsetsTopicQueries, ProducerIdAllocation, Query, QueryResult, SweepControl,
-    TopicCommands,
+    MoveControl, ObjectCommits, OffsetsTopicQueries, ProducerIdAllocation, Query, QueryResult,
+    SweepControl, TopicCommands,
 };
 
 /// The reply of a call in flight; its message was already handed over.
@@ -40,6 +40,7 @@ pub trait ControlPlane:
     + Inspection
     + JobLeases
     + MergeControl
+    + MoveControl
     + SweepControl
 {
     /// Proposes a command. It is handed over before this returns: see the crate's essay, "Order".

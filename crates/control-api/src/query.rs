@@ -9,13 +9,13 @@ use std::collections::BTreeMap;
 use ottla_format::command::{CommittedOffset, EntityConfigs, Fenced, PartitionTrim};
 use ottla_format::wire_value::wire_messages;
 use ottla_model::{
-    AppliedIndex, BrokerAuthor, FeatureLevel, GroupId, JobId, ObjectId, ObjectName, PartitionId,
-    ProducerId, TopicId,
+    AppliedIndex, BrokerAuthor, FeatureLevel, GroupId, JobId, ObjectId, ObjectName, Offset,
+    PartitionId, ProducerId, TopicId,
 };
 
 use crate::{
     AbsentBroker, BrokerInfo, BucketHour, CondemnedPage, ExtentPage, FindExtents, GroupState,
-    GroupSummary, HeldLease, KnownObject, MergePlan, ObjectStanding, OffsetsTopicPage,
+    GroupSummary, HeldLease, InlinePage, KnownObject, MergePlan, ObjectStanding, OffsetsTopicPage,
     OffsetsTopicRead, OldOffsets, PartitionBounds, PlanMerge, ProducerStatus, QuorumStatus,
     Session, TimestampQuery, TopicStorage,
 };
@@ -194,6 +194,14 @@ queries! {
 
     /// The leader writes a new claim to its object store, and names it. A caller that finds it has the same store.
     34 ProveStore -> StoreProof;
+
+    /// [`MoveControl::inline_extents`](crate::MoveControl::inline_extents).
+    35 InlineExtents {
+        /// Only extents behind this partition and base offset.
+        after: Option<(PartitionId, Offset)>,
+        /// The result ends with the extent that reaches this.
+        bytes_max: u64,
+    } -> InlineExtents;
 }
 
 wire_messages! {
@@ -256,4 +264,6 @@ wire_messages! {
     27 AbsentBrokers(brokers: Vec<AbsentBroker>);
     /// To [`Query::ProveStore`]: the claim's number and holder; `None`: this leader has no store.
     28 StoreProof(claim: Option<(u64, u64)>);
+    /// To [`Query::InlineExtents`].
+    29 InlineExtents(page: InlinePage);
 }

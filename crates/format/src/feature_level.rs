@@ -35,6 +35,7 @@
 //! | 8 | clusters whose brokers step aside, vanish, are forgotten and declare their offsets retention; steps and catch-ups of time are recorded |
 //! | 9 | clusters with a rising leader epoch, replica assignments, long topic configs, and tombstones in the offsets topic |
 //! | 10 | clusters with tables of SCRAM credentials, ACLs, quotas and delegation tokens |
+//! | 11 | clusters that can commit records inline, and move them into objects |
 //!
 //! # Additions
 //!
@@ -45,7 +46,7 @@
 pub use ottla_model::FeatureLevel;
 
 /// The newest level that this version of Ottla knows.
-pub const NEWEST: FeatureLevel = FeatureLevel(10);
+pub const NEWEST: FeatureLevel = FeatureLevel(11);
 
 /// From this level on, an accepted loss begins a new history of broker epochs.
 pub const HISTORIES_FROM: FeatureLevel = FeatureLevel(7);
@@ -64,6 +65,9 @@ pub const REAL_AGES_FROM: FeatureLevel = FeatureLevel(8);
 
 /// From this level on, SCRAM credentials and quotas are in the security tables, and not among the configs.
 pub const SECURITY_TABLES_FROM: FeatureLevel = FeatureLevel(10);
+
+/// From this level on, an operator can turn the inline route on.
+pub const INLINE_FROM: FeatureLevel = FeatureLevel(11);
 
 /// The level that a version needs, from the `levels` of its kind; `None` when this version of Ottla
 /// does not know it.

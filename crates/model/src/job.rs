@@ -12,6 +12,8 @@ impl JobId {
     pub const SWEEP: Self = Self(0);
     /// The merge. There is one per cluster, and its job never ends.
     pub const MERGE: Self = Self(1);
+    /// The move of inline records into objects. There is one per cluster, and its job never ends.
+    pub const MOVE: Self = Self(2);
 }
 
 impl fmt::Display for JobId {

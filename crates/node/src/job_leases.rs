@@ -1,4 +1,4 @@
-//! A broker that has stepped aside leaves the merge and the sweep to other nodes.
+//! A broker that has stepped aside leaves the merge, the move and the sweep to other nodes.
 //!
 //! Its session continues, and so would its leases: the merge keeps one through ten minutes of failures. So the node
 //! releases them. Meanwhile its jobs ask for leases under an epoch that is never assigned, and are refused as fenced.
@@ -35,7 +35,7 @@ pub fn start_job_leases(
             }
             sender.send_replace(BrokerAuthor { epoch: BrokerEpoch(u64::MAX), ..own });
             // At every step: an earlier request for a lease can arrive late.
-            for job in [JobId::MERGE, JobId::SWEEP] {
+            for job in [JobId::MERGE, JobId::SWEEP, JobId::MOVE] {
                 if let Err(error) = release(&*control, job, own).await {
                     tracing::debug!(target: LOG_TARGET, %error, ?job, "cannot release a lease");
                 }

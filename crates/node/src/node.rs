@@ -15,7 +15,7 @@ use ottla_http::{Admin, Phase};
 use ottla_model::{BrokerId, BrokerProfile, ClusterId};
 use ottla_object_io::Store;
 use ottla_storage::cache::Cache;
-use ottla_storage::merge::{MergeParts, start_merging};
+use ottla_storage::merge::{MergeParts, start_merging, start_moving};
 use ottla_storage::sweep::{SweepParts, start_sweeping};
 use ottla_telemetry::Metrics;
 
@@ -56,6 +56,7 @@ pub struct Node {
     job_leases: Option<StoppableTask>,
     sweep: Option<StoppableTask>,
     merge: Option<StoppableTask>,
+    inline_move: Option<StoppableTask>,
     metrics: Arc<Metrics>,
 }
 
@@ -111,6 +112,7 @@ impl Node {
             job_leases: None,
             sweep: None,
             merge: None,
+            inline_move: None,
             metrics,
         };
         // Boxed, so that the futures of callers stay within the compiler's limit of nesting.
@@ -268,6 +270,8 @@ impl Node {
             memory: context.options.broker.edge.memory,
             metrics: Arc::clone(&self.metrics),
         };
+        let moves = start_moving(merge.clone(), Arc::clone(&control) as Arc<_>, author.clone());
+        self.inline_move = Some(moves);
         self.merge = Some(start_merging(merge, author.clone(), context.options.merge));
         let parts = SweepParts {
             cluster: self.cluster_id(),
@@ -329,6 +333,7 @@ impl Node {
             }
             task = if_some(self.sweep.as_ref().map(StoppableTask::failed)) => NodeEnd::Task(task),
             task = if_some(self.merge.as_ref().map(StoppableTask::failed)) => NodeEnd::Task(task),
+            task = if_some(self.inline_move.as_ref().map(StoppableTask::failed)) => NodeEnd::Task(task),
             task = if_some(self.health.as_ref().map(StoppableTask::failed)) => NodeEnd::Task(task),
             task = if_some(self.declaration.as_ref().map(StoppableTask::failed)) => NodeEnd::Task(task),
             task = if_some(self.job_leases.as_ref().map(StoppableTask::failed)) => NodeEnd::Task(task),
@@ -354,7 +359,9 @@ impl Node {
         if let Some(broker) = self.broker {
             broker.drain().await;
         }
-        for task in [self.sweep, self.merge, self.job_leases].into_iter().flatten() {
+        for task in
+            [self.sweep, self.merge, self.inline_move, self.job_leases].into_iter().flatten()
+        {
             task.stop().await;
         }
         if let Some(session) = self.job_session {

@@ -20,6 +20,8 @@ pub const MONTH_DAYS: u32 = 30;
 const MONTH_SECONDS: f64 = MONTH_DAYS as f64 * 86_400.0;
 /// The bytes of a GiB, the unit of all prices but those of requests.
 pub const GIB: f64 = (1u64 << 30) as f64;
+/// The cause of the traffic of the inline route.
+const INLINE: &str = "inline records";
 const THOUSAND: f64 = 1_000.0;
 
 /// The prices of S3 Standard and of traffic between zones in us-east-1, in US dollars. Transfer between a bucket and
@@ -119,6 +121,9 @@ pub async fn estimate(
     overrides: &[Price],
 ) -> Result<Vec<CostLine>, OperationError> {
     let mut lines = counted(nodes);
+    if let Some(inline) = lines.iter_mut().find(|line| line.cause == INLINE) {
+        inline.per_month *= zone_crossings(access.control.quorum().await?.members.len());
+    }
     lines.extend(stored(access).await?);
     let mut prices: BTreeMap<&str, f64> = PRICES.into();
     prices.extend(overrides.iter().map(|Price(name, price)| (*name, *price)));
@@ -130,6 +135,13 @@ pub async fn estimate(
     }
     lines.sort_by(|one, other| other.cost.total_cmp(&one.cost));
     Ok(lines)
+}
+
+/// How often an inline byte changes its zone, with one controller in each: on its ways to the leader, to every follower,
+/// to a consumer's broker and to the compactor. The first and the last two stay in the leader's zone now and then.
+fn zone_crossings(controllers: usize) -> f64 {
+    let followers = controllers.saturating_sub(1) as f64;
+    followers + 3.0 * followers / (followers + 1.0)
 }
 
 /// Whether an item counts requests. All others count GiB.
@@ -211,6 +223,11 @@ impl<'a> Sample<'a> {
             {
                 Some(("cross-zone", "clients".to_owned(), self.value / GIB))
             }
+            "ottla_produce_route_bytes_total"
+                if self.label("route") == Some("inline") && self.value > 0.0 =>
+            {
+                Some(("cross-zone", INLINE.to_owned(), self.value / GIB))
+            }
             _ => None,
         }
     }
@@ -259,6 +276,16 @@ mod tests {
             ["1", "0", "1e15"].map(read),
             [None, Some(NoRates::NoStartTime), Some(NoRates::ClockAhead)]
         );
+    }
+
+    #[test]
+    fn inline_records_cost_traffic_between_the_zones_of_the_controllers() {
+        let cost = |line| Sample::parse(line).and_then(|sample| sample.cost());
+        let inline = r#"ottla_produce_route_bytes_total{route="inline"} 1073741824"#;
+        assert_eq!(cost(inline), Some(("cross-zone", INLINE.to_owned(), 1.0)));
+        assert_eq!(cost(r#"ottla_produce_route_bytes_total{route="inline"} 0"#), None);
+        assert_eq!(cost(r#"ottla_produce_route_bytes_total{route="object"} 5"#), None);
+        assert_eq!([1, 3].map(zone_crossings), [0.0, 4.0]);
     }
 
     #[test]

@@ -42,6 +42,7 @@ impl State {
         group_numbers(self)?;
         group_activity(self)?;
         extents(self)?;
+        inline_index(self)?;
         security_index(self)?;
         digest(self)
     }
@@ -233,6 +234,18 @@ fn extents(state: &State) -> Result<(), Violation> {
             let bytes = extent.inline_bytes();
             return violated("I-BOUND", format!("{id}: an extent of {bytes} inline bytes"));
         }
+    }
+    Ok(())
+}
+
+/// The index of inline extents has exactly their places.
+pub fn inline_index(state: &State) -> Result<(), Violation> {
+    let places = state.topics.partitions().flat_map(|(id, partition)| {
+        let inline = partition.extents.iter().filter(|extent| extent.object().is_none());
+        inline.map(move |extent| (id, extent.base_offset))
+    });
+    if !places.eq(state.tracker.inline.after(None)) {
+        return violated("the index of inline extents", "it has other places".to_owned());
     }
     Ok(())
 }

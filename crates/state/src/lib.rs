@@ -19,9 +19,9 @@
 //! | --- | --- |
 //! | [`commands`] | [`State::apply`], and what each command does |
 //! | [`queries`] | [`State::answer`], the result of each query |
-//! | [`retention`], [`grace`], [`ages`], `absent_brokers`, `leader_epoch`, [`merge_plan`], `offsets_topic`, `sweep`, `storage`, [`records`], [`changed_records`], [`load`], [`size`], [`invariants`] | what others read of a state |
+//! | [`retention`], [`grace`], [`ages`], `absent_brokers`, `inline`, `leader_epoch`, [`merge_plan`], `offsets_topic`, `sweep`, `storage`, [`records`], [`changed_records`], [`load`], [`size`], [`invariants`] | what others read of a state |
 //! | [`tables`] | [`State`] and its tables: topics with their partitions, extents and producers; objects; brokers; groups; tombstones; leases; configs; security |
-//! | [`change_tracker`] | counters, digest, keys of changed records, entry counts |
+//! | [`change_tracker`] | counters, digest, keys of changed records, entry counts, the places of inline extents |
 //! | [`semantics`] | the numbers and names that decide what `apply` does |
 //!
 //! # Copies
@@ -52,6 +52,7 @@ pub mod change_tracker;
 pub mod changed_records;
 pub mod commands;
 pub mod grace;
+mod inline;
 pub mod invariants;
 mod leader_epoch;
 pub mod limits;

@@ -118,6 +118,9 @@ impl State {
             Query::PartitionProducers { partition, max } => {
                 QueryResult::PartitionProducers(self.partition_producers(*partition, *max))
             }
+            Query::InlineExtents { after, bytes_max } => {
+                QueryResult::InlineExtents(self.inline_extents(*after, *bytes_max))
+            }
             Query::FindProducers(ids) => QueryResult::Producers(self.find_producers(ids)),
         };
         assert!(query.is_answered_by(&result), "{query:?} is declared with another result");

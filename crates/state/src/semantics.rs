@@ -33,11 +33,17 @@ pub use ottla_format::limits::{
     SECURITY_TABLE_BYTES_MAX, SOFTWARE_BYTES_MAX, TOKEN_BYTES_MAX, TOKENS_MAX,
     TOKENS_PER_OWNER_MAX, TOPIC_CONFIG_VALUE_BYTES_MAX, TOPIC_CONFIGS_BYTES_MAX,
 };
-pub use ottla_format::state::{EXTENT_INLINE_BYTES_MAX, RECENT_BATCHES};
+pub use ottla_format::state::{
+    EXTENT_INLINE_BYTES_MAX, EXTENT_INLINE_OVERHEAD_BYTES, RECENT_BATCHES,
+};
 use ottla_model::FeatureLevel;
 
 /// From this level on, committed offsets are kept with the time of their commit.
 pub const COMMIT_TIMES_FROM: FeatureLevel = FeatureLevel(6);
+
+/// The most bytes of all inline extents, each with its overhead: ten seconds at the cluster's default rate. Beyond it
+/// flushes are declined.
+pub const INLINE_BYTES_MAX: u64 = 64 << 20;
 
 /// The most partitions of all topics. An idle partition costs a controller about 1 KiB. The design
 /// is measured at 100,000, and twice that number still fits its memory.
@@ -271,5 +277,11 @@ mod tests {
         for (at, (value, at_level_10)) in numbers.into_iter().enumerate() {
             assert_eq!(value, at_level_10, "number {at} of the list");
         }
+    }
+
+    #[test]
+    fn no_value_of_level_11_changes_without_a_feature_level() {
+        assert_eq!((INLINE_BYTES_MAX, EXTENT_INLINE_OVERHEAD_BYTES), (67_108_864, 128));
+        assert_eq!(ottla_control_api::InlineConfigs::ENABLE, "ottla.inline.enable");
     }
 }

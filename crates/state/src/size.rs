@@ -52,6 +52,8 @@ pub struct StateSize {
     pub assigned_replicas: u64,
     /// The entries of each security table, in the order of [`SecurityTable::ALL`].
     pub security: [u64; SecurityTable::ALL.len()],
+    /// Extents that hold their bytes by value.
+    pub inline_extents: u64,
     /// Bytes that extents hold by value.
     pub inline_bytes: u64,
     /// Bytes of texts that clients chose: names and configs of topics, brokers and clients, ids and
@@ -94,6 +96,7 @@ impl State {
             tombstones: self.tombstones.count() as u64,
             assigned_replicas: self.topics.assigned_replicas() as u64,
             security: self.security.counts(),
+            inline_extents: self.tracker.inline.count(),
             inline_bytes,
             text_bytes,
         }
@@ -119,6 +122,8 @@ impl State {
                 .sum(),
             // The invariant `security_index` recounts these.
             security: self.security.counts(),
+            // The invariant `inline_index` recounts these.
+            inline_extents: self.tracker.inline.count(),
             inline_bytes: partitions().map(|p| inline_bytes(p.extents.iter())).sum(),
             text_bytes: self.text_bytes_of_tables(),
         }

@@ -104,6 +104,7 @@ impl ControlPlane for FaultyControlPlane {
             command,
             CommandBody::CommitObjects(_)
                 | CommandBody::AbandonObject(_)
+                | CommandBody::CommitInline(_)
                 | CommandBody::TakeGroup(_)
                 | CommandBody::CommitOffsets(_)
                 | CommandBody::PutGroup(_)

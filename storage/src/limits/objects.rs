@@ -123,3 +123,12 @@ const _: () = assert!(
         <= ottla_control_api::REFERENCE_LIFE_MAX.as_secs(),
     "I-LIVE: no reference is used after its object can be gone"
 );
+
+// ---- Moving inline records ---------------------------------------------------------------------
+
+/// The time between two moves. Each costs a PUT, and an extent for every partition with inline records.
+pub const MOVE_INTERVAL: Duration = Duration::from_secs(2);
+
+/// A process whose moves fail keeps the lease for this time. Another one may reach the store, but the control plane
+/// remembers only the last leases.
+pub const MOVE_LEASE_MIN: Duration = Duration::from_secs(20);

@@ -49,6 +49,27 @@ pub const PIPELINE_FULL: u32 = 5;
 /// memory: they would multiply objects and free next to nothing.
 pub const SEAL_BYTES_WORTHWHILE: usize = 1 << 20;
 
+// ---- The inline route --------------------------------------------------------------------------
+
+/// An inline flush up to this size costs less than a PUT: so many bytes between zones have the price of one.
+pub const INLINE_FLUSH_BYTES_SMALL: usize = 50_000;
+
+/// Bytes that wait for the next inline flush, and so the largest one: half of an append to a follower. Later batches go
+/// into an object.
+pub const INLINE_QUEUE_BYTES_MAX: usize = 512 << 10;
+
+/// One part in this many of the inline queue and of the inline budget is kept for `low-latency` topics.
+pub const INLINE_RESERVED_PARTS: usize = 8;
+
+/// The inline budget is divided anew after this time. Its rates are per second.
+pub const INLINE_PERIOD: Duration = Duration::from_secs(1);
+
+/// A connection that has sent more than this multiple of its share in a period writes only objects in the next one.
+pub const INLINE_HEAVY_FACTOR: u64 = 2;
+
+/// After a declined flush, all batches go into objects for this time.
+pub const INLINE_PAUSE: Duration = Duration::from_secs(1);
+
 // ---- Uploading ---------------------------------------------------------------------------------
 
 /// Concurrent uploads. 16 × 8 MiB at 200 ms each are 640 MB/s, more than a broker's network.

@@ -1,4 +1,4 @@
-//! The lease of the merge: of all processes that could merge, one does.
+//! The lease of the merge, or of the move: of all processes that could run the job, one does.
 
 use ottla_control_api::{CallError, JobLeases, OpError};
 use ottla_env::Random;
@@ -8,6 +8,8 @@ use ottla_model::{BrokerAuthor, JobId, JobOutput, LeaseEpoch, LeaseNonce};
 /// A lease, with the names that its objects get.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MergeLease {
+    /// The merge, or the move.
+    pub job: JobId,
     /// The registration that holds it.
     pub author: BrokerAuthor,
     /// In every command.
@@ -29,10 +31,20 @@ impl MergeLease {
         author: BrokerAuthor,
         random: &Random,
     ) -> Result<Option<Self>, CallError> {
+        Self::acquire_of(JobId::MERGE, leases, author, random).await
+    }
+
+    /// The same for any job that writes objects.
+    pub(super) async fn acquire_of(
+        job: JobId,
+        leases: &(impl JobLeases + ?Sized),
+        author: BrokerAuthor,
+        random: &Random,
+    ) -> Result<Option<Self>, CallError> {
         let nonce = LeaseNonce(random.u64());
-        let command = AcquireLease { author, job: JobId::MERGE, nonce: Some(nonce) };
+        let command = AcquireLease { author, job, nonce: Some(nonce) };
         match leases.acquire_lease(command).await {
-            Ok(epoch) => Ok(Some(Self { author, epoch, nonce, next: JobOutput(0) })),
+            Ok(epoch) => Ok(Some(Self { job, author, epoch, nonce, next: JobOutput(0) })),
             Err(OpError::Refused(LeaseRefusal::Fenced | LeaseRefusal::Held(_)))
             | Err(OpError::Call(CallError::FeatureLevel { .. })) => Ok(None),
             Err(OpError::Call(error)) => Err(error),
@@ -48,9 +60,9 @@ impl MergeLease {
 
     /// Releases the lease, so that another process can merge.
     pub(super) async fn release(self, leases: &(impl JobLeases + ?Sized)) {
-        let release = ReleaseLease { job: JobId::MERGE, lease: self.epoch };
+        let release = ReleaseLease { job: self.job, lease: self.epoch };
         if let Err(error) = leases.release_lease(release).await {
-            tracing::debug!(%error, "the lease of the merge was not released");
+            tracing::debug!(%error, job = %self.job, "a lease was not released");
         }
     }
 }

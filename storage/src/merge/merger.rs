@@ -4,7 +4,7 @@ use ottla_control_api::{MergePlan, retry};
 use ottla_env::delay;
 use ottla_format::command::{CommitMerge, MergeOutcome};
 use ottla_format::object::ObjectHeader;
-use ottla_model::{Attempt, JobId, ObjectName, ObjectOrigin};
+use ottla_model::{Attempt, ObjectName, ObjectOrigin};
 use ottla_object_io::{Payload, StoreError, keys};
 use tokio::time::Instant;
 
@@ -107,7 +107,7 @@ impl Merger {
 
     pub(super) fn begin(&self, lease: &mut MergeLease) -> (ObjectOrigin, MergedObject) {
         let output = lease.take_output();
-        let origin = ObjectOrigin::Merged { job: JobId::MERGE, nonce: lease.nonce, output };
+        let origin = ObjectOrigin::Merged { job: lease.job, nonce: lease.nonce, output };
         let header = ObjectHeader { cluster: self.parts.cluster, origin };
         (origin, MergedObject::new(&header))
     }
@@ -122,19 +122,9 @@ impl Merger {
         result: &mut MergeResult,
     ) -> Result<(), MergeError> {
         let bytes = object.bytes();
-        let (payload, extents) = object.finish();
-        let size = payload.length;
-        let attempt = self.upload(origin, payload).await.map_err(MergeError::Output)?;
-        let ObjectOrigin::Merged { output, .. } = origin else { return Ok(()) };
-        let command = CommitMerge {
-            lease: lease.epoch,
-            output,
-            attempt,
-            size,
-            level: plan.level,
-            inputs: plan.inputs.iter().map(|input| input.id).collect(),
-            extents,
-        };
+        let inputs = plan.inputs.iter().map(|input| input.id).collect();
+        let uploaded = self.upload_output(lease, origin, object).await?;
+        let command = CommitMerge { level: plan.level, inputs, ..uploaded };
         let committed = self.commit_extents(command).await?;
         result.outputs += 1;
         result.bytes += bytes;
@@ -143,6 +133,30 @@ impl Merger {
         metrics.objects.with(["written"]).inc();
         metrics.bytes.add(bytes);
         Ok(())
+    }
+
+    /// Uploads an object. Returns its commit, at level 0 and without inputs.
+    pub(super) async fn upload_output(
+        &self,
+        lease: &MergeLease,
+        origin: ObjectOrigin,
+        object: MergedObject,
+    ) -> Result<CommitMerge, MergeError> {
+        let ObjectOrigin::Merged { output, .. } = origin else {
+            unreachable!("an output begins with the origin of a job");
+        };
+        let (payload, extents) = object.finish();
+        let size = payload.length;
+        let attempt = self.upload(origin, payload).await.map_err(MergeError::Output)?;
+        Ok(CommitMerge {
+            lease: lease.epoch,
+            output,
+            attempt,
+            size,
+            level: 0,
+            inputs: Vec::new(),
+            extents,
+        })
     }
 
     /// Returns the number of extents that are in use.

@@ -36,6 +36,7 @@
 mod input;
 mod lease;
 mod merger;
+mod mover;
 mod output;
 mod replacement;
 mod task;
@@ -59,6 +60,7 @@ use crate::limits::{MERGE_AGE_DEFAULT, MERGE_INTERVAL_DEFAULT};
 
 pub use lease::MergeLease;
 pub use merger::{MergeResult, Merger};
+pub use mover::start_moving;
 pub use replacement::SalvagedPart;
 pub use task::start_merging;
 pub use verification::DamagedExtent;
@@ -108,7 +110,7 @@ pub enum MergeError {
     #[error("cannot reach the control plane: {0}")]
     Control(#[from] CallError),
     /// Another process merges now, or will.
-    #[error("this node has lost the merge lease")]
+    #[error("this node has lost the lease of the job")]
     LeaseOver,
     /// An object is missing, or holds something else than its extents say.
     #[error("cannot read object {number}: {reason}")]

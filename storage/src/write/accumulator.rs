@@ -1,20 +1,24 @@
-//! The accumulator: the open buffer, full buffers behind it, and the checks at the entrance.
+//! The accumulator: the open buffer, full buffers behind it, the inline queue, and the checks at the entrance.
 //!
-//! All producers share its lock, so each call is short: pushes and comparisons, no sorting, no
-//! hashing, no I/O. It is plain data; the caller passes the time.
+//! All producers share its lock, so each call is short: pushes, comparisons and look-ups,
+//! no I/O. It is plain data; the caller passes the time.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use ottla_model::PartitionId;
+use ottla_control_api::topic_configs::WriteClass;
+use ottla_model::{ClientKey, PartitionId};
 use ottla_wire::verify::VerifiedBatch;
 use tokio::time::Instant;
 
 use super::buffer::{BatchPayload, Buffer, ConnectionId, PendingBatch};
 use super::failed_producers::{FailedProducers, SharedFailedProducers};
+use super::inline::queue::{InlineQueue, QueuedBatch, SealedBatches};
+use super::order::OrderKey;
 use super::progress::WriterEnd;
+use super::seal::route::{RouteFacts, RoutePolicy};
 use super::ticket::{AppendError, OutcomeSender};
 use crate::budget::Reservation;
 use crate::limits::{OBJECT_BATCHES_MAX, PIPELINE_FULL, SEAL_BYTES_WORTHWHILE};
@@ -27,6 +31,10 @@ pub struct AppendRequest {
     pub arrival: Instant,
     /// The request's own time-out. [`AppendTicket`](super::AppendTicket) extends a short one.
     pub timeout: Duration,
+    /// The client, which has a share of the inline budget.
+    pub client: ClientKey,
+    /// The broker's inline budget now, in bytes per second. 0: all batches go into objects.
+    pub inline_rate: u64,
     /// The connection that it came from.
     pub connection: ConnectionId,
     /// How many produce requests of that connection wait for their response, this one included.
@@ -47,6 +55,8 @@ pub struct AppendBatch {
     pub batch: VerifiedBatch,
     /// The topic's own linger.
     pub linger: Option<Duration>,
+    /// The routes that it may take.
+    pub class: WriteClass,
 }
 
 /// See the module's essay.
@@ -65,6 +75,8 @@ pub(crate) struct Accumulator {
     open: Buffer,
     /// Oldest first. Bounded by the byte budget.
     full: VecDeque<Buffer>,
+    inline: InlineQueue,
+    routes: RoutePolicy,
     /// The open buffer is worth a PUT, and all its connections had full pipelines when last looked
     /// at.
     has_full_pipelines: bool,
@@ -110,6 +122,8 @@ impl Accumulator {
             failed,
             open: Buffer::default(),
             full: VecDeque::new(),
+            inline: InlineQueue::default(),
+            routes: RoutePolicy::default(),
             has_full_pipelines: false,
         }
     }
@@ -121,15 +135,15 @@ impl Accumulator {
         senders: impl Iterator<Item = OutcomeSender>,
         now: Instant,
     ) -> Appended {
-        let AppendRequest { connection, pending_produces, reservation, batches, .. } = request;
-        let reservation = reservation.map(Arc::new);
+        let AppendRequest { client, inline_rate, connection, pending_produces, .. } = request;
+        let reservation = request.reservation.map(Arc::new);
         let mut appended = Appended::default();
+        let mut is_buffered = false;
         let failed = self.failed.clone();
         let mut failed = failed.lock();
-        for (batch, sender) in batches.into_iter().zip(senders) {
-            let AppendBatch { partition, batch, linger } = batch;
+        for (batch, sender) in request.batches.into_iter().zip(senders) {
+            let AppendBatch { partition, batch, linger, class } = batch;
             let producer = batch.producer();
-            let bytes = batch.bytes().clone();
             if let Some(error) = self.refusal(producer.is_some()) {
                 failed.record_rejected(partition, producer, now);
                 appended.rejected.push((sender, error));
@@ -139,41 +153,100 @@ impl Accumulator {
                 appended.rejected.push((sender, AppendError::NotStored));
                 continue;
             }
-            if !self.open.is_empty() && self.open.bytes + bytes.len() > self.size_max {
-                self.close_open_buffer();
-                appended.wakes_writer = true;
-            }
-            let deadline = now + linger.unwrap_or(self.linger);
-            appended.wakes_writer |= self.open.deadline.is_none_or(|earliest| deadline < earliest);
-            appended.bytes += bytes.len();
+            let (length, queued) = (batch.bytes().len(), self.inline.cost());
+            appended.bytes += length;
             appended.records += u64::from(batch.record_count());
-            let pending = PendingBatch {
-                partition,
-                length: bytes.len() as u32,
-                last_offset_delta: batch.last_offset_delta(),
-                max_timestamp: batch.max_timestamp(),
-                producer,
-                sender: Some(sender),
-            };
-            let payload = BatchPayload {
-                partition,
-                records: batch.record_count(),
-                crc: batch.crc(),
-                bytes,
-                producer,
-                _reservation: reservation.clone(),
-            };
-            self.open.push(payload, pending, now, deadline);
-            self.open.add_connection(connection, &pending_produces);
-            if self.open.batches.len() >= OBJECT_BATCHES_MAX {
-                self.close_open_buffer();
+            let payload = BatchPayload::new(partition, &batch, reservation.clone());
+            let pending = PendingBatch::new(partition, &batch, connection, sender);
+            let deadline = now + linger.unwrap_or(self.linger);
+            let key = OrderKey::of(&pending);
+            let facts = RouteFacts { rate: inline_rate, class, client, connection, length, queued };
+            let Self { routes, full, open, .. } = self;
+            let follows_buffer = || full.iter_mut().chain([open]).any(|one| one.has_key(key));
+            if routes.admits(&facts, follows_buffer, now) {
+                let (pending_produces, arrived) = (pending_produces.clone(), now);
+                let batch =
+                    QueuedBatch { payload, pending, class, pending_produces, arrived, deadline };
+                self.inline.push(batch);
                 appended.wakes_writer = true;
+                continue;
             }
+            let predecessors = self.inline.remove(key);
+            appended.wakes_writer |= !predecessors.is_empty();
+            self.buffer_queued(predecessors);
+            appended.wakes_writer |=
+                self.buffer((payload, pending), &pending_produces, (now, deadline));
+            is_buffered = true;
         }
-        self.open.requests += usize::from(!self.open.is_empty());
+        self.open.requests += usize::from(is_buffered && !self.open.is_empty());
         appended.wakes_writer |= self.open.bytes >= self.size_max;
         appended.wakes_writer |= self.finds_full_pipelines(&pending_produces);
         appended
+    }
+
+    /// Adds a batch to the open buffer, with its arrival and its deadline. Returns whether the seal decision has new facts.
+    fn buffer(
+        &mut self,
+        (payload, pending): (BatchPayload, PendingBatch),
+        pending_produces: &Arc<AtomicU32>,
+        (arrived, deadline): (Instant, Instant),
+    ) -> bool {
+        if !self.open.is_empty() && self.open.bytes + payload.bytes.len() > self.size_max {
+            self.close_open_buffer();
+        }
+        let is_earliest = self.open.deadline.is_none_or(|earliest| deadline < earliest);
+        self.open.push((payload, pending), pending_produces, (arrived, deadline));
+        let is_full = self.open.batches.len() >= OBJECT_BATCHES_MAX;
+        if is_full {
+            self.close_open_buffer();
+        }
+        is_earliest || is_full
+    }
+
+    /// Moves batches from the inline route to the open buffer.
+    fn buffer_queued(&mut self, batches: Vec<QueuedBatch>) {
+        for QueuedBatch { payload, pending, pending_produces, arrived, deadline, .. } in batches {
+            self.buffer((payload, pending), &pending_produces, (arrived, deadline));
+            self.open.requests += usize::from(!self.open.is_empty());
+        }
+    }
+
+    /// Removes the batches of the next inline flush. `must_wait`: an undecided object has this key. Also returns whether
+    /// others went into the open buffer.
+    pub(crate) fn seal_inline(
+        &mut self,
+        must_wait: impl FnMut(OrderKey) -> bool,
+    ) -> (Vec<QueuedBatch>, bool) {
+        let SealedBatches { inline, for_buffer } = self.inline.seal(must_wait);
+        let has_buffered = !for_buffer.is_empty();
+        self.buffer_queued(for_buffer);
+        (inline, has_buffered)
+    }
+
+    /// Makes the batches of a declined flush the oldest buffer, and pauses the inline route.
+    pub(crate) fn buffer_declined(&mut self, batches: Vec<QueuedBatch>, now: Instant) {
+        let mut buffer = Buffer::default();
+        for QueuedBatch { payload, pending, pending_produces, arrived, deadline, .. } in batches {
+            buffer.push((payload, pending), &pending_produces, (arrived, deadline));
+        }
+        self.full.push_front(buffer);
+        let queued = self.inline.remove_all();
+        self.buffer_queued(queued);
+        self.routes.pause(now);
+    }
+
+    /// Whether the oldest buffer has one of these keys.
+    pub(crate) fn oldest_has(&mut self, mut keys: impl Iterator<Item = OrderKey>) -> bool {
+        let oldest = self.full.front_mut().unwrap_or(&mut self.open);
+        !oldest.is_empty() && keys.any(|key| oldest.has_key(key))
+    }
+
+    /// Whether a batch that waits for the inline route belongs to a request that does not wait any more. Buffers do
+    /// while `is_flush_undecided`.
+    pub(crate) fn has_timed_out_batch(&mut self, is_flush_undecided: bool) -> bool {
+        let mut buffered = self.full.iter().chain([&self.open]).flat_map(|one| &one.batches);
+        (is_flush_undecided && buffered.any(PendingBatch::has_timed_out))
+            || self.inline.batches().any(|batch| batch.has_timed_out())
     }
 
     /// Whether a batch would be committed only after its client has given up.
@@ -221,19 +294,21 @@ impl Accumulator {
     /// Removes the senders of batches that cannot be stored any more because a predecessor failed,
     /// in arrival order. The batches stay in their buffers until these are sealed.
     pub(crate) fn remove_successors_of_failed(&mut self, now: Instant) -> Vec<OutcomeSender> {
-        let Self { failed, full, open, .. } = self;
+        let Self { failed, full, open, inline, .. } = self;
         let batches = full.iter_mut().chain([open]).flat_map(|buffer| &mut buffer.batches);
-        remove_not_admitted(&mut failed.lock(), batches, now)
+        remove_not_admitted(&mut failed.lock(), batches.chain(inline.batches()), now)
     }
 
-    /// Accepts no batch any more, and removes all buffers.
+    /// Accepts no batch any more, and removes all that wait, as buffers.
     pub(crate) fn close(&mut self, end: WriterEnd) -> Vec<Buffer> {
         self.end = Some(end);
+        let queued = self.inline.remove_all();
+        self.buffer_queued(queued);
         std::iter::from_fn(|| self.pop_oldest()).collect()
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.open.is_empty() && self.full.is_empty()
+        self.open.is_empty() && self.full.is_empty() && self.inline.is_empty()
     }
 
     /// Whether a full buffer waits behind the open one.

@@ -11,8 +11,10 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use bytes::Bytes;
 use ottla_model::{BatchProducer, PartitionId, TimestampMs};
+use ottla_wire::verify::VerifiedBatch;
 use tokio::time::Instant;
 
+use super::order::{OrderKey, OrderKeys};
 use super::ticket::OutcomeSender;
 use crate::budget::Reservation;
 use crate::limits::PIPELINE_FULL;
@@ -34,10 +36,28 @@ pub(crate) struct BatchPayload {
     pub _reservation: Option<Arc<Reservation>>,
 }
 
+impl BatchPayload {
+    pub(crate) fn new(
+        partition: PartitionId,
+        batch: &VerifiedBatch,
+        reservation: Option<Arc<Reservation>>,
+    ) -> Self {
+        Self {
+            partition,
+            bytes: batch.bytes().clone(),
+            records: batch.record_count(),
+            crc: batch.crc(),
+            producer: batch.producer(),
+            _reservation: reservation,
+        }
+    }
+}
+
 /// The part of a batch that stays until its object is decided.
 #[derive(Debug)]
 pub(crate) struct PendingBatch {
     pub partition: PartitionId,
+    pub connection: ConnectionId,
     pub length: u32,
     pub last_offset_delta: i32,
     pub max_timestamp: TimestampMs,
@@ -45,6 +65,30 @@ pub(crate) struct PendingBatch {
     /// `None`: the outcome was sent. Before the commit of its object, this leaves the batch out of
     /// it.
     pub sender: Option<OutcomeSender>,
+}
+
+impl PendingBatch {
+    pub(crate) fn new(
+        partition: PartitionId,
+        batch: &VerifiedBatch,
+        connection: ConnectionId,
+        sender: OutcomeSender,
+    ) -> Self {
+        Self {
+            partition,
+            connection,
+            length: batch.bytes().len() as u32,
+            last_offset_delta: batch.last_offset_delta(),
+            max_timestamp: batch.max_timestamp(),
+            producer: batch.producer(),
+            sender: Some(sender),
+        }
+    }
+
+    /// Whether its outcome is due, and its request does not wait any more.
+    pub(crate) fn has_timed_out(&self) -> bool {
+        self.sender.as_ref().is_some_and(|sender| !sender.is_awaited())
+    }
 }
 
 /// Batches that will become one object.
@@ -63,6 +107,7 @@ pub(crate) struct Buffer {
     /// The connections with a batch in it, each with its number of pending produce requests.
     connections: BTreeMap<ConnectionId, Arc<AtomicU32>>,
     last_connection: Option<ConnectionId>,
+    keys: OrderKeys,
 }
 
 impl Buffer {
@@ -80,19 +125,27 @@ impl Buffer {
         self.batches.is_empty()
     }
 
-    /// Adds a batch at the end.
+    /// Adds a batch at the end. `pending_produces` is the count of its connection.
     pub(crate) fn push(
         &mut self,
-        payload: BatchPayload,
-        batch: PendingBatch,
-        now: Instant,
-        deadline: Instant,
+        (payload, batch): (BatchPayload, PendingBatch),
+        pending_produces: &Arc<AtomicU32>,
+        (arrived, deadline): (Instant, Instant),
     ) {
         self.bytes += payload.bytes.len();
-        self.oldest.get_or_insert(now);
+        self.oldest = Some(self.oldest.map_or(arrived, |oldest| oldest.min(arrived)));
         self.deadline = Some(self.deadline.map_or(deadline, |earliest| earliest.min(deadline)));
+        // The batches of a request come one after the other.
+        if self.last_connection.replace(batch.connection) != Some(batch.connection) {
+            self.connections.entry(batch.connection).or_insert_with(|| pending_produces.clone());
+        }
         self.payloads.push(payload);
         self.batches.push(batch);
+    }
+
+    /// Whether it has a batch with this key. Not to be asked after [`Buffer::remove_failed`].
+    pub(crate) fn has_key(&mut self, key: OrderKey) -> bool {
+        self.keys.contain(&self.batches, key)
     }
 
     /// Removes the batches whose outcome was sent: a predecessor failed, so they would only be dead
@@ -105,19 +158,6 @@ impl Buffer {
         let batches = std::mem::take(&mut self.batches);
         let both = payloads.into_iter().zip(batches);
         (self.payloads, self.batches) = both.filter(|(_, batch)| batch.sender.is_some()).unzip();
-    }
-
-    /// Notes that a connection has a batch in it.
-    pub(crate) fn add_connection(
-        &mut self,
-        connection: ConnectionId,
-        pending_produces: &Arc<AtomicU32>,
-    ) {
-        // The batches of a request come one after the other.
-        if self.last_connection.replace(connection) == Some(connection) {
-            return;
-        }
-        self.connections.entry(connection).or_insert_with(|| pending_produces.clone());
     }
 
     /// Whether every connection in it has so many requests in flight that it sends no more.

@@ -13,6 +13,8 @@
 //!           ticket                                      one outcome per batch, exactly one
 //! ```
 //!
+//! Small batches can take the `inline` route instead: from the accumulator straight into a commit. `seal` chooses.
+//!
 //! # Outcomes
 //!
 //! The ticket shows each batch as [`AppendResult`]. `Ok` holds the state machine's own outcome,
@@ -30,12 +32,12 @@
 //! # Contract
 //!
 //! A batch is answered as stored only after its object was verified in the store and its commit was
-//! applied (I-ACK). Batches of one producer on one partition are committed in the order of their
+//! applied, or after its inline flush was (I-ACK). Batches of one producer on one partition are committed in the order of their
 //! [`BatchWriter::append`] calls (I-ORDER).
 //!
 //! # Order
 //!
-//! Three places fix the order, and no other:
+//! `inline` has the rules between the routes. Among objects, three places fix the order, and no other:
 //!
 //! 1. Calls of `append` enter the buffer under a lock.
 //! 2. One task seals the buffers and gives them their sequence.
@@ -75,8 +77,10 @@ mod accumulator;
 mod buffer;
 mod commit;
 mod failed_producers;
+mod inline;
 mod layout;
 mod options;
+mod order;
 mod pipeline;
 mod progress;
 mod seal;

@@ -1,17 +1,19 @@
-//! The commit pipeline: from the sealed buffer to the outcomes of its batches, as plain steps.
+//! The commit pipeline: from the sealed buffer or inline flush to the outcomes of its batches, as plain steps.
 //!
 //! No time of its own, no I/O, no task. [`WriterLoop`](super::task::WriterLoop) drives the steps
 //! with real uploads and calls, the simulation with its own.
 
 use ottla_control_api::CallError;
-use ottla_format::command::ObjectOutcome;
+use ottla_format::command::{CommitInline, ObjectOutcome};
 use ottla_model::{BrokerAuthor, ObjectSeq};
 use tokio::time::Instant;
 
 use super::accumulator::{SharedAccumulator, remove_not_admitted};
-use super::buffer::Buffer;
+use super::buffer::{Buffer, PendingBatch};
 use super::commit::{AbandonedObject, CommandId, Committer, ObjectCommand};
 use super::failed_producers::SharedFailedProducers;
+use super::inline::flush::{AfterReply, InlineCommitter};
+use super::order::OrderKey;
 use super::progress::CommitProgress;
 use super::ticket::{AppendError, OutcomeSender};
 use super::upload::UploadedObject;
@@ -22,6 +24,7 @@ pub(crate) struct CommitPipeline {
     pub accumulator: SharedAccumulator,
     failed: SharedFailedProducers,
     committer: Committer,
+    inline: InlineCommitter,
 }
 
 impl CommitPipeline {
@@ -31,7 +34,8 @@ impl CommitPipeline {
         accumulator: SharedAccumulator,
         failed: SharedFailedProducers,
     ) -> Self {
-        Self { accumulator, failed, committer: Committer::new(author) }
+        let (committer, inline) = (Committer::new(author), InlineCommitter::new(author));
+        Self { accumulator, failed, committer, inline }
     }
 
     /// How many objects are not decided, or decided above one that is not.
@@ -44,14 +48,79 @@ impl CommitPipeline {
         self.committer.frontier()
     }
 
-    /// Whether an undecided object has a batch whose request does not wait any more.
-    pub(crate) fn has_timed_out_batch(&self) -> bool {
-        self.committer.has_timed_out_batch()
+    /// The same for inline flushes.
+    pub(crate) fn inline_frontier(&self) -> ObjectSeq {
+        self.inline.frontier()
     }
 
-    /// The oldest buffer becomes an object: its sequence, and the buffer with its payloads only.
+    /// Whether every sealed batch is decided, on both routes.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.undecided() == 0 && self.inline.is_idle()
+    }
+
+    /// Whether a batch that waits for a commit belongs to a request that does not wait any more.
+    pub(crate) fn has_timed_out_batch(&self) -> bool {
+        self.committer.has_timed_out_batch()
+            || self.inline.batches().any(PendingBatch::has_timed_out)
+            || self.accumulator.lock().has_timed_out_batch(!self.inline.is_idle())
+    }
+
+    /// The keys of the undecided inline flush.
+    pub(crate) fn inline_keys(&self) -> impl Iterator<Item = OrderKey> {
+        self.inline.batches().map(OrderKey::of)
+    }
+
+    /// Seals the next inline flush, unless one is undecided. Returns whether batches went into the open buffer instead.
+    pub(crate) fn seal_inline(&mut self) -> bool {
+        if !self.inline.is_idle() {
+            return false;
+        }
+        let must_wait = |key| self.committer.has_key(key);
+        let (batches, has_buffered) = self.accumulator.lock().seal_inline(must_wait);
+        self.inline.seal(batches);
+        has_buffered
+    }
+
+    /// The inline flush to hand over, if one may be sent now.
+    pub(crate) fn next_inline_command(&mut self) -> Option<CommitInline> {
+        self.inline.next_command()
+    }
+
+    /// Applies the reply to an inline flush, and sends all outcomes that follow from it.
+    pub(crate) fn apply_inline_reply(
+        &mut self,
+        reply: Result<ObjectOutcome, CallError>,
+        now: Instant,
+    ) -> CommitProgress {
+        let mut progress = CommitProgress::default();
+        match (self.inline.apply_reply(reply, &mut progress), self.committer.end()) {
+            (AfterReply::Continue, _) => {}
+            (AfterReply::End(end), _) => self.committer.end_with(end, &mut progress),
+            (AfterReply::Declined(batches), None) => {
+                progress.is_declined = true;
+                self.accumulator.lock().buffer_declined(batches, now);
+            }
+            (AfterReply::Declined(batches), Some(end)) => {
+                for batch in batches {
+                    progress.dropped_bytes += batch.length();
+                    progress.lost.push((batch.pending, end.error()));
+                }
+            }
+        }
+        let progress = self.send_errors(progress, now);
+        self.fail_abandoned(progress, now)
+    }
+
+    /// The oldest buffer becomes an object: its sequence, and the buffer with its payloads only. `None`:
+    /// there is none, or it has to wait for the inline flush.
     pub(crate) fn seal(&mut self) -> Option<(ObjectSeq, Buffer)> {
-        let mut buffer = self.accumulator.lock().pop_oldest()?;
+        let mut accumulator = self.accumulator.lock();
+        // A successor can have arrived since the decision.
+        if accumulator.oldest_has(self.inline_keys()) {
+            return None;
+        }
+        let mut buffer = accumulator.pop_oldest()?;
+        drop(accumulator);
         buffer.remove_failed();
         let seq = self.committer.seal(std::mem::take(&mut buffer.batches));
         Some((seq, buffer))
@@ -74,7 +143,11 @@ impl CommitPipeline {
         reply: Result<Vec<ObjectOutcome>, CallError>,
         now: Instant,
     ) -> CommitProgress {
-        let mut progress = self.apply_reply_only(id, reply, now);
+        let progress = self.apply_reply_only(id, reply, now);
+        self.fail_abandoned(progress, now)
+    }
+
+    fn fail_abandoned(&mut self, mut progress: CommitProgress, now: Instant) -> CommitProgress {
         while let Some(object) = self.pop_abandoned() {
             self.fail_with_successors(object, now, &mut progress);
         }
@@ -100,13 +173,17 @@ impl CommitPipeline {
 
     /// Ends the writer: every batch without an outcome gets its error.
     pub(crate) fn stop(&mut self, now: Instant) -> CommitProgress {
-        let progress = self.committer.stop();
+        let mut progress = self.committer.stop();
+        self.inline.lose(&mut progress);
         self.send_errors(progress, now)
     }
 
     /// Sends the errors of lost batches. When the writer has ended, buffered batches are among
     /// them.
-    fn send_errors(&self, mut progress: CommitProgress, now: Instant) -> CommitProgress {
+    fn send_errors(&mut self, mut progress: CommitProgress, now: Instant) -> CommitProgress {
+        if self.committer.end().is_some() {
+            self.inline.end(&mut progress);
+        }
         if let Some(end) = progress.end {
             for buffer in self.accumulator.lock().close(end) {
                 progress.dropped_bytes += buffer.bytes;

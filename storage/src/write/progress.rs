@@ -36,8 +36,12 @@ pub(crate) struct CommitProgress {
     pub committed: Vec<CommitTimes>,
     /// Objects that were abandoned now.
     pub abandoned: u64,
-    /// Bytes of buffers that will not be uploaded.
+    /// Bytes of batches that left the writer without an upload or an outcome.
     pub dropped_bytes: usize,
+    /// Bytes of the inline flush that was committed now.
+    pub inline_bytes: usize,
+    /// The inline flush was declined now.
+    pub is_declined: bool,
     /// The outcomes that were sent.
     pub outcomes: OutcomeCounts,
     /// Batches that are not certainly stored, in seal and arrival order. They get their errors when

@@ -2,7 +2,7 @@
 //!
 //! A leader renews sessions without the object store, and commits nothing without it. The writer is *stalled* when its
 //! calls have failed for [`COMMITS_STALLED_AFTER`] and its oldest object is still undecided. Replies about later objects
-//! do not count: those only say "not yet".
+//! do not count: those only say "not yet". Inline flushes have a detector of their own.
 
 use ottla_control_api::{CallError, ObjectCommits, retry};
 use ottla_env::Random;
@@ -20,17 +20,15 @@ pub(super) struct StallDetector {
 }
 
 impl StallDetector {
-    /// Notes a reply, after which `frontier` is the oldest undecided object. Returns whether the writer is stalled.
-    pub(super) fn note_reply(
-        &mut self,
-        frontier: ObjectSeq,
-        has_failed: bool,
-        now: Instant,
-    ) -> bool {
+    /// Notes a reply, after which `frontier` is the oldest undecided object.
+    pub(super) fn note_reply(&mut self, frontier: ObjectSeq, has_failed: bool, now: Instant) {
         self.failing.take_if(|(oldest, _)| *oldest != frontier);
         if has_failed {
             self.failing.get_or_insert((frontier, now));
         }
+    }
+
+    pub(super) fn is_stalled(&self, now: Instant) -> bool {
         self.failing.is_some_and(|(_, since)| now >= since + COMMITS_STALLED_AFTER)
     }
 }

@@ -30,7 +30,11 @@ use super::upload_pace::UploadPace;
 use super::writer::{WriterInner, WriterStatus};
 use crate::limits::{COMMIT_TIME_MAX, OBJECTS_UNDECIDED_MAX};
 
-type CommitReply = Result<Vec<ObjectOutcome>, CallError>;
+/// The reply to a call of either route.
+enum CommitReply {
+    Objects(CommandId, Result<Vec<ObjectOutcome>, CallError>),
+    Inline(Result<ObjectOutcome, CallError>),
+}
 
 struct WriterMetrics {
     /// By reason.
@@ -41,6 +45,10 @@ struct WriterMetrics {
     answer: Histogram,
     overhead: Histogram,
     abandoned: Counter,
+    object_bytes: Counter,
+    inline_bytes: Counter,
+    inline_committed: Counter,
+    inline_declined: Counter,
     /// In the order of [`OutcomeCounts::LABELS`].
     outcomes: [Counter; 5],
 }
@@ -57,17 +65,18 @@ pub(super) struct WriterLoop {
     uploads: JoinSet<(ObjectSeq, Option<UploadedObject>)>,
     /// The running uploads with their bytes.
     uploading: BTreeMap<Id, (ObjectSeq, usize)>,
-    calls: FuturesUnordered<BoxFuture<'static, (CommandId, CommitReply)>>,
+    calls: FuturesUnordered<BoxFuture<'static, CommitReply>>,
     back_off: BackOff,
     paused_until: Option<Instant>,
-    stall: StallDetector,
+    object_stall: StallDetector,
+    inline_stall: StallDetector,
     /// The session was overdue at the last step, or the writer was stalled.
     was_blocked: bool,
 }
 
 impl WriterMetrics {
     fn new(metrics: &Metrics) -> Self {
-        let produce = &metrics.produce;
+        let (produce, inline) = (&metrics.produce, metrics.inline());
         Self {
             seals: produce.flushes.clone(),
             buffer: produce.stage_seconds.with(["buffer"]),
@@ -76,6 +85,10 @@ impl WriterMetrics {
             answer: produce.stage_seconds.with(["answer"]),
             overhead: produce.overhead_seconds.clone(),
             abandoned: produce.objects_abandoned.clone(),
+            object_bytes: inline.route_bytes.with(["object"]),
+            inline_bytes: inline.route_bytes.with(["inline"]),
+            inline_committed: inline.flushes.with(["committed"]),
+            inline_declined: inline.flushes.with(["declined"]),
             outcomes: OutcomeCounts::LABELS.map(|label| produce.batches.with([label])),
         }
     }
@@ -119,15 +132,20 @@ impl WriterLoop {
             calls: FuturesUnordered::new(),
             back_off: BackOff::new(random),
             paused_until: None,
-            stall: StallDetector::default(),
+            object_stall: StallDetector::default(),
+            inline_stall: StallDetector::default(),
             was_blocked: false,
         }
     }
 
     pub(super) async fn run(mut self, mut stopped: oneshot::Receiver<()>) {
         loop {
-            let wake_at = self.seal_due_buffers();
+            // Buffers first: the next inline flush could hold them back again.
+            let mut wake_at = self.seal_due_buffers();
             self.give_up_when_stale();
+            if self.pipeline.seal_inline() {
+                wake_at = self.seal_due_buffers();
+            }
             self.hand_over_commands();
             self.report_drained();
             let wake_at = [wake_at, self.paused_until].into_iter().flatten().min();
@@ -135,7 +153,7 @@ impl WriterLoop {
                 biased;
                 // Also when the sender was dropped.
                 _ = &mut stopped => break,
-                Some((id, reply)) = self.calls.next() => self.apply_reply(id, reply),
+                Some(reply) = self.calls.next() => self.apply_reply(reply),
                 Some(ended) = self.uploads.join_next_with_id() => self.upload_ended(ended),
                 () = self.inner.wake.notified() => {}
                 () = self.inner.budget.first_waiter() => {}
@@ -168,8 +186,9 @@ impl WriterLoop {
     fn seal_facts(&self) -> SealFacts {
         let running = self.uploading.len();
         let has_memory_waiters = self.inner.budget.has_waiters();
-        let accumulator = self.inner.accumulator.lock();
+        let mut accumulator = self.inner.accumulator.lock();
         SealFacts {
+            follows_inline: accumulator.oldest_has(self.pipeline.inline_keys()),
             has_free_slot: running < self.uploader.slots()
                 && self.pipeline.undecided() < OBJECTS_UNDECIDED_MAX,
             is_uploading: running > 0,
@@ -186,6 +205,7 @@ impl WriterLoop {
     fn seal(&mut self, reason: SealReason, now: Instant) {
         let Some((seq, buffer)) = self.pipeline.seal() else { return };
         self.metrics.seals.with([reason.label()]).inc();
+        self.metrics.object_bytes.add(buffer.bytes as u64);
         let oldest = buffer.oldest.unwrap_or(now);
         self.metrics.buffer.time(now.saturating_duration_since(oldest));
         let (uploader, payloads) = (self.uploader.clone(), buffer.payloads);
@@ -245,13 +265,17 @@ impl WriterLoop {
         self.status.send_replace(WriterStatus::GivenUp);
     }
 
-    /// Hands over commits and abandons, in order.
+    /// Hands over the inline flush, and commits and abandons in order.
     fn hand_over_commands(&mut self) {
         let now = Instant::now();
         if self.paused_until.is_some_and(|until| now < until) {
             return;
         }
         self.paused_until = None;
+        if let Some(flush) = self.pipeline.next_inline_command() {
+            let call = self.control.commit_inline(flush);
+            self.calls.push(Box::pin(async move { CommitReply::Inline(in_time(call).await) }));
+        }
         while let Some((id, command)) = self.pipeline.next_command(now) {
             // Handed over in this very call; the future is only the reply.
             let call: CallFuture<Vec<ObjectOutcome>> = match command {
@@ -261,20 +285,26 @@ impl WriterLoop {
                     Box::pin(async move { Ok(vec![reply.await?]) })
                 }
             };
-            self.calls.push(Box::pin(async move {
-                let reply = tokio::time::timeout(COMMIT_TIME_MAX, call).await;
-                let in_time = reply.unwrap_or_else(|_| {
-                    Err(CallError::OutcomeUnknown(format!("timed out after {COMMIT_TIME_MAX:?}")))
-                });
-                (id, in_time)
-            }));
+            self.calls.push(Box::pin(async move { CommitReply::Objects(id, in_time(call).await) }));
         }
     }
 
-    fn apply_reply(&mut self, id: CommandId, reply: CommitReply) {
+    fn apply_reply(&mut self, reply: CommitReply) {
         let now = Instant::now();
-        let progress = self.pipeline.apply_reply(id, reply, now);
-        let is_stalled = self.stall.note_reply(self.pipeline.frontier(), progress.call_failed, now);
+        let progress = match reply {
+            CommitReply::Objects(id, reply) => {
+                let progress = self.pipeline.apply_reply(id, reply, now);
+                self.object_stall.note_reply(self.pipeline.frontier(), progress.call_failed, now);
+                progress
+            }
+            CommitReply::Inline(reply) => {
+                let progress = self.pipeline.apply_inline_reply(reply, now);
+                let frontier = self.pipeline.inline_frontier();
+                self.inline_stall.note_reply(frontier, progress.call_failed, now);
+                progress
+            }
+        };
+        let is_stalled = self.object_stall.is_stalled(now) || self.inline_stall.is_stalled(now);
         // The replies that arrive after the end say nothing. A successor inherits the stall.
         if *self.status.borrow() == WriterStatus::Running {
             self.set_stalled(is_stalled);
@@ -310,7 +340,10 @@ impl WriterLoop {
         for (counter, count) in self.metrics.outcomes.iter().zip(progress.outcomes.0) {
             counter.add(count);
         }
-        self.inner.buffered.sub(progress.dropped_bytes as i64);
+        self.metrics.inline_bytes.add(progress.inline_bytes as u64);
+        self.metrics.inline_committed.add(u64::from(progress.inline_bytes > 0));
+        self.metrics.inline_declined.add(u64::from(progress.is_declined));
+        self.inner.buffered.sub((progress.dropped_bytes + progress.inline_bytes) as i64);
         let Some(end) = progress.end else { return };
         self.uploads.abort_all();
         if end == WriterEnd::Fenced {
@@ -320,7 +353,7 @@ impl WriterLoop {
     }
 
     fn report_drained(&self) {
-        if self.pipeline.undecided() > 0 {
+        if !self.pipeline.is_idle() {
             return;
         }
         let is_drained = {
@@ -337,6 +370,12 @@ impl WriterLoop {
             });
         }
     }
+}
+
+async fn in_time<T>(call: CallFuture<T>) -> Result<T, CallError> {
+    tokio::time::timeout(COMMIT_TIME_MAX, call).await.unwrap_or_else(|_| {
+        Err(CallError::OutcomeUnknown(format!("timed out after {COMMIT_TIME_MAX:?}")))
+    })
 }
 
 async fn sleep_until(at: Option<Instant>) {

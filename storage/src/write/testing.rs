@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use ottla_control_api::topic_configs::WriteClass;
 use ottla_format::command::{BatchOutcome, CommandBody, CommandReply, RegisterBroker};
 use ottla_model::{
     BatchProducer, BrokerAuthor, BrokerEpoch, BrokerId, Offset, PartitionId, PartitionIndex,
@@ -57,7 +58,7 @@ pub(crate) fn append_batch(
     body: usize,
 ) -> AppendBatch {
     let bytes = batch_bytes(producer, 1, body.max(RECORD_BYTES_MIN));
-    AppendBatch { partition, batch: unopened(bytes), linger: None }
+    AppendBatch { partition, batch: unopened(bytes), linger: None, class: WriteClass::Standard }
 }
 
 /// A batch whose bytes after the header are no records.

@@ -2,8 +2,8 @@
 //! at a time.
 //!
 //! The clients are those of a single server's rounds; librdkafka as applications use it; the Java client and
-//! franz-go; and topics that lose their oldest records. Objects are merged from their first second on. A seed
-//! repeats the events of a round, not an interleaving.
+//! franz-go; and topics that lose their oldest records. Objects are merged from their first second on. Three
+//! rounds in four use the inline route, with topics of all write classes. A seed repeats the events of a round, not an interleaving.
 //!
 //! After the faults, everything that clients wrote, read and committed is compared with the log. All nodes are
 //! killed, and the log is read again, now from the store. It is read for the last time a round later. After the last
@@ -179,6 +179,20 @@ impl ClusterWorld {
     }
 }
 
+/// Sets the inline route of a round: off, on with a budget that the producers exceed, or on with the default one.
+async fn mix_routes(bootstrap: &str, number: u64) -> Result<()> {
+    let (is_enabled, rate) =
+        [(false, 0), (true, 2 << 20), (true, 30_000), (true, 2 << 20)][number as usize % 4];
+    topic::set_config(bootstrap, None, "ottla.inline.broker.bytes.per.second", &rate.to_string())
+        .await?;
+    topic::set_config(bootstrap, None, "ottla.inline.enable", &is_enabled.to_string()).await?;
+    for (name, class) in [("librdkafka", "low-latency"), ("deleted", "bulk")] {
+        let name = format!("round-{number}-{name}");
+        topic::set_config(bootstrap, Some(&name), "ottla.write.class", class).await?;
+    }
+    Ok(())
+}
+
 /// All clients of a round.
 struct ClusterClients {
     bootstrap: String,
@@ -202,6 +216,7 @@ impl ClusterClients {
             let topic = TrimmedTopic::create(bootstrap, name, trim, random).await?;
             trimmed.push(tokio::spawn(topic.run(stop.clone())));
         }
+        mix_routes(bootstrap, number).await?;
         let bootstrap = bootstrap.to_owned();
         Ok(Self { bootstrap, round, real, libraries, trimmed, stop })
     }

@@ -7,6 +7,7 @@ mod every_library;
 mod feature_level;
 mod frozen_follower;
 mod frozen_leader;
+mod inline;
 mod killed_in_zone;
 mod locality;
 mod one_way;

@@ -83,7 +83,7 @@ async fn check(broker: &Ottla, users: &[&str], quotas: usize) -> Result<()> {
 async fn upgrade(node: &mut Ottla) -> Result<()> {
     node.stop().await?;
     node.set_binary(None);
-    node.set_env(LEVEL_MAX, "10");
+    node.remove_env(LEVEL_MAX);
     node.start().await.map(drop)
 }
 

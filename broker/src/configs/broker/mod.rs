@@ -14,14 +14,17 @@ mod table;
 
 pub use page::reference_page;
 
+use ottla_control_api::InlineConfigs;
 use ottla_control_api::topic_configs::TopicDefaults;
 use ottla_format::command::{ChangeEntityConfigs, ConfigEntity, EntityConfigs, EntityKind};
+use ottla_format::feature_level::INLINE_FROM;
 use ottla_model::{BrokerId, FeatureLevel};
 
 use self::config::{BrokerConfig, ConfigOrigin};
 pub(crate) use self::security::NodeProtections;
 pub(crate) use self::table::BROKER_CONFIGS;
 use super::entity::{change_entity, set_configs};
+use super::topic::has_level;
 use super::values::{
     ConfigChanges, DescribedConfig, INT, LONG, SOURCE_ALL_BROKERS, SOURCE_BROKER, SOURCE_DEFAULT,
 };
@@ -110,6 +113,16 @@ pub(crate) async fn change(
     if changes.keys().any(|config| TopicDefaults::config(config).is_some()) {
         check_level(context).await?;
     }
+    let turns_inline_on =
+        changes.get(InlineConfigs::ENABLE).and_then(Option::as_deref) == Some("true");
+    if turns_inline_on && !has_level(context, INLINE_FROM).await? {
+        let message = format!(
+            "{} needs feature level {}: run `ottla cluster upgrade finalize`",
+            InlineConfigs::ENABLE,
+            INLINE_FROM.0
+        );
+        return Err(ServiceError::new(Kind::InvalidConfig, message));
+    }
     // Tools remove configs that were never set: that changes nothing.
     let set = set_names(context, name).await?;
     changes.retain(|config, value| value.is_some() || set.contains(config));
@@ -158,6 +171,13 @@ fn check(name: &str, value: &str, broker: &str) -> Result<(), ServiceError> {
     }
     let value_type = match known.map(|config| (config.origin, config.value_type)) {
         Some((ConfigOrigin::Accepted(_), value_type)) => value_type,
+        Some((ConfigOrigin::Live(_), LONG)) => {
+            let max = InlineConfigs::RATE_MAX;
+            return match value.trim().parse::<u64>() {
+                Ok(rate) if rate <= max => Ok(()),
+                _ => refuse(format!("{name} must be a number from 0 to {max}, not {value}")),
+            };
+        }
         Some((ConfigOrigin::Live(_), _)) => {
             return match value {
                 "true" | "false" => Ok(()),
@@ -206,6 +226,15 @@ mod tests {
         assert!(refused.message().contains(command), "{}", refused.message());
         assert_eq!(check("log.retention.ms", "5", ""), Ok(()));
         assert_eq!(check("log.flush.interval.ms", "5", "1"), Ok(()), "it has no effect");
+    }
+
+    #[test]
+    fn an_inline_rate_is_a_number_within_its_bounds() {
+        for (rate, is_valid) in
+            [("0", true), (" 33554432", true), ("33554433", false), ("-1", false), ("true", false)]
+        {
+            assert_eq!(check(InlineConfigs::BROKER_RATE, rate, "").is_ok(), is_valid, "{rate}");
+        }
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 use std::sync::LazyLock;
 
+use ottla_control_api::InlineConfigs;
 use ottla_control_api::topic_configs::TopicDefaults;
 
 use super::config::{BrokerConfig, accepted, fixed, live, of_level, of_topics, setting};
@@ -328,6 +329,24 @@ const OTHER_CONFIGS: &[BrokerConfig] = &[
         |options| options.admin.map(|address| address.to_string()).unwrap_or_default(),
         "The address of the admin listener; `ottla --bootstrap` discovers it here.",
     ),
+    live(
+        InlineConfigs::BROKER_RATE,
+        LONG,
+        "2097152",
+        "The inline budget of each broker. Further batches go into objects.",
+    ),
+    live(
+        InlineConfigs::CLUSTER_RATE,
+        LONG,
+        "6291456",
+        "The inline budget of all brokers together. Each has an equal part.",
+    ),
+    live(
+        InlineConfigs::ENABLE,
+        BOOLEAN,
+        "false",
+        "Lets small batches become durable in the controllers' Raft log, without an upload.",
+    ),
     live("ottla.merge.paused", BOOLEAN, "false", "Pauses the merge of objects on all compactors."),
     live(
         "ottla.sweep.paused",
@@ -392,11 +411,22 @@ mod tests {
     }
 
     #[test]
-    fn configs_of_jobs_have_the_names_that_jobs_read() {
+    fn live_configs_have_the_names_and_defaults_that_their_readers_know() {
         let live =
             BROKER_CONFIGS.iter().filter(|config| matches!(config.origin, ConfigOrigin::Live(_)));
         let jobs = [JobId::MERGE, JobId::SWEEP].map(pause_config);
-        assert!(live.map(|config| Some(config.name)).eq(jobs));
+        let inline =
+            [InlineConfigs::BROKER_RATE, InlineConfigs::CLUSTER_RATE, InlineConfigs::ENABLE];
+        let names = inline.map(Some).into_iter().chain(jobs);
+        assert!(live.clone().map(|config| Some(config.name)).eq(names));
+        let default = |config: &BrokerConfig| {
+            (
+                config.name.to_owned(),
+                config.initial_value(&BrokerOptions::default(), FeatureLevel(0)),
+            )
+        };
+        let all_set = [(super::super::entity(""), live.map(default).collect())].into();
+        assert_eq!(InlineConfigs::new(&all_set), InlineConfigs::DEFAULT);
     }
 
     #[test]

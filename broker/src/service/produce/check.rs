@@ -1,7 +1,7 @@
 //! The checks of a produce's batches, and the errors of rejected ones.
 
 use bytes::Bytes;
-use ottla_control_api::topic_configs::TopicSettings;
+use ottla_control_api::topic_configs::{TopicSettings, WriteClass};
 use ottla_model::{PartitionId, ResourceType, TimestampMs, TimestampType};
 use ottla_storage::write::AppendBatch;
 use ottla_wire::batch::Compression;
@@ -64,6 +64,7 @@ pub(super) type CheckedTopic = PartitionsOf<NamedBy, Result<AppendBatch, BatchRe
 struct ReceivedPartition {
     partition: PartitionId,
     settings: TopicSettings,
+    class: WriteClass,
     batch: ReceivedBatch,
 }
 
@@ -143,11 +144,12 @@ pub(super) async fn check_batches(
 
     let checked_topic = |(named_by, partitions): ReceivedTopic| {
         let partitions = partitions.into_iter().map(|(index, received)| {
-            let checked = received.and_then(|ReceivedPartition { partition, settings, .. }| {
-                // One result for each received batch, in the same order.
-                let batch = results.next().unwrap_or(Err(BatchError::Empty))?;
-                Ok(AppendBatch { partition, batch, linger: settings.linger })
-            });
+            let checked =
+                received.and_then(|ReceivedPartition { partition, settings, class, .. }| {
+                    // One result for each received batch, in the same order.
+                    let batch = results.next().unwrap_or(Err(BatchError::Empty))?;
+                    Ok(AppendBatch { partition, batch, linger: settings.linger, class })
+                });
             (index, checked)
         });
         PartitionsOf::new(named_by, partitions)
@@ -190,7 +192,7 @@ fn check_headers(
     terms: BatchTerms<'_>,
 ) -> Vec<ReceivedTopic> {
     let BatchTerms { acks, allows_zstd, departures, transaction } = terms;
-    let memo = AnyTopicMemo::new();
+    let (memo, inline) = (AnyTopicMemo::new(), service.context.cluster.inline_terms());
     let resolver = service.resolver(caller).remembering(&memo);
     let acks_are_valid = matches!(acks, -1..=1);
     let repeated =
@@ -217,7 +219,9 @@ fn check_headers(
             if let leader @ Some(_) = departures.and_then(|moved| moved.leader(topic, index)) {
                 return Err(BatchRejection { leader, ..Kind::WrongBroker.into() });
             }
-            check_header(partition, *settings, allows_zstd, bytes)
+            let batch = check_header(settings, allows_zstd, bytes)?;
+            let class = inline.class_of(topic.name.as_str(), settings);
+            Ok(ReceivedPartition { partition, settings: *settings, class, batch })
         };
         let partitions = named.partitions.into_iter();
         let partitions = partitions.map(|(index, bytes)| (index, receive(index, bytes)));
@@ -228,11 +232,10 @@ fn check_headers(
 
 /// Checks the length and the header of a batch.
 fn check_header(
-    partition: PartitionId,
-    settings: TopicSettings,
+    settings: &TopicSettings,
     allows_zstd: bool,
     bytes: Bytes,
-) -> Result<ReceivedPartition, BatchRejection> {
+) -> Result<ReceivedBatch, BatchRejection> {
     let max = settings.batch_bytes_max;
     if bytes.len() > max {
         let message = format!("the record batch has {} bytes; the topic allows {max}", bytes.len());
@@ -247,7 +250,7 @@ fn check_header(
         let message = "zstd needs Produce version 7";
         return Err(ServiceError::fixed(Kind::UnsupportedCompression, message).into());
     }
-    Ok(ReceivedPartition { partition, settings, batch })
+    Ok(batch)
 }
 
 #[cfg(test)]

@@ -153,6 +153,8 @@ impl Service {
         let ticket = self.context.writer().append(AppendRequest {
             arrival: params.arrival,
             timeout: if acks == -1 { params.timeout } else { limits::UNTIMED_PRODUCE_MAX },
+            client: caller.key(),
+            inline_rate: self.context.cluster.inline_terms().rate,
             connection: channel.id,
             pending_produces: counted.0.clone(),
             reservation: params.memory,
@@ -256,6 +258,7 @@ fn stored(outcome: AppendResult, named_by: NamedBy) -> Result<AcknowledgedBatch,
 
 #[cfg(test)]
 mod tests {
+    use ottla_control_api::topic_configs::WriteClass;
     use ottla_model::{PartitionIndex, TopicId};
     use ottla_wire::decompress::{OutputLimits, Scratch};
     use ottla_wire::verify::{ReceivedBatch, RecordRules};
@@ -271,7 +274,7 @@ mod tests {
         let scratch = &mut Scratch::default();
         let batch = received.verify(&RecordRules::NONE, OutputLimits::SMALL, scratch).unwrap();
         let partition = PartitionId { topic: TopicId(1), index: PartitionIndex(0) };
-        (frame, AppendBatch { partition, batch, linger: None })
+        (frame, AppendBatch { partition, batch, linger: None, class: WriteClass::Standard })
     }
 
     #[test]

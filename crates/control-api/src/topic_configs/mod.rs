@@ -10,10 +10,12 @@
 mod defaults;
 mod settings;
 mod table;
+mod write_class;
 
 pub use defaults::TopicDefaults;
 pub use settings::{Retention, TopicSettings};
 pub use table::TOPIC_CONFIGS;
+pub use write_class::WriteClass;
 
 use std::collections::BTreeMap;
 
@@ -30,6 +32,9 @@ const LIKENESS_MIN: f64 = 0.8;
 
 /// The one config whose default is a setting of the broker.
 pub const LINGER: &str = "ottla.linger.ms";
+
+/// The one config whose default follows from the name of the topic.
+pub const WRITE_CLASS: &str = "ottla.write.class";
 
 /// The consumer groups for which records are kept beyond their retention.
 pub const HOLD_GROUPS: &str = "ottla.retention.hold.groups";

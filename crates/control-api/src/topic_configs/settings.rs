@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use ottla_model::TimestampType;
 
-use super::{HOLD_MAX, LINGER, find};
+use super::{HOLD_MAX, LINGER, WRITE_CLASS, WriteClass, find};
 
 /// The values of a topic's configs, Kafka's defaults included.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,6 +22,8 @@ pub struct TopicSettings {
     pub keys_required: bool,
     /// `ottla.linger.ms`, when it is set.
     pub linger: Option<Duration>,
+    /// `ottla.write.class`, when it is set.
+    pub write_class: Option<WriteClass>,
     /// Whether `cleanup.policy` includes `delete`: without it, no record is deleted before its topic.
     pub is_deletable: bool,
     /// `None` when records stay until a request deletes them.
@@ -73,6 +75,7 @@ impl TopicSettings {
             timestamp_after_max_ms: number("message.timestamp.after.max.ms"),
             keys_required: policies().any(|policy| policy == "compact"),
             linger: linger.map(Duration::from_millis),
+            write_class: set(WRITE_CLASS).and_then(|name| WriteClass::parse(name.trim())),
             is_deletable,
             retention: Some(retention).filter(|_| is_limited && is_deletable),
         }

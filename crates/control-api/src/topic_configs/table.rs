@@ -1,6 +1,9 @@
 //! The entries of the table.
 
-use super::{ConfigEffect, ConfigType, HOLD_GROUPS, HOLD_MAX, LINGER, REPLICAS, TopicConfig};
+use super::{
+    ConfigEffect, ConfigType, HOLD_GROUPS, HOLD_MAX, LINGER, REPLICAS, TopicConfig, WRITE_CLASS,
+    WriteClass,
+};
 
 const fn kept(
     name: &'static str,
@@ -164,6 +167,14 @@ pub const TOPIC_CONFIGS: &[TopicConfig] = &[
         "604800000",
         "How much longer than retention.ms records are kept for groups that have not consumed \
          them.",
+    ),
+    honoured(
+        WRITE_CLASS,
+        ConfigType::OneOf(WriteClass::NAMES),
+        WriteClass::Standard.name(),
+        "The use of the inline route, if the cluster has `ottla.inline.enable`. `standard`: within \
+         the inline budget. `low-latency`: with the first claim on it; the default for the control \
+         topics of common tools. `bulk`: never.",
     ),
     kept("preallocate", ConfigType::Boolean, "false", "Applies to Kafka's segment files."),
     kept(

@@ -120,10 +120,10 @@ const ALL_FLAGS: u8 = SAME_TOPIC | SAME_INDEX | CONTIGUOUS | HAS_PRODUCER | SAME
 
 /// The fewest bytes of a list item, for [`ByteReader::count`].
 const OBJECT_BYTES_MIN: usize = 4;
-const BATCH_BYTES_MIN: usize = 4;
+pub(super) const BATCH_BYTES_MIN: usize = 4;
 
 /// The fields of the previous batch, from which the next one is written as a difference.
-struct PreviousBatch {
+pub(super) struct PreviousBatch {
     partition: PartitionId,
     end: u64,
     max_timestamp: i64,
@@ -131,7 +131,7 @@ struct PreviousBatch {
 }
 
 impl PreviousBatch {
-    const NONE: Self = Self {
+    pub(super) const NONE: Self = Self {
         partition: PartitionId { topic: TopicId::ZERO, index: PartitionIndex(0) },
         end: 0,
         max_timestamp: 0,
@@ -139,11 +139,11 @@ impl PreviousBatch {
     };
 
     /// Begins an object: positions start over, while partitions and producers often repeat.
-    fn begin_object(&mut self) {
+    pub(super) fn begin_object(&mut self) {
         self.end = 0;
     }
 
-    fn advance(&mut self, batch: &CommitBatch) {
+    pub(super) fn advance(&mut self, batch: &CommitBatch) {
         self.partition = batch.partition;
         self.end = batch.position.0.wrapping_add(u64::from(batch.length));
         self.max_timestamp = batch.max_timestamp.0;
@@ -153,7 +153,7 @@ impl PreviousBatch {
     }
 }
 
-fn put_batch(out: &mut Vec<u8>, batch: &CommitBatch, previous: &PreviousBatch) {
+pub(super) fn put_batch(out: &mut Vec<u8>, batch: &CommitBatch, previous: &PreviousBatch) {
     let same_topic = batch.partition.topic == previous.partition.topic;
     let same_index = batch.partition.index == previous.partition.index;
     let contiguous = batch.position.0 == previous.end;
@@ -187,7 +187,7 @@ fn put_batch(out: &mut Vec<u8>, batch: &CommitBatch, previous: &PreviousBatch) {
     }
 }
 
-fn read_batch(r: &mut ByteReader<'_>, previous: &PreviousBatch) -> Result<CommitBatch> {
+pub(super) fn read_batch(r: &mut ByteReader<'_>, previous: &PreviousBatch) -> Result<CommitBatch> {
     let flags = r.u8("batch flags")?;
     let has = |bit: u8| flags & bit != 0;
     if flags & !ALL_FLAGS != 0 || (has(SAME_PRODUCER) && !has(HAS_PRODUCER)) {

@@ -28,11 +28,11 @@ use super::declare::{command_struct, commands};
 use super::field::CommandField;
 use super::{
     AbandonObject, AcquireLease, AllocateProducerIds, AssignRefusal, AssignReplicas,
-    ChangeEntityConfigs, ChangeTopicConfigs, CommitMerge, CommitObjects, CommitOffsets,
-    CreatePartitions, CreatePartitionsRefusal, CreateTopic, CreateTopicRefusal, DeleteGroup,
-    DeleteOffsets, EndSession, Fenced, ForgetObjects, LeaseRefusal, LevelRefusal, MergeOutcome,
-    ObjectOutcome, PartitionTrim, PutGroup, RegisterBroker, RegisterRefusal, ReleaseLease,
-    SecurityChange, SecurityRefusal, StepTime, TextTooLong, TrimRefusal,
+    ChangeEntityConfigs, ChangeTopicConfigs, CommitInline, CommitMerge, CommitObjects,
+    CommitOffsets, CreatePartitions, CreatePartitionsRefusal, CreateTopic, CreateTopicRefusal,
+    DeleteGroup, DeleteOffsets, EndSession, Fenced, ForgetObjects, LeaseRefusal, LevelRefusal,
+    MergeOutcome, ObjectOutcome, PartitionTrim, PutGroup, RegisterBroker, RegisterRefusal,
+    ReleaseLease, SecurityChange, SecurityRefusal, StepTime, TextTooLong, TrimRefusal,
 };
 use crate::codec::{ByteReader, DecodeError};
 use crate::wire_value::wire_messages;
@@ -203,6 +203,13 @@ commands! {
 
     /// Changes SCRAM credentials, ACLs, quotas and delegation tokens, in order.
     39 ChangeSecurity(changes: Vec<SecurityChange>) as change_security -> SecurityChanged, levels [10];
+
+    /// Adds batches to their partitions, each as an inline extent, or declines all of them.
+    40 CommitInline(commit: CommitInline) as commit_inline -> ObjectOutcomes, levels [11];
+
+    /// Replaces inline extents by those of an object, which hold the same records. The lease is that of the move, and
+    /// the inputs are ignored.
+    41 CommitMove(commit: CommitMerge) as commit_move -> MergeCommitted, levels [11];
 }
 
 wire_messages! {

@@ -229,6 +229,29 @@ impl StoredValue for ObjectOutcome {
     }
 }
 
+/// The last inline flush of a broker epoch. Its writer sends the next one only when it knows this outcome.
+///
+/// `seq varint · outcome, in its version 2`
+#[derive(Clone, Debug, PartialEq)]
+pub struct InlineFlushEntry {
+    /// The number of the flush.
+    pub seq: ObjectSeq,
+    /// Committed, or abandoned: declined.
+    pub outcome: ObjectOutcome,
+}
+
+impl StoredValue for InlineFlushEntry {
+    fn put_body(&self, _version: u8, out: &mut Vec<u8>) {
+        put_varint(out, self.seq.0);
+        self.outcome.put_body(2, out);
+    }
+
+    fn read_body(_version: u8, r: &mut ByteReader<'_>) -> Result<Self> {
+        let seq = ObjectSeq(r.varint("inline flush sequence")?);
+        Ok(Self { seq, outcome: ObjectOutcome::read_body(2, r)? })
+    }
+}
+
 fn put_stored(out: &mut Vec<u8>, base: Offset, append_time: Option<TimestampMs>, start: Offset) {
     put_zigzag(out, base.0);
     put_flag(out, append_time.is_some());

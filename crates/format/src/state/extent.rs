@@ -13,6 +13,9 @@ use crate::stored_value::{StoredValue, put_value};
 /// every broker gets them.
 pub const EXTENT_INLINE_BYTES_MAX: usize = 16 << 10;
 
+/// The memory of an inline extent besides its bytes. Every bound on inline bytes counts it.
+pub const EXTENT_INLINE_OVERHEAD_BYTES: usize = 128;
+
 /// A chunk of extents is one record, which is rewritten when one of them changes.
 const _: () = assert!(CHUNK_LENGTH * EXTENT_INLINE_BYTES_MAX <= 4 << 20);
 

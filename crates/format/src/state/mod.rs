@@ -57,11 +57,13 @@ use ottla_model::{
 use crate::codec::{ByteReader, DecodeError, Result};
 use crate::command::{EntityConfigs, GroupFence, ObjectOutcome, SecurityEntry};
 pub use crate::stored_value::{StoredValue, check_lowest, chunk_version, put_chunk, put_value};
-pub use broker::{BrokerEntry, BrokerStatus, ReplacedProcess};
+pub use broker::{BrokerEntry, BrokerStatus, InlineFlushEntry, ReplacedProcess};
 pub use chunk::{CHUNK_LENGTH, put_extent_chunk, put_object_chunk};
 pub use counters::Counters;
 pub use departure::{DepartureEntry, ForgottenEntry};
-pub use extent::{EXTENT_INLINE_BYTES_MAX, ExtentEntry, ExtentLocation};
+pub use extent::{
+    EXTENT_INLINE_BYTES_MAX, EXTENT_INLINE_OVERHEAD_BYTES, ExtentEntry, ExtentLocation,
+};
 pub use group::{GroupEntry, StoredOffset};
 pub use key::KeyPart;
 pub use leader_moves::LeaderMovesEntry;
@@ -163,4 +165,7 @@ records! {
 
     /// A SCRAM credential, an ACL, a quota or a delegation token. Its number has no meaning outside the state.
     26 Security(number: u64) => SecurityEntry, "a credential, ACL, quota or token", levels [10];
+
+    /// The last inline flush of a broker id's newest epoch, unless that is fenced.
+    27 InlineFlush(broker: BrokerId) => InlineFlushEntry, "the last inline flush", levels [11];
 }

@@ -9,12 +9,13 @@ use serde::{Deserialize, Serialize};
 use super::facts::{ClusterFacts, NodeAnswer};
 
 /// The metrics of a node's usage, by the beginning of their names.
-const USAGE_METRICS: [&str; 5] = [
+const USAGE_METRICS: [&str; 6] = [
     "process_start_time_seconds",
     "ottla_objectstore_requests_total",
     "ottla_objectstore_bytes_total",
     "ottla_kafka_sent_bytes_total",
     "ottla_kafka_received_bytes_total",
+    "ottla_produce_route_bytes_total",
 ];
 
 /// The usage of all nodes.

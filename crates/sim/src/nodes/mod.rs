@@ -39,6 +39,7 @@ mod fault_events;
 mod faults;
 mod fetch;
 mod heartbeats;
+mod inline_route;
 mod lagging_views;
 mod layout;
 mod leaders;

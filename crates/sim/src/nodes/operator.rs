@@ -37,6 +37,8 @@ pub struct Operator {
     pub strays: Vec<Stray>,
     /// The ids that a second process has taken over, at any time.
     pub taken_ids: BTreeSet<BrokerId>,
+    /// Draws the changes of the inline route; `None` in a run without it.
+    pub inline: Option<ottla_env::Random>,
     /// The next node of a rolling restart.
     pub next_restart: Option<usize>,
     /// The change of the control plane's members, until each controller votes with the disk that it has.

@@ -5,7 +5,7 @@
 //! bucket, and the batches that a last reader gets from the cluster that is left.
 //!
 //! It covers the topic that is never deleted. A batch may go once a client has trimmed it, or once the group has read it
-//! where records expire.
+//! where records expire. With the inline route a batch can be acknowledged before the bucket has it, and must arrive there.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -52,6 +52,10 @@ pub struct OwnerChecker {
     consumed: Option<BTreeSet<BatchName>>,
     /// The offsets at which the last reader has found each batch; `None` before it starts.
     found: Option<BTreeMap<BatchName, BTreeSet<Offset>>>,
+    /// Acknowledged batches that the bucket lacks; `None` while none may be inline.
+    unmoved: Option<BTreeSet<BatchName>>,
+    /// The number of batches that were among those.
+    pub inline: u64,
     /// The number of evaluations.
     pub evaluated: u64,
 }
@@ -95,6 +99,9 @@ impl OwnerChecker {
         };
         let batches = batches_in(bytes);
         batches.iter().for_each(|batch| *self.copies.entry(*batch).or_default() += 1);
+        if let Some(unmoved) = &mut self.unmoved {
+            batches.iter().for_each(|batch| _ = unmoved.remove(batch));
+        }
         if !batches.is_empty() {
             self.objects.insert(key.to_owned(), batches);
         }
@@ -152,7 +159,24 @@ impl OwnerChecker {
         if self.copies.get(&batch).is_some_and(|copies| *copies > 0) || !self.must_stay(batch) {
             return Ok(());
         }
+        if let Some(unmoved) = &mut self.unmoved {
+            self.inline += u64::from(unmoved.insert(batch));
+            return Ok(());
+        }
         Err(format!("I-OWNER: {batch:?} is acknowledged, and {}", otherwise()))
+    }
+
+    /// Batches may be inline from now on.
+    pub fn expect_inline(&mut self) {
+        self.unmoved.get_or_insert_default();
+    }
+
+    /// Fails while the bucket lacks an acknowledged batch.
+    pub fn all_are_moved(&self) -> Result<(), Violation> {
+        match self.unmoved.iter().flatten().find(|batch| self.must_stay(**batch)) {
+            Some(batch) => Err(format!("I-OWNER: {batch:?} is acknowledged, and in no object")),
+            None => Ok(()),
+        }
     }
 
     /// The operator has replaced the content of the bucket. The cluster is not to blame for what it lacks.

@@ -17,6 +17,7 @@ use ottla_object_io::{ListedObject, Payload, PutResult, ReadCause, Store, StoreE
 use super::defects::Defect;
 use super::layout::FIRST_BROKER;
 use super::lock;
+use super::scenarios::RuleDefect;
 use super::server::Surroundings;
 use crate::protocol::bucket::Bucket;
 
@@ -86,6 +87,21 @@ impl BucketStore {
         bucket.clone()
     }
 
+    /// Refuses a write to a failing archive, unless the defect hides that.
+    fn check_archive(&self, key: &str) -> Result<(), StoreError> {
+        let is_hidden = self.shared.rule_defect == Some(RuleDefect::ArchiveFailureHidden);
+        if self.shared.is_archive_failing.load(Ordering::SeqCst)
+            && key.contains("/archive/")
+            && !is_hidden
+        {
+            return Err(StoreError::Unavailable {
+                key: key.to_owned(),
+                reason: "refused".to_owned(),
+            });
+        }
+        Ok(())
+    }
+
     /// Counts a request for an object, and returns its bucket.
     fn request(&self, key: &str) -> Arc<Mutex<Bucket>> {
         self.shared.store_requests.fetch_add(1, Ordering::SeqCst);
@@ -131,6 +147,7 @@ fn missing(key: &str) -> StoreError {
 #[async_trait]
 impl Store for BucketStore {
     async fn put(&self, key: &str, payload: Payload) -> Result<PutResult, StoreError> {
+        self.check_archive(key)?;
         let mut bytes = BytesMut::with_capacity(payload.length as usize);
         payload.chunks.iter().for_each(|chunk| bytes.extend_from_slice(chunk));
         self.shared.trace.note(format_args!("put {key} {} {:08x}", bytes.len(), payload.crc32c));
@@ -143,6 +160,7 @@ impl Store for BucketStore {
     }
 
     async fn put_if_absent(&self, key: &str, body: Bytes) -> Result<bool, StoreError> {
+        self.check_archive(key)?;
         let bucket = self.request(key);
         let mut bucket = lock(&bucket);
         let is_absent = bucket.get(key).is_none();

@@ -74,6 +74,8 @@ const BUSY_UNTIL_MS: u64 = 30_000;
 const PHASE_SECONDS: u64 = 20;
 /// The part of busy times.
 const BUSY: f64 = 0.1;
+/// The part of the runs that use the inline route.
+const INLINE: f64 = 0.6;
 /// The rests of clients in quiet times, in proportion to busy ones.
 const QUIET_PACE: u64 = 10;
 
@@ -131,6 +133,7 @@ impl World {
             // They have events of their own, which other faults could end.
             faults = Faults::none();
         }
+        let mut inline = None;
         // The seeds that find a planted defect are known without these.
         if defect.is_none() {
             let more = Random::seeded(!seed);
@@ -142,8 +145,11 @@ impl World {
             layout.draw_differences(&more);
             faults.draw_mistakes(&more, layout.servers.len());
             layout.draw_timestamps(&more);
+            inline = more.chance(INLINE).then_some(more);
         }
-        Self::assemble(random, (layout, turn_ms), faults, trace, (defect, None))
+        let mut world = Self::assemble(random, (layout, turn_ms), faults, trace, (defect, None));
+        world.operator.inline = inline;
+        world
     }
 
     /// The nodes of a directed scenario, without random faults.
@@ -170,6 +176,7 @@ impl World {
             bucket: Arc::new(Mutex::new(Bucket::default())),
             diversions: Diversions::default(),
             store_requests: Arc::default(),
+            is_archive_failing: Arc::default(),
             network: Network::new(part(), trace.clone()),
             trace: trace.clone(),
             defect,
@@ -234,6 +241,7 @@ impl World {
         self.run_until(Self::members_are_settled)?;
         self.turns.ms = QUIET_TURN_MS;
         self.run_until(Self::buffers_are_empty)?;
+        self.run_until(|world| world.owner.all_are_moved())?;
         self.run_until(|world| world.checker.no_orphans(&lock(&world.shared.bucket)))?;
         let clean = ("ms until the bucket was clean", self.now_ms - healed_ms);
         self.check_time("O3", clean, CLEAN_MS_MAX)?;
@@ -273,6 +281,7 @@ impl World {
                 }
                 self.check_progress()?;
                 self.draw_faults();
+                self.draw_inline_change();
                 self.draw_mistakes(ms - self.now_ms);
             }
             if self.turns.has_pauses
@@ -293,6 +302,7 @@ impl World {
             events.add("Raft snapshots", written);
             events.add("Raft snapshots installed", installed);
         }
+        events.add("inline batches acknowledged", owner.inline);
         let CheckSummary { stored, read, gone, evaluated } = checker.summary();
         events.add(SIMULATED_MS, now_ms);
         events.add("nodes", servers.len() as u64);

@@ -9,6 +9,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures_util::task::noop_waker;
+use ottla_control_api::topic_configs::WriteClass;
 use ottla_env::Random;
 use ottla_format::command::{BatchOutcome, BatchRefusal};
 use ottla_model::{
@@ -241,10 +242,17 @@ impl World {
             arrival: now,
             // Without effect here: requests time out by a step.
             timeout: Duration::ZERO,
+            client: ottla_model::ClientKey::NONE,
+            inline_rate: 0,
             connection: ConnectionId(id),
             pending_produces: Arc::new(AtomicU32::new(1)),
             reservation: None,
-            batches: vec![AppendBatch { partition, batch: built, linger: None }],
+            batches: vec![AppendBatch {
+                partition,
+                batch: built,
+                linger: None,
+                class: WriteClass::Bulk,
+            }],
         };
         let broker = &mut self.brokers[broker];
         let Some(writer) = &mut broker.writer else { return };

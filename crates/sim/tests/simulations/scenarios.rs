@@ -36,3 +36,8 @@ fn users_and_rights_count_at_every_broker_and_outlast_failures() {
 fn clients_behind_load_balancers_do_not_notice_which_brokers_serve_them() {
     assert_rules_hold(Subject::Balanced);
 }
+
+#[test]
+fn inline_records_keep_their_order_and_reach_the_bucket() {
+    assert_rules_hold(Subject::Inline);
+}

@@ -6,6 +6,7 @@
 
 pub(crate) mod digest;
 mod dirty_keys;
+mod inline_index;
 
 pub use dirty_keys::DirtyKeys;
 pub(crate) use dirty_keys::{CheckpointPeriod, DirtyTracker};
@@ -15,6 +16,7 @@ use ottla_model::TimestampMs;
 
 use super::assertions::assert_invariant;
 use digest::StateDigest;
+use inline_index::InlineIndex;
 
 /// See the module.
 #[derive(Clone, Debug)]
@@ -24,6 +26,7 @@ pub(crate) struct ChangeTracker {
     pub(crate) digest: StateDigest,
     pub(crate) dirty: DirtyTracker,
     pub(crate) counts: EntryCounts,
+    pub(crate) inline: InlineIndex,
 }
 
 /// Numbers of entries that no table knows by itself.
@@ -45,7 +48,8 @@ impl ChangeTracker {
         let counters = Counters::START;
         let mut digest = StateDigest::default();
         digest.add(&StateKey::Counters, |out| counters.put(out));
-        Self { counters, digest, dirty: DirtyTracker::default(), counts: EntryCounts::default() }
+        let (dirty, counts, inline) = Default::default();
+        Self { counters, digest, dirty, counts, inline }
     }
 
     /// Records that a key has this value. A changed value is removed first.

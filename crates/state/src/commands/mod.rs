@@ -7,17 +7,19 @@
 //! | --- | --- |
 //! | `brokers` | register, fence, drain, undrain and forget a broker |
 //! | `objects` | commit, abandon and forget objects |
+//! | `inline` | commit or decline an inline flush |
 //! | `topics` | create, grow, configure, assign and delete topics; raise their leader epoch |
 //! | `producers` | allocate producer ids, expire producers |
 //! | `groups` | take a group, commit its offsets, store its metadata; delete and expire groups |
 //! | `jobs` | grant and release the lease of a background job |
 //! | `cluster` | accept a loss, step the time, raise the feature level, configure brokers and clients |
-//! | `partitions` | trim partitions, merge their extents |
+//! | `partitions` | trim partitions, merge their extents, move inline ones |
 //! | `security` | change credentials, ACLs, quotas and delegation tokens; expire tokens |
 
 mod brokers;
 pub mod cluster;
 mod groups;
+mod inline;
 mod jobs;
 mod objects;
 pub(super) mod partitions;

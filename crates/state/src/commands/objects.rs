@@ -19,7 +19,7 @@ use crate::State;
 use crate::change_tracker::ChangeTracker;
 use crate::semantics::TIMESTAMP_DEFAULT_FROM;
 use crate::tables::objects::Objects;
-use crate::tables::partition::CommitRun;
+use crate::tables::partition::{AppendTerms, CommitRun};
 use crate::tables::producer_ids::NewProducers;
 use crate::tables::topics::Topics;
 use crate::view_changes::{ViewChanges, view_extent};
@@ -162,13 +162,8 @@ impl ObjectCommitter<'_> {
                 continue;
             };
             let next_before = partition.next_offset;
-            let run = CommitRun {
-                partition: partition_id,
-                object: object.id,
-                has_log_append_time,
-                new_producers,
-                batches,
-            };
+            let terms = AppendTerms { partition: partition_id, has_log_append_time, new_producers };
+            let run = CommitRun { terms, object: object.id, batches };
             partition.append(run, tracker, outcomes);
             producer_expiry.insert_if_new(partition_id, partition);
 

@@ -1,4 +1,4 @@
-//! Trims, merges, and appends by value.
+//! Trims, merges and moves.
 //!
 //! All keep the invariants of ordinary appends. Extents follow each other without a gap (I-DENSE),
 //! offsets never move backward (I-FWD), and an object lives exactly as long as an extent refers to
@@ -15,27 +15,17 @@
 //! Watchers learn nothing of a merge. What they know stays readable for longer than they use it: see
 //! [`REFERENCE_LIFE_MAX`](ottla_control_api::REFERENCE_LIFE_MAX).
 //!
-//! # Extents by value
-//!
-//! They hold their bytes in the state itself and belong to no object. Copies of the
-//! state, replies and watchers share the bytes. The log, snapshots and the digest include them.
-//! They are at most [`EXTENT_INLINE_BYTES_MAX`] in one extent, and count as part of the state's
-//! size.
-
-use std::sync::Arc;
+//! A *move* is a merge whose inputs are inline extents. It has a lease of its own, so that no long merge delays it.
 
 use ottla_format::command::{
     CommitMerge, Fenced, MergeOutcome, MergedExtent, PartitionTrim, TrimRefusal,
 };
-use ottla_format::state::{
-    EXTENT_INLINE_BYTES_MAX, ExtentEntry, ExtentLocation, ObjectEntry, ObjectStatus,
-};
-use ottla_model::{JobId, ObjectId, ObjectName, Offset, PartitionId};
+use ottla_format::state::{ExtentEntry, ExtentLocation, ObjectEntry, ObjectStatus};
+use ottla_model::{JobId, ObjectId, ObjectName, Offset};
 
 use crate::State;
-use crate::tables::partition::InlineBatches;
 use crate::tables::released_extents::ReleasedExtents;
-use crate::view_changes::{ViewChanges, view_extent};
+use crate::view_changes::ViewChanges;
 
 impl State {
     /// Moves log starts forward; never back.
@@ -68,15 +58,34 @@ impl State {
         commit: &CommitMerge,
         _: &mut ViewChanges,
     ) -> Result<MergeOutcome, Fenced> {
-        self.check_lease(JobId::MERGE, commit.lease)?;
+        let is_input = |object| commit.inputs.binary_search(&object).is_ok();
+        self.commit_output(JobId::MERGE, commit, |extent| extent.object().is_some_and(is_input))
+    }
+
+    /// Replaces inline extents by those of an object.
+    pub(super) fn commit_move(
+        &mut self,
+        commit: &CommitMerge,
+        _: &mut ViewChanges,
+    ) -> Result<MergeOutcome, Fenced> {
+        self.commit_output(JobId::MOVE, commit, |extent| extent.object().is_none())
+    }
+
+    fn commit_output(
+        &mut self,
+        job: JobId,
+        commit: &CommitMerge,
+        is_input: impl Fn(&ExtentEntry) -> bool,
+    ) -> Result<MergeOutcome, Fenced> {
+        self.check_lease(job, commit.lease)?;
         let Self { tracker, topics, objects, leases, .. } = self;
-        let Some(nonce) = leases.decide_output(JobId::MERGE, commit.output, tracker) else {
+        let Some(nonce) = leases.decide_output(job, commit.output, tracker) else {
             return Ok(MergeOutcome::DecidedEarlier);
         };
         let number = tracker.counters.next_object;
         tracker.counters.next_object = ObjectId(number.0 + 1);
         let mut object = ObjectEntry {
-            name: ObjectName::merged(JobId::MERGE, nonce, commit.output, commit.attempt),
+            name: ObjectName::merged(job, nonce, commit.output, commit.attempt),
             size: commit.size,
             live_bytes: 0,
             references: 0,
@@ -88,8 +97,8 @@ impl State {
             let Some(id) = run.first().map(|extent| extent.partition) else { continue };
             let Some(partition) = topics.partition_mut(id) else { continue };
             let merged: Vec<ExtentEntry> = run.iter().map(|extent| entry(extent, number)).collect();
-            let inputs = &commit.inputs;
-            let placed = partition.replace_by_merged(id, &merged, inputs, &mut released, tracker);
+            let placed =
+                partition.replace_by_merged(id, &merged, &is_input, &mut released, tracker);
             object.references += placed.len() as u32;
             object.live_bytes += placed.iter().map(ExtentEntry::length).sum::<u64>();
         }
@@ -100,27 +109,6 @@ impl State {
         objects.insert(number, object, tracker);
         objects.release(&released, tracker);
         Ok(MergeOutcome::Committed { extents })
-    }
-
-    /// Appends batches by value and returns their first offset. Returns `None`, and changes
-    /// nothing, when the partition does not exist or the number of bytes is not legal for an
-    /// extent.
-    #[cfg_attr(not(test), expect(dead_code, reason = "transactions will bring such a command"))]
-    pub(crate) fn append_inline(
-        &mut self,
-        id: PartitionId,
-        batches: InlineBatches,
-        changes: &mut ViewChanges,
-    ) -> Option<Offset> {
-        if !(1..=EXTENT_INLINE_BYTES_MAX).contains(&batches.bytes.len()) {
-            return None;
-        }
-        let partition = self.topics.partition_mut(id)?;
-        let base_offset = partition.append_inline(id, batches, &mut self.tracker);
-        let added = partition.extents.from_offset(base_offset);
-        let added = added.filter_map(|extent| view_extent(extent, |_| None)).map(Arc::new);
-        changes.push_extents(id, partition.bounds(), added.collect());
-        Some(base_offset)
     }
 }
 

@@ -10,7 +10,7 @@ use imbl::OrdMap;
 use ottla_control_api::BrokerInfo;
 use ottla_format::command::ObjectOutcome;
 use ottla_format::state::{
-    BrokerEntry, BrokerStatus, StateKey, StateKeyKind, StateRecord, put_value,
+    BrokerEntry, BrokerStatus, InlineFlushEntry, StateKey, StateKeyKind, StateRecord, put_value,
 };
 use ottla_model::{BrokerAuthor, BrokerId, ObjectSeq};
 
@@ -28,9 +28,14 @@ pub struct RegisteredBroker {
     pub(crate) entry: BrokerEntry,
     /// Outcomes of the sequences from the frontier up to the next undecided one, without a gap.
     pub(crate) outcomes: OrdMap<ObjectSeq, ObjectOutcome>,
+    pub(crate) inline_flush: Option<InlineFlushEntry>,
 }
 
 impl RegisteredBroker {
+    fn new(entry: BrokerEntry) -> Self {
+        Self { entry, outcomes: OrdMap::new(), inline_flush: None }
+    }
+
     /// The newest broker epoch.
     pub fn entry(&self) -> &BrokerEntry {
         &self.entry
@@ -109,6 +114,9 @@ impl RegisteredBroker {
     }
 
     fn forget_outcomes(&mut self, broker: BrokerId, tracker: &mut ChangeTracker) {
+        if let Some(flush) = self.inline_flush.take() {
+            tracker.removed(StateKey::InlineFlush(broker), &flush);
+        }
         for (seq, outcome) in std::mem::take(&mut self.outcomes) {
             tracker.digest.remove(&StateKey::Outcome(broker, seq), |out| {
                 put_value(out, &outcome);
@@ -189,6 +197,19 @@ impl Brokers {
         Some(broker)
     }
 
+    /// Replaces the last inline flush of a broker that is not fenced.
+    pub(crate) fn keep_inline_flush(
+        &mut self,
+        id: BrokerId,
+        flush: InlineFlushEntry,
+        tracker: &mut ChangeTracker,
+    ) {
+        let broker = self.broker_mut(id).filter(|broker| !broker.is_fenced());
+        let last = &mut broker.expect("I-FENCE: the caller has checked the author").inline_flush;
+        tracker.replaced(StateKey::InlineFlush(id), last.as_ref(), &flush);
+        *last = Some(flush);
+    }
+
     /// Replaces the entry of a broker id, which fences its older epochs.
     pub(crate) fn register(
         &mut self,
@@ -200,7 +221,7 @@ impl Brokers {
             replaced.begin_change(id, tracker);
             replaced.forget_outcomes(id, tracker);
         }
-        let broker = RegisteredBroker { entry, outcomes: OrdMap::new() };
+        let broker = RegisteredBroker::new(entry);
         broker.finish_change(id, tracker);
         let info = broker.info(id);
         self.0.insert(id, Arc::new(broker));
@@ -270,16 +291,21 @@ impl Brokers {
 }
 
 impl Table for Brokers {
-    const KINDS: &[StateKeyKind] = &[StateKeyKind::Broker, StateKeyKind::Outcome];
+    const KINDS: &[StateKeyKind] =
+        &[StateKeyKind::Broker, StateKeyKind::Outcome, StateKeyKind::InlineFlush];
 
     fn load(&mut self, record: StateRecord, _: &mut ChangeTracker) -> Result<(), Contradiction> {
         match record {
             StateRecord::Broker(id, entry) => {
-                self.0.insert(id, Arc::new(RegisteredBroker { entry, outcomes: OrdMap::new() }));
+                self.0.insert(id, Arc::new(RegisteredBroker::new(entry)));
             }
             StateRecord::Outcome(id, seq, outcome) => {
                 let broker = self.broker_mut(id).ok_or("an outcome without its broker")?;
                 broker.outcomes.insert(seq, outcome);
+            }
+            StateRecord::InlineFlush(id, flush) => {
+                let broker = self.broker_mut(id).ok_or("an inline flush without its broker")?;
+                broker.inline_flush = Some(flush);
             }
             _ => return Err(FOREIGN_RECORD),
         }
@@ -288,12 +314,20 @@ impl Table for Brokers {
 
     fn records(&self) -> impl Iterator<Item = RecordBytes> {
         let brokers = self.iter().map(|(id, broker)| record(&StateKey::Broker(id), &broker.entry));
-        brokers.chain(self.iter().flat_map(|(id, broker)| broker.outcome_records(id)))
+        let outcomes = self.iter().flat_map(|(id, broker)| broker.outcome_records(id));
+        let flushes = self.iter().filter_map(|(id, broker)| {
+            Some(record(&StateKey::InlineFlush(id), broker.inline_flush.as_ref()?))
+        });
+        brokers.chain(outcomes).chain(flushes)
     }
 
     /// A broker's key stands for all of its kept outcomes, too. They are few, and most of those in the
     /// last checkpoint are below the frontier by now.
     fn changed(&self, key: &StateKey, write: &mut dyn FnMut(RecordChange)) {
+        if let StateKey::InlineFlush(id) = *key {
+            let flush = self.get(id).and_then(|broker| broker.inline_flush.as_ref());
+            return write(put_or_remove(key, flush));
+        }
         let StateKey::Broker(id) = *key else { return };
         write(RecordChange::RemovePrefix(StateKeyKind::Outcome.prefix(id)));
         let broker = self.get(id);
@@ -308,6 +342,9 @@ impl Table for Brokers {
             digest.add(&StateKey::Broker(id), |out| broker.entry.put(out));
             for (seq, outcome) in &broker.outcomes {
                 digest.add(&StateKey::Outcome(id, *seq), |out| put_value(out, outcome));
+            }
+            if let Some(flush) = &broker.inline_flush {
+                digest.add(&StateKey::InlineFlush(id), |out| put_value(out, flush));
             }
         }
     }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use ottla_control_api::PartitionBounds;
-use ottla_format::command::{BatchOutcome, CommitBatch};
+use ottla_format::command::{BatchOutcome, CommitBatch, InlineBatch};
 use ottla_format::state::{ExtentEntry, ExtentLocation, PartitionEntry, StateKey};
 use ottla_model::{BytePosition, ExtentFlags, ObjectId, Offset, PartitionId, TimestampMs};
 
@@ -31,28 +31,22 @@ pub struct Partition {
     marked_chunk: Option<Offset>,
 }
 
-/// A run of a commit: the batches of one object that go to one partition, in order of position.
+/// The rules under which a partition accepts batches.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct CommitRun<'a> {
+pub(crate) struct AppendTerms {
     pub(crate) partition: PartitionId,
-    pub(crate) object: ObjectId,
     /// `message.timestamp.type` of the topic is `LogAppendTime`.
     pub(crate) has_log_append_time: bool,
     /// The producers that begin with sequence 0.
     pub(crate) new_producers: NewProducers,
-    pub(crate) batches: &'a [CommitBatch],
 }
 
-/// Batches of one partition that become one extent by value.
-#[derive(Clone, Debug)]
-pub(crate) struct InlineBatches {
-    /// Whole batches, one after the other.
-    pub(crate) bytes: Arc<[u8]>,
-    /// Offset of the last record, less that of the first.
-    pub(crate) last_offset_delta: u32,
-    /// The largest timestamp of the records.
-    pub(crate) max_timestamp: TimestampMs,
-    pub(crate) flags: ExtentFlags,
+/// A run of a commit: the batches of one object that go to one partition, in order of position.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct CommitRun<'a> {
+    pub(crate) terms: AppendTerms,
+    pub(crate) object: ObjectId,
+    pub(crate) batches: &'a [CommitBatch],
 }
 
 impl Partition {
@@ -112,23 +106,56 @@ impl Partition {
         tracker: &mut ChangeTracker,
         outcomes: &mut Vec<BatchOutcome>,
     ) {
-        let before = self.entry();
-        self.mark_changed(run.partition, tracker);
-        let mut open = None;
+        let (id, before) = (run.terms.partition, self.entry());
+        self.mark_changed(id, tracker);
+        // The extent that the next batch may continue.
+        let mut open: Option<ExtentEntry> = None;
         for batch in run.batches {
-            outcomes.push(self.append_batch(run, batch, &mut open, tracker));
+            let outcome = self.assign_offsets(run.terms, batch, tracker);
+            outcomes.push(outcome);
+            let BatchOutcome::Appended { base_offset, append_time, .. } = outcome else {
+                self.push_extent(id, open.take(), tracker);
+                continue;
+            };
+            if !open.as_mut().is_some_and(|extent| try_extend(extent, batch, self.next_offset)) {
+                let (object, position, length) = (run.object, batch.position, batch.length);
+                let location = ExtentLocation::Object { object, position, length };
+                let next = new_extent(batch, (base_offset, append_time), location);
+                self.push_extent(id, open.replace(next), tracker);
+            }
         }
-        self.push_extent(run.partition, open, tracker);
-        self.assert_dense(run.partition);
-        self.record_entry(run.partition, before, tracker);
+        self.push_extent(id, open, tracker);
+        self.assert_dense(id);
+        self.record_entry(id, before, tracker);
     }
 
-    /// `open` is the extent that the next batch may continue.
-    fn append_batch(
+    /// Stores a valid batch as an inline extent of its own.
+    pub(crate) fn append_inline(
         &mut self,
-        run: CommitRun<'_>,
+        terms: AppendTerms,
+        batch: &InlineBatch,
+        tracker: &mut ChangeTracker,
+    ) -> BatchOutcome {
+        let (id, before, summary) = (terms.partition, self.entry(), batch.summary());
+        self.mark_changed(id, tracker);
+        let outcome = self.assign_offsets(terms, &summary, tracker);
+        if let BatchOutcome::Appended { base_offset, append_time, .. } = outcome {
+            let location = ExtentLocation::Inline(Arc::clone(&batch.bytes));
+            let extent = new_extent(&summary, (base_offset, append_time), location);
+            tracker.inline.add(id, std::slice::from_ref(&extent));
+            self.push_extent(id, Some(extent), tracker);
+        }
+        self.assert_dense(id);
+        self.record_entry(id, before, tracker);
+        outcome
+    }
+
+    /// Checks a batch against its producer (I-IDEM, I-ORDER), on either route. The caller adds the extent of one that
+    /// is appended.
+    fn assign_offsets(
+        &mut self,
+        terms: AppendTerms,
         batch: &CommitBatch,
-        open: &mut Option<ExtentEntry>,
         tracker: &mut ChangeTracker,
     ) -> BatchOutcome {
         let log_start = self.log_start;
@@ -136,57 +163,28 @@ impl Partition {
         let check = match batch.producer {
             Some(sender) => {
                 let known = self.producers.get(sender.id);
-                check_sequence(known, sender, records, run.new_producers)
+                check_sequence(known, sender, records, terms.new_producers)
             }
             None => SequenceCheck::Next,
         };
         match check {
             SequenceCheck::Next => {}
             SequenceCheck::Duplicate(stored) => {
-                self.push_extent(run.partition, open.take(), tracker);
                 let append_time = Some(stored.append_time).filter(|t| *t != TimestampMs::NONE);
                 let base_offset = stored.base_offset;
                 return BatchOutcome::Duplicate { base_offset, append_time, log_start };
             }
-            SequenceCheck::Refused(refusal) => {
-                self.push_extent(run.partition, open.take(), tracker);
-                return BatchOutcome::Refused(refusal);
-            }
+            SequenceCheck::Refused(refusal) => return BatchOutcome::Refused(refusal),
         }
         let base_offset = self.next_offset;
-        let append_time = run.has_log_append_time.then_some(tracker.counters.append_time());
+        let append_time = terms.has_log_append_time.then_some(tracker.counters.append_time());
         // Saturates after 2^63 records, which nobody stores.
         self.next_offset = Offset(base_offset.0.saturating_add(i64::from(records)));
-        let is_continued =
-            open.as_mut().is_some_and(|extent| try_extend(extent, batch, self.next_offset));
-        if !is_continued {
-            let next = new_extent(run, batch, base_offset, append_time);
-            self.push_extent(run.partition, open.replace(next), tracker);
-        }
         if let Some(sender) = batch.producer {
             let stored = (base_offset, append_time.unwrap_or(TimestampMs::NONE));
-            self.producers.remember(run.partition, batch, sender, stored, tracker);
+            self.producers.remember(terms.partition, batch, sender, stored, tracker);
         }
         BatchOutcome::Appended { base_offset, append_time, log_start }
-    }
-
-    /// Appends batches by value as one extent and returns its first offset.
-    pub(crate) fn append_inline(
-        &mut self,
-        id: PartitionId,
-        batches: InlineBatches,
-        tracker: &mut ChangeTracker,
-    ) -> Offset {
-        let InlineBatches { bytes, last_offset_delta, max_timestamp, flags } = batches;
-        let before = self.entry();
-        self.mark_changed(id, tracker);
-        let base_offset = self.next_offset;
-        self.next_offset = base_offset.plus(i64::from(last_offset_delta) + 1);
-        let location = ExtentLocation::Inline(bytes);
-        let extent = ExtentEntry { base_offset, last_offset_delta, max_timestamp, flags, location };
-        self.push_extent(id, Some(extent), tracker);
-        self.record_entry(id, before, tracker);
-        base_offset
     }
 
     /// Moves the log start forward, to the next offset at most; never back. Extents that end before
@@ -211,14 +209,14 @@ impl Partition {
     }
 
     /// Replaces extents by merged ones, which cover the same offsets and refer to one new object. Only
-    /// extents of `inputs` are replaced; a range with another one stays as it is. Merged extents below
+    /// extents that are inputs are replaced; a range with another one stays as it is. Merged extents below
     /// the log start are left out. Returns those that are now part of the partition, of which the
     /// caller counts the references.
     pub(crate) fn replace_by_merged<'a>(
         &mut self,
         id: PartitionId,
         merged: &'a [ExtentEntry],
-        inputs: &[ObjectId],
+        is_input: impl Fn(&ExtentEntry) -> bool,
         released: &mut ReleasedExtents,
         tracker: &mut ChangeTracker,
     ) -> &'a [ExtentEntry] {
@@ -231,10 +229,8 @@ impl Partition {
         let merged = merged.get(trimmed..).unwrap_or_default();
         let Some(last) = merged.last().map(ExtentEntry::last_offset) else { return &[] };
         let replaced = self.extents.from_offset(begin.max(front));
-        let is_input = |object| inputs.binary_search(&object).is_ok();
-        let has_only_inputs = replaced
-            .take_while(|extent| extent.base_offset <= last)
-            .all(|extent| extent.object().is_some_and(is_input));
+        let has_only_inputs =
+            replaced.take_while(|extent| extent.base_offset <= last).all(is_input);
         if !has_only_inputs {
             return &[];
         }
@@ -267,6 +263,7 @@ impl Partition {
         for chunk in &spliced.changed_chunks {
             tracker.dirty.mark_once(StateKey::Extents(id, *chunk));
         }
+        tracker.inline.remove(id, &spliced.removed);
         tracker.digest.remove_hashes(hashes);
         tracker.digest.add_hashes(self.extents.digest());
         let counts = &mut tracker.counts;
@@ -333,20 +330,17 @@ impl Partition {
 
 /// The extent that begins with a batch.
 fn new_extent(
-    run: CommitRun<'_>,
     batch: &CommitBatch,
-    base_offset: Offset,
-    append_time: Option<TimestampMs>,
+    (base_offset, append_time): (Offset, Option<TimestampMs>),
+    location: ExtentLocation,
 ) -> ExtentEntry {
-    let flags =
-        if run.has_log_append_time { ExtentFlags::LOG_APPEND_TIME } else { ExtentFlags::NONE };
-    let (object, position, length) = (run.object, batch.position, batch.length);
+    let flags = append_time.map_or(ExtentFlags::NONE, |_| ExtentFlags::LOG_APPEND_TIME);
     ExtentEntry {
         base_offset,
         last_offset_delta: (record_count(batch) - 1).unsigned_abs(),
         max_timestamp: append_time.unwrap_or(batch.max_timestamp),
         flags,
-        location: ExtentLocation::Object { object, position, length },
+        location,
     }
 }
 

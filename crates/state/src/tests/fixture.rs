@@ -1,5 +1,6 @@
 //! A state with shortcuts for common commands.
 
+use ottla_control_api::InlineConfigs;
 use ottla_control_api::view::Change;
 use ottla_format::command::*;
 use ottla_model::*;
@@ -34,6 +35,29 @@ pub(super) fn batch(
         max_timestamp: TimestampMs(5_000),
         producer,
     }
+}
+
+/// A batch of `records` records in `length` bytes, which differ by its timestamp.
+pub(super) fn inline_batch(
+    partition: PartitionId,
+    records: i32,
+    length: usize,
+    time: i64,
+) -> InlineBatch {
+    InlineBatch {
+        partition,
+        last_offset_delta: records - 1,
+        max_timestamp: TimestampMs(time),
+        producer: None,
+        bytes: vec![time as u8; length].into(),
+    }
+}
+
+/// Turns the inline route on or off.
+pub(super) fn switch_inline(is_enabled: bool) -> CommandBody {
+    let changes = [(InlineConfigs::ENABLE.to_owned(), Some(is_enabled.to_string()))].into();
+    let entity = [(EntityKind::Broker, None)].into();
+    CommandBody::ChangeEntityConfigs(ChangeEntityConfigs { entity, changes })
 }
 
 /// An object whose batches follow each other without a gap.
@@ -219,6 +243,13 @@ impl Fixture {
     pub(super) fn apply_unchecked(&mut self, body: CommandBody) -> CommandReply {
         let index = AppliedIndex(self.state.applied().0 + 1);
         self.state.apply(index, &Command { time: TimestampMs(self.time), body }).reply
+    }
+
+    /// The command of its broker's next inline flush.
+    pub(super) fn flush(&self, batches: Vec<InlineBatch>) -> CommitInline {
+        let last = self.state.brokers.get(self.author.broker).unwrap().inline_flush.as_ref();
+        let seq = last.map_or(ObjectSeq(0), |last| last.seq.next());
+        CommitInline { author: self.author, seq, batches }
     }
 
     /// The command that commits the next merged object.

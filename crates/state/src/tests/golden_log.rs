@@ -98,7 +98,7 @@ fn replay(name: &str, file: &[u8]) -> BTreeSet<CommandKind> {
 
 #[test]
 fn the_golden_log_reaches_the_recorded_digests() {
-    let newest = folder().join("log_v10.bin");
+    let newest = folder().join("log_v11.bin");
     if !newest.exists() && std::env::var_os("OTTLA_WRITE_GOLDEN").is_some() {
         fs::create_dir_all(folder()).unwrap();
         fs::write(&newest, new_log()).unwrap();

@@ -1,7 +1,8 @@
-//! Extents by value: stored, counted, shown and released like all others.
+//! Inline flushes, and their extents: stored, counted, shown and released like all others, and moved.
 
 use ottla_control_api::view::{Change, Extent, ExtentBytes};
 use ottla_control_api::{FindExtents, TimestampQuery};
+use ottla_format::command::*;
 use ottla_format::state::{EXTENT_INLINE_BYTES_MAX, StateRecord};
 use ottla_model::*;
 
@@ -9,35 +10,58 @@ use super::fixture::*;
 use crate::State;
 use crate::limits::EXTENT_PAGE_INLINE_BYTES_MAX;
 use crate::records::RecordDigest;
-use crate::tables::partition::InlineBatches;
-use crate::view_changes::ViewChanges;
-
-const FLAGS: ExtentFlags = ExtentFlags::CONTROL.with(ExtentFlags::TRANSACTIONAL);
+use crate::semantics::{EXTENT_INLINE_OVERHEAD_BYTES, INLINE_BYTES_MAX};
 
 /// `records` records in `length` bytes, all with this timestamp.
-fn batches(records: u32, length: usize, time: i64) -> InlineBatches {
-    InlineBatches {
-        bytes: vec![time as u8; length].into(),
-        last_offset_delta: records - 1,
-        max_timestamp: TimestampMs(time),
-        flags: FLAGS,
+fn batches(records: i32, length: usize, time: i64) -> InlineBatch {
+    inline_batch(partition(1, 0), records, length, time)
+}
+
+/// The inline route is on.
+fn enabled() -> Fixture {
+    let mut fixture = Fixture::new();
+    fixture.apply(switch_inline(true));
+    fixture
+}
+
+fn decide(fixture: &mut Fixture, flush: CommitInline) -> ObjectOutcome {
+    match fixture.apply(CommandBody::CommitInline(flush)) {
+        CommandReply::ObjectOutcomes(outcomes) if outcomes.len() == 1 => outcomes[0].clone(),
+        other => panic!("{other:?}"),
     }
 }
 
-fn append(state: &mut State, batches: InlineBatches) -> (Option<Offset>, Vec<Change>) {
-    let mut changes = ViewChanges::default();
-    let base_offset = state.append_inline(partition(1, 0), batches, &mut changes);
-    state.check().unwrap();
-    (base_offset, changes.finish())
+fn append(fixture: &mut Fixture, batch: InlineBatch) -> ObjectOutcome {
+    decide(fixture, fixture.flush(vec![batch]))
+}
+
+fn committed(outcome: BatchOutcome) -> ObjectOutcome {
+    ObjectOutcome::Committed([outcome].into())
 }
 
 /// A batch in an object with two records, then 61 bytes by value with three, then one in an object.
 fn mixed() -> Fixture {
-    let mut fixture = Fixture::new();
+    let mut fixture = enabled();
     fixture.commit(vec![batch(partition(1, 0), 2, None)]);
-    assert_eq!(append(&mut fixture.state, batches(3, 61, 9_000)).0, Some(Offset(2)));
+    assert_eq!(append(&mut fixture, batches(3, 61, 9_000)), committed(appended(2)));
     fixture.commit(vec![batch(partition(1, 0), 1, None)]);
     fixture
+}
+
+/// Moves these offsets of the first partition into one extent. Returns how many extents are in use.
+fn move_range(fixture: &mut Fixture, (first, last): (i64, i64)) -> u32 {
+    let acquire =
+        AcquireLease { author: fixture.author, job: JobId::MOVE, nonce: Some(LeaseNonce(5)) };
+    fixture.apply(CommandBody::AcquireLease(acquire));
+    let extents = merged_pieces(partition(1, 0), (Offset(first), Offset(last)), 1);
+    let of_merge = CommitMerge { level: 0, ..fixture.merge_command([], extents) };
+    let refused = fixture.apply(CommandBody::CommitMove(of_merge.clone()));
+    assert_eq!(refused, CommandReply::MergeCommitted(Err(Fenced)), "the merge's lease");
+    let lease = fixture.state.lease(JobId::MOVE).unwrap().epoch;
+    match fixture.apply(CommandBody::CommitMove(CommitMerge { lease, ..of_merge })) {
+        CommandReply::MergeCommitted(Ok(MergeOutcome::Committed { extents })) => extents,
+        other => panic!("{other:?}"),
+    }
 }
 
 fn find(state: &State, from: i64, max_bytes: u64) -> Vec<std::sync::Arc<Extent>> {
@@ -59,7 +83,10 @@ fn extents_by_value_have_offsets_like_others_and_are_found_by_each() {
         let found = find(&fixture.state, offset, 61);
         assert_eq!(found.len(), 1, "their length counts");
         assert_eq!(found[0].bytes, ExtentBytes::Inline(vec![9_000_i64 as u8; 61].into()));
-        assert_eq!((found[0].flags, found[0].max_timestamp), (FLAGS, TimestampMs(9_000)));
+        assert_eq!(
+            (found[0].flags, found[0].max_timestamp),
+            (ExtentFlags::NONE, TimestampMs(9_000))
+        );
     }
 }
 
@@ -77,32 +104,124 @@ fn extents_by_value_are_found_by_timestamp() {
 
 #[test]
 fn watchers_see_extents_by_value() {
-    let mut fixture = Fixture::new();
-    let (_, changes) = append(&mut fixture.state, batches(3, 61, 1));
+    let mut fixture = enabled();
+    let flush = fixture.flush(vec![batches(3, 61, 1), batches(1, 70, 2)]);
+    let changes = fixture.changes_of(CommandBody::CommitInline(flush));
     let bounds = fixture.state.bounds(partition(1, 0)).unwrap();
-    let extents = find(&fixture.state, 0, 1);
+    let extents = find(&fixture.state, 0, u64::MAX);
+    assert_eq!(extents.len(), 2);
     assert_eq!(changes, [Change::Partition { partition: partition(1, 0), bounds, extents }]);
 }
 
 #[test]
-fn an_illegal_number_of_bytes_by_value_is_refused_and_changes_nothing() {
-    let mut fixture = Fixture::new();
-    let before = fixture.state.digest();
+fn a_flush_with_an_illegal_number_of_bytes_is_declined_whole() {
+    let mut fixture = enabled();
     for length in [0, EXTENT_INLINE_BYTES_MAX + 1] {
-        assert_eq!(append(&mut fixture.state, batches(1, length, 0)), (None, vec![]));
+        let flush = fixture.flush(vec![batches(1, 61, 0), batches(1, length, 0)]);
+        assert_eq!(decide(&mut fixture, flush), ObjectOutcome::Abandoned);
     }
-    let changes = &mut ViewChanges::default();
-    let nowhere = fixture.state.append_inline(partition(9, 0), batches(1, 61, 0), changes);
-    assert_eq!((nowhere, fixture.state.digest()), (None, before));
-    assert!(append(&mut fixture.state, batches(1, EXTENT_INLINE_BYTES_MAX, 0)).0.is_some());
+    let nowhere = inline_batch(partition(9, 0), 1, 61, 0);
+    assert_eq!(append(&mut fixture, nowhere), committed(UNKNOWN));
+    let largest = batches(1, EXTENT_INLINE_BYTES_MAX, 0);
+    assert_eq!(append(&mut fixture, largest), committed(appended(0)));
+}
+
+#[test]
+fn flushes_are_declined_until_the_route_is_turned_on_and_stay_declined() {
+    let mut fixture = Fixture::new();
+    let flush = fixture.flush(vec![batches(1, 61, 0)]);
+    assert_eq!(decide(&mut fixture, flush.clone()), ObjectOutcome::Abandoned);
+    fixture.apply(switch_inline(true));
+    assert_eq!(
+        decide(&mut fixture, flush),
+        ObjectOutcome::Abandoned,
+        "its batches are in an object"
+    );
+    assert_eq!(append(&mut fixture, batches(1, 61, 0)), committed(appended(0)));
+}
+
+#[test]
+fn a_repeated_flush_gets_its_outcome_and_a_late_or_fenced_one_stores_nothing() {
+    let mut fixture = enabled();
+    let first = fixture.flush(vec![batches(1, 61, 0)]);
+    assert_eq!(decide(&mut fixture, first.clone()), committed(appended(0)));
+    fixture.reload();
+    let emptied = CommitInline { batches: Vec::new(), ..first.clone() };
+    for again in [first.clone(), emptied] {
+        assert_eq!(decide(&mut fixture, again), committed(appended(0)));
+    }
+    append(&mut fixture, batches(1, 61, 0));
+    assert_eq!(decide(&mut fixture, first), ObjectOutcome::BelowFrontier);
+    let next = fixture.flush(vec![batches(1, 61, 0)]);
+    fixture.apply(CommandBody::FenceBroker(fixture.author));
+    assert_eq!(decide(&mut fixture, next), ObjectOutcome::Fenced);
+    assert_eq!(fixture.state.size().inline_extents, 2);
+}
+
+#[test]
+fn a_producers_sequence_holds_across_both_routes() {
+    let mut fixture = enabled();
+    let inline = |sequence| InlineBatch { producer: producer(7, 0, sequence), ..batches(1, 61, 0) };
+    let in_object = |sequence| batch(partition(1, 0), 1, producer(7, 0, sequence));
+    assert_eq!(fixture.commit(vec![in_object(0)]), [appended(0)]);
+    assert_eq!(append(&mut fixture, inline(0)), committed(duplicate(0)));
+    assert_eq!(append(&mut fixture, inline(2)), committed(OUT_OF_ORDER));
+    assert_eq!(append(&mut fixture, inline(1)), committed(appended(1)));
+    assert_eq!(fixture.commit(vec![in_object(1), in_object(2)]), [duplicate(1), appended(2)]);
+}
+
+#[test]
+fn the_state_declines_flushes_at_its_bound_until_a_move() {
+    let mut fixture = enabled();
+    let largest = batches(1, EXTENT_INLINE_BYTES_MAX, 0);
+    let most = INLINE_BYTES_MAX as usize / (EXTENT_INLINE_BYTES_MAX + EXTENT_INLINE_OVERHEAD_BYTES);
+    let flush = |fixture: &mut Fixture, count| {
+        let flush = CommandBody::CommitInline(fixture.flush(vec![largest.clone(); count]));
+        fixture.apply_unchecked(flush)
+            != CommandReply::ObjectOutcomes(vec![ObjectOutcome::Abandoned])
+    };
+    assert!(flush(&mut fixture, most));
+    assert!(!flush(&mut fixture, 1));
+    assert_eq!(move_range(&mut fixture, (0, 0)), 1);
+    assert!(flush(&mut fixture, 1));
+}
+
+#[test]
+fn a_move_replaces_inline_extents_only_and_a_merge_joins_them_with_their_neighbours() {
+    let mut fixture = mixed();
+    assert_eq!(move_range(&mut fixture, (2, 5)), 0, "offset 5 is in an object");
+    assert_eq!(move_range(&mut fixture, (2, 4)), 1);
+    assert_eq!(move_range(&mut fixture, (2, 4)), 0, "it is moved");
+    assert_eq!((fixture.state.size().inline_bytes, fixture.state.size().inline_extents), (0, 0));
+    let inputs: Vec<u64> =
+        find(&fixture.state, 0, u64::MAX).iter().map(|e| e.object().unwrap().id.0).collect();
+    assert_eq!(inputs, [0, 3, 1]);
+    let whole = merged_pieces(partition(1, 0), (Offset(0), Offset(5)), 1);
+    assert_eq!(fixture.merge([0, 1, 3], whole), 1);
+}
+
+#[test]
+fn pages_of_inline_extents_follow_each_other_by_partition_and_offset() {
+    let mut fixture = mixed();
+    append(&mut fixture, inline_batch(partition(1, 1), 1, 80, 0));
+    append(&mut fixture, batches(1, 70, 0));
+    fixture.reload();
+    let page = |after, bytes_max| {
+        let page = fixture.state.inline_extents(after, bytes_max);
+        (page.extents.iter().map(|extent| extent.bytes.len()).collect::<Vec<_>>(), page.has_more)
+    };
+    assert_eq!(page(None, 0), (vec![], true));
+    assert_eq!(page(None, 1), (vec![61], true));
+    assert_eq!(page(Some((partition(1, 0), Offset(2))), u64::MAX), (vec![70, 80], false));
+    assert_eq!(page(Some((partition(1, 1), Offset(0))), 0), (vec![], false));
 }
 
 #[test]
 fn a_page_of_extents_has_a_bound_for_bytes_by_value() {
-    let mut fixture = Fixture::new();
+    let mut fixture = enabled();
     let most = EXTENT_PAGE_INLINE_BYTES_MAX as usize / EXTENT_INLINE_BYTES_MAX;
     for _ in 0..most + 5 {
-        append(&mut fixture.state, batches(1, EXTENT_INLINE_BYTES_MAX, 0));
+        append(&mut fixture, batches(1, EXTENT_INLINE_BYTES_MAX, 0));
     }
     assert_eq!(find(&fixture.state, 0, u64::MAX).len(), most);
     assert_eq!(find(&fixture.state, most as i64, u64::MAX).len(), 5);
@@ -114,7 +233,7 @@ fn bytes_by_value_count_in_the_size_until_they_are_released() {
     let inline = |state: &State| state.size().inline_bytes;
     let with = fixture.state.size();
     assert_eq!(with.inline_bytes, 61);
-    append(&mut fixture.state, batches(1, 1_000, 0));
+    append(&mut fixture, batches(1, 1_000, 0));
     assert_eq!(inline(&fixture.state), 1_061);
     assert!(fixture.state.size().bytes() >= with.bytes() + 1_000);
 
@@ -159,9 +278,9 @@ fn records_hold_bytes_by_value_and_the_digest_covers_each() {
     }
     assert_eq!(of_records.sum(), state.digest());
 
-    let digest_with = |batches: InlineBatches| {
-        let mut fixture = Fixture::new();
-        append(&mut fixture.state, batches);
+    let digest_with = |batches: InlineBatch| {
+        let mut fixture = enabled();
+        append(&mut fixture, batches);
         fixture.state.digest()
     };
     let mut changed = batches(3, 61, 9);

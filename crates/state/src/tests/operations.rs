@@ -157,6 +157,15 @@ pub(super) enum Operation {
         is_late: bool,
     },
     Merge(Merge),
+    Move(Merge),
+    /// `skew` is the difference to the next flush.
+    Inline {
+        broker: i32,
+        stale: bool,
+        skew: i64,
+        batches: Vec<Batch>,
+    },
+    SwitchInline(bool),
     Assign {
         topic: u128,
         partitions: Vec<(i32, Vec<i32>)>,
@@ -273,9 +282,9 @@ pub(super) fn an_operation() -> impl Strategy<Value = Operation> {
             .prop_map(|(broker, is_over)| Operation::Aside { broker, is_over }),
         1 => (broker(), any::<bool>())
             .prop_map(|(broker, is_over)| Operation::Drain { broker, is_over }),
-        3 => (broker(), stale(), 0u64..2, 1u64..3)
+        5 => (broker(), stale(), 0u64..3, 1u64..3)
             .prop_map(|(broker, stale, job, nonce)| Operation::Lease { broker, stale, job, nonce }),
-        1 => (0u64..2, stale()).prop_map(|(job, stale)| Operation::Release { job, stale }),
+        1 => (0u64..3, stale()).prop_map(|(job, stale)| Operation::Release { job, stale }),
         20 => (broker(), stale(), skew(), frontier(), objects).prop_map(
             |(broker, stale, skew, frontier, objects)| {
                 Operation::Commit { broker, stale, skew, frontier, objects }
@@ -331,6 +340,10 @@ pub(super) fn an_operation() -> impl Strategy<Value = Operation> {
         2 => proptest::collection::vec((1u128..4, 0i32..3, -2i64..40), 0..3)
             .prop_map(|trims| Operation::Trim { trims }),
         6 => a_merge().prop_map(Operation::Merge),
+        5 => a_merge().prop_map(Operation::Move),
+        10 => (broker(), stale(), skew(), an_object())
+            .prop_map(|(broker, stale, skew, batches)| Operation::Inline { broker, stale, skew, batches }),
+        3 => proptest::bool::weighted(0.9).prop_map(Operation::SwitchInline),
         1 => (0usize..3, 0usize..3, proptest::option::of(0usize..5_000))
             .prop_map(|(user, name, value)| Operation::Quota { user, name, value }),
         2 => (0u128..4, proptest::collection::vec((-1i32..4, proptest::collection::vec(1i32..4, 0..3)), 0..3))

@@ -10,8 +10,6 @@ use ottla_model::*;
 use super::fixture::*;
 use crate::State;
 use crate::changed_records::RecordChange;
-use crate::tables::partition::InlineBatches;
-use crate::view_changes::ViewChanges;
 
 /// One step of a history. It can be repeated on another state.
 #[derive(Clone, Debug)]
@@ -24,16 +22,6 @@ enum Step {
 }
 
 const PARTITIONS: i32 = 2;
-
-/// Some batches by value, which differ by `fill`.
-fn inline(fill: u8) -> InlineBatches {
-    InlineBatches {
-        bytes: vec![fill; 1 + usize::from(fill)].into(),
-        last_offset_delta: u32::from(fill % 5),
-        max_timestamp: TimestampMs(i64::from(fill)),
-        flags: ExtentFlags::NONE,
-    }
-}
 
 impl Step {
     fn random(random: &Random, fixture: &Fixture, topic: u128) -> Self {
@@ -70,8 +58,11 @@ impl Step {
                 }
             }
             Self::Inline { partition, fill } => {
-                let changes = &mut ViewChanges::default();
-                fixture.state.append_inline(*partition, inline(*fill), changes).unwrap();
+                let (records, length) = (1 + i32::from(fill % 5), 1 + usize::from(*fill));
+                let batch = inline_batch(*partition, records, length, i64::from(*fill));
+                fixture.apply_unchecked(switch_inline(true));
+                fixture.apply_unchecked(CommandBody::CommitInline(fixture.flush(vec![batch])));
+                assert!(fixture.state.size().inline_bytes > 0);
             }
             Self::Trim { partition, to } => drop(fixture.trim(*partition, *to).unwrap()),
             Self::Merge { inputs, extents } => {

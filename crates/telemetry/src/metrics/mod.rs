@@ -19,6 +19,7 @@ mod define;
 mod fault;
 mod fetch;
 mod handle;
+mod inline;
 mod kafka;
 mod memory;
 mod merge;
@@ -38,6 +39,7 @@ pub use clients::ClientMetrics;
 pub use define::MetricInfo;
 pub use fetch::FetchMetrics;
 pub use handle::{Counter, CounterVec, Gauge, GaugeVec, Histogram, HistogramVec, SecondsCounter};
+pub use inline::InlineMetrics;
 pub use kafka::KafkaMetrics;
 pub use memory::MemoryMetrics;
 pub use merge::MergeMetrics;
@@ -95,6 +97,7 @@ pub struct Metrics {
 /// The parts that the library does not show as fields.
 #[derive(Debug)]
 struct PrivateMetrics {
+    inline: InlineMetrics,
     security: SecurityMetrics,
     process: ProcessMetrics,
     registry: Registry,
@@ -120,11 +123,17 @@ impl Metrics {
             zone: ZoneMetrics::register(&registry),
             faults: Faults::new(FaultMetrics::register(&registry).active),
             rest: PrivateMetrics {
+                inline: InlineMetrics::register(&registry),
                 security: SecurityMetrics::register(&registry),
                 process: ProcessMetrics::register(&registry),
                 registry,
             },
         })
+    }
+
+    /// The inline route.
+    pub fn inline(&self) -> &InlineMetrics {
+        &self.rest.inline
     }
 
     /// TLS, authentication, authorization and quotas.
@@ -146,6 +155,7 @@ impl Metrics {
     pub fn inventory() -> Vec<MetricInfo> {
         let groups = [
             ProduceMetrics::inventory(),
+            InlineMetrics::inventory(),
             FetchMetrics::inventory(),
             ObjectStoreMetrics::inventory(),
             RaftMetrics::inventory(),

@@ -34,6 +34,7 @@ use ottla_model::{BrokerAuthor, BytePosition, ObjectSeq};
 use tokio::time::Instant;
 
 use super::buffer::PendingBatch;
+use super::order::{OrderKey, OrderKeys};
 use super::progress::{CommitProgress, CommitTimes, WriterEnd};
 use super::ticket::AppendError;
 use super::upload::UploadedObject;
@@ -64,6 +65,7 @@ pub(crate) struct AbandonedObject {
 struct PendingObject {
     seq: ObjectSeq,
     batches: Vec<PendingBatch>,
+    keys: OrderKeys,
     stage: Stage,
     delivery: Delivery,
     /// When a commit of it was first handed over.
@@ -133,6 +135,7 @@ impl Committer {
         self.objects.push_back(PendingObject {
             seq,
             batches,
+            keys: OrderKeys::default(),
             stage: Stage::Uploading,
             delivery: Delivery::Ready,
             commit_sent: None,
@@ -164,8 +167,27 @@ impl Committer {
 
     /// Whether an undecided object has a batch whose request does not wait any more.
     pub(crate) fn has_timed_out_batch(&self) -> bool {
-        let batches = self.objects.iter().flat_map(|object| &object.batches);
-        batches.filter_map(|batch| batch.sender.as_ref()).any(|sender| !sender.is_awaited())
+        self.objects.iter().flat_map(|object| &object.batches).any(PendingBatch::has_timed_out)
+    }
+
+    /// Whether an object has a batch with this key, and may still store it or fail its successors.
+    pub(crate) fn has_key(&mut self, key: OrderKey) -> bool {
+        let mut undecided = self.objects.iter_mut().rev().filter(|object| !object.is_decided());
+        undecided.any(|object| object.keys.contain(&object.batches, key))
+    }
+
+    /// Why nothing is handed over any more.
+    pub(crate) fn end(&self) -> Option<WriterEnd> {
+        self.end
+    }
+
+    /// Ends the committer for a reply of the inline route. Calls in flight keep their chance.
+    pub(crate) fn end_with(&mut self, end: WriterEnd, progress: &mut CommitProgress) {
+        if self.end.is_none() {
+            self.end = Some(end);
+            progress.end = self.end;
+        }
+        self.decide_after_end(progress);
     }
 
     /// The next command, if one may be sent now; it counts as handed over at `now`.
@@ -260,13 +282,17 @@ impl Committer {
             }
             Err(error) => self.apply_failure(&seqs, &error, &mut progress),
         }
+        self.decide_after_end(&mut progress);
+        progress
+    }
+
+    fn decide_after_end(&mut self, progress: &mut CommitProgress) {
         if let Some(end) = self.end {
             for object in &mut self.objects {
-                object.end(end, &mut progress);
+                object.end(end, progress);
             }
         }
         self.remove_decided();
-        progress
     }
 
     /// The lowest abandoned object, once everything below it is decided. To be called after every

@@ -12,6 +12,8 @@ use tokio::time::{Instant, timeout_at};
 
 use super::world::{World, all_stored};
 use crate::write::testing::{batch_bytes, partition, unopened};
+use ottla_control_api::topic_configs::WriteClass;
+
 use crate::write::{AppendBatch, WrittenObjects};
 
 /// A cache that keeps nothing: the test writes hundreds of megabytes.
@@ -30,7 +32,12 @@ async fn stored_bytes(world: &World, time: Duration) -> usize {
     let bytes = batch_bytes(None, 1, BATCH);
     let send = || {
         let batch = unopened(bytes.clone());
-        world.append(vec![AppendBatch { partition: partition(0), batch, linger: None }])
+        world.append(vec![AppendBatch {
+            partition: partition(0),
+            batch,
+            linger: None,
+            class: WriteClass::Bulk,
+        }])
     };
     let end = Instant::now() + time;
     let mut in_flight: FuturesUnordered<_> = (0..IN_FLIGHT).map(|_| send()).collect();

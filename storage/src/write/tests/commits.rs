@@ -35,6 +35,13 @@ impl ObjectCommits for BreakingStream {
         self.control.abandon_object(command)
     }
 
+    fn commit_inline(
+        &self,
+        command: ottla_format::command::CommitInline,
+    ) -> CallFuture<ObjectOutcome> {
+        self.control.commit_inline(command)
+    }
+
     fn find_producers(
         &self,
         producers: Vec<(PartitionId, ProducerId)>,

@@ -4,6 +4,7 @@ mod bandwidth;
 mod commits;
 mod ending;
 mod faults;
+mod inline;
 mod outcomes;
 mod overdue;
 mod sealing;

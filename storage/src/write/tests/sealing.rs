@@ -34,6 +34,8 @@ async fn batches_that_waited_for_the_check_of_their_records_linger_as_others_do(
     let arrival = Instant::now();
     tokio::time::sleep_until(arrival + ms(1_000)).await;
     let ticket = world.writer.append(AppendRequest {
+        client: CLIENT,
+        inline_rate: 0,
         arrival,
         timeout: ms(30_000),
         connection: ConnectionId(0),

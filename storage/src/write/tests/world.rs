@@ -56,6 +56,8 @@ pub(super) struct World {
     pub(super) network: Arc<FaultyControlPlane>,
     written: Arc<Written>,
     pub(super) metrics: Arc<Metrics>,
+    /// Of all requests; 0 at first.
+    pub(super) inline_rate: u64,
 }
 
 impl World {
@@ -82,7 +84,18 @@ impl World {
         };
         let (writer, task) = BatchWriter::start(parts.clone(), options.clone());
         let task = Some(task);
-        Self { parts, options, writer, task, store, control, network, written, metrics }
+        Self {
+            parts,
+            options,
+            writer,
+            task,
+            store,
+            control,
+            network,
+            written,
+            metrics,
+            inline_rate: 0,
+        }
     }
 
     /// The store does not charge for requests.
@@ -120,6 +133,8 @@ impl World {
         self.writer.append(AppendRequest {
             arrival: Instant::now(),
             timeout,
+            client: CLIENT,
+            inline_rate: self.inline_rate,
             connection: ConnectionId(connection),
             pending_produces,
             reservation,

@@ -101,6 +101,7 @@ fn queries() -> Vec<Query> {
         Query::OffsetsTopic(vec![OffsetsTopicRead { partition: PARTITION.index, from: Offset(7) }]),
         Query::AbsentBrokers,
         Query::ProveStore,
+        Query::InlineExtents { after: Some((PARTITION, Offset(40))), bytes_max: 1 << 20 },
     ]
 }
 
@@ -197,6 +198,17 @@ fn group_results() -> Vec<QueryResult> {
             ..OffsetsTopicPage::default()
         }),
         QueryResult::Trims(vec![PartitionTrim { partition: PARTITION, log_start: Offset(1_000) }]),
+        QueryResult::InlineExtents(crate::InlinePage {
+            extents: vec![crate::InlineExtent {
+                partition: PARTITION,
+                base_offset: Offset(40),
+                last_offset: Offset(49),
+                max_timestamp: TimestampMs(1_700_000_000_000),
+                flags: ExtentFlags::LOG_APPEND_TIME,
+                bytes: Bytes::from_static(b"a batch"),
+            }],
+            has_more: true,
+        }),
     ]
 }
 

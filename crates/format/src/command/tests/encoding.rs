@@ -21,6 +21,7 @@ fn golden_commands_are_read_and_written_byte_for_byte() {
         ("commands_v8.bin", 8..=8),
         ("commands_v9.bin", 9..=9),
         ("commands_v10.bin", 10..=10),
+        ("commands_v11.bin", 11..=11),
     ] {
         let is_in_file = |command: &Command| levels.contains(&command.body.needed_level().0);
         let samples: Vec<Command> = samples().into_iter().filter(is_in_file).collect();

@@ -285,7 +285,32 @@ fn samples() -> Vec<Command> {
             expected: Default::default(),
         }),
         CommandBody::ChangeSecurity(sample_changes()),
+        CommandBody::CommitInline(CommitInline {
+            author: author(1, 300),
+            seq: ObjectSeq(200),
+            batches: vec![
+                inline_batch(partition(0xa, 0), Some(40)),
+                inline_batch(partition(0xa, 0), Some(50)),
+                inline_batch(partition(0xb, 3), None),
+            ],
+        }),
+        CommandBody::CommitMove(CommitMerge {
+            lease: LeaseEpoch(4_000),
+            output: JobOutput(3),
+            attempt: Attempt(1),
+            size: 2_200,
+            level: 0,
+            inputs: Vec::new(),
+            extents: vec![merged_extent(partition(0xa, 0), 40, 64)],
+        }),
     ])
+}
+
+fn inline_batch(partition: PartitionId, sequence: Option<i32>) -> InlineBatch {
+    let CommitBatch { last_offset_delta, max_timestamp, producer, .. } =
+        batch(partition, 0, sequence);
+    let bytes = b"a record batch"[..].into();
+    InlineBatch { partition, last_offset_delta, max_timestamp, producer, bytes }
 }
 
 fn merged_extent(partition: PartitionId, base: i64, position: u64) -> MergedExtent {

@@ -23,6 +23,7 @@ fn golden_records_are_read_and_written_byte_for_byte() {
         ("state_v4_level_8.bin", 8..=8),
         ("state_v4_level_9.bin", 9..=9),
         ("state_v4_level_10.bin", 10..=10),
+        ("state_v4_level_11.bin", 11..=11),
     ] {
         let is_in_file = |record: &StateRecord| {
             let level = feature_level::of_version(record.key().kind().levels(), record.version());

@@ -323,6 +323,16 @@ fn samples() -> Vec<StateRecord> {
     ];
     let numbered = (300..).zip(crate::command::sample_entries());
     samples.extend(numbered.map(|(number, entry)| StateRecord::Security(number, entry)));
+    let refused = BatchOutcome::Refused(BatchRefusal::DuplicateSequence);
+    let stored =
+        BatchOutcome::Appended { base_offset: Offset(40), append_time: None, log_start: Offset(3) };
+    let outcomes = [ObjectOutcome::Committed([stored, refused].into()), ObjectOutcome::Abandoned];
+    samples.extend((1..).zip(outcomes).map(|(broker, outcome)| {
+        StateRecord::InlineFlush(
+            BrokerId(broker),
+            InlineFlushEntry { seq: ObjectSeq(200), outcome },
+        )
+    }));
     samples
 }
 

@@ -15,6 +15,7 @@ mod client_view;
 mod copies;
 mod half_broken;
 mod identities;
+mod inline;
 mod restores;
 mod rights;
 mod rule_defect;
@@ -53,6 +54,8 @@ pub enum Subject {
     Rights,
     /// Clients behind load balancers.
     Balanced,
+    /// The inline route.
+    Inline,
 }
 
 struct Scenario {
@@ -64,7 +67,7 @@ struct Scenario {
 }
 
 impl Subject {
-    const ALL: [Self; 7] = [
+    const ALL: [Self; 8] = [
         Self::Copies,
         Self::Restores,
         Self::HalfBroken,
@@ -72,6 +75,7 @@ impl Subject {
         Self::ClientView,
         Self::Rights,
         Self::Balanced,
+        Self::Inline,
     ];
 
     fn scenarios(self) -> &'static [Scenario] {
@@ -83,6 +87,7 @@ impl Subject {
             Self::ClientView => client_view::SCENARIOS,
             Self::Rights => rights::SCENARIOS,
             Self::Balanced => balanced::SCENARIOS,
+            Self::Inline => inline::SCENARIOS,
         }
     }
 }

@@ -14,7 +14,7 @@ use ottla_control_api::watch::{InterestChange, Watch, WatchStart};
 use ottla_control_api::{
     AppliedCommand, CallError, CallFuture, ControlPlane, ObjectStanding, Query, QueryResult,
 };
-use ottla_format::command::{CommandBody, CommandReply, SecurityChange};
+use ottla_format::command::{CommandBody, CommandReply, ObjectOutcome, SecurityChange};
 use ottla_model::{AppliedIndex, Offset};
 use tokio::time::timeout;
 
@@ -91,6 +91,14 @@ pub enum RuleDefect {
     StoredRightsNotShown,
     /// Brokers behind a load balancer show themselves, and forward nothing.
     BalancerIgnored,
+    /// Inline batches are stored without the check of their sequence, so their producer's objects do not follow them.
+    InlineSequenceNotChecked,
+    /// A flush is declined without a command in the log, and an earlier send of it is stored.
+    DeclineNotReplicated,
+    /// A move writes a batch twice, in place of its successor.
+    MoveDoublesBatch,
+    /// A leader does not notice that its writes to the archive fail.
+    ArchiveFailureHidden,
 }
 
 /// Whether the scenario's fault has begun. Some defects would break the cluster before it, in another way.
@@ -131,6 +139,16 @@ fn without_foreign(found: QueryResult) -> QueryResult {
     QueryResult::Standings(standings)
 }
 
+/// Gives an inline extent the bytes of its predecessor, where both have as many records.
+fn with_doubled_batch(found: QueryResult) -> QueryResult {
+    let QueryResult::InlineExtents(mut page) = found else { return found };
+    let records = |at: usize| page.extents[at].last_offset.0 - page.extents[at].base_offset.0;
+    if let Some(at) = (1..page.extents.len()).find(|at| records(at - 1) == records(*at)) {
+        page.extents[at].bytes = page.extents[at - 1].bytes.clone();
+    }
+    QueryResult::InlineExtents(page)
+}
+
 /// Empties the offsets topic.
 fn without_records(found: QueryResult) -> QueryResult {
     let QueryResult::OffsetsTopic(mut page) = found else { return found };
@@ -155,6 +173,16 @@ impl ControlPlane for BrokenRule {
             {
                 let reply = CommandReply::ObjectOutcomes(Vec::new());
                 Box::pin(std::future::ready(Ok(AppliedCommand { index: AppliedIndex(0), reply })))
+            }
+            (RuleDefect::InlineSequenceNotChecked, CommandBody::CommitInline(flush)) => {
+                let mut flush = flush.clone();
+                flush.batches.iter_mut().for_each(|batch| batch.producer = None);
+                self.inner.propose(CommandBody::CommitInline(flush))
+            }
+            (RuleDefect::DeclineNotReplicated, CommandBody::CommitInline(_)) => {
+                let applied = self.inner.propose(command);
+                let reply = CommandReply::ObjectOutcomes(vec![ObjectOutcome::Abandoned]);
+                Box::pin(async move { Ok(AppliedCommand { reply, ..applied.await? }) })
             }
             _ => self.inner.propose(command),
         }
@@ -184,6 +212,9 @@ impl ControlPlane for BrokenRule {
                 if HAS_FAULT_BEGUN.load(Ordering::SeqCst) =>
             {
                 self.inner.query(query).await.map(without_records)
+            }
+            (RuleDefect::MoveDoublesBatch, query @ Query::InlineExtents { .. }) => {
+                self.inner.query(query).await.map(with_doubled_batch)
             }
             (_, query) => self.inner.query(query).await,
         }

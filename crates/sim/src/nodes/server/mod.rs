@@ -4,7 +4,7 @@ mod volume;
 
 use std::io;
 use std::net::IpAddr;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
@@ -87,6 +87,8 @@ pub struct Surroundings {
     pub diversions: Diversions,
     /// The number of requests that have reached a bucket, without listings.
     pub store_requests: Arc<AtomicU64>,
+    /// Whether the bucket refuses writes to the archive, and no others.
+    pub is_archive_failing: Arc<AtomicBool>,
     pub network: Network,
     pub trace: Trace,
     pub defect: Option<Defect>,

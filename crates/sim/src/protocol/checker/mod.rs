@@ -87,8 +87,8 @@ pub struct Checker {
     /// The ranges that extents of existing partitions refer to.
     references: References,
     topics: BTreeSet<TopicId>,
-    /// The last lease of the merge, which changes with every merged object.
-    merge: Option<LeaseEntry>,
+    /// The last leases of the merge and the move, which change with each of their objects.
+    rewriters: [Option<LeaseEntry>; 2],
     /// The epochs that may commit. One that ended since the last look at the state is still among them.
     living: BTreeSet<BrokerAuthor>,
     /// The next state was restored, or is being read.
@@ -112,7 +112,7 @@ impl Checker {
             partitions: BTreeMap::new(),
             references: References::default(),
             topics: BTreeSet::new(),
-            merge: None,
+            rewriters: [None, None],
             living: BTreeSet::new(),
             is_restored: false,
             unused_ms_min: None,
@@ -232,8 +232,9 @@ impl Checker {
         if self.is_restored {
             self.read_restored(state, bucket)?;
         }
-        if state.leases().get(JobId::MERGE) != self.merge.as_ref() {
-            self.merge = state.leases().get(JobId::MERGE).cloned();
+        let rewriters = [JobId::MERGE, JobId::MOVE].map(|job| state.leases().get(job));
+        if rewriters != self.rewriters.each_ref().map(Option::as_ref) {
+            self.rewriters = rewriters.map(Option::<&LeaseEntry>::cloned);
             self.read_merged(state, bucket)?;
         }
         for shown in state.all_offsets() {

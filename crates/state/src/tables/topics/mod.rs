@@ -262,7 +262,10 @@ impl Topics {
             self.producer_expiry.remove(id, partition);
             tracker.digest.remove(&StateKey::Partition(id), |out| partition.entry().put(out));
             tracker.digest.remove_hashes(partition.extents.digest());
-            partition.extents.chunks().for_each(|chunk| released.add(chunk.extents()));
+            for chunk in partition.extents.chunks() {
+                released.add(chunk.extents());
+                tracker.inline.remove(id, chunk.extents());
+            }
             tracker.counts.extents -= partition.extents.len() as u64;
             for (producer, entry) in partition.producers.iter() {
                 tracker.digest.remove(&StateKey::Producer(id, producer), |out| entry.put(out));

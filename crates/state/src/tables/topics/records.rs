@@ -179,6 +179,7 @@ impl Topics {
         }
         tracker.counts.extents += extents.len() as u64;
         tracker.counts.inline_bytes += inline_bytes(&extents);
+        tracker.inline.add(id, &extents);
         self.partition_mut(id)?.extents.push_chunk(extents, |extent| {
             let key = StateKey::Extents(id, extent.base_offset);
             tracker.digest.add(&key, |out| extent.put(out))

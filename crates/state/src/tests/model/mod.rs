@@ -3,6 +3,7 @@
 
 mod brokers;
 mod groups;
+mod inline;
 mod partitions;
 mod security;
 
@@ -19,6 +20,9 @@ use crate::semantics::{
 };
 
 use self::groups::ModelGroups;
+
+/// The object of inline batches.
+pub(super) const INLINE: u64 = u64::MAX;
 
 /// A stored batch. The model forgets none.
 #[derive(Clone, Debug)]
@@ -66,6 +70,8 @@ pub(super) struct Topic {
 pub(super) struct Epoch {
     pub(super) decided: Vec<ObjectOutcome>,
     pub(super) frontier: u64,
+    /// The outcomes of inline flushes, by their numbers.
+    pub(super) flushes: BTreeMap<u64, ObjectOutcome>,
     is_fenced: bool,
     /// The feature level of the process; 0 when it did not say.
     knows: FeatureLevel,
@@ -173,7 +179,15 @@ impl Model {
             CommandBody::TrimPartitions(trims) => {
                 CommandReply::PartitionsTrimmed(trims.iter().map(|t| self.trim(t)).collect())
             }
-            CommandBody::CommitMerge(merge) => CommandReply::MergeCommitted(self.merge(merge)),
+            CommandBody::CommitMerge(merge) => {
+                CommandReply::MergeCommitted(self.merge(JobId::MERGE, merge, &merge.inputs))
+            }
+            CommandBody::CommitMove(merge) => {
+                CommandReply::MergeCommitted(self.merge(JobId::MOVE, merge, &[ObjectId(INLINE)]))
+            }
+            CommandBody::CommitInline(flush) => {
+                CommandReply::ObjectOutcomes(vec![self.flush(flush)])
+            }
             CommandBody::ChangeTopicConfigs(change) => self.configure(change),
             CommandBody::AssignReplicas(assign) => {
                 CommandReply::ReplicasAssigned(self.assign(assign))

@@ -28,11 +28,16 @@ impl Model {
         Ok(Offset(log_start))
     }
 
-    pub(super) fn merge(&mut self, merge: &CommitMerge) -> Result<MergeOutcome, Fenced> {
-        if !self.holds_lease(JobId::MERGE, merge.lease) {
+    pub(super) fn merge(
+        &mut self,
+        job: JobId,
+        merge: &CommitMerge,
+        inputs: &[ObjectId],
+    ) -> Result<MergeOutcome, Fenced> {
+        if !self.holds_lease(job, merge.lease) {
             return Err(Fenced);
         }
-        let lease = self.leases.get_mut(&JobId::MERGE).ok_or(Fenced)?;
+        let lease = self.leases.get_mut(&job).ok_or(Fenced)?;
         if lease.nonce.is_none() || merge.output.0 < lease.next {
             return Ok(MergeOutcome::DecidedEarlier);
         }
@@ -42,7 +47,7 @@ impl Model {
         let mut extents = 0;
         for run in merge.extents.chunk_by(MergedExtent::is_followed_by) {
             if let Some(partition) = self.partition_mut(run[0].partition) {
-                extents += partition.merge(object, run, &merge.inputs);
+                extents += partition.merge(object, run, inputs);
             }
         }
         Ok(MergeOutcome::Committed { extents })

@@ -56,6 +56,7 @@ impl World {
         self.tickets.push((producer, ticket));
         PendingBatch {
             partition: partition(0),
+            connection: crate::write::ConnectionId(0),
             length: 100,
             last_offset_delta: 0,
             max_timestamp: TimestampMs(0),

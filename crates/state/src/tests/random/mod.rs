@@ -1,5 +1,7 @@
 //! Random commands against the naive model, with all invariants checked after every command.
 
+mod rewrites;
+
 use ottla_control_api::{FindExtents, OFFSETS_TOPIC_ID};
 use std::collections::BTreeMap;
 
@@ -11,8 +13,8 @@ use ottla_format::state::ObjectStatus;
 use ottla_model::*;
 
 use super::fixture::*;
-use super::model::Model;
-use super::operations::{Batch, Fence, Merge, Operation};
+use super::model::{INLINE, Model};
+use super::operations::{Batch, Fence, Operation};
 use super::security::{check_watched, command_of, entries_of};
 use super::tombstones::CompactingReader;
 use crate::{State, invariants};
@@ -156,7 +158,7 @@ impl Comparison {
                 CommandBody::AcquireLease(AcquireLease {
                     author: self.author(*broker, *stale),
                     job: JobId(*job),
-                    nonce: (JobId(*job) == JobId::MERGE).then_some(LeaseNonce(*nonce)),
+                    nonce: (JobId(*job) != JobId::SWEEP).then_some(LeaseNonce(*nonce)),
                 })
             }
             Operation::Release { job, stale } => {
@@ -298,7 +300,22 @@ impl Comparison {
                 CommandBody::ChangeEntityConfigs(ChangeEntityConfigs { entity, changes })
             }
             Operation::Security { changes, is_late } => command_of(&self.state, changes, *is_late),
-            Operation::Merge(merge) => CommandBody::CommitMerge(self.merge(*merge)),
+            Operation::Merge(merge) => CommandBody::CommitMerge(self.merge(JobId::MERGE, *merge)),
+            Operation::Move(merge) => CommandBody::CommitMove(self.merge(JobId::MOVE, *merge)),
+            Operation::SwitchInline(is_enabled) => switch_inline(*is_enabled),
+            Operation::Inline { broker, stale, skew, batches } => {
+                let newest = self.model.newest(BrokerId(*broker));
+                let last = newest.and_then(|(_, epoch)| epoch.flushes.keys().last().copied());
+                let batch = |b: &CommitBatch| InlineBatch {
+                    producer: b.producer,
+                    ..inline_batch(b.partition, b.last_offset_delta + 1, 70, 5_000)
+                };
+                CommandBody::CommitInline(CommitInline {
+                    author: self.author(*broker, *stale),
+                    seq: ObjectSeq(last.map_or(0, |last| last + 1).saturating_add_signed(*skew)),
+                    batches: self.built(0, batches).batches.iter().map(batch).collect(),
+                })
+            }
             Operation::Assign { topic, partitions } => {
                 let brokers = |ids: &[i32]| ids.iter().copied().map(BrokerId).collect();
                 CommandBody::AssignReplicas(AssignReplicas {
@@ -309,34 +326,6 @@ impl Comparison {
             Operation::RaiseLeaderEpoch(skew) => CommandBody::RaiseLeaderEpoch {
                 seen: LeaderEpoch(self.state.leader_epoch().0 + skew),
             },
-        }
-    }
-
-    /// The merge of some extents as the state has them.
-    fn merge(&self, merge: Merge) -> CommitMerge {
-        let id = partition(self.id(merge.topic), merge.index);
-        let found = self.state.topics.partition(id).into_iter().flat_map(|p| p.extents().iter());
-        let chosen: Vec<_> = found.skip(merge.from).take(merge.count).collect();
-        let mut inputs: Vec<ObjectId> = chosen.iter().filter_map(|e| e.object()).collect();
-        inputs.sort_unstable();
-        inputs.dedup();
-        if merge.lacks_input {
-            inputs.pop();
-        }
-        let range =
-            chosen.first().zip(chosen.last()).map(|(a, b)| (a.base_offset, b.last_offset()));
-        let extents = range.map(|range| merged_pieces(id, range, merge.pieces));
-        let lease = self.state.leases.get(JobId::MERGE);
-        let outputs = lease.and_then(|lease| lease.outputs.as_ref());
-        let next = outputs.map_or(0, |outputs| outputs.next.0);
-        CommitMerge {
-            lease: self.lease(JobId::MERGE, merge.stale),
-            output: JobOutput(next.saturating_add_signed(merge.skew as i32)),
-            attempt: Attempt(0),
-            size: 1 << 20,
-            level: 1,
-            inputs,
-            extents: extents.unwrap_or_default(),
         }
     }
 
@@ -417,7 +406,14 @@ impl Comparison {
                 .map(|e| {
                     let (base, end) = (e.base_offset.0, e.last_offset.0 + 1);
                     let (position, length) = (e.positions().start, e.length());
-                    (base, end, e.object().unwrap().id.0, position, length, e.append_time())
+                    (
+                        base,
+                        end,
+                        e.object().map_or(INLINE, |object| object.id.0),
+                        position,
+                        length,
+                        e.append_time(),
+                    )
                 })
                 .collect();
             assert_eq!(found, wanted.extents());
@@ -473,6 +469,7 @@ fn author_of(body: &CommandBody) -> Option<BrokerAuthor> {
     match body {
         CommandBody::FenceBroker(author) | CommandBody::DrainBroker(author) => Some(*author),
         CommandBody::CommitObjects(commit) => Some(commit.author),
+        CommandBody::CommitInline(commit) => Some(commit.author),
         CommandBody::AbandonObject(abandon) => Some(abandon.author),
         CommandBody::AllocateProducerIds(allocate) => Some(allocate.author),
         CommandBody::CommitOffsets(commit) => Some(commit.author),

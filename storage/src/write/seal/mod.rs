@@ -1,6 +1,6 @@
-//! The seal policy: the one place that decides when a buffer becomes an object.
+//! The seal policy: the one place that decides when batches become durable, and by which [`route`].
 //!
-//! A buffer is due when
+//! An inline flush is sealed as soon as the last one is decided. A buffer is due when
 //!
 //! | Reason | Rule |
 //! | --- | --- |
@@ -27,6 +27,9 @@
 //! arrive until it ends, or for a longer interval.
 //!
 //! Everything here is a plain function of the time and of facts that the caller collects.
+
+pub(super) mod route;
+mod shares;
 
 use std::time::Duration;
 
@@ -75,6 +78,8 @@ pub(crate) enum SealDecision {
 pub(crate) struct SealFacts {
     /// An upload slot is free, and the pipeline of undecided objects has room.
     pub has_free_slot: bool,
+    /// The oldest buffer has a successor of a batch in the undecided inline flush.
+    pub follows_inline: bool,
     /// An upload is running.
     pub is_uploading: bool,
     /// A full buffer waits behind the open one.
@@ -131,7 +136,7 @@ impl SealPolicy {
     /// The decision at `now`, given these facts.
     pub(crate) fn decide(&mut self, facts: &SealFacts, now: Instant) -> SealDecision {
         self.fill(now);
-        if !facts.has_free_slot {
+        if !facts.has_free_slot || facts.follows_inline {
             return SealDecision::Wait;
         }
         if facts.has_full_buffer {
@@ -209,6 +214,7 @@ mod tests {
     fn facts(now: Instant) -> SealFacts {
         SealFacts {
             has_free_slot: true,
+            follows_inline: false,
             is_uploading: false,
             has_full_buffer: false,
             open_bytes: 100,

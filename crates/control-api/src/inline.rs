@@ -1,0 +1,142 @@
+//! The inline route: its cluster-wide configs, and the move of its records into objects.
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use ottla_format::command::{
+    CommandBody, CommandReply, CommitMerge, EntityConfigs, EntityKind, Fenced, MergeOutcome,
+};
+use ottla_format::wire_value::wire_struct;
+use ottla_model::{ExtentFlags, Offset, PartitionId, TimestampMs};
+
+use crate::{CallError, ControlPlane, JobLeases, OpError, Query, QueryResult};
+
+/// The configs of all brokers that govern the inline route.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct InlineConfigs {
+    /// While it is `false`, the state machine declines every inline flush.
+    pub is_enabled: bool,
+    /// Bytes per second of one broker.
+    pub broker_rate: u64,
+    /// Bytes per second of all brokers.
+    pub cluster_rate: u64,
+}
+
+impl InlineConfigs {
+    /// The name of the switch. The state machine reads it, so it never changes.
+    pub const ENABLE: &str = "ottla.inline.enable";
+    /// The name of a broker's rate.
+    pub const BROKER_RATE: &str = "ottla.inline.broker.bytes.per.second";
+    /// The name of the cluster's rate.
+    pub const CLUSTER_RATE: &str = "ottla.inline.cluster.bytes.per.second";
+    /// The highest rate. Above it, the state fills between two moves.
+    pub const RATE_MAX: u64 = 32 << 20;
+    /// Without any config. A broker's rate carries one untuned Java producer of 10,000 small records a second.
+    pub const DEFAULT: Self =
+        Self { is_enabled: false, broker_rate: 2 << 20, cluster_rate: 6 << 20 };
+
+    /// Those among the configs of brokers and clients. An unreadable value counts as not set.
+    pub fn new(configs: &EntityConfigs) -> Self {
+        let of_all_brokers = configs.get(&[(EntityKind::Broker, None)].into());
+        let value = |name: &str| of_all_brokers?.get(name);
+        let rate = |name: &str| value(name)?.parse().ok();
+        Self {
+            is_enabled: value(Self::ENABLE).is_some_and(|value| value == "true"),
+            broker_rate: rate(Self::BROKER_RATE).unwrap_or(Self::DEFAULT.broker_rate),
+            cluster_rate: rate(Self::CLUSTER_RATE).unwrap_or(Self::DEFAULT.cluster_rate),
+        }
+    }
+
+    /// The bytes per second of each of so many brokers; 0 while the route is off.
+    pub fn rate_among(&self, brokers: usize) -> u64 {
+        let share = self.cluster_rate / brokers.max(1) as u64;
+        if self.is_enabled { share.min(self.broker_rate) } else { 0 }
+    }
+}
+
+/// An extent whose bytes the state holds.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct InlineExtent {
+    /// Its partition.
+    pub partition: PartitionId,
+    /// Offset of its first record.
+    pub base_offset: Offset,
+    /// Offset of its last record.
+    pub last_offset: Offset,
+    /// The largest timestamp of its records.
+    pub max_timestamp: TimestampMs,
+    /// Properties of all its batches.
+    pub flags: ExtentFlags,
+    /// Its batches.
+    pub bytes: Bytes,
+}
+
+wire_struct!(InlineExtent { partition, base_offset, last_offset, max_timestamp, flags, bytes });
+
+/// Some inline extents, ascending by partition and offset.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct InlinePage {
+    /// The extents.
+    pub extents: Vec<InlineExtent>,
+    /// Whether the state has another one behind them.
+    pub has_more: bool,
+}
+
+wire_struct!(InlinePage { extents, has_more });
+
+/// The control plane as the move sees it.
+#[async_trait]
+pub trait MoveControl: JobLeases {
+    /// The inline extents behind a partition and base offset. The page ends with the one that reaches `bytes_max`, or a
+    /// bound of the leader. With 0 it only tells whether there are any.
+    async fn inline_extents(
+        &self,
+        after: Option<(PartitionId, Offset)>,
+        bytes_max: u64,
+    ) -> Result<InlinePage, CallError>;
+
+    /// Commits an object with the records of inline extents. May be repeated.
+    async fn commit_move(&self, command: CommitMerge) -> Result<MergeOutcome, OpError<Fenced>>;
+}
+
+#[async_trait]
+impl<C: ControlPlane> MoveControl for C {
+    async fn inline_extents(
+        &self,
+        after: Option<(PartitionId, Offset)>,
+        bytes_max: u64,
+    ) -> Result<InlinePage, CallError> {
+        match self.query(Query::InlineExtents { after, bytes_max }).await? {
+            QueryResult::InlineExtents(page) => Ok(page),
+            other => Err(CallError::unexpected(&other)),
+        }
+    }
+
+    async fn commit_move(&self, command: CommitMerge) -> Result<MergeOutcome, OpError<Fenced>> {
+        match self.propose(CommandBody::CommitMove(command)).await?.reply {
+            CommandReply::MergeCommitted(result) => result.map_err(OpError::Refused),
+            other => Err(CallError::unexpected(&other).into()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn configs(set: &[(&str, &str)]) -> InlineConfigs {
+        let set = set.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
+        InlineConfigs::new(&[([(EntityKind::Broker, None)].into(), set.collect())].into())
+    }
+
+    #[test]
+    fn a_broker_has_its_own_rate_or_its_share_of_the_clusters() {
+        assert_eq!(configs(&[]), InlineConfigs::DEFAULT);
+        assert_eq!(configs(&[]).rate_among(1), 0, "the route is off");
+        let set = configs(&[
+            (InlineConfigs::ENABLE, "true"),
+            (InlineConfigs::BROKER_RATE, "100"),
+            (InlineConfigs::CLUSTER_RATE, "400"),
+        ]);
+        assert_eq!([0, 3, 4, 8].map(|brokers| set.rate_among(brokers)), [100, 100, 100, 50]);
+    }
+}

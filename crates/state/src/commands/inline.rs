@@ -1,0 +1,84 @@
+//! Inline flushes: batches whose bytes stay in the state until a move puts them into an object.
+//!
+//! A broker has one flush in flight, so the state keeps one outcome of it. A repeated flush gets that outcome, whatever
+//! its batches; an earlier one changes nothing. A flush is stored or *declined* as a whole. Either is final, so the
+//! broker may write the batches of a declined one into an object.
+//!
+//! Copies of the state, replies and watchers share the bytes. The log, snapshots and the digest include them.
+
+use std::sync::Arc;
+
+use ottla_format::command::{BatchOutcome, BatchRefusal, CommitInline, InlineBatch, ObjectOutcome};
+use ottla_format::state::InlineFlushEntry;
+
+use crate::State;
+use crate::semantics::{EXTENT_INLINE_BYTES_MAX, EXTENT_INLINE_OVERHEAD_BYTES, INLINE_BYTES_MAX};
+use crate::tables::partition::AppendTerms;
+use crate::view_changes::{ViewChanges, view_extent};
+
+impl State {
+    pub(super) fn commit_inline(
+        &mut self,
+        commit: &CommitInline,
+        changes: &mut ViewChanges,
+    ) -> Vec<ObjectOutcome> {
+        let CommitInline { author, seq, ref batches } = *commit;
+        let Some(broker) = self.brokers.unfenced(author) else {
+            return vec![ObjectOutcome::Fenced];
+        };
+        match &broker.inline_flush {
+            Some(last) if seq == last.seq => return vec![last.outcome.clone()],
+            Some(last) if seq < last.seq => return vec![ObjectOutcome::BelowFrontier],
+            _ => {}
+        }
+        let outcome = if self.accepts_inline(batches) {
+            let stamps = self.entity_configs.has_log_append_time();
+            let outcomes = batches.iter().map(|batch| self.append_inline(batch, stamps, changes));
+            ObjectOutcome::Committed(outcomes.collect())
+        } else {
+            ObjectOutcome::Abandoned
+        };
+        let flush = InlineFlushEntry { seq, outcome: outcome.clone() };
+        self.brokers.keep_inline_flush(author.broker, flush, &mut self.tracker);
+        self.expire_tokens(changes);
+        vec![outcome]
+    }
+
+    /// Whether the route is on, and the batches fit into extents and into the state (I-BOUND).
+    fn accepts_inline(&self, batches: &[InlineBatch]) -> bool {
+        let lengths = || batches.iter().map(|batch| batch.bytes.len());
+        let extents = self.tracker.inline.count() + batches.len() as u64;
+        let bytes = self.tracker.counts.inline_bytes + lengths().sum::<usize>() as u64;
+        !batches.is_empty()
+            && lengths().all(|length| (1..=EXTENT_INLINE_BYTES_MAX).contains(&length))
+            && bytes + extents * EXTENT_INLINE_OVERHEAD_BYTES as u64 <= INLINE_BYTES_MAX
+            && self.is_inline_enabled()
+    }
+
+    /// `stamps`: topics without a `message.timestamp.type` have log-append time.
+    fn append_inline(
+        &mut self,
+        batch: &InlineBatch,
+        stamps: bool,
+        changes: &mut ViewChanges,
+    ) -> BatchOutcome {
+        const UNKNOWN: BatchOutcome = BatchOutcome::Refused(BatchRefusal::UnknownPartition);
+        let Self { tracker, topics, producer_ids, .. } = self;
+        let id = batch.partition;
+        let Some((topic, producer_expiry)) = topics.topic_mut(id.topic) else { return UNKNOWN };
+        let new_producers = producer_ids.new_producers(tracker.counters.next_producer_id);
+        let terms = AppendTerms {
+            partition: id,
+            has_log_append_time: topic.has_log_append_time().unwrap_or(stamps),
+            new_producers: new_producers.starting_at(topic.first_new_producer()),
+        };
+        let Some(partition) = topic.partition_mut(id.index) else { return UNKNOWN };
+        let outcome = partition.append_inline(terms, batch, tracker);
+        producer_expiry.insert_if_new(id, partition);
+        if matches!(outcome, BatchOutcome::Appended { .. }) {
+            let added = partition.extents.last().and_then(|extent| view_extent(extent, |_| None));
+            changes.push_extents(id, partition.bounds(), added.map(Arc::new).into_iter().collect());
+        }
+        outcome
+    }
+}

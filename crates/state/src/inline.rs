@@ -1,0 +1,54 @@
+//! Queries about the inline route.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use ottla_control_api::{InlineConfigs, InlineExtent, InlinePage};
+use ottla_format::state::ExtentLocation;
+use ottla_model::{Offset, PartitionId};
+
+use super::State;
+use crate::limits::EXTENT_PAGE_INLINE_BYTES_MAX;
+use crate::semantics::EXTENT_INLINE_OVERHEAD_BYTES;
+
+impl State {
+    /// Whether an operator has turned the inline route on.
+    pub fn is_inline_enabled(&self) -> bool {
+        self.entity_configs.entry().is_some_and(|configs| InlineConfigs::new(configs).is_enabled)
+    }
+
+    /// The inline extents behind a partition and base offset. The page ends with the one that reaches `bytes_max` or
+    /// [`EXTENT_PAGE_INLINE_BYTES_MAX`]. Visits no other extent.
+    pub fn inline_extents(
+        &self,
+        after: Option<(PartitionId, Offset)>,
+        bytes_max: u64,
+    ) -> InlinePage {
+        let mut left = bytes_max.min(EXTENT_PAGE_INLINE_BYTES_MAX);
+        let mut page = InlinePage::default();
+        for (partition, offset) in self.tracker.inline.after(after) {
+            if left == 0 {
+                page.has_more = true;
+                break;
+            }
+            let extent = self.inline_extent(partition, offset);
+            let extent = extent.expect("the index has the places of inline extents only");
+            left = left.saturating_sub((extent.bytes.len() + EXTENT_INLINE_OVERHEAD_BYTES) as u64);
+            page.extents.push(extent);
+        }
+        page
+    }
+
+    fn inline_extent(&self, partition: PartitionId, offset: Offset) -> Option<InlineExtent> {
+        let extent = self.topics.partition(partition)?.extents().from_offset(offset).next()?;
+        let ExtentLocation::Inline(bytes) = &extent.location else { return None };
+        Some(InlineExtent {
+            partition,
+            base_offset: extent.base_offset,
+            last_offset: extent.last_offset(),
+            max_timestamp: extent.max_timestamp,
+            flags: extent.flags,
+            bytes: Bytes::from_owner(Arc::clone(bytes)),
+        })
+    }
+}

@@ -1,0 +1,110 @@
+//! The inline route: records become durable in the Raft log, and are moved into objects.
+
+use anyhow::{Result, ensure};
+use ottla_tests::ottla::Ottla;
+use ottla_tests::real_clients::{IDEMPOTENT, RealClients};
+use ottla_tests::wait::{SOON, Wait};
+use ottla_tests::{Scratch, topic};
+
+use super::{ZONES, start_cluster, write_and_read};
+
+const ENABLE: &str = "ottla.inline.enable";
+const CLASS: &str = "ottla.write.class";
+
+/// The bytes that brokers have written by a route since their start.
+async fn routed(brokers: &[Ottla], route: &str) -> Result<f64> {
+    let mut bytes = 0.0;
+    for broker in brokers {
+        bytes += broker.scrape().await?.sum("ottla_produce_route_bytes_total", &[("route", route)]);
+    }
+    Ok(bytes)
+}
+
+/// Waits until brokers have written some more batches by a route.
+async fn until_routed(brokers: &[Ottla], route: &str) -> Result<()> {
+    let (before, wait) = (routed(brokers, route).await?, Wait::new("batches on the route", SOON));
+    while routed(brokers, route).await? < before + 5_000.0 {
+        wait.pause().await?;
+    }
+    Ok(())
+}
+
+async fn until_moved(controller: &Ottla) -> Result<()> {
+    let wait = Wait::new("the move of all inline records", SOON);
+    while controller.metric("ottla_inline_bytes").await? != Some(0.0) {
+        wait.pause().await?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn nothing_is_lost_or_doubled_while_routes_change_and_nodes_are_killed() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("cluster-inline")?;
+    let (_store, mut cluster) = start_cluster(&scratch, &ZONES).await?;
+    let bootstrap = cluster.bootstrap();
+    let clients = RealClients::start(&bootstrap).await?;
+    until_routed(&cluster.brokers, "object").await?;
+    ensure!(
+        routed(&cluster.brokers, "inline").await? == 0.0,
+        "the route is off until it is turned on"
+    );
+
+    topic::set_config(&bootstrap, None, ENABLE, "true").await?;
+    until_routed(&cluster.brokers, "inline").await?;
+    topic::set_config(&bootstrap, Some(IDEMPOTENT), CLASS, "bulk").await?;
+    until_routed(&cluster.brokers, "object").await?;
+    topic::set_config(&bootstrap, Some(IDEMPOTENT), CLASS, "low-latency").await?;
+    cluster.kill_leader().await?;
+    until_routed(&cluster.brokers, "inline").await?;
+    for node in cluster.nodes().filter(|node| node.is_running()) {
+        node.kill().await?;
+    }
+    cluster.start().await?;
+    until_routed(&cluster.brokers, "inline").await?;
+    println!("{:?}", clients.stop().await?);
+
+    until_moved(&cluster.controllers[cluster.leader().await?]).await?;
+    let cost = cluster.ask("cluster cost").await?;
+    ensure!(cost.contains("inline records"), "{cost}");
+    let (status, table, complaints) = cluster.brokers[0].run_beside("fsck").await?;
+    ensure!(status.success(), "{table}{complaints}");
+    scratch.done();
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_single_node_on_a_directory_writes_inline_from_feature_level_11_on() -> Result<()> {
+    ottla_tests::isolate!(Light, "kcat");
+    const LEVEL_MAX: &str = "OTTLA__NODE__FEATURE_LEVEL_MAX";
+    let scratch = Scratch::new("node-inline")?;
+    let mut node = Ottla::new(&scratch, "node")?.env(LEVEL_MAX, "10");
+    node.start().await?;
+    let refused = topic::set_config(&node.bootstrap(), None, ENABLE, "true").await;
+    let refused = format!("{refused:?}");
+    ensure!(refused.contains("ottla cluster upgrade finalize"), "{refused}");
+    node.stop().await?;
+    node.remove_env(LEVEL_MAX);
+    node.set_env("OTTLA__CONTROLLER__RAISE_FEATURE_LEVEL_TO", "11");
+    node.start().await?;
+    node.until_logged(&["the cluster has a new feature level"]).await?;
+
+    topic::set_config(&node.bootstrap(), None, ENABLE, "true").await?;
+    topic::create(&node.bootstrap(), "small", 1).await?;
+    for offset in 0..3 {
+        let batch = topic::batch(&[format!("record {offset}")], 1_000, None)?;
+        let request = topic::produce_request("small", 0, batch);
+        ensure!(topic::produce_one(&node.bootstrap(), &request).await? == (0, offset));
+    }
+    let alone = std::slice::from_ref(&node);
+    ensure!(routed(alone, "inline").await? > 0.0 && routed(alone, "object").await? == 0.0);
+    let inline = topic::read(&node.bootstrap(), "small", 0).await?;
+    write_and_read(&node, &node, "libraries").await?;
+    until_moved(&node).await?;
+    node.kill().await?;
+    node.start().await?;
+    let moved = topic::read(&node.bootstrap(), "small", 0).await?;
+    ensure!(moved.records.len() == 3 && moved.bytes == inline.bytes, "{:?}", moved.records);
+    scratch.done();
+    Ok(())
+}
