@@ -68,11 +68,17 @@ pub fn synchronous(bootstrap: &str, topic: &str, records: u64) -> Result<Latenci
     Ok(latencies)
 }
 
-/// Records at a fixed rate over [`PARTITIONS`], each timed on its way to a consumer.
+/// Records at a fixed rate over all partitions, each timed on its way to a consumer.
 #[derive(Clone, Copy, Debug)]
 pub struct Stream<'a> {
     /// The topic.
     pub topic: &'a str,
+    /// The number of its partitions.
+    pub partitions: i32,
+    /// The length of a value; 16 at least.
+    pub record_bytes: usize,
+    /// Whether the producer keeps its default `linger.ms`. Otherwise it sends at once.
+    pub has_default_linger: bool,
     /// The number of records, with those of the warm-up.
     pub records: u64,
     /// The rate.
@@ -98,6 +104,9 @@ impl<'a> Stream<'a> {
         let warm_up_for = Duration::from_secs(1);
         Self {
             topic,
+            partitions: PARTITIONS,
+            record_bytes: RECORD_BYTES,
+            has_default_linger: false,
             records,
             records_per_second,
             warm_up_for,
@@ -119,7 +128,7 @@ impl<'a> Stream<'a> {
             .set("enable.auto.commit", "false")
             .create()?;
         let mut assignment = TopicPartitionList::new();
-        for partition in 0..PARTITIONS {
+        for partition in 0..self.partitions {
             assignment.add_partition_offset(self.topic, partition, Offset::Beginning)?;
         }
         consumer.assign(&assignment)?;
@@ -147,15 +156,18 @@ impl<'a> Stream<'a> {
             Acknowledged { begin, warm_up: self.warm_up(), latencies: latencies.clone() };
         let mut settings = settings(bootstrap);
         settings.set("client.id", self.client_ids[0]);
+        if self.has_default_linger {
+            settings.remove("linger.ms");
+        }
         let producer: BaseProducer<Acknowledged> = settings.create_with_context(acknowledged)?;
         let first = begin.elapsed().as_secs_f64();
-        let mut value = vec![7u8; RECORD_BYTES];
+        let mut value = vec![7u8; self.record_bytes];
         for record in 0..self.records {
             let due = first + record as f64 / self.records_per_second;
             pace(&producer, begin + Duration::from_secs_f64(due));
             value[..8].copy_from_slice(&record.to_le_bytes());
             value[8..16].copy_from_slice(&(begin.elapsed().as_nanos() as u64).to_le_bytes());
-            let partition = (record % PARTITIONS as u64) as i32;
+            let partition = (record % self.partitions as u64) as i32;
             producer
                 .send(BaseRecord::<(), [u8]>::to(self.topic).partition(partition).payload(&value))
                 .map_err(|(error, _)| error)?;

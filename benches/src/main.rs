@@ -24,10 +24,11 @@
 //! | `groups` | commits, joins of many members, and members that die |
 //! | `admin` | creation and metadata of 10,000 partitions, configs of 1,000 topics |
 //! | `clients` | producers of ten client libraries, with their defaults and with the settings of `docs/clients.md` |
+//! | `untuned` | producers with default settings on the inline route: three nodes on a slow store, and one on a directory |
 //! | `cluster` | three nodes of each, Ottla's on an S3 server: throughput, traffic between nodes, latency |
 //! | `remote` | latency and objects of such a cluster on a store as slow as a remote one |
 //!
-//! `make bench CLUSTER=1` runs the last two. They and `clients` are not in a run that names no case.
+//! `make bench CLUSTER=1` runs the last two. They, `clients` and `untuned` are not in a run that names no case.
 //!
 //! `groups` starts this program again as `ottla-benches members …`, to have members that it can kill.
 //!
@@ -153,10 +154,11 @@ async fn run_case(bench: &mut Bench, case: &str) -> Result<()> {
         "groups" => cases::groups::run(bench).await,
         "admin" => cases::admin::run(bench).await,
         "clients" => cases::clients::run(bench).await,
+        "untuned" => cases::untuned::run(bench).await,
         "cluster" => cases::cluster::run(bench).await,
         "remote" => cases::remote::run(bench).await,
         _ => bail!(
-            "there is no case {case}; there are {}, clients, cluster and remote",
+            "there is no case {case}; there are {}, clients, untuned, cluster and remote",
             DEFAULT_CASES.join(", ")
         ),
     }

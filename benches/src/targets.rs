@@ -265,3 +265,46 @@ pub const DESCRIBE_CONFIGS: [Measure; 2] = [
     measure("DescribeConfigs of 1,000 topics", "ms", Target::None),
     measure("DescribeConfigs of 1,000 topics", "CPU ms per request", Target::None),
 ];
+
+/// Idempotent librdkafka with its defaults at 200 records a second, by the number of partitions.
+pub const UNTUNED_POLL: [(i32, [Measure; 2]); 3] = [
+    (
+        1,
+        [
+            measure("Untuned librdkafka, 1 partition: produce to poll, p50", "ms", AtMost(20.0)),
+            measure("Untuned librdkafka, 1 partition: produce to poll, p99", "ms", AtMost(100.0)),
+        ],
+    ),
+    (
+        16,
+        [
+            measure("Untuned librdkafka, 16 partitions: produce to poll, p50", "ms", AtMost(20.0)),
+            measure("Untuned librdkafka, 16 partitions: produce to poll, p99", "ms", AtMost(100.0)),
+        ],
+    ),
+    (
+        256,
+        [
+            measure("Untuned librdkafka, 256 partitions: produce to poll, p50", "ms", AtMost(30.0)),
+            measure(
+                "Untuned librdkafka, 256 partitions: produce to poll, p99",
+                "ms",
+                AtMost(100.0),
+            ),
+        ],
+    ),
+];
+/// The PUTs of all nodes during the first of these.
+pub const UNTUNED_PUTS: Measure =
+    measure("Untuned librdkafka, 1 partition: PUTs", "per second", Target::None);
+/// `kafka-producer-perf-test`, asked for 10,000 records a second. Its p99 should be Kafka's at most.
+pub const UNTUNED_JAVA: [Measure; 2] = [
+    measure("Untuned Java, asked for 10,000 records/s", "records/s", AtLeast(9_900.0)),
+    measure("Untuned Java: produce latency, p99", "ms", Target::None),
+];
+/// One synchronous producer on three nodes.
+pub const LOW_LATENCY: Measure =
+    measure("Synchronous produce, low-latency topic, p99", "ms", AtMost(15.0));
+/// The same on one node, with a standard topic.
+pub const INLINE_SYNCHRONOUS: Measure =
+    measure("Synchronous produce on one node, inline, p50", "ms", AtMost(1.5));

@@ -16,3 +16,4 @@ pub mod remote;
 pub mod start;
 pub mod throughput;
 pub mod tls;
+pub mod untuned;
