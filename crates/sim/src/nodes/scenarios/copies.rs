@@ -280,7 +280,7 @@ impl World {
         self.pass(COPY_AGE_MS)?;
         // A claim follows the last object. Otherwise the check of later objects would hide the planted defect.
         self.client().set_idle(true);
-        self.pass(COPY_AGE_MS)?;
+        self.until_no_object_is_added()?;
         self.kill_for_good()?;
         self.client().set_idle(false);
         let (newest, acknowledged) = (self.copy_bucket(), self.owner.acknowledged());
@@ -298,6 +298,18 @@ impl World {
         (0..self.servers.len()).for_each(|at| self.start_again(at));
         self.until_nodes_run()?;
         self.end()
+    }
+
+    /// Waits until the bucket has had no new key for [`COPY_AGE_MS`]. Merges go on after the last produce.
+    fn until_no_object_is_added(&mut self) -> Result<(), Violation> {
+        for _ in 0..SETTLED_MS_MAX / COPY_AGE_MS {
+            let before = self.copy_bucket();
+            self.pass(COPY_AGE_MS)?;
+            if self.copy_bucket().objects.keys().all(|key| before.objects.contains_key(key)) {
+                return Ok(());
+            }
+        }
+        Err(format!("L6: an idle cluster adds objects after {SETTLED_MS_MAX} ms"))
     }
 
     /// Kills all nodes, so that no leader hands over, and lets their last responses arrive.

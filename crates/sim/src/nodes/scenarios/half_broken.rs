@@ -90,7 +90,7 @@ pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
         name: "consumer_moves_to_older_view",
         layout: one_late_view,
-        run: |world| world.begin().and_then(|()| world.move_consumer(MOVES)),
+        run: World::move_consumer_beside_producers,
         defect: Some((RuleDefect::ViewNotAwaited, "I-FWD")),
     },
 ];
@@ -132,9 +132,7 @@ async fn move_between(
             positions.clone_from(&before);
             match fetch((&client, FIRST_READER), &mut leader, topic, &mut positions).await {
                 // The lags add up. A broker whose view stays behind for seconds refuses the fetch, as it should.
-                Err(error) if may_be_refused && moved > 0 && is_wrong_broker(&error) => {
-                    return Ok(());
-                }
+                Err(error) if may_be_refused && moved > 0 && is_wrong_broker(&error) => {}
                 fetched => drop(fetched?),
             }
         }
@@ -296,6 +294,16 @@ impl World {
             (Ok(()), ms) if ms <= WATCH_MS_MAX => Ok(()),
             (fetched, ms) => Err(format!("L3: a consumer's fetches take {ms} ms: {fetched:?}")),
         }
+    }
+
+    /// An old view shows only while records arrive, and producers rest between their bursts.
+    fn move_consumer_beside_producers(&mut self) -> Result<(), Violation> {
+        self.begin()?;
+        for _ in 0..5 {
+            self.until_all_progress(RETURN_MS_MAX)?;
+            self.move_consumer(MOVES)?;
+        }
+        Ok(())
     }
 
     fn move_consumer(&mut self, moves: usize) -> Result<(), Violation> {
