@@ -142,13 +142,25 @@ func group(ctx context.Context) records.Lines {
 		add(lines, message)
 		read = append(read, message)
 	}
-	if err := reader.CommitMessages(ctx, read...); err != nil {
+	if err := commit(ctx, reader, read); err != nil {
 		log.Fatal(err)
 	}
 	if err := reader.Close(); err != nil {
 		log.Fatal(err)
 	}
 	return lines
+}
+
+// commit retries until the reader has rejoined. The library's own retries use the generation's one connection, which it
+// replaces only after a heartbeat has failed, so they all fail just after a coordinator has exited.
+func commit(ctx context.Context, reader *kafka.Reader, read []kafka.Message) error {
+	for attempt := 1; ; attempt++ {
+		err := reader.CommitMessages(ctx, read...)
+		if err == nil || attempt == records.Retries(attempts, 1) {
+			return err
+		}
+		time.Sleep(time.Second)
+	}
 }
 
 func add(lines records.Lines, m kafka.Message) {
