@@ -146,6 +146,10 @@ impl World {
     /// Kills all strays.
     pub(super) fn end_strays(&mut self) {
         for mut stray in std::mem::take(&mut self.operator.strays) {
+            // A twin that is still starting may have registered, which the other process learns only later.
+            if stray.server.is_up() && is_home(stray.server.address()) {
+                self.operator.taken_ids.insert(stray.server.node_id());
+            }
             stray.server.kill(false);
             self.shared.diversions.end(stray.server.address());
         }
