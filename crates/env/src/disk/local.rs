@@ -34,8 +34,18 @@ impl Disk for LocalDisk {
 #[derive(Debug)]
 struct DirectoryTree {
     turns: DiskTurns,
-    /// The lock goes with the open file.
+    /// The locked file and its identity.
     lock: OnceLock<(File, Option<u128>)>,
+}
+
+/// Closing the file is not enough: a child process that another thread is spawning shares the lock until its `exec`.
+impl Drop for DirectoryTree {
+    fn drop(&mut self) {
+        if let Some((file, _)) = self.lock.get() {
+            // After a failure, the close still releases it.
+            let _ = file.unlock();
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -162,5 +172,23 @@ impl DiskFile for LocalFile {
     fn sync(&self) -> io::Result<()> {
         let _first = self.tree.turns.sync();
         self.file.sync_data()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lock_ends_with_its_directory_although_a_child_process_has_inherited_the_file() {
+        let path = tempfile::tempdir().unwrap();
+        let tree = Arc::new(DirectoryTree { turns: DiskTurns::default(), lock: OnceLock::new() });
+        let directory = LocalDirectory::open(path.path().to_owned(), tree.clone()).unwrap();
+        directory.lock("lock").unwrap();
+        let _inherited = tree.lock.get().unwrap().0.try_clone().unwrap();
+        let again = LocalDisk::default().open_directory(path.path()).unwrap();
+        assert!(again.lock("lock").is_err());
+        drop((directory, tree));
+        again.lock("lock").unwrap();
     }
 }
