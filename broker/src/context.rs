@@ -22,6 +22,7 @@ use crate::partition_reader::PartitionReader;
 use crate::producer_ids::ProducerIds;
 use crate::pushed_metrics::PushedMetrics;
 use crate::record_check::RecordCheck;
+use crate::routing::aliases::client_hash;
 use crate::routing::departures::Departures;
 use crate::routing::placement::{Placement, Placements};
 use crate::routing::route::{BrokerRoster, ClientRoute};
@@ -88,6 +89,15 @@ impl Context {
         let (membership, since) = (self.membership(&caller.listener), self.view.brokers_since());
         let is_aside = || self.metrics.faults.is_active(FaultKind::SteppedAside);
         Departures::of(&self.options, caller, membership, since, is_aside)
+    }
+
+    /// Whether a client sees [aliases](crate::routing::aliases); `None` when the leader does not tell.
+    pub async fn has_aliases(&self, caller: &Caller, are_needed: bool) -> Option<bool> {
+        if self.cluster.feature_level() < INLINE_FROM {
+            return None;
+        }
+        let asked = self.control.has_aliases(client_hash(caller), are_needed);
+        tokio::time::timeout(limits::ALIASES_QUERY_TIMEOUT, asked).await.ok()?.ok()
     }
 
     /// Whether a client should reconnect, so that its load balancer can choose another broker. One that has connected

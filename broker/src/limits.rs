@@ -187,6 +187,30 @@ pub const REDIRECT_PAUSE: Duration = Duration::from_millis(100);
 /// the change.
 pub const DEPARTURE_WINDOW: Duration = Duration::from_secs(2);
 
+/// The requests that an idempotent producer has in flight on a connection.
+pub const PRODUCER_WINDOW: usize = 5;
+
+/// A produce that takes this long has waited for an object. An inline one takes a few milliseconds.
+pub const OBJECT_WAIT_MIN: Duration = Duration::from_millis(30);
+
+/// A producer is blocked when its window is full for this time, with no gap of this length.
+pub const BLOCKED_FOR: Duration = Duration::from_secs(1);
+
+/// The longest batch of a producer that aliases help. With longer ones its throughput is high already.
+pub const BLOCKED_BATCH_BYTES_MAX: usize = 16 * 1024;
+
+/// The ids of one broker, its own among them, and of all brokers that lead a client's partitions. Each id costs the
+/// client a thread and a connection.
+pub const IDS_OF_BROKER_MAX: usize = 16;
+/// See [`IDS_OF_BROKER_MAX`].
+pub const IDS_OF_LEADERS_MAX: usize = 64;
+
+/// The time between two refusals that tell a connection's producer of aliases. Some never follow.
+pub const ALIAS_REFUSAL_INTERVAL: Duration = Duration::from_secs(30);
+
+/// The longest wait for the leader's word on a client's aliases.
+pub const ALIASES_QUERY_TIMEOUT: Duration = Duration::from_millis(250);
+
 /// Bytes of fetches of many partitions while they look for records. One with the most partitions
 /// fits.
 pub const FETCH_PASSES_BYTES_MAX: usize = 128 * 1024 * 1024;

@@ -385,3 +385,9 @@ pub const DOUBTED_BROKERS_MAX: usize = 1_024;
 
 /// After this pause a command has a later millisecond than all before it, also while replicated time runs at half speed.
 pub const NEXT_MILLISECOND: std::time::Duration = std::time::Duration::from_millis(2);
+
+/// A client sees aliases for this time after it last needed them: three periodic refreshes of librdkafka's metadata.
+pub const ALIASES_KEPT: std::time::Duration = std::time::Duration::from_secs(15 * 60);
+
+/// The most clients that see aliases. Each takes about 100 bytes on the leader.
+pub const ALIASED_CLIENTS_MAX: usize = 50_000;

@@ -258,6 +258,10 @@ def lose_a_volume():
 
 
 def lose_all_volumes():
+    # Only bulk topics keep their last second. The archive has the earlier inline records after two.
+    broker = pods("--selector=app.kubernetes.io/component=broker")[0]["metadata"]["name"]
+    kubectl(f"exec {broker} -- ottla topic alter orders ottla.write.class=bulk")
+    time.sleep(3)
     began = time.time()
     # Killed first: an orderly stop would complete the archive.
     kubectl("label nodes --all controller- broker-")

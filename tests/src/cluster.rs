@@ -111,8 +111,16 @@ impl Cluster {
 
     /// Adds an environment variable to all nodes.
     pub fn env(self, name: &str, value: &str) -> Self {
-        let with =
-            |nodes: Vec<Ottla>| nodes.into_iter().map(|node| node.env(name, value)).collect();
+        self.map(|node| node.env(name, value))
+    }
+
+    /// See [`Ottla::with_inline_route`].
+    pub fn with_inline_route(self) -> Self {
+        self.map(Ottla::with_inline_route)
+    }
+
+    fn map(self, change: impl Fn(Ottla) -> Ottla) -> Self {
+        let with = |nodes: Vec<Ottla>| nodes.into_iter().map(&change).collect();
         Self {
             controllers: with(self.controllers),
             brokers: with(self.brokers),

@@ -57,6 +57,8 @@ pub struct Ottla {
     open_files_max: Option<u32>,
     writes_no_file: bool,
     inherits_variables: bool,
+    /// Most tests are about objects, so a new cluster has the inline route only on request.
+    has_inline_route: bool,
     process: Option<Process>,
 }
 
@@ -77,15 +79,29 @@ impl Ottla {
             open_files_max: None,
             writes_no_file: false,
             inherits_variables: true,
+            has_inline_route: false,
             process: None,
         })
     }
 
-    /// A server with default settings, ready.
+    /// A server with default settings that writes only objects, ready.
     pub async fn start_new(scratch: &Scratch) -> Result<Self> {
         let mut server = Self::new(scratch, "ottla")?;
         server.start().await?;
         Ok(server)
+    }
+
+    /// The same with the inline route.
+    pub async fn start_default(scratch: &Scratch) -> Result<Self> {
+        let mut server = Self::new(scratch, "ottla")?.with_inline_route();
+        server.start().await?;
+        Ok(server)
+    }
+
+    /// Keeps the product's default for a new cluster: small batches take the inline route.
+    pub fn with_inline_route(mut self) -> Self {
+        self.has_inline_route = true;
+        self
     }
 
     /// Sets a flag.
@@ -218,6 +234,10 @@ impl Ottla {
         }
         // A test that forgets its keys must not find the role of the machine.
         command.env("AWS_EC2_METADATA_DISABLED", "true");
+        // Earlier releases refuse the setting, and lack the route.
+        if name == "server" && !self.has_inline_route && self.binary.is_none() {
+            command.env("OTTLA__CONTROLLER__INLINE_IN_NEW_CLUSTER", "false");
+        }
         command.envs(self.environment.iter().map(|(name, value)| (name, value)));
         Ok(command)
     }

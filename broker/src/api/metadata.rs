@@ -6,6 +6,8 @@
 //! broker and the request allow it, and the response waits until it exists. One request creates a
 //! bounded number of topics, and the next one the rest.
 //!
+//! A blocked librdkafka producer also sees [aliases](crate::routing::aliases) of its leaders.
+//!
 //! - v1: all topics by null instead of an empty list; controller id, rack, internal flag.
 //! - v2: cluster id. v3: throttle time.
 //! - v4: a flag in the request allows the creation of topics.
@@ -28,7 +30,7 @@ use kafka_protocol::messages::{ApiKey, BrokerId, TopicName as WireName};
 use kafka_protocol::protocol::StrBytes;
 use ottla_control_api::BrokerInfo;
 use ottla_control_api::view::TopicInfo;
-use ottla_model::{ResourceType, TopicId};
+use ottla_model::{PartitionId, PartitionIndex, ResourceType, TopicId};
 use uuid::Uuid;
 
 use super::Handler;
@@ -38,10 +40,13 @@ use crate::request::{
     self, ApiResponse, CloseConnection, EncodedResponse, ErrorCodes, PendingResponse,
     RequestContext,
 };
-use crate::routing::libraries::{needs_fallback, needs_previous_coordinator};
+use crate::routing::aliases::Aliases;
+use crate::routing::libraries::{is_librdkafka, needs_fallback, needs_previous_coordinator};
 use crate::routing::placement::{Placement, RankedTopic};
 use crate::routing::route::ClientRoute;
-use crate::service::{Caller, Service, ServiceError, ServiceErrorKind, TopicKey, is_internal};
+use crate::service::{
+    Caller, ClientChannel, Service, ServiceError, ServiceErrorKind, TopicKey, is_internal,
+};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::Metadata,
@@ -52,12 +57,14 @@ pub(super) const HANDLER: Handler = Handler {
 /// Answers a request. The response may be far longer than the request: its memory is reserved when
 /// the topics are found, and before it is made.
 async fn respond(scope: RequestContext<'_>) -> Result<PendingResponse, CloseConnection> {
-    let RequestContext { service, caller, mut request, memory, responses, .. } = scope;
+    let RequestContext { service, caller, channel, mut request, memory, responses, .. } = scope;
     let context = service.context();
     let body = request.decode()?;
     let encoder = request.encoder();
     drop(request);
+    let has_aliases = has_aliases(context, caller, channel, &body).await;
     let found = find_topics(service, caller, encoder.version, body).await;
+    let found = FoundTopics { has_aliases, ..found };
     let bytes_max = found.response_bytes(context, caller).min(responses.bytes_max());
     let Ok(reserved) = responses.reserve(bytes_max).await else {
         // Clients treat a response without a broker as a failed update, and repeat the request.
@@ -68,6 +75,24 @@ async fn respond(scope: RequestContext<'_>) -> Result<PendingResponse, CloseConn
     drop(memory);
     let memory = responses.correct(reserved, frame.len()).await?;
     Ok(PendingResponse::ready(EncodedResponse { frame, memory }))
+}
+
+/// Whether the response shows aliases. Only producers ask for named topics and allow their creation, so consumers and
+/// admin clients see none, even with the address and client id of a blocked producer.
+async fn has_aliases(
+    context: &Context,
+    caller: &Caller,
+    channel: &ClientChannel,
+    request: &MetadataRequest,
+) -> bool {
+    let is_of_producer = is_librdkafka(&caller.software.name)
+        && request.allow_auto_topic_creation
+        && request.topics.as_ref().is_some_and(|topics| !topics.is_empty());
+    let are_needed = channel.window.lock().needs_aliases();
+    if is_of_producer && let Some(are_shown) = context.has_aliases(caller, are_needed).await {
+        channel.window.lock().has_aliases = are_shown;
+    }
+    channel.window.lock().has_aliases
 }
 
 impl ApiResponse for MetadataResponse {
@@ -104,6 +129,7 @@ pub(crate) struct FoundTopics {
     version: i16,
     topics: Vec<FoundTopic>,
     operations: RequestedOperations,
+    has_aliases: bool,
 }
 
 /// The allowed operations that a request asks for; in older versions it cannot ask.
@@ -133,7 +159,7 @@ pub(crate) async fn find_topics(
     } else {
         find_named(service, caller, request.topics.unwrap_or_default(), may_create).await
     };
-    FoundTopics { version, topics, operations }
+    FoundTopics { version, topics, operations, has_aliases: false }
 }
 
 impl FoundTopics {
@@ -144,8 +170,11 @@ impl FoundTopics {
             let address = broker.profile.endpoint(&caller.listener);
             address.map_or(0, |address| address.host.len()) + broker.profile.az.0.len()
         };
-        let texts = listed_brokers(&placement, caller).map(text).sum::<usize>();
-        let brokers = listed_brokers(&placement, caller).count();
+        let listed = || listed_brokers(&placement, caller);
+        let aliases = if self.has_aliases { limits::IDS_OF_LEADERS_MAX } else { 0 };
+        let texts =
+            listed().map(text).sum::<usize>() + aliases * listed().map(text).max().unwrap_or(0);
+        let brokers = listed().count() + aliases;
         let mut encoded = RESPONSE_FIELDS_BYTES + brokers * BROKER_FIELDS_BYTES + texts;
         let mut structure = brokers * size_of::<MetadataResponseBroker>() + texts;
         for topic in &self.topics {
@@ -170,22 +199,25 @@ impl FoundTopics {
 
     /// The response.
     pub fn response(self, service: &Service, caller: &Caller) -> MetadataResponse {
-        let Self { version, topics, operations } = self;
+        let Self { version, topics, operations, has_aliases } = self;
         let (context, access) = (service.context(), service.access(caller));
         // Read after the topics: a topic that was just created must not miss the broker that serves
         // it.
         let route = context.route(caller);
+        let aliases = has_aliases.then(|| Aliases::new(&route, &caller.listener));
+        let aliases = aliases.unwrap_or_default();
         let topics = topics.into_iter().map(|found| {
             let name = found.described_name();
             let is_asked = operations.on_topics && name.is_some();
             let allowed = access.operations(is_asked, ResourceType::Topic, name.unwrap_or(""));
-            topic_response(found, version, &route).with_topic_authorized_operations(allowed)
+            topic_response(found, version, &route, &aliases)
+                .with_topic_authorized_operations(allowed)
         });
         let listed = listed_brokers(&route.placement, caller);
         let shown = listed.filter_map(|broker| broker_response(broker, &caller.listener));
         MetadataResponse::default()
             .with_topics(topics.collect())
-            .with_brokers(shown.collect())
+            .with_brokers(with_aliases(shown.collect(), &aliases))
             .with_cluster_id(Some(StrBytes::from(context.cluster.id.to_string())))
             .with_controller_id(controller(route.placement.brokers()))
             .with_cluster_authorized_operations(access.cluster_operations(operations.on_cluster))
@@ -200,6 +232,21 @@ fn listed_brokers<'a>(
     let leaving = needs_previous_coordinator(&caller.software).then(|| placement.leaving());
     let fallback = placement.fallback().filter(|_| needs_fallback(&caller.software));
     placement.brokers().iter().chain(leaving.into_iter().flatten()).chain(fallback)
+}
+
+/// Adds the aliases behind the brokers. Of two with one id, the first stays.
+fn with_aliases(
+    mut brokers: Vec<MetadataResponseBroker>,
+    aliases: &Aliases,
+) -> Vec<MetadataResponseBroker> {
+    for at in 0..brokers.len() {
+        for alias in aliases.of(ottla_model::BrokerId(brokers[at].node_id.0)) {
+            if brokers.iter().all(|broker| broker.node_id.0 != alias.0) {
+                brokers.push(brokers[at].clone().with_node_id(BrokerId(alias.0)));
+            }
+        }
+    }
+    brokers
 }
 
 /// The most bytes of header, throttle time, cluster id, controller and counts.
@@ -252,12 +299,19 @@ async fn find_named(
     found.collect()
 }
 
-fn topic_response(found: FoundTopic, version: i16, route: &ClientRoute) -> MetadataResponseTopic {
+fn topic_response(
+    found: FoundTopic,
+    version: i16,
+    route: &ClientRoute,
+    aliases: &Aliases,
+) -> MetadataResponseTopic {
     match found {
         FoundTopic::Topic(topic) => {
             let ranked = route.placement.topic(&topic);
-            let partitions =
-                (0..topic.partitions).map(|index| partition_response(index, &ranked, route));
+            let partitions = (0..topic.partitions).map(|index| {
+                let partition = PartitionId { topic: topic.id, index: PartitionIndex(index) };
+                partition_response(partition, &ranked, route, aliases)
+            });
             MetadataResponseTopic::default()
                 .with_name(Some(WireName(StrBytes::from(topic.name.as_str().to_owned()))))
                 .with_topic_id(Uuid::from_u128(topic.id.0))
@@ -280,14 +334,19 @@ fn missing_topic(
 }
 
 fn partition_response(
-    index: i32,
+    partition: PartitionId,
     ranked: &RankedTopic,
     route: &ClientRoute,
+    aliases: &Aliases,
 ) -> MetadataResponsePartition {
-    let state = ranked.state(index, &route.zone);
+    let index = partition.index.0;
+    let mut state = ranked.state(index, &route.zone);
+    let leader = aliases.leader(state.leader, partition);
+    let listed = state.replicas.iter_mut().chain(&mut state.in_sync);
+    listed.filter(|id| **id == state.leader).for_each(|id| *id = leader);
     MetadataResponsePartition::default()
         .with_partition_index(index)
-        .with_leader_id(BrokerId(state.leader.0))
+        .with_leader_id(BrokerId(leader.0))
         .with_leader_epoch(route.epoch.0)
         .with_isr_nodes(nodes(state.in_sync))
         .with_replica_nodes(nodes(state.replicas))

@@ -62,7 +62,7 @@ impl FollowedRefusals {
 }
 
 /// Its wrappers have names of their own.
-fn is_librdkafka(name: &str) -> bool {
+pub(crate) fn is_librdkafka(name: &str) -> bool {
     name.contains("rdkafka") || name.starts_with("confluent-kafka")
 }
 

@@ -5,6 +5,8 @@
 //!
 //! | Module | Task |
 //! | --- | --- |
+//! | `aliases` | further ids of a broker, for a producer that needs more requests in flight |
+//! | `producer_window` | the producers that need them |
 //! | `departures` | partitions whose clients should use another broker |
 //! | `libraries` | the client libraries that a refusal does not harm |
 //! | `route` | the leaders that one client sees, and their epoch |
@@ -13,10 +15,12 @@
 //! | `cut_off` | a broker that is cut off from the cluster |
 //! | `witnesses` | the brokers to ask whether a fault is this one's own |
 
+pub(crate) mod aliases;
 pub(crate) mod client_zone;
 pub(crate) mod cut_off;
 pub(crate) mod departures;
 pub(crate) mod libraries;
 pub(crate) mod placement;
+pub(crate) mod producer_window;
 pub(crate) mod route;
 pub(crate) mod witnesses;

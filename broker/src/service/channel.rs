@@ -9,6 +9,7 @@ use tokio::time::Instant;
 use super::fetch::{FetchPositions, LongPolls, Redirects};
 use super::{Caller, Service};
 use crate::limits;
+use crate::routing::producer_window::SharedWindow;
 use crate::stop::RemainingProducer;
 
 /// One sequence of produces and fetches: a connection, or a producer or consumer in this process.
@@ -18,6 +19,8 @@ pub struct ClientChannel {
     /// The number of its produces that are not decided. The write path waits for more batches only when more can
     /// come.
     pub(super) pending_produces: Arc<AtomicU32>,
+    /// Whether its producer needs more requests in flight.
+    pub(crate) window: SharedWindow,
     /// Up to where the client has read.
     pub(super) positions: FetchPositions,
     /// Its fetches that wait for records.
@@ -77,6 +80,7 @@ impl Service {
         ClientChannel {
             id: ConnectionId(self.channels.fetch_add(1, Ordering::Relaxed)),
             pending_produces: Arc::default(),
+            window: SharedWindow::default(),
             positions: FetchPositions::new(budget, caller.key()),
             long_polls: LongPolls::new(),
             redirects: Redirects::default(),

@@ -17,10 +17,11 @@ use std::time::Duration;
 
 use ottla_control_api::{CallError, InlineConfigs};
 use ottla_model::AppliedIndex;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::archive_control::ArchiveControl;
 use crate::limits::{INLINE_LAG_HURRIED, INLINE_LAG_MAX, UNARCHIVED_INLINE_MAX};
+use crate::state::State;
 
 /// The lag in one term; cheap to clone.
 #[derive(Clone, Debug)]
@@ -68,6 +69,21 @@ impl ArchiveLag {
             lag.as_secs(),
             InlineConfigs::ENABLE
         )))
+    }
+
+    /// Waits until the archive, if there is one, has an entry; for [`INLINE_LAG_MAX`] at most.
+    pub async fn until_archived(&self, index: AppliedIndex) {
+        if self.archive.options.borrow().is_none() {
+            return;
+        }
+        let mut archived = self.archive.state.subscribe();
+        let has_entry =
+            |state: &Option<State>| state.as_ref().is_some_and(|state| state.applied() >= index);
+        // The usual interval is shorter, so that this adds no request.
+        if timeout(INLINE_LAG_HURRIED, archived.wait_for(has_entry)).await.is_err() {
+            self.archive.hurry();
+            drop(timeout(INLINE_LAG_MAX - INLINE_LAG_HURRIED, archived.wait_for(has_entry)).await);
+        }
     }
 
     /// The age of the oldest entry that the archive may lack. `None` until the archiver has caught up.

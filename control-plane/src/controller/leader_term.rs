@@ -15,6 +15,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
+use super::aliased_clients::AliasedClients;
 use super::applied_times::AppliedTimes;
 use super::archiver::archive;
 use super::housekeeper::Housekeeper;
@@ -41,6 +42,7 @@ pub(super) struct LeaderTerm {
     tasks: Mutex<Vec<JoinHandle<()>>>,
     /// Objects with records that brokers did not find in the store.
     missing: Mutex<BTreeSet<ObjectId>>,
+    aliased: Mutex<AliasedClients>,
 }
 
 impl LeaderTerm {
@@ -79,8 +81,14 @@ impl LeaderTerm {
             vital.spawn("the housekeeper", housekeeper.run(ended.clone())),
             vital.spawn("the archiver", use_bucket(parts.clone(), gate.clone(), keeper, ended)),
         ];
-        let (tasks, missing) = (Mutex::new(tasks), Mutex::default());
-        Self { proposer, gate, sessions, applied, clock, end, tasks, missing }
+        let (tasks, missing, aliased) = (Mutex::new(tasks), Mutex::default(), Mutex::default());
+        Self { proposer, gate, sessions, applied, clock, end, tasks, missing, aliased }
+    }
+
+    /// See [`AliasedClients::has_aliases`].
+    pub fn has_aliases(&self, client: u64, are_needed: bool) -> bool {
+        let mut aliased = self.aliased.lock().unwrap_or_else(PoisonError::into_inner);
+        aliased.has_aliases(client, are_needed, Instant::now())
     }
 
     /// The last time of condemnation whose objects have stayed for as long as they have to.

@@ -68,6 +68,14 @@ impl ControlPlane for LocalControlPlane {
             Query::Standings(names) => self.standings(names).await?,
             Query::TrimsBehindLost(_) => self.trims_behind_lost(query).await?,
             Query::ProveStore => QueryResult::StoreProof(self.term()?.gate.fresh_claim().await?),
+            Query::Aliases { client, are_needed } => {
+                QueryResult::Aliases(self.term()?.has_aliases(client, are_needed))
+            }
+            Query::AwaitArchive => {
+                let (term, applied) = (self.term()?, self.machine.last_non_tick());
+                term.gate.lag().until_archived(applied).await;
+                QueryResult::Applied(applied)
+            }
             Query::Quorum => {
                 // Only a leader knows how far the others are.
                 self.current_state().await?;

@@ -17,6 +17,7 @@
 //! | [`proposer`] | the one way into the log |
 //! | [`sessions`], [`replicated_clock`], `applied_times`, `housekeeper` | whatever happens as time passes |
 
+mod aliased_clients;
 mod applied_times;
 mod archive_control;
 mod archive_lag;
@@ -58,7 +59,7 @@ pub use archive_control::ArchiveOptions;
 pub use bucket_control::BucketOptions;
 pub use error::StartError;
 pub use founding::{ListedMember, cluster_of_controller};
-pub use options::{CondemnedDelay, ControllerOptions};
+pub use options::{CondemnedDelay, ControllerOptions, FirstTermOptions};
 pub use own_history::{BucketMarks, Divergence, HistoryComparison, OwnHistory};
 pub use start_commands::StartCommandError;
 pub use start_stop::{Controller, OpenedController};

@@ -54,14 +54,23 @@ pub struct ControllerOptions {
     /// The highest feature level of a cluster that this controller takes part in: the newest one, or a lower
     /// one as if an older version ran here.
     pub feature_level_max: FeatureLevel,
-    /// Raise the cluster's feature level to this at the start.
-    pub raise_feature_level_to: Option<FeatureLevel>,
-    /// Seconds since 1970: a start within a day from then steps time to the wall clock.
-    pub accept_clock_step_at: Option<u64>,
+    /// The changes that this controller makes when it first leads.
+    pub first_term: FirstTermOptions,
     /// How long a condemned object stays in the bucket.
     pub condemned_delay: CondemnedDelay,
     /// The disk of the data directory.
     pub disk: Arc<dyn Disk>,
+}
+
+/// The changes that a controller makes when it first leads.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct FirstTermOptions {
+    /// Raise the cluster's feature level to this.
+    pub raise_feature_level_to: Option<FeatureLevel>,
+    /// Turn the inline route on in a cluster that no broker has joined yet.
+    pub inline_in_new_cluster: bool,
+    /// Seconds since 1970: a start within a day from then steps time to the wall clock.
+    pub accept_clock_step_at: Option<u64>,
 }
 
 impl ControllerOptions {
@@ -79,8 +88,7 @@ impl ControllerOptions {
             snapshot_entries: SNAPSHOT_ENTRIES,
             offsets_retention: OFFSETS_RETENTION,
             feature_level_max: NEWEST,
-            raise_feature_level_to: None,
-            accept_clock_step_at: None,
+            first_term: FirstTermOptions::default(),
             condemned_delay: CondemnedDelay { time: CONDEMNED_DELAY, after_archive: false },
             disk: Arc::new(LocalDisk::default()),
         }

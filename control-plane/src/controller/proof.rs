@@ -197,6 +197,11 @@ impl ProofGate {
         })
     }
 
+    /// The lag of the archive in this term.
+    pub fn lag(&self) -> &ArchiveLag {
+        &self.lag
+    }
+
     /// Applies the rules of [`ArchiveLag`].
     fn bound_lag(&self, command: &mut CommandBody) -> Result<(), CallError> {
         match command {

@@ -1,5 +1,5 @@
 //! The commands that a leader writes before anybody else may propose: this node's present address, the first
-//! feature level of a new cluster, and what the settings of this start ask for.
+//! feature level and the inline route of a new cluster, and what the settings of this start ask for.
 
 use std::collections::BTreeMap;
 
@@ -7,18 +7,22 @@ use futures_util::future::join_all;
 use openraft::ChangeMembers;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::impls::BasicNode;
-use ottla_control_api::CallError;
-use ottla_format::command::{CommandBody, CommandReply, LevelRefusal, StepTime};
-use ottla_format::feature_level::FeatureLevel;
+use ottla_control_api::{CallError, InlineConfigs};
+use ottla_format::command::{
+    ChangeEntityConfigs, CommandBody, CommandReply, EntityKind, LevelRefusal, StepTime,
+};
+use ottla_format::feature_level::{FeatureLevel, INLINE_FROM};
 use ottla_model::BrokerId;
 use ottla_rpc::{PeerNode, Peers};
 use thiserror::Error;
 
 use super::leader_term::LeaderTerm;
+use super::options::FirstTermOptions;
 use super::parts::ControllerParts;
 use super::replicated_clock::is_step_accepted;
 use crate::limits::INTRODUCTION_DEADLINE;
 use crate::raft::{MemberAddress, Raft, member_addresses};
+use crate::state::State;
 
 /// The reason why a leader's first commands were not written.
 #[derive(Clone, Debug, Error)]
@@ -29,6 +33,9 @@ pub enum StartCommandError {
     /// The feature level was not set.
     #[error("cannot raise the cluster's feature level: {0}")]
     FeatureLevel(CallError),
+    /// The inline route of a new cluster was not turned on.
+    #[error("cannot turn the inline route on: {0}")]
+    InlineRoute(CallError),
     /// The accepted step of time was not made.
     #[error("cannot step replicated time to the wall clock: {0}")]
     ClockStep(CallError),
@@ -43,9 +50,8 @@ pub(super) struct StartCommands {
     pub peers: Option<Peers>,
     /// The level of a new cluster.
     pub first_level: FeatureLevel,
-    pub raise_to: Option<FeatureLevel>,
-    /// As the setting says it, whose day may be over when this node leads for the first time.
-    pub accept_clock_step_at: Option<u64>,
+    /// The day of an accepted clock step may be over when this node leads for the first time.
+    pub wanted: FirstTermOptions,
 }
 
 impl StartCommands {
@@ -62,7 +68,10 @@ impl StartCommands {
             let raised = term.raise_feature_level(self.first_level).await;
             raised.map_err(StartCommandError::FeatureLevel)?;
         }
-        if let Some(level) = self.raise_to {
+        if self.wanted.inline_in_new_cluster && parts.machine.with(awaits_inline_route) {
+            term.turn_inline_on().await.map_err(StartCommandError::InlineRoute)?;
+        }
+        if let Some(level) = self.wanted.raise_feature_level_to {
             match self.controller_below(&parts.raft, level).await {
                 Some(peer) => report_unknown_level(level, peer.id, peer.feature_level),
                 None => {
@@ -70,12 +79,12 @@ impl StartCommands {
                     raised.map_err(StartCommandError::FeatureLevel)?;
                 }
             }
-            self.raise_to = None;
+            self.wanted.raise_feature_level_to = None;
         }
-        if is_step_accepted(self.accept_clock_step_at, parts.clock.now()) {
+        if is_step_accepted(self.wanted.accept_clock_step_at, parts.clock.now()) {
             term.accept_clock_step(parts).await.map_err(StartCommandError::ClockStep)?;
         }
-        self.accept_clock_step_at = None;
+        self.wanted.accept_clock_step_at = None;
         Ok(())
     }
 
@@ -88,6 +97,11 @@ impl StartCommands {
         let mut answers = join_all(asked).await.into_iter().flatten();
         answers.find(|peer| peer.feature_level != FeatureLevel::NONE && peer.feature_level < level)
     }
+}
+
+/// Whether a cluster is new, and lacks the route. Its first leader may have crashed between its two commands.
+fn awaits_inline_route(state: &State) -> bool {
+    state.feature_level() >= INLINE_FROM && state.is_unused()
 }
 
 fn report_unknown_level(asked: FeatureLevel, node: BrokerId, knows: FeatureLevel) {
@@ -135,6 +149,14 @@ impl LeaderTerm {
             }
             other => Err(CallError::unexpected(&other)),
         }
+    }
+
+    async fn turn_inline_on(&self) -> Result<(), CallError> {
+        let change = ChangeEntityConfigs {
+            entity: [(EntityKind::Broker, None)].into(),
+            changes: [(InlineConfigs::ENABLE.to_owned(), Some(true.to_string()))].into(),
+        };
+        self.proposer.propose(CommandBody::ChangeEntityConfigs(change)).await.map(drop)
     }
 
     /// Stamps records with the machine's time from now on, when that is not so already.

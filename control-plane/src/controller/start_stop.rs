@@ -432,7 +432,7 @@ impl OpenedController {
 fn check_levels(options: &ControllerOptions, present: FeatureLevel) -> Result<(), StartError> {
     let max = options.feature_level_max;
     AboveLevelMax::check(present, max)?;
-    match options.raise_feature_level_to.filter(|level| *level > max) {
+    match options.first_term.raise_feature_level_to.filter(|level| *level > max) {
         Some(level) => Err(StartError::UnknownFeatureLevel { level, max }),
         None => Ok(()),
     }

@@ -40,8 +40,7 @@ impl ControllerTasks {
             address: options.member_address(),
             peers: options.peers.clone(),
             first_level: options.feature_level_max,
-            raise_to: options.raise_feature_level_to,
-            accept_clock_step_at: options.accept_clock_step_at,
+            wanted: options.first_term,
         };
         let leadership = Leadership::start(parts.clone(), options.clone(), commands);
         let schedule = SnapshotSchedule {

@@ -94,6 +94,10 @@ pub trait MoveControl: JobLeases {
         bytes_max: u64,
     ) -> Result<InlinePage, CallError>;
 
+    /// Waits until the archive has every command so far, or is late. A restore counts the records of a move as missing
+    /// when the archive lacks them.
+    async fn await_archive(&self) -> Result<(), CallError>;
+
     /// Commits an object with the records of inline extents. May be repeated.
     async fn commit_move(&self, command: CommitMerge) -> Result<MergeOutcome, OpError<Fenced>>;
 }
@@ -109,6 +113,10 @@ impl<C: ControlPlane> MoveControl for C {
             QueryResult::InlineExtents(page) => Ok(page),
             other => Err(CallError::unexpected(&other)),
         }
+    }
+
+    async fn await_archive(&self) -> Result<(), CallError> {
+        self.query(Query::AwaitArchive).await.map(drop)
     }
 
     async fn commit_move(&self, command: CommitMerge) -> Result<MergeOutcome, OpError<Fenced>> {

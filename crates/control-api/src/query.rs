@@ -202,6 +202,17 @@ queries! {
         /// The result ends with the extent that reaches this.
         bytes_max: u64,
     } -> InlineExtents;
+
+    /// [`BrokerSessions::has_aliases`](crate::BrokerSessions::has_aliases).
+    36 Aliases {
+        /// A hash of the client's identity.
+        client: u64,
+        /// Whether it gets them, or keeps them for longer.
+        are_needed: bool,
+    } -> Aliases;
+
+    /// [`MoveControl::await_archive`](crate::MoveControl::await_archive).
+    37 AwaitArchive -> Applied;
 }
 
 wire_messages! {
@@ -266,4 +277,6 @@ wire_messages! {
     28 StoreProof(claim: Option<(u64, u64)>);
     /// To [`Query::InlineExtents`].
     29 InlineExtents(page: InlinePage);
+    /// To [`Query::Aliases`].
+    30 Aliases(are_shown: bool);
 }

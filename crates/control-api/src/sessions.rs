@@ -94,6 +94,10 @@ pub trait BrokerSessions: Send + Sync + 'static {
     /// Renews the broker's session. `Err(Refused(Fenced))`: its epoch is over.
     async fn renew_session(&self, author: BrokerAuthor) -> Result<Session, OpError<Fenced>>;
 
+    /// Whether brokers show their aliases to a client. Only the leader's memory has this, so that all brokers agree
+    /// without a command. Needs feature level 11.
+    async fn has_aliases(&self, client: u64, are_needed: bool) -> Result<bool, CallError>;
+
     /// Removes the broker from the metadata that clients see; it can still commit.
     async fn drain_broker(&self, author: BrokerAuthor) -> Result<(), CallError>;
 
@@ -173,6 +177,13 @@ impl<C: ControlPlane> BrokerSessions for C {
         match self.query(Query::RenewSession(author)).await? {
             QueryResult::Session(result) => result.map_err(OpError::Refused),
             other => Err(CallError::unexpected(&other).into()),
+        }
+    }
+
+    async fn has_aliases(&self, client: u64, are_needed: bool) -> Result<bool, CallError> {
+        match self.query(Query::Aliases { client, are_needed }).await? {
+            QueryResult::Aliases(are_shown) => Ok(are_shown),
+            other => Err(CallError::unexpected(&other)),
         }
     }
 

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use ottla_control_plane::controller::data_dir::DataDirectory;
 use ottla_control_plane::controller::{
-    ArchiveOptions, BucketOptions, CondemnedDelay, Controller, ControllerOptions, OpenedController,
-    StartError,
+    ArchiveOptions, BucketOptions, CondemnedDelay, Controller, ControllerOptions, FirstTermOptions,
+    OpenedController, StartError,
 };
 use ottla_control_plane::limits::{LOCK_PAUSE, LOCK_WAIT_MAX};
 use ottla_env::disk::Disk;
@@ -167,9 +167,11 @@ fn controller_options(
     controller.address = Some(rpc.address.clone());
     controller.voters = options.cluster.controllers.iter().cloned().collect();
     controller.peers = Some(rpc.peers.clone());
-    let raise_to = options.controller.raise_feature_level_to;
-    controller.raise_feature_level_to = raise_to.map(FeatureLevel);
-    controller.accept_clock_step_at = options.controller.accept_clock_step_at;
+    controller.first_term = FirstTermOptions {
+        raise_feature_level_to: options.controller.raise_feature_level_to.map(FeatureLevel),
+        inline_in_new_cluster: options.controller.inline_in_new_cluster,
+        accept_clock_step_at: options.controller.accept_clock_step_at,
+    };
     controller.disk = disk;
     controller
 }

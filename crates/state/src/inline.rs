@@ -5,14 +5,20 @@ use std::sync::Arc;
 use bytes::Bytes;
 use ottla_control_api::{InlineConfigs, InlineExtent, InlinePage};
 use ottla_format::state::ExtentLocation;
-use ottla_model::{Offset, PartitionId};
+use ottla_model::{BrokerEpoch, Offset, PartitionId};
 
 use super::State;
 use crate::limits::EXTENT_PAGE_INLINE_BYTES_MAX;
 use crate::semantics::EXTENT_INLINE_OVERHEAD_BYTES;
 
 impl State {
-    /// Whether an operator has turned the inline route on.
+    /// Whether no broker has ever registered, and no config is set.
+    pub fn is_unused(&self) -> bool {
+        self.next_broker_epoch() == BrokerEpoch(1)
+            && self.entity_configs.entry().is_none_or(|configs| configs.is_empty())
+    }
+
+    /// Whether the inline route is on.
     pub fn is_inline_enabled(&self) -> bool {
         self.entity_configs.entry().is_some_and(|configs| InlineConfigs::new(configs).is_enabled)
     }

@@ -68,6 +68,8 @@ impl State {
             Query::RenewSession(_)
             | Query::Quorum
             | Query::ProveStore
+            | Query::Aliases { .. }
+            | Query::AwaitArchive
             | Query::Condemned { .. }
             | Query::ReportMissing(_)
             | Query::TakeMissingObjects => return None,

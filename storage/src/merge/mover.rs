@@ -152,6 +152,7 @@ async fn commit(
     (origin, object): (ObjectOrigin, MergedObject),
 ) -> Result<(), MergeError> {
     let bytes = object.bytes();
+    control.await_archive().await?;
     let command = merger.upload_output(lease, origin, object).await?;
     let deadline = Instant::now() + MERGE_COMMIT_TIME;
     retry(&merger.parts.random, Some(deadline), || control.commit_move(command.clone())).await?;

@@ -1,6 +1,7 @@
 //! The inline route: records become durable in the Raft log, and are moved into objects.
 
 use anyhow::{Result, ensure};
+use ottla_tests::cluster::Cluster;
 use ottla_tests::ottla::Ottla;
 use ottla_tests::real_clients::{IDEMPOTENT, RealClients};
 use ottla_tests::wait::{SOON, Wait};
@@ -73,12 +74,36 @@ async fn nothing_is_lost_or_doubled_while_routes_change_and_nodes_are_killed() -
     Ok(())
 }
 
+/// Writes three batches to an empty partition.
+async fn produce_small(node: &Ottla, name: &str) -> Result<()> {
+    for offset in 0..3 {
+        let batch = topic::batch(&[format!("record {offset}")], 1_000, None)?;
+        let request = topic::produce_request(name, 0, batch);
+        ensure!(topic::produce_one(&node.bootstrap(), &request).await? == (0, offset));
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_new_cluster_writes_inline_from_its_first_record_on() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("cluster-new-inline")?;
+    let mut cluster = Cluster::new(&scratch, 3, &ZONES, None)?.with_inline_route();
+    cluster.start().await?;
+    topic::create(&cluster.brokers[0].bootstrap(), "small", 1).await?;
+    produce_small(&cluster.brokers[0], "small").await?;
+    let [inline, objects] = ["inline", "object"].map(|route| routed(&cluster.brokers, route));
+    ensure!(inline.await? > 0.0 && objects.await? == 0.0);
+    scratch.done();
+    Ok(())
+}
+
 #[tokio::test]
 async fn a_single_node_on_a_directory_writes_inline_from_feature_level_11_on() -> Result<()> {
     ottla_tests::isolate!(Light, "kcat");
     const LEVEL_MAX: &str = "OTTLA__NODE__FEATURE_LEVEL_MAX";
     let scratch = Scratch::new("node-inline")?;
-    let mut node = Ottla::new(&scratch, "node")?.env(LEVEL_MAX, "10");
+    let mut node = Ottla::new(&scratch, "node")?.with_inline_route().env(LEVEL_MAX, "10");
     node.start().await?;
     let refused = topic::set_config(&node.bootstrap(), None, ENABLE, "true").await;
     let refused = format!("{refused:?}");
@@ -88,14 +113,16 @@ async fn a_single_node_on_a_directory_writes_inline_from_feature_level_11_on() -
     node.set_env("OTTLA__CONTROLLER__RAISE_FEATURE_LEVEL_TO", "11");
     node.start().await?;
     node.until_logged(&["the cluster has a new feature level"]).await?;
+    topic::create(&node.bootstrap(), "before", 1).await?;
+    produce_small(&node, "before").await?;
+    let inline = routed(std::slice::from_ref(&node), "inline").await?;
+    ensure!(inline == 0.0, "an upgrade has turned the route on");
+    node.stop().await?;
+    node.start().await?;
 
     topic::set_config(&node.bootstrap(), None, ENABLE, "true").await?;
     topic::create(&node.bootstrap(), "small", 1).await?;
-    for offset in 0..3 {
-        let batch = topic::batch(&[format!("record {offset}")], 1_000, None)?;
-        let request = topic::produce_request("small", 0, batch);
-        ensure!(topic::produce_one(&node.bootstrap(), &request).await? == (0, offset));
-    }
+    produce_small(&node, "small").await?;
     let alone = std::slice::from_ref(&node);
     ensure!(routed(alone, "inline").await? > 0.0 && routed(alone, "object").await? == 0.0);
     let inline = topic::read(&node.bootstrap(), "small", 0).await?;

@@ -1,6 +1,7 @@
 //! Three controllers and stateless brokers as processes: clients do not notice when one of them is
 //! killed or stopped.
 
+mod aliases;
 mod balanced;
 mod drain;
 mod every_library;

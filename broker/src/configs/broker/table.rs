@@ -345,7 +345,8 @@ const OTHER_CONFIGS: &[BrokerConfig] = &[
         InlineConfigs::ENABLE,
         BOOLEAN,
         "false",
-        "Lets small batches become durable in the controllers' Raft log, without an upload.",
+        "Lets small batches become durable in the controllers' Raft log, without an upload. \
+         A new cluster sets it.",
     ),
     live("ottla.merge.paused", BOOLEAN, "false", "Pauses the merge of objects on all compactors."),
     live(

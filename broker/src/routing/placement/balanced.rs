@@ -23,7 +23,12 @@ const _: () = assert!(FIRST_ID + (IDS as i32) < i32::MAX / 2);
 
 /// The id of the virtual broker at an address. Two addresses with one id are one broker, which is still correct.
 pub(crate) fn virtual_id(address: &HostPort) -> BrokerId {
-    let hash = RendezvousKey::new(address.to_string().into_bytes()).weight(BrokerId(0));
+    numbered_id(address, 0)
+}
+
+/// The same for one of several virtual brokers at an address.
+pub(crate) fn numbered_id(address: &HostPort, number: i32) -> BrokerId {
+    let hash = RendezvousKey::new(address.to_string().into_bytes()).weight(BrokerId(number));
     BrokerId(FIRST_ID + (hash % IDS) as i32)
 }
 

@@ -1,8 +1,9 @@
 //! Produce: checks batches, and appends the valid ones to the write path's buffer.
 //!
 //! Bytes are stored as received. One invalid partition never fails another. Before the append, only the check of
-//! compressed records waits. Batches are stored in the order in which their calls return.
+//! compressed records and the refusal of a blocked producer wait. Batches are stored in the order in which their calls return.
 
+mod blocked;
 mod check;
 
 pub use check::BatchRejection;
@@ -23,7 +24,8 @@ use tokio::time::Instant;
 use super::{AclOperation, Caller, ClientChannel, PartitionsOf, Service, TopicKey};
 use crate::limits;
 use crate::routing::cut_off::CutOffBrokers;
-use crate::routing::libraries::FollowedRefusals;
+use crate::routing::libraries::{FollowedRefusals, is_librdkafka};
+use crate::routing::producer_window::SharedWindow;
 use crate::routing::route::LeaderEndpoint;
 use crate::service_error::{NamedBy, ServiceError, ServiceErrorKind as Kind};
 use crate::stop::StopPhase;
@@ -58,6 +60,8 @@ pub struct PendingProduce {
     topics: Vec<PartitionsOf<NamedBy, Result<AppendedBatch, BatchRejection>>>,
     ticket: AppendTicket,
     counted: CountedProduce,
+    /// The window that learns the time since its arrival.
+    window: Option<(SharedWindow, Instant)>,
     cut_off: CutOffBrokers,
     /// The brokers that its rejections name.
     leaders: Vec<LeaderEndpoint>,
@@ -123,7 +127,11 @@ impl Service {
             check::check_transaction(self.access(caller), &topics, params.transactional_id);
         let terms =
             check::BatchTerms { acks, allows_zstd, departures: departures.as_ref(), transaction };
-        let checked = check::check_batches(self, caller, topics, terms).await;
+        let mut checked = check::check_batches(self, caller, topics, terms).await;
+        let is_watched = acks == -1 && is_librdkafka(&caller.software.name);
+        if is_watched {
+            blocked::refuse_blocked(&self.context, caller, channel, &mut checked).await;
+        }
         let leaders = departures.map_or_else(Vec::new, |departures| {
             let batches = checked.iter().flat_map(|topic| &topic.partitions);
             let hints = batches.filter_map(|(_, batch)| batch.as_ref().err()?.leader);
@@ -150,6 +158,8 @@ impl Service {
         }
         // Before the append: the write path reads the count when it gets the batches.
         let counted = CountedProduce::new(channel.pending_produces.clone());
+        let window =
+            (is_watched && !batches.is_empty()).then(|| (channel.window.clone(), params.arrival));
         let ticket = self.context.writer().append(AppendRequest {
             arrival: params.arrival,
             timeout: if acks == -1 { params.timeout } else { limits::UNTIMED_PRODUCE_MAX },
@@ -161,7 +171,7 @@ impl Service {
             batches,
         });
         let (view, cut_off) = (self.context.view.clone(), self.context.placements.cut_off.clone());
-        PendingProduce { view, topics, ticket, counted, cut_off, leaders }
+        PendingProduce { view, topics, ticket, counted, window, cut_off, leaders }
     }
 
     /// The number of partitions of a topic that the caller writes, if it exists.
@@ -217,13 +227,16 @@ impl PendingProduce {
     /// Waits until all batches are decided, the time-out is over, or the broker is cut off. Returns the outcomes of
     /// each topic, in the order of the request.
     pub async fn outcomes(self) -> Vec<Vec<ProduceOutcome>> {
-        let Self { view, topics, ticket, counted, cut_off, .. } = self;
+        let Self { view, topics, ticket, counted, window, cut_off, .. } = self;
         let outcomes = tokio::select! {
             biased;
             outcomes = ticket => outcomes,
             () = cut_off.until_cut_off() => Vec::new(),
         };
         drop(counted);
+        if let Some((window, arrival)) = window {
+            window.lock().note_response(arrival.elapsed());
+        }
         let mut outcomes = outcomes.into_iter();
         let topics = topics.into_iter().map(|topic| {
             let partitions = topic.partitions.into_iter().map(|(index, appended)| {

@@ -120,6 +120,20 @@ async fn the_archive_makes_the_state_and_a_missing_piece_of_it_is_reported() {
 
 /// The archived state may need the object: a control plane that is rebuilt from it would lack the records.
 #[tokio::test(flavor = "multi_thread")]
+async fn a_move_waits_for_the_archive_whatever_its_interval() {
+    let (folder, store) = (tempfile::tempdir().unwrap(), ottla_object_io::memory());
+    let hour = Duration::from_secs(3_600);
+    let controller = start_archiving(options(folder.path()), &store, hour).await;
+    for nonce in 1..=2 {
+        commit_many(&controller, nonce, 5).await;
+        let applied = controller.state().applied();
+        controller.api().await_archive().await.unwrap();
+        assert!(whole_archive(&store, &controller).await.next > applied.0);
+    }
+    controller.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn no_object_is_deleted_whose_condemnation_is_not_archived() {
     let (folder, store) = (tempfile::tempdir().unwrap(), ottla_object_io::memory());
     let faults = FaultStore::new(Arc::clone(&store), Random::seeded(1));

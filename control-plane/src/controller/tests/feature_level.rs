@@ -23,7 +23,7 @@ async fn started_up_to(
 ) -> Result<FeatureLevel, StartError> {
     let mut options = options(folder);
     options.feature_level_max = max;
-    options.raise_feature_level_to = wish;
+    options.first_term.raise_feature_level_to = wish;
     let controller = start(options).await?;
     let level = controller.state().feature_level();
     controller.stop().await;

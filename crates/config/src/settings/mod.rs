@@ -119,6 +119,9 @@ section! {
         /// refused while a running node does not support the level. A new cluster starts at the
         /// newest level of its first node.
         raise_feature_level_to: Option<u16> = "";
+        /// Turn the inline route on when this controller founds a cluster. It has no effect on an
+        /// existing cluster: change the broker config `ottla.inline.enable` there.
+        inline_in_new_cluster: bool = "true";
         /// Step the cluster's replicated time, which stamps records, to the wall clock, forward or
         /// backward. Set it to the current Unix time in seconds (`date +%s` on a machine with a
         /// correct clock); a start within the following day applies it. Use it to repair a cluster

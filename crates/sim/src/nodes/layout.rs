@@ -32,9 +32,13 @@ pub const UNTAGGED: &str = "sim";
 /// The delivery time-out of producers: librdkafka's default, and one that outages of a run exceed.
 pub const DELIVERY_TIMEOUTS: [Duration; 2] = [Duration::from_secs(300), Duration::from_secs(15)];
 
+/// The variable that gives a new cluster the inline route.
+pub const INLINE_IN_NEW_CLUSTER: &str = "OTTLA__CONTROLLER__INLINE_IN_NEW_CLUSTER";
+
 /// Settings of all nodes: merges and a sweep with short delays, so that a run sees their ends, and
-/// an endpoint and credentials that nobody uses.
-const SETTINGS: [(&str, &str); 9] = [
+/// an endpoint and credentials that nobody uses. The operator of a run turns the inline route on.
+const SETTINGS: [(&str, &str); 10] = [
+    (INLINE_IN_NEW_CLUSTER, "false"),
     ("OTTLA__MERGE__INTERVAL", "1s"),
     ("OTTLA__MERGE__AGE", "2s"),
     ("OTTLA__SWEEP__INTERVAL", "5s"),

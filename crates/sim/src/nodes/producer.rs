@@ -344,7 +344,7 @@ impl Producer {
 }
 
 /// Converts a response's error code to a result of the write path.
-fn outcome(error_code: i16, base_offset: i64) -> AppendResult {
+pub fn outcome(error_code: i16, base_offset: i64) -> AppendResult {
     match error_code {
         0 => Ok(BatchOutcome::Appended {
             base_offset: Offset(base_offset),

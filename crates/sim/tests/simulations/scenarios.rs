@@ -41,3 +41,8 @@ fn clients_behind_load_balancers_do_not_notice_which_brokers_serve_them() {
 fn inline_records_keep_their_order_and_reach_the_bucket() {
     assert_rules_hold(Subject::Inline);
 }
+
+#[test]
+fn a_blocked_producer_sees_the_same_aliases_at_every_broker() {
+    assert_rules_hold(Subject::Aliases);
+}

@@ -93,7 +93,8 @@ fn answer_as_leader(state: &State, query: &Query) -> Result<QueryResult, CallErr
             let (cluster, session_ms) = (state.cluster(), SESSION_MS);
             Ok(QueryResult::Session(Ok(Session { cluster, session_ms, controllers: Vec::new() })))
         }
-        Query::ReportMissing(_) => Ok(QueryResult::Applied(state.applied())),
+        Query::ReportMissing(_) | Query::AwaitArchive => Ok(QueryResult::Applied(state.applied())),
+        Query::Aliases { are_needed, .. } => Ok(QueryResult::Aliases(*are_needed)),
         Query::Quorum => Ok(QueryResult::Quorum(quorum(state.applied().0))),
         _ => Err(CallError::Internal(format!("only a controller answers {query:?}"))),
     }

@@ -102,6 +102,8 @@ fn queries() -> Vec<Query> {
         Query::AbsentBrokers,
         Query::ProveStore,
         Query::InlineExtents { after: Some((PARTITION, Offset(40))), bytes_max: 1 << 20 },
+        Query::Aliases { client: u64::MAX, are_needed: true },
+        Query::AwaitArchive,
     ]
 }
 
@@ -209,6 +211,7 @@ fn group_results() -> Vec<QueryResult> {
             }],
             has_more: true,
         }),
+        QueryResult::Aliases(true),
     ]
 }
 

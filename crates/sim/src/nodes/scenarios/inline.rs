@@ -8,7 +8,7 @@ use ottla_telemetry::Metrics;
 use super::steps::{HARM_MS, small_cluster};
 use super::{RuleDefect, Scenario};
 use crate::nodes::failures::RETURN_MS_MAX;
-use crate::nodes::layout::{ClientSet, Layout};
+use crate::nodes::layout::{ClientSet, INLINE_IN_NEW_CLUSTER, Layout};
 use crate::nodes::world::World;
 use crate::protocol::checker::Violation;
 
@@ -53,12 +53,24 @@ pub(super) const SCENARIOS: &[Scenario] = &[
         run: World::restore_inline_records,
         defect: None,
     },
+    Scenario {
+        name: "inline_in_new_cluster",
+        layout: founded_with_route,
+        run: World::keep_switch_of_new_cluster,
+        defect: None,
+    },
 ];
 
 /// Producers have large batches among their small ones.
 fn mixed_sizes() -> Layout {
     let mut layout = small_cluster(3, ClientSet::Producers);
     layout.clients[0].has_large_batches = true;
+    layout
+}
+
+fn founded_with_route() -> Layout {
+    let mut layout = mixed_sizes();
+    layout.servers.iter_mut().for_each(|server| server.set((INLINE_IN_NEW_CLUSTER, "true")));
     layout
 }
 
@@ -178,6 +190,25 @@ impl World {
         self.until_all_progress(RETURN_MS_MAX)?;
         self.shared.is_archive_failing.store(false, Ordering::SeqCst);
         self.until_inline()?;
+        self.end_with_move()
+    }
+
+    /// A new cluster has the route. No later leader turns it on again.
+    fn keep_switch_of_new_cluster(&mut self) -> Result<(), Violation> {
+        self.owner.expect_inline();
+        self.begin()?;
+        self.within(HARM_MS, "no inline flush is committed", |world| {
+            world.flushes("committed") > 0
+        })?;
+        self.set_inline(false, InlineConfigs::DEFAULT.broker_rate);
+        self.pass(SWITCHED_MS)?;
+        let controllers = self.servers.iter_mut().filter(|server| server.is_controller());
+        controllers.for_each(|controller| controller.kill(false));
+        self.start_all();
+        self.until_all_progress(RETURN_MS_MAX)?;
+        if self.leaders_state().is_none_or(|state| state.is_inline_enabled()) {
+            return Err("I-ACK: a later leader has turned the inline route on".to_owned());
+        }
         self.end_with_move()
     }
 

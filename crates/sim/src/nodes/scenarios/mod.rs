@@ -10,6 +10,7 @@
 
 #![allow(clippy::print_stdout, reason = "the caller reads the findings")]
 
+mod aliases;
 mod balanced;
 mod client_view;
 mod copies;
@@ -56,6 +57,8 @@ pub enum Subject {
     Balanced,
     /// The inline route.
     Inline,
+    /// Producers that need more requests in flight.
+    Aliases,
 }
 
 struct Scenario {
@@ -67,7 +70,7 @@ struct Scenario {
 }
 
 impl Subject {
-    const ALL: [Self; 8] = [
+    const ALL: [Self; 9] = [
         Self::Copies,
         Self::Restores,
         Self::HalfBroken,
@@ -76,6 +79,7 @@ impl Subject {
         Self::Rights,
         Self::Balanced,
         Self::Inline,
+        Self::Aliases,
     ];
 
     fn scenarios(self) -> &'static [Scenario] {
@@ -88,6 +92,7 @@ impl Subject {
             Self::Rights => rights::SCENARIOS,
             Self::Balanced => balanced::SCENARIOS,
             Self::Inline => inline::SCENARIOS,
+            Self::Aliases => aliases::SCENARIOS,
         }
     }
 }

@@ -99,6 +99,8 @@ pub enum RuleDefect {
     MoveDoublesBatch,
     /// A leader does not notice that its writes to the archive fail.
     ArchiveFailureHidden,
+    /// Only the connection that has seen a blocked producer knows of its aliases.
+    AliasesNotShared,
 }
 
 /// Whether the scenario's fault has begun. Some defects would break the cluster before it, in another way.
@@ -192,6 +194,9 @@ impl ControlPlane for BrokenRule {
         match (self.defect, query) {
             (RuleDefect::ViewNotAwaited, Query::Applied) => {
                 Ok(QueryResult::Applied(AppliedIndex(0)))
+            }
+            (RuleDefect::AliasesNotShared, Query::Aliases { are_needed, .. }) => {
+                Ok(QueryResult::Aliases(are_needed))
             }
             (RuleDefect::SessionAssumed, renewal @ Query::RenewSession(_)) => {
                 self.renew_or_assume(renewal).await
