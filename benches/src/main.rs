@@ -23,12 +23,13 @@
 //! | `start` | until ready: empty, and with 10,000 partitions |
 //! | `groups` | commits, joins of many members, and members that die |
 //! | `admin` | creation and metadata of 10,000 partitions, configs of 1,000 topics |
-//! | `clients` | producers of ten client libraries, with their defaults and with the settings of `docs/clients.md` |
+//! | `clients` | producers of ten client libraries on three nodes: throughput, latency and cost; then `classes` |
+//! | `classes` | latency and cost of each write class, against the rate |
 //! | `untuned` | producers with default settings on the inline route: three nodes on a slow store, and one on a directory |
 //! | `cluster` | three nodes of each, Ottla's on an S3 server: throughput, traffic between nodes, latency |
 //! | `remote` | latency and objects of such a cluster on a store as slow as a remote one |
 //!
-//! `make bench CLUSTER=1` runs the last two. They, `clients` and `untuned` are not in a run that names no case.
+//! `make bench CLUSTER=1` runs the last two. They, `clients`, `classes` and `untuned` are not in a run that names no case.
 //!
 //! `groups` starts this program again as `ottla-benches members …`, to have members that it can kill.
 //!
@@ -53,6 +54,7 @@ mod results;
 mod side;
 mod spread;
 mod targets;
+mod three_zones;
 mod traffic;
 
 use std::{env, mem};
@@ -106,6 +108,7 @@ async fn main() -> Result<()> {
             print_results(&saved);
             Ok(())
         }
+        Some("publish") if named[1..] == ["clients"] => publish::clients::run(&root),
         Some("publish") => publish::run(&root),
         Some(_) => measure(&named).await,
         None => measure(&DEFAULT_CASES.map(str::to_owned)).await,
@@ -122,7 +125,9 @@ async fn measure(cases: &[String]) -> Result<()> {
     };
     let provenance = Provenance::of(&bench).await?;
     let mut results = Vec::new();
-    for case in cases {
+    let names = |name: &str| cases.iter().any(|case| case == name);
+    let classes = (names("clients") && !names("classes")).then(|| "classes".to_owned());
+    for case in cases.iter().chain(&classes) {
         let begin = Instant::now();
         run_case(&mut bench, case).await.with_context(|| format!("case {case}"))?;
         let result = CaseResult {
@@ -154,11 +159,12 @@ async fn run_case(bench: &mut Bench, case: &str) -> Result<()> {
         "groups" => cases::groups::run(bench).await,
         "admin" => cases::admin::run(bench).await,
         "clients" => cases::clients::run(bench).await,
+        "classes" => cases::classes::run(bench).await,
         "untuned" => cases::untuned::run(bench).await,
         "cluster" => cases::cluster::run(bench).await,
         "remote" => cases::remote::run(bench).await,
         _ => bail!(
-            "there is no case {case}; there are {}, clients, untuned, cluster and remote",
+            "there is no case {case}; there are {}, clients, classes, untuned, cluster and remote",
             DEFAULT_CASES.join(", ")
         ),
     }

@@ -297,6 +297,14 @@ pub const UNTUNED_POLL: [(i32, [Measure; 2]); 3] = [
 /// The PUTs of all nodes during the first of these.
 pub const UNTUNED_PUTS: Measure =
     measure("Untuned librdkafka, 1 partition: PUTs", "per second", Target::None);
+/// The same streams on the object route, by their partitions.
+pub const BULK_POLL: [(i32, Measure); 3] = [
+    (1, measure("Untuned librdkafka, bulk, 1 partition: p99", "ms", AtMost(2_000.0))),
+    (16, measure("Untuned librdkafka, bulk, 16 partitions: p99", "ms", AtMost(2_000.0))),
+    (256, measure("Untuned librdkafka, bulk, 256 partitions: p99", "ms", AtMost(2_000.0))),
+];
+/// Four producers at full speed, on a standard topic.
+pub const BULK_INLINE: Measure = measure("Bulk producers: bytes that go inline", "%", AtMost(2.0));
 /// `kafka-producer-perf-test`, asked for 10,000 records a second. Its p99 should be Kafka's at most.
 pub const UNTUNED_JAVA: [Measure; 2] = [
     measure("Untuned Java, asked for 10,000 records/s", "records/s", AtLeast(9_900.0)),

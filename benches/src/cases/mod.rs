@@ -2,6 +2,7 @@
 
 pub mod admin;
 pub mod apply;
+pub mod classes;
 pub mod clients;
 pub mod cluster;
 pub mod codecs;

@@ -1,25 +1,24 @@
-//! Producers with their default settings. Ottla has the inline route on, and a store as slow as a remote one.
-//!
-//! Three nodes of Kafka have three replicas of each partition, as in [`cluster`](super::cluster). Records have 100 bytes.
+//! Producers with their default settings, on [three nodes](crate::three_zones) and on one. Records have 100 bytes.
 
 use std::time::Duration;
 
 use anyhow::{Context, Result};
 use ottla_benches::latency::{Stream, synchronous};
-use ottla_benches::produce::Load;
-use ottla_tests::cluster::Cluster;
-use ottla_tests::kafka::Kafka;
 use ottla_tests::kafka_tools::KafkaTools;
-use ottla_tests::versitygw::Versitygw;
-use ottla_tests::{Scratch, remote_store, topic};
+use ottla_tests::{Scratch, topic};
 use tokio::task::block_in_place;
 use tokio::time::Instant;
 
-use super::cluster::{IN_TWO_ZONES, ZONES};
+use super::cluster::IN_TWO_ZONES;
 use crate::Bench;
-use crate::side::{Side, WARM_UP, WARM_UP_RECORDS};
-use crate::targets::{INLINE_SYNCHRONOUS, LOW_LATENCY, UNTUNED_JAVA, UNTUNED_POLL, UNTUNED_PUTS};
+use crate::side::Side;
+use crate::targets::{
+    BULK_INLINE, BULK_POLL, INLINE_SYNCHRONOUS, LOW_LATENCY, UNTUNED_JAVA, UNTUNED_POLL,
+    UNTUNED_PUTS,
+};
+use crate::three_zones::ThreeZones;
 
+const ROUTE_BYTES: &str = "ottla_produce_route_bytes_total";
 const RECORD_BYTES: usize = 100;
 const STREAM_RATE: f64 = 200.0;
 /// 15 seconds.
@@ -37,21 +36,17 @@ pub async fn run(bench: &mut Bench) -> Result<()> {
         for side in bench.sides_in(run) {
             println!("untuned, run {run} of {}", bench.runs);
             let scratch = Scratch::new(&format!("bench-untuned-{}", side.name()))?;
-            if side == Side::Kafka {
-                let nodes = Kafka::start_cluster(&scratch, ZONES.len()).await?;
-                let addresses: Vec<String> = nodes.iter().map(Kafka::bootstrap).collect();
-                measure_cluster(bench, side, &addresses.join(","), None).await?;
-            } else {
-                let s3 = Versitygw::start_new(&scratch).await?;
-                let proxy = remote_store::start(&s3, run).await?;
-                let cluster = side.cluster(&scratch, &ZONES, &s3)?;
-                let mut cluster = cluster.env("OTTLA__OBJECT_STORE__ENDPOINT", &proxy.endpoint());
-                cluster.start().await?;
-                for broker in &cluster.brokers {
-                    turn_inline_on(&broker.bootstrap()).await?;
-                }
-                measure_cluster(bench, side, &cluster.bootstrap(), Some(&cluster)).await?;
+            let servers = ThreeZones::start(side, &scratch, run).await?;
+            if side != Side::Kafka {
+                let routed = |route| servers.total(ROUTE_BYTES, ("route", route));
+                let (inline, objects) = (routed("inline").await?, routed("object").await?);
+                bench.report.add(BULK_INLINE, side, 100.0 * inline / (inline + objects));
             }
+            measure_cluster(bench, side, &servers).await?;
+            if side != Side::Kafka {
+                measure_objects(bench, side, &servers.bootstrap()).await?;
+            }
+            drop(servers);
             scratch.done();
             measure_node(bench, side).await?;
         }
@@ -59,39 +54,44 @@ pub async fn run(bench: &mut Bench) -> Result<()> {
     Ok(())
 }
 
-/// The broker that gets the request follows at once.
-async fn turn_inline_on(bootstrap: &str) -> Result<()> {
-    topic::set_config(bootstrap, None, "ottla.inline.enable", "true").await
+fn stream(topic: &str, partitions: i32) -> Stream<'_> {
+    Stream {
+        partitions,
+        record_bytes: RECORD_BYTES,
+        has_default_linger: true,
+        warm_up_for: STREAM_WARM_UP,
+        client_ids: IN_TWO_ZONES,
+        ..Stream::of(topic, STREAM_RECORDS, STREAM_RATE)
+    }
 }
 
-async fn measure_cluster(
-    bench: &mut Bench,
-    side: Side,
-    bootstrap: &str,
-    ottla: Option<&Cluster>,
-) -> Result<()> {
-    let load = Load::of(WARM_UP, WARM_UP_RECORDS);
-    topic::create(bootstrap, WARM_UP, load.partitions).await?;
-    block_in_place(|| load.run(bootstrap))?;
-    // The store shares its disk with the Raft logs: its writeback would stall their fsync for 200 ms.
-    block_in_place(rustix::fs::sync);
+/// The streams again, on `bulk` topics.
+async fn measure_objects(bench: &mut Bench, side: Side, bootstrap: &str) -> Result<()> {
+    for (partitions, measure) in BULK_POLL {
+        let name = format!("bulk-{partitions}");
+        topic::create(bootstrap, &name, partitions).await?;
+        topic::set_config(bootstrap, Some(&name), "ottla.write.class", "bulk").await?;
+        // Aliases belong to a client id.
+        let producer = format!("{name},{}", IN_TWO_ZONES[0]);
+        let client_ids = [&*producer, IN_TWO_ZONES[1]];
+        let stream = Stream { client_ids, ..stream(&name, partitions) };
+        let latencies = block_in_place(|| stream.run(bootstrap))?;
+        bench.report.add(measure, side, latencies.consumed.quantile_ms(0.99));
+    }
+    Ok(())
+}
 
+async fn measure_cluster(bench: &mut Bench, side: Side, servers: &ThreeZones) -> Result<()> {
+    let bootstrap = &servers.bootstrap();
+    let puts = || servers.total("ottla_objectstore_requests_total", ("op", "put"));
     for (partitions, measures) in UNTUNED_POLL {
         let name = format!("stream-{partitions}");
         topic::create(bootstrap, &name, partitions).await?;
-        let stream = Stream {
-            partitions,
-            record_bytes: RECORD_BYTES,
-            has_default_linger: true,
-            warm_up_for: STREAM_WARM_UP,
-            client_ids: IN_TWO_ZONES,
-            ..Stream::of(&name, STREAM_RECORDS, STREAM_RATE)
-        };
-        let (before, begin) = (puts(ottla).await?, Instant::now());
-        let latencies = block_in_place(|| stream.run(bootstrap))?;
+        let (before, begin) = (puts().await?, Instant::now());
+        let latencies = block_in_place(|| stream(&name, partitions).run(bootstrap))?;
         bench.add_latencies(measures, side, &latencies.consumed);
-        if ottla.is_some() && partitions == 1 {
-            let rate = (puts(ottla).await? - before) / begin.elapsed().as_secs_f64();
+        if side != Side::Kafka && partitions == 1 {
+            let rate = (puts().await? - before) / begin.elapsed().as_secs_f64();
             bench.report.add(UNTUNED_PUTS, side, rate);
         }
     }
@@ -111,25 +111,11 @@ async fn measure_cluster(
 async fn measure_node(bench: &mut Bench, side: Side) -> Result<()> {
     let running = side.start().await?;
     let bootstrap = running.server.bootstrap();
-    if side != Side::Kafka {
-        turn_inline_on(&bootstrap).await?;
-    }
     running.create("synchronous", 1).await?;
     let latencies = block_in_place(|| synchronous(&bootstrap, "synchronous", SYNCHRONOUS_RECORDS))?;
     bench.report.add(INLINE_SYNCHRONOUS, side, latencies.quantile_ms(0.5));
     running.end();
     Ok(())
-}
-
-/// The PUTs of all nodes so far.
-async fn puts(cluster: Option<&Cluster>) -> Result<f64> {
-    let mut puts = 0.0;
-    for node in
-        cluster.iter().flat_map(|cluster| cluster.controllers.iter().chain(&cluster.brokers))
-    {
-        puts += node.scrape().await?.sum("ottla_objectstore_requests_total", &[("op", "put")]);
-    }
-    Ok(puts)
 }
 
 /// The number in front of the last `unit` in a tool's output.

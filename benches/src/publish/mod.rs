@@ -4,6 +4,8 @@
 //! all of its rows, won or lost, or not at all ([`check`]). Targets and the baseline are never published.
 //! No file changes before all pages are rendered.
 
+pub mod clients;
+mod curves;
 mod plot;
 mod regions;
 #[cfg(test)]

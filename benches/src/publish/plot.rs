@@ -19,8 +19,8 @@ const LABEL_WIDTH: f64 = 44.0;
 const SCALE_WIDTH: f64 = 260.0;
 const BAR_HEIGHT: f64 = 14.0;
 
-const INK: &str = "#1f2328";
-const FAINT_INK: &str = "#59636e";
+pub const INK: &str = "#1f2328";
+pub const FAINT_INK: &str = "#59636e";
 /// Orange and blue, which colour-blind readers can tell apart.
 const SIDES: [(&str, &str); 2] = [("Kafka", "#e69f00"), ("Ottla", "#56a0e0")];
 
