@@ -67,6 +67,9 @@ pub const FIXED_KEY_ATTEMPTS_MAX: u32 = 7;
 /// The rounds in which a check repeats a concurrent create that the store refuses for now.
 pub const CHECK_CREATE_ROUNDS_MAX: u32 = 5;
 
+/// A request body of this length fits a socket's buffer, so it is sent whole although the store does not read it.
+pub const BUFFERED_BODY_BYTES_MAX: u64 = 8 << 10;
+
 /// The largest payload whose checksum is computed on a serving thread: a tenth of a millisecond with MD5.
 pub const CHECKSUM_INLINE_BYTES_MAX: u64 = 64 << 10;
 

@@ -89,6 +89,15 @@ impl MockResponse {
         Self::new(status, format!("<Error><Code>{code}</Code><Message>mocked</Message></Error>"))
     }
 
+    /// No response: the mock closes the connection.
+    pub fn closed() -> Self {
+        Self::new(0, "")
+    }
+
+    pub(super) fn is_closed(&self) -> bool {
+        self.status == 0
+    }
+
     /// The same with one more header.
     #[must_use]
     pub fn with_header(mut self, name: &str, value: &str) -> Self {

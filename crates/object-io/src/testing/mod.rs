@@ -113,6 +113,9 @@ async fn serve(stream: TcpStream, state: Arc<Mutex<MockState>>) {
         if !response.delay.is_zero() {
             delay(response.delay).await;
         }
+        if response.is_closed() {
+            return;
+        }
         if stream.write_all(&response.encode(request.method == "HEAD")).await.is_err() {
             return;
         }

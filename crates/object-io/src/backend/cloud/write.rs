@@ -17,7 +17,7 @@ use super::CloudStore;
 use super::checksum::UploadChecksum;
 use crate::backend::classify::WriteFailure;
 use crate::backend::client::checked_path;
-use crate::limits::{CHECKSUM_INLINE_BYTES_MAX, FIXED_KEY_ATTEMPTS_MAX};
+use crate::limits::{BUFFERED_BODY_BYTES_MAX, CHECKSUM_INLINE_BYTES_MAX, FIXED_KEY_ATTEMPTS_MAX};
 use crate::{Payload, StoreError, StoreErrorKind, keys};
 
 impl CloudStore {
@@ -39,6 +39,15 @@ impl CloudStore {
                 Err(WriteFailure::Exists(_)) => return Ok(false),
                 Err(WriteFailure::Conflict(_))
                     if mode == PutMode::Create && self.requests.exists(&path).await =>
+                {
+                    return Ok(false);
+                }
+                // A store can refuse a create at its headers and close the connection. The response to a long body is
+                // then lost in every attempt.
+                Err(WriteFailure::Other(StoreError::OutcomeUnknown { .. }))
+                    if mode == PutMode::Create
+                        && payload.length > BUFFERED_BODY_BYTES_MAX
+                        && self.requests.exists(&path).await =>
                 {
                     return Ok(false);
                 }

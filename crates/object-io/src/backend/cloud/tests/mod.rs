@@ -100,6 +100,17 @@ async fn a_store_that_refuses_concurrent_creates_for_now_conforms() {
 }
 
 #[tokio::test]
+async fn a_long_create_finds_its_key_although_the_store_closes_the_connection() {
+    let (s3, store) = probed().await;
+    let body = Bytes::from(vec![7; 300_000]);
+    assert_eq!(store.put_if_absent("c/archive/log/1", body.clone()).await, Ok(true));
+    s3.intercept(|request| (request.method == "PUT").then(MockResponse::closed));
+    assert_eq!(store.put_if_absent("c/archive/log/1", body.clone()).await, Ok(false));
+    let absent = store.put_if_absent("c/archive/log/2", body).await;
+    assert_eq!(absent.map_err(|error| error.kind()), Err(StoreErrorKind::RetryUnknown));
+}
+
+#[tokio::test]
 async fn a_create_is_repeated_after_a_passing_refusal() {
     for (status, code) in [
         (409, "ConditionalRequestConflict"),
