@@ -3,7 +3,8 @@
 //! Consumers ask after each change of the leader epoch, and when they begin at a committed offset. An end below their
 //! position, or −1, tells them that the log was truncated, and they go back. No log is truncated here, so every epoch
 //! ends at the high watermark, also one from the cluster that a client migrated from. The offset comes from the leader
-//! of the control plane, because this broker's view may be behind the consumer.
+//! of the control plane, because this broker's view may be behind the consumer. For librdkafka, whose position can pass
+//! that offset before the response arrives, the epoch of the records has no end.
 //!
 //! - v2: the client's current leader epoch (KIP-320); any is served. v3: replica id. v4: flexible versions.
 //!

@@ -21,6 +21,7 @@ use super::topics::change_deadline;
 use super::{Access, Caller, PartitionsOf, Service};
 use crate::context::Context;
 use crate::limits;
+use crate::routing::libraries::is_librdkafka;
 use crate::service_error::{NamedBy, ServiceError, ServiceErrorKind as Kind};
 
 /// A place in a partition.
@@ -93,7 +94,8 @@ impl Service {
                 async move {
                     let partition = partition_of(&*topic?, index)?;
                     let bounds = timeout_at(deadline, bounds(&self.context, partition)).await;
-                    Ok(epoch_end(&bounds.unwrap_or(Err(Kind::TimedOut)).map_err(retriable)?, asked))
+                    let bounds = bounds.unwrap_or(Err(Kind::TimedOut)).map_err(retriable)?;
+                    Ok(epoch_end(&bounds, asked, &caller.software.name))
                 }
             };
             // After each change of the brokers, consumers ask for all of their partitions.
@@ -192,8 +194,13 @@ fn retriable(kind: Kind) -> Kind {
 }
 
 /// The epoch of the result, which is never later than the one asked for or that of the records, and its end offset.
-fn epoch_end(bounds: &PartitionBounds, asked: i32) -> (i32, i64) {
+///
+/// librdkafka compares the end with its position at the time of the response, which a fetch in flight may have advanced
+/// beyond the high watermark read here. It would seek back, and drop the records that it has not delivered yet. So for it,
+/// the epoch of the records has no end. A position that really is beyond the log fails its Fetch.
+fn epoch_end(bounds: &PartitionBounds, asked: i32, library: &str) -> (i32, i64) {
     match asked {
+        _ if asked == LEADER_EPOCH.0 && is_librdkafka(library) => (asked, i64::MAX),
         0.. => (asked.min(LEADER_EPOCH.0), bounds.high_watermark.0),
         _ => (-1, -1),
     }
@@ -266,9 +273,20 @@ mod tests {
         let (log_start, high_watermark) = (Offset(7), Offset(40));
         let bounds = PartitionBounds { log_start, high_watermark, last_stable: high_watermark };
         let only = LEADER_EPOCH.0;
-        assert_eq!(epoch_end(&bounds, only), (only, 40));
-        assert_eq!(epoch_end(&bounds, only - 1), (only - 1, 40));
-        assert_eq!(epoch_end(&bounds, only + 1), (only, 40));
-        assert_eq!(epoch_end(&bounds, -1), (-1, -1), "no epoch");
+        assert_eq!(epoch_end(&bounds, only, "apache-kafka-java"), (only, 40));
+        for library in ["apache-kafka-java", "librdkafka"] {
+            assert_eq!(epoch_end(&bounds, only - 1, library), (only - 1, 40));
+            assert_eq!(epoch_end(&bounds, only + 1, library), (only, 40));
+            assert_eq!(epoch_end(&bounds, -1, library), (-1, -1), "no epoch");
+        }
+    }
+
+    #[test]
+    fn librdkafka_cannot_fetch_beyond_the_end_that_it_is_told() {
+        let (log_start, high_watermark) = (Offset(7), Offset(40));
+        let bounds = PartitionBounds { log_start, high_watermark, last_stable: high_watermark };
+        for library in ["librdkafka", "confluent-kafka-python"] {
+            assert_eq!(epoch_end(&bounds, LEADER_EPOCH.0, library), (LEADER_EPOCH.0, i64::MAX));
+        }
     }
 }

@@ -53,7 +53,9 @@ def read(consumer, a):
     deadline = time.monotonic() + 240
     while len(lines) < a.count:
         if time.monotonic() > deadline:
-            raise SystemExit(f"read {len(lines)} of {a.count} records in 240 s")
+            ends = records.ends(lines)
+            gaps = [(p, o) for p, end in ends.items() for o in range(end) if (p, o) not in lines]
+            raise SystemExit(f"read {len(lines)} of {a.count} records in 240 s, up to {ends}, without {gaps[:10]}")
         for m in consumer.consume(min(1000, a.count - len(lines)), timeout=0.5):
             if m.error() is not None:
                 if m.error().code() == KafkaError._PARTITION_EOF:
