@@ -1,6 +1,6 @@
 //! The sled tree.
 
-use std::fs::File;
+use std::fs::{File, TryLockError};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::sync::mpsc;
@@ -38,14 +38,13 @@ fn catch_panic<T>(call: impl FnOnce() -> Result<T, CheckpointError>) -> Result<T
 /// process away.)
 fn wait_until_closed(file: &Path) {
     let Ok(file) = File::open(file) else { return };
-    if file.try_lock().is_ok() {
+    // Closing would not release the lock while a child process that is being spawned shares the file.
+    if file.try_lock().and_then(|()| file.unlock().map_err(TryLockError::Error)).is_ok() {
         return;
     }
     let (unlocked, wait) = mpsc::channel();
     let waiter = thread::Builder::new().name("checkpoint-lock".to_owned()).spawn(move || {
-        let locked = file.lock();
-        // Releases the lock before the caller is notified.
-        drop(file);
+        let locked = file.lock().and_then(|()| file.unlock());
         // Fails when the caller has given up waiting.
         let _ = unlocked.send(locked.is_ok());
     });

@@ -52,7 +52,10 @@ impl NodeDirectory {
         }
         let path = path.canonicalize().map_err(failed)?;
         let is_running = match File::open(path.join(LOCK)) {
-            Ok(lock) => is_held(lock.try_lock_shared()),
+            // Closing would not release the lock while a child process that is being spawned shares the file.
+            Ok(lock) => {
+                is_held(lock.try_lock_shared()).and_then(|held| lock.unlock().map(|()| held))
+            }
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
             Err(error) => Err(error),
         };
