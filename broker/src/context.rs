@@ -91,9 +91,11 @@ impl Context {
         Departures::of(&self.options, caller, membership, since, is_aside)
     }
 
-    /// Whether a client sees [aliases](crate::routing::aliases); `None` when the leader does not tell.
+    /// Whether a client sees [aliases](crate::routing::aliases); `None` when the leader does not tell. A load balancer
+    /// may hide the addresses that tell its clients apart, so they see none.
     pub async fn has_aliases(&self, caller: &Caller, are_needed: bool) -> Option<bool> {
-        if self.cluster.feature_level() < INLINE_FROM {
+        if self.cluster.feature_level() < INLINE_FROM || self.options.is_balanced(&caller.listener)
+        {
             return None;
         }
         let asked = self.control.has_aliases(client_hash(caller), are_needed);
