@@ -100,7 +100,8 @@ async fn a_blocked_producer_gets_aliases_that_other_clients_do_not_see() -> Resu
     cluster.brokers[0].stop().await?;
     numbered.send_until_it_sees(16 * (ZONES.len() - 1)).await?;
     block_in_place(|| numbered.producer.flush(SOON))?;
-    let consumer: BaseConsumer = config.create()?;
+    let running = cluster.brokers[1].bootstrap();
+    let consumer: BaseConsumer = config.set("bootstrap.servers", running).create()?;
     block_in_place(|| read_in_order(&consumer, numbered.sent))?;
     scratch.done();
     Ok(())

@@ -34,8 +34,9 @@ const REST_WITHIN: Duration = Duration::from_secs(60);
 /// Time between two polls.
 const LOOK: Duration = Duration::from_millis(100);
 
-/// The settings of every faulty node, which a test can override: sweeps without delays.
-const SETTINGS: [(&str, &str); 4] = [
+/// The settings of every faulty node, which a test can override: objects only, and sweeps without delays.
+const SETTINGS: [(&str, &str); 5] = [
+    ("OTTLA__CONTROLLER__INLINE_IN_NEW_CLUSTER", "false"),
     ("OTTLA__SWEEP__INTERVAL", "200ms"),
     ("OTTLA__SWEEP__CONDEMNED_DELAY", "1s"),
     ("OTTLA__SWEEP__ORPHAN_AGE", "2s"),
