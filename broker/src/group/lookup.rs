@@ -216,7 +216,7 @@ impl GroupCoordinator {
         responses.last().ok_or(GroupError::Internal)
     }
 
-    /// Loads a group and runs its task.
+    /// Loads a group and runs its task. Every loaded group holds this future, so it is kept small.
     async fn run_group(
         self,
         id: GroupId,
@@ -231,26 +231,37 @@ impl GroupCoordinator {
                 return;
             }
         }
-        let mut stop = self.stop.subscribe();
-        let taken = tokio::select! {
-            biased;
-            taken = self.take(&id, author) => taken,
-            _ = stop.wait_for(|stop| *stop) => return,
-        };
-        let Ok((epoch, stored)) = taken else { return };
-        let Self { control, random, loaded_groups, memory, .. } = self.clone();
-        let budget = memory.groups;
-        let group = GroupMachine::load(self.parts(&id), stored, Instant::now());
-        debug!(group = %id, ?epoch, state = ?group.phase(), "group loaded");
+        let Some(mut task) = Box::pin(self.load(id, author, requests)).await else { return };
         loaded.send_replace(true);
-        let writer = GroupWriter { control, random, author, epoch, group: id, budget };
-        let (waiting, writes) = (WaitingRequests::default(), WriteQueue::default());
-        let task = GroupTask { group, requests, stop, writer, loaded_groups, waiting, writes };
-        if task.run().await == TaskEnd::Fenced {
+        let end = task.run().await;
+        drop(task);
+        if end == TaskEnd::Fenced {
             self.pause_after_fence(author).await;
         }
         // `loaded` lives until here: the next task of the group waits for its end.
         drop(loaded);
+    }
+
+    /// The task of a group; `None` when it cannot be taken, or the broker stops.
+    async fn load(
+        &self,
+        id: GroupId,
+        author: BrokerAuthor,
+        requests: mpsc::Receiver<Box<QueuedRequest>>,
+    ) -> Option<Box<GroupTask>> {
+        let mut stop = self.stop.subscribe();
+        let (epoch, stored) = tokio::select! {
+            biased;
+            taken = self.take(&id, author) => taken.ok()?,
+            _ = stop.wait_for(|stop| *stop) => return None,
+        };
+        let Self { control, random, loaded_groups, memory, .. } = self.clone();
+        let budget = memory.groups;
+        let group = GroupMachine::load(self.parts(&id), stored, Instant::now());
+        debug!(group = %id, ?epoch, state = ?group.phase(), "group loaded");
+        let writer = GroupWriter { control, random, author, epoch, group: id, budget };
+        let (waiting, writes) = (WaitingRequests::default(), WriteQueue::default());
+        Some(Box::new(GroupTask { group, requests, stop, writer, loaded_groups, waiting, writes }))
     }
 
     /// Takes a group under a new epoch and reads it. There is no epoch while the cluster's feature

@@ -73,7 +73,7 @@ enum GroupEvent {
 
 impl GroupTask {
     /// Serves the group until it leaves memory.
-    pub async fn run(mut self) -> TaskEnd {
+    pub async fn run(&mut self) -> TaskEnd {
         let mut write: Option<WriteInFlight> = None;
         let mut last_request_at = Instant::now();
         let mut reported = GroupStatus::default();
