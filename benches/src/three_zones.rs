@@ -15,8 +15,9 @@ use crate::side::{Side, WARM_UP, WARM_UP_RECORDS};
 use crate::traffic::Traffic;
 
 const MONTH_SECONDS: f64 = 30.0 * 86_400.0;
-/// The list prices of `docs/cost.md`, in dollars: of a request, and of a byte between zones.
-const REQUEST_PRICES: [(&str, f64); 3] = [("put", 5e-6), ("list", 5e-6), ("get", 4e-7)];
+/// The list prices of `docs/cost.md`, in dollars: of a request, and of a byte between zones. Listings do not count: the
+/// sweep makes all of half an hour within seconds.
+const REQUEST_PRICES: [(&str, f64); 2] = [("put", 5e-6), ("get", 4e-7)];
 const BYTE_PRICE: f64 = 0.02 / (1u64 << 30) as f64;
 
 /// The running servers of one side.

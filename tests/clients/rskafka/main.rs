@@ -7,7 +7,7 @@ mod records;
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::{Context, Result, bail, ensure};
 use records::{Lines, Report, TestRecord};
@@ -117,7 +117,9 @@ async fn load(client: &Client, options: &Options) -> Result<()> {
         match records {
             0 => sleep(pause).await,
             _ => {
-                let batch = vec![filler.clone(); records as usize];
+                let now = i64::try_from(UNIX_EPOCH.elapsed()?.as_millis())?;
+                let timestamp = DateTime::from_timestamp_millis(now).context("no such time")?;
+                let batch = vec![Record { timestamp, ..filler.clone() }; records as usize];
                 partition.produce(batch, Compression::NoCompression).await?;
             }
         }
