@@ -10,8 +10,7 @@ use ottla_format::command::{Command, CommandBody, CommandReply};
 use ottla_format::raft_entry::{AppliedPosition, Entry, EntryContent, Membership};
 use ottla_model::{AppliedIndex, ArchiveLine, ClusterId, HostPort, TimestampMs};
 use ottla_object_io::keys::{self, ArchivedSnapshot};
-use ottla_object_io::limits::DECODE_READS_MAX;
-use ottla_object_io::{Store, get_decoded};
+use ottla_object_io::{DamagedReads, Store, get_decoded};
 
 use super::{ArchiveError, ArchiveListing};
 use crate::limits::ARCHIVE_READS_AT_ONCE;
@@ -164,29 +163,29 @@ pub(super) async fn read_snapshot(
     cluster: ClusterId,
     snapshot: &ArchivedSnapshot,
 ) -> Result<(State, Membership), ArchiveError> {
-    let mut reads = 1;
+    let key = keys::archived_snapshot(cluster, snapshot, 0);
+    let mut damaged = DamagedReads::default();
     loop {
-        let read = read_snapshot_once(store, cluster, snapshot).await;
+        let mut bytes = Vec::new();
+        for part in 0..snapshot.parts {
+            let part = store.get(&keys::archived_snapshot(cluster, snapshot, part)).await?;
+            bytes.extend_from_slice(&part);
+        }
+        let checksum = DamagedReads::checksum(&bytes);
+        let read = decode_snapshot(bytes, cluster, snapshot).await;
         let is_damaged =
             matches!(read, Err(ArchiveError::Snapshot(_) | ArchiveError::Misplaced(_)));
-        if !is_damaged || reads == DECODE_READS_MAX {
+        if !is_damaged || damaged.confirm(&key, Some(checksum))? {
             return read;
         }
-        reads += 1;
     }
 }
 
-async fn read_snapshot_once(
-    store: &dyn Store,
+async fn decode_snapshot(
+    bytes: Vec<u8>,
     cluster: ClusterId,
     snapshot: &ArchivedSnapshot,
 ) -> Result<(State, Membership), ArchiveError> {
-    let mut bytes = Vec::new();
-    for part in 0..snapshot.parts {
-        bytes.extend_from_slice(
-            &store.get(&keys::archived_snapshot(cluster, snapshot, part)).await?,
-        );
-    }
     let key = keys::archived_snapshot(cluster, snapshot, 0);
     let loading = ottla_env::spawn_blocking(move || load_bytes(&key, bytes, cluster)).await;
     let (info, state) = loading.map_err(io::Error::other)??;

@@ -69,7 +69,7 @@ pub use bucket_rules::{BucketRules, BucketWarning, HiddenRules, LifecycleAction,
 pub use condition::{STORE_FAULTS, probe_store};
 pub use congestion::CongestionWindow;
 pub use copy::{ObjectCopier, StoreAt};
-pub use decoded::get_decoded;
+pub use decoded::{DamagedReads, get_decoded};
 pub use encryption::Encryption;
 pub use error::{StoreError, StoreErrorKind};
 pub use height::{read_heights, write_height};

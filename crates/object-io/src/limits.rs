@@ -20,9 +20,12 @@ pub const READ_PAUSE_FIRST: Duration = Duration::from_millis(50);
 /// The longest pause between attempts.
 pub const READ_PAUSE_MAX: Duration = Duration::from_secs(1);
 
-/// Reads of an object that cannot be decoded. A network that damages one read in ten damages as many in a row once
-/// in a hundred thousand objects.
+/// Equal reads of an object that cannot be decoded, after which the object itself counts as damaged.
 pub const DECODE_READS_MAX: u32 = 5;
+
+/// All reads of an object that cannot be decoded. A network that damages every second read damages as many in a row
+/// once in a billion objects.
+pub const DECODE_ATTEMPTS_MAX: u32 = 30;
 
 /// The timeout of one attempt of a read, or of a small request without a body. It is far above the
 /// slowest response of a healthy store.
