@@ -116,7 +116,11 @@ impl<C: ControlPlane> MoveControl for C {
     }
 
     async fn await_archive(&self) -> Result<(), CallError> {
-        self.query(Query::AwaitArchive).await.map(drop)
+        match self.query(Query::AwaitArchive).await {
+            // A leader of an earlier version lacks the query. The state would fill if moves waited for its upgrade.
+            Ok(_) | Err(CallError::Internal(_)) => Ok(()),
+            Err(error) => Err(error),
+        }
     }
 
     async fn commit_move(&self, command: CommitMerge) -> Result<MergeOutcome, OpError<Fenced>> {
@@ -130,6 +134,32 @@ impl<C: ControlPlane> MoveControl for C {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::watch::{Watch, WatchStart};
+    use crate::{AppliedCommand, CallFuture};
+
+    struct Failing(CallError);
+
+    #[async_trait]
+    impl ControlPlane for Failing {
+        fn propose(&self, _: CommandBody) -> CallFuture<AppliedCommand> {
+            unreachable!()
+        }
+
+        async fn query(&self, _: Query) -> Result<QueryResult, CallError> {
+            Err(self.0.clone())
+        }
+
+        fn watch(&self, _: WatchStart) -> Box<dyn Watch> {
+            unreachable!()
+        }
+    }
+
+    #[tokio::test]
+    async fn a_move_does_not_wait_for_a_leader_that_lacks_the_query() {
+        let earlier = Failing(CallError::Internal("unknown query".to_owned()));
+        assert_eq!(earlier.await_archive().await, Ok(()));
+        assert!(Failing(CallError::ShuttingDown).await_archive().await.is_err());
+    }
 
     fn configs(set: &[(&str, &str)]) -> InlineConfigs {
         let set = set.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
