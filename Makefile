@@ -12,7 +12,7 @@ SIMULATE := $(CARGO) test --release --locked -p ottla-sim --test simulations --
 
 .DEFAULT_GOAL := help
 .PHONY: help run build check unit test programs test-programs librdkafka tools simulations sim fuzz e2e suites faults torture \
-	fix verify deny bench scale dist test-deploy deploy-suites test-kubernetes
+	fix verify deny bench scale dist test-deploy deploy-suites test-kubernetes test-flink
 
 help: ## Lists the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z0-9-]+):.*## (.*)/  make \1\t\2/' | expand -t 24
@@ -47,6 +47,10 @@ deploy-suites:
 
 test-kubernetes: build ## Tests the chart on a real Kubernetes; needs root (STEPS="scale drain" for some steps, KEEP=1)
 	tests/kubernetes/run.sh $(STEPS)
+
+test-flink: build librdkafka ## Tests Flink's exactly-once sink
+	tests/tools/install.sh flink
+	$(MAKE) suites ONLY="--ignored transactions::flink"
 
 programs: build
 	$(MAKE) test-programs
@@ -115,5 +119,6 @@ bench: build tools ## Measures Ottla beside Apache Kafka on this machine (CLUSTE
 	$(CARGO) run --release --locked -p ottla-benches -- $(or $(CASES),$(if $(CLUSTER),cluster remote))
 
 scale: build librdkafka ## Measures one node with many partitions, connections, a backlog (CLUSTER=1 for a cluster, CASES="a b" for some, CASES=flat FOR=10m for what must not grow)
-	$(CARGO) build --release --locked -p ottla-benches --bin ottla-scale --example retention_speed
+	$(CARGO) build --release --locked -p ottla-benches -p ottla-control-plane --bin ottla-scale --example retention_speed \
+		--example state_growth
 	$(if $(FOR),OTTLA_SCALE_FOR=$(FOR)) $(CARGO) run --release --locked -p ottla-benches --bin ottla-scale -- $(or $(CASES),$(if $(CLUSTER),cluster brokers scan))

@@ -91,6 +91,7 @@ impl Bench {
                         epoch: ProducerEpoch(0),
                         base_sequence: Sequence(written + batch * 10),
                     }),
+                    transaction: None,
                 });
                 position += 1_000;
             }

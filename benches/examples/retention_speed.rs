@@ -80,6 +80,7 @@ impl Bench {
             last_offset_delta: 9,
             max_timestamp: BEGIN,
             producer: None,
+            transaction: None,
         };
         let batches: Vec<_> = (0..partitions).map(batch).collect();
         let (seq, size) = (ObjectSeq(seq), 64 + 1_000 * batches.len() as u64);

@@ -26,10 +26,12 @@
 //! | `clients` | producers of ten client libraries on three nodes: throughput, latency and cost; then `classes` |
 //! | `classes` | latency and cost of each write class, against the rate |
 //! | `untuned` | producers with default settings on the inline route: three nodes on a slow store, and one on a directory |
+//! | `transactions` | small transactions of 1 and 50 producers, and Kafka Streams with exactly-once: three nodes on a slow store |
+//! | `transaction-state` | a controller's state after a million transactions |
 //! | `cluster` | three nodes of each, Ottla's on an S3 server: throughput, traffic between nodes, latency |
 //! | `remote` | latency and objects of such a cluster on a store as slow as a remote one |
 //!
-//! `make bench CLUSTER=1` runs the last two. They, `clients`, `classes` and `untuned` are not in a run that names no case.
+//! `make bench CLUSTER=1` runs the last two. A run that names no case has those above `clients`.
 //!
 //! `groups` starts this program again as `ottla-benches members …`, to have members that it can kill.
 //!
@@ -161,10 +163,13 @@ async fn run_case(bench: &mut Bench, case: &str) -> Result<()> {
         "clients" => cases::clients::run(bench).await,
         "classes" => cases::classes::run(bench).await,
         "untuned" => cases::untuned::run(bench).await,
+        "transactions" => cases::transactions::run(bench).await,
+        "transaction-state" => cases::transaction_state::run(bench).await,
         "cluster" => cases::cluster::run(bench).await,
         "remote" => cases::remote::run(bench).await,
         _ => bail!(
-            "there is no case {case}; there are {}, clients, classes, untuned, cluster and remote",
+            "there is no case {case}; there are {}, clients, classes, untuned, transactions, \
+             transaction-state, cluster and remote",
             DEFAULT_CASES.join(", ")
         ),
     }

@@ -316,3 +316,45 @@ pub const LOW_LATENCY: Measure =
 /// The same on one node, with a standard topic.
 pub const INLINE_SYNCHRONOUS: Measure =
     measure("Synchronous produce on one node, inline, p50", "ms", AtMost(1.5));
+/// The loads of the case `transactions`, by their argument.
+pub const TRANSACTIONS: [(&str, [Measure; 2]); 3] = [
+    (
+        "1",
+        [
+            measure("Transactions of 1 producer", "commits/s", TimesKafka(1.0)),
+            measure("Commit of 1 producer, p99", "ms", AtMost(20.0)),
+        ],
+    ),
+    (
+        "50",
+        [
+            measure("Transactions of 50 producers", "commits/s", TimesKafka(1.0)),
+            measure("Commit of 50 producers, p99", "ms", AtMost(20.0)),
+        ],
+    ),
+    (
+        "streams",
+        [
+            measure(
+                "Streams with exactly-once, offered 1,000 records/s",
+                "records/s",
+                AtLeast(980.0),
+            ),
+            measure("Streams with exactly-once, end to end, p99", "ms", AtMost(400.0)),
+        ],
+    ),
+];
+/// A million records after their merges: without transactions, and each in its own.
+pub const TRANSACTION_STATE: [[Measure; 2]; 2] = [
+    [
+        measure("State without transactions", "MB", Target::None),
+        measure("Extents without transactions", "extents", Target::None),
+    ],
+    [
+        measure("State after a million transactions", "MB", AtMost(50.0)),
+        measure("Extents after a million transactions", "extents", Target::None),
+    ],
+];
+/// Of the 100,000 aborted transactions among them.
+pub const ABORTED_RANGES: Measure =
+    measure("Aborted ranges left in the state", "ranges", Target::None);

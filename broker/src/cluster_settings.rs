@@ -3,6 +3,7 @@
 
 use std::sync::{Arc, PoisonError, RwLock};
 
+use ottla_control_api::TransactionConfigs;
 use ottla_control_api::topic_configs::{TopicDefaults, TopicSettings};
 use ottla_control_api::view::TopicInfo;
 use ottla_format::command::EntityConfigs;
@@ -31,6 +32,7 @@ pub(crate) struct ClusterSettings {
     feature_level: RwLock<FeatureLevel>,
     inline: RwLock<InlineTerms>,
     topic_defaults: RwLock<Arc<TopicDefaults>>,
+    transactions: RwLock<TransactionConfigs>,
 }
 
 impl ClusterSettings {
@@ -38,7 +40,8 @@ impl ClusterSettings {
     pub fn new(id: ClusterId, level_max: FeatureLevel, has_local_store: bool) -> Self {
         let feature_level = RwLock::new(LEVEL_UNTOLD.min(level_max));
         let (inline, topic_defaults) = Default::default();
-        Self { id, has_local_store, feature_level, inline, topic_defaults }
+        let transactions = RwLock::new(TransactionConfigs::DEFAULT);
+        Self { id, has_local_store, feature_level, inline, topic_defaults, transactions }
     }
 
     pub fn feature_level(&self) -> FeatureLevel {
@@ -61,8 +64,14 @@ impl ClusterSettings {
         self.topic_defaults.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Replaces the defaults of topic configs by those in the configs of all brokers.
+    pub fn transaction_configs(&self) -> TransactionConfigs {
+        *self.transactions.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Takes the defaults of topic configs and the limits of transactions from the configs of all brokers.
     pub fn configure(&self, configs: &EntityConfigs) {
+        *self.transactions.write().unwrap_or_else(PoisonError::into_inner) =
+            TransactionConfigs::new(configs);
         let defaults = Arc::new(TopicDefaults::new(configs));
         *self.topic_defaults.write().unwrap_or_else(PoisonError::into_inner) = defaults;
     }

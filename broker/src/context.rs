@@ -1,5 +1,6 @@
 //! The services of a broker.
 
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, PoisonError, RwLock};
 
 use ottla_control_api::{BrokerInfo, CallError, ControlPlane, InlineConfigs, retry};
@@ -57,6 +58,8 @@ pub(crate) struct Context {
 pub(crate) struct ProducerServices {
     pub record_check: RecordCheck,
     pub ids: ProducerIds,
+    /// The last log entry of a reply about a transaction.
+    pub seen: AtomicU64,
 }
 
 impl Context {

@@ -6,6 +6,7 @@
 
 use kafka_protocol::ResponseError as Kafka;
 use kafka_protocol::protocol::StrBytes;
+use ottla_format::command::TransactionRefusal;
 
 use crate::group::GroupError;
 use crate::service_error::{ServiceError, ServiceErrorKind, TokenRefusal};
@@ -37,7 +38,15 @@ impl ServiceErrorKind {
             Self::InvalidRecord => Kafka::InvalidRecord,
             Self::InvalidTimestamp => Kafka::InvalidTimestamp,
             Self::UnsupportedCompression => Kafka::UnsupportedCompressionType,
-            Self::InvalidTransaction => Kafka::InvalidTxnState,
+            Self::OutsideTransaction => Kafka::TransactionAbortable,
+            Self::Transaction(refusal) => transaction(refusal),
+            Self::TransactionUnavailable => Kafka::CoordinatorNotAvailable,
+            // The only code that every client takes as final. librdkafka retries for ever after any other.
+            Self::TransactionsDisabled => Kafka::TransactionalIdAuthorizationFailed,
+            Self::InvalidTransactionTimeout => Kafka::InvalidTransactionTimeout,
+            Self::UnknownTransactionalId => Kafka::TransactionalIdNotFound,
+            Self::NotAttempted => Kafka::OperationNotAttempted,
+            Self::UnstableOffset => Kafka::UnstableOffsetCommit,
             Self::OutOfOrderSequence => Kafka::OutOfOrderSequenceNumber,
             Self::DuplicateSequence => Kafka::DuplicateSequenceNumber,
             Self::StaleProducerEpoch => Kafka::InvalidProducerEpoch,
@@ -124,6 +133,18 @@ pub fn group(error: GroupError) -> Kafka {
         GroupError::CommitTooLarge => Kafka::InvalidCommitOffsetSize,
         GroupError::Denied => Kafka::GroupAuthorizationFailed,
         GroupError::TopicDenied => Kafka::TopicAuthorizationFailed,
+        GroupError::Transaction(refusal) => transaction(refusal),
         GroupError::Internal => Kafka::UnknownServerError,
+    }
+}
+
+fn transaction(refusal: TransactionRefusal) -> Kafka {
+    match refusal {
+        TransactionRefusal::Stale | TransactionRefusal::Full => Kafka::CoordinatorNotAvailable,
+        TransactionRefusal::UnknownProducer => Kafka::InvalidProducerIdMapping,
+        TransactionRefusal::Fenced => Kafka::ProducerFenced,
+        TransactionRefusal::InvalidState => Kafka::InvalidTxnState,
+        TransactionRefusal::TooLarge => Kafka::PolicyViolation,
+        TransactionRefusal::CoordinatorFenced => Kafka::NotCoordinator,
     }
 }

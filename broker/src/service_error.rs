@@ -9,7 +9,9 @@ use std::fmt;
 use bytes::Bytes;
 use ottla_control_api::security::SecurityError;
 use ottla_control_api::{CallError, CallErrorKind};
-use ottla_format::command::{BatchRefusal, CreatePartitionsRefusal, CreateTopicRefusal};
+use ottla_format::command::{
+    BatchRefusal, CreatePartitionsRefusal, CreateTopicRefusal, TransactionRefusal,
+};
 use ottla_model::NameError;
 use ottla_storage::read::ReadError;
 use ottla_storage::write::AppendError;
@@ -68,8 +70,22 @@ pub enum ServiceErrorKind {
     InvalidTimestamp,
     /// The codec of the batch is unknown or not allowed.
     UnsupportedCompression,
-    /// The batch belongs to a transaction.
-    InvalidTransaction,
+    /// The batch or the offsets belong to no open transaction. The producer aborts its transaction.
+    OutsideTransaction,
+    /// The state machine refused a request of a transaction.
+    Transaction(TransactionRefusal),
+    /// The request of a transaction may or may not have had its effect. Retry.
+    TransactionUnavailable,
+    /// The cluster's feature level has no transactions yet.
+    TransactionsDisabled,
+    /// The time-out of a transaction is out of bounds.
+    InvalidTransactionTimeout,
+    /// The transactional id does not exist.
+    UnknownTransactionalId,
+    /// Another part of the request was refused, and this one was not attempted.
+    NotAttempted,
+    /// An open transaction has a pending offset. Retry.
+    UnstableOffset,
     /// The batch does not continue its producer's sequence.
     OutOfOrderSequence,
     /// The batch is stored already, at offsets that are forgotten.
@@ -161,6 +177,9 @@ impl ServiceError {
             Kind::TopicDenied => "Topic authorization failed.",
             Kind::ClusterDenied => "Cluster authorization failed.",
             Kind::Group(GroupError::Denied) => "Group authorization failed.",
+            Kind::TransactionsDisabled => {
+                "transactions need a higher feature level: run `ottla cluster upgrade finalize`"
+            }
             _ => "",
         };
         Self::fixed(kind, message)
@@ -245,6 +264,11 @@ impl ServiceErrorKind {
             BatchRefusal::OutOfOrderSequence => Kind::OutOfOrderSequence,
             BatchRefusal::StaleProducerEpoch => Kind::StaleProducerEpoch,
             BatchRefusal::DuplicateSequence => Kind::DuplicateSequence,
+            BatchRefusal::UnknownTransaction => {
+                Kind::Transaction(TransactionRefusal::UnknownProducer)
+            }
+            BatchRefusal::OutsideTransaction => Kind::OutsideTransaction,
+            BatchRefusal::TransactionsFull => Kind::NotStored,
         }
     }
 

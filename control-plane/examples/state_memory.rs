@@ -82,6 +82,7 @@ impl Filler {
                 epoch: ProducerEpoch(0),
                 base_sequence: Sequence::ZERO,
             }),
+            transaction: None,
         };
         let mut batches: Vec<CommitBatch> = (0..).zip(partitions).map(batch).collect();
         batches.sort_by_key(|batch| batch.partition);

@@ -282,6 +282,12 @@ pub const ARCHIVE_TAIL_PIECES_MAX: u64 = 3_600;
 /// The same in bytes. So a busy cluster archives a snapshot about as often as it fills a file of its log.
 pub const ARCHIVE_TAIL_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
+/// The tail of a large state has up to so many times as many pieces.
+pub const ARCHIVE_TAIL_SCALE_MAX: u64 = 8;
+
+/// Snapshots within `ottla.purge.deadline.ms`, at least. An inline record leaves the archive with the third or fourth.
+pub const ARCHIVE_RENEWALS_PER_DEADLINE: i64 = 6;
+
 /// Snapshots that the archive keeps, with the log behind the older one: the newest may be damaged.
 pub const ARCHIVE_SNAPSHOTS_KEPT: usize = 2;
 

@@ -7,11 +7,13 @@ use std::process::Command;
 use std::{env, fs};
 
 /// A linker that refuses one of them builds without it.
-const LINK_ARGUMENTS: [&str; 2] = [
+const LINK_ARGUMENTS: [&str; 3] = [
     // With GCC's unwinder in it, the binary needs only the C library.
     "-Wl,--whole-archive,-lgcc_eh,--no-whole-archive",
     // Equal functions are stored once, which saves two megabytes.
     "-Wl,--icf=all",
+    // So are equal constants and exception tables, which saves two more.
+    "-Wl,--ignore-data-address-equality",
 ];
 
 fn main() {

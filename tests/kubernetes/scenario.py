@@ -302,7 +302,11 @@ def account_for_all():
     acknowledged = {value: place for one in clients.values() for value, place in one.acknowledged.items()}
     stored = read_all(LOGIN | {"bootstrap.servers": "ottla.default.svc:9092"})
     assert sorted(value for value, _ in stored) == sorted(acknowledged), "a record is lost or doubled"
-    until("every group has every record", 30, lambda: all(acknowledged.keys() <= one.consumed for one in clients.values()))
+    # After a restore, a consumer rereads only once it has found its coordinator again.
+    deadline = time.time() + 120
+    while unread := [(one.name, value, acknowledged[value], at) for one in clients.values() for value, at in stored if value not in one.consumed]:
+        assert time.time() < deadline, f"groups lack records (group, value, acknowledged at, stored at): {unread[:20]}"
+        time.sleep(0.5)
     for zone in "abc":
         elsewhere = [(at, name) for name, times in clients[zone].traffic.items() for at in times if zone_of(name) != zone]
         crossed = [one for one in elsewhere if not any(zone in zones and a <= one[0] <= b for zones, a, b in outages)]

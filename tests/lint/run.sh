@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Lints the files that are not Rust, except those of unchecked.txt: ruff, shellcheck, ESLint and go vet
+# Lints the files that are not Rust, except those of unchecked.txt: ruff, shellcheck, ESLint, Checkstyle and go vet
 # on all of them, and mypy on Python outside of tests/.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
-python=() python_source=() shell=() javascript=() go=() unsupported=()
+python=() python_source=() shell=() javascript=() go=() java=() unsupported=()
 while IFS= read -r -d '' file; do
   if [ ! -f "$file" ] || grep -qxF -- "$file" tests/lint/unchecked.txt; then continue; fi
   case $file in
@@ -13,7 +13,8 @@ while IFS= read -r -d '' file; do
     *.sh | .ci/run) shell+=("./$file") ;;
     *.go) go+=("./$file") ;;
     *.js | *.mjs) javascript+=("./$file") ;;
-    *.ts | *.java | *.c | *.cpp) unsupported+=("$file") ;;
+    *.java) java+=("./$file") ;;
+    *.ts | *.c | *.cpp) unsupported+=("$file") ;;
   esac
 done < <(git ls-files -z --cached --others --exclude-standard)
 if [ ${#shell[@]} -eq 0 ]; then
@@ -30,6 +31,7 @@ if [ ${#python_source[@]} -gt 0 ]; then
   mypy --strict --cache-dir=/dev/null "${python_source[@]}" || status=1
 fi
 eslint --config .tools/linters/eslint.config.mjs "${javascript[@]}" || status=1
+java -cp ".tools/linters/checkstyle/*" com.puppycrawl.tools.checkstyle.Main -c tests/lint/checkstyle.xml "${java[@]}" || status=1
 # go vet takes whole packages.
 for file in ${go[@]+"${go[@]}"}; do go vet -C "$(dirname "$file")" . || status=1; done
 for file in ${unsupported[@]+"${unsupported[@]}"}; do

@@ -64,6 +64,12 @@ impl ConnectWorker {
         Self::spawn_with(scratch, 1, bootstrap, logins, token_url)
     }
 
+    /// Starts the worker `id` with exactly-once sources. The others take its tasks six seconds after it has frozen.
+    pub fn spawn_exactly_once(scratch: &Scratch, id: usize, bootstrap: &str) -> Result<Self> {
+        let settings = "exactly.once.source.support=enabled\nsession.timeout.ms=6000\nheartbeat.interval.ms=500\n";
+        Self::spawn_with(scratch, id, bootstrap, settings, "")
+    }
+
     fn spawn_with(
         scratch: &Scratch,
         id: usize,
@@ -92,6 +98,16 @@ impl ConnectWorker {
             delay(RETRY).await;
         }
         Ok(())
+    }
+
+    /// Its name in the status of a task.
+    pub fn id(&self) -> String {
+        format!("127.0.0.1:{}", self.port)
+    }
+
+    /// Sends a signal to its process.
+    pub async fn signal(&self, signal: &str) -> Result<()> {
+        self.process.signal(signal).await
     }
 
     /// Stops the worker in order.

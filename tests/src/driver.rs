@@ -236,6 +236,15 @@ impl Client {
         Process::start(self.name(), command, output)
     }
 
+    /// Starts a program that copies a topic into the topic `name`, in transactions. confluent-kafka, kafka-python,
+    /// franz-go and Sarama only.
+    pub fn copy(self, bootstrap: &str, topic: &str, name: &str, output: &Path) -> Result<Process> {
+        let mut command = self.command()?;
+        command.args(["copy", "--bootstrap", bootstrap, "--topic", topic, "--group", name]);
+        command.args(["--partitions", "0", "--count", "0"]);
+        Process::start(self.name(), command, output)
+    }
+
     /// Reads records from the beginning.
     pub async fn consume(self, read: &Read<'_>) -> Result<Report> {
         match self {

@@ -77,6 +77,7 @@ pub struct FaultProxy {
 struct Shared {
     store: SocketAddr,
     rates: Mutex<ProxyFaults>,
+    denied_object: Mutex<Option<String>>,
     random: Random,
     requests: AtomicU64,
     faults: AtomicU64,
@@ -91,6 +92,7 @@ impl FaultProxy {
         let shared = Arc::new(Shared {
             store,
             rates: Mutex::default(),
+            denied_object: Mutex::default(),
             random: Random::seeded(seed),
             requests: AtomicU64::new(0),
             faults: AtomicU64::new(0),
@@ -108,6 +110,12 @@ impl FaultProxy {
     /// Sets the rates for all later requests.
     pub fn set(&self, rates: ProxyFaults) {
         *self.shared.rates.lock().unwrap_or_else(PoisonError::into_inner) = rates;
+    }
+
+    /// Denies every request for the object with this name; `None` ends that.
+    pub fn deny_object(&self, name: Option<&str>) {
+        *self.shared.denied_object.lock().unwrap_or_else(PoisonError::into_inner) =
+            name.map(|name| format!("/{name}"));
     }
 
     /// The counts so far.
@@ -157,6 +165,12 @@ impl Shared {
         *self.rates.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    fn denies(&self, request: &[u8]) -> bool {
+        let path = request.split(|byte| *byte == b' ').nth(1).unwrap_or_default();
+        let denied = self.denied_object.lock().unwrap_or_else(PoisonError::into_inner);
+        denied.as_ref().is_some_and(|name| path.ends_with(name.as_bytes()))
+    }
+
     fn fault(&self, rates: &ProxyFaults) -> RequestFault {
         let faults = [
             (rates.denied, RequestFault::Denied),
@@ -185,7 +199,7 @@ impl Shared {
         let request = read_request(&mut client).await?;
         // The rates may have changed since the connection was made.
         let rates = self.rates();
-        let fault = self.fault(&rates);
+        let fault = if self.denies(&request) { RequestFault::Denied } else { self.fault(&rates) };
         let late = self.random.chance(rates.late);
         if late || fault != RequestFault::Forwarded {
             self.faults.fetch_add(1, Ordering::Relaxed);

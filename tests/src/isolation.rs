@@ -163,7 +163,7 @@ fn record_failure(test: &str, output: &str, error: &anyhow::Error) -> Result<()>
 async fn run_until(test: &str, deadline: Duration, log: &Path) -> Result<()> {
     let output = fs::File::create(log)?;
     let mut command = Command::new(env::current_exe()?);
-    command.args([test, "--exact", "--nocapture", "--quiet", "--color=never"]);
+    command.args([test, "--exact", "--include-ignored", "--nocapture", "--quiet", "--color=never"]);
     command.env(CHILD_OF, test).env(SUPERVISED, "1");
     command.env(ports::START, ports::reserve_block().to_string());
     command.stdin(Stdio::piped()).stdout(output.try_clone()?).stderr(output).process_group(0);

@@ -38,6 +38,7 @@ pub mod versitygw;
 
 pub mod advice;
 pub mod codecs;
+pub mod committed;
 pub mod connect;
 pub mod driver;
 pub mod edge;

@@ -7,6 +7,7 @@
 //! DRIVER group   --bootstrap H:P --topic T --partitions N --count C --group G
 //! DRIVER admin   --bootstrap H:P --topic T --partitions N --count C --group G    (`Client::ADMINS`)
 //! DRIVER load    --bootstrap H:P --topic T --partitions 1 --count 0 --pause MS --settings "NAME=VALUE …"    (`Client::load`)
+//! DRIVER copy    --bootstrap H:P --topic T --partitions 0 --count 0 --group G    (`Client::copy`)
 //! ```
 //!
 //! `produce` writes records 0 to C−1 of the seed, record i to partition i mod N, and pauses after
@@ -16,7 +17,8 @@
 //! `--reset latest` begins where `auto.offset.reset` says (Java, librdkafka, franz-go). `admin` calls the library's
 //! methods for operators about a topic with these records and a new group, and prints `done`. `load` writes records of
 //! 1 KiB, one for each pause or as fast as the library accepts them, with its own defaults but for the settings, until it
-//! is killed.
+//! is killed. `copy` writes each value of T to the same partition of the topic G, with G as its group and transactional id. It
+//! aborts every fifth transaction, and exits at any error.
 //! The others print one line: `count=… ranges=<partition>:<first>-<end>,… sha256=…`, the hash being over
 //! the lines of the records read, by partition and offset.
 //!

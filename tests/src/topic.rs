@@ -195,6 +195,15 @@ pub fn batch(values: &[String], timestamp: i64, from: Option<ProducerSequence>) 
     Ok(bytes.freeze())
 }
 
+/// The same batch as part of a transaction.
+pub fn as_transactional(batch: &[u8]) -> Bytes {
+    let mut bytes = batch.to_vec();
+    bytes[22] |= 0x10;
+    let checksum = crc32c::crc32c(&bytes[21..]);
+    bytes[17..21].copy_from_slice(&checksum.to_be_bytes());
+    bytes.into()
+}
+
 /// A produce request of one batch for one partition, acks=all.
 pub fn produce_request(topic: &str, partition: i32, batch: Bytes) -> ProduceRequest {
     let data = PartitionProduceData::default().with_index(partition).with_records(Some(batch));
@@ -230,6 +239,20 @@ pub fn fetch_request(topic: &str, partition: i32, offset: i64) -> FetchRequest {
         .with_max_bytes(FETCH_BYTES)
         .with_session_epoch(-1)
         .with_topics(vec![topic])
+}
+
+/// Whether a last stable offset is below its log end.
+pub async fn has_open_transaction(bootstrap: &str, topic: &str, partitions: i32) -> Result<bool> {
+    let mut client = RawClient::connect(bootstrap).await?;
+    for partition in 0..partitions {
+        let end = end(&mut client, topic, partition).await?;
+        let response = client.call(version::FETCH, &fetch_request(topic, partition, end)).await?;
+        let found = response.responses.first().and_then(|topic| topic.partitions.first());
+        if found.context("no partition in the response")?.last_stable_offset < end {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// The log end of a partition.
@@ -347,11 +370,13 @@ pub async fn read_from(
         let mut bytes = whole_batches(part.records.clone().unwrap_or_default());
         ensure!(!bytes.is_empty(), "fetch {topic}-{partition}@{offset}: nothing below the log end");
         content.bytes.extend_from_slice(&bytes);
+        // Key compaction can remove the last records of a batch.
+        let (last, _) = ottla_wire::batch::walk(&bytes).last().context("no batch")??;
+        offset = last.base_offset + i64::from(last.last_offset_delta) + 1;
         for set in codecs::decode_all(&mut bytes)? {
             for record in set.records {
                 let value = record.value.unwrap_or_default();
                 let value = String::from_utf8_lossy(&value).into_owned();
-                offset = record.offset + 1;
                 content.records.push((record.offset, record.timestamp, value));
             }
         }

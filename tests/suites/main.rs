@@ -33,5 +33,6 @@ mod stores;
 mod targets;
 mod tools;
 mod torture;
+mod transactions;
 mod typed_settings;
 mod zone_cache;

@@ -56,6 +56,7 @@ const READING_ORDER: &[(&str, &[&str])] = &[
             "raft_log",
             "node_identity",
             "vote",
+            "marker",
             "object",
             "raft_entry",
             "state",

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs the tools of the tests and benchmarks into .tools/ of the checkout, and nothing into the system.
 #
-#   install.sh            every tool except `linters` and `kubernetes`
+#   install.sh            every tool except `linters`, `kubernetes` and `flink`
 #   install.sh NAME...    these tools and their prerequisites
 #
 # OTTLA_TOOL_JOBS limits the installations that run at a time (default 3). OTTLA_TOOLS names another folder.
@@ -26,7 +26,7 @@ LANES=(
   "versitygw go"
   "rskafka rust-tests"
   "node-native node azurite"
-  "java kafka kubernetes"
+  "java kafka flink kubernetes"
   "python kafka-python-tests old-confluent deploy-tests"
   "minio helm vault kcat promtool rsyslog postgres linters"
 )
@@ -48,6 +48,7 @@ version_of() {
     vault) echo "$VAULT_VERSION" ;;
     azurite) echo "$AZURITE_VERSION" ;;
     java) checksum tests/clients/java ;;
+    flink) checksum tests/clients/flink ;;
     kafka) checksum tests/tools/kafka/pom.xml ;;
     python) checksum tests/clients/python/requirements.txt ;;
     kafka-python-tests) checksum tests/clients/python/requirements.txt tests/clients/kafka-python-tests ;;
@@ -259,6 +260,13 @@ install_java() {
   javac -J-XX:TieredStopAtLevel=1 -d "$tools/java/classes" -cp "$tools/java/jars/*" tests/clients/java/*.java
 }
 
+install_flink() {
+  need_maven
+  rm -rf "$tools/flink"
+  copy_jars tests/clients/flink/pom.xml "$tools/flink/jars"
+  javac -J-XX:TieredStopAtLevel=1 -d "$tools/flink/classes" -cp "$tools/flink/jars/*" tests/clients/flink/*.java
+}
+
 install_kafka() {
   need_maven
   rm -rf "$tools/kafka"
@@ -405,6 +413,8 @@ install_linters() {
     "eslint@$ESLINT_VERSION" "@eslint/js@$ESLINT_JS_VERSION" "globals@$ESLINT_GLOBALS_VERSION"
   cp tests/lint/eslint.config.mjs "$tools/linters/"
   link eslint "$tools/linters/node_modules/.bin/eslint"
+  need_maven
+  copy_jars tests/lint/pom.xml "$tools/linters/checkstyle"
   { from_conda "$to" "shellcheck=$SHELLCHECK_VERSION" && link shellcheck "$to/bin/shellcheck"; } ||
     link_from_path shellcheck ||
     { from_debian_with_libraries "$to" shellcheck && wrap shellcheck "$to" usr/bin/shellcheck; } ||
@@ -447,6 +457,7 @@ else
   wanted=" "
   all="librdkafka ${LANES[*]}"
   usual=${all/ linters/}
+  usual=${usual/ flink/}
   names=${*:-${usual/ kubernetes/}}
   for name in $names; do
     version_of "$name" >/dev/null || { say "unknown tool $name; expected one of: $all" >&2 && exit 2; }

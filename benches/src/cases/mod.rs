@@ -17,4 +17,6 @@ pub mod remote;
 pub mod start;
 pub mod throughput;
 pub mod tls;
+pub mod transaction_state;
+pub mod transactions;
 pub mod untuned;

@@ -15,6 +15,9 @@
 //! | `backlog` | whether a consumer far behind disturbs one at the tail (`OTTLA_SCALE_BACKLOG_GIB`) |
 //! | `memory` | whether a node with all roles stays within a memory limit under full load (`OTTLA_SCALE_MEMORY_MIB`) |
 //! | `merging` | what a merge is worth to a reader of old records, and what it costs (`OTTLA_SCALE_MERGE_GIB`) |
+//! | `compaction` | what key compaction costs beside Kafka's cleaner |
+//! | `keys` | whether 50 million keys are compacted in 512 MiB (`OTTLA_SCALE_KEYS`) |
+//! | `growth` | whether the model of the state's growth agrees with a server |
 //! | `acls` | what 10,000 users and 100,000 ACLs cost a produce and a fetch |
 //! | `quotas` | whether byte rates hold, and whether a throttled tenant disturbs another one |
 //! | `retention` | what it costs to find and to trim expired records, without a server |
@@ -35,6 +38,8 @@ mod cluster;
 mod connections;
 mod fetches;
 mod flat;
+mod growth;
+mod key_compaction;
 mod measurement;
 mod memory;
 mod merging;
@@ -66,6 +71,9 @@ async fn main() -> Result<()> {
             "backlog" => backlog::run().await,
             "memory" => memory::run().await,
             "merging" => merging::run().await,
+            "compaction" => key_compaction::speed().await,
+            "keys" => key_compaction::memory().await,
+            "growth" => growth::run().await,
             "acls" => acls::run().await,
             "quotas" => quotas::run().await,
             "retention" => retention::run().await,
@@ -75,7 +83,7 @@ async fn main() -> Result<()> {
             "brokers" => brokers::run().await,
             "scan" => scan::run().await,
             other => bail!(
-                "there is no case {other}; there are {}, memory, merging, acls, quotas, retention, flat, steady, cluster, brokers and scan",
+                "there is no case {other}; there are {}, memory, merging, compaction, keys, growth, acls, quotas, retention, flat, steady, cluster, brokers and scan",
                 CASES.join(", ")
             ),
         }

@@ -18,7 +18,7 @@ use kafka_protocol::messages::api_versions_response::{
 };
 use kafka_protocol::messages::{ApiKey, ApiVersionsRequest};
 use kafka_protocol::protocol::StrBytes;
-use ottla_format::feature_level::NEWEST;
+use ottla_format::feature_level::{NEWEST, TRANSACTIONS_FROM};
 use ottla_model::FeatureLevel;
 use ottla_wire::apis::APIS;
 
@@ -71,6 +71,7 @@ pub(super) const FEATURES: &[Feature] = &[
         levels: &[(FeatureLevel::NONE, 21), (CONSUMER_GROUPS_FROM, 27)],
     },
     Feature { name: "group.version", min: 1, levels: &[(CONSUMER_GROUPS_FROM, 1)] },
+    Feature { name: "transaction.version", min: 1, levels: &[(TRANSACTIONS_FROM, 2)] },
 ];
 
 /// The APIs of consumer groups.

@@ -1,7 +1,7 @@
 //! DescribeProducers (key 61), version 0: the idempotent producers that partitions remember.
 //!
 //! Any broker answers for every partition. A response has [`crate::limits::DESCRIBED_PRODUCERS_MAX`] producers
-//! at most, the newest of each partition first. None has an open transaction.
+//! at most, the newest of each partition first.
 //!
 //! Sources: KIP-664, Kafka's `DescribeProducersRequest.json`, `ReplicaManager.activeProducerState`.
 
@@ -13,11 +13,10 @@ use kafka_protocol::messages::describe_producers_response::{
 use kafka_protocol::messages::{
     ApiKey, DescribeProducersRequest, DescribeProducersResponse, ProducerId as WireId,
 };
-use ottla_control_api::ProducerStatus;
 
 use super::Handler;
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::service::{Caller, PartitionsOf, Service, ServiceError};
+use crate::service::{Caller, DescribedProducer, PartitionsOf, Service, ServiceError};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::DescribeProducers,
@@ -60,7 +59,9 @@ impl ErrorCodes for DescribeProducersResponse {
 
 fn response(
     request: DescribeProducersRequest,
-    described: impl IntoIterator<Item: IntoIterator<Item = Result<Vec<ProducerStatus>, ServiceError>>>,
+    described: impl IntoIterator<
+        Item: IntoIterator<Item = Result<Vec<DescribedProducer>, ServiceError>>,
+    >,
 ) -> DescribeProducersResponse {
     let topics = request.topics.into_iter().zip(described).map(|(topic, described)| {
         let partitions =
@@ -82,12 +83,12 @@ fn response(
     DescribeProducersResponse::default().with_topics(topics.collect())
 }
 
-fn shown(producer: ProducerStatus) -> ProducerState {
+fn shown((producer, open_from): DescribedProducer) -> ProducerState {
     ProducerState::default()
         .with_producer_id(WireId(producer.id.0))
         .with_producer_epoch(i32::from(producer.epoch.0))
         .with_last_sequence(producer.last_sequence.map_or(-1, |sequence| sequence.0))
         .with_last_timestamp(producer.last_use.0)
         .with_coordinator_epoch(-1)
-        .with_current_txn_start_offset(-1)
+        .with_current_txn_start_offset(open_from.map_or(-1, |first| first.0))
 }

@@ -1,13 +1,11 @@
-//! FindCoordinator (key 10), versions 0–6: the broker that coordinates a group.
+//! FindCoordinator (key 10), versions 0–6: the broker that coordinates a group or a transactional id.
 //!
 //! Every broker gives the same response. Groups are spread over the serving brokers by rendezvous
 //! hashing (`group::placement`).
 //!
-//! Transactions are not served yet. A request for their coordinator receives
-//! TRANSACTIONAL_ID_AUTHORIZATION_FAILED, as from [InitProducerId](super::init_producer_id): the only code
-//! that every client takes as final. librdkafka repeats the request for ever after any other.
+//! Transactional ids are spread in the same way. Below their feature level they get a final error with a message.
 //!
-//! Share groups are not served either: INVALID_REQUEST with a message.
+//! Share groups are not served: INVALID_REQUEST with a message.
 //!
 //! - 1: key type, error message, throttle time
 //! - 3: flexible
@@ -23,7 +21,7 @@ use kafka_protocol::ResponseError as Kafka;
 use kafka_protocol::messages::find_coordinator_response::Coordinator;
 use kafka_protocol::messages::{ApiKey, BrokerId, FindCoordinatorRequest, FindCoordinatorResponse};
 use kafka_protocol::protocol::StrBytes;
-use ottla_model::{AclOperation, GroupId, ResourceType};
+use ottla_model::{AclOperation, GroupId};
 
 use super::Handler;
 use crate::group::Coordinators;
@@ -56,6 +54,11 @@ async fn handle(
     version: i16,
     request: FindCoordinatorRequest,
 ) -> FindCoordinatorResponse {
+    if request.key_type == TRANSACTION
+        && let Err(kind) = service.check_transactions_enabled().await
+    {
+        return ApiResponse::refusal(request, version, &ServiceError::explained(kind));
+    }
     respond(service.groups(caller), version, request).await
 }
 
@@ -132,26 +135,25 @@ impl<'a> Finder<'a> {
     }
 
     fn find(&mut self, key: &StrBytes) -> Coordinator {
-        let access = self.groups.access();
-        if self.key_type == TRANSACTION
-            && let Err(kind) =
-                access.require(AclOperation::Describe, ResourceType::TransactionalId, key)
-        {
-            return failed(key, kind.kafka(), None);
-        }
-        if self.key_type != GROUP {
-            let message = "only consumer groups have a coordinator in this version of Ottla";
-            let error = match self.key_type {
-                TRANSACTION => Kafka::TransactionalIdAuthorizationFailed,
-                _ => Kafka::InvalidRequest,
-            };
-            return failed(key, error, Some(message));
-        }
-        let (id, address) =
-            match self.groups.find_coordinator(&self.coordinators, GroupId(text(key))) {
-                Ok((id, address)) => (id.0, address),
-                Err(error) => return failed(key, errors::group(error), None),
-            };
+        let found = match self.key_type {
+            GROUP => self
+                .groups
+                .find_coordinator(&self.coordinators, GroupId(text(key)))
+                .map_err(errors::group),
+            TRANSACTION => self
+                .groups
+                .find_transaction_coordinator(&self.coordinators, key)
+                .map_err(|kind| kind.kafka()),
+            _ => {
+                let message =
+                    "only consumer groups and transactional ids have a coordinator in Ottla";
+                return failed(key, Kafka::InvalidRequest, Some(message));
+            }
+        };
+        let (id, address) = match found {
+            Ok((id, address)) => (id.0, address),
+            Err(error) => return failed(key, error, None),
+        };
         let host = self.hosts.entry(id).or_insert_with(|| kafka_text(&address.host));
         Coordinator::default()
             .with_key(key.clone())

@@ -4,20 +4,19 @@
 //! (v3+, after an error that broke its sequences) gets a new id instead: the old id has no state
 //! worth keeping. Kafka does the same without a transactional id.
 //!
-//! Transactions are not served yet. The response to a transactional id is
-//! TRANSACTIONAL_ID_AUTHORIZATION_FAILED, which is fatal in every client: `initTransactions()`
-//! fails before a record is lost. Kafka has no code for "not supported" that clients of this API
-//! treat as final, and they would repeat the request for ever on any coordinator error.
+//! A transactional id keeps its producer id and gets the next epoch. That fences its earlier producers, and aborts
+//! their open transaction before the response: CONCURRENT_TRANSACTIONS is never sent.
 //!
 //! - v1: throttled clients are answered at once. v2: flexible versions.
 //! - v3: producer id and epoch in the request (KIP-360). v4: PRODUCER_FENCED.
-//! - v5: transactions (KIP-890).
+//! - v5: TRANSACTION_ABORTABLE (KIP-890), never sent.
 //!
 //! Sources: Kafka's `InitProducerIdRequest.json`, `TransactionCoordinator.handleInitProducerId`.
 
 use kafka_protocol::messages::{ApiKey, InitProducerIdRequest, InitProducerIdResponse, ProducerId};
 
 use super::Handler;
+use super::transaction_fields::{fenced_as, producer};
 use crate::request::{self, ApiResponse, ErrorCodes};
 use crate::service::{Caller, Service, ServiceError, ServiceErrorKind};
 
@@ -26,6 +25,9 @@ pub(super) const HANDLER: Handler = Handler {
     start: |request| Box::pin(request.respond(handle)),
     refuse: request::refuse::<InitProducerIdResponse>,
 };
+
+/// From this version on clients know PRODUCER_FENCED.
+const FENCED_FROM: i16 = 4;
 
 /// Answers a request.
 async fn handle(
@@ -37,25 +39,24 @@ async fn handle(
     let (id, epoch) = (request.producer_id.0, request.producer_epoch);
     let names_both_or_none = (id == -1) == (epoch == -1);
     let transactional_id = request.transactional_id.as_ref().map(|id| id.as_str());
-    let refusal = match transactional_id {
-        Some("") => Some(ServiceErrorKind::InvalidRequest),
-        Some(_) => Some(ServiceErrorKind::TransactionalIdDenied),
-        None if version >= 3 && !names_both_or_none => Some(ServiceErrorKind::InvalidRequest),
-        None => None,
-    };
-    let result = match refusal {
+    let result = match transactional_id {
         // A denial comes first.
-        Some(kind) => service.authorize_producer(caller, transactional_id).and(Err(kind)),
-        None => service.new_producer_id(caller).await,
+        _ if !names_both_or_none => service
+            .authorize_producer(caller, transactional_id)
+            .and(Err(ServiceErrorKind::InvalidRequest)),
+        Some(name) => {
+            let expected = (id != -1).then(|| producer(request.producer_id, epoch));
+            service.init_transactions(caller, name, request.transaction_timeout_ms, expected).await
+        }
+        None => service.new_producer_id(caller).await.map(|id| producer(ProducerId(id.0), 0)),
     };
     match result {
-        Ok(id) => InitProducerIdResponse::default()
-            .with_producer_id(ProducerId(id.0))
-            .with_producer_epoch(0),
-        Err(error) => InitProducerIdResponse::default()
-            .with_error_code(error.code())
-            .with_producer_id(ProducerId(-1))
-            .with_producer_epoch(-1),
+        Ok(assigned) => InitProducerIdResponse::default()
+            .with_producer_id(ProducerId(assigned.id.0))
+            .with_producer_epoch(assigned.epoch.0),
+        Err(kind) => {
+            ApiResponse::refusal(request, version, &fenced_as(kind, version >= FENCED_FROM).into())
+        }
     }
 }
 

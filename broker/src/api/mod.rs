@@ -10,6 +10,8 @@
 //! possible. The few requests that Kafka answers by closing return a
 //! [`CloseConnection`](crate::request::CloseConnection).
 
+mod add_offsets_to_txn;
+mod add_partitions_to_txn;
 mod alter_client_quotas;
 mod alter_configs;
 mod alter_partition_reassignments;
@@ -36,8 +38,10 @@ mod describe_log_dirs;
 mod describe_producers;
 mod describe_quorum;
 mod describe_topic_partitions;
+mod describe_transactions;
 mod describe_user_scram_credentials;
 mod elect_leaders;
+mod end_txn;
 mod expire_delegation_token;
 mod fetch;
 pub(crate) mod find_coordinator;
@@ -52,6 +56,7 @@ pub(crate) mod list_groups;
 mod list_offsets;
 mod list_partition_reassignments;
 mod list_response;
+mod list_transactions;
 pub(crate) mod metadata;
 pub(crate) mod offset_commit;
 pub(crate) mod offset_delete;
@@ -65,8 +70,11 @@ mod sasl_authenticate;
 mod sasl_handshake;
 pub(crate) mod sync_group;
 mod token_fields;
+mod transaction_fields;
+mod txn_offset_commit;
 mod unregister_broker;
 mod update_features;
+mod write_txn_markers;
 
 use kafka_protocol::messages::ApiKey;
 use ottla_wire::apis::APIS;
@@ -105,6 +113,11 @@ const HANDLERS: &[Handler; APIS.len()] = &[
     delete_records::HANDLER,
     init_producer_id::HANDLER,
     offset_for_leader_epoch::HANDLER,
+    add_partitions_to_txn::HANDLER,
+    add_offsets_to_txn::HANDLER,
+    end_txn::HANDLER,
+    write_txn_markers::HANDLER,
+    txn_offset_commit::HANDLER,
     describe_acls::HANDLER,
     create_acls::HANDLER,
     delete_acls::HANDLER,
@@ -133,6 +146,8 @@ const HANDLERS: &[Handler; APIS.len()] = &[
     describe_cluster::HANDLER,
     describe_producers::HANDLER,
     unregister_broker::HANDLER,
+    describe_transactions::HANDLER,
+    list_transactions::HANDLER,
     consumer_group_heartbeat::HANDLER,
     consumer_group_describe::HANDLER,
     get_telemetry_subscriptions::HANDLER,

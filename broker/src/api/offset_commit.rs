@@ -87,6 +87,7 @@ pub(crate) async fn respond(
         instance_id: optional_text(&request.group_instance_id),
         generation: request.generation_id_or_member_epoch,
         supports_group_id_not_found: version >= GROUP_NOT_FOUND,
+        transaction: None,
     };
     let offsets = request.topics.iter().map(offsets_of).collect();
     // The write of the offsets does not keep the frame.

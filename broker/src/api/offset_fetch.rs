@@ -8,8 +8,8 @@
 //!
 //! One deadline holds for all groups of a request.
 //!
-//! A partition that does not exist has no offset, as in Kafka. `require_stable` has no effect:
-//! without transactions every offset is stable. A member of a consumer group names itself (version 9).
+//! A partition that does not exist has no offset, as in Kafka. With `require_stable`, a partition in which an
+//! open transaction has an offset gets UNSTABLE_OFFSET_COMMIT. A member of a consumer group names itself (version 9).
 //! Its coordinator checks its epoch first, and only the coordinator can.
 //!
 //! A committed leader epoch above that of the record batches is returned as −1. Java would ignore all metadata below
@@ -145,6 +145,7 @@ fn response(
 
 /// The requested topics of each group, copied from the frame.
 fn requested_groups(version: i16, request: OffsetFetchRequest) -> Vec<GroupOffsetsRequest> {
+    let requires_stable = request.require_stable;
     let named = |name: &str, indexes: Vec<i32>| PartitionsOf::indexed(name.to_owned(), indexes);
     if version < GROUP_LIST {
         let topics = request.topics;
@@ -152,7 +153,7 @@ fn requested_groups(version: i16, request: OffsetFetchRequest) -> Vec<GroupOffse
             topics.into_iter().map(|topic| named(&topic.name, topic.partition_indexes)).collect()
         });
         let group = GroupId(text(&request.group_id.0));
-        return vec![GroupOffsetsRequest { group, member: None, topics }];
+        return vec![GroupOffsetsRequest { group, member: None, topics, requires_stable }];
     }
     let groups = request.groups.into_iter().map(|group| {
         let topics = group.topics;
@@ -164,7 +165,12 @@ fn requested_groups(version: i16, request: OffsetFetchRequest) -> Vec<GroupOffse
             member_id: text(member_id),
             epoch: group.member_epoch,
         });
-        GroupOffsetsRequest { group: GroupId(text(&group.group_id.0)), member, topics }
+        GroupOffsetsRequest {
+            group: GroupId(text(&group.group_id.0)),
+            member,
+            topics,
+            requires_stable,
+        }
     });
     groups.collect()
 }
@@ -175,8 +181,8 @@ fn group_response(fetched: CodedOffsets) -> OffsetFetchResponseGroup {
         Err((code, _)) => return OffsetFetchResponseGroup::default().with_error_code(code),
     };
     let topics = topics.into_iter().map(|topic| {
-        let code = topic_code(&topic);
-        let partitions = topic.partitions.into_iter().map(|(index, offset)| {
+        let (name, partitions) = coded_partitions(topic);
+        let partitions = partitions.map(|(index, code, offset)| {
             let (offset, leader_epoch, metadata) = fields(offset);
             OffsetFetchResponsePartitions::default()
                 .with_error_code(code)
@@ -186,7 +192,7 @@ fn group_response(fetched: CodedOffsets) -> OffsetFetchResponseGroup {
                 .with_metadata(Some(kafka_text(&metadata)))
         });
         OffsetFetchResponseTopics::default()
-            .with_name(KafkaName(StrBytes::from(topic.topic)))
+            .with_name(KafkaName(StrBytes::from(name)))
             .with_partitions(partitions.collect())
     });
     OffsetFetchResponseGroup::default().with_topics(topics.collect())
@@ -202,8 +208,9 @@ fn single_group_response(version: i16, fetched: CodedOffsets) -> OffsetFetchResp
         Err((code, requested)) => (code, requested.into_iter().map(without_offsets).collect()),
     };
     let topics = topics.into_iter().map(|topic| {
-        let code = if code == 0 { topic_code(&topic) } else { code };
-        let partitions = topic.partitions.into_iter().map(|(index, offset)| {
+        let (name, partitions) = coded_partitions(topic);
+        let partitions = partitions.map(|(index, own_code, offset)| {
+            let code = if code == 0 { own_code } else { code };
             let (offset, leader_epoch, metadata) = fields(offset);
             OffsetFetchResponsePartition::default()
                 .with_partition_index(index)
@@ -213,7 +220,7 @@ fn single_group_response(version: i16, fetched: CodedOffsets) -> OffsetFetchResp
                 .with_error_code(code)
         });
         OffsetFetchResponseTopic::default()
-            .with_name(KafkaName(StrBytes::from(topic.topic)))
+            .with_name(KafkaName(StrBytes::from(name)))
             .with_partitions(partitions.collect())
     });
     OffsetFetchResponse::default().with_topics(topics.collect())
@@ -221,11 +228,20 @@ fn single_group_response(version: i16, fetched: CodedOffsets) -> OffsetFetchResp
 
 fn without_offsets(named: PartitionsOf<String, ()>) -> TopicOffsets {
     let partitions = named.partitions.into_iter().map(|(index, ())| (index, None)).collect();
-    TopicOffsets { topic: named.topic, partitions, is_denied: false }
+    TopicOffsets { topic: named.topic, partitions, is_denied: false, unstable: Vec::new() }
 }
 
-fn topic_code(topic: &TopicOffsets) -> i16 {
-    if topic.is_denied { ServiceErrorKind::TopicDenied.code() } else { 0 }
+/// The name of a topic, and each partition with its error code and its offset.
+fn coded_partitions(
+    TopicOffsets { topic, partitions, is_denied, unstable }: TopicOffsets,
+) -> (String, impl Iterator<Item = (i32, i16, Option<CommittedOffset>)>) {
+    let coded =
+        partitions.into_iter().map(move |(index, offset)| match unstable.binary_search(&index) {
+            _ if is_denied => (index, ServiceErrorKind::TopicDenied.code(), None),
+            Ok(_) => (index, ServiceErrorKind::UnstableOffset.code(), None),
+            Err(_) => (index, 0, offset),
+        });
+    (topic, coded)
 }
 
 fn fields(offset: Option<CommittedOffset>) -> (i64, i32, Arc<str>) {

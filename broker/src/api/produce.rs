@@ -20,7 +20,8 @@
 //! - v8: per-record errors and a message (KIP-467).
 //! - v9: flexible versions.
 //! - v10: leader hints (KIP-951): the refusal of a moved partition names its leader, with epoch and endpoint.
-//! - v11, v12: transactions (KIP-890), not served.
+//! - v11: TRANSACTION_ABORTABLE for a batch outside its transaction (KIP-890).
+//! - v12: a transactional batch adds its partition to the transaction (KIP-890).
 //! - v13: topics by id (KIP-516).
 //!
 //! Sources: Kafka's `ProduceRequest.json`, `KafkaApis.handleProduceRequest`, `LogValidator`.
@@ -37,6 +38,7 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::Handler;
+use super::transaction_fields::abortable_as;
 use crate::limits;
 use crate::request::text::kafka_text;
 use crate::request::{
@@ -56,6 +58,10 @@ use crate::stop::StopPhase;
 const ZSTD_FROM: i16 = 7;
 /// The first version with leader hints.
 const HINTS_FROM: i16 = 10;
+/// The first version whose clients know TRANSACTION_ABORTABLE.
+const ABORTABLE_FROM: i16 = 11;
+/// The first version that no AddPartitionsToTxn precedes.
+const ADDS_PARTITIONS_FROM: i16 = 12;
 /// The first version that names topics by id.
 const BY_ID_FROM: i16 = 13;
 
@@ -209,6 +215,7 @@ async fn append(
         topics: topics.collect(),
         acks: request.acks,
         transactional_id: request.transactional_id.as_ref().map(|id| id.as_str()),
+        adds_partitions: frame.version >= ADDS_PARTITIONS_FROM,
         follows: frame.follows,
         timeout: client_timeout(request.timeout_ms),
         arrival: frame.arrival,
@@ -302,7 +309,7 @@ fn partition_response((index, result): ProduceOutcome, version: i16) -> Partitio
         // Every offset is set: an error has none, and 0 would be one.
         Err(BatchRejection { error, records, leader }) => response
             .with_current_leader(current_leader(leader.filter(|_| version >= HINTS_FROM)))
-            .with_error_code(error.code())
+            .with_error_code(abortable_as(error.kind, version >= ABORTABLE_FROM).code())
             .with_base_offset(-1)
             .with_log_append_time_ms(-1)
             .with_log_start_offset(-1)

@@ -10,7 +10,7 @@ use ottla_model::AclOperation::{
     Alter, AlterConfigs, ClusterAction, Create, Delete, Describe, DescribeConfigs, IdempotentWrite,
     Read, Write,
 };
-use ottla_model::ResourceType::{Cluster, Group, Topic};
+use ottla_model::ResourceType::{Cluster, Group, Topic, TransactionalId};
 use ottla_model::{AclOperation, ResourceType};
 use ottla_wire::apis::APIS;
 
@@ -47,7 +47,7 @@ const OF_TOKEN: &str = "Only the token's owner and renewers.";
 
 /// One row for each API, in the order of their keys.
 pub(crate) const RIGHTS: &[ApiRights] = &[
-    row(Key::Produce, &[(Write, Topic)]),
+    row(Key::Produce, &[(Write, Topic)]).note("A transactional batch also needs WRITE on the TRANSACTIONAL_ID."),
     row(Key::Fetch, &[(Read, Topic)])
         .note("A fetch with a replica id needs CLUSTER_ACTION on CLUSTER, and is never served."),
     row(Key::ListOffsets, &[(Describe, Topic)]),
@@ -57,7 +57,7 @@ pub(crate) const RIGHTS: &[ApiRights] = &[
     row(Key::OffsetCommit, &[(Read, Group), (Read, Topic)]),
     row(Key::OffsetFetch, &[(Describe, Group), (Describe, Topic)])
         .note("The list of all offsets omits the other topics."),
-    row(Key::FindCoordinator, &[(Describe, Group)]),
+    row(Key::FindCoordinator, &[(Describe, Group)]).note("For a transaction, on the TRANSACTIONAL_ID."),
     row(Key::JoinGroup, &[(Read, Group)]),
     row(Key::Heartbeat, &[(Read, Group)]),
     row(Key::LeaveGroup, &[(Read, Group)]),
@@ -74,8 +74,14 @@ pub(crate) const RIGHTS: &[ApiRights] = &[
     row(Key::DeleteRecords, &[(Delete, Topic)]),
     row(Key::InitProducerId, &[(IdempotentWrite, Cluster)])
         .or((Write, Topic))
-        .note("Any topic suffices."),
+        .note("Any topic suffices. A transactional producer needs WRITE on its TRANSACTIONAL_ID instead."),
     row(Key::OffsetForLeaderEpoch, &[(Describe, Topic)]).or((ClusterAction, Cluster)),
+    row(Key::AddPartitionsToTxn, &[(Write, TransactionalId), (Write, Topic)])
+        .note("From version 4 on, CLUSTER_ACTION on CLUSTER instead."),
+    row(Key::AddOffsetsToTxn, &[(Write, TransactionalId), (Read, Group)]),
+    row(Key::EndTxn, &[(Write, TransactionalId)]),
+    row(Key::WriteTxnMarkers, &[(Alter, Cluster)]).or((ClusterAction, Cluster)),
+    row(Key::TxnOffsetCommit, &[(Write, TransactionalId), (Read, Group), (Read, Topic)]),
     row(Key::DescribeAcls, &[(Describe, Cluster)]),
     row(Key::CreateAcls, &[(Alter, Cluster)]),
     row(Key::DeleteAcls, &[(Alter, Cluster)]),
@@ -108,6 +114,9 @@ pub(crate) const RIGHTS: &[ApiRights] = &[
     row(Key::DescribeCluster, &[]).note("Its authorized operations need DESCRIBE on the CLUSTER."),
     row(Key::DescribeProducers, &[(Read, Topic)]),
     row(Key::UnregisterBroker, &[(Alter, Cluster)]),
+    row(Key::DescribeTransactions, &[(Describe, TransactionalId)])
+        .note("The response omits the topics without DESCRIBE."),
+    row(Key::ListTransactions, &[]).note("Lists the transactional ids with DESCRIBE."),
     row(Key::ConsumerGroupHeartbeat, &[(Read, Group), (Describe, Topic)])
         .note("A regular expression subscribes only to topics with DESCRIBE."),
     row(Key::ConsumerGroupDescribe, &[(Describe, Group)])

@@ -417,6 +417,7 @@ fn context(
         producers: ProducerServices {
             record_check: RecordCheck::new(options.check_large_batches),
             ids: ProducerIds::new(control.clone(), author, random.clone()),
+            seen: Default::default(),
         },
         pushed_metrics: PushedMetrics::new(control, parts.metrics.clone()),
         groups,

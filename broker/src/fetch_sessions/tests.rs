@@ -127,7 +127,7 @@ fn partitions_with_records_or_an_error_come_last_in_the_next_response() {
         high_watermark: 9,
         last_stable_offset: 9,
         log_start_offset: 0,
-        lists_aborted: false,
+        aborted: None,
         preferred_read_replica: -1,
         current_leader: None,
         records: if index == served { vec![Bytes::from_static(b"v")] } else { Vec::new() },

@@ -24,6 +24,7 @@ use kafka_protocol::messages::{
     ApiKey, ConsumerGroupDescribeResponse, ConsumerGroupHeartbeatResponse, DeleteGroupsResponse,
     DescribeGroupsResponse, HeartbeatResponse, JoinGroupResponse, LeaveGroupResponse,
     OffsetCommitResponse, OffsetDeleteResponse, OffsetFetchResponse, SyncGroupResponse,
+    TxnOffsetCommitResponse,
 };
 use kafka_protocol::protocol::Encodable;
 use ottla_control_api::BrokerInfo;
@@ -62,6 +63,7 @@ fn router(key: ApiKey) -> Option<for<'a> fn(RequestContext<'a>) -> HandlerFuture
         ApiKey::LeaveGroup => route::<LeaveGroupResponse>,
         ApiKey::ConsumerGroupHeartbeat => route::<ConsumerGroupHeartbeatResponse>,
         ApiKey::OffsetCommit => route::<OffsetCommitResponse>,
+        ApiKey::TxnOffsetCommit => route::<TxnOffsetCommitResponse>,
         ApiKey::OffsetFetch => route::<OffsetFetchResponse>,
         ApiKey::OffsetDelete => route::<OffsetDeleteResponse>,
         ApiKey::DescribeGroups => route::<DescribeGroupsResponse>,

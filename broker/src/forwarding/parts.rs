@@ -4,6 +4,7 @@ use kafka_protocol::messages::{
     ConsumerGroupDescribeResponse, ConsumerGroupHeartbeatResponse, DeleteGroupsResponse,
     DescribeGroupsResponse, HeartbeatResponse, JoinGroupResponse, LeaveGroupResponse,
     OffsetCommitResponse, OffsetDeleteResponse, OffsetFetchResponse, SyncGroupResponse,
+    TxnOffsetCommitResponse,
 };
 use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
 
@@ -71,7 +72,8 @@ about_one_group!(
     LeaveGroupResponse,
     ConsumerGroupHeartbeatResponse,
     OffsetCommitResponse,
-    OffsetDeleteResponse
+    OffsetDeleteResponse,
+    TxnOffsetCommitResponse
 );
 
 about_many_groups! {

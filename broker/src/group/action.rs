@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use ottla_format::command::{CommittedOffset, GroupKind, GroupMetadata};
+use ottla_format::command::{CommittedOffset, GroupKind, GroupMetadata, OffsetsTransaction};
 use ottla_model::{PartitionId, TimestampMs, TopicName};
 
-use super::request::RequestId;
+use super::request::{OffsetCommit, RequestId};
 use super::response::{GroupResponse, LeaveResults};
 
 /// An action for the task that runs the group. Actions are performed in their order.
@@ -18,8 +18,20 @@ pub enum GroupAction {
     StoreMetadata(StoreReason, GroupMetadata),
     /// Store committed offsets. The outcome of the write is the response to the request.
     StoreOffsets(RequestId, BTreeMap<PartitionId, CommittedOffset>),
+    /// The same for offsets that take effect with a transaction.
+    StorePendingOffsets(RequestId, BTreeMap<PartitionId, CommittedOffset>, Box<OffsetsTransaction>),
     /// Delete offsets or the group, then call `deleted`.
     Delete(RequestId, StoredDeletion),
+}
+
+impl GroupAction {
+    /// Stores the offsets of a commit that is accepted.
+    pub(super) fn store(request: RequestId, commit: OffsetCommit) -> Self {
+        match commit.transaction {
+            Some(transaction) => Self::StorePendingOffsets(request, commit.offsets, transaction),
+            None => Self::StoreOffsets(request, commit.offsets),
+        }
+    }
 }
 
 /// A deletion that the state machine has accepted.

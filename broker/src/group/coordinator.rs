@@ -7,7 +7,7 @@ use std::time::Duration;
 use ottla_control_api::{BrokerInfo, GroupStore, OFFSET_PAGE};
 use ottla_env::Random;
 use ottla_format::command::{CommittedOffset, EntityConfigs};
-use ottla_model::{ClientKey, GroupId, PartitionId, TopicName};
+use ottla_model::{BrokerId, ClientKey, GroupId, PartitionId, TopicName};
 use ottla_storage::budget::Reservation;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::Instant;
@@ -270,6 +270,21 @@ impl GroupCoordinator {
             add_offsets(&mut offsets, page, memory)?;
         }
         Ok(offsets)
+    }
+
+    /// The partitions in which an open transaction has an offset of the group, in order.
+    pub async fn pending_offsets(
+        &self,
+        group: &GroupId,
+        deadline: Instant,
+    ) -> Result<Vec<PartitionId>, GroupError> {
+        validation::check_group_id(group)?;
+        read_in_time(&self.random, group, deadline, || self.control.pending_offsets(group)).await
+    }
+
+    /// This broker.
+    pub fn own(&self) -> BrokerId {
+        self.author.author().broker
     }
 
     /// Reserves memory for a waiting request. `None` when the requests of its client, or of all

@@ -1,5 +1,6 @@
 //! The errors of the group coordinator.
 
+use ottla_format::command::{Fenced, TransactionRefusal};
 use thiserror::Error;
 
 /// The reason why the coordinator refuses a request. `crate::errors` has Kafka's codes.
@@ -79,7 +80,25 @@ pub enum GroupError {
     /// The caller may not describe a topic of its subscription, or of the group's assignment.
     #[error("not authorized for a topic of the group")]
     TopicDenied,
+    /// The transaction of an offset commit refuses it.
+    #[error(transparent)]
+    Transaction(TransactionRefusal),
     /// A defect of this broker.
     #[error("internal error")]
     Internal,
+}
+
+impl From<Fenced> for GroupError {
+    fn from(_: Fenced) -> Self {
+        Self::NotCoordinator
+    }
+}
+
+impl From<TransactionRefusal> for GroupError {
+    fn from(refusal: TransactionRefusal) -> Self {
+        match refusal {
+            TransactionRefusal::CoordinatorFenced => Self::NotCoordinator,
+            _ => Self::Transaction(refusal),
+        }
+    }
 }

@@ -211,6 +211,7 @@ impl GroupCoordinator {
             GroupAction::Respond(_, response) => Some(response),
             GroupAction::StoreMetadata(..)
             | GroupAction::StoreOffsets(..)
+            | GroupAction::StorePendingOffsets(..)
             | GroupAction::Delete(..) => None,
         });
         responses.last().ok_or(GroupError::Internal)

@@ -27,7 +27,12 @@ impl Coordinators {
     /// `InvalidGroupId` for an id that is too long; `NotAvailable` without brokers.
     pub fn of(&self, group: &GroupId) -> Result<&BrokerInfo, GroupError> {
         validation::check_group_id(group)?;
-        let key = RendezvousKey::new(group.as_str().bytes());
+        self.of_key(group.as_str())
+    }
+
+    /// The same for any key: a transactional id has its coordinator by the same rule.
+    pub fn of_key(&self, key: &str) -> Result<&BrokerInfo, GroupError> {
+        let key = RendezvousKey::new(key.bytes());
         let weight_of = |broker: &&BrokerInfo| (key.weight(broker.author.broker), broker.author);
         self.0.iter().max_by_key(weight_of).ok_or(GroupError::NotAvailable)
     }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ottla_format::command::CommittedOffset;
+use ottla_format::command::OffsetsTransaction;
 use ottla_model::{ClientKey, PartitionId, TimestampMs, TopicName};
 
 use super::consumer::Assignor;
@@ -200,10 +201,22 @@ pub struct OffsetCommit {
     pub supports_group_id_not_found: bool,
     /// The offsets.
     pub offsets: BTreeMap<PartitionId, CommittedOffset>,
+    /// The transaction with which they take effect; `None`: at once.
+    pub transaction: Option<Box<OffsetsTransaction>>,
     /// Memory that the handler keeps for the response until the offsets are stored.
     pub response_bytes: usize,
     /// The client address that is charged for the memory.
     pub client: ClientKey,
+}
+
+impl OffsetCommit {
+    /// Whether it is of a transaction whose producer does not know its consumer's membership (before KIP-447).
+    pub(super) fn is_of_anonymous_transaction(&self) -> bool {
+        self.transaction.is_some()
+            && self.generation < 0
+            && self.member_id.is_empty()
+            && self.instance_id.is_none()
+    }
 }
 
 /// Offsets of a group are deleted, or the group.

@@ -14,6 +14,8 @@ use std::future::pending;
 use std::pin::Pin;
 use std::sync::Arc;
 
+use ottla_format::command::{CommittedOffset, OffsetsTransaction};
+use ottla_model::PartitionId;
 use ottla_storage::budget::Reservation;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
@@ -194,6 +196,18 @@ impl GroupTask {
         }
     }
 
+    fn store_offsets(
+        &mut self,
+        now: Instant,
+        request: RequestId,
+        offsets: BTreeMap<PartitionId, CommittedOffset>,
+        transaction: Option<Box<OffsetsTransaction>>,
+    ) {
+        if let Err(error) = self.writes.push_offsets(now, request, offsets, transaction) {
+            self.waiting.respond(request, GroupResponse::OffsetCommit(Err(error)));
+        }
+    }
+
     /// Performs actions, and those that follow writes without room in the queue.
     fn perform(&mut self, now: Instant, actions: Vec<GroupAction>) {
         let mut actions = VecDeque::from(actions);
@@ -208,9 +222,10 @@ impl GroupTask {
                     }
                 }
                 GroupAction::StoreOffsets(request, offsets) => {
-                    if let Err(error) = self.writes.push_offsets(now, request, offsets) {
-                        self.waiting.respond(request, GroupResponse::OffsetCommit(Err(error)));
-                    }
+                    self.store_offsets(now, request, offsets, None);
+                }
+                GroupAction::StorePendingOffsets(request, offsets, transaction) => {
+                    self.store_offsets(now, request, offsets, Some(transaction));
                 }
                 GroupAction::Delete(request, deletion) => {
                     self.writes.push_deletion(now, request, deletion);

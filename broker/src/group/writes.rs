@@ -18,13 +18,14 @@
 //! delayed from undoing a later one.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::fmt::Debug;
 use std::sync::Arc;
 
 use ottla_control_api::{CallError, GroupStore, OpError, retry};
 use ottla_env::Random;
 use ottla_format::command::{
-    CommitOffsets, CommittedOffset, DeleteGroup, DeleteOffsets, Fenced, GroupFence, GroupKind,
-    GroupMember, GroupMetadata, PutGroup,
+    CommitOffsets, CommitPendingOffsets, CommittedOffset, DeleteGroup, DeleteOffsets, GroupFence,
+    GroupKind, GroupMember, GroupMetadata, OffsetsTransaction, PutGroup,
 };
 use ottla_model::{BrokerAuthor, GroupEpoch, GroupId, PartitionId};
 use tokio::time::{Instant, timeout_at};
@@ -45,6 +46,7 @@ enum GroupWrite {
     Metadata(StoreReason, GroupMetadata, Option<Charge>),
     /// The request holds its memory, also that of a deletion.
     Offsets(RequestId, BTreeMap<PartitionId, CommittedOffset>),
+    PendingOffsets(RequestId, BTreeMap<PartitionId, CommittedOffset>, Box<OffsetsTransaction>),
     Deletion(RequestId, StoredDeletion),
 }
 
@@ -112,12 +114,17 @@ impl WriteQueue {
         now: Instant,
         request: RequestId,
         offsets: BTreeMap<PartitionId, CommittedOffset>,
+        transaction: Option<Box<OffsetsTransaction>>,
     ) -> Result<(), GroupError> {
         let bytes = sizes::offsets(&offsets);
         if self.bytes + bytes > WRITES_WAITING_BYTES_MAX {
             return Err(GroupError::NotAvailable);
         }
-        self.push(now, bytes, GroupWrite::Offsets(request, offsets));
+        let write = match transaction {
+            Some(transaction) => GroupWrite::PendingOffsets(request, offsets, transaction),
+            None => GroupWrite::Offsets(request, offsets),
+        };
+        self.push(now, bytes, write);
         Ok(())
     }
 
@@ -137,7 +144,9 @@ impl WriteQueue {
         let (mut deadline, bytes, first) = self.writes.pop_front()?;
         self.bytes -= bytes;
         let mut count = match &first {
-            GroupWrite::Metadata(..) | GroupWrite::Deletion(..) => {
+            GroupWrite::Metadata(..)
+            | GroupWrite::Deletion(..)
+            | GroupWrite::PendingOffsets(..) => {
                 return Some((deadline, vec![first]));
             }
             GroupWrite::Offsets(_, offsets) => offsets.len(),
@@ -215,6 +224,11 @@ impl GroupWriter {
                     let result = self.delete(deadline, fence, &deletion).await;
                     return FinishedWrite::Deletion(request, deletion, result);
                 }
+                GroupWrite::PendingOffsets(request, offsets, transaction) => {
+                    let result = self.commit_pending(deadline, fence, offsets, *transaction).await;
+                    let any_stored = result.is_ok();
+                    return FinishedWrite::Offsets { any_stored, results: vec![(request, result)] };
+                }
                 GroupWrite::Offsets(request, offsets) => {
                     commits.push((request, offsets.keys().copied().collect::<BTreeSet<_>>()));
                     merged.extend(offsets);
@@ -264,6 +278,21 @@ impl GroupWriter {
         self.retry(deadline, || self.control.commit_offsets(request.clone())).await
     }
 
+    async fn commit_pending(
+        &self,
+        deadline: Instant,
+        fence: Option<GroupFence>,
+        offsets: BTreeMap<PartitionId, CommittedOffset>,
+        transaction: OffsetsTransaction,
+    ) -> Result<Vec<PartitionId>, GroupError> {
+        // The group was loaded before the cluster had epochs. It is loaded again.
+        let fence = fence.ok_or(GroupError::NotCoordinator)?;
+        let (author, group, offsets) =
+            (self.author, self.group.clone(), offsets.into_iter().collect());
+        let command = CommitPendingOffsets { author, group, fence, transaction, offsets };
+        self.retry(deadline, || self.control.commit_pending_offsets(command.clone())).await
+    }
+
     async fn delete(
         &self,
         deadline: Instant,
@@ -288,9 +317,14 @@ impl GroupWriter {
     }
 
     /// Repeats a write until its outcome is known or its time has passed.
-    async fn retry<T, F>(&self, deadline: Instant, write: impl Fn() -> F) -> Result<T, GroupError>
+    async fn retry<T, R, F>(
+        &self,
+        deadline: Instant,
+        write: impl Fn() -> F,
+    ) -> Result<T, GroupError>
     where
-        F: Future<Output = Result<T, OpError<Fenced>>>,
+        R: Into<GroupError> + Debug,
+        F: Future<Output = Result<T, OpError<R>>>,
     {
         let group = &self.group;
         let Ok(written) = timeout_at(deadline, retry(&self.random, None, write)).await else {
@@ -298,7 +332,7 @@ impl GroupWriter {
             return Err(GroupError::NotAvailable);
         };
         written.map_err(|error| match error {
-            OpError::Refused(Fenced) => GroupError::NotCoordinator,
+            OpError::Refused(refusal) => refusal.into(),
             OpError::Call(CallError::ShuttingDown) => GroupError::NotAvailable,
             OpError::Call(CallError::FeatureLevel { .. }) => GroupError::Unsupported,
             OpError::Call(error) => {

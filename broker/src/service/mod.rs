@@ -29,6 +29,7 @@
 //! | `quotas` | describes and alters quotas; charges connections and changes of topics |
 //! | `acls` | lists, creates and deletes ACLs |
 //! | `groups` | members of groups, and committed offsets |
+//! | `transactions` | begins, ends, lists and describes transactions |
 //! | `users`, `tokens` | SCRAM credentials; delegation tokens |
 //! | `change_turns`, `repeated` | rules for requests with many parts |
 
@@ -48,6 +49,7 @@ pub(crate) mod repeated;
 mod resolver;
 mod tokens;
 mod topics;
+mod transactions;
 mod users;
 
 pub(crate) use access::Access;
@@ -76,9 +78,10 @@ pub(crate) use resolver::{AclOperation, is_internal, partition_of};
 pub(crate) use tokens::IssuedToken;
 pub(crate) use topics::random_id;
 pub use topics::{
-    CreatedTopic, NewPartitions, NewTopic, TopicChangeOptions, TopicDeletion, TopicResults,
-    TopicSizes,
+    CreatedTopic, DescribedProducer, NewPartitions, NewTopic, TopicChangeOptions, TopicDeletion,
+    TopicResults, TopicSizes,
 };
+pub use transactions::{DescribedTransaction, TransactionFilter, TransactionalProducer};
 pub(crate) use users::CredentialChange;
 
 pub use crate::caller::{Caller, Software};

@@ -83,7 +83,10 @@ impl Probe {
 /// The first version whose response has a throttle time, by Kafka's schemas.
 fn throttle_from(key: ApiKey) -> Option<i16> {
     match key {
-        ApiKey::SaslHandshake | ApiKey::SaslAuthenticate | ApiKey::DescribeQuorum => None,
+        ApiKey::SaslHandshake
+        | ApiKey::SaslAuthenticate
+        | ApiKey::DescribeQuorum
+        | ApiKey::WriteTxnMarkers => None,
         ApiKey::Metadata | ApiKey::OffsetCommit | ApiKey::OffsetFetch => Some(3),
         ApiKey::ListOffsets | ApiKey::JoinGroup => Some(2),
         ApiKey::FindCoordinator
@@ -174,6 +177,32 @@ async fn check_requests_with_parts(probe: &mut Probe) {
     probe.check::<ConsumerGroupDescribeRequest>(|r, _| r.group_ids.push(Default::default())).await;
 }
 
+async fn check_transactional_requests(probe: &mut Probe) {
+    probe
+        .check::<AddPartitionsToTxnRequest>(|r, version| {
+            if version < 4 {
+                add(&mut r.v3_and_below_topics).partitions.push(0);
+            }
+        })
+        .await;
+    probe.check::<AddOffsetsToTxnRequest>(|_, _| {}).await;
+    probe.check::<EndTxnRequest>(|_, _| {}).await;
+    probe
+        .check::<WriteTxnMarkersRequest>(|r, _| {
+            add(&mut add(&mut r.markers).topics).partition_indexes.push(0)
+        })
+        .await;
+    probe
+        .check::<TxnOffsetCommitRequest>(|r, _| {
+            add(&mut r.topics).partitions.push(Default::default())
+        })
+        .await;
+    probe
+        .check::<DescribeTransactionsRequest>(|r, _| r.transactional_ids.push(Default::default()))
+        .await;
+    probe.check::<ListTransactionsRequest>(|_, _| {}).await;
+}
+
 /// The APIs whose responses have room for an error without any part.
 async fn check_whole_requests(probe: &mut Probe) {
     probe.check::<JoinGroupRequest>(|_, _| {}).await;
@@ -213,6 +242,7 @@ async fn every_version_of_every_api_can_be_refused_with_a_pause() {
     let mut probe = Probe { client: world.client().await, checked: BTreeSet::new() };
     check_requests_with_parts(&mut probe).await;
     check_whole_requests(&mut probe).await;
+    check_transactional_requests(&mut probe).await;
     assert_eq!(probe.checked, APIS.iter().map(|api| api.key as i16).collect());
 }
 

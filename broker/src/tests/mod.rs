@@ -28,6 +28,7 @@ mod tls;
 mod tokens;
 mod topic_defaults;
 mod topics;
+mod transactions;
 mod versions;
 mod zones;
 

@@ -73,7 +73,7 @@ async fn each_broken_rule_has_its_own_error_code() {
     let attributes = |bits| batch_with(&["v"], NOW.0, move |b| b[22] |= bits);
     for (sent, code) in [
         (Bytes::new(), 87),
-        (attributes(0x10), 48),
+        (attributes(0x10), 53),
         (attributes(0x20), 87),
         (attributes(0x40), 87),
         (attributes(0x08), 32),

@@ -45,6 +45,7 @@ async fn produce(
         buffer_bytes: batch.len(),
         memory: Some(service.reserve_produce(&caller, batch.len()).await.unwrap()),
         topics: vec![PartitionsOf::new(topic, [(0, batch)])],
+        adds_partitions: false,
     };
     let pending = service.produce(&caller, &service.open_channel(&caller), params).await;
     let (_, outcome) = pending.outcomes().await.remove(0).remove(0);
@@ -136,6 +137,7 @@ async fn offsets_are_committed_and_read_without_a_socket() {
         instance_id: None,
         generation: -1,
         supports_group_id_not_found: true,
+        transaction: None,
     };
     let offset = CommittedOffset { offset: Offset(5), leader_epoch: -1, metadata: "".into() };
     let offsets =
@@ -144,7 +146,7 @@ async fn offsets_are_committed_and_read_without_a_socket() {
     assert_eq!(committed[0].partitions, [(0, Ok(()))]);
     assert_eq!(committed[1].partitions, [(0, Err(ServiceErrorKind::UnknownTopic))]);
 
-    let all = GroupOffsetsRequest { group, member: None, topics: None };
+    let all = GroupOffsetsRequest { group, member: None, topics: None, requires_stable: false };
     let (mut read, _memory) = groups.committed_offsets(vec![all], ResponseSizes::default()).await;
     let topics = read.remove(0).1.unwrap();
     let [orders] = topics.as_slice() else { panic!("{topics:?}") };

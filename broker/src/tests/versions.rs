@@ -326,7 +326,9 @@ async fn producer_ids_are_assigned_in_every_version_and_never_twice() {
         assert!(ids.insert(response.producer_id.0));
         let transactional =
             request.with_transactional_id(Some(TransactionalId(StrBytes::from_static_str("x"))));
-        assert_eq!(client.call(version, &transactional).await.error_code, 53);
+        let response =
+            client.call(version, &transactional.with_transaction_timeout_ms(1_000)).await;
+        assert_eq!((response.error_code, response.producer_epoch), (0, version));
     }
 }
 

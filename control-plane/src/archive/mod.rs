@@ -41,6 +41,9 @@
 //! long as the archive can be listed with them. A snapshot behind a gap in the log is always one of them, because no
 //! restore could pass the gap without it. The ends of older lines stay for ever.
 //!
+//! Pieces and snapshots hold inline records, which may be deleted later. So a quiet cluster also *renews* its archive:
+//! it writes a snapshot every few hours, until no entry but ticks is left. A purge shortens that interval.
+//!
 //! [`ArchiveOptions::kept`]: crate::controller::ArchiveOptions::kept
 //!
 //! # Decided against

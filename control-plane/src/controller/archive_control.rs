@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_env::Random;
-use ottla_model::TimestampMs;
+use ottla_model::{AppliedIndex, TimestampMs};
 use ottla_object_io::Store;
 use ottla_telemetry::{FaultKind, Metrics};
 use tokio::sync::{Notify, watch};
@@ -52,6 +52,10 @@ pub(super) struct ArchiveControl {
     pub complete: watch::Sender<Option<Instant>>,
     /// A state that the archive has, while this node leads.
     pub state: watch::Sender<Option<State>>,
+    /// The archive has no earlier entry or state, by its last listing.
+    pub start: watch::Sender<AppliedIndex>,
+    /// The start that a purge waits for.
+    pub wanted_start: watch::Sender<AppliedIndex>,
     hurried: Arc<Notify>,
 }
 
@@ -64,6 +68,12 @@ impl ArchiveControl {
     /// Follows the time before which the archive has every command.
     pub fn archived(&self) -> watch::Receiver<Option<TimestampMs>> {
         self.archived.subscribe()
+    }
+
+    /// Has the archiver renew the archive until it starts at this entry or later. Returns its present start.
+    pub fn renew_to(&self, start: AppliedIndex) -> AppliedIndex {
+        self.wanted_start.send_modify(|wanted| *wanted = start.max(*wanted));
+        *self.start.borrow()
     }
 
     /// Has the archiver ship without waiting for its interval.

@@ -7,8 +7,9 @@
 //! | [`INLINE_LAG_HURRIED`] | ships it at once |
 //! | [`INLINE_LAG_MAX`] | declines inline flushes; brokers write objects instead |
 //! | [`UNARCHIVED_INLINE_MAX`], and may lack an inline flush | commits no object |
+//! | [`UNARCHIVED_INLINE_MAX`] | commits no transaction, which only the archive can restore |
 //!
-//! The last rule exists because a restore cannot place the batches that follow a lost one of their producer. A leader
+//! The rule for objects exists because a restore cannot place the batches that follow a lost one of their producer. A leader
 //! whose archiver has not caught up yet presumes that an earlier leader's flush is missing.
 
 use std::sync::Arc;
@@ -68,6 +69,21 @@ impl ArchiveLag {
              leader's access to the object store, or set {}=false to write without that bound",
             lag.as_secs(),
             InlineConfigs::ENABLE
+        )))
+    }
+
+    /// Refuses the commit of a transaction while the archive is too far behind.
+    pub fn check_transaction_commit(&self) -> Result<(), CallError> {
+        let lag = self.lag().unwrap_or_else(|| self.term_began.elapsed());
+        if lag >= INLINE_LAG_HURRIED {
+            self.archive.hurry();
+        }
+        if lag < UNARCHIVED_INLINE_MAX {
+            return Ok(());
+        }
+        Err(CallError::Unavailable(format!(
+            "the archive of the Raft log is {} s behind: restore the leader's access to the object store",
+            lag.as_secs()
         )))
     }
 

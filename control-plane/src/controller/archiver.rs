@@ -3,7 +3,7 @@
 //! Two loops run beside each other. One ships new entries, at most one piece per interval while it keeps up,
 //! and nothing while only ticks are written. A new topic or partition hurries it, because the first
 //! records wait for the archive. The other one ships a snapshot when the log behind the last one
-//! has become long.
+//! has become long, or when the archive has to be renewed.
 //!
 //! The task only reads files of this node. While the store is away the entries stay on disk; when the log is
 //! purged meanwhile, the archive continues from the newest snapshot.
@@ -19,9 +19,10 @@ use ottla_env::delay;
 use ottla_format::archive::ArchivePiece;
 use ottla_format::command::{ConfigEntity, EntityKind};
 use ottla_format::raft_entry::{Entry, EntryContent, LogId};
-use ottla_model::{AppliedIndex, ArchiveLine, JobId};
+use ottla_model::{AppliedIndex, ArchiveLine, JobId, TimestampMs};
 use ottla_object_io::keys;
 use ottla_telemetry::{FaultKind, Metrics};
+use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
 use super::archive_control::{ArchiveControl, ArchiveOptions};
@@ -30,8 +31,8 @@ use super::proof::ProofGate;
 use super::proposer::TermEnd;
 use crate::archive::{ArchiveError, ArchiveListing, LineWriter, LogTail, line_of};
 use crate::limits::{
-    ARCHIVE_BEHIND_REPORTED, ARCHIVE_LAST_MAX, ARCHIVE_PIECE_BYTES, ARCHIVE_RETRY_MAX,
-    ARCHIVE_RETRY_MIN, ARCHIVE_SNAPSHOTS_KEPT, CALL_DEADLINE,
+    ARCHIVE_BEHIND_REPORTED, ARCHIVE_LAST_MAX, ARCHIVE_PIECE_BYTES, ARCHIVE_RENEWALS_PER_DEADLINE,
+    ARCHIVE_RETRY_MAX, ARCHIVE_RETRY_MIN, ARCHIVE_SNAPSHOTS_KEPT, CALL_DEADLINE,
 };
 use crate::raft::{Raft, StateMachine};
 use crate::raft_log::RaftLog;
@@ -65,6 +66,10 @@ struct Archiver {
     options: ArchiveOptions,
     control: ArchiveControl,
     gate: ProofGate,
+    /// The replicated time of the last snapshot, once it is known.
+    renewed: watch::Sender<Option<TimestampMs>>,
+    /// The log is shipped up to here, even if it has only ticks: the last piece is never deleted.
+    forced: watch::Sender<AppliedIndex>,
 }
 
 impl Archiver {
@@ -75,7 +80,21 @@ impl Archiver {
         let writer = LineWriter { store: options.store.clone(), cluster, line };
         control.state.send_replace(None);
         control.complete.send_replace(None);
-        Self { raft, machine, log, metrics, writer, since, options, control, gate: gate.clone() }
+        control.start.send_replace(AppliedIndex(0));
+        let (renewed, forced) = Default::default();
+        Self {
+            raft,
+            machine,
+            log,
+            metrics,
+            writer,
+            since,
+            options,
+            control,
+            gate: gate.clone(),
+            renewed,
+            forced,
+        }
     }
 
     /// Runs until the term has ended, or until another cluster continues this one. Continues when the state
@@ -106,7 +125,7 @@ impl Archiver {
 
     /// Whether the archive lacks more than ticks. `next` is the first entry that it lacks, once that is known.
     fn is_behind(&self, next: Option<u64>) -> bool {
-        next.is_none_or(|next| self.machine.last_non_tick().0 >= next)
+        next.is_none_or(|next| self.machine.last_non_tick().max(*self.forced.borrow()).0 >= next)
     }
 
     /// Ships entries for ever. Returns when somebody else continues the cluster, with that error, or when
@@ -226,6 +245,10 @@ impl Archiver {
             return Err(ArchiveError::Continued(folder));
         }
         *tail.lock().unwrap_or_else(PoisonError::into_inner) = listing.tail(*line);
+        self.control.start.send_replace(listing.start(*line));
+        let (now, wall) = self.machine.with(|state| (state.time(), state.append_time()));
+        let age_ms = listing.renewed(*line).map_or(0, |at| wall.0.saturating_sub(at.0).max(0));
+        self.renewed.send_replace(Some(TimestampMs(now.0.saturating_sub(age_ms))));
         let Some(first) = listing.last_piece(*line) else {
             // Only the first line begins with the first entry.
             if *line == ArchiveLine(0) {
@@ -339,11 +362,15 @@ impl Archiver {
         loop {
             delay(self.options.interval).await;
             let present = *tail.lock().unwrap_or_else(PoisonError::into_inner);
-            if !present.is_long(self.options.tail_pieces_max) {
+            let is_renewal = self.is_renewal_due();
+            if !is_renewal && !present.is_long(self.options.tail_pieces_max) {
                 continue;
             }
-            let applied = self.machine.with(|state| state.applied());
-            match self.ship_snapshot(*wanted.get_or_insert(applied), tail).await {
+            let applied = *wanted.get_or_insert(self.machine.with(|state| state.applied()));
+            if is_renewal {
+                self.forced.send_replace(applied);
+            }
+            match self.ship_snapshot(applied, tail).await {
                 Ok(Some(_)) => wanted = None,
                 Ok(None) => {}
                 Err(error @ ArchiveError::Continued(_)) => return error,
@@ -356,6 +383,20 @@ impl Archiver {
                 }
             }
         }
+    }
+
+    /// Whether the archive may hold deleted records, and its last snapshot is old.
+    fn is_renewal_due(&self) -> bool {
+        let Some(renewed) = *self.renewed.borrow() else { return false };
+        let start = *self.control.start.borrow();
+        let (now, configs) = self.machine.with(|state| (state.time(), state.merge_configs()));
+        let age_ms = now.0.saturating_sub(renewed.0);
+        // Nothing is deleted within `kept`. The store's times have whole seconds.
+        let is_awaited = start < *self.control.wanted_start.borrow()
+            && age_ms as u128 >= self.options.kept.as_millis() / 2 + 1_000;
+        let is_old = start <= self.machine.last_non_tick()
+            && age_ms >= configs.purge_deadline_ms / ARCHIVE_RENEWALS_PER_DEADLINE;
+        (is_awaited || is_old) && !self.machine.with(is_sweep_paused)
     }
 
     /// Archives the newest snapshot of this node, if it has the entry `wanted`, and removes what no restore needs any
@@ -389,8 +430,18 @@ impl Archiver {
         self.metrics.archive.snapshots.inc();
         let applied = file.info().identity.applied;
         // The few pieces since the listing do not count.
-        *tail.lock().unwrap_or_else(PoisonError::into_inner) =
-            listing.tail_from(*line, applied.0 + 1);
+        *tail.lock().unwrap_or_else(PoisonError::into_inner) = LogTail {
+            snapshot_bytes: file.info().length,
+            ..listing.tail_from(*line, applied.0 + 1)
+        };
+        self.renewed.send_replace(Some(self.machine.with(State::time)));
+        self.control.start.send_replace(listing.start(*line));
+        if listing.start(*line) < *self.control.wanted_start.borrow() {
+            // Deletes can fail.
+            self.control
+                .start
+                .send_replace(ArchiveListing::read(&**store, *cluster).await?.start(*line));
+        }
         Ok(Some(applied))
     }
 }

@@ -46,6 +46,7 @@ impl EarlierBrokers {
         let uploader = match command {
             CommandBody::CommitObjects(commit) => commit.author,
             CommandBody::CommitMerge(_) => state.lease(JobId::MERGE)?.holder,
+            CommandBody::CommitOutput(commit) => state.lease(commit.job)?.holder,
             CommandBody::CommitMove(_) => state.lease(JobId::MOVE)?.holder,
             _ => return None,
         };
@@ -116,9 +117,9 @@ fn new_upload(state: &State, command: &CommandBody) -> Option<ObjectName> {
             let last = commit.objects.last()?;
             state.undecided_upload(commit.author, last.seq, last.attempt)
         }
-        CommandBody::CommitMerge(_) | CommandBody::CommitMove(_) => {
+        CommandBody::CommitMerge(_) | CommandBody::CommitOutput(_) | CommandBody::CommitMove(_) => {
             // Only the state machine knows the nonce in the name, and whether the lease still counts.
-            let known = state.objects().after(None).last().map(|(id, _)| id);
+            let known = state.objects().last();
             let (mut trial, index) = (state.clone(), AppliedIndex(state.applied().0 + 1));
             trial.apply(index, &Command { time: state.time(), body: command.clone() });
             trial.objects().after(known).next().map(|(_, object)| object.name)

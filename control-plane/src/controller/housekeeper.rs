@@ -1,5 +1,5 @@
 //! A leader's task for everything that is due as time passes: the ends of sessions, ticks, the expiry of
-//! records, producers, groups and broker ids, the begin of the delay of condemned objects. It makes a step every half
+//! records, producers, groups, transactions and broker ids, the begin of the delay of condemned objects. It makes a step every half
 //! second. An idle cluster costs next to nothing, and no log but a tick every [`TICK_INTERVAL`].
 //!
 //! One command expires a bounded number of records, producers or groups, so that no apply takes long. While more
@@ -11,7 +11,7 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use futures_util::future::join5;
+use futures_util::future::{join, join5};
 use ottla_control_api::BrokerInfo;
 use ottla_format::command::{CommandBody, StepTime};
 use ottla_model::{AppliedIndex, BrokerId, PartitionId, TimestampMs};
@@ -23,6 +23,7 @@ use super::gone_brokers::GoneBrokers;
 use super::proposer::{Proposer, TermEnd};
 use super::replicated_clock::ReplicatedClock;
 use super::sessions::Sessions;
+use super::state_pressure::StatePressure;
 use crate::limits::{
     CATCH_UP_RECORDED_MS, HOUSEKEEPING_STEP, PRODUCERS_CROWDED_MS, PRODUCERS_KEPT_MAX,
     RETENTION_PARTITIONS, TICK_INTERVAL,
@@ -45,6 +46,7 @@ pub struct Housekeeper {
     pub(super) archived: Option<watch::Receiver<Option<TimestampMs>>>,
     /// How long the offsets of a group without members are kept.
     pub(super) offsets_retention: Duration,
+    pub(super) pressure: StatePressure,
 }
 
 impl Housekeeper {
@@ -57,11 +59,16 @@ impl Housekeeper {
             self.expire(|time| self.expired_groups(time)),
             self.expire(|_| self.expired_brokers()),
         );
+        let of_transactions = join(
+            self.expire(|time| self.timed_out_transactions(time)),
+            self.expire(|time| self.expired_transactional_ids(time)),
+        );
         tokio::select! {
             biased;
             _ = ended.wait_for(Option::is_some) => {}
-            _ = work => {}
+            _ = join(work, of_transactions) => {}
         }
+        self.pressure.end();
     }
 
     async fn make_steps(&self) {
@@ -83,6 +90,7 @@ impl Housekeeper {
         self.step_time_of_new_cluster(wall_when_off);
         self.record_catch_up();
         self.confirm_condemned(time);
+        self.machine.with(|state| self.pressure.observe(state));
     }
 
     /// Records the gain of a catch-up, and its end. The next leader would take the gain for real time otherwise.
@@ -241,6 +249,25 @@ impl Housekeeper {
             let until = TimestampMs(time.0.saturating_sub(age_ms));
             state.has_idle_groups(until).then_some(CommandBody::ExpireGroups { until })
         })
+    }
+
+    fn timed_out_transactions(&self, time: TimestampMs) -> Option<CommandBody> {
+        let clocks = self.clocks();
+        let command = self.machine.with(|state| state.timed_out_transactions(time, &clocks))?;
+        if let CommandBody::AbortTransactions(open) = &command {
+            let producer_id = open.first().map(|first| first.producer.id.0);
+            tracing::info!(
+                count = open.len(),
+                producer_id,
+                "aborting transactions after their time-out"
+            );
+        }
+        Some(command)
+    }
+
+    fn expired_transactional_ids(&self, time: TimestampMs) -> Option<CommandBody> {
+        let clocks = self.clocks();
+        self.machine.with(|state| state.expired_transactional_ids(time, &clocks))
     }
 
     /// The command that forgets brokers that have been absent for long.

@@ -26,14 +26,19 @@ use super::proof::ProofGate;
 use super::proposer::{Proposer, TermEnd};
 use super::replicated_clock::ReplicatedClock;
 use super::sessions::Sessions;
+use super::state_pressure::StatePressure;
 use crate::raft::TypeConfig;
 use crate::state::State;
+use crate::state::merge_plan::MergeScheduler;
 
 /// See the module.
 #[derive(Debug)]
 pub(super) struct LeaderTerm {
     pub proposer: Proposer,
     pub gate: ProofGate,
+    pub pressure: StatePressure,
+    /// A request holds the lock while it plans, off the threads that serve.
+    pub merges: Arc<tokio::sync::Mutex<MergeScheduler>>,
     pub sessions: Arc<Mutex<Sessions>>,
     applied: Arc<Mutex<AppliedTimes>>,
     clock: Arc<Mutex<ReplicatedClock>>,
@@ -63,7 +68,12 @@ impl LeaderTerm {
             machine.with(|state| AppliedTimes::new(delay, state.sweep_times().confirmed()));
         let applied = Arc::new(Mutex::new(applied));
         let (proposer, proposing) = Proposer::start(parts, leader, clock.clone(), ended.clone());
+        let (pressure, merges) = (
+            StatePressure::new(options.state_bytes_max, Arc::clone(&parts.metrics)),
+            Arc::default(),
+        );
         let housekeeper = Housekeeper {
+            pressure: pressure.clone(),
             node: options.node_id,
             machine: machine.clone(),
             proposer: proposer.clone(),
@@ -82,7 +92,19 @@ impl LeaderTerm {
             vital.spawn("the archiver", use_bucket(parts.clone(), gate.clone(), keeper, ended)),
         ];
         let (tasks, missing, aliased) = (Mutex::new(tasks), Mutex::default(), Mutex::default());
-        Self { proposer, gate, sessions, applied, clock, end, tasks, missing, aliased }
+        Self {
+            proposer,
+            gate,
+            pressure,
+            merges,
+            sessions,
+            applied,
+            clock,
+            end,
+            tasks,
+            missing,
+            aliased,
+        }
     }
 
     /// See [`AliasedClients::has_aliases`].

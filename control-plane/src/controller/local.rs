@@ -11,8 +11,8 @@ use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{LinearizableReadError, RaftError};
 use ottla_control_api::watch::{Watch, WatchStart};
 use ottla_control_api::{
-    AppliedCommand, CallError, CallFuture, CondemnedPage, ControlPlane, KnownObject,
-    OffsetsTopicPage, OffsetsTopicRead, Query, QueryResult, Session,
+    AppliedCommand, AssignMerge, CallError, CallFuture, CondemnedPage, ControlPlane, KnownObject,
+    OffsetsTopicPage, OffsetsTopicRead, PurgeProgress, Query, QueryResult, Session,
 };
 use ottla_env::{delay, spawn_blocking};
 use ottla_format::command::{CommandBody, Fenced};
@@ -46,7 +46,9 @@ pub struct LocalControlPlane {
 impl ControlPlane for LocalControlPlane {
     fn propose(&self, command: CommandBody) -> CallFuture<AppliedCommand> {
         match self.term() {
-            Ok(term) => term.gate.propose(&term.proposer, command),
+            Ok(term) => {
+                term.pressure.admit(command, |command| term.gate.propose(&term.proposer, command))
+            }
             Err(error) => Box::pin(std::future::ready(Err(error))),
         }
     }
@@ -75,6 +77,19 @@ impl ControlPlane for LocalControlPlane {
                 let (term, applied) = (self.term()?, self.machine.last_non_tick());
                 term.gate.lag().until_archived(applied).await;
                 QueryResult::Applied(applied)
+            }
+            Query::AssignMerge(request) => self.assign_merge(request).await?,
+            Query::MergeOverview => {
+                let state = self.current_state().await?;
+                QueryResult::MergeOverview(self.term()?.merges.lock().await.overview(&state))
+            }
+            Query::PurgeProgress(start) => {
+                let state = self.current_state().await?;
+                QueryResult::PurgeProgress(PurgeProgress {
+                    time: state.time(),
+                    oldest_condemned: state.objects().condemned().get_min().map(|(at, _)| *at),
+                    archive_start: self.term()?.gate.renew_archive(start.min(state.applied())),
+                })
             }
             Query::Quorum => {
                 // Only a leader knows how far the others are.
@@ -183,6 +198,21 @@ impl LocalControlPlane {
             session_ms,
             controllers: member_addresses(&self.raft),
         }))
+    }
+
+    async fn assign_merge(&self, request: AssignMerge) -> Result<QueryResult, CallError> {
+        self.current_state().await?;
+        let term = self.term()?;
+        let mut scheduler = Arc::clone(&term.merges).lock_owned().await;
+        // After the lock: the state has the commits of all claims that are released.
+        let state = self.machine.state();
+        let now = term.clock().observe(Instant::now());
+        let clocks = term.clock().observations();
+        let assigned =
+            spawn_blocking(move || scheduler.assign(&state, &request, (&clocks, now))).await;
+        assigned
+            .map(QueryResult::MergeAssignment)
+            .map_err(|error| CallError::Unavailable(error.to_string()))
     }
 
     fn report_missing(&self, object: ObjectId) -> Result<AppliedIndex, CallError> {

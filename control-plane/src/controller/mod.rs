@@ -48,6 +48,7 @@ mod snapshot_schedule;
 mod start_commands;
 mod start_raft;
 pub mod start_stop;
+mod state_pressure;
 mod tasks;
 
 #[cfg(test)]

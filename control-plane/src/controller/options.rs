@@ -58,6 +58,8 @@ pub struct ControllerOptions {
     pub first_term: FirstTermOptions,
     /// How long a condemned object stays in the bucket.
     pub condemned_delay: CondemnedDelay,
+    /// The memory of the state at which producers have to wait for merges.
+    pub state_bytes_max: u64,
     /// The disk of the data directory.
     pub disk: Arc<dyn Disk>,
 }
@@ -90,6 +92,7 @@ impl ControllerOptions {
             feature_level_max: NEWEST,
             first_term: FirstTermOptions::default(),
             condemned_delay: CondemnedDelay { time: CONDEMNED_DELAY, after_archive: false },
+            state_bytes_max: u64::MAX,
             disk: Arc::new(LocalDisk::default()),
         }
     }

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use ottla_control_api::{AppliedCommand, CallError, CallFuture, ObjectStanding};
 use ottla_env::Clock;
-use ottla_format::command::{CommandBody, CommandReply, ObjectOutcome};
+use ottla_format::command::{CommandBody, CommandReply, EndTransaction, ObjectOutcome};
 use ottla_model::{
     ArchiveLine, BrokerEpoch, BrokerId, ObjectName, ObjectOrigin, ObjectSeq, PartitionId,
     TimestampMs,
@@ -138,7 +138,11 @@ impl ProofGate {
             CommandBody::CommitObjects(_)
             | CommandBody::CommitInline(_)
             | CommandBody::CommitMerge(_)
-            | CommandBody::CommitMove(_) => self.clone().commit(proposer, command),
+            | CommandBody::CommitMove(_)
+            | CommandBody::CommitOutput(_)
+            | CommandBody::EndTransaction(EndTransaction { commits: true, .. }) => {
+                self.clone().commit(proposer, command)
+            }
             CommandBody::CreateTopic(_) | CommandBody::CreatePartitions(_) => {
                 // The first records follow at once, and wait for the archive.
                 let (applied, archive) = (proposer.propose(command), self.archive.clone());
@@ -197,6 +201,14 @@ impl ProofGate {
         })
     }
 
+    /// See [`ArchiveControl::renew_to`]. `None` without an archive.
+    pub fn renew_archive(
+        &self,
+        start: ottla_model::AppliedIndex,
+    ) -> Option<ottla_model::AppliedIndex> {
+        self.has_archive().then(|| self.archive.renew_to(start))
+    }
+
     /// The lag of the archive in this term.
     pub fn lag(&self) -> &ArchiveLag {
         &self.lag
@@ -211,6 +223,7 @@ impl ProofGate {
             CommandBody::CommitObjects(_) if self.machine.with(State::is_inline_enabled) => {
                 self.lag.check_objects()?;
             }
+            CommandBody::EndTransaction(_) => self.lag.check_transaction_commit()?,
             _ => {}
         }
         Ok(())

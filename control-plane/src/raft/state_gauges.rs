@@ -1,13 +1,13 @@
 //! Gauges of the state's applied index and size. The handles are looked up once: apply is a hot path.
 
-use ottla_model::AppliedIndex;
 use ottla_telemetry::Metrics;
 use ottla_telemetry::metrics::Gauge;
 
-use crate::state::size::StateSize;
+use crate::state::State;
+use crate::state::size::{StateSize, TransactionsSize};
 
 /// The kinds, in the order of their gauges.
-const KINDS: [&str; 11] = [
+const KINDS: [&str; 14] = [
     "topic",
     "partition",
     "extent",
@@ -19,6 +19,9 @@ const KINDS: [&str; 11] = [
     "acl",
     "quota",
     "delegation_token",
+    "transactional_id",
+    "open_transaction",
+    "aborted_range",
 ];
 
 /// One gauge per kind of entry, one for the memory of all, one for the applied index.
@@ -28,6 +31,7 @@ pub struct StateGauges {
     entries: [Gauge; KINDS.len()],
     bytes: Gauge,
     inline_bytes: Gauge,
+    oldest_transaction: Gauge,
 }
 
 impl StateGauges {
@@ -38,18 +42,23 @@ impl StateGauges {
             entries: KINDS.map(|kind| metrics.state.entries.with([kind])),
             bytes: metrics.memory.bytes.with(["state"]),
             inline_bytes: metrics.inline().bytes.clone(),
+            oldest_transaction: metrics.state.oldest_transaction.clone(),
         }
     }
 
     /// Sets all gauges.
-    pub fn set(&self, applied: AppliedIndex, size: StateSize) {
-        self.applied.set(gauge_value(applied.0));
+    pub fn set(&self, state: &State) {
+        let size = state.size();
+        self.applied.set(gauge_value(state.applied().0));
+        self.oldest_transaction.set(state.oldest_transaction_ms() / 1_000);
         let bytes = size.bytes();
         // Texts are part of the memory, and no entries.
         let StateSize { topics, partitions, extents, objects, producers, groups, .. } = size;
         let group_offsets = size.group_offsets;
         let all = [topics, partitions, extents, objects, producers, groups, group_offsets];
-        for (gauge, count) in self.entries.iter().zip(all.into_iter().chain(size.security)) {
+        let TransactionsSize { ids, open, aborted_ranges, .. } = size.transactions;
+        let counts = all.into_iter().chain(size.security).chain([ids, open, aborted_ranges]);
+        for (gauge, count) in self.entries.iter().zip(counts) {
             gauge.set(gauge_value(count));
         }
         self.bytes.set(gauge_value(bytes));

@@ -145,7 +145,7 @@ impl StateMachineStore {
                 inner.position.last = Some(id);
                 replies.push((responder, reply));
             }
-            self.gauges.set(inner.state.applied(), inner.state.size());
+            self.gauges.set(&inner.state);
             inner.state.applied()
         };
         self.machine.publish(applied, changes);

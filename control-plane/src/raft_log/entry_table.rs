@@ -267,6 +267,7 @@ mod tests {
             last_offset_delta: 0,
             max_timestamp: TimestampMs(0),
             producer: None,
+            transaction: None,
         };
         let object = CommitObject {
             seq: ObjectSeq(0),

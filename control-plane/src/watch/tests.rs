@@ -83,6 +83,7 @@ impl World {
             last_offset_delta: 0,
             max_timestamp: TimestampMs(1),
             producer: None,
+            transaction: None,
         };
         let seq = ObjectSeq(self.objects);
         self.objects += 1;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use ottla_format::codec::{ByteReader, DecodeError};
 use ottla_format::wire_value::{WireValue, wire_struct};
-use ottla_model::{AppliedIndex, ObjectId, Offset, PartitionId, TimestampMs};
+use ottla_model::{AbortedRange, AppliedIndex, ObjectId, Offset, PartitionId, TimestampMs};
 
 use crate::view::Extent;
 use crate::{CallError, ControlPlane, Query, QueryResult};
@@ -30,6 +30,9 @@ pub struct ExtentPage {
     pub bounds: Option<PartitionBounds>,
     /// The extents. Empty when none fits.
     pub extents: Vec<Arc<Extent>>,
+    /// The aborted ranges that overlap the [transactional](ottla_model::ExtentFlags::TRANSACTIONAL) extents, at the
+    /// same moment. A later query could miss one that a merge has removed.
+    pub aborted: Vec<AbortedRange>,
 }
 
 /// A partition's offsets at one moment.

@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use ottla_format::command::{
-    CommandBody, CommandReply, CommitOffsets, CommittedOffset, DeleteGroup, DeleteOffsets, Fenced,
-    GroupKind, GroupMetadata, PutGroup, TakeGroup,
+    CommandBody, CommandReply, CommitOffsets, CommitPendingOffsets, CommittedOffset, DeleteGroup,
+    DeleteOffsets, Fenced, GroupKind, GroupMetadata, PutGroup, TakeGroup, TransactionRefusal,
 };
+use ottla_format::feature_level::TRANSACTIONS_FROM;
 use ottla_format::limits::OFFSET_METADATA_BYTES_MAX;
 use ottla_format::wire_value::wire_struct;
 use ottla_model::{GroupEpoch, GroupId, PartitionId, TimestampMs};
@@ -76,6 +77,15 @@ pub trait GroupStore: Send + Sync + 'static {
         &self,
         command: CommitOffsets,
     ) -> Result<Vec<PartitionId>, OpError<Fenced>>;
+
+    /// Stores offsets in a transaction; returns the partitions that do not exist.
+    async fn commit_pending_offsets(
+        &self,
+        command: CommitPendingOffsets,
+    ) -> Result<Vec<PartitionId>, OpError<TransactionRefusal>>;
+
+    /// The partitions in which an open transaction has an offset of the group, in order.
+    async fn pending_offsets(&self, group: &GroupId) -> Result<Vec<PartitionId>, CallError>;
 
     /// Replaces a group's metadata.
     async fn put_group(&self, command: PutGroup) -> Result<(), OpError<Fenced>>;
@@ -149,6 +159,26 @@ impl<C: ControlPlane> GroupStore for C {
         match self.propose(CommandBody::CommitOffsets(command)).await?.reply {
             CommandReply::OffsetsCommitted(result) => result.map_err(OpError::Refused),
             other => Err(CallError::unexpected(&other).into()),
+        }
+    }
+
+    async fn commit_pending_offsets(
+        &self,
+        command: CommitPendingOffsets,
+    ) -> Result<Vec<PartitionId>, OpError<TransactionRefusal>> {
+        match self.propose(CommandBody::CommitPendingOffsets(command)).await?.reply {
+            CommandReply::PendingOffsetsStored(result) => result.map_err(OpError::Refused),
+            other => Err(CallError::unexpected(&other).into()),
+        }
+    }
+
+    async fn pending_offsets(&self, group: &GroupId) -> Result<Vec<PartitionId>, CallError> {
+        match self.query(Query::PendingOffsets(group.clone())).await {
+            Ok(QueryResult::PendingOffsets(partitions)) => Ok(partitions),
+            Ok(other) => Err(CallError::unexpected(&other)),
+            // A leader of an earlier version lacks the query, and transactions.
+            Err(CallError::Internal(_)) if !has_transactions(self).await? => Ok(Vec::new()),
+            Err(error) => Err(error),
         }
     }
 
@@ -249,5 +279,13 @@ fn stored(applied: AppliedCommand) -> Result<(), OpError<Fenced>> {
     match applied.reply {
         CommandReply::GroupStored(result) => result.map_err(OpError::Refused),
         other => Err(CallError::unexpected(&other).into()),
+    }
+}
+
+async fn has_transactions(control: &impl ControlPlane) -> Result<bool, CallError> {
+    match control.feature_level().await {
+        // Still earlier leaders do not tell their level.
+        Err(CallError::Internal(_)) => Ok(false),
+        level => Ok(level? >= TRANSACTIONS_FROM),
     }
 }

@@ -55,6 +55,7 @@ mod storage;
 mod sweep;
 pub mod topic_configs;
 mod topics;
+mod transactions;
 pub mod view;
 pub mod watch;
 
@@ -66,7 +67,10 @@ pub use inspection::{Inspection, MemberRole, MemberStatus, ProducerStatus, Quoru
 pub use jobs::{HeldLease, JobLeases, pause_config};
 pub use lost_records::{retain_unmoved, trims_behind};
 pub use merge::{
-    MERGED_OBJECT_BYTES, MERGED_OBJECT_EXTENTS, MergeControl, MergePlan, PlanMerge, PlannedExtent,
+    AssignMerge, LARGE_OBJECT_BYTES, MERGED_EXTENT_BYTES, MERGED_OBJECT_BYTES,
+    MERGED_OBJECT_EXTENTS, MergeAssignment, MergeConfigs, MergeControl, MergeCursor, MergeCursors,
+    MergeMode, MergeOverview, MergePlan, MergeStep, OUTPUT_EXCESS_BYTES, OutputLimit, PlanMerge,
+    PlannedCompaction, PlannedExtent, PlannedTransactions, PurgeProgress, TopicLayout,
 };
 pub use objects::ObjectCommits;
 pub use offsets_topic::{
@@ -85,3 +89,7 @@ pub use sweep::{
     REFERENCE_LIFE_MAX, SweepControl, SweepMark,
 };
 pub use topics::{ConfigsRefusal, TopicCommands};
+pub use transactions::{
+    OpenRange, TRANSACTION_PAGE, TransactionConfigs, TransactionControl, TransactionDescription,
+    TransactionReply, TransactionSummary,
+};

@@ -10,7 +10,7 @@ use crate::watch::{Watch, WatchStart};
 use crate::{
     BrokerSessions, CallError, ExtentQueries, GroupStore, Inspection, JobLeases, MergeControl,
     MoveControl, ObjectCommits, OffsetsTopicQueries, ProducerIdAllocation, Query, QueryResult,
-    SweepControl, TopicCommands,
+    SweepControl, TopicCommands, TransactionControl,
 };
 
 /// The reply of a call in flight; its message was already handed over.
@@ -42,6 +42,7 @@ pub trait ControlPlane:
     + MergeControl
     + MoveControl
     + SweepControl
+    + TransactionControl
 {
     /// Proposes a command. It is handed over before this returns: see the crate's essay, "Order".
     fn propose(&self, command: CommandBody) -> CallFuture<AppliedCommand>;

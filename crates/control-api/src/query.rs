@@ -10,14 +10,15 @@ use ottla_format::command::{CommittedOffset, EntityConfigs, Fenced, PartitionTri
 use ottla_format::wire_value::wire_messages;
 use ottla_model::{
     AppliedIndex, BrokerAuthor, FeatureLevel, GroupId, JobId, ObjectId, ObjectName, Offset,
-    PartitionId, ProducerId, TopicId,
+    PartitionId, ProducerId, TopicId, TransactionalId,
 };
 
 use crate::{
-    AbsentBroker, BrokerInfo, BucketHour, CondemnedPage, ExtentPage, FindExtents, GroupState,
-    GroupSummary, HeldLease, InlinePage, KnownObject, MergePlan, ObjectStanding, OffsetsTopicPage,
-    OffsetsTopicRead, OldOffsets, PartitionBounds, PlanMerge, ProducerStatus, QuorumStatus,
-    Session, TimestampQuery, TopicStorage,
+    AbsentBroker, AssignMerge, BrokerInfo, BucketHour, CondemnedPage, ExtentPage, FindExtents,
+    GroupState, GroupSummary, HeldLease, InlinePage, KnownObject, MergeAssignment, MergeCursors,
+    MergeOverview, MergePlan, MergeStep, ObjectStanding, OffsetsTopicPage, OffsetsTopicRead,
+    OldOffsets, OpenRange, PartitionBounds, PlanMerge, ProducerStatus, PurgeProgress, QuorumStatus,
+    Session, TimestampQuery, TopicStorage, TransactionDescription, TransactionSummary,
 };
 
 /// Defines [`Query`] with its encoding.
@@ -213,6 +214,42 @@ queries! {
 
     /// [`MoveControl::await_archive`](crate::MoveControl::await_archive).
     37 AwaitArchive -> Applied;
+
+    /// [`TransactionControl::transactions`](crate::TransactionControl::transactions).
+    38 Transactions {
+        /// Only ids behind this one.
+        after: Option<TransactionalId>,
+        /// Only ids with an open transaction.
+        only_open: bool,
+    } -> Transactions;
+
+    /// [`TransactionControl::transaction`](crate::TransactionControl::transaction).
+    39 Transaction(id: TransactionalId) -> Transaction;
+
+    /// [`TransactionControl::open_ranges`](crate::TransactionControl::open_ranges).
+    40 OpenRanges(partition: PartitionId) -> OpenRanges;
+
+    /// [`GroupStore::pending_offsets`](crate::GroupStore::pending_offsets).
+    41 PendingOffsets(group: GroupId) -> PendingOffsets;
+
+    /// One step of the planner of levels from the caller's cursors. It assigns nothing.
+    42 NextMerge {
+        /// The objects that may be merged.
+        request: PlanMerge,
+        /// Those of the previous step.
+        cursors: MergeCursors,
+        /// The most extents of a range of partitions. The leader has a bound of its own.
+        extents_max: usize,
+    } -> MergeStep;
+
+    /// [`MergeControl::assign_merge`](crate::MergeControl::assign_merge). Changes only the leader's own list.
+    43 AssignMerge(request: AssignMerge) -> MergeAssignment;
+
+    /// [`MergeControl::merge_overview`](crate::MergeControl::merge_overview).
+    44 MergeOverview -> MergeOverview;
+
+    /// The progress of a purge. The leader renews its archive until that starts at this entry or later.
+    45 PurgeProgress(archive_start: AppliedIndex) -> PurgeProgress;
 }
 
 wire_messages! {
@@ -279,4 +316,20 @@ wire_messages! {
     29 InlineExtents(page: InlinePage);
     /// To [`Query::Aliases`].
     30 Aliases(are_shown: bool);
+    /// To [`Query::Transactions`].
+    31 Transactions(ids: Vec<TransactionSummary>);
+    /// To [`Query::Transaction`]; `None`: no such id.
+    32 Transaction(description: Option<TransactionDescription>);
+    /// To [`Query::OpenRanges`].
+    33 OpenRanges(open: Vec<OpenRange>);
+    /// To [`Query::PendingOffsets`].
+    34 PendingOffsets(partitions: Vec<PartitionId>);
+    /// To [`Query::NextMerge`].
+    35 MergeStep(step: MergeStep);
+    /// To [`Query::AssignMerge`].
+    36 MergeAssignment(assignment: Result<MergeAssignment, Fenced>);
+    /// To [`Query::MergeOverview`].
+    37 MergeOverview(overview: MergeOverview);
+    /// To [`Query::PurgeProgress`].
+    38 PurgeProgress(progress: PurgeProgress);
 }

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use ottla_format::command::{ReplicaAssignment, SecurityChange, SecurityEntry};
 use ottla_model::{
-    AppliedIndex, BrokerId, BytePosition, ExtentFlags, LeaderEpoch, ObjectId, ObjectName, Offset,
-    PartitionId, TimestampMs, TopicId, TopicName,
+    AbortedRange, AppliedIndex, BrokerId, BytePosition, ExtentFlags, LeaderEpoch, ObjectId,
+    ObjectName, Offset, PartitionId, TimestampMs, TopicId, TopicName,
 };
 
 use crate::topic_configs::TopicSettings;
@@ -255,13 +255,29 @@ pub enum Change {
     LeaderEpoch(LeaderEpoch),
     /// An entry of the security tables was put or removed. Only for a watch of them.
     Security(Arc<SecurityChange>),
+    /// A transaction was aborted. The change of its partition with the marker follows in the same log entry.
+    Aborted {
+        /// The partition.
+        partition: PartitionId,
+        /// Its range there.
+        range: AbortedRange,
+    },
+    /// Key compaction has replaced extents. From feature level 13 on.
+    Compacted {
+        /// The partition.
+        partition: PartitionId,
+        /// The extents that begin below this offset are outdated.
+        until: Offset,
+    },
 }
 
 impl Change {
     /// The partition that it is about; `None` when it concerns every reader of its scope.
     pub fn partition(&self) -> Option<PartitionId> {
         match self {
-            Self::Partition { partition, .. } => Some(*partition),
+            Self::Partition { partition, .. }
+            | Self::Aborted { partition, .. }
+            | Self::Compacted { partition, .. } => Some(*partition),
             _ => None,
         }
     }

@@ -33,6 +33,8 @@ use crate::state::{V1Broker, V1Group, V1State};
 pub const HOLDING_GROUP: &str = "ottla-format-1";
 
 const RETENTION_MS: &str = "retention.ms";
+const COMPACTION_LAG_MIN: &str = "min.compaction.lag.ms";
+const COMPACTION_LAG_MAX: &str = "max.compaction.lag.ms";
 
 /// Converts a state, and checks the invariants of the result.
 pub fn convert(
@@ -41,6 +43,12 @@ pub fn convert(
     feature_level: FeatureLevel,
 ) -> Result<State, MigrationError> {
     for topic in old.topics.values_mut() {
+        if !keep_replaced_records(&mut topic.configs) {
+            tracing::warn!(
+                topic = %topic.name,
+                "key compaction starts by the topic's own lags; `ottla merge pause` suspends it"
+            );
+        }
         if keep_records(&mut topic.configs) {
             tracing::warn!(
                 topic = %topic.name,
@@ -77,6 +85,18 @@ fn keep_records(configs: &mut BTreeMap<String, String>) -> bool {
         configs.insert(HOLD_MAX.to_owned(), i64::MAX.to_string());
     }
     has_own_limit
+}
+
+/// Suspends key compaction, unless a client has set one of its lags. Returns whether all records stay.
+fn keep_replaced_records(configs: &mut BTreeMap<String, String>) -> bool {
+    if !TopicSettings::new(configs).keys_required {
+        return true;
+    }
+    if configs.contains_key(COMPACTION_LAG_MIN) || configs.contains_key(COMPACTION_LAG_MAX) {
+        return false;
+    }
+    configs.insert(COMPACTION_LAG_MIN.to_owned(), i64::MAX.to_string());
+    true
 }
 
 /// A group that today's commands can change. Its offsets always stay.

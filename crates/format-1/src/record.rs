@@ -248,6 +248,7 @@ fn read_object(r: &mut ByteReader<'_>) -> Result<ObjectEntry> {
             true => ObjectStatus::Condemned { at: TimestampMs(r.zigzag("condemned at")?) },
         },
         level: 0,
+        dead_since: ObjectEntry::UNTRACKED,
     })
 }
 

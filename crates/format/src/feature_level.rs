@@ -36,6 +36,8 @@
 //! | 9 | clusters with a rising leader epoch, replica assignments, long topic configs, and tombstones in the offsets topic |
 //! | 10 | clusters with tables of SCRAM credentials, ACLs, quotas and delegation tokens |
 //! | 11 | clusters that can commit records inline, and move them into objects |
+//! | 12 | clusters with transactions |
+//! | 13 | clusters with parallel merges, long extents, key compaction and purges; groups lose their members in a restore |
 //!
 //! # Additions
 //!
@@ -46,7 +48,7 @@
 pub use ottla_model::FeatureLevel;
 
 /// The newest level that this version of Ottla knows.
-pub const NEWEST: FeatureLevel = FeatureLevel(11);
+pub const NEWEST: FeatureLevel = FeatureLevel(13);
 
 /// From this level on, an accepted loss begins a new history of broker epochs.
 pub const HISTORIES_FROM: FeatureLevel = FeatureLevel(7);
@@ -68,6 +70,15 @@ pub const SECURITY_TABLES_FROM: FeatureLevel = FeatureLevel(10);
 
 /// From this level on, an operator can turn the inline route on.
 pub const INLINE_FROM: FeatureLevel = FeatureLevel(11);
+
+/// From this level on, producers can run transactions.
+pub const TRANSACTIONS_FROM: FeatureLevel = FeatureLevel(12);
+
+/// From this level on, merges run in parallel and may remove records, and objects record the age of their dead bytes.
+pub const REWRITES_FROM: FeatureLevel = FeatureLevel(13);
+
+/// From this level on, an accepted loss removes the members of all groups.
+pub const LOSS_EMPTIES_GROUPS_FROM: FeatureLevel = FeatureLevel(13);
 
 /// The level that a version needs, from the `levels` of its kind; `None` when this version of Ottla
 /// does not know it.

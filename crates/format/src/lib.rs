@@ -26,6 +26,7 @@ pub mod feature_level;
 #[cfg(test)]
 mod golden;
 pub mod limits;
+pub mod marker;
 pub mod node_identity;
 pub mod object;
 pub mod raft_entry;

@@ -83,3 +83,6 @@ pub const TOKENS_PER_OWNER_MAX: usize = 5_000;
 pub const SECURITY_TABLE_BYTES_MAX: usize = 64 << 20;
 
 const _: () = assert!(2 * TOKENS_PER_OWNER_MAX * TOKEN_BYTES_MAX < SECURITY_TABLE_BYTES_MAX);
+
+/// The longest transactional id, in bytes. Kafka Streams and Connect compose it of an application's name and a suffix.
+pub const TRANSACTIONAL_ID_BYTES_MAX: usize = 1_024;

@@ -1,7 +1,6 @@
 //! Properties of an extent as a whole.
 
-/// A set of properties that all record batches of an extent share. Batches with different
-/// properties are in different extents.
+/// A set of properties of an extent. Its record batches share all of them but [`Self::TRANSACTIONAL`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ExtentFlags(u8);
 
@@ -19,15 +18,17 @@ impl ExtentFlags {
     /// last offset deltas.
     pub const FINAL_HEADERS: Self = Self(1 << 1);
 
-    /// The records belong to transactions. A reader of committed records must skip the aborted
-    /// ones.
+    /// Some batches belong to transactions whose outcome only the state has. Without this flag, each aborted batch
+    /// says so in its header.
     pub const TRANSACTIONAL: Self = Self(1 << 2);
 
-    /// The batches are control batches, which mark the ends of transactions and have no records of
-    /// producers.
+    /// Reserved. Markers have no flag of their own, so that they join their neighbours.
     pub const CONTROL: Self = Self(1 << 3);
 
-    const KNOWN: u8 = 0b1111;
+    /// The extent is too long to be read whole. The index of its object divides it by offset.
+    pub const LONG: Self = Self(1 << 4);
+
+    const KNOWN: u8 = 0b1_1111;
 
     /// The set with these bits; `None` when one of them is unknown.
     pub const fn from_bits(bits: u8) -> Option<Self> {
@@ -49,6 +50,12 @@ impl ExtentFlags {
     pub const fn with(self, flags: Self) -> Self {
         Self(self.0 | flags.0)
     }
+
+    /// The set without `flags`.
+    #[must_use]
+    pub const fn without(self, flags: Self) -> Self {
+        Self(self.0 & !flags.0)
+    }
 }
 
 #[cfg(test)]
@@ -62,6 +69,7 @@ mod tests {
             ExtentFlags::FINAL_HEADERS,
             ExtentFlags::TRANSACTIONAL,
             ExtentFlags::CONTROL,
+            ExtentFlags::LONG,
         ];
         let all = named.iter().fold(ExtentFlags::NONE, |set, flag| set.with(*flag));
         assert_eq!(all.bits(), (1 << named.len()) - 1);

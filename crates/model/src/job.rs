@@ -14,6 +14,11 @@ impl JobId {
     pub const MERGE: Self = Self(1);
     /// The move of inline records into objects. There is one per cluster, and its job never ends.
     pub const MOVE: Self = Self(2);
+
+    /// The jobs of the further compactors that merge while the holder of [`Self::MERGE`] is busy.
+    pub fn assistants() -> impl Iterator<Item = Self> {
+        (101..164).map(Self)
+    }
 }
 
 impl fmt::Display for JobId {

@@ -23,6 +23,7 @@ mod rendezvous;
 mod security;
 mod text;
 mod time;
+mod transaction;
 
 pub use archive::ArchiveLine;
 pub use broker::{Az, BrokerAuthor, BrokerEpoch, BrokerId, ClusterId, ProcessNonce};
@@ -47,3 +48,4 @@ pub use security::{
 };
 pub use text::{NotText, decode_text};
 pub use time::{TimestampMs, TimestampType};
+pub use transaction::{AbortedRange, ProducerIdAndEpoch, TransactionState, TransactionalId};

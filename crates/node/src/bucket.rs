@@ -134,7 +134,13 @@ async fn refuse_wrong(
 /// Whether the store has an object with records of the cluster.
 async fn has_objects(store: &dyn Store, cluster: ClusterId) -> Result<bool, NodeStartError> {
     for folder in keys::object_folders(cluster) {
-        if !store.list(&folder).await.map_err(NodeStartError::ReadMarker)?.is_empty() {
+        if !store
+            .list_part(&folder, None)
+            .await
+            .map_err(NodeStartError::ReadMarker)?
+            .objects
+            .is_empty()
+        {
             return Ok(true);
         }
     }

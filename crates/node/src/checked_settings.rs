@@ -49,6 +49,8 @@ impl CheckedSettings {
         let config = &settings.config;
         let mut options = NodeOptions::new(config)?;
         options.broker.edge.memory = memory.as_ref().map(|plan| plan.scale).unwrap_or_default();
+        options.bounds.state_bytes_max =
+            memory.as_ref().map_or(u64::MAX, MemoryPlan::state_bytes_max);
         check_listeners(&options)?;
         check_controller(&options)?;
         let mut warnings = settings.warnings.clone();

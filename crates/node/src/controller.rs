@@ -147,7 +147,7 @@ pub fn archive_options(
         store: Arc::clone(store),
         interval: context.options.controller.archive_interval,
         kept: context.options.condemned_delay,
-        tail_pieces_max: context.options.archive_tail_pieces_max,
+        tail_pieces_max: context.options.bounds.archive_tail_pieces_max,
         random: context.random.clone(),
     })
 }
@@ -179,6 +179,7 @@ fn controller_options(
 /// The options of a node's controller that hold wherever it runs: in the server, or in a command on the stopped node.
 pub fn controller_settings(options: &NodeOptions) -> ControllerOptions {
     let mut controller = ControllerOptions::new(&options.data_dir, options.cluster.node_id);
+    controller.state_bytes_max = options.bounds.state_bytes_max;
     controller.offsets_retention = options.offsets_retention;
     controller.condemned_delay =
         CondemnedDelay { time: options.condemned_delay, after_archive: has_archive(options) };

@@ -35,7 +35,11 @@ pub fn start_job_leases(
             }
             sender.send_replace(BrokerAuthor { epoch: BrokerEpoch(u64::MAX), ..own });
             // At every step: an earlier request for a lease can arrive late.
-            for job in [JobId::MERGE, JobId::SWEEP, JobId::MOVE] {
+            let assistants =
+                control.merge_overview().await.into_iter().flat_map(|found| found.assistants);
+            let assisted: Vec<JobId> =
+                assistants.filter(|(_, held)| held.holder == own).map(|(job, _)| job).collect();
+            for job in [JobId::MERGE, JobId::SWEEP, JobId::MOVE].into_iter().chain(assisted) {
                 if let Err(error) = release(&*control, job, own).await {
                     tracing::debug!(target: LOG_TARGET, %error, ?job, "cannot release a lease");
                 }

@@ -71,7 +71,7 @@ pub use limits::DRAIN_MAX;
 pub use memory::{MachineMemory, MemoryPlan};
 pub use node::Node;
 pub use node_end::NodeEnd;
-pub use options::{NodeOptions, WriteSettings, object_store, sweep_options};
+pub use options::{ControllerBounds, NodeOptions, WriteSettings, object_store, sweep_options};
 pub use options_error::OptionsError;
 pub use security::{SecurityOptions, node_transport};
 pub use stale_copy::{StaleCopyCheck, StaleCopyError};

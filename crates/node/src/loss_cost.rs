@@ -10,7 +10,7 @@ use ottla_control_api::{ObjectStanding, Query, QueryResult};
 use ottla_control_plane::archive::read_archive;
 use ottla_control_plane::state::State;
 use ottla_model::{ObjectId, ObjectName};
-use ottla_object_io::{Store, StoreError, keys};
+use ottla_object_io::{FolderListing, Store, StoreError, keys};
 
 /// See the module.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -27,11 +27,8 @@ impl LossCost {
     /// Counts it, with a listing of the bucket and a read of the archive.
     pub async fn count(store: &dyn Store, copy: &State) -> Result<Self, StoreError> {
         let cluster = copy.cluster();
-        let mut names = Vec::new();
-        for folder in keys::object_folders(cluster) {
-            let listed = store.list(&folder).await?;
-            names.extend(listed.iter().filter_map(|found| keys::object_name(cluster, &found.key)));
-        }
+        let listing = FolderListing::new(store, keys::object_folders(cluster));
+        let names: Vec<_> = listing.collect(|found| keys::object_name(cluster, &found.key)).await?;
         let is_later = |standing: &ObjectStanding| {
             matches!(standing, ObjectStanding::Undecided | ObjectStanding::Foreign)
         };

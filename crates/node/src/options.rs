@@ -49,8 +49,8 @@ pub struct NodeOptions {
     pub sweep: SweepOptions,
     /// The control plane's files.
     pub controller: ottla_config::Controller,
-    /// Pieces of the control plane's archived log between two archived snapshots. No setting; lower only in simulations.
-    pub archive_tail_pieces_max: u64,
+    /// The bounds of a controller that are no settings.
+    pub bounds: ControllerBounds,
     /// The time that the control plane keeps the offsets of a group without members.
     pub offsets_retention: Duration,
     /// The time that the control plane keeps an object without a reference.
@@ -81,6 +81,15 @@ impl WriteSettings {
             ..defaults
         }
     }
+}
+
+/// The bounds of a controller that are no settings.
+#[derive(Clone, Copy, Debug)]
+pub struct ControllerBounds {
+    /// Pieces of the archived log between two archived snapshots; lower only in simulations.
+    pub archive_tail_pieces_max: u64,
+    /// The memory of the state at which producers have to wait for merges. It follows the memory limit.
+    pub state_bytes_max: u64,
 }
 
 impl NodeOptions {
@@ -115,7 +124,10 @@ impl NodeOptions {
             merge: MergeOptions { interval: config.merge.interval, age: config.merge.age },
             sweep: sweep_options(config),
             controller: config.controller.clone(),
-            archive_tail_pieces_max: ARCHIVE_TAIL_PIECES_MAX,
+            bounds: ControllerBounds {
+                archive_tail_pieces_max: ARCHIVE_TAIL_PIECES_MAX,
+                state_bytes_max: u64::MAX,
+            },
             offsets_retention: config.kafka.offsets_retention,
             condemned_delay: config.sweep.condemned_delay,
         })

@@ -49,6 +49,7 @@ pub mod faults;
 mod height;
 pub mod keys;
 pub mod limits;
+mod listing;
 mod marker;
 pub mod measure;
 mod open;
@@ -73,6 +74,7 @@ pub use decoded::{DamagedReads, get_decoded};
 pub use encryption::Encryption;
 pub use error::{StoreError, StoreErrorKind};
 pub use height::{read_heights, write_height};
+pub use listing::{FolderListing, listed_size};
 pub use marker::{
     ClaimError, bucket_cluster, bucket_owner, check_bucket, claim_bucket, repair_marker,
 };
@@ -80,7 +82,7 @@ pub use open::{
     OpenError, S3Credentials, S3Options, StoreOptions, memory, open, open_backend, reliable,
 };
 pub use payload::Payload;
-pub use store::{DeleteResults, ListedObject, PutResult, ReadCause, Store};
+pub use store::{DeleteResults, ListedObject, ListedPart, PutResult, ReadCause, Store};
 pub use temporary::TemporaryObjects;
 pub use url::{StoreUrl, UrlError};
 

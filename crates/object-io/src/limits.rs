@@ -2,12 +2,17 @@
 
 use std::time::Duration;
 
-/// The largest object that is read whole: twice the largest Kafka request with its framing. Ottla
-/// writes no object of this size.
+/// The largest object that is read whole: twice the largest Kafka request with its framing. Only large
+/// merged objects reach this size, and they are read in ranges.
 pub const WHOLE_OBJECT_BYTES_MAX: u64 = 256 << 20;
 
-/// The entries of one listing, with 100 bytes each. Sweeps list single folders and stay far below
-/// it.
+/// A part of a listing ends with the page that reaches this number of entries.
+pub const LIST_PART_ENTRIES: usize = 10_000;
+
+/// The parts of one folder: a billion objects. Only a store that never ends a listing reaches it.
+pub const LIST_PARTS_MAX: u32 = 100_000;
+
+/// The entries of a listing that is read at once, with 100 bytes each. The folders of records are read in parts.
 pub const LIST_ENTRIES_MAX: usize = 1_000_000;
 
 /// The attempts of a read. Four attempts with the pauses below outlast a failure of one second. A

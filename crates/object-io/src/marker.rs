@@ -15,7 +15,7 @@ use ottla_model::ClusterId;
 use thiserror::Error;
 
 use crate::limits::{MARKER_ATTEMPTS_MAX, READ_PAUSE_FIRST};
-use crate::{ListedObject, Store, StoreError, StoreErrorKind, get_decoded, keys};
+use crate::{FolderListing, ListedObject, Store, StoreError, StoreErrorKind, get_decoded, keys};
 
 /// The first line of a marker. A later version may add lines.
 const HEADING: &str = "ottla bucket marker 1";
@@ -98,10 +98,8 @@ pub async fn bucket_cluster(store: &dyn Store) -> Result<Option<ClusterId>, Clai
         Err(error @ ClaimError::Store(_)) => return Err(error),
         marked => marked,
     };
-    let listed = store.list("").await?;
     // A backup has only an archive, and a copy that is not complete has its note.
-    let users = clusters_in(&listed, &["wal", "merged", "height"]);
-    let is_unfinished = listed.iter().any(|object| object.key == keys::UNFINISHED_COPY);
+    let (users, is_unfinished) = clusters_in(store, &["wal", "merged", "height"]).await?;
     match users.first() {
         Some(only) if users.len() == 1 && !is_unfinished => Ok(Some(*only)),
         _ => marked,
@@ -139,7 +137,7 @@ pub async fn check_bucket(store: &dyn Store, cluster: ClusterId) -> Result<bool,
     let marked = bucket_owner(store).await?;
     let mut owner = marked;
     if marked.is_none() && !has_heights(store, cluster).await? {
-        let users = clusters_in(&store.list("").await?, &["wal", "merged", "archive"]);
+        let (users, _) = clusters_in(store, &["wal", "merged", "archive"]).await?;
         owner = users.into_iter().find(|user| *user != cluster);
     }
     match owner {
@@ -153,10 +151,18 @@ async fn has_heights(store: &dyn Store, cluster: ClusterId) -> Result<bool, Stor
     Ok(!store.list(&keys::height_folder(cluster)).await?.is_empty())
 }
 
-/// The clusters that have objects in these areas.
-fn clusters_in(listed: &[ListedObject], areas: &[&str]) -> BTreeSet<ClusterId> {
-    let within = listed.iter().filter(|object| areas.contains(&keys::area(&object.key)));
-    within.filter_map(|object| ClusterId::parse(object.key.split_once('/')?.0)).collect()
+/// The clusters that have objects in these areas, and whether the bucket has the note of an unfinished copy.
+async fn clusters_in(
+    store: &dyn Store,
+    areas: &[&str],
+) -> Result<(BTreeSet<ClusterId>, bool), StoreError> {
+    let mut is_unfinished = false;
+    let clusters =
+        FolderListing::new(store, [String::new()]).collect(|ListedObject { key, .. }| {
+            is_unfinished |= key == keys::UNFINISHED_COPY;
+            ClusterId::parse(key.split_once('/')?.0).filter(|_| areas.contains(&keys::area(&key)))
+        });
+    Ok((clusters.await?, is_unfinished))
 }
 
 async fn claim_once(store: &dyn Store, cluster: ClusterId) -> Result<(), ClaimError> {

@@ -31,8 +31,8 @@ use crate::limits::{
 use crate::request_budget::{RequestBudget, RequestBudgets};
 use crate::store::delete_each;
 use crate::{
-    CloudStore, DeleteResults, ListedObject, Payload, PutResult, ReadCause, Store, StoreError,
-    StoreErrorKind, keys,
+    CloudStore, DeleteResults, ListedObject, ListedPart, Payload, PutResult, ReadCause, Store,
+    StoreError, StoreErrorKind, keys,
 };
 
 pub(crate) struct ReliableStore {
@@ -173,6 +173,11 @@ impl fmt::Debug for ReliableStore {
     }
 }
 
+/// A listing on the network has a timeout for each page, and a bound on their number.
+fn list_time_max(store: &dyn Store) -> Duration {
+    if store.cloud().is_some() { Duration::MAX } else { LIST_TIME_MAX }
+}
+
 #[async_trait]
 impl Store for ReliableStore {
     async fn put(&self, key: &str, payload: Payload) -> Result<PutResult, StoreError> {
@@ -225,10 +230,19 @@ impl Store for ReliableStore {
     async fn list(&self, prefix: &str) -> Result<Vec<ListedObject>, StoreError> {
         let budget = &self.budgets.lists;
         let request = (Operation::List, keys::area(prefix), prefix);
-        // A listing on the network has a timeout for each page, and a bound on their number.
-        let limit = if self.inner.cloud().is_some() { Duration::MAX } else { LIST_TIME_MAX };
+        let limit = list_time_max(&*self.inner);
         self.repeated(budget, prefix, || {
             self.attempt(budget, request, limit, self.inner.list(prefix), |_| 0)
+        })
+        .await
+    }
+
+    async fn list_part(&self, prefix: &str, token: Option<&str>) -> Result<ListedPart, StoreError> {
+        let (budget, request) =
+            (&self.budgets.lists, (Operation::List, keys::area(prefix), prefix));
+        let limit = list_time_max(&*self.inner);
+        self.repeated(budget, prefix, || {
+            self.attempt(budget, request, limit, self.inner.list_part(prefix, token), |_| 0)
         })
         .await
     }

@@ -48,6 +48,16 @@ pub trait Store: Send + Sync + fmt::Debug + 'static {
     /// no decision relies on it alone.
     async fn list(&self, prefix: &str) -> Result<Vec<ListedObject>, StoreError>;
 
+    /// A part of a listing of any length, from the token of the previous part on. [`crate::FolderListing`] follows the
+    /// tokens. A store without pages returns all at once.
+    async fn list_part(
+        &self,
+        prefix: &str,
+        _token: Option<&str>,
+    ) -> Result<ListedPart, StoreError> {
+        Ok(ListedPart { objects: self.list(prefix).await?, next: None })
+    }
+
     /// Deletes an object. Deleting a missing one succeeds.
     async fn delete(&self, key: &str) -> Result<(), StoreError>;
 
@@ -90,6 +100,15 @@ pub(crate) async fn delete_each<S: Store + ?Sized>(store: &S, keys: &[String]) -
 pub struct PutResult {
     /// The length of the stored object.
     pub bytes: u64,
+}
+
+/// A part of a listing.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ListedPart {
+    /// Its objects, in the order of their keys.
+    pub objects: Vec<ListedObject>,
+    /// The token of the next part; `None` at the end.
+    pub next: Option<String>,
 }
 
 /// An object in a listing.

@@ -11,8 +11,8 @@ use futures_util::{StreamExt as _, stream};
 
 use crate::limits::TEMPORARY_DELETES_AT_ONCE;
 use crate::{
-    CloudStore, DeleteResults, ListedObject, Payload, PutResult, ReadCause, Store, StoreError,
-    StoreErrorKind,
+    CloudStore, DeleteResults, ListedObject, ListedPart, Payload, PutResult, ReadCause, Store,
+    StoreError, StoreErrorKind,
 };
 
 /// A store that remembers the keys of all writes, so that [`TemporaryObjects::delete_all`] finds
@@ -97,6 +97,10 @@ impl Store for TemporaryObjects {
 
     async fn list(&self, prefix: &str) -> Result<Vec<ListedObject>, StoreError> {
         self.inner.list(prefix).await
+    }
+
+    async fn list_part(&self, prefix: &str, token: Option<&str>) -> Result<ListedPart, StoreError> {
+        self.inner.list_part(prefix, token).await
     }
 
     async fn delete(&self, key: &str) -> Result<(), StoreError> {

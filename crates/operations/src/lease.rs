@@ -68,11 +68,28 @@ pub async fn take_lease<L>(
 ) -> Result<L, OperationError> {
     for _ in 0..LEASE_ATTEMPTS_MAX {
         if let Some(lease) = acquire().await? {
+            end_assistants(access, job).await?;
             return Ok(lease);
         }
         end_lease(access, job).await?;
     }
     Err(OperationError::LeaseHeld)
+}
+
+/// Ends the leases of a job's assistants. They get no further work beside a command, or during a pause.
+///
+/// # Errors
+/// When the control plane does not answer.
+pub async fn end_assistants<S>(
+    access: &ClusterAccess<S>,
+    job: JobId,
+) -> Result<(), OperationError> {
+    if job == JobId::MERGE {
+        for (job, held) in access.control.merge_overview().await?.assistants {
+            access.control.release_lease(ReleaseLease { job, lease: held.epoch }).await?;
+        }
+    }
+    Ok(())
 }
 
 /// Ends the lease of a job, if a process holds it: its next command is refused.

@@ -50,5 +50,5 @@ pub use ports::PortKind;
 pub use restore::{
     ArchiveGaps, BackupReport, CopyProgress, LifeSign, NextStart, OldCluster, OldState,
     Recommitted, RestoreError, RestoreOutcome, RestorePlan, RestoreReport, RestoredDirectory,
-    back_up, restore, restore_without_missing,
+    back_up, expire_backups, restore, restore_without_missing,
 };

@@ -16,6 +16,7 @@ use super::State;
 use super::change_tracker::digest::StateDigest;
 use super::semantics::FULL_OFFSETS_TOPIC_FROM;
 use super::tables::groups::Group;
+use super::tables::object_index::ObjectIndex;
 
 /// A violated invariant.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -44,6 +45,7 @@ impl State {
         extents(self)?;
         inline_index(self)?;
         security_index(self)?;
+        transactions(self)?;
         digest(self)
     }
 }
@@ -78,6 +80,25 @@ fn security_index(state: &State) -> Result<(), Violation> {
         return Ok(());
     }
     violated("The security index", "it differs from one that is built from the entries".to_owned())
+}
+
+/// I-TXN: the records behind a last stable offset belong to an open transaction, which has a deadline and ends with a
+/// marker in their partition.
+pub fn transactions(state: &State) -> Result<(), Violation> {
+    if !state.transactions.is_indexed() {
+        return violated("I-TXN", "the indexes differ from those of the entries".to_owned());
+    }
+    for (id, partition) in state.topics.partitions() {
+        for (producer, first) in partition.ranges.open() {
+            if !state.transactions.has_partition(producer, id) || first >= partition.next_offset {
+                return violated(
+                    "I-TXN",
+                    format!("{id}: the range of {producer} at {first} hangs"),
+                );
+            }
+        }
+    }
+    Ok(())
 }
 
 /// I-IDEM: the remembered batches of a producer were stored, and follow each other both in sequence
@@ -154,6 +175,11 @@ pub fn live(state: &State) -> Result<(), Violation> {
     let condemned: BTreeSet<_> = condemned.collect();
     if !condemned.iter().eq(state.objects.condemned().iter()) {
         return violated("I-LIVE", format!("the index of condemned objects is not {condemned:?}"));
+    }
+    let mut candidates = ObjectIndex::default();
+    state.objects.iter().for_each(|(id, object)| candidates.update(id, None, object));
+    if candidates != *state.objects.index() {
+        return violated("I-LIVE", format!("the index of the objects is not {candidates:?}"));
     }
     match used.first_key_value() {
         Some((id, _)) => violated("I-LIVE", format!("object {id} is referenced and unknown")),

@@ -19,8 +19,8 @@
 //! | --- | --- |
 //! | [`commands`] | [`State::apply`], and what each command does |
 //! | [`queries`] | [`State::answer`], the result of each query |
-//! | [`retention`], [`grace`], [`ages`], `absent_brokers`, `inline`, `leader_epoch`, [`merge_plan`], `offsets_topic`, `sweep`, `storage`, [`records`], [`changed_records`], [`load`], [`size`], [`invariants`] | what others read of a state |
-//! | [`tables`] | [`State`] and its tables: topics with their partitions, extents and producers; objects; brokers; groups; tombstones; leases; configs; security |
+//! | [`retention`], [`grace`], [`ages`], `absent_brokers`, `inline`, `leader_epoch`, [`merge_plan`], `offsets_topic`, `sweep`, `storage`, `transactions`, [`records`], [`changed_records`], [`load`], [`size`], [`invariants`] | what others read of a state |
+//! | [`tables`] | [`State`] and its tables: topics with their partitions, extents and producers; objects; brokers; groups; tombstones; leases; configs; security; transactional ids |
 //! | [`change_tracker`] | counters, digest, keys of changed records, entry counts, the places of inline extents |
 //! | [`semantics`] | the numbers and names that decide what `apply` does |
 //!
@@ -69,6 +69,7 @@ mod sweep;
 pub mod tables;
 #[cfg(test)]
 mod tests;
+mod transactions;
 mod view_changes;
 
 use ottla_format::feature_level::FeatureLevel;

@@ -53,3 +53,13 @@ pub const RETENTION_GRACE_STEPS: i64 = 10;
 
 /// The entries of the security tables in one event of a watch: some 100 KB, and 4 MB with the longest texts.
 pub const SECURITY_PIECE_ENTRIES_MAX: usize = 1_024;
+
+/// The most transactions that one command aborts for their time-out.
+pub const TRANSACTIONS_ABORTED_MAX: usize = 1_000;
+
+/// How long an unused transactional id is kept while the ids take more than half of their room, in milliseconds. Some
+/// sinks use a new id for each checkpoint.
+pub const TRANSACTIONAL_IDS_CROWDED_MS: i64 = 3_600_000;
+
+/// The most open and aborted ranges in the plan of a merge: 5 MB of a message.
+pub const PLANNED_RANGES_MAX: usize = 200_000;

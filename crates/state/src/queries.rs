@@ -21,10 +21,12 @@ use ottla_model::{
 use super::State;
 use super::semantics::{FULL_OFFSETS_TOPIC_FROM, PRODUCER_IDS_SKIPPED};
 use super::tables::objects::Objects;
+use super::tables::transaction_ranges::transactional_span;
 use super::view_changes::view_extent;
 use crate::limits::{EXTENT_PAGE_INLINE_BYTES_MAX, EXTENT_PAGE_MAX, OLD_OFFSETS_MAX};
 
-const UNKNOWN_PARTITION: ExtentPage = ExtentPage { bounds: None, extents: Vec::new() };
+const UNKNOWN_PARTITION: ExtentPage =
+    ExtentPage { bounds: None, extents: Vec::new(), aborted: Vec::new() };
 
 /// Looks up the objects of extents, and remembers the last one: neighbours often share theirs.
 struct ObjectLookup<'a> {
@@ -55,14 +57,17 @@ pub fn is_scan(query: &Query) -> bool {
             | Query::OffsetsTopic(_)
             | Query::Standings(_)
             | Query::PlanMerge(_)
+            | Query::NextMerge { .. }
             | Query::ExtentsIn(_)
             | Query::TrimsBehindLost(_)
             | Query::TopicStorage { .. }
+            | Query::Transactions { .. }
     )
 }
 
 impl State {
     /// The result of a query; `None` when it needs a value that only a leader has.
+    #[expect(clippy::too_many_lines, reason = "one arm per query")]
     pub fn answer(&self, query: &Query) -> Option<QueryResult> {
         let result = match query {
             Query::RenewSession(_)
@@ -70,6 +75,9 @@ impl State {
             | Query::ProveStore
             | Query::Aliases { .. }
             | Query::AwaitArchive
+            | Query::AssignMerge(_)
+            | Query::MergeOverview
+            | Query::PurgeProgress(_)
             | Query::Condemned { .. }
             | Query::ReportMissing(_)
             | Query::TakeMissingObjects => return None,
@@ -108,6 +116,9 @@ impl State {
                 QueryResult::PartitionsWithRecords(with_records as u64)
             }
             Query::PlanMerge(request) => QueryResult::MergePlan(self.plan_merge(request)),
+            Query::NextMerge { request, cursors, extents_max } => {
+                QueryResult::MergeStep(self.next_merge(request, cursors.clone(), *extents_max))
+            }
             Query::ExtentsIn(objects) => QueryResult::MergePlan(self.extents_in(objects)),
             Query::TrimsBehindLost(objects) => QueryResult::Trims(self.trims_behind_lost(objects)),
             Query::Objects { after, max } => QueryResult::Objects(self.known_objects(*after, *max)),
@@ -124,6 +135,14 @@ impl State {
                 QueryResult::InlineExtents(self.inline_extents(*after, *bytes_max))
             }
             Query::FindProducers(ids) => QueryResult::Producers(self.find_producers(ids)),
+            Query::Transactions { after, only_open } => {
+                QueryResult::Transactions(self.transactions(after.as_ref(), *only_open))
+            }
+            Query::Transaction(id) => QueryResult::Transaction(self.transaction(id)),
+            Query::OpenRanges(partition) => QueryResult::OpenRanges(self.open_ranges(*partition)),
+            Query::PendingOffsets(group) => {
+                QueryResult::PendingOffsets(self.transactions.pending_partitions(group))
+            }
         };
         assert!(query.is_answered_by(&result), "{query:?} is declared with another result");
         Some(result)
@@ -188,7 +207,10 @@ impl State {
                 break;
             }
         }
-        ExtentPage { bounds: Some(partition.bounds()), extents: found }
+        let offsets =
+            transactional_span(found.iter().map(|e| (e.flags, e.base_offset, e.last_offset)));
+        let aborted = offsets.into_iter().flat_map(|offsets| partition.ranges.aborted(offsets));
+        ExtentPage { bounds: Some(partition.bounds()), aborted: aborted.collect(), extents: found }
     }
 
     /// The first extent that can hold the record in question; at most one.
@@ -203,7 +225,8 @@ impl State {
         };
         let mut lookup = ObjectLookup { objects: &self.objects, last: None };
         let extent = found.and_then(|extent| lookup.view_extent(extent));
-        ExtentPage { bounds: Some(partition.bounds()), extents: extent.into_iter().collect() }
+        let extents = extent.into_iter().collect();
+        ExtentPage { bounds: Some(partition.bounds()), extents, aborted: Vec::new() }
     }
 
     /// The bytes of each partition of these topics; none of a topic that does not exist.
@@ -375,8 +398,11 @@ impl State {
         self.groups.has_idle_since(until)
     }
 
-    /// Whether no topic, object or group exists: nothing that is kept has a time yet.
+    /// Whether no topic, object, group or transactional id exists: nothing that is kept has a time yet.
     pub fn is_without_times(&self) -> bool {
-        self.topics.is_empty() && self.objects.is_empty() && self.groups.by_number.is_empty()
+        self.topics.is_empty()
+            && self.transactions.counts().0 == 0
+            && self.objects.is_empty()
+            && self.groups.by_number.is_empty()
     }
 }

@@ -22,8 +22,8 @@
 //! configs of the offsets topic are in `ottla-control-api`.
 
 pub use ottla_format::feature_level::{
-    DEPARTURES_FROM, HISTORIES_FROM, LOADS_ARE_USES_FROM, OLD_DUPLICATES_FROM, REAL_AGES_FROM,
-    SECURITY_TABLES_FROM,
+    DEPARTURES_FROM, HISTORIES_FROM, LOADS_ARE_USES_FROM, LOSS_EMPTIES_GROUPS_FROM,
+    OLD_DUPLICATES_FROM, REAL_AGES_FROM, REWRITES_FROM, SECURITY_TABLES_FROM,
 };
 pub use ottla_format::limits::{
     ACL_TEXT_BYTES_MAX, ACLS_MAX, ASSIGNED_REPLICAS_MAX, AZ_BYTES_MAX, CONFIG_VALUE_BYTES_MAX,
@@ -32,6 +32,7 @@ pub use ottla_format::limits::{
     OFFSET_METADATA_BYTES_MAX, QUOTAS_MAX, SALT_BYTES_MAX, SCRAM_KEY_BYTES_MAX,
     SECURITY_TABLE_BYTES_MAX, SOFTWARE_BYTES_MAX, TOKEN_BYTES_MAX, TOKENS_MAX,
     TOKENS_PER_OWNER_MAX, TOPIC_CONFIG_VALUE_BYTES_MAX, TOPIC_CONFIGS_BYTES_MAX,
+    TRANSACTIONAL_ID_BYTES_MAX,
 };
 pub use ottla_format::state::{
     EXTENT_INLINE_BYTES_MAX, EXTENT_INLINE_OVERHEAD_BYTES, RECENT_BATCHES,
@@ -113,6 +114,10 @@ pub const FORGOTTEN_NONCES_MAX: usize = 1_024;
 /// this many last longer: see `merge::task` in `ottla-storage`.
 pub const LEASE_NONCES_MAX: usize = 64;
 
+/// The key compactions whose time a partition remembers for their tombstones. With more of them within
+/// `delete.retention.ms`, a tombstone can stay about a quarter longer.
+pub const WAITING_CLEANINGS_MAX: usize = 8;
+
 /// The confirmations of condemned objects that are remembered. A leader makes half as many in one delay, so
 /// those that it has not waited for are among them.
 pub const CONFIRMATIONS_MAX: usize = 64;
@@ -166,6 +171,29 @@ pub const TOMBSTONES_EXPIRED_MAX: usize = 1_000;
 
 /// The most delegation tokens that one command removes for their age, so that no apply takes long.
 pub const TOKENS_EXPIRED_MAX: usize = 1_000;
+
+/// The weight of a transactional id, and of a partition, group or offset in a transaction, besides its text: about its
+/// memory with its indexes.
+pub const TRANSACTION_ENTRY_BYTES: u64 = 384;
+
+/// The most weight of all transactional ids: 600,000 of 60 bytes.
+pub const TRANSACTIONAL_IDS_BYTES_MAX: u64 = 256 << 20;
+
+/// The most weight of one transaction: 43,000 partitions and offsets. Its end is one apply.
+pub const TRANSACTION_BYTES_MAX: u64 = 16 << 20;
+
+/// The most weight of all open transactions.
+pub const OPEN_TRANSACTIONS_BYTES_MAX: u64 = 128 << 20;
+
+/// The most groups of one transaction. Each added one rewrites the list.
+pub const TRANSACTION_GROUPS_MAX: usize = 256;
+
+/// No transaction grows while inline extents have more bytes, each with its overhead. Markers cannot be declined, and
+/// have the room above [`INLINE_BYTES_MAX`] for themselves.
+pub const MARKERS_INLINE_BYTES_MAX: u64 = 96 << 20;
+
+/// The most transactional ids that one command forgets, so that no apply takes long.
+pub const TRANSACTIONAL_IDS_EXPIRED_MAX: usize = 1_000;
 
 #[cfg(test)]
 mod tests {
@@ -283,5 +311,22 @@ mod tests {
     fn no_value_of_level_11_changes_without_a_feature_level() {
         assert_eq!((INLINE_BYTES_MAX, EXTENT_INLINE_OVERHEAD_BYTES), (67_108_864, 128));
         assert_eq!(ottla_control_api::InlineConfigs::ENABLE, "ottla.inline.enable");
+    }
+
+    #[test]
+    fn no_value_of_level_12_changes_without_a_feature_level() {
+        let numbers = [
+            (TRANSACTIONAL_ID_BYTES_MAX as u64, 1_024),
+            (TRANSACTION_ENTRY_BYTES, 384),
+            (TRANSACTIONAL_IDS_BYTES_MAX, 268_435_456),
+            (TRANSACTION_BYTES_MAX, 16_777_216),
+            (OPEN_TRANSACTIONS_BYTES_MAX, 134_217_728),
+            (TRANSACTION_GROUPS_MAX as u64, 256),
+            (MARKERS_INLINE_BYTES_MAX, 100_663_296),
+            (TRANSACTIONAL_IDS_EXPIRED_MAX as u64, 1_000),
+        ];
+        for (at, (value, at_level_12)) in numbers.into_iter().enumerate() {
+            assert_eq!(value, at_level_12, "number {at} of the list");
+        }
     }
 }

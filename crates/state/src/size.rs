@@ -29,6 +29,22 @@ const ASSIGNED_REPLICA_BYTES: u64 = 24;
 /// The estimated memory of a credential, ACL, quota or token besides its texts: the entry, its key, two trees.
 const SECURITY_ENTRY_BYTES: u64 = 320;
 
+/// The estimated memory of an aborted range, in a tree whose nodes are half full.
+const ABORTED_RANGE_BYTES: u64 = 72;
+
+/// The entries of transactions in a state.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct TransactionsSize {
+    /// Transactional ids.
+    pub ids: u64,
+    /// Open transactions.
+    pub open: u64,
+    /// Aborted ranges that no merge has written into objects yet.
+    pub aborted_ranges: u64,
+    /// The approximate memory of ids and open transactions.
+    pub bytes: u64,
+}
+
 /// The number of entries of each kind in a state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct StateSize {
@@ -59,6 +75,8 @@ pub struct StateSize {
     /// Bytes of texts that clients chose: names and configs of topics, brokers and clients, ids and
     /// metadata of groups, texts beside offsets, and those of the security tables.
     pub text_bytes: u64,
+    /// The entries of transactions.
+    pub transactions: TransactionsSize,
 }
 
 impl StateSize {
@@ -77,14 +95,23 @@ impl StateSize {
             + self.security.iter().sum::<u64>() * SECURITY_ENTRY_BYTES
             + self.inline_bytes
             + self.text_bytes
+            + self.transactions.bytes
+            + self.transactions.aborted_ranges * ABORTED_RANGE_BYTES
     }
 }
 
 impl State {
     /// The size of the state, from numbers that every change keeps.
     pub fn size(&self) -> StateSize {
-        let EntryCounts { extents, objects, producers, group_offsets, inline_bytes, text_bytes } =
-            self.tracker.counts;
+        let EntryCounts {
+            extents,
+            objects,
+            producers,
+            group_offsets,
+            inline_bytes,
+            text_bytes,
+            aborted_ranges,
+        } = self.tracker.counts;
         StateSize {
             topics: self.topics.len() as u64,
             partitions: self.topics.partition_count() as u64,
@@ -99,7 +126,15 @@ impl State {
             inline_extents: self.tracker.inline.count(),
             inline_bytes,
             text_bytes,
+            transactions: self.transactions_size(aborted_ranges),
         }
+    }
+
+    /// The invariant `transactions` recounts all but the aborted ranges.
+    fn transactions_size(&self, aborted_ranges: u64) -> TransactionsSize {
+        let ((ids, open), (of_ids, of_open)) =
+            (self.transactions.counts(), self.transactions.bytes());
+        TransactionsSize { ids, open, aborted_ranges, bytes: of_ids + of_open }
     }
 
     /// The size of the state, counted from scratch.
@@ -126,6 +161,8 @@ impl State {
             inline_extents: self.tracker.inline.count(),
             inline_bytes: partitions().map(|p| inline_bytes(p.extents.iter())).sum(),
             text_bytes: self.text_bytes_of_tables(),
+            transactions: self
+                .transactions_size(partitions().map(|p| p.ranges.aborted_count() as u64).sum()),
         }
     }
 }

@@ -7,7 +7,7 @@ use ottla_format::state::{ExtentLocation, ObjectEntry, ObjectStatus};
 use ottla_model::{ObjectId, TopicId};
 
 use super::State;
-use super::merge_plan::LEVEL_MAX;
+use super::tables::object_index::LEVEL_MAX;
 use super::tables::topics::Topic;
 use crate::limits::TOPIC_STORAGE_MAX;
 

@@ -21,8 +21,6 @@
 //! and objects of the earlier ones are foreign, whichever process wrote them. A broker id that is forgotten leaves
 //! its processes in [`DepartedBrokers`](crate::tables::departures::DepartedBrokers), under the same rules.
 
-use std::collections::BTreeSet;
-
 use ottla_control_api::{BucketHour, CondemnedObject, CondemnedPage, ObjectStanding, SweepMark};
 use ottla_format::state::LeaseEntry;
 use ottla_model::{
@@ -44,7 +42,7 @@ impl State {
         CondemnedPage {
             due: due.collect(),
             condemned: condemned.len() as u64,
-            objects: self.objects.len() as u64,
+            objects: self.tracker.counts.objects,
             applied: self.applied,
             mark: self.sweep_mark(),
         }
@@ -88,15 +86,10 @@ impl State {
         }
     }
 
-    /// Classifies objects, in the order of `names`. Costs one scan of all objects, whatever the
-    /// number of names.
+    /// Classifies objects, in the order of `names`.
     pub fn standings(&self, names: &[ObjectName]) -> Vec<ObjectStanding> {
-        let requested: BTreeSet<&ObjectName> = names.iter().collect();
-        let objects = self.objects.iter().map(|(_, entry)| &entry.name);
-        let committed: BTreeSet<&ObjectName> =
-            objects.filter(|name| requested.contains(name)).collect();
-        let standing = |name| {
-            if committed.contains(name) {
+        let standing = |name: &ObjectName| {
+            if self.objects.index().has_name(*name) {
                 ObjectStanding::Committed
             } else {
                 self.standing_of_uncommitted(name)

@@ -34,6 +34,16 @@ pub fn plain(records: &[(i64, &[u8])]) -> Bytes {
     with_header(records, 0, encoded(records)).into()
 }
 
+/// A batch of one record in a transaction of this producer.
+#[must_use]
+pub fn transactional(producer: i64) -> Bytes {
+    changed(&of_values(&[b"value"], 1_000), |bytes| {
+        bytes[22] |= 0b1_0000;
+        bytes[43..51].copy_from_slice(&producer.to_be_bytes());
+        bytes[51..57].fill(0);
+    })
+}
+
 /// The batch with some of its bytes changed, and its length and checksum set to what they then are.
 #[must_use]
 pub fn changed(batch: &[u8], change: impl FnOnce(&mut Vec<u8>)) -> Bytes {
@@ -59,7 +69,7 @@ fn encoded(records: &[(i64, &[u8])]) -> Vec<u8> {
     body
 }
 
-fn with_header(records: &[(i64, &[u8])], attributes: u16, body: Vec<u8>) -> Vec<u8> {
+pub(crate) fn with_header(records: &[(i64, &[u8])], attributes: u16, body: Vec<u8>) -> Vec<u8> {
     let times = || records.iter().map(|(time, _)| *time);
     let (first, max) = (times().next().unwrap_or_default(), times().max().unwrap_or_default());
     let count = records.len() as i32;

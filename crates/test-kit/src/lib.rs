@@ -12,6 +12,8 @@
 pub mod batch;
 mod control;
 mod faulty_control;
+pub mod key_history;
+pub mod keyed;
 mod network;
 pub mod values;
 

@@ -45,6 +45,9 @@ pub enum BatchError {
     /// A bit that only brokers may set, also for topics with this timestamp type.
     #[error("a producer cannot set the timestamp type LogAppendTime")]
     TimestampType,
+    /// Bits that only merges may set, or a damaged value in them.
+    #[error("a transactional batch has invalid attribute bits above bit 6")]
+    AbortMark,
     /// The producer id has no valid epoch or sequence.
     #[error(
         "producer id {id} needs an epoch and a sequence of 0 or more, not {epoch} and {sequence}"
@@ -163,6 +166,7 @@ impl BatchError {
             | Self::SeveralBatches(_)
             | Self::Control
             | Self::DeleteHorizon
+            | Self::AbortMark
             | Self::Producer { .. }
             | Self::Count { .. }
             | Self::CountTooLarge { .. }

@@ -75,9 +75,9 @@ pub struct PartitionResponse {
     pub last_stable_offset: i64,
     /// −1 when not known.
     pub log_start_offset: i64,
-    /// Whether a list of aborted transactions is there, which is empty. Clients that read uncommitted
+    /// The producer ids and first offsets of the aborted transactions in the records. Clients that read uncommitted
     /// records get null.
-    pub lists_aborted: bool,
+    pub aborted: Option<Vec<(i64, i64)>>,
     /// The broker that the client should fetch from instead of this one; −1 for none.
     pub preferred_read_replica: i32,
     /// The id and the epoch of its new leader (not in versions below 16).
@@ -155,9 +155,14 @@ impl PartitionResponse {
         if version >= 5 {
             out.fields.put_i64(self.log_start_offset);
         }
-        match self.lists_aborted {
-            true => out.length(0),
-            false => out.null(),
+        match &self.aborted {
+            Some(aborted) => out.length(aborted.len()),
+            None => out.null(),
+        }
+        for (producer_id, first_offset) in self.aborted.iter().flatten() {
+            out.fields.put_i64(*producer_id);
+            out.fields.put_i64(*first_offset);
+            out.end_of_struct();
         }
         if version >= 11 {
             out.fields.put_i32(self.preferred_read_replica);
@@ -257,7 +262,7 @@ mod tests {
             high_watermark: 100 + i64::from(index),
             last_stable_offset: 90,
             log_start_offset: 5,
-            lists_aborted: index == 1,
+            aborted: (index == 1).then(|| vec![(7, 40), (1 << 40, 41)]),
             preferred_read_replica: index - 1,
             current_leader: (index == 2).then_some((7, 9)),
             records: records.iter().map(|r| Bytes::from_static(r)).collect(),
@@ -317,7 +322,10 @@ mod tests {
                     assert_eq!(p.log_start_offset, log_start);
                     let preferred = if version >= 11 { want.preferred_read_replica } else { -1 };
                     assert_eq!(p.preferred_read_replica.0, preferred);
-                    assert_eq!(p.aborted_transactions, want.lists_aborted.then(Vec::new));
+                    let aborted = p.aborted_transactions.as_ref().map(|list| {
+                        list.iter().map(|one| (one.producer_id.0, one.first_offset)).collect()
+                    });
+                    assert_eq!(aborted, want.aborted);
                     assert_eq!(p.records.as_deref(), Some(&want.records.concat()[..]));
                 }
             }

@@ -4,7 +4,7 @@
 //! # Untrusted input (I-BYTES)
 //!
 //! All bytes come from clients that may be hostile. No function panics on any input, and none
-//! reserves memory by a length or count in it. Of a record only lengths, offset and time are
+//! reserves memory by a length or count in it. Of a record only lengths, offset, time and key are
 //! decoded.
 //!
 //! # Encoding and decoding
@@ -15,11 +15,12 @@
 //! seconds and gigabytes.
 //!
 //! In reading order: [`frame`], [`request`], [`shape`], [`apis`], [`response`], [`fetch_response`],
-//! [`batch`], [`batch_error`], [`decompress`], [`records`], [`verify`], [`otlp`], [`limits`].
+//! [`batch`], [`batch_error`], [`decompress`], [`compress`], [`records`], [`verify`], [`otlp`], [`limits`].
 
 pub mod apis;
 pub mod batch;
 pub mod batch_error;
+pub mod compress;
 pub mod decompress;
 pub mod fetch_response;
 pub mod frame;

@@ -1,5 +1,6 @@
 //! The bounds of this crate that shrink on a node with little memory, each with the reason for its smallest size.
 
+use ottla_control_api::{MERGED_OBJECT_BYTES, OUTPUT_EXCESS_BYTES};
 use ottla_wire::limits::FRAME_BYTES_MAX;
 
 use super::{
@@ -39,7 +40,17 @@ pub const MERGE_WINDOWS_BYTES: ScaledBound = ScaledBound::new(33 << 20, MERGE_RE
 pub const MERGE_WINDOW_FLOOR: ScaledBound = ScaledBound::new(32 << 10, MERGE_WINDOW_MIN as usize);
 
 /// The output of a merge, which ends with the extent that passes its size.
-const MERGE_OUTPUT_BYTES: usize = ottla_control_api::MERGED_OBJECT_BYTES as usize + (8 << 20);
+const MERGE_OUTPUT_BYTES: usize = (MERGED_OBJECT_BYTES + OUTPUT_EXCESS_BYTES) as usize;
+
+/// The outputs of a merge: one that grows, and those in flight. At the small end, only small outputs overlap.
+pub const MERGE_OUTPUTS_BYTES: ScaledBound =
+    ScaledBound::new(MERGE_OUTPUT_BYTES, 5 * MERGE_OUTPUT_BYTES);
+
+/// The keys of one key compaction, out of [`MERGE_OUTPUTS_BYTES`]: 0.8 to 6.7 million. More keys take more rounds.
+pub const KEY_MAP_BYTES: ScaledBound = ScaledBound::new(16 << 20, 128 << 20);
+
+/// The outputs of a key compaction. Its CPU is slower than one upload.
+pub const COMPACTION_OUTPUTS_BYTES_MAX: usize = 2 * MERGE_OUTPUT_BYTES;
 
 /// The bytes of the blocks that all fetches hold.
 pub const fn fetch_blocks_bytes(scale: MemoryScale) -> usize {
@@ -53,7 +64,7 @@ pub const fn other_blocks_bytes(scale: MemoryScale) -> usize {
 
 /// The bytes of a running merge.
 pub const fn merge_bytes(scale: MemoryScale) -> usize {
-    MERGE_WINDOWS_BYTES.at(scale) + MERGE_OUTPUT_BYTES
+    MERGE_WINDOWS_BYTES.at(scale) + MERGE_OUTPUTS_BYTES.at(scale)
 }
 
 const _: () = assert!(FRAME_BYTES_MAX < LONGEST_FRAME_BUDGET_MIN);

@@ -90,12 +90,17 @@ pub const MERGE_WINDOW_MIN: u64 = 64 << 10;
 /// The largest window. Larger reads are no cheaper, and take longer to repeat.
 pub const MERGE_WINDOW_MAX: u64 = 4 << 20;
 
-/// An extent of a merged object ends with the one that reaches this: a catch-up read takes some of them with one
-/// request.
-pub const MERGED_EXTENT_BYTES: u64 = 4 << 20;
-
 /// Merged objects are built in pieces of this size.
 pub const MERGE_CHUNK_BYTES: usize = 1 << 20;
+
+/// Uploads of a merge in flight. They share the node's bandwidth with those of producers.
+pub const MERGE_UPLOADS_MAX: usize = 8;
+
+/// A compressed batch with more plain bytes is not edited. A default batch has 1 MB before compression.
+pub const EDITED_BATCH_BYTES_MAX: usize = 32 << 20;
+
+/// The bytes by which `compression.type` may lengthen an extent in one merge. Further batches keep their codec.
+pub const EXTENT_GROWTH_BYTES_MAX: usize = 32 << 20;
 
 /// Attempts to write a merged object. The merge as a whole is repeated later.
 pub const MERGE_UPLOAD_ATTEMPTS: u32 = 4;
@@ -106,8 +111,14 @@ pub const MERGE_COMMIT_TIME: Duration = Duration::from_secs(30);
 /// Merges that could not read an object before the next ones leave it out.
 pub const MERGE_READS_MAX: u32 = 3;
 
-/// Objects that could not be read, of which a process remembers how often.
-pub const MERGE_EXCEPTIONS_MAX: usize = 1_024;
+/// Unreadable objects that a process remembers. Each request for a plan names them.
+pub const MERGE_EXCEPTIONS_MAX: usize = 65_536;
+
+/// The first time for which merges skip an unreadable object. It doubles with each further failure.
+pub const MERGE_SKIP_FIRST: Duration = Duration::from_secs(600);
+
+/// The longest such time: a repaired object is merged on the same day.
+pub const MERGE_SKIP_MAX: Duration = Duration::from_secs(4 * 3_600);
 
 /// How long a process keeps the lease of the merge though its merges fail. The control plane remembers the last 64
 /// leases, and the sweep deletes what was written under these. At this pace that is half a day: longer than the

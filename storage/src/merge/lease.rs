@@ -1,6 +1,6 @@
 //! The lease of the merge, or of the move: of all processes that could run the job, one does.
 
-use ottla_control_api::{CallError, JobLeases, OpError};
+use ottla_control_api::{AssignMerge, CallError, JobLeases, MergeMode, OpError, PlanMerge};
 use ottla_env::Random;
 use ottla_format::command::{AcquireLease, LeaseRefusal, ReleaseLease};
 use ottla_model::{BrokerAuthor, JobId, JobOutput, LeaseEpoch, LeaseNonce};
@@ -8,7 +8,7 @@ use ottla_model::{BrokerAuthor, JobId, JobOutput, LeaseEpoch, LeaseNonce};
 /// A lease, with the names that its objects get.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MergeLease {
-    /// The merge, or the move.
+    /// The merge, one of its assistants, or the move.
     pub job: JobId,
     /// The registration that holds it.
     pub author: BrokerAuthor,
@@ -35,7 +35,10 @@ impl MergeLease {
     }
 
     /// The same for any job that writes objects.
-    pub(super) async fn acquire_of(
+    ///
+    /// # Errors
+    /// When the control plane does not answer.
+    pub async fn acquire_of(
         job: JobId,
         leases: &(impl JobLeases + ?Sized),
         author: BrokerAuthor,
@@ -48,6 +51,18 @@ impl MergeLease {
             Err(OpError::Refused(LeaseRefusal::Fenced | LeaseRefusal::Held(_)))
             | Err(OpError::Call(CallError::FeatureLevel { .. })) => Ok(None),
             Err(OpError::Call(error)) => Err(error),
+        }
+    }
+
+    /// The request for the next merge, when the earlier ones are finished.
+    pub fn request(&self, objects: PlanMerge, mode: MergeMode) -> AssignMerge {
+        AssignMerge {
+            job: self.job,
+            lease: self.epoch,
+            objects,
+            unfinished: 0,
+            extents_max: usize::MAX,
+            mode,
         }
     }
 

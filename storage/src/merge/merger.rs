@@ -1,22 +1,28 @@
 //! Carrying out the plan of one merge.
 
-use ottla_control_api::{MergePlan, retry};
-use ottla_env::delay;
-use ottla_format::command::{CommitMerge, MergeOutcome};
-use ottla_format::object::ObjectHeader;
-use ottla_model::{Attempt, ObjectName, ObjectOrigin};
-use ottla_object_io::{Payload, StoreError, keys};
+use ottla_control_api::{MergeAssignment, PlannedExtent, retry};
+use ottla_env::spawn_blocking;
+use ottla_format::command::{CompactedPartition, FinishMerge};
+use ottla_model::{JobOutput, Offset};
 use tokio::time::Instant;
 
+use super::cleaner::PartitionCleaner;
+use super::editor::{BatchEdit, BatchEditor};
 use super::input::Inputs;
-use super::output::MergedObject;
-use super::{MergeError, MergeLease, MergeParts, is_damage};
-use crate::limits::{MERGE_COMMIT_TIME, MERGE_UPLOAD_ATTEMPTS, UPLOAD_PAUSE_FIRST};
+use super::key_map::KeyMap;
+use super::outputs::OpenOutputs;
+use super::uploads::OutputUploads;
+use super::{MergeError, MergeLease, MergeParts, joined};
+use crate::limits::{
+    COMPACTION_OUTPUTS_BYTES_MAX, EXTENT_GROWTH_BYTES_MAX, KEY_MAP_BYTES, MERGE_COMMIT_TIME,
+    MERGE_OUTPUTS_BYTES,
+};
 
 /// Carries out merges. See the module's essay.
 #[derive(Debug)]
 pub struct Merger {
     pub(super) parts: MergeParts,
+    pub(crate) key_map_bytes: usize,
 }
 
 /// What a merge has done.
@@ -32,167 +38,174 @@ pub struct MergeResult {
     pub replaced: u64,
     /// Extents that stand in their place.
     pub extents: u64,
+    /// Batches that stay as they are, although they may have records to remove: they are malformed or too large.
+    pub opaque_batches: u64,
 }
 
 impl Merger {
     /// A merger; nothing runs until it is called.
     pub fn new(parts: MergeParts) -> Self {
-        Self { parts }
+        Self { key_map_bytes: KEY_MAP_BYTES.at(parts.memory), parts }
     }
 
-    /// Reads the planned extents, and commits objects with the same records.
+    /// Reads the planned extents, and commits objects in their place.
     ///
     /// # Errors
     /// When it ended early. What was committed before stays.
     pub async fn merge(
         &self,
-        plan: &MergePlan,
+        assigned: &MergeAssignment,
         lease: &mut MergeLease,
     ) -> Result<MergeResult, MergeError> {
-        let mut inputs =
-            Inputs::new(&self.parts.store, self.parts.cluster, plan, self.parts.memory);
-        inputs.read_time_indexes().await.map_err(MergeError::Read)?;
-        self.rewrite(plan, lease, Some(inputs)).await
+        let mut uploads = OutputUploads::new(&self.parts);
+        self.start(assigned, lease, &mut uploads).await?;
+        uploads.finish().await
     }
 
-    /// Gives up the records of the planned extents, which are lost: commits objects whose batches cover
-    /// the same offsets and have no records. Consumers continue behind them.
-    ///
-    /// # Errors
-    /// When it ended early. What was committed before stays.
-    pub async fn give_up(
+    /// The same up to the start of the last upload. Key compaction runs to its end.
+    pub(super) async fn start(
         &self,
-        plan: &MergePlan,
+        assigned: &MergeAssignment,
         lease: &mut MergeLease,
-    ) -> Result<MergeResult, MergeError> {
-        self.rewrite(plan, lease, None).await
-    }
-
-    /// Commits objects with the planned extents. Without inputs, their records are left out.
-    async fn rewrite(
-        &self,
-        plan: &MergePlan,
-        lease: &mut MergeLease,
-        mut inputs: Option<Inputs<'_>>,
-    ) -> Result<MergeResult, MergeError> {
-        let mut result = MergeResult { inputs: plan.inputs.len() as u64, ..Default::default() };
-        let mut output: Option<(ObjectOrigin, MergedObject)> = None;
-        for planned in &plan.extents {
-            if let Some((origin, full)) = output.take_if(|(_, object)| object.is_full()) {
-                self.commit(plan, lease, origin, full, &mut result).await?;
-            }
-            let (_, object) = output.get_or_insert_with(|| self.begin(lease));
-            let failed = |reason| MergeError::of_input(plan, planned, reason);
-            let pushed = match &mut inputs {
-                Some(inputs) => {
-                    let bytes = inputs.read(planned).await.map_err(|error| {
-                        if is_damage(&error) {
-                            failed(error.to_string())
-                        } else {
-                            MergeError::Read(error)
-                        }
-                    })?;
-                    object.push(planned, &bytes, inputs.time_index(planned))
-                }
-                None => object.push_without_records(planned),
-            };
-            pushed.map_err(failed)?;
-            result.replaced += 1;
-        }
-        if let Some((origin, last)) = output.filter(|(_, object)| !object.is_empty()) {
-            self.commit(plan, lease, origin, last, &mut result).await?;
-        }
-        Ok(result)
-    }
-
-    pub(super) fn begin(&self, lease: &mut MergeLease) -> (ObjectOrigin, MergedObject) {
-        let output = lease.take_output();
-        let origin = ObjectOrigin::Merged { job: lease.job, nonce: lease.nonce, output };
-        let header = ObjectHeader { cluster: self.parts.cluster, origin };
-        (origin, MergedObject::new(&header))
-    }
-
-    /// Uploads an object and has the state refer to it.
-    pub(super) async fn commit(
-        &self,
-        plan: &MergePlan,
-        lease: &MergeLease,
-        origin: ObjectOrigin,
-        object: MergedObject,
-        result: &mut MergeResult,
+        uploads: &mut OutputUploads,
     ) -> Result<(), MergeError> {
-        let bytes = object.bytes();
-        let inputs = plan.inputs.iter().map(|input| input.id).collect();
-        let uploaded = self.upload_output(lease, origin, object).await?;
-        let command = CommitMerge { level: plan.level, inputs, ..uploaded };
-        let committed = self.commit_extents(command).await?;
-        result.outputs += 1;
-        result.bytes += bytes;
-        result.extents += committed;
+        let (mut editor, first) = (BatchEditor::default(), lease.next);
+        let mut extents = assigned.plan.extents.clone();
+        let mut room = MERGE_OUTPUTS_BYTES.at(self.parts.memory);
+        let is_compaction = !assigned.compactions.is_empty();
+        if is_compaction {
+            // The keys take their memory from the outputs.
+            uploads.finish().await?;
+            Box::pin(self.note_keys(assigned, &mut editor)).await?;
+            room = COMPACTION_OUTPUTS_BYTES_MAX
+                .min(room - editor.keys.as_ref().map_or(0, KeyMap::bytes));
+            let end = |planned: &PlannedExtent| {
+                Some(editor.cleaners.get(&planned.partition)?.progress.clean_until)
+            };
+            extents.retain(|planned| Some(planned.base_offset) < end(planned));
+        }
+        let outputs = OpenOutputs::new((&assigned.plan, assigned.is_large), lease, uploads, room);
+        let copied = Box::pin(self.copy((assigned, &extents), &mut editor, outputs)).await;
+        if let Err(MergeError::Input { .. } | MergeError::Read(_)) = copied {
+            // The outputs in flight are sound, and a retry need not write them again.
+            uploads.finish().await?;
+        }
+        copied?;
+        uploads.committed.replaced += extents.len() as u64;
+        uploads.committed.opaque_batches += editor.opaque_batches;
         let metrics = &self.parts.metrics.merge;
-        metrics.objects.with(["written"]).inc();
-        metrics.bytes.add(bytes);
+        metrics.opaque_batches.add(editor.opaque_batches);
+        if is_compaction {
+            uploads.finish().await?;
+            self.finish(
+                lease,
+                first,
+                editor.cleaners.values().map(|cleaner| cleaner.progress).collect(),
+            )
+            .await?;
+            metrics
+                .compacted_bytes
+                .add(extents.iter().map(|planned| u64::from(planned.length)).sum());
+        }
         Ok(())
     }
 
-    /// Uploads an object. Returns its commit, at level 0 and without inputs.
-    pub(super) async fn upload_output(
+    /// The first pass of key compaction.
+    async fn note_keys(
+        &self,
+        assigned: &MergeAssignment,
+        editor: &mut BatchEditor,
+    ) -> Result<(), MergeError> {
+        let MergeAssignment { plan, compactions, .. } = assigned;
+        let is_dirty = |planned: &PlannedExtent| {
+            compactions
+                .get(&planned.partition)
+                .is_some_and(|compaction| planned.last_offset >= compaction.dirty_from)
+        };
+        let dirty: Vec<PlannedExtent> = plan.extents.iter().copied().filter(is_dirty).collect();
+        let records = dirty
+            .iter()
+            .map(|planned| planned.last_offset.0.abs_diff(planned.base_offset.0) + 1)
+            .sum();
+        let keys = editor.keys.insert(KeyMap::new(records, self.key_map_bytes, &self.parts.random));
+        editor.cleaners = compactions
+            .iter()
+            .map(|(id, planned)| (*id, PartitionCleaner::new(*id, *planned, keys)))
+            .collect();
+        let mut inputs = Inputs::new(&self.parts, plan, &dirty);
+        for mut rest in dirty {
+            while let Some((slice, batches)) = inputs.next_slice(&mut rest).await? {
+                if !off_thread(editor, move |editor| editor.note_keys(slice.partition, &batches))
+                    .await?
+                {
+                    editor.cleaners.retain(|id, _| *id <= slice.partition);
+                    return Ok(());
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes the remaining records of these extents.
+    async fn copy(
+        &self,
+        (assigned, extents): (&MergeAssignment, &[PlannedExtent]),
+        editor: &mut BatchEditor,
+        mut outputs: OpenOutputs<'_>,
+    ) -> Result<(), MergeError> {
+        let mut inputs = Inputs::new(&self.parts, &assigned.plan, extents);
+        let is_compaction = editor.keys.is_some();
+        // Key compaction sees the time of each record.
+        if !is_compaction {
+            inputs.read_time_indexes().await?;
+        }
+        for planned in extents {
+            let (partition, layout, mut rest) =
+                (planned.partition, assigned.layout(planned.partition), *planned);
+            let log_start = assigned.log_starts.get(&partition).copied().unwrap_or(Offset::ZERO);
+            let object = outputs.for_extent(planned, layout.retention_class).await?;
+            editor.growth_left = EXTENT_GROWTH_BYTES_MAX;
+            while let Some((mut slice, mut batches)) = inputs.next_slice(&mut rest).await? {
+                if is_compaction || layout.codec.is_some() || slice.base_offset < log_start {
+                    let edit = BatchEdit { partition, log_start, layout };
+                    let edit_all = move |editor: &mut BatchEditor| {
+                        batches.into_iter().filter_map(|batch| editor.edit(&edit, batch)).collect()
+                    };
+                    batches = off_thread(editor, edit_all).await?;
+                    // An opaque batch can still begin below the log start.
+                    let first = batches
+                        .first()
+                        .map_or(log_start, |batch| Offset(batch.header().base_offset));
+                    slice.base_offset = slice.base_offset.max(log_start.min(first));
+                }
+                object.append(slice, batches, &layout);
+            }
+        }
+        outputs.close_all().await
+    }
+
+    /// Decides all outputs of a lease, and reports the key compaction that began with the output `first`.
+    pub(super) async fn finish(
         &self,
         lease: &MergeLease,
-        origin: ObjectOrigin,
-        object: MergedObject,
-    ) -> Result<CommitMerge, MergeError> {
-        let ObjectOrigin::Merged { output, .. } = origin else {
-            unreachable!("an output begins with the origin of a job");
-        };
-        let (payload, extents) = object.finish();
-        let size = payload.length;
-        let attempt = self.upload(origin, payload).await.map_err(MergeError::Output)?;
-        Ok(CommitMerge {
-            lease: lease.epoch,
-            output,
-            attempt,
-            size,
-            level: 0,
-            inputs: Vec::new(),
-            extents,
-        })
+        first: JobOutput,
+        compacted: Vec<CompactedPartition>,
+    ) -> Result<(), MergeError> {
+        let Some(last) = lease.next.0.checked_sub(1).map(JobOutput) else { return Ok(()) };
+        let command = FinishMerge { job: lease.job, lease: lease.epoch, first, last, compacted };
+        let (MergeParts { control, random, .. }, deadline) =
+            (&self.parts, Instant::now() + MERGE_COMMIT_TIME);
+        Ok(retry(random, Some(deadline), || control.finish_merge(command.clone())).await?)
     }
+}
 
-    /// Returns the number of extents that are in use.
-    async fn commit_extents(&self, command: CommitMerge) -> Result<u64, MergeError> {
-        let written = command.extents.len() as u64;
-        let MergeParts { control, random, .. } = &self.parts;
-        let deadline = Instant::now() + MERGE_COMMIT_TIME;
-        let commit = || control.commit_merge(command.clone());
-        Ok(match retry(random, Some(deadline), commit).await? {
-            MergeOutcome::Committed { extents } => u64::from(extents),
-            // The reply to an earlier call was lost.
-            MergeOutcome::DecidedEarlier => written,
-        })
-    }
-
-    /// Writes an object, under a new key for each attempt.
-    async fn upload(&self, origin: ObjectOrigin, payload: Payload) -> Result<Attempt, StoreError> {
-        let MergeParts { store, cluster, random, .. } = &self.parts;
-        let mut attempt = Attempt(0);
-        loop {
-            let key = keys::object(*cluster, &ObjectName { origin, attempt });
-            let error = match store.put(&key, payload.clone()).await {
-                Ok(done) if done.bytes == payload.length => return Ok(attempt),
-                Ok(done) => {
-                    let reason =
-                        format!("the store holds {} of {} bytes", done.bytes, payload.length);
-                    StoreError::Corrupt { key, reason }
-                }
-                Err(error) => error,
-            };
-            tracing::warn!(%error, "a merged object upload attempt failed");
-            if attempt.0 + 1 >= MERGE_UPLOAD_ATTEMPTS {
-                return Err(error);
-            }
-            delay(random.jitter(UPLOAD_PAUSE_FIRST * (1 << attempt.0))).await;
-            attempt = Attempt(attempt.0 + 1);
-        }
-    }
+/// Runs the editor off the threads that serve clients.
+async fn off_thread<T: Send + 'static>(
+    editor: &mut BatchEditor,
+    work: impl FnOnce(&mut BatchEditor) -> T + Send + 'static,
+) -> Result<T, MergeError> {
+    let (mut moved, result);
+    moved = std::mem::take(editor);
+    (result, *editor) = joined(spawn_blocking(move || (work(&mut moved), moved)).await)?;
+    Ok(result)
 }

@@ -3,8 +3,8 @@
 //! # Roles
 //!
 //! The control plane plans each merge from its state, and says what is worth one (see `merge_plan` in
-//! `ottla-control-plane`). One process of the cluster carries it out: the holder of the merge's lease.
-//! Its commands carry the lease, and are refused when it is over.
+//! `ottla-state`). It assigns merges over disjoint extents to the holders of leases. Their commands carry the
+//! lease, and are refused when it is over.
 //!
 //! # Reading
 //!
@@ -16,11 +16,18 @@
 //!
 //! An output holds the records in the order of partitions and offsets, with final headers: a reader takes
 //! them as they are. It ends at a size that still fits into memory, so one request writes it, and the store
-//! never has a half-written one. Each attempt has a key of its own, as with every object.
+//! never has a half-written one. Each attempt has a key of its own, as with every object. Several outputs are in
+//! flight while the next one is read.
 //!
 //! Extents of an output have some MiB each. The list of extents in the control plane is thus the index
 //! of a merged object, too. For look-ups by time, an output also has a time index of smaller parts.
 //! Their times come from the extents of the inputs, and later from the time indexes of those.
+//! In a large object, extents can be long, and the index also has the offset of each part.
+//!
+//! # Removing records
+//!
+//! A merge leaves out the records below a log start, and applies `compression.type` (`editor`). Key compaction is a
+//! merge that also leaves out replaced records (`cleaner`).
 //!
 //! # Commit
 //!
@@ -33,16 +40,25 @@
 //! Consumers at the end of their partitions read young objects, from caches that know them by name. Those
 //! are left alone until they have reached an age.
 
+mod batches;
+mod cleaner;
+mod editor;
 mod input;
+mod key_map;
 mod lease;
 mod merger;
 mod mover;
+mod outcomes;
 mod output;
+mod outputs;
 mod replacement;
 mod task;
 #[cfg(test)]
 mod tests;
+mod unreadable;
+mod uploads;
 mod verification;
+mod windows;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -54,13 +70,14 @@ use ottla_model::{ClusterId, ObjectId};
 use ottla_object_io::{Store, StoreError, StoreErrorKind};
 use ottla_telemetry::Metrics;
 use thiserror::Error;
+use tokio::task::JoinError;
 
 use crate::budget::MemoryScale;
 use crate::limits::{MERGE_AGE_DEFAULT, MERGE_INTERVAL_DEFAULT};
 
 pub use lease::MergeLease;
 pub use merger::{MergeResult, Merger};
-pub use mover::start_moving;
+pub use mover::{move_all, start_moving};
 pub use replacement::SalvagedPart;
 pub use task::start_merging;
 pub use verification::DamagedExtent;
@@ -112,13 +129,15 @@ pub enum MergeError {
     /// Another process merges now, or will.
     #[error("this node has lost the lease of the job")]
     LeaseOver,
-    /// An object is missing, or holds something else than its extents say.
+    /// An object is missing or damaged, or the store serves others and not this one.
     #[error("cannot read object {number}: {reason}")]
     Input {
         /// The control plane's number of the object.
         number: ObjectId,
         /// The cause.
         reason: String,
+        /// The store refuses the request, so a retry would fail, too.
+        is_refused: bool,
     },
     /// The store did not return an object that it may have.
     #[error("cannot read an object at the moment: {0}")]
@@ -129,12 +148,23 @@ pub enum MergeError {
 }
 
 impl MergeError {
-    /// The object of a planned extent cannot be read.
+    /// The object of a planned extent is damaged.
     fn of_input(plan: &MergePlan, planned: &PlannedExtent, reason: String) -> Self {
-        let input = plan.inputs.get(planned.input as usize);
-        // A plan names all its inputs.
-        Self::Input { number: input.map_or(ObjectId(0), |input| input.id), reason }
+        Self::Input { number: input_of(plan, planned), reason, is_refused: false }
     }
+}
+
+/// The object of a planned extent. A plan names all its inputs.
+fn input_of(plan: &MergePlan, planned: &PlannedExtent) -> ObjectId {
+    plan.inputs.get(planned.input as usize).map_or(ObjectId(0), |input| input.id)
+}
+
+/// The result of a task. Its panic continues here.
+fn joined<T>(task: Result<T, JoinError>) -> Result<T, MergeError> {
+    task.map_err(|error| match error.try_into_panic() {
+        Ok(panic) => std::panic::resume_unwind(panic),
+        Err(_cancelled) => CallError::ShuttingDown.into(),
+    })
 }
 
 /// Whether the error tells of the object, not of the way to it.

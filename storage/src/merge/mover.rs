@@ -6,14 +6,17 @@
 
 use std::sync::Arc;
 
-use ottla_control_api::{InlineExtent, MoveControl, PlannedExtent, retry};
+use ottla_control_api::{
+    InlineExtent, MERGED_OBJECT_BYTES, MoveControl, OutputLimit, PlannedExtent, retry,
+};
 use ottla_env::{StoppableTask, delay};
 use ottla_format::command::ReleaseLease;
-use ottla_model::{BrokerAuthor, BytePosition, JobId, ObjectOrigin};
+use ottla_model::{BrokerAuthor, BytePosition, JobId};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::output::MergedObject;
+use super::uploads::upload_output;
 use super::{MergeError, MergeLease, MergeParts, Merger};
 use crate::limits::{MERGE_COMMIT_TIME, MOVE_INTERVAL, MOVE_LEASE_MIN};
 
@@ -100,30 +103,36 @@ impl Mover {
     }
 }
 
-/// Passes once over all partitions, so that none waits for busier ones.
-async fn move_all(
+/// Moves the inline records that exist now. Passes once over all partitions, so that none waits for busier ones.
+///
+/// # Errors
+/// When it ended early. What was committed before stays.
+pub async fn move_all(
     merger: &Merger,
     control: &dyn MoveControl,
     lease: &mut MergeLease,
 ) -> Result<(), MergeError> {
-    let mut output: Option<(ObjectOrigin, MergedObject)> = None;
+    let mut output: Option<MergedObject> = None;
     let (mut after, mut has_more) = (None, true);
     while has_more {
         let page = control.inline_extents(after, u64::MAX).await?;
         has_more = page.has_more && !page.extents.is_empty();
         for extent in page.extents {
             after = Some((extent.partition, extent.base_offset));
-            if let Some(full) = output.take_if(|(_, object)| object.is_full()) {
+            let (planned, limit) = (planned(&extent), OutputLimit(MERGED_OBJECT_BYTES));
+            if let Some(full) =
+                output.take_if(|object| limit.ends_before(object.content(), &planned))
+            {
                 commit(merger, control, lease, full).await?;
             }
-            let (_, object) = output.get_or_insert_with(|| merger.begin(lease));
-            if let Err(reason) = object.push(&planned(&extent), &extent.bytes, None) {
+            let object = output.get_or_insert_with(|| MergedObject::new(false));
+            if let Err(reason) = object.push(&planned, &extent.bytes) {
                 let (partition, offset) = (extent.partition, extent.base_offset);
                 tracing::error!(%partition, %offset, reason, "inline records are damaged, and stay inline");
             }
         }
     }
-    match output.filter(|(_, object)| !object.is_empty()) {
+    match output.filter(|object| !object.is_empty()) {
         Some(last) => commit(merger, control, lease, last).await,
         None => Ok(()),
     }
@@ -148,12 +157,12 @@ fn planned(extent: &InlineExtent) -> PlannedExtent {
 async fn commit(
     merger: &Merger,
     control: &dyn MoveControl,
-    lease: &MergeLease,
-    (origin, object): (ObjectOrigin, MergedObject),
+    lease: &mut MergeLease,
+    object: MergedObject,
 ) -> Result<(), MergeError> {
     let bytes = object.bytes();
     control.await_archive().await?;
-    let command = merger.upload_output(lease, origin, object).await?;
+    let command = upload_output(&merger.parts, (*lease, lease.take_output()), object, None).await?;
     let deadline = Instant::now() + MERGE_COMMIT_TIME;
     retry(&merger.parts.random, Some(deadline), || control.commit_move(command.clone())).await?;
     merger.parts.metrics.inline().moved_bytes.add(bytes);

@@ -2,10 +2,11 @@
 
 use bytes::Bytes;
 use ottla_control_api::{MergePlan, PlannedExtent};
-use ottla_model::ObjectOrigin;
 
-use super::output::MergedObject;
+use super::outputs::OpenOutputs;
+use super::uploads::OutputUploads;
 use super::{MergeError, MergeLease, MergeResult, Merger};
+use crate::limits::MERGE_OUTPUTS_BYTES;
 
 /// Consecutive offsets of a damaged extent, which are either all saved or all lost.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,26 +29,39 @@ impl Merger {
         extents: &[Vec<SalvagedPart>],
         lease: &mut MergeLease,
     ) -> Result<MergeResult, MergeError> {
-        let mut result = MergeResult { inputs: plan.inputs.len() as u64, ..Default::default() };
-        let mut output: Option<(ObjectOrigin, MergedObject)> = None;
-        // The state replaces whole extents, so all parts of one go into the same object.
+        let (mut uploads, room) =
+            (OutputUploads::new(&self.parts), MERGE_OUTPUTS_BYTES.at(self.parts.memory));
+        let mut outputs = OpenOutputs::new((plan, false), lease, &mut uploads, room);
         for parts in extents {
-            if let Some((origin, full)) = output.take_if(|(_, object)| object.is_full()) {
-                self.commit(plan, lease, origin, full, &mut result).await?;
-            }
-            let (_, object) = output.get_or_insert_with(|| self.begin(lease));
+            let Some(first) = parts.first() else { continue };
+            let length =
+                parts.iter().flat_map(|part| &part.batch).map(|batch| batch.len() as u32).sum();
+            let object = outputs.for_extent(&PlannedExtent { length, ..first.extent }, 0).await?;
             for SalvagedPart { extent, batch } in parts {
-                let pushed = match batch {
-                    Some(batch) => object.push(extent, batch, None),
+                match batch {
+                    Some(batch) => object
+                        .push(extent, batch)
+                        .map_err(|reason| MergeError::of_input(plan, extent, reason))?,
                     None => object.push_without_records(extent),
-                };
-                pushed.map_err(|reason| MergeError::of_input(plan, extent, reason))?;
+                }
             }
-            result.replaced += 1;
         }
-        if let Some((origin, last)) = output.filter(|(_, object)| !object.is_empty()) {
-            self.commit(plan, lease, origin, last, &mut result).await?;
-        }
-        Ok(result)
+        outputs.close_all().await?;
+        Ok(MergeResult { replaced: extents.len() as u64, ..uploads.finish().await? })
+    }
+
+    /// Gives up the records of the planned extents, which are lost: commits objects whose batches cover
+    /// the same offsets and have no records. Consumers continue behind them.
+    ///
+    /// # Errors
+    /// When it ended early. What was committed before stays.
+    pub async fn give_up(
+        &self,
+        plan: &MergePlan,
+        lease: &mut MergeLease,
+    ) -> Result<MergeResult, MergeError> {
+        let lost: Vec<_> =
+            plan.extents.iter().map(|&extent| vec![SalvagedPart { extent, batch: None }]).collect();
+        self.replace(plan, &lost, lease).await
     }
 }

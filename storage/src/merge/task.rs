@@ -1,16 +1,18 @@
 //! The task that merges whenever there is something to merge.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
-use ottla_control_api::PlanMerge;
+use ottla_control_api::{AssignMerge, CallError, MergeMode, PlanMerge};
 use ottla_env::StoppableTask;
 use ottla_model::{BrokerAuthor, JobId, ObjectId};
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, MissedTickBehavior, interval_at};
 
+use super::unreadable::UnreadableObjects;
+use super::uploads::OutputUploads;
 use super::{MergeError, MergeLease, MergeOptions, MergeParts, Merger};
-use crate::limits::{MERGE_AGE_DEFAULT, MERGE_EXCEPTIONS_MAX, MERGE_LEASE_MIN, MERGE_READS_MAX};
+use crate::limits::{MERGE_AGE_DEFAULT, MERGE_LEASE_MIN};
 
 /// Starts the task that merges. It first looks for a merge after one interval. `author` is this process's
 /// present registration, which holds the lease.
@@ -68,8 +70,9 @@ struct Worker {
     /// control plane remembers the last ones only.
     first_lease: Instant,
     ages: ObjectAges,
-    /// How often each object could not be read. Bytes can be damaged on their way, so one failure says little.
-    failed_reads: BTreeMap<ObjectId, u32>,
+    /// A failed merge may have left an upload, which stays in the bucket until its number is decided.
+    has_undecided: bool,
+    unreadable: UnreadableObjects,
 }
 
 impl Worker {
@@ -81,68 +84,138 @@ impl Worker {
             leased_at: now,
             first_lease: now + age + age.min(MERGE_AGE_DEFAULT),
             ages: ObjectAges::new(age),
-            failed_reads: BTreeMap::new(),
+            has_undecided: false,
+            unreadable: UnreadableObjects::default(),
         }
     }
 
-    /// Merges until nothing is worth it, unless another process holds the lease.
+    /// Merges until the leader has no work for this process.
     async fn merge_all(&mut self, author: BrokerAuthor) -> Result<(), MergeError> {
-        while self.merge_next(author).await? {}
-        Ok(())
+        let mut uploads = OutputUploads::new(&self.merger.parts);
+        loop {
+            match self.merge_next(author, &mut uploads).await {
+                Ok(true) => {}
+                Ok(false) => return self.decide_outputs().await,
+                Err(error) => {
+                    uploads = OutputUploads::new(&self.merger.parts);
+                    self.recover(error).await?;
+                }
+            }
+        }
     }
 
-    /// Carries out the next merge; `false` when there is none for this process.
-    async fn merge_next(&mut self, author: BrokerAuthor) -> Result<bool, MergeError> {
-        let parts = &self.merger.parts;
+    /// Carries out the leader's next assignment; `false` when there is none for this process.
+    async fn merge_next(
+        &mut self,
+        author: BrokerAuthor,
+        uploads: &mut OutputUploads,
+    ) -> Result<bool, MergeError> {
+        let parts = self.merger.parts.clone();
+        let except = self.unreadable.skipped(Instant::now());
+        parts.metrics.merge.skipped_objects.set(except.len() as i64);
         if parts.control.is_paused(JobId::MERGE).await? {
             if let Some(lease) = self.lease.take() {
                 lease.release(&*parts.control).await;
             }
             return Ok(false);
         }
-        if Instant::now() < self.first_lease {
-            // Hardly an object that this process has seen is old enough. It notes which there are.
-            let nothing = PlanMerge { before: ObjectId(0), except: Vec::new() };
-            let plan = parts.control.plan_merge(nothing).await?;
-            self.ages.add(plan.next_object, Instant::now());
-            return Ok(false);
-        }
-        if self.lease.is_none_or(|lease| lease.author != author) {
-            self.lease = MergeLease::acquire(&*parts.control, author, &parts.random).await?;
-            self.leased_at = Instant::now();
+        let unfinished = uploads.unfinished();
+        if unfinished == 0 {
+            self.acquire(author).await?;
         }
         let Some(lease) = &mut self.lease else { return Ok(false) };
-        let before = self.ages.old_before(Instant::now());
-        let failed = self.failed_reads.iter();
-        let except = failed.filter(|(_, count)| **count >= MERGE_READS_MAX).map(|(id, _)| *id);
-        let except = except.collect();
-        let plan = parts.control.plan_merge(PlanMerge { before, except }).await?;
-        self.ages.add(plan.next_object, Instant::now());
-        if plan.inputs.is_empty() {
-            return Ok(false);
-        }
-        let error = match self.merger.merge(&plan, lease).await {
-            Ok(done) => {
-                parts.metrics.merge.objects.with(["read"]).add(done.inputs);
-                tracing::debug!(level = plan.level, ?done, "merged");
-                return Ok(true);
+        let objects = PlanMerge { before: self.ages.old_before(Instant::now()), except };
+        let request = AssignMerge { unfinished, ..lease.request(objects, MergeMode::Background) };
+        let assigned = match parts.control.assign_merge(request).await.map_err(MergeError::from) {
+            // A command has taken the lease between two merges.
+            Err(MergeError::LeaseOver) if unfinished == 0 => {
+                self.lease = None;
+                return Ok(false);
             }
-            Err(error) => error,
+            assigned => assigned?,
         };
-        if let MergeError::Input { number, .. } = error {
-            if self.failed_reads.len() >= MERGE_EXCEPTIONS_MAX {
-                self.failed_reads.clear();
+        let (level, inputs) = (assigned.plan.level, assigned.plan.inputs.len());
+        self.ages.add(assigned.plan.next_object, Instant::now());
+        if inputs == 0 {
+            // One more request frees the claims of these uploads.
+            uploads.finish().await?;
+            return Ok(assigned.has_more || unfinished > 0);
+        }
+        self.merger.start(&assigned, lease, uploads).await?;
+        parts.metrics.merge.objects.with(["read"]).add(inputs as u64);
+        tracing::debug!(level, inputs, compacted = assigned.compactions.len(), "merged");
+        Ok(true)
+    }
+
+    /// Takes the lease of the merge if it is free, or else that of an assistant if one is needed.
+    async fn acquire(&mut self, author: BrokerAuthor) -> Result<(), CallError> {
+        let MergeParts { control, random, .. } = &self.merger.parts;
+        self.lease.take_if(|lease| lease.author != author);
+        if self.lease.is_some_and(|lease| lease.job == JobId::MERGE) {
+            return Ok(());
+        }
+        let overview = control.merge_overview().await?;
+        self.ages.add(overview.next_object, Instant::now());
+        if Instant::now() < self.first_lease {
+            return Ok(());
+        }
+        // The reply to an earlier request may have been lost.
+        let own =
+            overview.assistants.iter().find(|(_, held)| held.holder == author).map(|(job, _)| *job);
+        let mut vacancy = own.or(overview.vacancy).filter(|_| self.lease.is_none());
+        let mut acquired = MergeLease::acquire(&**control, author, random).await?;
+        while let Some(job) = vacancy.filter(|_| acquired.is_none()) {
+            acquired = MergeLease::acquire_of(job, &**control, author, random).await?;
+            if acquired.is_none() {
+                vacancy = control.merge_overview().await?.vacancy.filter(|next| *next > job);
             }
-            *self.failed_reads.entry(number).or_default() += 1;
-        } else if matches!(error, MergeError::LeaseOver) {
-            self.lease = None;
+        }
+        if acquired.is_some() {
+            self.leased_at = Instant::now();
+            if let Some(of_assistant) = std::mem::replace(&mut self.lease, acquired) {
+                of_assistant.release(&**control).await;
+            }
+        }
+        Ok(())
+    }
+
+    /// Frees the extents of a failed merge. Returns the error, unless merges can continue without one object.
+    async fn recover(&mut self, error: MergeError) -> Result<(), MergeError> {
+        let MergeParts { control, metrics, .. } = &self.merger.parts;
+        self.has_undecided = true;
+        self.lease.take_if(|_| error == MergeError::LeaseOver);
+        if let Some(lease) = self.lease.filter(|_| !matches!(error, MergeError::Control(_))) {
+            // The next request frees them, too.
+            drop(control.assign_merge(lease.request(PlanMerge::NOTHING, MergeMode::Failed)).await);
+        }
+        if let MergeError::Input { number, is_refused, .. } = error {
+            if let Some(skip) = self.unreadable.add(number, is_refused, Instant::now()) {
+                metrics.merge.failures.inc();
+                tracing::warn!(%error, ?skip, "merges skip an object; restore access to it, or run `ottla fsck --deep`");
+                return Ok(());
+            }
         } else if let Some(lease) =
             self.lease.take_if(|_| self.leased_at.elapsed() >= MERGE_LEASE_MIN)
         {
             // Another process may reach the store.
-            lease.release(&*parts.control).await;
+            lease.release(&**control).await;
         }
         Err(error)
+    }
+
+    /// Turns the uploads of failed merges into orphans. Another compactor may have done their work.
+    async fn decide_outputs(&mut self) -> Result<(), MergeError> {
+        if let Some(lease) = self.lease.filter(|_| self.has_undecided) {
+            match self.merger.finish(&lease, lease.next, Vec::new()).await {
+                // Without assistants, the repeated merge has decided them.
+                Err(MergeError::Control(
+                    CallError::FeatureLevel { .. } | CallError::Internal(_),
+                )) => {}
+                finished => finished?,
+            }
+        }
+        self.has_undecided = false;
+        Ok(())
     }
 }
 

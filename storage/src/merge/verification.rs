@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use ottla_control_api::{MergePlan, PlannedExtent};
 use ottla_object_io::StoreErrorKind;
 
+use super::batches::final_batches;
 use super::input::Inputs;
-use super::output::verify;
+use super::outcomes::Outcomes;
 use super::{MergeError, Merger, is_damage};
 
 /// An extent whose records are lost, or cannot be told from wrong ones.
@@ -28,15 +29,14 @@ impl Merger {
     /// # Errors
     /// When the store does not answer, so that nothing is known.
     pub async fn verify(&self, plan: &MergePlan) -> Result<Vec<DamagedExtent>, MergeError> {
-        let mut inputs =
-            Inputs::new(&self.parts.store, self.parts.cluster, plan, self.parts.memory);
+        let mut inputs = Inputs::new(&self.parts, plan, &plan.extents);
         let mut missing: BTreeMap<u32, String> = BTreeMap::new();
         let mut damaged = Vec::new();
         for planned in &plan.extents {
             let verified = match missing.get(&planned.input) {
                 Some(reason) => Err(reason.clone()),
                 None => match inputs.read(planned).await {
-                    Ok(bytes) => verify(planned, &bytes),
+                    Ok(bytes) => final_batches(planned, bytes, None, Outcomes::UNKNOWN).map(drop),
                     Err(error) if is_damage(&error) => {
                         if error.kind() == StoreErrorKind::NotFound {
                             missing.insert(planned.input, error.to_string());

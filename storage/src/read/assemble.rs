@@ -86,7 +86,9 @@ impl Reader {
                 tracing::warn!(%partition, %error, "damaged object; reading it again");
             }
             (Incomplete::Unreadable(error), _) if error.kind() == StoreErrorKind::NotFound => {
-                let Some(extents) = self.replacement(partition, &extent).await? else {
+                let Some(LeaderExtents { extents, aborted, .. }) =
+                    self.replacement(partition, &extent).await?
+                else {
                     if let Some(object) = extent.object() {
                         // Another fetch of these records reports it again.
                         let _ = in_time(self.control.report_missing(object.id)).await;
@@ -96,6 +98,7 @@ impl Reader {
                 let extents =
                     extents.into_iter().map(|extent| self.extent_read(&requested, extent));
                 read.extents.splice(at.., extents);
+                read.add_aborted(aborted);
                 read.plan_extents();
             }
             (failure, _) => return Err(failure.into()),
@@ -109,14 +112,13 @@ impl Reader {
         &self,
         partition: PartitionId,
         missing: &Extent,
-    ) -> Result<Option<Vec<Arc<Extent>>>, ReadError> {
-        let LeaderExtents { visible, extents, .. } =
-            self.find_extents(partition, missing.base_offset, missing.length()).await?;
-        if missing.last_offset < visible.log_start {
+    ) -> Result<Option<LeaderExtents>, ReadError> {
+        let found = self.find_extents(partition, missing.base_offset, missing.length()).await?;
+        if missing.last_offset < found.visible.log_start {
             return Err(ReadError::OffsetOutOfRange);
         }
         let name = |extent: &Extent| extent.object().map(|object| object.name);
-        let is_replaced = extents.first().is_some_and(|first| name(first) != name(missing));
-        Ok(is_replaced.then_some(extents))
+        let is_replaced = found.extents.first().is_some_and(|first| name(first) != name(missing));
+        Ok(is_replaced.then_some(found))
     }
 }

@@ -19,7 +19,7 @@ use crate::cache::{BlockReader, Fifo};
 use crate::time_index::limits::{INDEXED_EXTENT_BYTES_MIN, TIME_INDEXES_MAX};
 
 /// A time index that is read once; `None` when the object has none, or a damaged one.
-type SharedIndex = Arc<OnceCell<Option<TimeIndex>>>;
+type SharedIndex = Arc<OnceCell<Option<Arc<TimeIndex>>>>;
 
 /// Time indexes by object, remembered from earlier look-ups.
 #[derive(Debug)]
@@ -30,19 +30,17 @@ impl TimeIndexes {
         Self(Mutex::new(Fifo::new()))
     }
 
-    /// The part with the first record at or after `time` in a range of an object; `None` when the
-    /// object has no readable index. Concurrent look-ups wait for one read of the index. A read that the
+    /// The index of an object; `None` when it has no readable one. Concurrent callers wait for one read. A read that the
     /// store refused is not remembered.
-    async fn find(
+    pub async fn read(
         &self,
         blocks: &BlockReader,
         object: &ObjectRef,
-        range: &Range<u64>,
-        time: TimestampMs,
-    ) -> Result<Option<Range<u64>>, StoreError> {
+        cause: ReadCause,
+    ) -> Result<Option<Arc<TimeIndex>>, StoreError> {
         let shared = self.shared(object.name);
         let read = || async {
-            match blocks.read_time_index(object, ReadCause::Timestamp).await {
+            match blocks.read_time_index(object, cause).await {
                 Err(error) if error.kind() == StoreErrorKind::Corrupt => {
                     tracing::warn!(
                         %error,
@@ -50,11 +48,14 @@ impl TimeIndexes {
                     );
                     Ok(None)
                 }
-                index => index,
+                index => Ok(index?.map(Arc::new)),
             }
         };
-        let index = shared.get_or_try_init(read).await?;
-        Ok(index.as_ref().and_then(|index| index.find(range, time)))
+        shared.get_or_try_init(read).await.cloned()
+    }
+
+    pub fn forget(&self, object: ObjectName) {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).remove(&object);
     }
 
     fn shared(&self, object: ObjectName) -> SharedIndex {
@@ -92,6 +93,8 @@ impl Reader {
         }
         // A read of an index delays fetches as long as that of a block, so it counts as one.
         let _memory = self.reserve_blocks(client, 1).await;
-        self.time_indexes.find(self.objects.blocks(), object, &whole.bytes, time).await
+        let index =
+            self.time_indexes.read(self.objects.blocks(), object, ReadCause::Timestamp).await?;
+        Ok(index.and_then(|index| index.find(&whole.bytes, time)))
     }
 }

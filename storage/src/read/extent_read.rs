@@ -177,7 +177,10 @@ impl ExtentRead {
             let header = verify(&bytes, source, &(position..batch_end)).map_err(damaged)?;
             let (base_offset, append_time) =
                 offset_and_time(&self.extent, offset, &header).map_err(damaged)?;
-            let batch = StoredBatch { header, base_offset, bytes, position, append_time };
+            let aborted_from =
+                header.aborted_from(base_offset).map_err(|error| damaged(error.to_string()))?;
+            let batch =
+                StoredBatch { header, base_offset, bytes, position, append_time, aborted_from };
             offset = batch.last_offset().plus(1);
             position = batch_end;
             self.batches.push(batch);

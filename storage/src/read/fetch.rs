@@ -134,6 +134,9 @@ impl Reader {
                 };
             }
         };
+        if let Some(aborted) = &read.aborted {
+            records.aborted = aborted.among(read.selected().flat_map(|(_, batches)| batches));
+        }
         if let Some((last_extent, [.., last])) = read.selected().last() {
             let (partition, next) = (read.requested.partition, last.last_offset().plus(1));
             records.next_offset = Some(next);
@@ -170,7 +173,8 @@ async fn reserve_pass_memory(fetch: &FetchParams) -> Result<Option<Reservation>,
 fn is_worth_reading(fetch: &FetchParams, reads: &[PartitionRead]) -> bool {
     let extents = reads.iter().flat_map(|read| &read.extents);
     let available: u64 = extents.map(|read| read.extent.length()).sum();
-    available >= fetch.min_bytes as u64 || reads.iter().any(|read| read.error.is_some())
+    available >= fetch.min_bytes as u64
+        || reads.iter().any(|read| read.error.is_some() || read.is_truncated)
 }
 
 fn is_enough(fetch: &FetchParams, fetched: &[FetchedPartition]) -> bool {

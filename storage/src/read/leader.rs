@@ -8,7 +8,8 @@ use std::sync::Arc;
 
 use ottla_control_api::view::Extent;
 use ottla_control_api::{CallError, ExtentPage, FindExtents, PartitionBounds, TimestampQuery};
-use ottla_model::{Offset, PartitionId};
+use ottla_model::{AbortedRange, ExtentFlags, Offset, PartitionId};
+use ottla_object_io::ReadCause;
 use tokio::time::timeout;
 
 use super::{ReadError, Reader};
@@ -20,8 +21,10 @@ pub(super) struct LeaderExtents {
     pub visible: PartitionBounds,
     /// The leader's offsets, at which the extents end.
     pub bounds: PartitionBounds,
-    /// In offset order.
+    /// In offset order. Long ones are divided into their slices.
     pub extents: Vec<Arc<Extent>>,
+    /// The aborted ranges in them, as of `bounds`.
+    pub aborted: Vec<AbortedRange>,
 }
 
 impl Reader {
@@ -42,7 +45,25 @@ impl Reader {
     ) -> Result<LeaderExtents, ReadError> {
         #[expect(clippy::disallowed_methods, reason = "the offsets pass through the view")]
         let reply = self.control.find_extents(FindExtents { partition, from, max_bytes });
-        self.merge_page(partition, in_time(reply).await?)
+        let mut found = self.merge_page(partition, in_time(reply).await?)?;
+        let Some(at) =
+            found.extents.iter().position(|extent| extent.flags.contains(ExtentFlags::LONG))
+        else {
+            return Ok(found);
+        };
+        // Only the first extent is worth a wait for its index.
+        let long = found.extents.split_off(at).swap_remove(0);
+        if at == 0 {
+            found.extents = self.slices(long, ReadCause::CatchUp).await?;
+            found.extents.retain(|slice| slice.last_offset >= from);
+            let mut bytes = 0;
+            found.extents.retain(|slice| {
+                let before = bytes;
+                bytes += slice.length();
+                before < max_bytes.max(1)
+            });
+        }
+        Ok(found)
     }
 
     /// The first extent that can hold the record of a look-up by timestamp.
@@ -53,7 +74,17 @@ impl Reader {
     ) -> Result<LeaderExtents, ReadError> {
         #[expect(clippy::disallowed_methods, reason = "the offsets pass through the view")]
         let reply = self.control.find_timestamp(partition, query);
-        self.merge_page(partition, in_time(reply).await?)
+        let mut found = self.merge_page(partition, in_time(reply).await?)?;
+        if let Some(extent) = found.extents.pop() {
+            let mut slices = self.slices(extent, ReadCause::Timestamp).await?;
+            slices.retain(|slice| slice.last_offset >= found.bounds.log_start);
+            let latest = slices.iter().map(|slice| slice.max_timestamp).max();
+            slices.retain(|slice| {
+                query != TimestampQuery::Max || Some(slice.max_timestamp) == latest
+            });
+            found.extents.extend(slices);
+        }
+        Ok(found)
     }
 
     fn merge_page(
@@ -63,7 +94,7 @@ impl Reader {
     ) -> Result<LeaderExtents, ReadError> {
         let bounds = page.bounds.ok_or(ReadError::UnknownPartition)?;
         let visible = self.view.merge_bounds(partition, bounds);
-        Ok(LeaderExtents { visible, bounds, extents: page.extents })
+        Ok(LeaderExtents { visible, bounds, extents: page.extents, aborted: page.aborted })
     }
 }
 

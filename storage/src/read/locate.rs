@@ -11,7 +11,7 @@ use futures_util::StreamExt as _;
 use futures_util::stream;
 use ottla_control_api::view::Extent;
 use ottla_control_api::{CallError, PartitionBounds};
-use ottla_model::Offset;
+use ottla_model::{ExtentFlags, Offset};
 use tokio::time::{Instant, timeout_at};
 
 use super::extent_read::ExtentRead;
@@ -62,7 +62,9 @@ impl Reader {
             return None;
         }
         if offset >= fetch.isolation.end(&bounds) {
-            return Some(PartitionRead::new(requested, bounds, fetch.isolation));
+            let is_known =
+                offset == bounds.high_watermark || self.view.knows_last_stable(partition);
+            return is_known.then(|| PartitionRead::new(requested, bounds, fetch.isolation));
         }
         let max_bytes = fetch.max_bytes_of(&requested);
         let mut recent = self.view.recent_extents(partition, offset, max_bytes)?;
@@ -75,7 +77,18 @@ impl Reader {
             recent = self.view.recent_extents(partition, offset, max_bytes)?;
         }
         let mut read = PartitionRead::new(requested, recent.bounds, fetch.isolation);
-        self.add_extents(&mut read, class, recent.extents, fetch.isolation.end(&recent.bounds));
+        let is_transactional =
+            |extent: &Arc<Extent>| extent.flags.contains(ExtentFlags::TRANSACTIONAL);
+        let mut end = read.end;
+        if read.aborted.is_some() && recent.extents.iter().any(is_transactional) {
+            // A reply of the leader may have shown a later last stable offset, without the aborts below it.
+            end = end.min(recent.decided);
+        }
+        if offset >= end {
+            return None;
+        }
+        read.add_aborted(recent.aborted);
+        self.add_extents(&mut read, class, recent.extents, end);
         Some(read)
     }
 
@@ -92,7 +105,7 @@ impl Reader {
         let reply = timeout_at(deadline, query).await.unwrap_or_else(|_| {
             Err(CallError::OutcomeUnknown("the request timed out".to_owned()).into())
         });
-        let LeaderExtents { visible, bounds, extents } = match reply {
+        let LeaderExtents { visible, bounds, extents, aborted } = match reply {
             Ok(reply) => reply,
             Err(error) => {
                 let bounds = match error {
@@ -111,6 +124,9 @@ impl Reader {
         if offset < visible.log_start || offset > visible.high_watermark {
             read.error = Some(ReadError::OffsetOutOfRange);
         } else if offset < end {
+            // The reply can end early, at a long extent, and a wait would not add to it.
+            read.is_truncated = extents.last().is_some_and(|last| last.last_offset.plus(1) < end);
+            read.add_aborted(aborted);
             self.add_extents(&mut read, ReadClass::CatchUp, extents, end);
         }
         read
@@ -131,7 +147,7 @@ impl Reader {
             read.error = Some(CallError::Unavailable(missing).into());
         }
         let requested = read.requested;
-        read.class = class;
+        (read.class, read.end) = (class, end);
         read.extents = extents.into_iter().map(|e| self.extent_read(&requested, e)).collect();
     }
 

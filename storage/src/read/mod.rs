@@ -15,6 +15,8 @@
 //! 6. *Patch* (`patch`): base offset and leader epoch in copies of the headers. Records are not copied:
 //!    the response consists of slices of the cache's buffers.
 //!
+//! A read of committed records ends at the last stable offset, and lists the aborted transactions (`aborted`).
+//!
 //! An extent that holds its bytes by value skips the third stage.
 //!
 //! When the result is less than the client waits for, the fetch waits for a change of its partitions
@@ -35,6 +37,7 @@
 //! same. A damaged block is read again once. A missing object is located again once, because
 //! it may have been replaced. Missing data is never reported as an empty success.
 
+mod aborted;
 mod applied_queries;
 mod assemble;
 mod batch_positions;
@@ -45,6 +48,7 @@ mod leader;
 mod load;
 mod loaded;
 mod locate;
+mod long_extents;
 mod object_reader;
 mod partition_read;
 mod partitions;
@@ -62,7 +66,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ottla_control_api::{CallError, ExtentQueries, PartitionBounds};
-use ottla_model::{ClientKey, ClusterId, Offset, PartitionId};
+use ottla_model::{ClientKey, ClusterId, Offset, PartitionId, ProducerId};
 use ottla_object_io::{Store, StoreError};
 use ottla_telemetry::Metrics;
 use thiserror::Error;
@@ -90,6 +94,7 @@ pub struct Reader {
     read_aheads: ReadAheads,
     batch_positions: BatchPositions,
     time_indexes: TimeIndexes,
+    long_extents: long_extents::LongExtents,
     /// The budget of the extents that look-ups by timestamp read.
     timestamp_memory: Budget,
     /// Permits to scan records for look-ups by timestamp.
@@ -208,6 +213,8 @@ pub struct FetchedRecords {
     pub length: usize,
     /// The offset behind the last record; `None` without records.
     pub next_offset: Option<Offset>,
+    /// For a read of committed records: the producers and first offsets of the aborted transactions among them.
+    pub aborted: Vec<(ProducerId, Offset)>,
 }
 
 /// Why records could not be read.
@@ -265,6 +272,7 @@ impl Reader {
             read_aheads: ReadAheads::default(),
             batch_positions: BatchPositions::new(),
             time_indexes: TimeIndexes::new(),
+            long_extents: long_extents::LongExtents::new(),
             timestamp_memory: timestamp_memory(memory, &metrics),
             record_scans: FairSemaphore::new(RECORD_SCANS_MAX),
             memory,

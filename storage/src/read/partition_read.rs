@@ -8,8 +8,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ottla_control_api::PartitionBounds;
-use ottla_model::Offset;
+use ottla_model::{AbortedRange, Offset};
 
+use super::aborted::AbortedRanges;
 use super::extent_read::{ExtentRead, Incomplete};
 use super::loaded::LoadedObjects;
 use super::plan::{ReadRange, ResponseLimit};
@@ -26,7 +27,9 @@ pub(super) struct PartitionRead {
     /// The partition's offsets, as the client gets them.
     pub bounds: PartitionBounds,
     /// One past the last offset that may be read.
-    end: Offset,
+    pub end: Offset,
+    /// `None` for a read of uncommitted records.
+    pub aborted: Option<AbortedRanges>,
     pub class: ReadClass,
     /// In offset order; the first holds the requested offset, or follows the gap that it is in. Empty
     /// at the end of the partition, and after an error.
@@ -55,12 +58,20 @@ impl PartitionRead {
             requested,
             bounds,
             end: isolation.end(&bounds),
+            aborted: (isolation == IsolationLevel::ReadCommitted).then(AbortedRanges::default),
             class: ReadClass::Tail,
             extents: Vec::new(),
             planned_bytes: 0,
             selected: 0,
             is_truncated: false,
             error: None,
+        }
+    }
+
+    /// Adds the aborted ranges that were located with extents.
+    pub fn add_aborted(&mut self, located: Vec<AbortedRange>) {
+        if let Some(aborted) = &mut self.aborted {
+            aborted.add(located);
         }
     }
 
@@ -135,8 +146,11 @@ impl PartitionRead {
     /// Selects the batches that go into the response.
     pub fn select(&mut self, limit: &mut ResponseLimit) {
         let batches = self.extents.iter().flat_map(|extent| &extent.batches);
+        let readable =
+            self.aborted.as_ref().map_or(usize::MAX, |ranges| ranges.readable(batches.clone()));
         let lengths = batches.map(StoredBatch::length);
-        self.selected = limit.select_batches(lengths.clone(), self.requested.max_bytes);
+        self.selected =
+            limit.select_batches(lengths.clone().take(readable), self.requested.max_bytes);
         self.is_truncated |= self.selected < lengths.count();
     }
 

@@ -52,5 +52,5 @@ pub(super) fn patch<'a>(
             Piece::Stored(bytes) => bytes,
         })
         .collect();
-    Ok(FetchedRecords { pieces, length, next_offset: None })
+    Ok(FetchedRecords { pieces, length, ..FetchedRecords::default() })
 }

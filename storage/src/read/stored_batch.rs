@@ -19,6 +19,8 @@ pub(super) struct StoredBatch {
     pub position: u64,
     /// The timestamp of all its records, when the log assigned it.
     pub append_time: Option<TimestampMs>,
+    /// The first offset of its transaction, when a merge has marked it as aborted.
+    pub aborted_from: Option<Offset>,
 }
 
 impl StoredBatch {

@@ -291,7 +291,8 @@ fn timestamps<'a>(
     readable: &'a Range<Offset>,
     scratch: &'a mut Scratch,
 ) -> Result<Box<dyn Iterator<Item = Result<OffsetAndTime, ReadError>> + 'a>, ReadError> {
-    if let Some(time) = batch.append_time {
+    let has_gaps = batch.header.record_count <= batch.header.last_offset_delta;
+    if let Some(time) = batch.append_time.filter(|_| !has_gaps) {
         // All records have it, so the first one represents them.
         let first = batch.base_offset.max(readable.start);
         let found = first <= batch.last_offset() && readable.contains(&first);
@@ -306,7 +307,7 @@ fn timestamps<'a>(
         let record = record.map_err(|e| damaged(e.to_string()))?;
         let offset = batch.base_offset.plus(i64::from(record.offset_delta));
         let time = batch.header.base_timestamp.saturating_add(record.timestamp_delta);
-        Ok((offset, TimestampMs(time)))
+        Ok((offset, batch.append_time.unwrap_or(TimestampMs(time))))
     });
     let is_readable = move |record: &Result<OffsetAndTime, ReadError>| match record {
         Ok((offset, _)) => readable.contains(offset),

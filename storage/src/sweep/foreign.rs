@@ -24,7 +24,7 @@
 
 use ottla_control_api::ObjectStanding;
 use ottla_model::{ObjectName, ObjectOrigin};
-use ottla_object_io::keys;
+use ottla_object_io::{FolderListing, keys};
 
 use super::deletion_log::DeletionLog;
 use super::pass::Sweeper;
@@ -70,8 +70,8 @@ impl Sweeper {
         let mut found = ForeignObjects::default();
         let mut listed = Vec::new();
         let mut unlisted = self.live_objects().await?;
-        for folder in keys::object_folders(*cluster) {
-            let entries = store.list(&folder).await?;
+        let mut folders = FolderListing::new(&**store, keys::object_folders(*cluster));
+        while let Some(entries) = folders.next().await? {
             unlisted.remove_listed(*cluster, &entries);
             let now = clock.now();
             listed.extend(entries.iter().filter_map(|entry| {

@@ -15,12 +15,13 @@
 //! alone holds deletes back. The fault `missing_objects` also needs a read that fails. Both end when the objects are
 //! back, or when no records need them: after retention, or `ottla fsck --repair`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::sync::{MutexGuard, PoisonError};
 
 use ottla_control_api::KnownObject;
 use ottla_model::{ClusterId, ObjectId, ObjectName, ObjectOrigin};
-use ottla_object_io::{ListedObject, ReadCause, StoreErrorKind, keys};
+use ottla_object_io::{FolderListing, ListedObject, ReadCause, StoreErrorKind, keys};
 use ottla_telemetry::FaultKind;
 
 use super::SweepError;
@@ -61,25 +62,32 @@ impl Inventory {
     }
 }
 
-/// The live objects that a listing has not shown so far.
+/// The live objects that a listing has not shown so far. There can be tens of millions, so each has 24 bytes: a hash of
+/// its name, its number, and its size, which is 0 once it is listed. Equal hashes could only hide a missing object.
 #[derive(Debug, Default)]
-pub(super) struct UnlistedObjects(BTreeMap<ObjectName, KnownObject>);
+pub(super) struct UnlistedObjects(Vec<(u64, ObjectId, u64)>);
 
 impl UnlistedObjects {
     /// Removes the objects in a part of the listing. A truncated object counts as unlisted.
     pub(super) fn remove_listed(&mut self, cluster: ClusterId, entries: &[ListedObject]) {
         for entry in entries {
-            let Some(name) = keys::object_name(cluster, &entry.key) else { continue };
-            if self.0.get(&name).is_some_and(|object| entry.size >= object.size) {
-                self.0.remove(&name);
-            }
+            let Some(hash) = keys::object_name(cluster, &entry.key).map(name_hash) else {
+                continue;
+            };
+            let first = self.0.partition_point(|(other, ..)| *other < hash);
+            let same = self.0[first..].iter_mut().take_while(|(other, ..)| *other == hash);
+            same.filter(|(.., size)| entry.size >= *size).for_each(|(.., size)| *size = 0);
         }
     }
 
-    /// The objects.
-    pub(super) fn objects(&self) -> impl ExactSizeIterator<Item = &KnownObject> {
-        self.0.values()
+    /// The numbers of the objects.
+    pub(super) fn ids(&self) -> impl Iterator<Item = ObjectId> {
+        self.0.iter().filter(|(.., size)| *size > 0).map(|(_, id, _)| *id)
     }
+}
+
+fn name_hash(name: ObjectName) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::default().hash_one(name)
 }
 
 fn is_merged(name: &ObjectName) -> bool {
@@ -93,20 +101,28 @@ impl Sweeper {
 
     /// All live objects, for a listing that begins after this call.
     pub(super) async fn live_objects(&self) -> Result<UnlistedObjects, SweepError> {
-        let (mut after, mut live) = (None, BTreeMap::new());
+        self.live_objects_with(|_| true).await
+    }
+
+    async fn live_objects_with(
+        &self,
+        mut is_wanted: impl FnMut(&ObjectName) -> bool,
+    ) -> Result<UnlistedObjects, SweepError> {
+        let (mut after, mut live) = (None, Vec::new());
         while let page = self.parts.control.objects(after).await?
             && let Some(last) = page.last()
         {
             after = Some(last.id);
-            let page = page.iter().filter(|object| object.extents > 0);
-            live.extend(page.map(|object| (object.name, *object)));
+            let page = page.iter().filter(|object| object.extents > 0 && is_wanted(&object.name));
+            live.extend(page.map(|object| (name_hash(object.name), object.id, object.size)));
         }
+        live.sort_unstable();
         Ok(UnlistedObjects(live))
     }
 
     /// Notes the result of a listing of all folders. Returns the number of live objects that it lacks.
     pub(super) async fn note_listing(&self, unlisted: UnlistedObjects) -> Result<u64, SweepError> {
-        let missing = self.still_live(unlisted.objects().map(|object| object.id).collect()).await?;
+        let missing = self.still_live(unlisted.ids().collect()).await?;
         let count = missing.len() as u64;
         let mut inventory = self.inventory();
         *inventory = Inventory { has_listed_merged: true, ..Inventory::default() };
@@ -119,16 +135,17 @@ impl Sweeper {
         let has_listed = self.inventory().has_listed_merged;
         if !has_listed {
             let cluster = self.parts.cluster;
-            let mut unlisted = self.live_objects().await?;
-            unlisted.0.retain(|name, _| is_merged(name));
-            let mut folders: Vec<String> =
-                unlisted.0.keys().map(|name| keys::object_folder(cluster, name)).collect();
-            folders.sort_unstable();
-            folders.dedup();
-            for folder in folders {
-                unlisted.remove_listed(cluster, &self.parts.store.list(&folder).await?);
+            let mut folders = BTreeSet::new();
+            let merged = self.live_objects_with(|name| {
+                folders.extend(is_merged(name).then(|| keys::object_folder(cluster, name)));
+                is_merged(name)
+            });
+            let mut unlisted = merged.await?;
+            let mut folders = FolderListing::new(&*self.parts.store, folders);
+            while let Some(entries) = folders.next().await? {
+                unlisted.remove_listed(cluster, &entries);
             }
-            let missing = self.still_live(unlisted.objects().map(|o| o.id).collect()).await?;
+            let missing = self.still_live(unlisted.ids().collect()).await?;
             let mut inventory = self.inventory();
             inventory.has_listed_merged = true;
             inventory.add(missing);

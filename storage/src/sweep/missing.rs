@@ -18,7 +18,7 @@ use std::time::Duration;
 use futures_util::{StreamExt, stream};
 use ottla_control_api::KnownObject;
 use ottla_model::{ObjectId, ObjectName};
-use ottla_object_io::{ReadCause, StoreErrorKind, bucket_owner, keys};
+use ottla_object_io::{FolderListing, ReadCause, StoreErrorKind, bucket_owner, keys};
 use tokio::time::Instant;
 
 use super::SweepError;
@@ -186,16 +186,17 @@ impl Sweeper {
         missing: &mut MissingObjects,
     ) -> Result<BTreeSet<ObjectId>, SweepError> {
         let parts = &self.parts;
-        let live = self.live_objects().await?;
-        let known = live.objects().len();
-        let mut unlisted: BTreeMap<ObjectName, KnownObject> =
-            live.objects().map(|object| (object.name, *object)).collect();
-        for folder in keys::object_folders(parts.cluster) {
-            let entries = parts.store.list(&folder).await?;
-            for name in entries.iter().filter_map(|e| keys::object_name(parts.cluster, &e.key)) {
-                unlisted.remove(&name);
-            }
+        let mut live = self.live_objects().await?;
+        let known = live.ids().count();
+        let mut folders = FolderListing::new(&*parts.store, keys::object_folders(parts.cluster));
+        while let Some(mut entries) = folders.next().await? {
+            // A truncated object is not given up.
+            entries.iter_mut().for_each(|entry| entry.size = u64::MAX);
+            live.remove_listed(parts.cluster, &entries);
         }
+        let unlisted = self.still_live(live.ids().collect()).await?.into_iter();
+        let unlisted: BTreeMap<ObjectName, KnownObject> =
+            unlisted.map(|object| (object.name, object)).collect();
         self.inventory().add(unlisted.values().copied());
         let share = known * self.options.share_percent as usize / 100;
         if unlisted.len() > share.clamp(1, MISSING_OBJECTS_TRACKED_MAX) || !self.has_marker().await

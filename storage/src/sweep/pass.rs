@@ -8,7 +8,7 @@ use ottla_control_api::{CondemnedObject, ObjectStanding, SweepMark};
 use ottla_env::delay;
 use ottla_format::command::ForgetObjects;
 use ottla_model::{AppliedIndex, LeaseEpoch, ObjectId, ObjectName};
-use ottla_object_io::{StoreError, keys, read_heights, write_height};
+use ottla_object_io::{FolderListing, StoreError, keys, read_heights, write_height};
 use tokio::time::Instant;
 
 use super::deletion_log::DeletionLog;
@@ -214,8 +214,8 @@ impl Sweeper {
         let mut pass = OrphanPass::default();
         let mut orphans = Vec::new();
         let mut unlisted = self.live_objects().await?;
-        for folder in keys::object_folders(*cluster) {
-            let entries = store.list(&folder).await?;
+        let mut folders = FolderListing::new(&**store, keys::object_folders(*cluster));
+        while let Some(entries) = folders.next().await? {
             unlisted.remove_listed(*cluster, &entries);
             listing.add(*cluster, &entries, clock.now(), self.options.orphan_age);
             if listing.names.len() >= SWEEP_NAMES_AT_ONCE {

@@ -81,7 +81,7 @@ use ottla_control_api::view::{Extent, TopicInfo};
 use ottla_control_api::watch::Watch;
 use ottla_control_api::{BrokerInfo, OFFSETS_TOPIC_ID, PartitionBounds, initial_offsets_topic};
 use ottla_model::{
-    AppliedIndex, BrokerEpoch, LeaderEpoch, Offset, PartitionId, TopicId, TopicName,
+    AbortedRange, AppliedIndex, BrokerEpoch, LeaderEpoch, Offset, PartitionId, TopicId, TopicName,
 };
 use ottla_telemetry::Metrics;
 use ottla_telemetry::metrics::Gauge;
@@ -138,6 +138,10 @@ pub struct RecentExtents {
     pub extents: Vec<Arc<Extent>>,
     /// When the commit of the first one arrived at this broker.
     pub committed: Instant,
+    /// The last stable offset as far as the watch has shown it. That of `bounds` may be newer.
+    pub decided: Offset,
+    /// The aborted ranges that end at the requested offset or later. All that begin below `decided` are there.
+    pub aborted: Vec<AbortedRange>,
 }
 
 impl View {
@@ -247,9 +251,13 @@ impl View {
     /// Merges the offsets of an acknowledged append: the log start at the commit, and one past the last
     /// committed record. Returns the log start that the client may see.
     pub fn merge_appended(&self, partition: PartitionId, log_start: Offset, end: Offset) -> Offset {
-        // Transactions are not served, so all committed records are stable.
-        let appended = PartitionBounds { log_start, high_watermark: end, last_stable: end };
-        self.merge_bounds(partition, appended).log_start
+        self.partitions.merge_appended(partition, log_start, end)
+    }
+
+    /// Whether the last stable offset of a partition is as new as its high watermark. An acknowledged append does not
+    /// tell whether a transaction is open before it.
+    pub fn knows_last_stable(&self, partition: PartitionId) -> bool {
+        self.partitions.knows_last_stable(partition)
     }
 
     /// Recent extents of a partition, from the one that holds `from` to the one that reaches `max_bytes`.

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use ottla_control_api::PartitionBounds;
 use ottla_control_api::view::{Extent, PartitionSnapshot};
 use ottla_control_api::watch::InterestChange;
-use ottla_model::{AppliedIndex, Offset, PartitionId};
+use ottla_model::{AbortedRange, AppliedIndex, Offset, PartitionId};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
@@ -37,6 +37,12 @@ pub(super) struct PartitionViews {
 #[derive(Debug, Default)]
 struct PartitionView {
     bounds: PartitionBounds,
+    /// The high watermark at the time of the last stable offset.
+    stable_as_of: Offset,
+    /// The last stable offset at the time of the last recent extent.
+    decided: Offset,
+    /// The aborted ranges whose markers are among the recent extents, in their order.
+    aborted: VecDeque<AbortedRange>,
     /// The watch shows every change of it. Before, only the leader knows its offsets.
     is_followed: bool,
     /// It had a subscriber since the last look for unused ones.
@@ -66,13 +72,19 @@ impl PartitionView {
         *log_start = newer.log_start.max(*log_start);
         *high_watermark = newer.high_watermark.max(*high_watermark);
         *last_stable = newer.last_stable.max(*last_stable);
+        self.stable_as_of = newer.high_watermark.max(self.stable_as_of);
     }
 
-    /// Drops the extents below the log start.
+    /// Drops the extents below the log start, and the ranges whose markers are gone.
     fn trim(&mut self) {
         let start = self.bounds.log_start;
         while self.recent.front().is_some_and(|seen| seen.extent.last_offset < start) {
             self.recent.pop_front();
+        }
+        let first = self.recent.front().map(|seen| seen.extent.base_offset);
+        while self.aborted.front().is_some_and(|range| first.is_none_or(|first| range.last < first))
+        {
+            self.aborted.pop_front();
         }
     }
 }
@@ -169,6 +181,45 @@ impl PartitionViews {
         }
     }
 
+    pub(super) fn merge_appended(
+        &self,
+        partition: PartitionId,
+        log_start: Offset,
+        end: Offset,
+    ) -> Offset {
+        let mut shard = self.shard(partition);
+        let Some(PartitionView { bounds, .. }) = shard.get_mut(&partition) else {
+            return log_start;
+        };
+        bounds.log_start = log_start.max(bounds.log_start);
+        bounds.high_watermark = end.max(bounds.high_watermark);
+        bounds.last_stable = log_start.max(bounds.last_stable);
+        bounds.log_start
+    }
+
+    pub(super) fn knows_last_stable(&self, partition: PartitionId) -> bool {
+        let shard = self.shard(partition);
+        shard.get(&partition).is_some_and(|view| view.stable_as_of >= view.bounds.high_watermark)
+    }
+
+    /// Notes an aborted range, whose marker comes with the next change. Does nothing when the partition is not in use.
+    pub(super) fn abort(&self, partition: PartitionId, range: AbortedRange) {
+        if let Some(view) = self.shard(partition).get_mut(&partition) {
+            // The watch may repeat changes.
+            view.aborted.retain(|known| known.last != range.last);
+            let at = view.aborted.partition_point(|known| known.last < range.last);
+            view.aborted.insert(at, range);
+        }
+    }
+
+    /// Forgets the extents that begin below an offset.
+    pub(super) fn forget_below(&self, partition: PartitionId, until: Offset) {
+        if let Some(view) = self.shard(partition).get_mut(&partition) {
+            view.recent.retain(|seen| seen.extent.base_offset >= until);
+            view.trim();
+        }
+    }
+
     pub(super) fn recent(
         &self,
         partition: PartitionId,
@@ -191,7 +242,9 @@ impl PartitionViews {
             bytes += extent.length();
             extents.push(Arc::clone(extent));
         }
-        Some(RecentExtents { bounds: view.bounds, extents, committed: *committed })
+        let aborted = view.aborted.iter().filter(|range| range.last >= from).copied().collect();
+        let PartitionView { bounds, decided, .. } = *view;
+        Some(RecentExtents { bounds, extents, committed: *committed, decided, aborted })
     }
 
     /// An id for a new subscription.
@@ -311,6 +364,9 @@ impl PartitionViews {
             if view.recent.len() > RECENT_EXTENTS_PER_PARTITION {
                 view.recent.pop_front();
             }
+        }
+        if !extents.is_empty() {
+            view.decided = bounds.last_stable;
         }
         view.trim();
         view.notify();

@@ -174,6 +174,10 @@ impl View {
             Change::Partition { partition, bounds, extents } => {
                 self.partitions.change(evictions, *partition, *bounds, extents);
             }
+            Change::Aborted { partition, range } => self.partitions.abort(*partition, *range),
+            Change::Compacted { partition, until } => {
+                self.partitions.forget_below(*partition, *until)
+            }
             Change::Broker(broker) => brokers.change_broker(broker.author.broker, Some(broker)),
             Change::BrokerGone(broker) => brokers.change_broker(*broker, None),
             Change::AbsentBrokers(absent) => brokers.absent = Arc::clone(absent),

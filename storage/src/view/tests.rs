@@ -264,9 +264,13 @@ async fn offsets_never_go_back_behind_those_of_the_leader() {
     assert_eq!(world.view.bounds(partition(0)), Some(bounds(3, 10)));
     assert_eq!(world.view.bounds(partition(99)), None);
     assert_eq!(merge(3, 11), 3);
-    assert_eq!(world.view.bounds(partition(0)), Some(bounds(3, 11)));
+    // An acknowledgement does not tell whether a transaction is open before it.
+    let appended = PartitionBounds { last_stable: Offset(10), ..bounds(3, 11) };
+    assert_eq!(world.view.bounds(partition(0)), Some(appended));
+    assert!(!world.view.knows_last_stable(partition(0)));
     world.changes(vec![grown(0, 9, 12)]).await;
     assert_eq!(world.view.bounds(partition(0)), Some(bounds(3, 12)));
+    assert!(world.view.knows_last_stable(partition(0)));
 }
 
 #[tokio::test]

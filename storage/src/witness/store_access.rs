@@ -16,8 +16,8 @@ use bytes::Bytes;
 use ottla_env::Random;
 use ottla_model::{BrokerId, ClusterId};
 use ottla_object_io::{
-    DeleteResults, ListedObject, Payload, PutResult, ReadCause, Store, StoreError, StoreErrorKind,
-    keys,
+    DeleteResults, ListedObject, ListedPart, Payload, PutResult, ReadCause, Store, StoreError,
+    StoreErrorKind, keys,
 };
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
@@ -185,6 +185,10 @@ impl Store for StoreAccess {
 
     async fn list(&self, prefix: &str) -> Result<Vec<ListedObject>, StoreError> {
         self.inner.list(prefix).await
+    }
+
+    async fn list_part(&self, prefix: &str, token: Option<&str>) -> Result<ListedPart, StoreError> {
+        self.inner.list_part(prefix, token).await
     }
 
     async fn delete(&self, key: &str) -> Result<(), StoreError> {

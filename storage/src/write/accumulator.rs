@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use ottla_control_api::topic_configs::WriteClass;
+use ottla_format::command::BatchTransaction;
 use ottla_model::{ClientKey, PartitionId};
 use ottla_wire::verify::VerifiedBatch;
 use tokio::time::Instant;
@@ -57,6 +58,8 @@ pub struct AppendBatch {
     pub linger: Option<Duration>,
     /// The routes that it may take.
     pub class: WriteClass,
+    /// Its transaction, exactly when it is transactional.
+    pub transaction: Option<BatchTransaction>,
 }
 
 /// See the module's essay.
@@ -142,7 +145,7 @@ impl Accumulator {
         let failed = self.failed.clone();
         let mut failed = failed.lock();
         for (batch, sender) in request.batches.into_iter().zip(senders) {
-            let AppendBatch { partition, batch, linger, class } = batch;
+            let AppendBatch { partition, batch, linger, class, transaction } = batch;
             let producer = batch.producer();
             if let Some(error) = self.refusal(producer.is_some()) {
                 failed.record_rejected(partition, producer, now);
@@ -157,7 +160,7 @@ impl Accumulator {
             appended.bytes += length;
             appended.records += u64::from(batch.record_count());
             let payload = BatchPayload::new(partition, &batch, reservation.clone());
-            let pending = PendingBatch::new(partition, &batch, connection, sender);
+            let pending = PendingBatch::new(partition, (&batch, transaction), connection, sender);
             let deadline = now + linger.unwrap_or(self.linger);
             let key = OrderKey::of(&pending);
             let facts = RouteFacts { rate: inline_rate, class, client, connection, length, queued };

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use bytes::Bytes;
+use ottla_format::command::BatchTransaction;
 use ottla_model::{BatchProducer, PartitionId, TimestampMs};
 use ottla_wire::verify::VerifiedBatch;
 use tokio::time::Instant;
@@ -62,6 +63,7 @@ pub(crate) struct PendingBatch {
     pub last_offset_delta: i32,
     pub max_timestamp: TimestampMs,
     pub producer: Option<BatchProducer>,
+    pub transaction: Option<BatchTransaction>,
     /// `None`: the outcome was sent. Before the commit of its object, this leaves the batch out of
     /// it.
     pub sender: Option<OutcomeSender>,
@@ -70,10 +72,15 @@ pub(crate) struct PendingBatch {
 impl PendingBatch {
     pub(crate) fn new(
         partition: PartitionId,
-        batch: &VerifiedBatch,
+        (batch, transaction): (&VerifiedBatch, Option<BatchTransaction>),
         connection: ConnectionId,
         sender: OutcomeSender,
     ) -> Self {
+        assert_eq!(
+            batch.is_transactional(),
+            transaction.is_some(),
+            "I-TXN: the commit says what the header says"
+        );
         Self {
             partition,
             connection,
@@ -81,6 +88,7 @@ impl PendingBatch {
             last_offset_delta: batch.last_offset_delta(),
             max_timestamp: batch.max_timestamp(),
             producer: batch.producer(),
+            transaction,
             sender: Some(sender),
         }
     }

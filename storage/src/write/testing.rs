@@ -58,7 +58,13 @@ pub(crate) fn append_batch(
     body: usize,
 ) -> AppendBatch {
     let bytes = batch_bytes(producer, 1, body.max(RECORD_BYTES_MIN));
-    AppendBatch { partition, batch: unopened(bytes), linger: None, class: WriteClass::Standard }
+    AppendBatch {
+        partition,
+        batch: unopened(bytes),
+        linger: None,
+        class: WriteClass::Standard,
+        transaction: None,
+    }
 }
 
 /// A batch whose bytes after the header are no records.

@@ -30,6 +30,7 @@ import org.apache.kafka.clients.admin.UserScramCredentialUpsertion;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.consumer.OffsetAndMetadata;
 import org.apache.kafka.clients.producer.KafkaProducer;
+import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.ElectionType;
 import org.apache.kafka.common.GroupState;
 import org.apache.kafka.common.KafkaFuture;
@@ -47,10 +48,10 @@ import org.apache.kafka.common.errors.BrokerIdNotRegisteredException;
 import org.apache.kafka.common.errors.ElectionNotNeededException;
 import org.apache.kafka.common.errors.InvalidConfigurationException;
 import org.apache.kafka.common.errors.LogDirNotFoundException;
+import org.apache.kafka.common.errors.ProducerFencedException;
 import org.apache.kafka.common.errors.ResourceNotFoundException;
 import org.apache.kafka.common.errors.SecurityDisabledException;
 import org.apache.kafka.common.errors.TopicExistsException;
-import org.apache.kafka.common.errors.TransactionalIdAuthorizationException;
 import org.apache.kafka.common.quota.ClientQuotaAlteration;
 import org.apache.kafka.common.quota.ClientQuotaEntity;
 import org.apache.kafka.common.quota.ClientQuotaFilter;
@@ -101,7 +102,7 @@ final class AdminCalls {
             get(admin.deleteTopics(TopicCollection.ofTopicIds(List.of(id))).all());
             check(admin.clientInstanceId(WITHIN) != null, "no client instance id");
         }
-        transactionsAreRefused();
+        transactions();
     }
 
     private static <T> T get(KafkaFuture<T> answer) throws Exception {
@@ -277,18 +278,27 @@ final class AdminCalls {
         refused(SecurityDisabledException.class, admin.deleteAcls(List.of(AclBindingFilter.ANY)).all());
     }
 
-    /** The error comes at once, and not when the client gives up after a minute. */
-    private void transactionsAreRefused() {
+    /** An operator sees an open transaction, and ends it. */
+    private void transactions() throws Exception {
         Properties settings = new Properties();
         settings.put("bootstrap.servers", bootstrap);
-        settings.put("transactional.id", topic);
-        long begin = System.nanoTime();
-        try (KafkaProducer<byte[], byte[]> producer =
-                new KafkaProducer<>(settings, new ByteArraySerializer(), new ByteArraySerializer())) {
-            producer.initTransactions();
-            check(false, "transactions");
-        } catch (TransactionalIdAuthorizationException refusal) {
-            check(System.nanoTime() - begin < WITHIN.toNanos(), "the refusal comes late");
+        try (Admin operator = Admin.create(settings)) {
+            settings.put("transactional.id", topic);
+            try (KafkaProducer<byte[], byte[]> producer =
+                    new KafkaProducer<>(settings, new ByteArraySerializer(), new ByteArraySerializer())) {
+                producer.initTransactions();
+                producer.beginTransaction();
+                producer.send(new ProducerRecord<>(topic, 0, null, new byte[1])).get();
+                check(get(operator.listTransactions().all()).stream().anyMatch(one -> one.transactionalId().equals(topic)),
+                        "the transaction is not listed");
+                check(get(operator.describeTransactions(List.of(topic)).all()).get(topic).topicPartitions().size() == 1,
+                        "the transaction has other partitions");
+                get(operator.fenceProducers(List.of(topic)).all());
+                producer.commitTransaction();
+                check(false, "a fenced producer commits");
+            } catch (ProducerFencedException fenced) {
+                // As it must be.
+            }
         }
     }
 }

@@ -14,7 +14,7 @@ import org.apache.kafka.streams.processor.StateRestoreListener;
 /**
  * Counts the records of the topic `words` by their values with Kafka Streams, until SIGTERM. The topic `counts`
  * gets a record `word=count` for each change. Prints how many records a store was restored from. Arguments: the
- * address of the cluster, and the folder of the store. See tests/suites/ecosystem/streams.rs.
+ * address of the cluster, the folder of the store, and further settings as `name=value`. See tests/suites/ecosystem/streams.rs.
  */
 public final class Count {
     public static void main(String[] arguments) {
@@ -25,6 +25,10 @@ public final class Count {
         // A test has no time for the default intervals, 30 seconds each.
         settings.put("commit.interval.ms", "200");
         settings.put("repartition.purge.interval.ms", "200");
+        for (int at = 2; at < arguments.length; at++) {
+            String[] setting = arguments[at].split("=");
+            settings.put(setting[0], setting[1]);
+        }
 
         StreamsBuilder builder = new StreamsBuilder();
         builder.stream("words", Consumed.with(Serdes.ByteArray(), Serdes.String()))

@@ -85,7 +85,29 @@ def group(a):
     records.report(lines)
 
 
+def copy(a):
+    # The idle time is the workaround in docs/clients.md, "Known problems".
+    producer = Producer({"bootstrap.servers": a.bootstrap, "transactional.id": a.group, "connections.max.idle.ms": 3000})
+    producer.init_transactions()
+    consumer = Consumer({"bootstrap.servers": a.bootstrap, "group.id": a.group, "enable.auto.commit": False,
+                         "auto.offset.reset": "earliest", "session.timeout.ms": 6000, "heartbeat.interval.ms": 1000})
+    consumer.subscribe([a.topic])
+    for ends in records.transaction_ends():
+        while not (read := [m for m in consumer.consume(100, 0.1) if not m.error()]):
+            pass
+        offsets = records.ends((m.partition(), m.offset()) for m in read)
+        for commits in ends:
+            producer.begin_transaction()
+            for m in read:
+                producer.produce(a.group, value=m.value(), partition=m.partition())
+            producer.send_offsets_to_transaction([TopicPartition(a.topic, *end) for end in offsets.items()],
+                                                 consumer.consumer_group_metadata())
+            producer.flush()
+            (producer.commit_transaction if commits else producer.abort_transaction)()
+
+
 if __name__ == "__main__":
     options = records.arguments()
-    modes = {"produce": produce, "consume": consume, "group": group, "admin": admin_confluent.run, "load": load}
+    modes = {"produce": produce, "consume": consume, "group": group, "admin": admin_confluent.run, "load": load,
+             "copy": copy}
     modes[options.mode](options)

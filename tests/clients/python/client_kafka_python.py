@@ -1,5 +1,6 @@
 """Driver for kafka-python. The command line is described in tests/src/records.rs."""
 
+import signal
 import time
 from collections import deque
 
@@ -107,7 +108,31 @@ def group(a):
     records.report(lines)
 
 
+def copy(a):
+    producer = KafkaProducer(bootstrap_servers=a.bootstrap, transactional_id=a.group)
+    producer.init_transactions()
+    consumer = consumer_of(a, group_id=a.group, auto_offset_reset="earliest", isolation_level="read_committed",
+                           session_timeout_ms=6000, heartbeat_interval_ms=1000)
+    consumer.subscribe([a.topic])
+    for ends in records.transaction_ends():
+        while not (polled := consumer.poll(timeout_ms=100, max_records=100)):
+            pass
+        offsets = {partition: OffsetAndMetadata(read[-1].offset + 1, "", -1) for partition, read in polled.items()}
+        # The signal ends a program that hangs: docs/clients.md, "Known problems".
+        signal.alarm(10)
+        for commits in ends:
+            producer.begin_transaction()
+            for read in polled.values():
+                for m in read:
+                    producer.send(a.group, value=m.value, partition=m.partition)
+            producer.send_offsets_to_transaction(offsets, a.group)
+            producer.flush()
+            (producer.commit_transaction if commits else producer.abort_transaction)()
+        signal.alarm(0)
+
+
 if __name__ == "__main__":
     options = records.arguments()
-    modes = {"produce": produce, "consume": consume, "group": group, "admin": admin_kafka_python.run, "load": load}
+    modes = {"produce": produce, "consume": consume, "group": group, "admin": admin_kafka_python.run, "load": load,
+             "copy": copy}
     modes[options.mode](options)

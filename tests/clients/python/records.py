@@ -75,6 +75,11 @@ def load_waits(a):
         yield max(0, begin + index * a.pause / 1000 - time.monotonic()) if a.pause else 0
 
 
+def transaction_ends():
+    """For each batch of a copy, whether each of its transactions commits."""
+    return itertools.cycle([[True], [True], [True], [False, True]])
+
+
 def until(holds):
     """Repeats a look at something that changes: another broker may not know it yet."""
     deadline = time.monotonic() + 30
@@ -87,7 +92,7 @@ def arguments():
     import argparse
 
     parser = argparse.ArgumentParser()
-    parser.add_argument("mode", choices=["produce", "consume", "group", "admin", "load"])
+    parser.add_argument("mode", choices=["produce", "consume", "group", "admin", "load", "copy"])
     parser.add_argument("--bootstrap", required=True)
     parser.add_argument("--topic", required=True)
     parser.add_argument("--partitions", type=int, required=True)

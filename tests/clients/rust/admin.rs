@@ -1,5 +1,4 @@
-//! Calls each method of the crate's admin client that applies to Ottla, and checks the answers. Transactions must be
-//! refused at once.
+//! Calls each method of the crate's admin client that applies to Ottla, and checks the answers.
 
 use std::time::Duration;
 
@@ -12,8 +11,7 @@ use rdkafka::admin::{
 use rdkafka::client::DefaultClientContext;
 use rdkafka::config::ClientConfig;
 use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer};
-use rdkafka::error::{KafkaError, RDKafkaErrorCode};
-use rdkafka::producer::{BaseProducer, Producer};
+use rdkafka::error::RDKafkaErrorCode;
 use rdkafka::topic_partition_list::{Offset, TopicPartitionList};
 use tokio::time::Instant;
 
@@ -37,8 +35,7 @@ pub async fn call_all(options: &Options) -> Result<()> {
     config.set("group.id", options.text("group")?);
     delete_group(&client, &config, topic).await.context("groups")?;
     all(client.delete_topics(&[&made], &AdminOptions::new()).await?)?;
-    config.remove("group.id");
-    ensure_transactions_are_refused(config.set("transactional.id", topic))
+    Ok(())
 }
 
 /// The results of a call, which must all be without an error.
@@ -114,18 +111,5 @@ async fn delete_group(
     let listed = client.inner().fetch_group_list(None, WITHIN)?;
     ensure!(listed.groups().iter().any(|listed| listed.name() == group), "it is not listed");
     all(client.delete_groups(&[group], &AdminOptions::new()).await?)?;
-    Ok(())
-}
-
-/// The error comes at once, and not when the call gives up.
-fn ensure_transactions_are_refused(config: &ClientConfig) -> Result<()> {
-    let producer: BaseProducer = config.create()?;
-    let begin = Instant::now();
-    let Err(KafkaError::Transaction(refusal)) = producer.init_transactions(2 * WITHIN) else {
-        anyhow::bail!("transactions are not refused");
-    };
-    let code = refusal.code();
-    ensure!(code == RDKafkaErrorCode::TransactionalIdAuthorizationFailed, "{refusal:?}");
-    ensure!(begin.elapsed() < WITHIN, "refused after {:?}", begin.elapsed());
     Ok(())
 }

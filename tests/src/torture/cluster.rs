@@ -2,7 +2,7 @@
 //! at a time.
 //!
 //! The clients are those of a single server's rounds; librdkafka as applications use it; the Java client and
-//! franz-go; and topics that lose their oldest records. Objects are merged from their first second on. Three
+//! franz-go; transactions; and topics that lose their oldest records. Objects are merged from their first second on. Three
 //! rounds in four use the inline route, with topics of all write classes. A seed repeats the events of a round, not an interleaving.
 //!
 //! After the faults, everything that clients wrote, read and committed is compared with the log. All nodes are
@@ -20,6 +20,8 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use super::cluster_faults::FaultyCluster;
+use super::compacted::CompactedTopic;
+use super::ledger::Ledger;
 use super::libraries::Libraries;
 use super::plan::{Plan, StoreKind};
 use super::report::Counts;
@@ -62,6 +64,8 @@ pub struct ClusterCounts {
     pub merged_objects: u64,
     /// Times at which another process merged than before: the lease of the merge had a new holder.
     pub merge_lease_changes: u64,
+    /// Transactions whose commit was acknowledged.
+    pub transactions: u64,
     /// The longest time without an acknowledged record of an idempotent librdkafka producer.
     pub longest_silence: Duration,
 }
@@ -78,6 +82,7 @@ impl ClusterCounts {
         self.installed_snapshots += other.installed_snapshots;
         self.merged_objects += other.merged_objects;
         self.merge_lease_changes += other.merge_lease_changes;
+        self.transactions += other.transactions;
         self.longest_silence = self.longest_silence.max(other.longest_silence);
     }
 }
@@ -86,7 +91,7 @@ impl fmt::Display for ClusterCounts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { clients, lost_disks, blackouts, cuts, longest_silence, .. } = self;
         let Self { client_cuts, snapshots, installed_snapshots, .. } = self;
-        let Self { merged_objects, merge_lease_changes, .. } = self;
+        let Self { merged_objects, merge_lease_changes, transactions, .. } = self;
         let Counts { rounds, kills, restarts, freezes, outages, store_faults, .. } = clients;
         let Counts { acknowledged, read, commits, .. } = clients;
         write!(
@@ -96,7 +101,7 @@ impl fmt::Display for ClusterCounts {
              store outages, {store_faults} faulty requests, {snapshots} Raft snapshots, \
              {installed_snapshots} received from a leader, {merged_objects} merged objects, \
              {merge_lease_changes} changes of the merge's lease; {acknowledged} records acknowledged, \
-             {read} read, {commits} commits, longest silence {longest_silence:.1?}"
+             {read} read, {commits} commits, {transactions} transactions, longest silence {longest_silence:.1?}"
         )
     }
 }
@@ -199,6 +204,7 @@ struct ClusterClients {
     round: RoundClients,
     real: RealClients,
     libraries: Libraries,
+    ledger: Ledger,
     trimmed: Vec<JoinHandle<Result<TrimmedResult>>>,
     stop: Arc<AtomicBool>,
 }
@@ -216,9 +222,15 @@ impl ClusterClients {
             let topic = TrimmedTopic::create(bootstrap, name, trim, random).await?;
             trimmed.push(tokio::spawn(topic.run(stop.clone())));
         }
+        let compacted =
+            CompactedTopic::create(bootstrap, format!("round-{number}-compacted"), plan.seed)
+                .await?;
+        trimmed.push(tokio::spawn(compacted.run(stop.clone())));
+        let ledger =
+            Ledger::start(bootstrap, format!("round-{number}-ledger"), plan.seed, &stop).await?;
         mix_routes(bootstrap, number).await?;
         let bootstrap = bootstrap.to_owned();
-        Ok(Self { bootstrap, round, real, libraries, trimmed, stop })
+        Ok(Self { bootstrap, round, real, libraries, ledger, trimmed, stop })
     }
 
     /// Ends the clients after all faults. Returns the history, and the content of all topics that keep theirs.
@@ -240,6 +252,7 @@ impl ClusterClients {
         counts.clients.acknowledged += records.sum::<u64>();
         logs.extend(of_libraries);
 
+        counts.transactions += self.ledger.finish(anomalies).await.context("transactions")?;
         let summary = self.real.stop().await.context("librdkafka's clients")?;
         counts.clients.acknowledged += summary.stored as u64;
         counts.longest_silence = summary.longest_silence;

@@ -380,6 +380,14 @@ impl FaultyCluster {
     async fn lose_disk(&mut self, at: usize, counts: &mut ClusterCounts) -> Result<()> {
         // A second loss would be that of a majority.
         self.heal(counts).await?;
+        let begin = Instant::now();
+        let lost = loop {
+            match self.cluster.raft_id(at + 1, false).await {
+                Ok(id) => break id,
+                Err(error) => ensure!(begin.elapsed() < PROMOTED_WITHIN, "{error:#}"),
+            }
+            delay(STEP).await;
+        };
         let node = &mut self.cluster.controllers[at];
         node.kill().await?;
         std::fs::remove_dir_all(node.data())?;
@@ -388,6 +396,10 @@ impl FaultyCluster {
         self.note_processes();
         let begin = Instant::now();
         while let Err(error) = self.cluster.promote(at + 1).await {
+            // A promotion that timed out can take effect all the same.
+            if self.cluster.raft_id(at + 1, false).await.is_ok_and(|voter| voter != lost) {
+                break;
+            }
             ensure!(begin.elapsed() < PROMOTED_WITHIN, "controller {}: {error:#}", at + 1);
             delay(STEP).await;
         }

@@ -1,8 +1,8 @@
 //! A consumer group of librdkafka members that join, read, commit and leave.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
@@ -32,6 +32,8 @@ const LIFETIME: (Duration, Duration) = (Duration::from_secs(4), Duration::from_s
 /// Time for the group to read everything after the last write.
 const CATCH_UP_WITHIN: Duration = Duration::from_secs(90);
 const CATCH_UP_POLL: Duration = Duration::from_millis(100);
+/// Lines of the log of each member that are kept.
+const LINES_KEPT: usize = 40;
 
 /// The running members of a group.
 #[derive(Debug)]
@@ -52,6 +54,8 @@ struct Shared {
     stop: AtomicBool,
     history: Mutex<GroupHistory>,
     delivered: Mutex<BTreeMap<i32, BTreeSet<i64>>>,
+    /// The end of the log of each member that has not ended. It shows why one does not.
+    last_lines: Mutex<BTreeMap<u32, VecDeque<String>>>,
 }
 
 impl Members {
@@ -74,6 +78,7 @@ impl Members {
             stop: AtomicBool::new(false),
             history: Mutex::default(),
             delivered: Mutex::default(),
+            last_lines: Mutex::default(),
         });
         let slots = (0..count)
             .map(|slot| {
@@ -101,7 +106,8 @@ impl Members {
         }
         self.shared.stop.store(true, Ordering::SeqCst);
         for slot in self.slots {
-            within("a member to leave its group", CLOSED_WITHIN, slot).await???;
+            let left = within("a member to leave its group", CLOSED_WITHIN, slot).await;
+            left.with_context(|| format!("{:#?}", self.shared.last_lines()))???;
         }
         Ok((self.shared.with(std::mem::take), complete))
     }
@@ -115,6 +121,10 @@ pub fn group_of(topic: &str) -> String {
 impl Shared {
     fn with<T>(&self, change: impl FnOnce(&mut GroupHistory) -> T) -> T {
         change(&mut self.history.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+
+    fn last_lines(&self) -> MutexGuard<'_, BTreeMap<u32, VecDeque<String>>> {
+        self.last_lines.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn has_all(&self, ends: &BTreeMap<i32, i64>) -> bool {
@@ -222,6 +232,10 @@ impl ClientContext for Member {
     /// ListOffsets from the partition's former leader makes it ask again, although it reads already.
     #[allow(clippy::print_stderr, reason = "it explains an anomaly of the round")]
     fn log(&self, _: RDKafkaLogLevel, _: &str, line: &str) {
+        if let Some(lines) = self.shared.last_lines().get_mut(&self.number) {
+            lines.push_back(line.to_owned());
+            lines.drain(..lines.len().saturating_sub(LINES_KEPT));
+        }
         if line.contains("offset reset") {
             eprintln!("member {} of {}: {line}", self.number, self.shared.group);
         }
@@ -259,6 +273,7 @@ impl ConsumerContext for Member {
 fn run_member(shared: Arc<Shared>, random: &Random) -> Result<()> {
     let number = shared.next_member.fetch_add(1, Ordering::SeqCst);
     let member = Member { number, shared: shared.clone(), held: Arc::default() };
+    shared.last_lines().insert(number, VecDeque::new());
     let consumer: BaseConsumer<Member> = ClientConfig::new()
         .set("bootstrap.servers", &shared.bootstrap)
         .set("group.id", &shared.group)
@@ -270,6 +285,8 @@ fn run_member(shared: Arc<Shared>, random: &Random) -> Result<()> {
         .set("socket.timeout.ms", "10000")
         .set("reconnect.backoff.max.ms", "500")
         .set("topic.metadata.refresh.interval.ms", "1000")
+        .set("debug", "cgrp")
+        .set_log_level(RDKafkaLogLevel::Debug)
         .create_with_context(member.clone())
         .context("a librdkafka consumer")?;
     consumer.subscribe(&[&shared.topic])?;
@@ -293,5 +310,7 @@ fn run_member(shared: Arc<Shared>, random: &Random) -> Result<()> {
     if random.chance(0.5) {
         member.commit(&consumer);
     }
+    drop(consumer);
+    shared.last_lines().remove(&number);
     Ok(())
 }

@@ -6,9 +6,9 @@
 use std::fs;
 
 use anyhow::{Context, Result, ensure};
-use ottla_tests::Scratch;
 use ottla_tests::process::Process;
 use ottla_tests::wait::SOON;
+use ottla_tests::{Scratch, tool};
 use serde_json::Value;
 
 use super::machine::Machine;
@@ -22,6 +22,8 @@ kafka.advertise = "10.0.0.1:9092"
 admin.listen = "0.0.0.0:9094"
 object_store.url = "s3://records/ottla"
 produce.linger = "5ms"
+sweep.interval = "1s"
+sweep.condemned_delay = "1s"
 "#;
 
 const BROKER_11: &str = "ottla server --config ottla.toml --roles broker --node-id 11 \
@@ -37,6 +39,11 @@ const ORDERS: &str = "ottla topic delete orders --yes
     seq 12 | sed 's/^/key:/' > orders.txt &&
     ottla topic produce orders --partition 0 --key-separator : < orders.txt &&
     ottla group reset-offsets billing --topic orders --to earliest --create --yes";
+
+/// A Python program that leaves a transaction of `billing-1` open.
+const OPEN_TRANSACTION: &str = "from confluent_kafka import Producer
+p = Producer({'bootstrap.servers': '10.0.0.1:9092', 'transactional.id': 'billing-1'})
+p.init_transactions(); p.begin_transaction(); p.produce('orders', 'open'); p.flush()";
 
 /// The nouns whose examples need a cluster with security.
 const SECURED_NOUNS: [&str; 4] = ["user", "acl", "quota", "profile"];
@@ -186,7 +193,7 @@ async fn run_secured(machine: &mut Machine, examples: &[Example]) -> Result<()> 
 
 #[tokio::test]
 async fn the_other_examples_work_on_a_cluster() -> Result<()> {
-    ottla_tests::isolate!(Light, "versitygw");
+    ottla_tests::isolate!(Light, "versitygw", "python");
     let scratch = Scratch::new("examples-cluster")?;
     let Some(mut machine) = Machine::start(&scratch).await? else { return Ok(()) };
     let examples = examples().await?;
@@ -228,6 +235,12 @@ async fn prepare(machine: &mut Machine, noun: &str) -> Result<Option<Process>> {
             machine.run("ottla quorum add-learner 4@10.0.0.4:9093").await?;
             machine.variables.push(("RAFT_ID", raft_id(machine, 4).await?));
             return Ok(Some(controller));
+        }
+        "txn" => {
+            machine.run(ORDERS).await?;
+            machine
+                .run(&format!("{} -c \"{OPEN_TRANSACTION}\"", tool("python/bin/python")?.display()))
+                .await?;
         }
         "object" => {
             machine.run(ORDERS).await?;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 /// Fields that differ between any two servers, or between two runs.
-const NOT_COMPARED: [&str; 31] = [
+const NOT_COMPARED: [&str; 32] = [
     "broker_port",
     "cluster_id",
     "controller_id",
@@ -34,6 +34,7 @@ const NOT_COMPARED: [&str; 31] = [
     "token_id",
     "topic_id",
     "total_bytes",
+    "transaction_start_time_ms",
     "usable_bytes",
 ];
 /// Texts for people. Their words do not count, but a client may see a difference between none and an empty one.

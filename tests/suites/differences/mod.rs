@@ -24,6 +24,7 @@ mod records;
 mod rights;
 mod security;
 mod server;
+mod transactions;
 mod versions;
 
 use std::fs;
@@ -46,8 +47,9 @@ const KNOWN_WITH_ACLS: &str = "tests/suites/differences/known_with_acls.txt";
 async fn ottla_answers_as_kafka_does() -> Result<()> {
     ottla_tests::isolate!(Heavy, "kafka");
     let scratch = Scratch::new("differences")?;
-    // The first member of a group does not wait for others.
-    let kafka = Kafka::start_with(&scratch, "group.initial.rebalance.delay.ms=0\n").await?;
+    // The first member of a group does not wait for others. Kafka's own topics leave room for others in a page of partitions.
+    let settings = "group.initial.rebalance.delay.ms=0\ntransaction.state.log.num.partitions=1\n";
+    let kafka = Kafka::start_with(&scratch, settings).await?;
     let ottla = Ottla::new(&scratch, "ottla")?;
     let mut ottla = ottla.env("OTTLA__KAFKA__GROUP_INITIAL_REBALANCE_DELAY", "0ms");
     ottla.start().await?;
@@ -65,6 +67,7 @@ async fn ottla_answers_as_kafka_does() -> Result<()> {
         security::cases(),
         security::tokens(),
         consumers::cases(),
+        transactions::cases(),
     ];
     let cases: Vec<Case> = cases.into_iter().flatten().collect();
     for case in &cases {
@@ -81,6 +84,7 @@ async fn ottla_answers_as_kafka_does() -> Result<()> {
             comparison.vary(case).await?;
         }
     }
+    transactions::ask_through_life(&mut comparison).await?;
     let report = comparison.report(KNOWN)?;
     ensure!(report.is_empty(), "{report}");
     comparison.check_all_varied()?;

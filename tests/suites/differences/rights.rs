@@ -33,7 +33,9 @@ use super::acls::{self, ANY, acl};
 use super::case::{Case, MISSING, TOPIC, case, fetch, id_of, text};
 use super::comparison::Comparison;
 use super::server::Server;
-use super::{KNOWN_WITH_ACLS, admin, configs, consumers, groups, logins, records, security};
+use super::{
+    KNOWN_WITH_ACLS, admin, configs, consumers, groups, logins, records, security, transactions,
+};
 
 /// The operations on each type of resources, and the name that covers all of them.
 const OPERATIONS: [(ResourceType, &str, &[AclOperation]); 3] = [
@@ -126,8 +128,12 @@ const SASL: [ApiKey; 2] = [ApiKey::SaslHandshake, ApiKey::SaslAuthenticate];
 
 async fn ask_as_users(comparison: &mut Comparison, users: &[String]) -> Result<()> {
     let usual = [admin::cases(), configs::cases(), groups::cases(), records::cases()];
-    let usual =
-        usual.into_iter().chain([security::cases(), security::tokens(), consumers::cases()]);
+    let usual = usual.into_iter().chain([
+        security::cases(),
+        security::tokens(),
+        consumers::cases(),
+        transactions::cases(),
+    ]);
     let replaced = [ApiKey::CreateAcls, ApiKey::DeleteAcls, ApiKey::DescribeAcls];
     for case in usual.flatten() {
         let question = format!("{} {}", case.api(), case.name);
@@ -170,6 +176,7 @@ fn users() -> (Vec<String>, Vec<AclCreation>) {
         acl("some-topic", Deny, Write, Topic, "elsewhere"),
         acl("no-topic", Allow, Write, Topic, "elsewhere"),
         acl("no-topic", Deny, Write, Topic, "else…"),
+        acl("transactor", Allow, All, ResourceType::TransactionalId, "*"),
         acl("token-maker", Allow, CreateTokens, User, "User:owner"),
         acl("owner-viewer", Allow, DescribeTokens, User, "User:owner"),
         acl("token-viewer", Allow, Describe, DelegationToken, "*"),

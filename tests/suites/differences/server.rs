@@ -20,6 +20,7 @@ use uuid::Uuid;
 use super::answer::fields;
 use super::case::{COMPACTED, Case, MISSING, TOPIC, WRITTEN, id_of, own_name, text};
 use super::logins;
+use super::transactions::PRODUCER;
 
 /// Kafka's UNKNOWN_MEMBER_ID.
 const UNKNOWN_MEMBER: i16 = 25;
@@ -44,6 +45,8 @@ pub struct Server {
     topic_ids: Vec<(&'static str, Uuid)>,
     /// The last member id that each version of JoinGroup has answered.
     members: BTreeMap<i16, StrBytes>,
+    /// The producer id in the last answer to InitProducerId.
+    producer: i64,
     /// The address of the listener with SASL; empty without one.
     pub sasl_address: String,
     /// The open connection of each user.
@@ -69,7 +72,7 @@ impl Server {
             topic_ids.push((name, topic.topic_id));
         }
         let (members, sasl_address, sessions) = Default::default();
-        Ok(Self { bootstrap, versions, topic_ids, members, sasl_address, sessions })
+        Ok(Self { bootstrap, versions, topic_ids, members, producer: -1, sasl_address, sessions })
     }
 
     /// The member that joined the classic group of a version.
@@ -91,6 +94,7 @@ impl Server {
         for (name, id) in &self.topic_ids {
             replace(&mut body, id_of(name).as_bytes(), id.as_bytes());
         }
+        replace(&mut body, &PRODUCER.to_be_bytes(), &self.producer.to_be_bytes());
         let frame = Frames::default().frame_of(case.key, version, &body)?;
         let client = match (user, user.and_then(|user| self.sessions.remove(user))) {
             (_, Some(session)) => session,
@@ -126,6 +130,12 @@ impl Server {
                 self.members.insert(version, text(&id));
             }
         }
+        if key == ApiKey::InitProducerId as i16 {
+            let id = answer.lines().map(str::trim).find_map(|line| {
+                line.trim_start_matches("producer_id: ").trim_end_matches(',').parse().ok()
+            });
+            self.producer = id.unwrap_or(-1);
+        }
         // Names of one version are the same in all.
         let mut fields = fields(&answer.replace(&own_name("", version), ""));
         // The writes of one version are there for the next one.
@@ -145,7 +155,7 @@ impl Server {
 }
 
 /// Puts another id into the place of each one like this.
-fn replace(bytes: &mut [u8], id: &[u8; 16], other: &[u8; 16]) {
+fn replace<const BYTES: usize>(bytes: &mut [u8], id: &[u8; BYTES], other: &[u8; BYTES]) {
     for at in 0..bytes.len().saturating_sub(id.len() - 1) {
         if bytes[at..].starts_with(id) {
             bytes[at..at + id.len()].copy_from_slice(other);
@@ -185,6 +195,8 @@ async fn await_coordinators(client: &mut RawClient) -> Result<()> {
         let found = client.call(2, &found).await?.error_code;
         let asked = client.call(version::HEARTBEAT, &group).await?.error_code;
         let given = client.call(version::INIT_PRODUCER_ID, &producer).await?.error_code;
+        let of_id = FindCoordinatorRequest::default().with_key_type(1).with_key(text("none"));
+        let given = given.max(client.call(2, &of_id).await?.error_code);
         if (found, asked, given) == (0, UNKNOWN_MEMBER, 0) {
             return Ok(());
         }

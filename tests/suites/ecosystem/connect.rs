@@ -14,7 +14,7 @@ use ottla_tests::ottla::Ottla;
 use ottla_tests::{Scratch, topic};
 use serde_json::{Value, json};
 
-use super::until;
+use super::{compact, until};
 
 const TOPIC: &str = "lines";
 /// Lines that are written at once.
@@ -69,10 +69,17 @@ async fn connect_copies_every_line() -> Result<()> {
     let bootstrap = cluster.bootstrap();
     let (workers, mut files) = copy_first_lines(&scratch, &bootstrap).await?;
 
-    // The workers find their configs and offsets again: nothing is copied twice.
+    // The workers find their configs and offsets again: nothing is copied twice. The config topic ends with
+    // tombstones, which key compaction removes.
+    let config = json!({ "connector.class": "FileStreamSinkConnector", "topics": TOPIC });
+    let unused = json!({ "name": "unused", "config": config, "initial_state": "STOPPED" });
+    workers[0].call("POST", "/connectors", &unused).await?;
+    workers[0].call("DELETE", "/connectors/unused", &Value::Null).await?;
     for worker in workers {
         worker.stop().await?;
     }
+    topic::set_config(&bootstrap, None, "log.cleaner.delete.retention.ms", "0").await?;
+    compact(&cluster.brokers[0], "connect-configs", 1).await?;
     files.append(LINES)?;
     let workers = start_workers(&scratch, &bootstrap).await?;
     ensure!(files.until_copied(2 * LINES).await? == files.written, "not where they were");

@@ -42,3 +42,16 @@ async fn until<T: Debug>(
         }
     }
 }
+
+/// Runs key compaction until a topic has lost records.
+async fn compact(node: &ottla_tests::ottla::Ottla, topic: &str, partitions: i32) -> Result<()> {
+    ottla_tests::topic::set_config(&node.bootstrap(), None, "log.cleaner.min.cleanable.ratio", "0")
+        .await?;
+    let removed = async || {
+        let (status, _, errors) = node.run_beside("merge run").await?;
+        anyhow::ensure!(status.success(), "{errors}");
+        let all = ottla_tests::topic::read_all(&node.bootstrap(), topic, partitions).await?;
+        Ok(all.values().map(|one| one.end - one.records.len() as i64).sum::<i64>())
+    };
+    until(removed, |removed| *removed > 0).await.map(drop)
+}

@@ -12,7 +12,7 @@ use ottla_tests::{Scratch, jvm, topic};
 use rdkafka::ClientConfig;
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 
-use super::{WITHIN, until};
+use super::{WITHIN, compact, until};
 
 const PARTITIONS: i32 = 2;
 /// Records of one round.
@@ -35,11 +35,16 @@ async fn streams_count_and_restore_their_state() -> Result<()> {
     let mut wanted = Counts::new();
 
     let program = start(&scratch, &bootstrap)?;
-    produce(&bootstrap, &mut wanted).await?;
-    until(async || counts(&bootstrap).await, |counts| *counts == wanted).await?;
+    for _ in 0..2 {
+        produce(&bootstrap, &mut wanted).await?;
+        until(async || counts(&bootstrap).await, |counts| *counts == wanted).await?;
+    }
     until_purged(&bootstrap).await?;
     stop(program).await?;
 
+    if let Server::Ottla(node) = &server {
+        compact(node, CHANGELOG, PARTITIONS).await?;
+    }
     fs::remove_dir_all(scratch.path().join("state"))?;
     let program = start(&scratch, &bootstrap)?;
     produce(&bootstrap, &mut wanted).await?;

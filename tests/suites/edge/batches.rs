@@ -15,7 +15,7 @@ use super::claims::sealed;
 const CORRUPT_MESSAGE: i16 = 2;
 const INVALID_TIMESTAMP: i16 = 32;
 const INVALID_RECORD: i16 = 87;
-const INVALID_TXN_STATE: i16 = 48;
+const TRANSACTIONAL_ID_DENIED: i16 = 53;
 const UNSUPPORTED_COMPRESSION: i16 = 76;
 
 /// One record without key and value.
@@ -180,13 +180,13 @@ fn forged() -> Vec<(&'static str, Bytes, &'static [i16])> {
         ("several batches", two_batches.into(), refused),
         ("a control batch", sealed(&RECORD, put(22, &[0x20])), refused),
         (
-            "a transactional batch",
+            "a transactional batch without its id",
             sealed(&RECORD, |batch| {
                 put(22, &[0x10])(batch);
                 put(43, &7i64.to_be_bytes())(batch);
                 put(51, &[0, 0, 0, 0, 0, 0])(batch);
             }),
-            &[INVALID_TXN_STATE],
+            &[TRANSACTIONAL_ID_DENIED],
         ),
         (
             "a producer with a negative sequence",

@@ -139,7 +139,15 @@ fn rewrite(checkpoint: &Path, cluster: ClusterId, served: &[u8]) -> Result<(Obje
                 let status = ObjectStatus::Live;
                 objects.push((
                     BATCHES as u8,
-                    ObjectEntry { name, size, live_bytes, references: 1, status, level: 1 },
+                    ObjectEntry {
+                        name,
+                        size,
+                        live_bytes,
+                        references: 1,
+                        status,
+                        level: 1,
+                        dead_since: ObjectEntry::UNTRACKED,
+                    },
                 ));
             }
             _ => {}

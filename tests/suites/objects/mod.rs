@@ -1,7 +1,10 @@
 //! The life of objects under load: merged, trimmed and swept, while every record that is kept stays as it
 //! was (I-ONE).
 
+mod key_compaction;
+mod merges;
 mod object_commands;
+mod purge;
 
 use std::fs;
 use std::path::PathBuf;

@@ -7,6 +7,9 @@ use ottla_tests::ottla::Ottla;
 use ottla_tests::wait::{SOON, Wait};
 use ottla_tests::{Scratch, topic};
 
+use rdkafka::consumer::{BaseConsumer, Consumer};
+use rdkafka::{ClientConfig, Message};
+
 use super::{file_with, files_with, run, succeed, sweep_at_once, write};
 
 #[tokio::test]
@@ -92,6 +95,62 @@ async fn records_of_a_topic_that_the_archive_lacks_stay_until_an_operator_delete
     ensure!(said.contains("stay in 1 foreign objects"), "{said}");
     succeed(&server, "sweep run --foreign --yes").await?;
     ensure!(files_with(&server, "wal", "only-copy")?.is_empty());
+    scratch.done();
+    Ok(())
+}
+
+/// A restore can give an offset that the consumer has passed to another record.
+#[tokio::test]
+async fn a_running_group_consumer_skips_no_record_after_a_restore() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("recovery-consumer")?;
+    let mut server = Ottla::start_new(&scratch).await?;
+    topic::create(&server.bootstrap(), "orders", 1).await?;
+    let consumers = ["classic", "consumer"].map(|protocol| {
+        let mut config = ClientConfig::new();
+        config
+            .set("bootstrap.servers", server.bootstrap())
+            .set("group.id", protocol)
+            .set("group.protocol", protocol);
+        config
+            .set("auto.offset.reset", "earliest")
+            .set("enable.auto.commit", "false")
+            .set("reconnect.backoff.max.ms", "200");
+        let consumer: BaseConsumer = config.create().unwrap();
+        consumer.subscribe(&["orders"]).unwrap();
+        consumer
+    });
+    let until_read = async |value: &str| {
+        let (wait, mut waiting) = (Wait::new("a record", 2 * SOON), Vec::from_iter(&consumers));
+        while !waiting.is_empty() {
+            waiting.retain(|consumer| {
+                let record = consumer.poll(std::time::Duration::ZERO).and_then(Result::ok);
+                record.is_none_or(|record| record.payload() != Some(value.as_bytes()))
+            });
+            wait.pause().await.map_err(|error| error.context(format!("{value} is skipped")))?;
+        }
+        anyhow::Ok(())
+    };
+    write(&server, "orders", "archived").await?;
+    until_read("archived").await?;
+    server.stop().await?;
+    server.set_env("OTTLA__CONTROLLER__ARCHIVE_INTERVAL", "0ms");
+    server.start().await?;
+    write(&server, "orders", "lost-order").await?;
+    until_read("lost-order").await?;
+    // Without a fetch, the consumers do not notice that the log is shorter for a moment.
+    consumers.iter().try_for_each(|consumer| consumer.pause(&consumer.assignment()?))?;
+    server.kill().await?;
+    fs::remove_dir_all(server.data().join("controller"))?;
+    fs::remove_file(file_with(&server, "wal", "lost-order")?)?;
+
+    server.set_env("OTTLA__CONTROLLER__ARCHIVE_INTERVAL", "100ms");
+    succeed(&server, "controller restore --yes --without-missing").await?;
+    server.start().await?;
+    write(&server, "orders", "same-offset").await?;
+    consumers.iter().try_for_each(|consumer| consumer.resume(&consumer.assignment()?))?;
+    until_read("same-offset").await?;
+    drop(consumers);
     scratch.done();
     Ok(())
 }

@@ -60,6 +60,15 @@ impl DataSet {
 
     /// Compares cluster id, topics, configs, records and groups.
     pub async fn check(&self, server: &Ottla) -> Result<()> {
+        self.compare(server, |group| usize::from(group.starts_with("members-"))).await
+    }
+
+    /// The same after a restore, which removes the members of all groups.
+    pub async fn check_restored(&self, server: &Ottla) -> Result<()> {
+        self.compare(server, |_| 0).await
+    }
+
+    async fn compare(&self, server: &Ottla, members: fn(&str) -> usize) -> Result<()> {
         let mut client = RawClient::connect(&server.bootstrap()).await?;
         let all = MetadataRequest::default().with_topics(None);
         let metadata = client.call(version::METADATA, &all).await?;
@@ -85,7 +94,7 @@ impl DataSet {
             }
         }
         for (group, offsets) in entries(&self.0["groups"]) {
-            check_group(&mut client, group, offsets).await?;
+            check_group(&mut client, group, offsets, members(group)).await?;
         }
         Ok(())
     }
@@ -148,7 +157,12 @@ async fn check_configs(client: &mut RawClient, topic: &str, expected: &Value) ->
     Ok(())
 }
 
-async fn check_group(client: &mut RawClient, group: &str, expected: &Value) -> Result<()> {
+async fn check_group(
+    client: &mut RawClient,
+    group: &str,
+    expected: &Value,
+    members: usize,
+) -> Result<()> {
     const DESCRIBE_GROUPS: i16 = 5;
     let id = GroupId(StrBytes::from_string(group.to_owned()));
     let request = OffsetFetchRequest::default().with_group_id(id.clone()).with_topics(None);
@@ -168,7 +182,6 @@ async fn check_group(client: &mut RawClient, group: &str, expected: &Value) -> R
     ensure!(found == *expected, "{group}: {found} instead of {expected}");
     let request = DescribeGroupsRequest::default().with_groups(vec![id]);
     let described = client.call(DESCRIBE_GROUPS, &request).await?;
-    let members = usize::from(group.starts_with("members-"));
     ensure!(described.groups[0].members.len() == members, "{described:?}");
     Ok(())
 }

@@ -96,7 +96,7 @@ async fn a_migrated_cluster_is_merged_swept_and_restored_from_its_archive() -> R
     fs::remove_dir_all(server.data().join("controller"))?;
     server.succeed("controller restore").await?;
     server.start_within(SOON).await?;
-    data.check(&server).await?;
+    data.check_restored(&server).await?;
     server.stop().await?;
     server.succeed("fsck --deep").await?;
     scratch.done();

@@ -209,7 +209,7 @@ fn partition_response(
         high_watermark: -1,
         last_stable_offset: -1,
         log_start_offset: -1,
-        lists_aborted: isolation == IsolationLevel::ReadCommitted,
+        aborted: (isolation == IsolationLevel::ReadCommitted).then(Vec::new),
         preferred_read_replica: -1,
         current_leader: None,
         records: Vec::new(),
@@ -219,6 +219,9 @@ fn partition_response(
             high_watermark: bounds.high_watermark.0,
             last_stable_offset: bounds.last_stable.0,
             log_start_offset: bounds.log_start.0,
+            aborted: (isolation == IsolationLevel::ReadCommitted).then(|| {
+                records.aborted.iter().map(|(producer, first)| (producer.0, first.0)).collect()
+            }),
             records: records.pieces,
             ..without_offsets
         },
@@ -228,15 +231,17 @@ fn partition_response(
         },
         FetchOutcome::Moved(hint) => PartitionResponse {
             error_code: ServiceErrorKind::WrongBroker.code(),
-            lists_aborted: true,
+            aborted: Some(Vec::new()),
             current_leader: Some((hint.broker.0, hint.epoch.0)),
             ..without_offsets
         },
-        FetchOutcome::Refused(kind) => {
-            PartitionResponse { error_code: kind.code(), lists_aborted: true, ..without_offsets }
-        }
+        FetchOutcome::Refused(kind) => PartitionResponse {
+            error_code: kind.code(),
+            aborted: Some(Vec::new()),
+            ..without_offsets
+        },
         FetchOutcome::Failed(kind) => {
-            PartitionResponse { error_code: kind.code(), lists_aborted: false, ..without_offsets }
+            PartitionResponse { error_code: kind.code(), aborted: None, ..without_offsets }
         }
     }
 }

@@ -31,7 +31,7 @@ pub enum ConfigOrigin {
     Level(fn(FeatureLevel) -> &'static str),
     /// From requests, with a default. It has no effect.
     Accepted(&'static str),
-    /// From requests for all brokers, with a default. True or false.
+    /// From requests for all brokers, with a default.
     Live(&'static str),
     /// From requests for all brokers: the default of this topic config.
     TopicDefault(&'static TopicConfig),

@@ -14,8 +14,8 @@ mod table;
 
 pub use page::reference_page;
 
-use ottla_control_api::InlineConfigs;
 use ottla_control_api::topic_configs::TopicDefaults;
+use ottla_control_api::{InlineConfigs, MergeConfigs};
 use ottla_format::command::{ChangeEntityConfigs, ConfigEntity, EntityConfigs, EntityKind};
 use ottla_format::feature_level::INLINE_FROM;
 use ottla_model::{BrokerId, FeatureLevel};
@@ -172,10 +172,20 @@ fn check(name: &str, value: &str, broker: &str) -> Result<(), ServiceError> {
     let value_type = match known.map(|config| (config.origin, config.value_type)) {
         Some((ConfigOrigin::Accepted(_), value_type)) => value_type,
         Some((ConfigOrigin::Live(_), LONG)) => {
-            let max = InlineConfigs::RATE_MAX;
-            return match value.trim().parse::<u64>() {
-                Ok(rate) if rate <= max => Ok(()),
-                _ => refuse(format!("{name} must be a number from 0 to {max}, not {value}")),
+            let (min, max) = match name {
+                MergeConfigs::LARGE_FROM => (0, i64::MAX),
+                MergeConfigs::PURGE_DEADLINE => (MergeConfigs::PURGE_DEADLINE_MS_MIN, i64::MAX),
+                _ => (0, InlineConfigs::RATE_MAX.cast_signed()),
+            };
+            return match value.trim().parse() {
+                Ok(number) if (min..=max).contains(&number) => Ok(()),
+                _ => refuse(format!("{name} must be a number from {min} to {max}, not {value}")),
+            };
+        }
+        Some((ConfigOrigin::Live(_), INT)) => {
+            return match value.trim().parse::<i32>() {
+                Ok(1..) => Ok(()),
+                _ => refuse(format!("{name} must be a number from 1 to {}, not {value}", i32::MAX)),
             };
         }
         Some((ConfigOrigin::Live(_), _)) => {

@@ -2,8 +2,8 @@
 
 use std::sync::LazyLock;
 
-use ottla_control_api::InlineConfigs;
 use ottla_control_api::topic_configs::TopicDefaults;
+use ottla_control_api::{InlineConfigs, MergeConfigs, TransactionConfigs};
 
 use super::config::{BrokerConfig, accepted, fixed, live, of_level, of_topics, setting};
 use super::security::SECURITY_CONFIGS;
@@ -215,7 +215,7 @@ const OTHER_CONFIGS: &[BrokerConfig] = &[
         "134217728",
         "Applies to Kafka's log cleaner.",
     ),
-    fixed("log.cleaner.enable", BOOLEAN, "false", "Key compaction is not supported yet."),
+    fixed("log.cleaner.enable", BOOLEAN, "true", "Key compaction runs from feature level 13 on."),
     accepted("log.cleaner.io.buffer.load.factor", DOUBLE, "0.9", "Applies to Kafka's log cleaner."),
     accepted("log.cleaner.io.buffer.size", INT, "524288", "Applies to Kafka's log cleaner."),
     accepted(
@@ -348,7 +348,19 @@ const OTHER_CONFIGS: &[BrokerConfig] = &[
         "Lets small batches become durable in the controllers' Raft log, without an upload. \
          A new cluster sets it.",
     ),
+    live(
+        MergeConfigs::LARGE_FROM,
+        LONG,
+        "17592186044416",
+        "The stored bytes from which merges write large objects, to keep the metadata small.",
+    ),
     live("ottla.merge.paused", BOOLEAN, "false", "Pauses the merge of objects on all compactors."),
+    live(
+        MergeConfigs::PURGE_DEADLINE,
+        LONG,
+        "86400000",
+        "The time within which deleted, expired and compacted records leave the bucket.",
+    ),
     live(
         "ottla.sweep.paused",
         BOOLEAN,
@@ -376,12 +388,17 @@ const OTHER_CONFIGS: &[BrokerConfig] = &[
         "Ottla has no log directories to move data between.",
     ),
     fixed("telemetry.max.bytes", INT, "1048576", "The maximum size of a client's metrics push."),
-    fixed("transaction.max.timeout.ms", INT, "900000", "Transactions are not supported yet."),
-    fixed(
-        "transactional.id.expiration.ms",
+    live(
+        TransactionConfigs::TIMEOUT_MAX,
+        INT,
+        "900000",
+        "The longest `transaction.timeout.ms` that a producer may choose.",
+    ),
+    live(
+        TransactionConfigs::ID_EXPIRATION,
         INT,
         "604800000",
-        "Transactions are not supported yet.",
+        "How long a transactional id without a transaction is kept.",
     ),
 ];
 
@@ -415,10 +432,15 @@ mod tests {
     fn live_configs_have_the_names_and_defaults_that_their_readers_know() {
         let live =
             BROKER_CONFIGS.iter().filter(|config| matches!(config.origin, ConfigOrigin::Live(_)));
-        let jobs = [JobId::MERGE, JobId::SWEEP].map(pause_config);
+        let [merge, sweep] = [JobId::MERGE, JobId::SWEEP].map(pause_config);
+        let jobs =
+            [Some(MergeConfigs::LARGE_FROM), merge, Some(MergeConfigs::PURGE_DEADLINE), sweep];
         let inline =
             [InlineConfigs::BROKER_RATE, InlineConfigs::CLUSTER_RATE, InlineConfigs::ENABLE];
-        let names = inline.map(Some).into_iter().chain(jobs);
+        let names =
+            inline.map(Some).into_iter().chain(jobs).chain(
+                [TransactionConfigs::TIMEOUT_MAX, TransactionConfigs::ID_EXPIRATION].map(Some),
+            );
         assert!(live.clone().map(|config| Some(config.name)).eq(names));
         let default = |config: &BrokerConfig| {
             (
@@ -428,6 +450,8 @@ mod tests {
         };
         let all_set = [(super::super::entity(""), live.map(default).collect())].into();
         assert_eq!(InlineConfigs::new(&all_set), InlineConfigs::DEFAULT);
+        assert_eq!(MergeConfigs::new(&all_set), MergeConfigs::DEFAULT);
+        assert_eq!(TransactionConfigs::new(&all_set), TransactionConfigs::DEFAULT);
     }
 
     #[test]

@@ -24,7 +24,7 @@ impl ClassicGroup {
             self.renew_session(now, &commit.member_id);
         }
         self.set_created();
-        self.actions.push(GroupAction::StoreOffsets(request, commit.offsets));
+        self.actions.push(GroupAction::store(request, commit));
     }
 
     /// Records that the control plane stores an offset of the group.
@@ -35,6 +35,9 @@ impl ClassicGroup {
     fn check_offset_commit(&self, commit: &OffsetCommit) -> Result<(), GroupError> {
         if commit.generation < 0 && self.state == ClassicGroupState::Empty {
             // An operator, or a client that assigns its partitions itself.
+            return Ok(());
+        }
+        if commit.is_of_anonymous_transaction() {
             return Ok(());
         }
         if self.existence == Existence::New {
@@ -48,8 +51,8 @@ impl ClassicGroup {
         if commit.generation != self.generation.id {
             return Err(GroupError::IllegalGeneration);
         }
-        if self.state == ClassicGroupState::CompletingRebalance {
-            // Its partitions may belong to another member in this generation.
+        if self.state == ClassicGroupState::CompletingRebalance && commit.transaction.is_none() {
+            // Its partitions may belong to another member in this generation. That member waits for pending offsets.
             return Err(GroupError::RebalanceInProgress);
         }
         Ok(())

@@ -68,3 +68,4 @@ pub(crate) mod tests;
 
 pub use assignor::Assignor;
 pub use group::{ConsumerGroup, ConsumerGroupState};
+pub(crate) use subscriptions::compile_pattern;

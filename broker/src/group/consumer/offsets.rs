@@ -15,7 +15,7 @@ impl ConsumerGroup {
     /// Checks the sender and stores the offsets. The outcome of the write is the response.
     pub(super) fn commit_offsets(&mut self, request: RequestId, commit: OffsetCommit) {
         match self.check_offset_commit(&commit) {
-            Ok(()) => self.actions.push(GroupAction::StoreOffsets(request, commit.offsets)),
+            Ok(()) => self.actions.push(GroupAction::store(request, commit)),
             Err(error) => self.respond(request, GroupResponse::OffsetCommit(Err(error))),
         }
     }
@@ -25,11 +25,16 @@ impl ConsumerGroup {
             // An operator, or a client that assigns its partitions itself.
             return Ok(());
         }
+        if commit.is_of_anonymous_transaction() {
+            return Ok(());
+        }
         let consumer =
             ConsumerEpoch { member_id: commit.member_id.clone(), epoch: commit.generation };
         match self.check_consumer(&consumer) {
             // Clients before version 9 do not understand the errors of this protocol.
-            Ok(false) if !commit.supports_group_id_not_found => Err(GroupError::Unsupported),
+            Ok(false) if !commit.supports_group_id_not_found && commit.transaction.is_none() => {
+                Err(GroupError::Unsupported)
+            }
             result => result.map(|_| ()),
         }
     }

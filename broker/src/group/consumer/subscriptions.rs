@@ -63,7 +63,7 @@ impl fmt::Debug for Subscriptions {
 }
 
 /// Compiles an expression for whole names.
-fn compile(expression: &str) -> Result<Regex, GroupError> {
+pub(crate) fn compile_pattern(expression: &str) -> Result<Regex, GroupError> {
     if expression.len() > REGEX_BYTES_MAX {
         return Err(GroupError::InvalidRegex);
     }
@@ -106,7 +106,7 @@ impl Subscriptions {
         if self.patterns.len() >= REGEXES_PER_GROUP_MAX {
             return Err(GroupError::InvalidRegex);
         }
-        let topics = matching(&compile(expression)?, &self.catalog.topics());
+        let topics = matching(&compile_pattern(expression)?, &self.catalog.topics());
         self.patterns.insert(expression.clone(), MatchedPattern::new(topics));
         Ok(())
     }
@@ -131,7 +131,7 @@ impl Subscriptions {
         if is_changed && !self.patterns.is_empty() {
             let topics = self.catalog.topics();
             for (expression, matched) in &mut self.patterns {
-                if let Ok(regex) = compile(expression) {
+                if let Ok(regex) = compile_pattern(expression) {
                     *matched = MatchedPattern::new(matching(&regex, &topics));
                 }
             }

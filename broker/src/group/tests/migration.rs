@@ -230,6 +230,7 @@ fn classic_members_of_a_consumer_group_are_checked() {
             offsets: Default::default(),
             response_bytes: 0,
             client: CLIENT,
+            transaction: None,
         })
     };
     let stale = GroupResponse::OffsetCommit(Err(GroupError::IllegalGeneration));

@@ -209,5 +209,6 @@ fn offset_commit(offsets: &[(i32, i64)]) -> OffsetCommit {
         offsets: offsets.iter().map(|(p, o)| (partition(*p), offset(*o))).collect(),
         response_bytes: 0,
         client: CLIENT,
+        transaction: None,
     }
 }

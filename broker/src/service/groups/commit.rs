@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ottla_format::command::CommittedOffset;
+use ottla_format::command::{CommittedOffset, OffsetsTransaction};
 use ottla_model::{GroupId, PartitionId, ResourceType, TopicName};
 
 use super::GroupService;
 use crate::group::limits::{OFFSET_COMMIT_BYTES_MAX, OFFSET_METADATA_LENGTH_MAX};
 use crate::group::{GroupDeletion, GroupError, OffsetCommit};
+use crate::service::transactions::transactional_id;
 use crate::service::{
     AclOperation, PartitionsOf, ServiceErrorKind as Kind, TopicKey, partition_of,
 };
@@ -27,6 +28,8 @@ pub struct CommitAuthor {
     pub generation: i32,
     /// Whether the caller understands [`GroupError::GroupNotFound`].
     pub supports_group_id_not_found: bool,
+    /// The transaction with which the offsets take effect; `None`: at once.
+    pub transaction: Option<OffsetsTransaction>,
 }
 
 /// The offset to store for one partition, or the error of the partition.
@@ -41,6 +44,11 @@ impl GroupService<'_> {
         author: CommitAuthor,
         requested: Vec<PartitionsOf<String, CommittedOffset>>,
     ) -> Vec<PartitionsOf<String, Result<(), Kind>>> {
+        if let Some(OffsetsTransaction { id, .. }) = &author.transaction
+            && let Err(kind) = transactional_id(self.access(), AclOperation::Write, id.as_str())
+        {
+            return map_partitions(requested, |_| Err(kind));
+        }
         let response_bytes = response_bytes(&requested);
         let group = match self.resolver.group(AclOperation::Read, group) {
             Ok(_) if response_bytes > OFFSET_COMMIT_BYTES_MAX => Err(GroupError::CommitTooLarge),
@@ -65,6 +73,7 @@ impl GroupService<'_> {
                 generation: author.generation,
                 supports_group_id_not_found: author.supports_group_id_not_found,
                 offsets,
+                transaction: author.transaction.map(Box::new),
                 response_bytes,
                 client: self.caller().key(),
             };

@@ -14,13 +14,14 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_control_api::BrokerInfo;
 use ottla_control_api::view::TopicInfo;
 use ottla_model::{BrokerId, GroupId, HostPort, ResourceType};
 use ottla_storage::budget::Reservation;
 use tokio::time::Instant;
 
 use super::resolver::{AclOperation, Resolver};
-use super::{Access, Caller, TopicKey};
+use super::{Access, Caller, ServiceErrorKind, TopicKey};
 use crate::context::Context;
 use crate::group::limits::LOAD_WAIT;
 use crate::group::{
@@ -80,6 +81,12 @@ impl<'a> GroupService<'a> {
         self.virtual_coordinators().map_or_else(|| self.coordinator.coordinators(), |shown| shown.0)
     }
 
+    /// The same, with the one that this broker is or is part of.
+    pub(crate) fn coordinators_and_own(self) -> (Coordinators, BrokerId) {
+        let real = || (self.coordinator.coordinators(), self.coordinator.own());
+        self.virtual_coordinators().unwrap_or_else(real)
+    }
+
     /// For a caller behind a load balancer: the virtual brokers, and the one that this broker is part of.
     fn virtual_coordinators(self) -> Option<(Coordinators, BrokerId)> {
         let placement = self.balanced?.placement(&self.caller().listener);
@@ -93,6 +100,23 @@ impl<'a> GroupService<'a> {
         group: GroupId,
     ) -> Result<(BrokerId, &HostPort), GroupError> {
         let broker = among.of(&self.resolver.group(AclOperation::Describe, group)?)?;
+        self.endpoint_of(broker)
+    }
+
+    /// The coordinator of a transactional id, with its endpoint for the caller's listener.
+    pub fn find_transaction_coordinator<'c>(
+        self,
+        among: &'c Coordinators,
+        id: &str,
+    ) -> Result<(BrokerId, &'c HostPort), ServiceErrorKind> {
+        self.access().require(AclOperation::Describe, ResourceType::TransactionalId, id)?;
+        among
+            .of_key(id)
+            .and_then(|broker| self.endpoint_of(broker))
+            .map_err(ServiceErrorKind::Group)
+    }
+
+    fn endpoint_of(self, broker: &BrokerInfo) -> Result<(BrokerId, &HostPort), GroupError> {
         // Kafka's response when the coordinator lacks the client's listener.
         let address =
             broker.profile.endpoint(&self.caller().listener).ok_or(GroupError::NotAvailable)?;

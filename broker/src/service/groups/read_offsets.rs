@@ -27,6 +27,8 @@ pub struct GroupOffsetsRequest {
     pub member: Option<ConsumerEpoch>,
     /// The partitions; `None`: all that have an offset, of the topics that the caller may describe.
     pub topics: Option<Vec<PartitionsOf<String, ()>>>,
+    /// Whether an offset that an open transaction may replace is withheld (KIP-447).
+    pub requires_stable: bool,
 }
 
 /// The offsets of one topic.
@@ -38,6 +40,8 @@ pub struct TopicOffsets {
     pub partitions: Vec<(i32, Option<CommittedOffset>)>,
     /// The caller may not describe the topic, and sees no offset.
     pub is_denied: bool,
+    /// The partitions whose offsets are withheld, ascending.
+    pub unstable: Vec<i32>,
 }
 
 /// The offsets of one group, or its error.
@@ -63,12 +67,14 @@ impl GroupService<'_> {
         let mut memory = self.reserve(requested_bytes(&requested, sizes));
         let deadline = Instant::now() + LOAD_WAIT;
         let mut results = Vec::with_capacity(requested.len());
-        for GroupOffsetsRequest { group: named, member, topics } in requested {
+        for GroupOffsetsRequest { group: named, member, topics, requires_stable } in requested {
             let fetched = match (self.readable_group(named.clone(), member).await, &mut memory) {
                 (Ok(group), Some(memory)) => {
                     // A short request may name many groups, and each may have many offsets.
                     let before = memory.bytes();
-                    let fetched = self.read_offsets(&group, topics, memory, deadline).await;
+                    let fetched = self
+                        .read_offsets((&group, requires_stable), topics, memory, deadline)
+                        .await;
                     let fetched =
                         fetched.and_then(|fetched| with_memory(fetched, sizes, memory, before));
                     if fetched.is_err() {
@@ -101,7 +107,7 @@ impl GroupService<'_> {
     /// Reads the requested offsets of a group, and adds them to `memory`.
     async fn read_offsets(
         self,
-        group: &GroupId,
+        (group, requires_stable): (&GroupId, bool),
         requested: Option<Vec<PartitionsOf<String, ()>>>,
         memory: &mut Reservation,
         deadline: Instant,
@@ -115,21 +121,36 @@ impl GroupService<'_> {
         let has_unknown = ids.contains(&Err(Kind::UnknownTopic));
         let known = requested.as_ref().filter(|_| !has_unknown);
         let partitions = known.map(|requested| known_partitions(requested, &ids));
-        let offsets =
-            match self.coordinator.fetch_offsets(group, partitions, memory, deadline).await {
-                Ok(offsets) => offsets,
-                Err(error) => {
-                    return Err(GroupOffsetsFailure {
-                        error,
-                        requested: requested.unwrap_or_default(),
-                    });
-                }
+        let read = async {
+            // First: a transaction that commits between the two reads must not leave the old offset as stable.
+            let pending = match requires_stable {
+                true => self.coordinator.pending_offsets(group, deadline).await?,
+                false => Vec::new(),
             };
+            Ok((
+                pending,
+                self.coordinator.fetch_offsets(group, partitions, memory, deadline).await?,
+            ))
+        };
+        let (pending, offsets) = match read.await {
+            Ok(read) => read,
+            Err(error) => {
+                return Err(GroupOffsetsFailure {
+                    error,
+                    requested: requested.unwrap_or_default(),
+                });
+            }
+        };
         let loading =
             |requested| Err(GroupOffsetsFailure { error: GroupError::Loading, requested });
-        let is_behind = || offsets.keys().any(|id| self.resolver.is_behind(id.topic));
+        let is_behind =
+            || offsets.keys().chain(&pending).any(|id| self.resolver.is_behind(id.topic));
         let Some(requested) = requested else {
-            return if is_behind() { loading(Vec::new()) } else { Ok(self.by_topic(offsets)) };
+            return if is_behind() {
+                loading(Vec::new())
+            } else {
+                Ok(self.by_topic(offsets, &pending))
+            };
         };
         if has_unknown && is_behind() {
             return loading(requested);
@@ -139,12 +160,18 @@ impl GroupService<'_> {
                 offsets.get(&PartitionId { topic: id.ok()?, index: PartitionIndex(index) }).cloned()
             };
             let partitions = named.indexes().map(|index| (index, find(index))).collect();
-            TopicOffsets { topic: named.topic, partitions, is_denied: id == Err(Kind::TopicDenied) }
+            let is_denied = id == Err(Kind::TopicDenied);
+            let unstable = id.map_or(Vec::new(), |topic| indexes_in(&pending, topic));
+            TopicOffsets { topic: named.topic, partitions, is_denied, unstable }
         });
         Ok(fetched.collect())
     }
 
-    fn by_topic(self, offsets: BTreeMap<PartitionId, CommittedOffset>) -> Vec<TopicOffsets> {
+    fn by_topic(
+        self,
+        offsets: BTreeMap<PartitionId, CommittedOffset>,
+        pending: &[PartitionId],
+    ) -> Vec<TopicOffsets> {
         let mut by_topic: BTreeMap<TopicId, Vec<(i32, Option<CommittedOffset>)>> = BTreeMap::new();
         for (id, offset) in offsets {
             by_topic.entry(id.topic).or_default().push((id.index.0, Some(offset)));
@@ -155,10 +182,17 @@ impl GroupService<'_> {
                 topic: topic.name.as_str().to_owned(),
                 partitions,
                 is_denied: false,
+                unstable: indexes_in(pending, id),
             })
         };
         by_topic.into_iter().filter_map(fetched).collect()
     }
+}
+
+/// The indexes of one topic among ascending partitions.
+fn indexes_in(partitions: &[PartitionId], topic: TopicId) -> Vec<i32> {
+    let from = partitions.iter().skip(partitions.partition_point(|id| id.topic < topic));
+    from.take_while(|id| id.topic == topic).map(|id| id.index.0).collect()
 }
 
 /// The requested partitions of the topics that have an id.

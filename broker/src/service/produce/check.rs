@@ -2,9 +2,10 @@
 
 use bytes::Bytes;
 use ottla_control_api::topic_configs::{TopicSettings, WriteClass};
+use ottla_format::command::{BatchTransaction, IdFingerprint};
 use ottla_model::{PartitionId, ResourceType, TimestampMs, TimestampType};
 use ottla_storage::write::AppendBatch;
-use ottla_wire::batch::Compression;
+use ottla_wire::batch::{Compression, parse_head};
 use ottla_wire::batch_error::BatchError;
 use ottla_wire::verify::{ReceivedBatch, RecordRules, TimestampLimits};
 use tokio::time::Instant;
@@ -17,7 +18,7 @@ use crate::routing::route::LeaderHint;
 use crate::service::access::AnyTopicMemo;
 use crate::service::repeated::RepeatedPartitions;
 use crate::service::resolver::{AclOperation, is_internal, partition_of};
-use crate::service::{Access, Caller, PartitionsOf, Service, TopicKey};
+use crate::service::{Caller, PartitionsOf, Service, TopicKey};
 use crate::service_error::{NamedBy, ServiceError, ServiceErrorKind as Kind};
 
 /// Why a batch is not stored.
@@ -66,6 +67,7 @@ struct ReceivedPartition {
     settings: TopicSettings,
     class: WriteClass,
     batch: ReceivedBatch,
+    transaction: Option<BatchTransaction>,
 }
 
 /// The partitions of a topic whose batch headers were checked.
@@ -79,22 +81,26 @@ pub(super) struct BatchTerms<'a> {
     /// The partitions that are refused because they have moved.
     pub departures: Option<&'a Departures>,
     /// The result of [`check_transaction`].
-    pub transaction: Result<(), Kind>,
+    pub transaction: Result<Option<BatchTransaction>, Kind>,
 }
 
-/// Checks the right on the transactional id of a request with a transactional batch. Its denial fails all batches.
-pub(super) fn check_transaction(
-    access: Access<'_>,
+/// The transaction of a request with a transactional id and a transactional batch. An error fails all batches.
+pub(super) async fn check_transaction(
+    service: &Service,
+    caller: &Caller,
     topics: &[PartitionsOf<TopicKey<'_>, Bytes>],
-    transactional_id: Option<&str>,
-) -> Result<(), Kind> {
-    let Some(id) = transactional_id else { return Ok(()) };
-    let is_transactional = |(_, bytes): &(i32, Bytes)| {
-        ReceivedBatch::read(bytes.clone()).is_ok_and(|batch| batch.is_transactional())
-    };
-    match topics.iter().flat_map(|topic| &topic.partitions).any(is_transactional) {
-        true => access.require(AclOperation::Write, ResourceType::TransactionalId, id),
-        false => Ok(()),
+    (transactional_id, adds_partition): (Option<&str>, bool),
+) -> Result<Option<BatchTransaction>, Kind> {
+    let is_transactional =
+        |(_, bytes): &(i32, Bytes)| parse_head(bytes).is_ok_and(|header| header.is_transactional());
+    let has_any = || topics.iter().flat_map(|topic| &topic.partitions).any(is_transactional);
+    let Some(id) = transactional_id.filter(|_| has_any()) else { return Ok(None) };
+    service.access(caller).require(AclOperation::Write, ResourceType::TransactionalId, id)?;
+    // Below the level, the commit would be refused with all other batches in it.
+    match service.check_transactions_enabled().await {
+        Ok(()) => Ok(Some(BatchTransaction { id: IdFingerprint::of(id), adds_partition })),
+        Err(Kind::TransactionUnavailable) => Err(Kind::NotStored),
+        Err(kind) => Err(kind),
     }
 }
 
@@ -144,12 +150,19 @@ pub(super) async fn check_batches(
 
     let checked_topic = |(named_by, partitions): ReceivedTopic| {
         let partitions = partitions.into_iter().map(|(index, received)| {
-            let checked =
-                received.and_then(|ReceivedPartition { partition, settings, class, .. }| {
+            let checked = received.and_then(
+                |ReceivedPartition { partition, settings, class, transaction, .. }| {
                     // One result for each received batch, in the same order.
                     let batch = results.next().unwrap_or(Err(BatchError::Empty))?;
-                    Ok(AppendBatch { partition, batch, linger: settings.linger, class })
-                });
+                    Ok(AppendBatch {
+                        partition,
+                        batch,
+                        linger: settings.linger,
+                        class,
+                        transaction,
+                    })
+                },
+            );
             (index, checked)
         });
         PartitionsOf::new(named_by, partitions)
@@ -198,7 +211,7 @@ fn check_headers(
     let repeated =
         RepeatedPartitions::of(topics.iter().map(|named| (named.topic, named.indexes())));
     let received_topic = |(topic_at, named): (usize, PartitionsOf<TopicKey<'_>, Bytes>)| {
-        let resolve = |()| resolver.topic(AclOperation::Write, named.topic);
+        let resolve = |_| resolver.topic(AclOperation::Write, named.topic);
         let topic = match transaction.and_then(resolve) {
             Ok(topic) if is_internal(&topic) => Err(Kind::InvalidTopic),
             topic => topic.map(|topic| (service.context.cluster.of_topic(&topic), topic)),
@@ -220,8 +233,13 @@ fn check_headers(
                 return Err(BatchRejection { leader, ..Kind::WrongBroker.into() });
             }
             let batch = check_header(settings, allows_zstd, bytes)?;
+            let transaction = match batch.is_transactional() {
+                // As in Kafka, no right covers a missing transactional id.
+                true => Some(transaction?.ok_or(Kind::TransactionalIdDenied)?),
+                false => None,
+            };
             let class = inline.class_of(topic.name.as_str(), settings);
-            Ok(ReceivedPartition { partition, settings: *settings, class, batch })
+            Ok(ReceivedPartition { partition, settings: *settings, class, batch, transaction })
         };
         let partitions = named.partitions.into_iter();
         let partitions = partitions.map(|(index, bytes)| (index, receive(index, bytes)));
@@ -242,10 +260,6 @@ fn check_header(
         return Err(ServiceError::new(Kind::BatchTooLarge, message).into());
     }
     let batch = ReceivedBatch::read(bytes)?;
-    if batch.is_transactional() {
-        let message = "transactions are not supported";
-        return Err(ServiceError::fixed(Kind::InvalidTransaction, message).into());
-    }
     if !allows_zstd && batch.codec() == Compression::Zstd {
         let message = "zstd needs Produce version 7";
         return Err(ServiceError::fixed(Kind::UnsupportedCompression, message).into());

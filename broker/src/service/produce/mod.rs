@@ -39,6 +39,8 @@ pub struct ProduceParams<'a> {
     pub acks: i16,
     /// The transactional id that the caller names.
     pub transactional_id: Option<&'a str>,
+    /// Whether a transactional batch adds its partition to the transaction (KIP-890).
+    pub adds_partitions: bool,
     /// The refusals that move the caller to another broker. Other batches of moved partitions are stored.
     pub follows: FollowedRefusals,
     /// The time after which an undecided batch is reported as timed out. It counts with `acks` −1 only.
@@ -123,8 +125,8 @@ impl Service {
     ) -> PendingProduce {
         let ProduceParams { topics, acks, allows_zstd, follows, .. } = params;
         let departures = check::followed_departures(self, caller, &topics, follows);
-        let transaction =
-            check::check_transaction(self.access(caller), &topics, params.transactional_id);
+        let named = (params.transactional_id, params.adds_partitions);
+        let transaction = check::check_transaction(self, caller, &topics, named).await;
         let terms =
             check::BatchTerms { acks, allows_zstd, departures: departures.as_ref(), transaction };
         let mut checked = check::check_batches(self, caller, topics, terms).await;
@@ -287,7 +289,16 @@ mod tests {
         let scratch = &mut Scratch::default();
         let batch = received.verify(&RecordRules::NONE, OutputLimits::SMALL, scratch).unwrap();
         let partition = PartitionId { topic: TopicId(1), index: PartitionIndex(0) };
-        (frame, AppendBatch { partition, batch, linger: None, class: WriteClass::Standard })
+        (
+            frame,
+            AppendBatch {
+                partition,
+                batch,
+                linger: None,
+                class: WriteClass::Standard,
+                transaction: None,
+            },
+        )
     }
 
     #[test]

@@ -6,11 +6,11 @@ use std::sync::Arc;
 
 use ottla_control_api::view::TopicInfo;
 use ottla_control_api::{ProducerStatus, retry};
+use ottla_model::Offset;
 use ottla_model::{TopicId, TopicName};
 use tokio::time::Instant;
 
 use super::create::create_automatically;
-use crate::context::Context;
 use crate::limits;
 use crate::service::access::AnyTopicMemo;
 use crate::service::resolver::Resolver;
@@ -107,7 +107,7 @@ impl Service {
         &self,
         caller: &Caller,
         requested: Vec<PartitionsOf<&str, ()>>,
-    ) -> Vec<Vec<Result<Vec<ProducerStatus>, ServiceError>>> {
+    ) -> Vec<Vec<Result<Vec<DescribedProducer>, ServiceError>>> {
         let (resolver, deadline) =
             (self.resolver(caller), Instant::now() + limits::REQUEST_WAIT_MAX);
         resolver.catch_up(resolver.lacks_partitions(AclOperation::Read, &requested)).await;
@@ -118,7 +118,7 @@ impl Service {
             let mut of_topic = Vec::with_capacity(named.partitions.len());
             for (index, ()) in named.partitions {
                 let described = match &topic {
-                    Ok(topic) => producers(&self.context, topic, index, left, deadline).await,
+                    Ok(topic) => producers(self, topic, index, left, deadline).await,
                     Err(error) => Err(error.clone()),
                 };
                 left -= described.as_ref().map_or(0, Vec::len);
@@ -180,13 +180,18 @@ fn missing_name(resolver: Resolver<'_>, name: &str, may_create: bool) -> Result<
     TopicName::new(name).map_err(|_| Kind::InvalidTopic)
 }
 
+/// A producer in a partition, with the first offset of its open transaction there.
+pub type DescribedProducer = (ProducerStatus, Option<Offset>);
+
+/// The newest producers of a partition, and those with an open transaction.
 async fn producers(
-    context: &Context,
+    service: &Service,
     topic: &TopicInfo,
     index: i32,
     max: usize,
     deadline: Instant,
-) -> Result<Vec<ProducerStatus>, ServiceError> {
+) -> Result<Vec<DescribedProducer>, ServiceError> {
+    let context = &*service.context;
     let partition = partition_of(topic, index)?;
     if is_internal(topic) {
         return Ok(Vec::new());
@@ -194,5 +199,31 @@ async fn producers(
     let ask = || context.control.partition_producers(partition, max);
     let found = retry(&context.random, Some(deadline), ask).await;
     let found = found.map_err(|error| Kind::of_query(&error))?;
-    found.ok_or_else(|| Kind::UnknownTopic.into())
+    let mut found = found.ok_or(Kind::UnknownTopic)?;
+    let open = service.open_ranges(partition, deadline).await.map_err(|_| Kind::WrongBroker)?;
+    let open: BTreeMap<_, _> =
+        open.iter().map(|range| (range.transaction.producer.id, range.first)).collect();
+    // Operators look for the open ones, which may be older than all that fit.
+    let oldest = found.last().filter(|_| found.len() == max).map(|oldest| oldest.id);
+    let older: Vec<_> = oldest
+        .iter()
+        .flat_map(|id| open.range(..id))
+        .map(|(id, _)| (partition, *id))
+        .take(max)
+        .collect();
+    if !older.is_empty() {
+        let ask = || context.control.find_producers(older.clone());
+        let older = retry(&context.random, Some(deadline), ask)
+            .await
+            .map_err(|error| Kind::of_query(&error))?;
+        found.extend(older.into_iter().rev().flatten());
+        let mut surplus = found.len() - max;
+        found.retain(|one| {
+            let is_kept = surplus == 0 || open.contains_key(&one.id);
+            surplus -= usize::from(!is_kept);
+            is_kept
+        });
+        found.truncate(max);
+    }
+    Ok(found.into_iter().map(|one| (one, open.get(&one.id).copied())).collect())
 }

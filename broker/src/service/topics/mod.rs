@@ -12,7 +12,7 @@ mod grow;
 pub(crate) use create::random_id;
 pub use create::{CreatedTopic, NewTopic};
 pub use delete::TopicDeletion;
-pub use describe::TopicSizes;
+pub use describe::{DescribedProducer, TopicSizes};
 pub use grow::NewPartitions;
 
 use std::collections::BTreeMap;

@@ -9,7 +9,7 @@ use ottla_model::AclOperation::{
     All, Alter, AlterConfigs, Create, Delete, Describe, DescribeConfigs, IdempotentWrite, Read,
     Write,
 };
-use ottla_model::{AclBinding, AclOperation};
+use ottla_model::{AclBinding, AclOperation, ResourceType};
 use ottla_wire::apis::{APIS, Api};
 use uuid::Uuid;
 
@@ -63,7 +63,9 @@ impl RightsProbe {
         let mut sufficient = vec![needs.iter().map(|(right, _)| right.clone()).collect()];
         let instead = row.instead.filter(|_| is_row);
         sufficient.extend(instead.map(|(operation, kind)| vec![allow(kind, "*", operation)]));
-        for version in api.served.min..=api.served.max {
+        // Later versions are for nodes.
+        let max = if api.key == ApiKey::AddPartitionsToTxn { 3 } else { api.served.max };
+        for version in api.served.min..=max {
             let case = format!("{} v{version}", api.name);
             let present = Subject { name: PRESENT, id: guarded.topic(PRESENT).await, version };
             let missing = Subject { name: MISSING, id: Uuid::from_u128(77), version };
@@ -96,10 +98,11 @@ impl RightsProbe {
 /// All rights but this one, and but those that replace it.
 fn all_but(right: &AclBinding) -> Vec<AclBinding> {
     let mut acls = vec![on_topic("*", All), on_group("*", All), on_cluster(All)];
+    acls.push(allow(ResourceType::TransactionalId, "*", All));
     acls.push(denied(right.clone()));
     match right.operation {
         Create | Delete => acls.push(denied(on_cluster(right.operation))),
-        Describe => acls.push(denied(on_cluster(AclOperation::ClusterAction))),
+        Describe | Alter => acls.push(denied(on_cluster(AclOperation::ClusterAction))),
         IdempotentWrite => acls.push(denied(on_topic("*", Write))),
         _ => {}
     }
@@ -154,6 +157,41 @@ async fn check_records(probe: &mut RightsProbe) {
     probe.check(&[topic(Read)], fill).await;
     let fill = |r: &mut InitProducerIdRequest, _| r.transactional_id = None;
     probe.check(&[cluster(IdempotentWrite)], fill).await;
+}
+
+async fn check_transactions(probe: &mut RightsProbe) {
+    let id =
+        |operation| (allow(ResourceType::TransactionalId, PRESENT, operation), TRANSACTION_DENIED);
+    let fill = |r: &mut AddPartitionsToTxnRequest, s: Subject| {
+        r.v3_and_below_transactional_id = text(s.name);
+        let named = add(&mut r.v3_and_below_topics);
+        (named.name, named.partitions) = (text(s.name), vec![0]);
+    };
+    probe.check(&[id(Write), topic(Write)], fill).await;
+    probe.guarded.set(&all_but(&on_cluster(AclOperation::ClusterAction)));
+    let of_node = probe.guarded.client.call(4, &AddPartitionsToTxnRequest::default()).await;
+    assert_eq!(of_node.error_code, CLUSTER_DENIED);
+    let fill = |r: &mut AddOffsetsToTxnRequest, s: Subject| {
+        (r.transactional_id, r.group_id) = (text(s.name), text(s.name));
+    };
+    probe.check(&[id(Write), group(Read)], fill).await;
+    probe.check(&[id(Write)], |r: &mut EndTxnRequest, s| r.transactional_id = text(s.name)).await;
+    let fill = |r: &mut TxnOffsetCommitRequest, s: Subject| {
+        (r.transactional_id, r.group_id) = (text(s.name), text(s.name));
+        let named = add(&mut r.topics);
+        named.name = text(s.name);
+        add(&mut named.partitions);
+    };
+    probe.check(&[id(Write), group(Read), topic(Read)], fill).await;
+    let fill = |r: &mut WriteTxnMarkersRequest, s: Subject| {
+        let named = add(&mut add(&mut r.markers).topics);
+        (named.name, named.partition_indexes) = (text(s.name), vec![0]);
+    };
+    probe.check(&[cluster(Alter)], fill).await;
+    let fill =
+        |r: &mut DescribeTransactionsRequest, s: Subject| r.transactional_ids.push(text(s.name));
+    probe.check(&[id(Describe)], fill).await;
+    probe.check(&[], |_: &mut ListTransactionsRequest, _| {}).await;
 }
 
 async fn check_topics(probe: &mut RightsProbe) {
@@ -327,6 +365,7 @@ async fn every_api_needs_its_rights_and_tells_nothing_without_them() {
     check_members(&mut probe).await;
     check_offsets(&mut probe).await;
     check_records(&mut probe).await;
+    check_transactions(&mut probe).await;
     check_configs(&mut probe).await;
     check_cluster(&mut probe).await;
     check_security(&mut probe).await;

@@ -15,6 +15,7 @@ pub(super) async fn commit_as_admin(guarded: &GuardedWorld, group: &str, topic: 
         instance_id: None,
         generation: -1,
         supports_group_id_not_found: true,
+        transaction: None,
     };
     let offset = CommittedOffset { offset: Offset(5), leader_epoch: -1, metadata: "".into() };
     let offsets = vec![PartitionsOf::new(topic.to_owned(), [(0, offset)])];

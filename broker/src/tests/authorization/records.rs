@@ -50,8 +50,8 @@ async fn a_transactional_batch_needs_its_id_and_a_replica_the_right_of_a_node() 
 
     let further = [allow(ResourceType::TransactionalId, "x", Write), on_cluster(ClusterAction)];
     guarded.set(&[rights, further].concat());
-    let unsupported = Kafka::InvalidTxnState.code();
-    assert_eq!(errors(&guarded.client.call(9, &request).await), [unsupported].into());
+    let unknown = Kafka::InvalidProducerIdMapping.code();
+    assert_eq!(errors(&guarded.client.call(9, &request).await), [unknown].into());
     guarded.client.send(12, &replica).await;
     assert!(guarded.client.sees_the_end().await);
 }

@@ -109,7 +109,7 @@ async fn merge(control: &MemoryControl, store: &Arc<dyn Store>) {
         memory: MemoryScale::FULL,
         metrics: Metrics::new(),
     });
-    let merged = merger.merge(&plan, &mut lease).await.unwrap();
+    let merged = merger.merge(&plan.clone().into(), &mut lease).await.unwrap();
     assert_eq!((merged.inputs, merged.outputs), (OBJECTS as u64, 1));
 }
 

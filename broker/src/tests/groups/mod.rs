@@ -256,11 +256,10 @@ async fn the_coordinator_is_found_in_every_version() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_coordinator_of_a_transaction_is_refused_for_good_with_a_reason() {
+async fn the_coordinator_of_a_share_group_is_refused_with_a_reason() {
     let groups = coordinator_over(&MemoryControl::default());
-    // The only code for a transactional id after which no client asks again.
-    let refused = Kafka::TransactionalIdAuthorizationFailed.code();
-    let request = FindCoordinatorRequest::default().with_key_type(1);
+    let refused = Kafka::InvalidRequest.code();
+    let request = FindCoordinatorRequest::default().with_key_type(2);
     for version in 1..=6 {
         let request = match version {
             ..4 => request.clone().with_key(text("t")),

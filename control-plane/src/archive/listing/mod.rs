@@ -5,11 +5,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use ottla_format::archive::ARCHIVE_HEADER_BYTES;
-use ottla_model::{ArchiveLine, ClusterId, TimestampMs};
+use ottla_model::{AppliedIndex, ArchiveLine, ClusterId, TimestampMs};
 use ottla_object_io::keys::{self, ArchivedSnapshot};
 use ottla_object_io::{ListedObject, Store, StoreError};
 
-use crate::limits::{ARCHIVE_OLDER_SNAPSHOTS, ARCHIVE_SNAPSHOTS_KEPT, ARCHIVE_TAIL_BYTES_MAX};
+use crate::limits::{
+    ARCHIVE_OLDER_SNAPSHOTS, ARCHIVE_SNAPSHOTS_KEPT, ARCHIVE_TAIL_BYTES_MAX, ARCHIVE_TAIL_SCALE_MAX,
+};
 
 /// The keys of an archive.
 #[derive(Clone, Debug, Default)]
@@ -33,9 +35,9 @@ impl ListedPiece {
     }
 }
 
-/// The parts that a snapshot has, with the store's times of their writes.
+/// The parts that a snapshot has, with the store's times of their writes, and their bytes.
 #[derive(Clone, Debug, Default)]
-struct ListedParts(BTreeMap<u32, TimestampMs>);
+struct ListedParts(BTreeMap<u32, TimestampMs>, u64);
 
 impl ListedParts {
     /// The time of the last write.
@@ -51,12 +53,17 @@ pub struct LogTail {
     pub pieces: u64,
     /// Their bytes.
     pub bytes: u64,
+    /// The bytes of that snapshot.
+    pub snapshot_bytes: u64,
 }
 
 impl LogTail {
-    /// Whether a restore should find a newer snapshot: the tail has `pieces_max` pieces, or many bytes.
+    /// Whether a restore should find a newer snapshot: the tail has `pieces_max` pieces, or many bytes. Both bounds
+    /// grow with the snapshot, so that the cost of the archive follows the rate of change.
     pub fn is_long(&self, pieces_max: u64) -> bool {
-        self.pieces >= pieces_max || self.bytes >= ARCHIVE_TAIL_BYTES_MAX
+        let scale = (self.snapshot_bytes / ARCHIVE_TAIL_BYTES_MAX).clamp(1, ARCHIVE_TAIL_SCALE_MAX);
+        self.pieces / scale >= pieces_max
+            || self.bytes >= ARCHIVE_TAIL_BYTES_MAX.max(self.snapshot_bytes)
     }
 }
 
@@ -85,6 +92,7 @@ impl ArchiveListing {
             };
             let listed = listing.snapshots.entry(snapshot).or_default();
             listed.0.insert(part, TimestampMs(object.modified_ms));
+            listed.1 = listed.1.saturating_add(object.size);
         }
         listing
     }
@@ -177,7 +185,31 @@ impl ArchiveListing {
     pub fn tail_from(&self, line: ArchiveLine, next: u64) -> LogTail {
         let firsts = self.pieces_from(line, next);
         let pieces = firsts.iter().filter_map(|first| self.pieces.get(&(line, *first)));
-        LogTail { pieces: firsts.len() as u64, bytes: pieces.map(|piece| piece.bytes).sum() }
+        let snapshot_bytes =
+            self.snapshots(line).next().map_or(0, |newest| self.snapshots[newest].1);
+        LogTail {
+            pieces: firsts.len() as u64,
+            bytes: pieces.map(|piece| piece.bytes).sum(),
+            snapshot_bytes,
+        }
+    }
+
+    /// The earliest entry or state in the archive; 0 while an older line has more than the pieces that end it.
+    pub fn start(&self, line: ArchiveLine) -> AppliedIndex {
+        let pieces = self.pieces.iter().filter(|((of, first), piece)| {
+            !piece.is_end() && (*of == line || self.last_piece(*of) != Some(*first))
+        });
+        let states = self.snapshots.keys().map(|snapshot| (snapshot.line, snapshot.applied.0));
+        let earliest = pieces.map(|(key, _)| *key).chain(states).min();
+        AppliedIndex(earliest.filter(|(of, _)| *of == line).map_or(0, |(_, index)| index))
+    }
+
+    /// When the newest snapshot of a line was written, or else the first piece, by the store's clock.
+    pub fn renewed(&self, line: ArchiveLine) -> Option<TimestampMs> {
+        self.snapshots(line)
+            .next()
+            .and_then(|newest| self.written_at(newest))
+            .or_else(|| self.begin())
     }
 
     /// The keys that no restore needs, once the controllers of `line` lead the cluster. For the time `kept`
@@ -197,6 +229,16 @@ impl ArchiveListing {
         parts
             .chain(pieces.map(|(((of, first), _), _)| keys::archived_log(cluster, *of, *first)))
             .collect()
+    }
+
+    /// The snapshots before the newest complete one that are older than it by at least `kept`.
+    pub fn expired_snapshots(&self, kept: Duration) -> impl Iterator<Item = &ArchivedSnapshot> {
+        let newest = self.complete().next_back();
+        let written = newest.and_then(|newest| self.written_at(newest));
+        let since = written.map(|time| TimestampMs(time.0.saturating_sub(as_ms(kept))));
+        self.snapshots
+            .keys()
+            .filter(move |old| Some(*old) < newest && self.written_at(old) <= since)
     }
 
     /// The keys of the parts that a snapshot has.

@@ -41,7 +41,7 @@ fn a_restore_reads_the_piece_with_the_next_entry_and_all_later_ones() {
     assert_eq!(listing.pieces_from(line, 0), [0, 10, 20]);
     assert_eq!(listing.pieces_from(line, 13), [10, 20]);
     assert_eq!(listing.pieces_from(line, 20), [20]);
-    assert_eq!(listing.tail(line), LogTail { pieces: 2, bytes: 20 });
+    assert_eq!(listing.tail(line), LogTail { pieces: 2, bytes: 20, snapshot_bytes: 20 });
     assert_eq!(listing.last_piece(line), Some(20));
 }
 
@@ -188,4 +188,32 @@ fn of_many_snapshots_in_the_time_that_is_kept_only_some_stay() {
     assert!(left.windows(2).all(|pair| pair[0] - pair[1] <= 110), "{left:?}");
     // The archive is younger than the time.
     assert_eq!(snapshots_left(1_000_000), [9_999, 9_989, 9]);
+}
+
+#[test]
+fn the_start_of_an_archive_waits_for_older_lines() {
+    let start = |pieces, snapshots| listing(pieces, snapshots).start(ArchiveLine(1)).0;
+    assert_eq!(start(&[(0, 20), (1, 110)], &[(1, 115, 2)]), 110);
+    assert_eq!(start(&[(0, 20), (1, 110)], &[(1, 99, 1), (1, 115, 2)]), 99);
+    assert_eq!(start(&[(0, 10), (0, 20), (1, 110)], &[(1, 115, 2)]), 0);
+    assert_eq!(start(&[(0, 20), (1, 110)], &[(0, 12, 2), (1, 115, 2)]), 0);
+}
+
+#[test]
+fn a_large_snapshot_is_written_again_after_as_many_bytes_of_log() {
+    let snapshot_bytes = 2 * ARCHIVE_TAIL_BYTES_MAX;
+    let tail = LogTail { pieces: 100, bytes: ARCHIVE_TAIL_BYTES_MAX, snapshot_bytes };
+    assert!(!tail.is_long(100));
+    assert!(LogTail { snapshot_bytes: 1, ..tail }.is_long(1_000));
+    assert!(LogTail { bytes: snapshot_bytes, ..tail }.is_long(100));
+    assert!(LogTail { pieces: 200, ..tail }.is_long(100));
+}
+
+#[test]
+fn the_newest_whole_backup_never_expires() {
+    let backups = listing(&[], &[(0, 12, 2), (1, 99, 1), (1, 115, 2), (1, 125, 1)]);
+    let expired =
+        |kept| backups.expired_snapshots(kept).map(|old| old.applied.0).collect::<Vec<_>>();
+    assert_eq!(expired(Duration::ZERO), [12, 99]);
+    assert!(expired(Duration::from_secs(1)).is_empty());
 }

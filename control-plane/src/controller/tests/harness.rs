@@ -61,6 +61,7 @@ pub(super) fn commit(author: BrokerAuthor, seq: u64, frontier: u64) -> CommitObj
         last_offset_delta: 9,
         max_timestamp: TimestampMs(1_700_000_000_000),
         producer: None,
+        transaction: None,
     };
     let object = CommitObject {
         seq: ObjectSeq(seq),

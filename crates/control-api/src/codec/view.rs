@@ -14,6 +14,7 @@
 //!            4 Broker    broker                    5 BrokerGone     id
 //!            6 Topic     topic · assignment        7 AbsentBrokers  list of broker
 //!            8 LeaderEpoch  epoch                  9 Security       change
+//!           10 Aborted   partition · range
 //!
 //! extents    list of (base offset · last offset · max timestamp · flags u8 · bytes)
 //! bytes      0 · id · name · size · position · length    in an object
@@ -23,7 +24,7 @@
 //!
 //! Event 4 and the changes 6 to 8 are written only for values that the others cannot express. A state has such
 //! values from feature level 9 on, so brokers of earlier versions never receive them. Event 5 and change 9 go only
-//! to a reader that starts a watch of the security tables.
+//! to a reader that starts a watch of the security tables. Change 10 needs feature level 12.
 //!
 //! Neighbouring extents often share their object: a commit adds extents to many partitions from one. It
 //! is written once and shared in memory again by the reader. "Before" is counted over a whole event.
@@ -31,7 +32,9 @@
 use std::sync::Arc;
 
 use ottla_format::codec::{ByteReader, DecodeError, Result, put_varint};
-use ottla_format::wire_value::{WireValue, put_variant, unknown, wire_struct};
+use ottla_format::wire_value::{
+    WireValue, put_trailing, put_variant, read_trailing, unknown, wire_struct,
+};
 use ottla_model::LEADER_EPOCH;
 
 use crate::ExtentPage;
@@ -216,6 +219,8 @@ fn put_change(out: &mut Vec<u8>, change: &Change, codec: &mut ExtentCodec) {
         Change::AbsentBrokers(brokers) => put_variant(out, 7, brokers),
         Change::LeaderEpoch(epoch) => put_variant(out, 8, epoch),
         Change::Security(change) => put_variant(out, 9, change),
+        Change::Aborted { partition, range } => put_variant(out, 10, &(*partition, *range)),
+        Change::Compacted { partition, until } => put_variant(out, 11, &(*partition, *until)),
     }
 }
 
@@ -234,6 +239,14 @@ fn read_change(r: &mut ByteReader<'_>, codec: &mut ExtentCodec) -> Result<Change
         7 => Change::AbsentBrokers(WireValue::read(r, "absent brokers")?),
         8 => Change::LeaderEpoch(WireValue::read(r, "leader epoch")?),
         9 => Change::Security(WireValue::read(r, "security change")?),
+        10 => Change::Aborted {
+            partition: WireValue::read(r, "partition")?,
+            range: WireValue::read(r, "aborted range")?,
+        },
+        11 => Change::Compacted {
+            partition: WireValue::read(r, "partition")?,
+            until: WireValue::read(r, "offset")?,
+        },
         kind => return Err(unknown("change", kind)),
     })
 }
@@ -242,11 +255,13 @@ impl WireValue for ExtentPage {
     fn put(&self, out: &mut Vec<u8>) {
         self.bounds.put(out);
         ExtentCodec::default().put(out, &self.extents);
+        put_trailing(out, &self.aborted);
     }
 
     fn read(r: &mut ByteReader<'_>, _: &'static str) -> Result<Self> {
         let bounds = WireValue::read(r, "bounds")?;
-        Ok(Self { bounds, extents: ExtentCodec::default().read(r)? })
+        let extents = ExtentCodec::default().read(r)?;
+        Ok(Self { bounds, extents, aborted: read_trailing(r, "aborted ranges")? })
     }
 }
 

@@ -13,7 +13,7 @@ mod table;
 mod write_class;
 
 pub use defaults::TopicDefaults;
-pub use settings::{Retention, TopicSettings};
+pub use settings::{CompactionSettings, Retention, TopicCodec, TopicSettings};
 pub use table::TOPIC_CONFIGS;
 pub use write_class::WriteClass;
 

@@ -1,8 +1,9 @@
-//! The configs of a topic that the write path follows, as values.
+//! The configs of a topic that Ottla follows, as values.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use ottla_format::wire_value::wire_enum;
 use ottla_model::TimestampType;
 
 use super::{HOLD_MAX, LINGER, WRITE_CLASS, WriteClass, find};
@@ -28,7 +29,51 @@ pub struct TopicSettings {
     pub is_deletable: bool,
     /// `None` when records stay until a request deletes them.
     pub retention: Option<Retention>,
+    /// `segment.ms`
+    pub segment_ms: i64,
+    /// `segment.bytes`
+    pub segment_bytes: u64,
+    /// `compression.type`; `None`: the producer's.
+    pub codec: Option<TopicCodec>,
+    /// They apply if `cleanup.policy` includes `compact`.
+    pub compaction: CompactionSettings,
 }
+
+/// The configs of key compaction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CompactionSettings {
+    /// `min.compaction.lag.ms`
+    pub lag_min_ms: i64,
+    /// `max.compaction.lag.ms`
+    pub lag_max_ms: i64,
+    /// `min.cleanable.dirty.ratio`, in parts per million.
+    pub dirty_ppm_min: u32,
+    /// `delete.retention.ms`
+    pub delete_retention_ms: i64,
+}
+
+/// A `compression.type` other than the producer's, with its level.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TopicCodec {
+    /// `uncompressed`
+    Uncompressed,
+    /// `gzip`
+    Gzip(i32),
+    /// `snappy`
+    Snappy,
+    /// `lz4`
+    Lz4,
+    /// `zstd`
+    Zstd(i32),
+}
+
+wire_enum!(TopicCodec, "codec", {
+    0 Uncompressed,
+    1 Gzip(level),
+    2 Snappy,
+    3 Lz4,
+    4 Zstd(level),
+});
 
 /// How long records are kept. They go when either limit is passed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -78,6 +123,23 @@ impl TopicSettings {
             write_class: set(WRITE_CLASS).and_then(|name| WriteClass::parse(name.trim())),
             is_deletable,
             retention: Some(retention).filter(|_| is_limited && is_deletable),
+            segment_ms: number("segment.ms"),
+            segment_bytes: number("segment.bytes").unsigned_abs(),
+            codec: match text("compression.type") {
+                "uncompressed" => Some(TopicCodec::Uncompressed),
+                "gzip" => Some(TopicCodec::Gzip(number("compression.gzip.level") as i32)),
+                "snappy" => Some(TopicCodec::Snappy),
+                "lz4" => Some(TopicCodec::Lz4),
+                "zstd" => Some(TopicCodec::Zstd(number("compression.zstd.level") as i32)),
+                _ => None,
+            },
+            compaction: CompactionSettings {
+                lag_min_ms: number("min.compaction.lag.ms"),
+                lag_max_ms: number("max.compaction.lag.ms"),
+                dirty_ppm_min: (text("min.cleanable.dirty.ratio").parse().unwrap_or(0.5) * 1e6)
+                    as u32,
+                delete_retention_ms: number("delete.retention.ms"),
+            },
         }
     }
 }

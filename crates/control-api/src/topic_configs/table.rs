@@ -42,10 +42,10 @@ pub const TOPIC_CONFIGS: &[TopicConfig] = &[
         "cleanup.policy",
         ConfigType::ListOf(&["delete", "compact"]),
         "delete",
-        "\"delete\" removes old records. A topic with \"compact\" accepts only records with a key; \
-         key compaction does not run yet.",
+        "\"delete\" removes old records. \"compact\" keeps the last record of each key, and accepts only \
+         records with a key.",
     ),
-    kept(
+    honoured(
         "compression.gzip.level",
         ConfigType::Integer { min: -1, max: 9 },
         "-1",
@@ -55,21 +55,26 @@ pub const TOPIC_CONFIGS: &[TopicConfig] = &[
         "compression.lz4.level",
         ConfigType::Integer { min: 1, max: 17 },
         "9",
-        "Level when compression.type is lz4.",
+        "Ottla's lz4 has one level.",
     ),
-    kept(
+    honoured(
         "compression.type",
         ConfigType::OneOf(&["producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"]),
         "producer",
-        "Batches are stored as sent, whatever the value: the broker never recompresses.",
+        "The codec that merges give to batches. Until then they are stored as sent.",
     ),
-    kept(
+    honoured(
         "compression.zstd.level",
         ConfigType::Integer { min: -131_072, max: 22 },
         "3",
         "Level when compression.type is zstd.",
     ),
-    kept("delete.retention.ms", from(0), "86400000", "How long key compaction keeps tombstones."),
+    honoured(
+        "delete.retention.ms",
+        from(0),
+        "86400000",
+        "How long key compaction keeps tombstones.",
+    ),
     kept("diskless.enable", ConfigType::OneOf(&["true"]), "true", "Every topic is diskless."),
     kept("file.delete.delay.ms", from(0), "60000", "Applies to Kafka's segment files."),
     kept("flush.messages", from(1), LONG_MAX, "Every acknowledged record is durable."),
@@ -89,7 +94,7 @@ pub const TOPIC_CONFIGS: &[TopicConfig] = &[
     ),
     kept("local.retention.bytes", from(-2), "-2", "Applies to Kafka's tiered storage."),
     kept("local.retention.ms", from(-2), "-2", "Applies to Kafka's tiered storage."),
-    kept(
+    honoured(
         "max.compaction.lag.ms",
         from(1),
         LONG_MAX,
@@ -122,13 +127,13 @@ pub const TOPIC_CONFIGS: &[TopicConfig] = &[
         "The source of a record's timestamp: the producer's clock, or the cluster's clock at \
          commit.",
     ),
-    kept(
+    honoured(
         "min.cleanable.dirty.ratio",
         ConfigType::Ratio,
         "0.5",
         "How much of a partition must be uncompacted before it is compacted.",
     ),
-    kept(
+    honoured(
         "min.compaction.lag.ms",
         from(0),
         "0",
@@ -203,10 +208,21 @@ pub const TOPIC_CONFIGS: &[TopicConfig] = &[
          limit.",
     ),
     honoured("retention.ms", from(-1), "604800000", "How long records are kept; -1: forever."),
-    kept("segment.bytes", int_from(1024 * 1024), "1073741824", "Applies to Kafka's segment files."),
+    honoured(
+        "segment.bytes",
+        int_from(1024 * 1024),
+        "1073741824",
+        "New records of this size start key compaction before segment.ms.",
+    ),
     kept("segment.index.bytes", int_from(4), "10485760", "Applies to Kafka's segment files."),
     kept("segment.jitter.ms", from(0), "0", "Applies to Kafka's segment files."),
-    kept("segment.ms", from(1), "604800000", "Applies to Kafka's segment files."),
+    honoured(
+        "segment.ms",
+        from(1),
+        "604800000",
+        "How long a merge may keep a record beyond retention.ms, by joining it with newer ones. Also \
+         the age of new records at which key compaction starts.",
+    ),
     kept(
         "unclean.leader.election.enable",
         ConfigType::Boolean,

@@ -62,8 +62,18 @@ impl V1State {
         let condemned = ObjectStatus::Condemned { at: self.counters.time };
         let status = if references > 0 { ObjectStatus::Live } else { condemned };
         let size = upload.size;
-        self.objects
-            .insert(id, ObjectEntry { name, size, live_bytes, references, status, level: 0 });
+        self.objects.insert(
+            id,
+            ObjectEntry {
+                name,
+                size,
+                live_bytes,
+                references,
+                status,
+                level: 0,
+                dead_since: ObjectEntry::UNTRACKED,
+            },
+        );
         Ok(())
     }
 

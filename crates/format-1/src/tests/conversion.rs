@@ -28,7 +28,7 @@ fn no_record_expires_and_no_config_loses_its_value() {
         let added: Vec<&str> = added.map(|(name, _)| name.as_str()).collect();
         let (groups, longest) = ("ottla.retention.hold.groups", "ottla.retention.hold.max.ms");
         let expected = match topic.name.as_str() {
-            "keyed" => vec![],
+            "keyed" => vec!["min.compaction.lag.ms"],
             "brief" => vec![groups, longest],
             "small" => vec![groups, longest, "retention.ms"],
             _ => vec!["retention.ms"],

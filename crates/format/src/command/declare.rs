@@ -127,7 +127,7 @@ macro_rules! commands {
 /// Defines the struct of a command, whose bytes and limits are those of its fields.
 macro_rules! command_struct {
     ($type:ident { $($(#[$doc:meta])* $field:ident: $field_type:ty,)* }) => {
-        #[doc = concat!("See [`CommandBody::", stringify!($type), "`].")]
+        #[doc = concat!("See [`CommandBody::", stringify!($type), "`](super::CommandBody::", stringify!($type), ").")]
         #[derive(Clone, Debug, PartialEq)]
         pub struct $type {
             $($(#[$doc])* pub $field: $field_type,)*
@@ -135,7 +135,7 @@ macro_rules! command_struct {
 
         impl CommandField for $type {
             fn version(&self) -> u8 {
-                1u8 $(.max(self.$field.version()))*
+                1u8 $(.max(CommandField::version(&self.$field)))*
             }
 
             fn encode(&self, out: &mut Vec<u8>) {

@@ -1,9 +1,9 @@
 //! The trait of everything that a command consists of, and the fields that many commands share.
 
 use ottla_model::{
-    Attempt, BrokerAuthor, BrokerEpoch, BrokerId, FeatureLevel, GroupId, JobId, LeaderEpoch,
-    LeaseEpoch, ObjectSeq, Offset, PartitionId, PartitionIndex, ProducerEpoch, ProducerId,
-    TimestampMs, TopicId,
+    AppliedIndex, Attempt, BrokerAuthor, BrokerEpoch, BrokerId, FeatureLevel, GroupId, JobId,
+    JobOutput, LeaderEpoch, LeaseEpoch, ObjectSeq, Offset, PartitionId, PartitionIndex,
+    ProducerEpoch, ProducerId, ProducerIdAndEpoch, TimestampMs, TopicId,
 };
 
 use super::texts::{TextCheck, check_text};
@@ -62,11 +62,13 @@ number_fields! {
     i64: "number",
     u32: "number",
     u64: "number",
+    AppliedIndex: "log index",
     Attempt: "attempt",
     BrokerEpoch: "broker epoch",
     BrokerId: "broker id",
     FeatureLevel: "feature level",
     JobId: "job",
+    JobOutput: "output",
     LeaderEpoch: "leader epoch",
     LeaseEpoch: "lease epoch",
     ObjectSeq: "object sequence",
@@ -74,6 +76,7 @@ number_fields! {
     PartitionIndex: "partition index",
     ProducerEpoch: "producer epoch",
     ProducerId: "producer id",
+    ProducerIdAndEpoch: "producer",
     TimestampMs: "replicated time",
     TopicId: "topic id",
 }

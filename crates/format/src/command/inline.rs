@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use ottla_model::{BatchProducer, BrokerAuthor, BytePosition, ObjectSeq, PartitionId, TimestampMs};
 
-use super::CommitBatch;
 use super::field::CommandField;
 use super::objects::{BATCH_BYTES_MIN, PreviousBatch, put_batch, read_batch};
+use super::{BatchTransaction, CommitBatch};
 use crate::codec::{ByteReader, DecodeError, Result, put_varint};
 
 /// See [`CommandBody::CommitInline`](super::CommandBody::CommitInline). The reply has one outcome:
@@ -33,6 +33,8 @@ pub struct InlineBatch {
     pub max_timestamp: TimestampMs,
     /// Its producer, when it is idempotent.
     pub producer: Option<BatchProducer>,
+    /// Its transaction, when it is transactional.
+    pub transaction: Option<BatchTransaction>,
     /// As the producer sent them.
     pub bytes: Arc<[u8]>,
 }
@@ -40,10 +42,18 @@ pub struct InlineBatch {
 impl InlineBatch {
     /// The batch without its bytes, at position 0.
     pub fn summary(&self) -> CommitBatch {
-        let Self { partition, last_offset_delta, max_timestamp, producer, .. } = *self;
+        let Self { partition, last_offset_delta, max_timestamp, producer, transaction, .. } = *self;
         let length = u32::try_from(self.bytes.len()).unwrap_or(u32::MAX);
         let position = BytePosition(0);
-        CommitBatch { partition, position, length, last_offset_delta, max_timestamp, producer }
+        CommitBatch {
+            partition,
+            position,
+            length,
+            last_offset_delta,
+            max_timestamp,
+            producer,
+            transaction,
+        }
     }
 }
 
@@ -56,6 +66,10 @@ impl fmt::Debug for InlineBatch {
 
 /// `author · seq varint · list of (batch, as the first of an object at position 0 · its bytes)`
 impl CommandField for CommitInline {
+    fn version(&self) -> u8 {
+        1 + u8::from(self.batches.iter().any(|batch| batch.transaction.is_some()))
+    }
+
     fn encode(&self, out: &mut Vec<u8>) {
         self.author.encode(out);
         self.seq.encode(out);
@@ -83,12 +97,20 @@ impl CommandField for CommitInline {
                 return Err(DecodeError::Invalid { what: "position of an inline batch", value });
             }
             let bytes = Arc::from(r.take(summary.length as usize, "inline batch")?);
-            let CommitBatch { partition, last_offset_delta, max_timestamp, producer, .. } = summary;
+            let CommitBatch {
+                partition,
+                last_offset_delta,
+                max_timestamp,
+                producer,
+                transaction,
+                ..
+            } = summary;
             batches.push(InlineBatch {
                 partition,
                 last_offset_delta,
                 max_timestamp,
                 producer,
+                transaction,
                 bytes,
             });
         }

@@ -1,14 +1,14 @@
-//! The command of the merge job.
+//! The commands of the merge job.
 
 use ottla_model::{
     Attempt, BytePosition, ExtentFlags, JobOutput, LeaseEpoch, ObjectId, Offset, PartitionId,
     PartitionIndex, TimestampMs, TopicId,
 };
 
-use super::field::CommandField;
+use super::field::{CommandField, ListedField};
 use super::jobs::{put_object_ids, read_object_ids};
 use crate::codec::{ByteReader, DecodeError, Result, put_flag, put_varint, put_zigzag};
-use crate::wire_value::WireValue;
+use crate::wire_value::{WireValue, wire_struct};
 
 /// See [`CommandBody::CommitMerge`](super::CommandBody::CommitMerge).
 ///
@@ -184,6 +184,37 @@ fn read_extent(
         position: BytePosition(position),
         length: r.narrow("extent length")?,
     })
+}
+
+/// The result of key compaction in one partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct CompactedPartition {
+    /// The partition.
+    pub partition: PartitionId,
+    /// Below this offset, no key has two records.
+    pub clean_until: Offset,
+    /// The tombstones below this offset are removed.
+    pub expired_until: Offset,
+    /// Whether tombstones or markers were cleaned for the first time.
+    pub has_new_tombstones: bool,
+}
+
+wire_struct!(CompactedPartition { partition, clean_until, expired_until, has_new_tombstones });
+
+/// `partition · clean until zigzag · expired until zigzag · has new tombstones u8: 0 or 1`
+impl CommandField for CompactedPartition {
+    fn encode(&self, out: &mut Vec<u8>) {
+        self.put(out);
+    }
+
+    fn decode(r: &mut ByteReader<'_>, _: u8) -> Result<Self> {
+        Self::read(r, "compacted partition")
+    }
+}
+
+impl ListedField for CompactedPartition {
+    const BYTES_MIN: usize = 20;
+    const COUNT: &'static str = "partition count";
 }
 
 /// The outcome of a merge.

@@ -42,6 +42,7 @@ mod table;
 mod tests;
 mod texts;
 mod topics;
+mod transactions;
 
 use ottla_model::TimestampMs;
 
@@ -66,6 +67,7 @@ pub use security::*;
 pub use table::*;
 pub use texts::TextTooLong;
 pub use topics::*;
+pub use transactions::*;
 
 /// A command, as one entry of the Raft log holds it.
 #[derive(Clone, Debug, PartialEq)]

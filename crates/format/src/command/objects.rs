@@ -10,6 +10,7 @@ use ottla_model::{
 };
 
 use super::field::CommandField;
+use super::{BatchTransaction, IdFingerprint};
 use crate::codec::{ByteReader, DecodeError, Result, put_varint, put_zigzag};
 
 /// See [`CommandBody::CommitObjects`](super::CommandBody::CommitObjects). The reply is [`CommandReply::ObjectOutcomes`](super::CommandReply::ObjectOutcomes) with one
@@ -53,6 +54,8 @@ pub struct CommitBatch {
     pub max_timestamp: TimestampMs,
     /// Its producer, when it is idempotent.
     pub producer: Option<BatchProducer>,
+    /// Its transaction, when it is transactional.
+    pub transaction: Option<BatchTransaction>,
 }
 
 /// ```text
@@ -67,8 +70,14 @@ pub struct CommitBatch {
 ///           [producer id zigzag · producer epoch zigzag]
 ///                                only with bit 3, unless bit 4: those of the last producer
 ///           [base sequence zigzag]   only with bit 3: has a producer
+///           [fingerprint u64]    only with bit 5, in version 2: is transactional; bit 6: adds its partition
 /// ```
 impl CommandField for CommitObjects {
+    fn version(&self) -> u8 {
+        let mut batches = self.objects.iter().flat_map(|object| &object.batches);
+        1 + u8::from(batches.any(|batch| batch.transaction.is_some()))
+    }
+
     fn encode(&self, out: &mut Vec<u8>) {
         self.author.encode(out);
         put_varint(out, self.frontier.0);
@@ -116,7 +125,9 @@ const SAME_INDEX: u8 = 1 << 1;
 const CONTIGUOUS: u8 = 1 << 2;
 const HAS_PRODUCER: u8 = 1 << 3;
 const SAME_PRODUCER: u8 = 1 << 4;
-const ALL_FLAGS: u8 = SAME_TOPIC | SAME_INDEX | CONTIGUOUS | HAS_PRODUCER | SAME_PRODUCER;
+const TRANSACTIONAL: u8 = 1 << 5;
+const ADDS_PARTITION: u8 = 1 << 6;
+const ALL_FLAGS: u8 = (ADDS_PARTITION << 1) - 1;
 
 /// The fewest bytes of a list item, for [`ByteReader::count`].
 const OBJECT_BYTES_MIN: usize = 4;
@@ -164,7 +175,9 @@ pub(super) fn put_batch(out: &mut Vec<u8>, batch: &CommitBatch, previous: &Previ
             | flag(same_index, SAME_INDEX)
             | flag(contiguous, CONTIGUOUS)
             | flag(batch.producer.is_some(), HAS_PRODUCER)
-            | flag(same_producer, SAME_PRODUCER),
+            | flag(same_producer, SAME_PRODUCER)
+            | flag(batch.transaction.is_some(), TRANSACTIONAL)
+            | flag(batch.transaction.is_some_and(|sent| sent.adds_partition), ADDS_PARTITION),
     );
     if !same_topic {
         batch.partition.topic.encode(out);
@@ -185,12 +198,19 @@ pub(super) fn put_batch(out: &mut Vec<u8>, batch: &CommitBatch, previous: &Previ
         }
         put_zigzag(out, i64::from(producer.base_sequence.0));
     }
+    if let Some(transaction) = batch.transaction {
+        out.extend_from_slice(&transaction.id.0.to_le_bytes());
+    }
 }
 
 pub(super) fn read_batch(r: &mut ByteReader<'_>, previous: &PreviousBatch) -> Result<CommitBatch> {
     let flags = r.u8("batch flags")?;
     let has = |bit: u8| flags & bit != 0;
-    if flags & !ALL_FLAGS != 0 || (has(SAME_PRODUCER) && !has(HAS_PRODUCER)) {
+    let is_stray = |bit: u8, needed: u8| has(bit) && !has(needed);
+    if flags & !ALL_FLAGS != 0
+        || is_stray(SAME_PRODUCER, HAS_PRODUCER)
+        || is_stray(ADDS_PARTITION, TRANSACTIONAL)
+    {
         return Err(DecodeError::Invalid { what: "batch flags", value: i128::from(flags) });
     }
     let topic =
@@ -218,8 +238,21 @@ pub(super) fn read_batch(r: &mut ByteReader<'_>, previous: &PreviousBatch) -> Re
     } else {
         None
     };
+    let id = has(TRANSACTIONAL).then(|| r.array("transactional id")).transpose()?;
+    let transaction = id.map(|id| BatchTransaction {
+        id: IdFingerprint(u64::from_le_bytes(id)),
+        adds_partition: has(ADDS_PARTITION),
+    });
     let partition = PartitionId { topic, index };
-    Ok(CommitBatch { partition, position, length, last_offset_delta, max_timestamp, producer })
+    Ok(CommitBatch {
+        partition,
+        position,
+        length,
+        last_offset_delta,
+        max_timestamp,
+        producer,
+        transaction,
+    })
 }
 
 /// See [`CommandBody::AbandonObject`](super::CommandBody::AbandonObject). The reply is [`CommandReply::ObjectOutcomes`](super::CommandReply::ObjectOutcomes) with one

@@ -71,6 +71,12 @@ pub enum BatchRefusal {
     StaleProducerEpoch,
     /// It was stored before, and nobody remembers where. Kafka's clients take this for a success.
     DuplicateSequence,
+    /// Its producer id does not belong to the transactional id of its request.
+    UnknownTransaction,
+    /// It is transactional and its partition is in no open transaction of its producer, or the reverse.
+    OutsideTransaction,
+    /// The cluster has no room for one more partition in a transaction. A retry can succeed.
+    TransactionsFull,
 }
 
 /// A stored batch: base offset, append time, log start.
@@ -89,6 +95,9 @@ impl WireValue for BatchOutcome {
             Self::Refused(BatchRefusal::OutOfOrderSequence) => out.push(4),
             Self::Refused(BatchRefusal::StaleProducerEpoch) => out.push(5),
             Self::Refused(BatchRefusal::DuplicateSequence) => out.push(6),
+            Self::Refused(BatchRefusal::UnknownTransaction) => out.push(7),
+            Self::Refused(BatchRefusal::OutsideTransaction) => out.push(8),
+            Self::Refused(BatchRefusal::TransactionsFull) => out.push(9),
         }
     }
 
@@ -106,6 +115,9 @@ impl WireValue for BatchOutcome {
             4 => Self::Refused(BatchRefusal::OutOfOrderSequence),
             5 => Self::Refused(BatchRefusal::StaleProducerEpoch),
             6 => Self::Refused(BatchRefusal::DuplicateSequence),
+            7 => Self::Refused(BatchRefusal::UnknownTransaction),
+            8 => Self::Refused(BatchRefusal::OutsideTransaction),
+            9 => Self::Refused(BatchRefusal::TransactionsFull),
             kind => return Err(unknown("batch outcome", kind)),
         })
     }

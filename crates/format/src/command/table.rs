@@ -20,19 +20,21 @@
 //! A released row never changes, except that a new version adds a level.
 
 use ottla_model::{
-    BrokerAuthor, BrokerEpoch, FeatureLevel, GroupEpoch, GroupId, LeaderEpoch, LeaseEpoch, Offset,
-    PartitionId, ProducerId, TimestampMs, TopicId,
+    BrokerAuthor, BrokerEpoch, FeatureLevel, GroupEpoch, GroupId, JobId, JobOutput, LeaderEpoch,
+    LeaseEpoch, Offset, PartitionId, ProducerId, ProducerIdAndEpoch, TimestampMs, TopicId,
 };
 
 use super::declare::{command_struct, commands};
 use super::field::CommandField;
 use super::{
-    AbandonObject, AcquireLease, AllocateProducerIds, AssignRefusal, AssignReplicas,
-    ChangeEntityConfigs, ChangeTopicConfigs, CommitInline, CommitMerge, CommitObjects,
-    CommitOffsets, CreatePartitions, CreatePartitionsRefusal, CreateTopic, CreateTopicRefusal,
-    DeleteGroup, DeleteOffsets, EndSession, Fenced, ForgetObjects, LeaseRefusal, LevelRefusal,
-    MergeOutcome, ObjectOutcome, PartitionTrim, PutGroup, RegisterBroker, RegisterRefusal,
-    ReleaseLease, SecurityChange, SecurityRefusal, StepTime, TextTooLong, TrimRefusal,
+    AbandonObject, AcquireLease, AddToTransaction, AllocateProducerIds, AssignRefusal,
+    AssignReplicas, ChangeEntityConfigs, ChangeTopicConfigs, CommitInline, CommitMerge,
+    CommitObjects, CommitOffsets, CommitPendingOffsets, CompactedPartition, CreatePartitions,
+    CreatePartitionsRefusal, CreateTopic, CreateTopicRefusal, DeleteGroup, DeleteOffsets,
+    EndSession, EndTransaction, Fenced, ForgetObjects, InitTransactions, LeaseRefusal,
+    LevelRefusal, MergeOutcome, ObjectOutcome, PartitionTrim, PutGroup, RegisterBroker,
+    RegisterRefusal, ReleaseLease, SecurityChange, SecurityRefusal, StepTime, TextTooLong,
+    TransactionRef, TransactionRefusal, TrimRefusal,
 };
 use crate::codec::{ByteReader, DecodeError};
 use crate::wire_value::wire_messages;
@@ -50,7 +52,7 @@ commands! {
     3 DrainBroker(author: BrokerAuthor) as drain_broker, levels [1];
 
     /// Adds the batches of objects to their partitions.
-    4 CommitObjects(commit: CommitObjects) as commit_objects -> ObjectOutcomes, levels [1];
+    4 CommitObjects(commit: CommitObjects) as commit_objects -> ObjectOutcomes, levels [1, 12];
 
     /// Decides that an object is never committed.
     5 AbandonObject(abandon: AbandonObject) as abandon_object -> ObjectOutcomes, levels [1];
@@ -205,11 +207,55 @@ commands! {
     39 ChangeSecurity(changes: Vec<SecurityChange>) as change_security -> SecurityChanged, levels [10];
 
     /// Adds batches to their partitions, each as an inline extent, or declines all of them.
-    40 CommitInline(commit: CommitInline) as commit_inline -> ObjectOutcomes, levels [11];
+    40 CommitInline(commit: CommitInline) as commit_inline -> ObjectOutcomes, levels [11, 12];
 
     /// Replaces inline extents by those of an object, which hold the same records. The lease is that of the move, and
     /// the inputs are ignored.
     41 CommitMove(commit: CommitMerge) as commit_move -> MergeCommitted, levels [11];
+
+    /// Assigns the next epoch of a transactional id, and aborts its open transaction.
+    42 InitTransactions(init: InitTransactions) as init_transactions -> TransactionChanged, levels [12];
+
+    /// Adds partitions or a group to a transaction, and begins it unless it is open.
+    43 AddToTransaction(add: AddToTransaction) as add_to_transaction -> TransactionChanged, levels [12];
+
+    /// Stores offsets of a consumer group that take effect if their transaction commits.
+    44 CommitPendingOffsets(commit: CommitPendingOffsets)
+        as commit_pending_offsets -> PendingOffsetsStored, levels [12];
+
+    /// Commits or aborts a transaction: appends its markers, and applies or drops its offsets.
+    45 EndTransaction(end: EndTransaction) as end_transaction -> TransactionChanged, levels [12];
+
+    /// Aborts those of the transactions that are still open, and fences their producers.
+    46 AbortTransactions(open: Vec<TransactionRef>) as abort_transactions, levels [12];
+
+    /// Forgets transactional ids that have been unused since `until` or longer. Their number is bounded.
+    47 ExpireTransactionalIds {
+        /// In replicated time.
+        until: TimestampMs,
+    } as expire_transactional_ids, levels [12];
+
+    /// [`CommandBody::CommitMerge`] under the lease of any job, and with long extents.
+    48 CommitOutput(commit: CommitOutput {
+        /// The merge, or one of its assistants.
+        job: JobId,
+        /// The object.
+        output: CommitMerge,
+    }) as commit_output -> MergeCommitted, levels [13];
+
+    /// Abandons the outputs of a lease that have no commit, and records the progress of key compaction.
+    49 FinishMerge(finish: FinishMerge {
+        /// The merge, or one of its assistants.
+        job: JobId,
+        /// Its lease.
+        lease: LeaseEpoch,
+        /// The first output of the key compaction.
+        first: JobOutput,
+        /// The last output so far.
+        last: JobOutput,
+        /// Each counts only if all its clean records are in these outputs.
+        compacted: Vec<CompactedPartition>,
+    }) as finish_merge -> MergeFinished, levels [13];
 }
 
 wire_messages! {
@@ -258,4 +304,10 @@ wire_messages! {
     20 ReplicasAssigned(assignment: Result<(), AssignRefusal>);
     /// Whether each change changed anything, in order.
     21 SecurityChanged(results: Vec<Result<bool, SecurityRefusal>>);
+    /// The producer of the transactional id after the command.
+    22 TransactionChanged(producer: Result<ProducerIdAndEpoch, TransactionRefusal>);
+    /// The partitions that do not exist.
+    23 PendingOffsetsStored(partitions: Result<Vec<PartitionId>, TransactionRefusal>);
+    /// The outputs are decided.
+    24 MergeFinished(finished: Result<(), Fenced>);
 }

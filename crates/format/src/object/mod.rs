@@ -238,6 +238,15 @@ impl ObjectEncoder {
         }
     }
 
+    /// Replaces the header, for a writer that names an object after its batches.
+    pub fn set_header(&mut self, header: &ObjectHeader) {
+        let header = header.encode();
+        let covered = self.open.as_ref().map_or(self.position, |run| run.position);
+        let change = crc32c::crc32c(&self.header) ^ crc32c::crc32c(&header);
+        self.checksum ^= crc32c_join(change, 0, covered - OBJECT_HEADER_BYTES as u64);
+        self.header = header;
+    }
+
     /// Ends the object.
     pub fn finish(mut self) -> EncodedObject {
         if let Some(last) = self.open.take() {

@@ -250,6 +250,30 @@ fn a_time_index_is_written_byte_for_byte() {
 }
 
 #[test]
+fn an_object_that_is_named_last_has_an_index_with_offsets() {
+    let mut encoder = ObjectEncoder::new(&header());
+    let mut object = merged_header().encode().to_vec();
+    let mut parts = Vec::new();
+    for (offset, (partition, (bytes, summary))) in (40..).step_by(9).zip(sample()) {
+        let position = encoder.push(partition, &bytes, summary);
+        parts.push((
+            TimeIndexEntry { position, max_timestamp: TimestampMs(5) },
+            ottla_model::Offset(offset),
+        ));
+        object.extend_from_slice(&bytes);
+    }
+    let index = TimeIndex::with_offsets(parts);
+    object.extend_from_slice(&encoder.push_time_index(&index));
+    encoder.set_header(&merged_header());
+    let encoded = encoder.finish();
+    object.extend_from_slice(&encoded.tail);
+    assert_eq!(encoded.crc32c, crc32c::crc32c(&object));
+    crate::golden::check("object_v1_merged_offsets.bin", &object);
+    let (run, bytes) = index_run(&object);
+    assert_eq!(TimeIndex::decode(&bytes, &run), Ok(index));
+}
+
+#[test]
 fn a_damaged_time_index_is_an_error() {
     let (run, mut bytes) = index_run(&indexed().0);
     for length in 0..bytes.len() {

@@ -163,6 +163,9 @@ const UNKNOWN_PARTITION: u8 = 2;
 const OUT_OF_ORDER_SEQUENCE: u8 = 3;
 const STALE_PRODUCER_EPOCH: u8 = 4;
 const DUPLICATE_SEQUENCE: u8 = 5;
+const UNKNOWN_TRANSACTION: u8 = 6;
+const OUTSIDE_TRANSACTION: u8 = 7;
+const TRANSACTIONS_FULL: u8 = 8;
 
 /// A kept outcome.
 ///
@@ -176,9 +179,17 @@ const DUPLICATE_SEQUENCE: u8 = 5;
 /// nothing changed, and no caller writes them.
 impl StoredValue for ObjectOutcome {
     fn version(&self) -> u8 {
-        const NEW: BatchOutcome = BatchOutcome::Refused(BatchRefusal::DuplicateSequence);
-        let has_new = matches!(self, ObjectOutcome::Committed(batches) if batches.contains(&NEW));
-        1 + u8::from(has_new)
+        let ObjectOutcome::Committed(batches) = self else { return 1 };
+        let version = |batch: &BatchOutcome| match batch {
+            BatchOutcome::Refused(
+                BatchRefusal::UnknownTransaction
+                | BatchRefusal::OutsideTransaction
+                | BatchRefusal::TransactionsFull,
+            ) => 3,
+            BatchOutcome::Refused(BatchRefusal::DuplicateSequence) => 2,
+            _ => 1,
+        };
+        batches.iter().map(version).max().unwrap_or(1)
     }
 
     fn put_body(&self, _version: u8, out: &mut Vec<u8>) {
@@ -204,6 +215,9 @@ impl StoredValue for ObjectOutcome {
                     BatchRefusal::OutOfOrderSequence => OUT_OF_ORDER_SEQUENCE,
                     BatchRefusal::StaleProducerEpoch => STALE_PRODUCER_EPOCH,
                     BatchRefusal::DuplicateSequence => DUPLICATE_SEQUENCE,
+                    BatchRefusal::UnknownTransaction => UNKNOWN_TRANSACTION,
+                    BatchRefusal::OutsideTransaction => OUTSIDE_TRANSACTION,
+                    BatchRefusal::TransactionsFull => TRANSACTIONS_FULL,
                 }),
             }
         }
@@ -231,7 +245,7 @@ impl StoredValue for ObjectOutcome {
 
 /// The last inline flush of a broker epoch. Its writer sends the next one only when it knows this outcome.
 ///
-/// `seq varint · outcome, in its version 2`
+/// `seq varint · outcome`: in version 1 an outcome of version 2, and in version 2 one of version 3
 #[derive(Clone, Debug, PartialEq)]
 pub struct InlineFlushEntry {
     /// The number of the flush.
@@ -241,6 +255,10 @@ pub struct InlineFlushEntry {
 }
 
 impl StoredValue for InlineFlushEntry {
+    fn version(&self) -> u8 {
+        self.outcome.version().max(2) - 1
+    }
+
     fn put_body(&self, _version: u8, out: &mut Vec<u8>) {
         put_varint(out, self.seq.0);
         self.outcome.put_body(2, out);
@@ -282,6 +300,9 @@ fn read_batch_outcome(r: &mut ByteReader<'_>) -> Result<BatchOutcome> {
         OUT_OF_ORDER_SEQUENCE => BatchOutcome::Refused(BatchRefusal::OutOfOrderSequence),
         STALE_PRODUCER_EPOCH => BatchOutcome::Refused(BatchRefusal::StaleProducerEpoch),
         DUPLICATE_SEQUENCE => BatchOutcome::Refused(BatchRefusal::DuplicateSequence),
+        UNKNOWN_TRANSACTION => BatchOutcome::Refused(BatchRefusal::UnknownTransaction),
+        OUTSIDE_TRANSACTION => BatchOutcome::Refused(BatchRefusal::OutsideTransaction),
+        TRANSACTIONS_FULL => BatchOutcome::Refused(BatchRefusal::TransactionsFull),
         other => {
             let value = i128::from(other);
             return Err(DecodeError::Invalid { what: "batch outcome kind", value });

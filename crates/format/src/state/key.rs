@@ -47,7 +47,7 @@ macro_rules! key_newtypes {
     };
 }
 
-key_numbers!(i32, i64, u64, u128);
+key_numbers!(u16, i32, i64, u64, u128);
 key_newtypes!(BrokerId, GroupNumber, JobId, ObjectSeq, Offset, PartitionIndex, ProducerId, TopicId);
 
 impl KeyPart for PartitionId {

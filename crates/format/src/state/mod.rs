@@ -29,6 +29,7 @@
 
 mod broker;
 mod chunk;
+mod compaction;
 mod counters;
 mod departure;
 mod entity_configs;
@@ -48,6 +49,7 @@ mod sweep;
 mod tests;
 mod tombstone;
 mod topic;
+mod transaction;
 
 use ottla_model::{
     BrokerId, FeatureLevel, GroupNumber, JobId, ObjectSeq, Offset, PartitionId, PartitionIndex,
@@ -59,6 +61,7 @@ use crate::command::{EntityConfigs, GroupFence, ObjectOutcome, SecurityEntry};
 pub use crate::stored_value::{StoredValue, check_lowest, chunk_version, put_chunk, put_value};
 pub use broker::{BrokerEntry, BrokerStatus, InlineFlushEntry, ReplacedProcess};
 pub use chunk::{CHUNK_LENGTH, put_extent_chunk, put_object_chunk};
+pub use compaction::CompactionEntry;
 pub use counters::Counters;
 pub use departure::{DepartureEntry, ForgottenEntry};
 pub use extent::{
@@ -77,6 +80,9 @@ pub use retention::{CatchUpEntry, OffsetsRetentionEntry, SettledObjectsEntry, Ti
 pub use sweep::{Confirmation, SweepEntry, SweepHour};
 pub use tombstone::TombstoneEntry;
 pub use topic::TopicEntry;
+pub use transaction::{
+    AbortedRangeEntry, AddedPartitionEntry, OpenRangeEntry, PendingOffsetEntry, TransactionEntry,
+};
 
 records! {
     /// The cluster's counters. A cluster without a feature level has them, too.
@@ -99,14 +105,14 @@ records! {
 
     /// A chunk of the objects, by their numbers divided by 256: slot (number modulo 256) and entry,
     /// ascending. Forgotten objects leave gaps. In the state digest: one object, by its number.
-    6 Objects(chunk: u64) => Vec<(u8, ObjectEntry)>, "a chunk of objects", levels [1, 3];
+    6 Objects(chunk: u64) => Vec<(u8, ObjectEntry)>, "a chunk of objects", levels [1, 3, 13];
 
     /// A broker id.
     7 Broker(broker: BrokerId) => BrokerEntry, "the value of a broker", levels [1, 2, 6, 8];
 
     /// The outcome of an object of a broker id's newest epoch.
     8 Outcome(broker: BrokerId, seq: ObjectSeq)
-        => ObjectOutcome, "the outcome of an object", levels [1, 7];
+        => ObjectOutcome, "the outcome of an object", levels [1, 7, 12];
 
     /// A group.
     9 Group(group: GroupNumber) => GroupEntry, "the value of a group", levels [1, 5, 9];
@@ -167,5 +173,26 @@ records! {
     26 Security(number: u64) => SecurityEntry, "a credential, ACL, quota or token", levels [10];
 
     /// The last inline flush of a broker id's newest epoch, unless that is fenced.
-    27 InlineFlush(broker: BrokerId) => InlineFlushEntry, "the last inline flush", levels [11];
+    27 InlineFlush(broker: BrokerId) => InlineFlushEntry, "the last inline flush", levels [11, 12];
+
+    /// A transactional id, by its producer id.
+    28 Transaction(producer: ProducerId) => TransactionEntry, "the value of a transactional id", levels [12];
+
+    /// A partition of an open transaction.
+    29 AddedPartition(producer: ProducerId, partition: PartitionId)
+        => AddedPartitionEntry, "a partition of a transaction", levels [12];
+
+    /// An offset of an open transaction, by the position of its group in the transaction.
+    30 PendingOffset(producer: ProducerId, group: u16, partition: PartitionId)
+        => PendingOffsetEntry, "a pending offset", levels [12];
+
+    /// An open transaction in a partition, by its first offset.
+    31 OpenRange(partition: PartitionId, first: Offset) => OpenRangeEntry, "an open range", levels [12];
+
+    /// An aborted transaction in a partition, by the offset of its marker. It goes when its batches are merged.
+    32 AbortedRange(partition: PartitionId, marker: Offset)
+        => AbortedRangeEntry, "an aborted range", levels [12];
+
+    /// The progress of key compaction in a partition that was compacted.
+    33 Compaction(partition: PartitionId) => CompactionEntry, "the progress of key compaction", levels [13];
 }

@@ -26,8 +26,8 @@ pub enum ObjectStatus {
 ///
 /// `origin u8 · of a WAL object: broker zigzag, broker epoch varint, nonce u64, sequence varint
 /// · of a merged one: job varint, nonce u64, output varint · attempt varint · size varint
-/// · live bytes varint · references varint · status u8 · [condemned at zigzag] · [level u8]`, the last
-/// one only in version 2
+/// · live bytes varint · references varint · status u8 · [condemned at zigzag] · from version 2: level u8
+/// · from version 3: dead since zigzag`
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ObjectEntry {
     /// Its name, which determines its key in the bucket.
@@ -42,6 +42,9 @@ pub struct ObjectEntry {
     pub status: ObjectStatus,
     /// How many merges its records have been through; 0 for an object that a broker wrote.
     pub level: u8,
+    /// The replicated time since which it may hold records that no partition serves from it. Objects of level 0 may from
+    /// their commit on. See also [`Self::ALL_LIVE`] and [`Self::UNTRACKED`].
+    pub dead_since: TimestampMs,
 }
 
 /// The memory of an object in a controller, its slot included.
@@ -67,6 +70,12 @@ const LIVE: u8 = 0;
 const CONDEMNED: u8 = 1;
 
 impl ObjectEntry {
+    /// The `dead_since` of an object without dead records.
+    pub const ALL_LIVE: TimestampMs = TimestampMs(i64::MAX);
+
+    /// The `dead_since` of an object that was committed below feature level 13.
+    pub const UNTRACKED: TimestampMs = TimestampMs(i64::MIN);
+
     /// Appends the entry's bytes.
     pub fn put(&self, out: &mut Vec<u8>) {
         put_value(out, self);
@@ -75,7 +84,7 @@ impl ObjectEntry {
 
 impl StoredValue for ObjectEntry {
     fn version(&self) -> u8 {
-        1 + u8::from(self.level > 0)
+        if self.dead_since == Self::UNTRACKED { 1 + u8::from(self.level > 0) } else { 3 }
     }
 
     fn put_body(&self, version: u8, out: &mut Vec<u8>) {
@@ -93,6 +102,9 @@ impl StoredValue for ObjectEntry {
         if version >= 2 {
             out.push(self.level);
         }
+        if version >= 3 {
+            put_zigzag(out, self.dead_since.0);
+        }
     }
 
     fn read_body(version: u8, r: &mut ByteReader<'_>) -> Result<Self> {
@@ -109,7 +121,9 @@ impl StoredValue for ObjectEntry {
             }
         };
         let level = if version < 2 { 0 } else { r.u8("object level")? };
-        Ok(Self { name, size, live_bytes, references, status, level })
+        let dead_since =
+            if version < 3 { Self::UNTRACKED } else { TimestampMs(r.zigzag("dead since")?) };
+        Ok(Self { name, size, live_bytes, references, status, level, dead_since })
     }
 }
 

@@ -61,6 +61,12 @@ impl ProducerEntry {
         }
     }
 
+    /// The same producer with another time of its last use.
+    #[must_use]
+    pub fn used_at(self, last_use: TimestampMs) -> Self {
+        Self { last_use, ..self }
+    }
+
     /// The remembered batches of the epoch, oldest first.
     pub fn batches(&self) -> &[RecentBatch] {
         &self.batches[..usize::from(self.count)]

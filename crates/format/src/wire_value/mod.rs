@@ -15,11 +15,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ottla_model::{
-    AppliedIndex, Attempt, Az, BrokerAuthor, BrokerEpoch, BrokerId, BrokerProfile, BytePosition,
-    ClusterId, Endpoint, ExtentFlags, FeatureLevel, GroupEpoch, GroupId, HostPort, JobId,
-    JobOutput, LeaderEpoch, LeaseEpoch, LeaseNonce, ObjectId, ObjectName, ObjectOrigin, ObjectSeq,
-    Offset, PartitionId, PartitionIndex, ProcessNonce, ProducerEpoch, ProducerId, Sequence,
-    TimestampMs, TopicId, TopicName,
+    AbortedRange, AppliedIndex, Attempt, Az, BrokerAuthor, BrokerEpoch, BrokerId, BrokerProfile,
+    BytePosition, ClusterId, Endpoint, ExtentFlags, FeatureLevel, GroupEpoch, GroupId, HostPort,
+    JobId, JobOutput, LeaderEpoch, LeaseEpoch, LeaseNonce, ObjectId, ObjectName, ObjectOrigin,
+    ObjectSeq, Offset, PartitionId, PartitionIndex, ProcessNonce, ProducerEpoch, ProducerId,
+    ProducerIdAndEpoch, Sequence, TimestampMs, TopicId, TopicName, TransactionState,
+    TransactionalId,
 };
 
 use crate::codec::{
@@ -109,10 +110,19 @@ wire_newtypes!(
     ProducerId,
     Sequence,
     TimestampMs,
-    TopicId
+    TopicId,
+    TransactionalId
 );
 wire_struct!(BrokerAuthor { broker, epoch });
 wire_struct!(PartitionId { topic, index });
+wire_struct!(ProducerIdAndEpoch { id, epoch });
+wire_struct!(AbortedRange { producer, first, last });
+wire_enum!(TransactionState, "transaction state", {
+    1 Empty,
+    2 Ongoing,
+    3 CompleteCommit,
+    4 CompleteAbort,
+});
 wire_struct!(HostPort { host, port });
 wire_struct!(Endpoint { listener, address });
 wire_struct!(BrokerProfile { az, endpoints, internal, software, feature_level });
@@ -319,6 +329,23 @@ impl<A: WireValue, B: WireValue> WireValue for (A, B) {
 /// Another version wrote a variant that this one does not know, or the bytes are damaged.
 pub fn unknown(what: &'static str, kind: u8) -> DecodeError {
     DecodeError::Unknown { what, value: kind.into() }
+}
+
+/// Appends a list that earlier versions do not know, as the last field of a message. An empty one has no bytes.
+pub fn put_trailing<T: WireValue>(out: &mut Vec<u8>, list: &[T]) {
+    if !list.is_empty() {
+        put_varint(out, list.len() as u64);
+        list.iter().for_each(|item| item.put(out));
+    }
+}
+
+/// The reverse of [`put_trailing`].
+pub fn read_trailing<T: WireValue>(r: &mut ByteReader<'_>, what: &'static str) -> Result<Vec<T>> {
+    if r.remaining() == 0 {
+        return Ok(Vec::new());
+    }
+    let list = Vec::read(r, what)?;
+    if list.is_empty() { Err(DecodeError::Invalid { what, value: 0 }) } else { Ok(list) }
 }
 
 /// Appends a variant: its number and its fields.

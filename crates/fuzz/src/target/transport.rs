@@ -72,7 +72,11 @@ fn extents() -> Vec<Arc<Extent>> {
 }
 
 fn results(_: &Random) -> Inputs {
-    let page = ExtentPage { bounds: Some(PartitionBounds::default()), extents: extents() };
+    let page = ExtentPage {
+        bounds: Some(PartitionBounds::default()),
+        extents: extents(),
+        aborted: Vec::new(),
+    };
     Ok(vec![QueryResult::Extents(page).encode()])
 }
 

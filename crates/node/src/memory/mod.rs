@@ -89,6 +89,12 @@ impl MemoryPlan {
         });
     }
 
+    /// The limit of a controller's state: what a load of records leaves, between a quarter and half of the memory. A
+    /// follower holds two states while it installs a snapshot.
+    pub(crate) fn state_bytes_max(&self) -> u64 {
+        self.limit.saturating_sub(self.load_bytes(self.scale)).clamp(self.limit / 4, self.limit / 2)
+    }
+
     /// The defaults of [`SIZES`], in whole MiB.
     fn defaults(&self, scale: MemoryScale) -> [u64; 3] {
         let cache = (self.limit / CACHE_SHARE).clamp(CACHE_BYTES_MIN, CACHE_BYTES_DEFAULT as u64);

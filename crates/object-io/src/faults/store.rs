@@ -15,7 +15,9 @@ use super::capacity::Capacity;
 use super::{FaultRates, ReadFault, WriteFault, WriteLink};
 use crate::limits::WRITE_TIMEOUT;
 use crate::store::delete_each;
-use crate::{DeleteResults, ListedObject, Payload, PutResult, ReadCause, Store, StoreError};
+use crate::{
+    DeleteResults, ListedObject, ListedPart, Payload, PutResult, ReadCause, Store, StoreError,
+};
 
 /// The keys of one request to a store with bulk deletes, as in S3.
 const BULK_DELETE_KEYS: usize = 1_000;
@@ -38,6 +40,7 @@ struct FaultState {
     outage: bool,
     capacity: Option<Capacity>,
     link: WriteLink,
+    unreadable: Option<(String, ReadFault)>,
     undeletable: BTreeSet<String>,
     bulk_delete_error: Option<StoreError>,
     late: JoinSet<()>,
@@ -117,6 +120,11 @@ impl FaultStore {
         self.state().link = link;
     }
 
+    /// Gives every read of one key a fault; `None` ends that.
+    pub fn set_unreadable(&self, unreadable: Option<(String, ReadFault)>) {
+        self.state().unreadable = unreadable;
+    }
+
     /// Denies every delete of this key, until [`FaultStore::allow_deletes`].
     pub fn deny_delete(&self, key: String) {
         self.state().undeletable.insert(key);
@@ -178,8 +186,11 @@ impl FaultStore {
         state.writes.pop_front().or_else(|| state.rates.draw_write(&self.random))
     }
 
-    fn next_read(&self) -> Option<ReadFault> {
+    fn next_read(&self, key: &str) -> Option<ReadFault> {
         let mut state = self.state();
+        if let Some((_, fault)) = state.unreadable.as_ref().filter(|(broken, _)| broken == key) {
+            return Some(*fault);
+        }
         state.reads.pop_front().or_else(|| state.rates.draw_read(&self.random))
     }
 
@@ -188,7 +199,7 @@ impl FaultStore {
         key: &str,
         read: impl Future<Output = Result<Bytes, StoreError>> + Send,
     ) -> Result<Bytes, StoreError> {
-        let fault = self.next_read();
+        let fault = self.next_read(key);
         self.enter(key).await?;
         match fault {
             None => read.await,
@@ -330,6 +341,13 @@ impl Store for FaultStore {
             .await
             .unwrap_or_else(|_| Err(unknown(prefix)))?;
         self.inner.list(prefix).await
+    }
+
+    async fn list_part(&self, prefix: &str, token: Option<&str>) -> Result<ListedPart, StoreError> {
+        timeout(WRITE_TIMEOUT, self.enter(prefix))
+            .await
+            .unwrap_or_else(|_| Err(unknown(prefix)))?;
+        self.inner.list_part(prefix, token).await
     }
 
     async fn delete(&self, key: &str) -> Result<(), StoreError> {

@@ -75,6 +75,11 @@ pub fn probe_folder(cluster: ClusterId, broker: BrokerId) -> String {
     format!("{cluster}/wal/probe/{broker}")
 }
 
+/// The folder of the copies of damaged objects.
+pub fn damaged_folder(cluster: ClusterId) -> String {
+    format!("{cluster}/damaged")
+}
+
 /// The folders of all objects.
 pub fn object_folders(cluster: ClusterId) -> Vec<String> {
     let wal = (0..WAL_FOLDERS).map(|spread| wal_folder(cluster, spread));

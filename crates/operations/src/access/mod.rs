@@ -34,7 +34,9 @@ use ottla_control_api::{
 use ottla_env::Random;
 use ottla_model::{ClusterId, ObjectId, ObjectName};
 use ottla_node::{StoreProofError, object_store, prove_store};
-use ottla_object_io::{ListedObject, Store, StoreAt, StoreOptions, bucket_cluster, keys};
+use ottla_object_io::{
+    FolderListing, ListedObject, Store, StoreAt, StoreOptions, bucket_cluster, keys,
+};
 use ottla_storage::merge::{MergeParts, Merger};
 use ottla_telemetry::Metrics;
 use tokio::time::timeout;
@@ -214,7 +216,8 @@ impl ClusterAccess {
         let folders = keys::object_folders(self.cluster);
         progress::begin_counted("listing the bucket", StepUnit::Folders, folders.len() as u64);
         for folder in folders {
-            let entries = self.store.list(&folder).await;
+            let entries =
+                FolderListing::new(&*self.store, [folder.clone()]).collect::<_, Vec<_>>(Some).await;
             listed.extend(
                 entries.map_err(|error| OperationError::Store(format!("list {folder}"), error))?,
             );

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use ottla_control_api::view::ObjectRef;
 use ottla_control_api::{MergePlan, PlannedExtent};
 use ottla_format::object::ObjectHeader;
-use ottla_object_io::{ReadCause, StoreError, StoreErrorKind, keys};
+use ottla_object_io::{ReadCause, StoreError, StoreErrorKind, keys, listed_size};
 use ottla_storage::merge::SalvagedPart;
 
 use super::salvage::salvage;
@@ -89,12 +89,11 @@ async fn read_stored(
         return Ok(None);
     }
     // Only a listing tells the length of a truncated object.
-    let listed = store.list(&keys::object_folder(access.cluster, &object.name)).await?;
-    let Some(entry) = listed.iter().find(|entry| entry.key == key) else {
+    let Some(size) = listed_size(store, &key).await? else {
         let reason = "it exists, but the listing lacks it; try again".to_owned();
         return Err(StoreError::Unavailable { key, reason });
     };
-    let length = entry.size.min(object.size + EXCESS_BYTES_MAX);
+    let length = size.min(object.size + EXCESS_BYTES_MAX);
     let mut last = None;
     for _ in 0..READS_MAX {
         let bytes = Some(read_whole(store, &key, length).await?);

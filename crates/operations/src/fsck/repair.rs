@@ -21,7 +21,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ottla_control_api::view::ObjectRef;
-use ottla_control_api::{KnownObject, MergePlan, PlannedExtent, retain_unmoved, trims_behind};
+use ottla_control_api::{
+    KnownObject, MergeAssignment, MergePlan, PlannedExtent, retain_unmoved, trims_behind,
+};
 use ottla_env::Clock;
 use ottla_model::{BrokerAuthor, ClusterId, JobId, ObjectId, Offset, PartitionId, TimestampMs};
 use ottla_object_io::{BucketRules, HiddenRules, StoreOptions, StoreUrl, repair_marker};
@@ -190,9 +192,10 @@ impl RepairRun<'_> {
         let bytes = to_rewrite.iter().map(|object| object.live_bytes).sum();
         progress::begin_counted("rewriting objects", StepUnit::Bytes, bytes);
         for objects in pages(to_rewrite) {
-            let plan = access.extents_in(objects).await?;
-            let merging = Box::pin(merger.merge(&plan, &mut lease));
-            let merged = progress::reading(&access.metrics, bytes_of_plan(&plan), merging).await?;
+            let step = MergeAssignment::from(access.extents_in(objects).await?);
+            let merging = Box::pin(merger.merge(&step, &mut lease));
+            let merged =
+                progress::reading(&access.metrics, bytes_of_plan(&step.plan), merging).await?;
             self.done.rewritten += merged.inputs;
         }
         Ok(())

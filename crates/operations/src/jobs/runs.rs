@@ -2,19 +2,19 @@
 
 use std::sync::Arc;
 
-use ottla_control_api::{OpError, PlanMerge, pause_config};
+use ottla_control_api::{MergeMode, OpError, pause_config};
 use ottla_env::Clock;
 use ottla_format::command::{
     AcquireLease, ChangeEntityConfigs, ConfigEntity, EntityKind, LeaseRefusal,
 };
-use ottla_model::{JobId, ObjectId};
-use ottla_storage::merge::{MergeError, MergeLease, MergeResult};
+use ottla_model::JobId;
 use ottla_storage::sweep::{CondemnedPass, SweepError, SweepOptions, SweepParts, Sweeper};
 use serde::Serialize;
 
-use crate::access::{ClusterAccess, ControlAccess, bytes_of_plan};
+use super::local_merges::LocalMerges;
+use crate::access::{ClusterAccess, ControlAccess};
 use crate::error::OperationError;
-use crate::lease::{as_compactor, end_lease, take_lease};
+use crate::lease::{as_compactor, end_assistants, end_lease, take_lease};
 use crate::progress::{self, StepUnit};
 
 /// Pauses a job on all compactors, or resumes it. Returns whether that changes its state.
@@ -34,6 +34,7 @@ pub async fn set_paused(
     if is_paused {
         // Work in progress ends with its next command.
         end_lease(access, job).await?;
+        end_assistants(access, job).await?;
     }
     Ok(was_paused != is_paused)
 }
@@ -70,44 +71,16 @@ pub struct SweepRun {
 /// # Errors
 /// When the control plane or the store does not answer. Merged objects stay.
 pub async fn merge_all(access: &ClusterAccess) -> Result<(MergeRun, Vec<String>), OperationError> {
-    let mut failures = Vec::new();
     // The small objects are most of the work. Merges of higher levels add to it when they are planned.
     let small = access.objects().await?.into_iter().filter(|object| object.level == 0);
     let bytes = small.map(|object| object.live_bytes).sum();
     progress::begin_counted("merging objects", StepUnit::Bytes, bytes);
-    let done = as_compactor(access, JobId::MERGE, async |author| {
-        let acquire =
-            async || Ok(MergeLease::acquire(&*access.control, author, &access.random).await?);
-        let mut lease = take_lease(access, JobId::MERGE, acquire).await?;
-        let merger = access.merger();
-        let mut total = MergeResult::default();
-        let mut request = PlanMerge { before: ObjectId(u64::MAX), except: Vec::new() };
-        loop {
-            let plan = access.control.plan_merge(request.clone()).await?;
-            if plan.inputs.is_empty() {
-                return Ok(total);
-            }
-            // Brokers write faster than small merges end.
-            request.before = request.before.min(plan.next_object);
-            let merging = Box::pin(merger.merge(&plan, &mut lease));
-            match progress::reading(&access.metrics, bytes_of_plan(&plan), merging).await {
-                Ok(merged) => {
-                    total.inputs += merged.inputs;
-                    total.outputs += merged.outputs;
-                    total.bytes += merged.bytes;
-                }
-                Err(error @ MergeError::Input { number, .. }) => {
-                    failures.push(error.to_string());
-                    request.except.push(number);
-                    request.except.sort_unstable();
-                }
-                Err(error) => return Err(error.into()),
-            }
-        }
+    as_compactor(access, JobId::MERGE, async |author| {
+        let mut merges = LocalMerges::begin(access, author).await?;
+        merges.run(MergeMode::Now).await?;
+        Ok((merges.result(), merges.failures))
     })
-    .await?;
-    let MergeResult { inputs, outputs, bytes, .. } = done;
-    Ok((MergeRun { merged_objects: inputs, new_objects: outputs, bytes }, failures))
+    .await
 }
 
 /// A sweeper that works in this process.

@@ -1,7 +1,7 @@
 //! The state of the merge and the sweep, and the objects that they process next.
 
 use ottla_control_api::{CallError, MergePlan, PlanMerge, Query, QueryResult};
-use ottla_model::{JobId, ObjectId};
+use ottla_model::JobId;
 use serde::Serialize;
 
 use crate::access::{ClusterAccess, ControlAccess, bytes_of_plan};
@@ -106,8 +106,7 @@ pub async fn sweep_plan<S>(access: &ClusterAccess<S>) -> Result<Vec<NextObject>,
 
 /// The next merge, whatever the age of its objects.
 async fn next_merge(access: &ControlAccess) -> Result<MergePlan, OperationError> {
-    let request = PlanMerge { before: ObjectId(u64::MAX), except: Vec::new() };
-    Ok(access.control.plan_merge(request).await?)
+    Ok(access.control.plan_merge(PlanMerge::ALL).await?)
 }
 
 /// The node that holds the lease of a job.

@@ -11,7 +11,7 @@ use ottla_format::object::{ObjectHeader, Run, decode_object};
 use ottla_model::{ObjectName, ObjectOrigin};
 use ottla_node::{OptionsError, object_store};
 use ottla_object_io::{
-    ClaimError, OpenError, ReadCause, Store, StoreError, StoreOptions, bucket_cluster, keys,
+    ClaimError, OpenError, Store, StoreError, StoreOptions, bucket_cluster, keys, listed_size,
 };
 use ottla_telemetry::Metrics;
 use serde::Serialize;
@@ -75,13 +75,12 @@ async fn read_from_store(config: &Config, object: &str) -> Result<Bytes, Inspect
     let store = ottla_object_io::open(&url, &options, Random::system(), Metrics::new())
         .map_err(InspectError::OpenStore)?;
     let key = key_of(&*store, object).await?;
-    let folder = key.rsplit_once('/').map_or("", |(folder, _)| folder);
-    let listed = store.list(folder).await;
+    let listed = listed_size(&*store, &key).await;
     let listed = listed.map_err(|error| InspectError::Store("list the object store", error))?;
-    let Some(entry) = listed.into_iter().find(|entry| entry.key == key) else {
+    let Some(size) = listed else {
         return Err(InspectError::NotFound { object: object.to_owned(), url });
     };
-    let read = store.get_range(&key, 0..entry.size, ReadCause::Inspect).await;
+    let read = crate::object_copies::read_whole(&*store, &key, size).await;
     read.map_err(|error| InspectError::Store("read the object", error))
 }
 

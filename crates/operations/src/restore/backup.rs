@@ -1,6 +1,7 @@
 //! A backup of the control plane: its state in another store.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use ottla_control_plane::archive::{ArchiveListing, LineWriter, read_archive};
 use ottla_env::Random;
@@ -60,4 +61,33 @@ pub async fn back_up(
         return Err(RestoreError::BackupOvertaken);
     }
     Ok(BackupReport { bytes: Some(bytes), ..report })
+}
+
+/// Deletes the backups that are older than the one of `report` by at least `kept`. Returns their number.
+///
+/// # Errors
+/// When the store fails, or that backup is not its newest readable one.
+pub async fn expire_backups(
+    to: &dyn Store,
+    report: &BackupReport,
+    kept: Duration,
+) -> Result<usize, RestoreError> {
+    progress::begin("deleting earlier backups");
+    let listing = ArchiveListing::read(to, report.cluster).await;
+    let listing =
+        listing.map_err(|error| RestoreError::Store("list the earlier backups", error))?;
+    let newest = read_archive(to, report.cluster).await.map_err(RestoreError::BackupUnreadable)?;
+    if newest.state.applied() != report.applied {
+        return Err(RestoreError::BackupOvertaken);
+    }
+    let expired: Vec<_> = listing
+        .expired_snapshots(kept)
+        .filter(|old| (old.line, old.applied) < (newest.line, report.applied))
+        .collect();
+    for key in expired.iter().flat_map(|old| listing.parts(report.cluster, old)) {
+        to.delete(&key)
+            .await
+            .map_err(|error| RestoreError::Store("delete an earlier backup", error))?;
+    }
+    Ok(expired.len())
 }

@@ -150,6 +150,7 @@ async fn count_unplaced(
         for (partition, header, content) in batches_in(store, entry).await? {
             if is_behind_end(state, partition, Offset(header.base_offset))
                 && header.record_count > 0
+                && !header.is_control()
             {
                 unplaced.insert((partition, content), header.record_count.unsigned_abs().into());
             }

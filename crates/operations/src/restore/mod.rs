@@ -58,7 +58,7 @@ use ottla_object_io::{
 };
 use ottla_rpc::NodeTransport;
 
-pub use backup::{BackupReport, back_up};
+pub use backup::{BackupReport, back_up, expire_backups};
 pub use error::RestoreError;
 pub use first_start::NextStart;
 pub use gaps::ArchiveGaps;
@@ -139,7 +139,7 @@ pub async fn restore(
     directory: Option<RestoredDirectory>,
     random: &Random,
 ) -> Result<RestoreReport, RestoreError> {
-    restore_checked(store, directory, false, random).await
+    Box::pin(restore_checked(store, directory, false, random)).await
 }
 
 /// The same as [`restore`], but it continues when records are missing. The report has them among the objects that were
@@ -152,7 +152,7 @@ pub async fn restore_without_missing(
     directory: Option<RestoredDirectory>,
     random: &Random,
 ) -> Result<RestoreReport, RestoreError> {
-    restore_checked(store, directory, true, random).await
+    Box::pin(restore_checked(store, directory, true, random)).await
 }
 
 async fn restore_checked(

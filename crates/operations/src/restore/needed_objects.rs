@@ -7,12 +7,12 @@ use futures_util::{StreamExt, stream};
 use ottla_control_plane::state::State;
 use ottla_format::state::ObjectStatus;
 use ottla_model::{ClusterId, ObjectId, ObjectName, TopicId, TopicName};
-use ottla_object_io::{ListedObject, ObjectCopier, Store, StoreErrorKind, keys};
+use ottla_object_io::{FolderListing, ListedObject, ObjectCopier, Store, StoreErrorKind, keys};
 
 use super::error::RestoreError;
 use crate::progress::{self, StepUnit};
 
-/// Objects that are copied at the same time: 550 MiB with the largest ones, when they pass this process.
+/// Objects that are copied at the same time: 550 MiB with full ones and 2 GiB with large ones, when they pass this process.
 const COPIES_AT_ONCE: usize = 8;
 
 /// Folders that are listed at the same time. The cluster is down while a restore lists hundreds of them.
@@ -76,7 +76,8 @@ pub async fn list_objects(
     let mut listed = BTreeMap::new();
     let folders = keys::object_folders(cluster).into_iter();
     progress::begin_counted("listing the bucket", StepUnit::Folders, folders.len() as u64);
-    let listings = folders.map(|folder| async move { store.list(&folder).await });
+    let listings =
+        folders.map(|folder| FolderListing::new(store, [folder]).collect::<_, Vec<_>>(Some));
     let mut listings = stream::iter(listings).buffered(LISTINGS_AT_ONCE);
     while let Some(entries) = listings.next().await {
         let entries = entries.map_err(|error| RestoreError::Store("list the objects", error))?;

@@ -2,8 +2,8 @@
 //!
 //! # Records without a place
 //!
-//! The state refuses records of topics that the archive lacks, and those behind a gap in a producer's sequence. They may
-//! have been acknowledged. Their object is committed all the same, so the sweep deletes it: at once, or after a merge of its
+//! The state refuses records of topics that the archive lacks, those behind a gap in a producer's sequence, and those
+//! of transactions. They may have been acknowledged. Their object is committed all the same, so the sweep deletes it: at once, or after a merge of its
 //! other records. A restore therefore copies it to the key of another attempt. That attempt is foreign to the restored
 //! cluster, and only an operator deletes it.
 
@@ -15,8 +15,8 @@ use futures_util::{StreamExt, stream};
 use ottla_control_plane::archive::ArchivedState;
 use ottla_format::codec::DecodeError;
 use ottla_format::command::{
-    AbandonObject, BatchOutcome, BatchRefusal, CommandBody, CommandReply, CommitBatch,
-    CommitObject, CommitObjects, ObjectOutcome, RegisterBroker,
+    AbandonObject, BatchOutcome, BatchRefusal, BatchTransaction, CommandBody, CommandReply,
+    CommitBatch, CommitObject, CommitObjects, IdFingerprint, ObjectOutcome, RegisterBroker,
 };
 use ottla_format::object::{Run, decode_object};
 use ottla_model::{
@@ -45,6 +45,10 @@ const UNUSED_BROKER: BrokerId = BrokerId(-1);
 /// The attempt in the name of a kept copy. Brokers make far fewer attempts.
 const KEPT_ATTEMPT: Attempt = Attempt(1_000);
 
+/// The state refuses a batch of this transaction. The end of the real one is not in the archive.
+const LOST_TRANSACTION: BatchTransaction =
+    BatchTransaction { id: IdFingerprint(0), adds_partition: false };
+
 /// The outcome of the new commits.
 #[derive(Debug, Default)]
 pub struct Recommitted {
@@ -54,7 +58,8 @@ pub struct Recommitted {
     pub records: u64,
     /// Records in them whose topics the archive does not know.
     pub unknown_topic_records: u64,
-    /// Records in them that the state refused: they do not follow the last ones of their idempotent producers.
+    /// Records in them that the state refused: they belong to transactions, or do not follow the last ones of their
+    /// idempotent producers.
     pub refused_records: u64,
     /// Objects that were left out, each with the reason.
     pub left_out: Vec<String>,
@@ -215,6 +220,7 @@ fn batches(object: &Bytes, runs: &[Run]) -> Result<Vec<CommitBatch>, UnusableObj
                 last_offset_delta: verified.last_offset_delta(),
                 max_timestamp: verified.max_timestamp(),
                 producer: verified.producer(),
+                transaction: verified.is_transactional().then_some(LOST_TRANSACTION),
             });
             at += batch.len();
         }

@@ -147,6 +147,7 @@ mod tests {
                 epoch: ProducerEpoch(*epoch),
                 base_sequence: Sequence(*sequence),
             }),
+            transaction: None,
         };
         let batches = batches.iter().map(batch).collect();
         CommitObject { seq: ObjectSeq(0), attempt: Attempt(0), size: 100, batches }

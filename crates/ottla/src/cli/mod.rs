@@ -28,6 +28,7 @@ mod target;
 #[cfg(test)]
 mod tests;
 mod topic;
+mod txn;
 mod user;
 
 use std::path::PathBuf;
@@ -57,6 +58,7 @@ use quorum::QuorumCommand;
 use quota::QuotaCommand;
 use sweep::SweepCommand;
 use topic::TopicCommand;
+use txn::TxnCommand;
 use user::UserCommand;
 
 /// The examples of the commands that have no module.
@@ -103,6 +105,9 @@ pub enum Subcommands {
     /// Show consumer groups, their members and their lag.
     #[command(subcommand)]
     Group(GroupCommand),
+    /// Show transactions, and abort an open one.
+    #[command(subcommand)]
+    Txn(TxnCommand),
     /// Manage the users that log in with a password.
     #[command(subcommand)]
     User(UserCommand),
@@ -201,6 +206,7 @@ fn all_examples() -> Vec<Examples> {
         server::EXAMPLES,
         topic::EXAMPLES,
         group::EXAMPLES,
+        txn::EXAMPLES,
         user::EXAMPLES,
         acl::EXAMPLES,
         quota::EXAMPLES,
@@ -245,6 +251,7 @@ pub fn run(subcommand: Subcommands) -> Result<(), Failure> {
         Subcommands::Server(settings) => server::run_server(settings),
         Subcommands::Topic(command) => topic::run_topic(&command),
         Subcommands::Group(command) => group::run_group(&command),
+        Subcommands::Txn(command) => txn::run_txn(&command),
         Subcommands::User(command) => user::run_user(&command),
         Subcommands::Acl(command) => acl::run_acl(&command),
         Subcommands::Quota(command) => quota::run_quota(&command),

@@ -3,8 +3,10 @@
 //! The decoder of `kafka-protocol` keeps one header of each name, and fails at a name that is no text. This one keeps
 //! everything. [`ottla_wire::records`] describes the layout.
 
+use std::collections::BTreeSet;
 use std::io::Read;
 
+use kafka_protocol::messages::fetch_response::AbortedTransaction;
 use ottla_model::TimestampType;
 use ottla_wire::batch::{self, BATCH_HEADER_BYTES, BatchHeader};
 use ottla_wire::decompress::{self, OutputLimits, Scratch};
@@ -53,6 +55,31 @@ impl PlainBatch {
             }
             Some(record)
         })
+    }
+}
+
+/// The aborted transactions of one partition in a response, while its batches pass.
+pub struct AbortedProducers {
+    /// Those that have not begun yet, the first one last.
+    listed: Vec<AbortedTransaction>,
+    begun: BTreeSet<i64>,
+}
+
+impl AbortedProducers {
+    pub fn new(mut listed: Vec<AbortedTransaction>) -> Self {
+        listed.sort_by_key(|aborted| std::cmp::Reverse(aborted.first_offset));
+        Self { listed, begun: BTreeSet::new() }
+    }
+
+    /// Whether the next batch belongs to one of them. A marker ends its transaction.
+    pub fn is_aborted(&mut self, header: &BatchHeader) -> bool {
+        while let Some(begun) = self.listed.pop_if(|next| next.first_offset < end_of(header)) {
+            self.begun.insert(begun.producer_id.0);
+        }
+        match header.is_control() {
+            true => self.begun.remove(&header.producer_id),
+            false => header.is_transactional() && self.begun.contains(&header.producer_id),
+        }
     }
 }
 

@@ -33,9 +33,7 @@ pub fn error_words(error: Kafka) -> String {
         Kafka::NotController => "the broker is shutting down; retry",
         Kafka::NotCoordinator => "the group has moved to another broker; retry",
         Kafka::CoordinatorLoadInProgress => "the broker is still loading the group; retry",
-        Kafka::CoordinatorNotAvailable => {
-            "no broker coordinates the group; see `ottla cluster health`"
-        }
+        Kafka::CoordinatorNotAvailable => "no coordinator is available; see `ottla cluster health`",
         Kafka::GroupIdNotFound => "no such group",
         Kafka::InvalidGroupId => "invalid group id",
         Kafka::NonEmptyGroup | Kafka::UnknownMemberId | Kafka::GroupSubscribedToTopic => {

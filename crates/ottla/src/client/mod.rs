@@ -16,6 +16,7 @@ pub mod reader;
 pub mod sasl;
 pub mod topic_changes;
 pub mod topics;
+pub mod transactions;
 pub mod tunnel;
 pub mod users;
 pub mod writer;

@@ -1,6 +1,7 @@
-//! A consumer of one topic, without a group.
+//! A consumer of one topic, without a group. It reads committed records.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
@@ -9,7 +10,7 @@ use kafka_protocol::messages::{BrokerId, FetchRequest};
 use ottla_wire::batch;
 use ottla_wire::decompress::Scratch;
 
-use crate::client::batches::{FetchedRecord, PlainBatch, end_of};
+use crate::client::batches::{AbortedProducers, FetchedRecord, PlainBatch, end_of};
 use crate::client::cluster::{ClusterClient, RetryTimer, is_transient, refusal};
 use crate::client::kafka::topic_name;
 use crate::client::limits::{FETCH_BYTES, FETCH_WAIT};
@@ -25,6 +26,10 @@ use crate::output::print_error;
 const FETCH_VERSION: i16 = 12;
 
 const OUT_OF_RANGE: i16 = ResponseError::OffsetOutOfRange.code();
+
+/// The isolation levels of a fetch.
+pub const READ_UNCOMMITTED: i8 = 0;
+const READ_COMMITTED: i8 = 1;
 
 /// The end of a range that is read for ever.
 pub const ENDLESS: i64 = i64::MAX;
@@ -68,13 +73,16 @@ impl TopicReader {
         let wanted = in_turn.map(|(number, range)| ((self.topic.clone(), *number), range.start));
         let wanted: Vec<_> = wanted.collect();
         let (mut refused, mut trimmed) = (None, Vec::new());
-        for (partition, data) in fetch(client, &wanted, FETCH_BYTES).await? {
+        for (partition, data) in fetch(client, &wanted, FETCH_BYTES, READ_COMMITTED).await? {
             let (number, records) = (partition.1, data.records.unwrap_or_default());
             match data.error_code {
-                0 if records.is_empty() => {}
+                0 if records.is_empty() => self
+                    .end_at_open_transaction(number, data.last_stable_offset..data.high_watermark),
                 0 => {
                     (self.first, self.retries) = (number.saturating_add(1), None);
-                    if !self.deliver(number, &records, &mut accept)? {
+                    let aborted =
+                        AbortedProducers::new(data.aborted_transactions.unwrap_or_default());
+                    if !self.deliver(number, (&records, aborted), &mut accept)? {
                         return Ok(false);
                     }
                 }
@@ -96,10 +104,22 @@ impl TopicReader {
         Ok(true)
     }
 
+    /// Ends a finite range that has reached the `undecided` offsets behind the last stable one.
+    fn end_at_open_transaction(&mut self, partition: i32, undecided: Range<i64>) {
+        let Some(unread) = self.unread.get_mut(&partition) else { return };
+        if unread.end != ENDLESS && undecided.contains(&unread.start) {
+            print_error(&format!(
+                "note: topic {}, partition {partition}: offsets from {} on wait for an open transaction; see `ottla txn list --open`",
+                self.topic, unread.start
+            ));
+            unread.end = unread.start;
+        }
+    }
+
     fn deliver(
         &mut self,
         partition: i32,
-        batches: &[u8],
+        (batches, mut aborted): (&[u8], AbortedProducers),
         accept: &mut impl FnMut(i32, &FetchedRecord<'_>) -> Result<bool, Failure>,
     ) -> Result<bool, Failure> {
         let Some(unread) = self.unread.get_mut(&partition) else { return Ok(true) };
@@ -118,7 +138,8 @@ impl TopicReader {
                 batch.map_err(|error| damaged(unread.start, error.to_string()))?;
             let plain = PlainBatch::new(bytes, &mut self.scratch)
                 .map_err(|error| damaged(unread.start, format!("{error:#}")))?;
-            for record in plain.records() {
+            let is_aborted = aborted.is_aborted(&header);
+            for record in plain.records().filter(|_| !is_aborted) {
                 let malformed = || damaged(unread.start, "a record is malformed".to_owned());
                 let record = record.ok_or_else(malformed)?;
                 if unread.contains(&record.offset) && !accept(partition, &record)? {
@@ -181,6 +202,7 @@ pub async fn fetch(
     client: &mut ClusterClient,
     wanted: &[(NamedPartition, i64)],
     partition_bytes: i32,
+    isolation_level: i8,
 ) -> Result<Vec<(NamedPartition, PartitionData)>, Failure> {
     let of_partition = |((_, number), offset): &(NamedPartition, i64)| {
         FetchPartition::default()
@@ -201,7 +223,7 @@ pub async fn fetch(
         .with_max_wait_ms(wait.as_millis() as i32)
         .with_min_bytes(1)
         .with_max_bytes(FETCH_BYTES)
-        .with_isolation_level(1)
+        .with_isolation_level(isolation_level)
         .with_session_epoch(-1)
         .with_topics(topics.collect());
     let response = client.read(FETCH_VERSION, &request).await?;

@@ -46,7 +46,7 @@ pub type OffsetRanges = BTreeMap<i32, Range<i64>>;
 
 /// A topic and its partitions.
 #[derive(Clone, Debug)]
-pub struct TopicLayout {
+pub struct TopicPlacement {
     pub name: String,
     pub id: TopicId,
     pub is_internal: bool,
@@ -55,7 +55,7 @@ pub struct TopicLayout {
     brokers: BTreeMap<i32, HostPort>,
 }
 
-impl TopicLayout {
+impl TopicPlacement {
     /// Asks for a topic, without creating it.
     pub async fn read(client: &mut ClusterClient, name: &str) -> Result<Self, Failure> {
         let topic = MetadataRequestTopic::default().with_name(Some(topic_name(name)));
@@ -165,7 +165,7 @@ pub async fn follow_leader(
     client: &mut ClusterClient,
     (name, partition): &NamedPartition,
 ) -> Result<(), Failure> {
-    let layout = TopicLayout::read(client, name).await?;
+    let layout = TopicPlacement::read(client, name).await?;
     if let Some(leader) = layout.leaders.get(partition).and_then(|id| layout.brokers.get(id)) {
         client.move_to(leader);
     }

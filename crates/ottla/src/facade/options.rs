@@ -8,7 +8,7 @@ use anyhow::Result;
 use ottla_broker::BrokerOptions;
 use ottla_config::Config;
 use ottla_model::AppliedIndex;
-use ottla_node::{ClusterOptions, SecurityOptions};
+use ottla_node::{ClusterOptions, ControllerBounds, SecurityOptions};
 use ottla_object_io::{Store, StoreOptions, StoreUrl};
 use ottla_storage::merge::MergeOptions;
 use ottla_storage::sweep::SweepOptions;
@@ -84,7 +84,7 @@ impl NodeOptions {
             merge: options.merge,
             sweep: options.sweep,
             controller: options.controller,
-            archive_tail_pieces_max: options.archive_tail_pieces_max,
+            archive_tail_pieces_max: options.bounds.archive_tail_pieces_max,
             offsets_retention: options.offsets_retention,
             condemned_delay: options.condemned_delay,
             broker: options.broker,
@@ -109,7 +109,10 @@ impl NodeOptions {
             merge: self.merge,
             sweep: self.sweep,
             controller: self.controller,
-            archive_tail_pieces_max: self.archive_tail_pieces_max,
+            bounds: ControllerBounds {
+                archive_tail_pieces_max: self.archive_tail_pieces_max,
+                state_bytes_max: u64::MAX,
+            },
             offsets_retention: self.offsets_retention,
             condemned_delay: self.condemned_delay,
             broker: self.broker,

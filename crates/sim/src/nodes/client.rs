@@ -297,6 +297,7 @@ impl Client {
                 .with_value(Some(StrBytes::from_string(value)))
         };
         let configs = retention().into_iter().filter(|_| name == TOPIC && self.has_retention());
+        let configs = configs.chain(super::table::configs(name));
         let topic = CreatableTopic::default()
             .with_name(topic_name(name))
             .with_configs(configs.map(config).collect())
@@ -347,7 +348,10 @@ pub fn refused(what: &str, code: i16) -> io::Error {
 /// Finds a topic that exists already: another client created it, or the response was lost.
 async fn find_topic(connection: &mut Connection, name: &'static str) -> io::Result<TopicId> {
     let topic = MetadataRequestTopic::default().with_name(Some(topic_name(name)));
-    let request = MetadataRequest::default().with_topics(Some(vec![topic]));
+    // A topic that was deleted in the meantime would be created again, with one partition.
+    let request = MetadataRequest::default()
+        .with_topics(Some(vec![topic]))
+        .with_allow_auto_topic_creation(false);
     let response = connection.call(12, &request).await?;
     let found = response.topics.first().filter(|topic| topic.error_code == 0);
     Ok(TopicId(found.ok_or(io::ErrorKind::NotFound)?.topic_id.as_u128()))

@@ -40,6 +40,7 @@ impl World {
             return;
         }
         self.count_fault("loss of all disks");
+        self.expect_loss_in_ledger();
         self.servers
             .iter_mut()
             .filter(|server| server.is_up())

@@ -105,12 +105,13 @@ async fn fetch_from(
             let (header, bytes) = batch.map_err(io::Error::other)?;
             let identity = read(bytes).map_err(io::Error::other)?;
             let base = Offset(header.base_offset);
-            let end = base.plus(i64::from(identity.records));
+            let offset = base.plus(-identity.cut_from(&header));
+            let end = offset.plus(i64::from(identity.records));
             assert!(
                 base == *position || client.may_begin_inside() && (base..end).contains(position),
                 "D3: offsets are dense: {identity:?} at {base} instead of {position}"
             );
-            client.record(ClientEvent::Read { reader, partition, offset: base, batch: identity });
+            client.record(ClientEvent::Read { reader, partition, offset, batch: identity });
             *position = end;
             has_read = true;
         }

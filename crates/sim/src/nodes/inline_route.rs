@@ -58,6 +58,13 @@ impl World {
         Some(self.servers[self.leader()?].state()?.state())
     }
 
+    /// Sets a config of all brokers, if a leader applies the command.
+    pub(super) fn set_config(&self, name: &str, value: impl ToString) {
+        let changes = [(name.to_owned(), Some(value.to_string()))].into();
+        let change = ChangeEntityConfigs { entity: [(EntityKind::Broker, None)].into(), changes };
+        self.propose_at_leader(CommandBody::ChangeEntityConfigs(change));
+    }
+
     fn propose_at_leader(&self, command: CommandBody) {
         let Some(leader) = self.leader().map(|at| &self.servers[at]) else { return };
         let Some(control) = leader.controller().map(|node| node.controller().api()) else { return };

@@ -7,7 +7,7 @@
 //! Real: controllers with openraft, brokers, the sweep, the calls between nodes, every byte on the wire.
 //! Simulated: time (`process`), the network (`network`, `pipe`, `names`), disks (`ottla_env::disk`, which lose
 //! unsynced writes), the object store (`store`, behind injected faults), the clients (`producer`,
-//! `consumer`, `reader`, `deleter`, `trimmer`).
+//! `consumer`, `reader`, `deleter`, `trimmer`, `ledger`, `table`).
 //!
 //! The world (`world`) runs each process for a turn of some milliseconds. It kills and freezes nodes, cuts
 //! links between machines, moves their clocks, and injects outages of the store. After every turn the
@@ -43,6 +43,7 @@ mod inline_route;
 mod lagging_views;
 mod layout;
 mod leaders;
+mod ledger;
 mod life_events;
 mod log_lines;
 pub mod long_run;
@@ -64,6 +65,7 @@ pub mod scenarios;
 mod server;
 mod store;
 mod strays;
+mod table;
 mod trace;
 mod trimmer;
 mod waiting_commands;

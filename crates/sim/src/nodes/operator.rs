@@ -39,6 +39,14 @@ pub struct Operator {
     pub taken_ids: BTreeSet<BrokerId>,
     /// Draws the changes of the inline route; `None` in a run without it.
     pub inline: Option<ottla_env::Random>,
+    /// The second at which workers begin to run transactions; `None` in a run without them.
+    pub ledger_from: Option<u64>,
+    /// Their history, from then on.
+    pub ledger: Option<super::ledger::Ledger>,
+    /// The second at which a client begins to write a compacted topic; `None` in a run without it and without purges.
+    pub table_from: Option<u64>,
+    /// Its history, from then on.
+    pub table: Option<super::table::SharedTable>,
     /// The next node of a rolling restart.
     pub next_restart: Option<usize>,
     /// The change of the control plane's members, until each controller votes with the disk that it has.

@@ -69,6 +69,7 @@ fn batches_in(bytes: &[u8]) -> Vec<BatchName> {
     let runs = decode_object(bytes).map(|(_, runs)| runs).unwrap_or_default();
     let runs = runs.iter().map(|run| &bytes[run.position.0 as usize..][..run.length as usize]);
     let batches = runs.flat_map(|run| walk(run).map_while(Result::ok));
+    let batches = batches.filter(|(header, _)| !header.is_transactional());
     batches.filter_map(|(_, bytes)| read(bytes).ok()).map(|batch| name(&batch)).collect()
 }
 

@@ -76,6 +76,8 @@ const PHASE_SECONDS: u64 = 20;
 const BUSY: f64 = 0.1;
 /// The part of the runs that use the inline route.
 const INLINE: f64 = 0.6;
+/// The part of the runs with transactions.
+const TRANSACTIONS: f64 = 0.5;
 /// The rests of clients in quiet times, in proportion to busy ones.
 const QUIET_PACE: u64 = 10;
 
@@ -133,7 +135,7 @@ impl World {
             // They have events of their own, which other faults could end.
             faults = Faults::none();
         }
-        let mut inline = None;
+        let (mut inline, mut ledger_from, mut table_from) = (None, None, None);
         // The seeds that find a planted defect are known without these.
         if defect.is_none() {
             let more = Random::seeded(!seed);
@@ -146,9 +148,15 @@ impl World {
             faults.draw_mistakes(&more, layout.servers.len());
             layout.draw_timestamps(&more);
             inline = more.chance(INLINE).then_some(more);
+            // A restore keeps copies of the transactional batches that it cannot place, which the checkers take for orphans.
+            let after_losses = faults.all_disks.max(faults.more.all_disks).map_or(0, |at| at + 1);
+            ledger_from =
+                Random::seeded(seed.rotate_left(32)).chance(TRANSACTIONS).then_some(after_losses);
+            table_from = Random::seeded(seed.rotate_left(16)).chance(0.4).then_some(after_losses);
         }
         let mut world = Self::assemble(random, (layout, turn_ms), faults, trace, (defect, None));
-        world.operator.inline = inline;
+        (world.operator.inline, world.operator.ledger_from) = (inline, ledger_from);
+        world.operator.table_from = table_from;
         world
     }
 
@@ -239,6 +247,10 @@ impl World {
         self.finish_clients()?;
         self.check_time("L1", ("ms until all was read", self.now_ms - healed_ms), READ_MS_MAX)?;
         self.run_until(Self::members_are_settled)?;
+        self.audit_ledger()?;
+        let before_audit_ms = self.now_ms;
+        self.audit_table()?;
+        let healed_ms = healed_ms + self.now_ms - before_audit_ms;
         self.turns.ms = QUIET_TURN_MS;
         self.run_until(Self::buffers_are_empty)?;
         self.run_until(|world| world.owner.all_are_moved())?;
@@ -282,6 +294,10 @@ impl World {
                 self.check_progress()?;
                 self.draw_faults();
                 self.draw_inline_change();
+                self.run_table();
+                if self.operator.ledger_from == Some(self.now_ms / SECOND_MS) {
+                    self.start_ledger(2);
+                }
                 self.draw_mistakes(ms - self.now_ms);
             }
             if self.turns.has_pauses
@@ -453,6 +469,8 @@ impl World {
     }
 
     fn check_turn(&mut self) -> Result<(), Violation> {
+        self.check_ledger()?;
+        self.check_table()?;
         let events = self.client().take_events();
         self.progress.observe(&events, self.now_ms);
         self.owner.check_turn(&lock(&self.shared.bucket), &events)?;

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use ottla_model::{BatchProducer, PartitionId, PartitionIndex, TimestampMs, TopicId};
-use ottla_wire::batch::{BATCH_HEADER_BYTES, parse};
+use ottla_wire::batch::{BATCH_HEADER_BYTES, BatchHeader, parse};
 use ottla_wire::verify::{ReceivedBatch, RecordRules, VerifiedBatch};
 
 /// A batch, and one send of it.
@@ -21,6 +21,13 @@ pub struct BatchIdentity {
     pub records: i32,
 }
 
+impl BatchIdentity {
+    /// The number of its first records that a stored batch lacks.
+    pub fn cut_from(&self, stored: &BatchHeader) -> i64 {
+        i64::from(self.records - stored.record_count)
+    }
+}
+
 const IDENTITY_BYTES: usize = 16 + 4 + 8 + 8 + 8 + 4;
 
 /// A batch as the write path accepts it.
@@ -30,8 +37,8 @@ pub fn build(identity: &BatchIdentity, producer: Option<BatchProducer>) -> Verif
     received.with_unchecked_records(&RecordRules::NONE).expect("nothing is asked of it")
 }
 
-/// A batch as a producer sends it. The first record's value is the identity, repeated until it has
-/// `value_bytes_min`; the others are empty.
+/// A batch as a producer sends it. The last record's value is the identity, repeated until it has
+/// `value_bytes_min`; the others are empty, and a merge may cut them off at a log start.
 pub fn encode(
     identity: &BatchIdentity,
     producer: Option<BatchProducer>,
@@ -48,8 +55,8 @@ pub fn encode(
     // Batches of all lengths, so that a position that is off by one batch shows.
     value.resize(IDENTITY_BYTES + (identity.send % 23) as usize, 0xa5);
     let mut bytes = vec![0; BATCH_HEADER_BYTES];
-    push_record(&mut bytes, 0, &value.repeat(1 + value_bytes_min / value.len()));
-    (1..identity.records).for_each(|delta| push_record(&mut bytes, delta, &[]));
+    (0..identity.records - 1).for_each(|delta| push_record(&mut bytes, delta, &[]));
+    push_record(&mut bytes, identity.records - 1, &value.repeat(1 + value_bytes_min / value.len()));
 
     let length = (bytes.len() - 12) as i32;
     let mut put = |at: usize, field: &[u8]| bytes[at..at + field.len()].copy_from_slice(field);
@@ -92,10 +99,11 @@ fn push_varint(out: &mut Vec<u8>, value: i64) {
     out.push(raw as u8);
 }
 
-/// The value of a batch's first record: behind six fields, of which two lengths and the offset may
-/// be long.
-fn first_value(body: &[u8]) -> &[u8] {
-    let mut at = 0;
+/// The value of a batch's last record: behind six fields, of which two lengths and the offset may
+/// be long. The length of each empty record has one byte.
+fn last_value(body: &[u8], records: i32) -> &[u8] {
+    let mut at = (1..records)
+        .fold(0, |at, _| at + 1 + body.get(at).map_or(0, |length| usize::from(length / 2)));
     for field in 0..6 {
         // The attributes are a byte, all others varints.
         while field != 1 && body.get(at).is_some_and(|byte| *byte >= 0x80) {
@@ -109,7 +117,8 @@ fn first_value(body: &[u8]) -> &[u8] {
 /// Reads a batch back; an error says how it differs from what was built.
 pub fn read(bytes: &[u8]) -> Result<BatchIdentity, String> {
     let header = parse(bytes).map_err(|error| error.to_string())?;
-    let value = first_value(bytes.get(BATCH_HEADER_BYTES..).unwrap_or_default());
+    let value =
+        last_value(bytes.get(BATCH_HEADER_BYTES..).unwrap_or_default(), header.record_count);
     if crc32c::crc32c(bytes.get(21..).unwrap_or_default()) != header.crc
         || value.len() < IDENTITY_BYTES
     {

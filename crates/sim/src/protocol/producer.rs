@@ -252,6 +252,7 @@ impl World {
                 batch: built,
                 linger: None,
                 class: WriteClass::Bulk,
+                transaction: None,
             }],
         };
         let broker = &mut self.brokers[broker];

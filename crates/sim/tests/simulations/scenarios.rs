@@ -46,3 +46,13 @@ fn inline_records_keep_their_order_and_reach_the_bucket() {
 fn a_blocked_producer_sees_the_same_aliases_at_every_broker() {
     assert_rules_hold(Subject::Aliases);
 }
+
+#[test]
+fn transactions_are_whole_or_absent_with_their_offsets_and_none_hangs() {
+    assert_rules_hold(Subject::Transactions);
+}
+
+#[test]
+fn merges_reach_every_readable_object() {
+    assert_rules_hold(Subject::Merges);
+}

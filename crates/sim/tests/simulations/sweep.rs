@@ -119,6 +119,7 @@ fn commit(author: BrokerAuthor, seq: u64, attempt: u32) -> CommitObjects {
         last_offset_delta: 0,
         max_timestamp: TimestampMs(1),
         producer: None,
+        transaction: None,
     };
     let object = CommitObject {
         seq: ObjectSeq(seq),

@@ -110,6 +110,7 @@ impl Cluster {
             last_offset_delta: 0,
             max_timestamp: TimestampMs(1),
             producer: None,
+            transaction: None,
         };
         let seq = ObjectSeq(seq);
         let object = CommitObject { seq, attempt: Attempt(0), size: 1_000, batches: vec![batch] };

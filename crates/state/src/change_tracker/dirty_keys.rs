@@ -17,7 +17,7 @@ const _: () = assert!(size_of::<StateKey>() <= 48);
 
 /// Keys that changed. Their present values, or their absence, are in the copy of the state that was
 /// cut with them. The counters always count as changed.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub struct DirtyKeys {
     /// Every record of the state changed; the other fields are empty.
     pub(crate) everything: bool,
@@ -25,6 +25,12 @@ pub struct DirtyKeys {
     by_kind: [BTreeSet<StateKey>; StateKeyKind::ALL.len()],
     /// Keys whose owners mark them once per period.
     unique: Vec<StateKey>,
+}
+
+impl Default for DirtyKeys {
+    fn default() -> Self {
+        Self { everything: false, by_kind: [const { BTreeSet::new() }; _], unique: Vec::new() }
+    }
 }
 
 impl DirtyKeys {

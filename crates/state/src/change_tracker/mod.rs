@@ -36,6 +36,7 @@ pub(crate) struct EntryCounts {
     pub(crate) objects: u64,
     pub(crate) producers: u64,
     pub(crate) group_offsets: u64,
+    pub(crate) aborted_ranges: u64,
     /// Bytes that extents hold by value.
     pub(crate) inline_bytes: u64,
     /// Bytes of texts that clients chose.

@@ -28,6 +28,9 @@
 //! * *Producer ids.* Two producers with one id would share their sequences, and a batch of one
 //!   could be acknowledged as a duplicate of the other's. The command skips more ids than any lost
 //!   time can have used.
+//! * *Transactions.* Open ones are aborted, and all transactional ids are forgotten.
+//! * *Consumers.* A position from the lost time can be past records that the consumer has never seen. From feature
+//!   level 13 on, all members are removed. They rejoin, and resume from the committed offsets of this state.
 //! * *Leader epochs.* Clients ignore a lower one than they have seen, so the epoch skips those of the lost time.
 //! * *Objects.* An object that a broker uploaded after the copy may hold acknowledged records. This
 //!   state takes it for an upload that was never committed, and the sweep would delete it. The
@@ -45,8 +48,8 @@ use ottla_model::ProducerId;
 
 use crate::State;
 use crate::semantics::{
-    FULL_OFFSETS_TOPIC_FROM, HISTORIES_FROM, LEADER_EPOCHS_FROM, PRODUCER_IDS_SKIPPED,
-    REAL_AGES_FROM, SECURITY_TABLES_FROM,
+    FULL_OFFSETS_TOPIC_FROM, HISTORIES_FROM, LEADER_EPOCHS_FROM, LOSS_EMPTIES_GROUPS_FROM,
+    PRODUCER_IDS_SKIPPED, REAL_AGES_FROM, SECURITY_TABLES_FROM,
 };
 use crate::view_changes::ViewChanges;
 
@@ -74,6 +77,11 @@ impl State {
     }
 
     pub(super) fn accept_loss(&mut self, changes: &mut ViewChanges) -> CommandReply {
+        self.forget_transactions(changes);
+        if self.feature_level() >= LOSS_EMPTIES_GROUPS_FROM {
+            let removals = self.groups.remove_members(&mut self.tracker);
+            self.add_tombstones(removals);
+        }
         let counters = &mut self.tracker.counters;
         let next = counters.next_producer_id.0.saturating_add(PRODUCER_IDS_SKIPPED);
         counters.next_producer_id = ProducerId(next);

@@ -5,7 +5,7 @@ use ottla_format::command::{
     TakeGroup,
 };
 use ottla_format::state::TombstoneEntry;
-use ottla_model::{GroupEpoch, PartitionId, TimestampMs};
+use ottla_model::{GroupEpoch, GroupId, PartitionId, TimestampMs};
 
 use crate::State;
 use crate::semantics::FULL_OFFSETS_TOPIC_FROM;
@@ -35,15 +35,36 @@ impl State {
         self.check_not_fenced(commit.author)?;
         self.groups.check_fence(&commit.group, commit.fence)?;
         self.tombstones.expire(&mut self.tracker);
+        let (known, unknown) = self.split_by_existence(&commit.offsets);
+        self.supersede_pending(&commit.group, known.iter().map(|(partition, _)| *partition));
+        if !known.is_empty() {
+            self.groups.commit_offsets((&commit.group, commit.fence), &known, &mut self.tracker);
+        }
+        Ok(unknown)
+    }
+
+    /// Drops the pending offsets that this command overtakes.
+    fn supersede_pending(
+        &mut self,
+        group: &GroupId,
+        partitions: impl Iterator<Item = PartitionId>,
+    ) {
+        for partition in partitions {
+            self.transactions.supersede((group, partition), self.applied, &mut self.tracker);
+        }
+    }
+
+    /// The offsets whose partitions exist, and the other partitions.
+    pub(super) fn split_by_existence<'a>(
+        &self,
+        offsets: &'a [(PartitionId, CommittedOffset)],
+    ) -> (Vec<&'a (PartitionId, CommittedOffset)>, Vec<PartitionId>) {
         let exists = |(partition, _): &&(PartitionId, CommittedOffset)| {
             let topic = self.topic_info(partition.topic);
             topic.is_some_and(|topic| (0..topic.partitions).contains(&partition.index.0))
         };
-        let (known, unknown): (Vec<_>, Vec<_>) = commit.offsets.iter().partition(exists);
-        if !known.is_empty() {
-            self.groups.commit_offsets(commit, &known, &mut self.tracker);
-        }
-        Ok(unknown.into_iter().map(|(partition, _)| *partition).collect())
+        let (known, unknown): (Vec<_>, Vec<_>) = offsets.iter().partition(exists);
+        (known, unknown.into_iter().map(|(partition, _)| *partition).collect())
     }
 
     pub(super) fn put_group(&mut self, put: &PutGroup, _: &mut ViewChanges) -> Result<(), Fenced> {
@@ -61,6 +82,9 @@ impl State {
     ) -> Result<(), Fenced> {
         self.check_not_fenced(delete.author)?;
         self.groups.check_fence(&delete.group, Some(delete.fence))?;
+        if delete.committed_until.is_none() {
+            self.supersede_pending(&delete.group, delete.partitions.iter().copied());
+        }
         let removal = self.groups.delete_offsets(delete, &mut self.tracker);
         self.add_tombstones(removal);
         Ok(())
@@ -73,6 +97,8 @@ impl State {
     ) -> Result<(), Fenced> {
         self.check_not_fenced(delete.author)?;
         self.groups.check_fence(&delete.group, Some(delete.fence))?;
+        let pending = self.transactions.pending_partitions(&delete.group);
+        self.supersede_pending(&delete.group, pending.into_iter());
         let removal = self.groups.delete(delete, &mut self.tracker);
         self.add_tombstones(removal);
         Ok(())

@@ -63,7 +63,7 @@ impl State {
         changes: &mut ViewChanges,
     ) -> BatchOutcome {
         const UNKNOWN: BatchOutcome = BatchOutcome::Refused(BatchRefusal::UnknownPartition);
-        let Self { tracker, topics, producer_ids, .. } = self;
+        let Self { tracker, topics, producer_ids, transactions, .. } = self;
         let id = batch.partition;
         let Some((topic, producer_expiry)) = topics.topic_mut(id.topic) else { return UNKNOWN };
         let new_producers = producer_ids.new_producers(tracker.counters.next_producer_id);
@@ -73,7 +73,7 @@ impl State {
             new_producers: new_producers.starting_at(topic.first_new_producer()),
         };
         let Some(partition) = topic.partition_mut(id.index) else { return UNKNOWN };
-        let outcome = partition.append_inline(terms, batch, tracker);
+        let outcome = partition.append_inline(terms, batch, &mut transactions.admission(), tracker);
         producer_expiry.insert_if_new(id, partition);
         if matches!(outcome, BatchOutcome::Appended { .. }) {
             let added = partition.extents.last().and_then(|extent| view_extent(extent, |_| None));

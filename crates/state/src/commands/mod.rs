@@ -15,6 +15,7 @@
 //! | `cluster` | accept a loss, step the time, raise the feature level, configure brokers and clients |
 //! | `partitions` | trim partitions, merge their extents, move inline ones |
 //! | `security` | change credentials, ACLs, quotas and delegation tokens; expire tokens |
+//! | `transactions` | initialize and expire transactional ids; add to, end and abort transactions |
 
 mod brokers;
 pub mod cluster;
@@ -26,6 +27,7 @@ pub(super) mod partitions;
 mod producers;
 mod security;
 mod topics;
+mod transactions;
 
 use ottla_control_api::view::Change;
 use ottla_format::apply_command;
@@ -41,7 +43,7 @@ use super::view_changes::ViewChanges;
 pub struct Applied {
     /// For the proposer.
     pub reply: CommandReply,
-    /// For the watchers. A partition occurs at most once.
+    /// For the watchers. The offsets of a partition change at most once.
     pub changes: Vec<Change>,
 }
 

@@ -18,10 +18,11 @@ use ottla_model::{BrokerAuthor, JobId, ObjectId, ObjectName, ProcessNonce, Times
 use crate::State;
 use crate::change_tracker::ChangeTracker;
 use crate::semantics::TIMESTAMP_DEFAULT_FROM;
-use crate::tables::objects::Objects;
+use crate::tables::objects::{Objects, dead_since};
 use crate::tables::partition::{AppendTerms, CommitRun};
 use crate::tables::producer_ids::NewProducers;
 use crate::tables::topics::Topics;
+use crate::tables::transactions::Transactions;
 use crate::view_changes::{ViewChanges, view_extent};
 
 impl State {
@@ -32,7 +33,16 @@ impl State {
     ) -> Vec<ObjectOutcome> {
         let has_log_append_time = self.tracker.counters.feature_level >= TIMESTAMP_DEFAULT_FROM
             && self.entity_configs.has_log_append_time();
-        let Self { tracker, topics, objects, brokers, producer_ids, settled_objects, .. } = self;
+        let Self {
+            tracker,
+            topics,
+            objects,
+            brokers,
+            producer_ids,
+            settled_objects,
+            transactions,
+            ..
+        } = self;
         let CommitObjects { author, frontier, .. } = *commit;
         let Some(broker) = brokers.begin_change(author, tracker) else {
             return vec![ObjectOutcome::Fenced; commit.objects.len()];
@@ -48,6 +58,7 @@ impl State {
             has_log_append_time,
             topics,
             objects,
+            transactions,
             changes,
         };
         let outcomes = commit.objects.iter().map(|object| {
@@ -98,8 +109,7 @@ impl State {
     ) -> Result<(), Fenced> {
         forget.lease.map_or(Ok(()), |lease| self.check_lease(JobId::SWEEP, lease))?;
         let Self { tracker, objects, sweep_times, .. } = self;
-        let bytes = || objects.iter().map(|(_, object)| object.size).sum();
-        sweep_times.deleted(bytes, tracker);
+        sweep_times.deleted(objects.index().bytes, tracker);
         objects.forget(&forget.objects, tracker);
         Ok(())
     }
@@ -114,6 +124,7 @@ struct ObjectCommitter<'a> {
     has_log_append_time: bool,
     topics: &'a mut Topics,
     objects: &'a mut Objects,
+    transactions: &'a mut Transactions,
     changes: &'a mut ViewChanges,
 }
 
@@ -126,8 +137,10 @@ impl ObjectCommitter<'_> {
         let reference = Arc::new(ObjectRef { id, name, size });
 
         let mut outcomes = Vec::with_capacity(batches.len());
-        let status = ObjectStatus::Live;
-        let mut entry = ObjectEntry { name, size, live_bytes: 0, references: 0, status, level: 0 };
+        // Batches that the broker has left out of the commit are unknown here.
+        let (status, dead_since) = (ObjectStatus::Live, dead_since(true, tracker));
+        let mut entry =
+            ObjectEntry { name, size, live_bytes: 0, references: 0, status, level: 0, dead_since };
         for batches in batches.chunk_by(|a, b| a.partition.topic == b.partition.topic) {
             self.append_to_topic(batches, &reference, &mut entry, tracker, &mut outcomes);
         }
@@ -164,7 +177,7 @@ impl ObjectCommitter<'_> {
             let next_before = partition.next_offset;
             let terms = AppendTerms { partition: partition_id, has_log_append_time, new_producers };
             let run = CommitRun { terms, object: object.id, batches };
-            partition.append(run, tracker, outcomes);
+            partition.append(run, &mut self.transactions.admission(), tracker, outcomes);
             producer_expiry.insert_if_new(partition_id, partition);
 
             let added: Vec<Arc<Extent>> = partition

@@ -7,23 +7,26 @@
 //! # Merges
 //!
 //! A merged object holds the same records as the extents that it replaces, under the same offsets
-//! (I-ONE). The state checks that nothing else can have happened: the lease is current, so no other
-//! merge has rewritten the offsets; the replaced extents are those of the objects that were read; the
-//! new ones cover the same offsets. Partitions are independent. One that was deleted meanwhile, or
+//! (I-ONE), less those that key compaction or a trim removes. The state checks that nothing else can have happened:
+//! the lease is current; the replaced extents are those of the objects that were read, so no other merge has rewritten
+//! them; the new ones cover the same offsets. Partitions are independent. One that was deleted meanwhile, or
 //! trimmed, takes less or nothing, and those bytes of the object are dead.
 //!
-//! Watchers learn nothing of a merge. What they know stays readable for longer than they use it: see
+//! Watchers learn only of key compaction. What they know stays readable for longer than they use it: see
 //! [`REFERENCE_LIFE_MAX`](ottla_control_api::REFERENCE_LIFE_MAX).
 //!
 //! A *move* is a merge whose inputs are inline extents. It has a lease of its own, so that no long merge delays it.
 
+use ottla_control_api::view::Change;
 use ottla_format::command::{
-    CommitMerge, Fenced, MergeOutcome, MergedExtent, PartitionTrim, TrimRefusal,
+    CommitMerge, CommitOutput, Fenced, FinishMerge, MergeOutcome, MergedExtent, PartitionTrim,
+    TrimRefusal,
 };
 use ottla_format::state::{ExtentEntry, ExtentLocation, ObjectEntry, ObjectStatus};
-use ottla_model::{JobId, ObjectId, ObjectName, Offset};
+use ottla_model::{JobId, ObjectId, ObjectName, ObjectOrigin, Offset};
 
 use crate::State;
+use crate::tables::objects::dead_since;
 use crate::tables::released_extents::ReleasedExtents;
 use crate::view_changes::ViewChanges;
 
@@ -43,6 +46,9 @@ impl State {
             }
             if log_start > partition.log_start {
                 partition.trim(id, log_start, &mut released, tracker);
+                if let Some(object) = partition.partly_trimmed().and_then(ExtentEntry::object) {
+                    objects.note_dead_records(object, tracker);
+                }
                 changes.push_extents(id, partition.bounds(), Vec::new());
             }
             Ok(partition.log_start)
@@ -58,8 +64,47 @@ impl State {
         commit: &CommitMerge,
         _: &mut ViewChanges,
     ) -> Result<MergeOutcome, Fenced> {
-        let is_input = |object| commit.inputs.binary_search(&object).is_ok();
-        self.commit_output(JobId::MERGE, commit, |extent| extent.object().is_some_and(is_input))
+        self.replace_extents(JobId::MERGE, commit)
+    }
+
+    pub(super) fn commit_output(
+        &mut self,
+        commit: &CommitOutput,
+        _: &mut ViewChanges,
+    ) -> Result<MergeOutcome, Fenced> {
+        self.replace_extents(commit.job, &commit.output)
+    }
+
+    /// Records the key compactions whose outputs are all in place. After a partial one, a tombstone could expire
+    /// before the records that it deletes are gone.
+    pub(super) fn finish_merge(
+        &mut self,
+        finish: &FinishMerge,
+        changes: &mut ViewChanges,
+    ) -> Result<(), Fenced> {
+        self.check_lease(finish.job, finish.lease)?;
+        let Self { tracker, topics, objects, leases, compactions, .. } = self;
+        leases.decide_output(finish.job, finish.last, tracker);
+        let nonce =
+            leases.get(finish.job).and_then(|lease| lease.outputs.as_ref()).ok_or(Fenced)?.nonce;
+        let origin = |output| ObjectOrigin::Merged { job: finish.job, nonce, output };
+        let is_output = |extent: &ExtentEntry| {
+            let object = extent.object().and_then(|id| objects.get(id));
+            object.is_some_and(|object| {
+                (origin(finish.first)..=origin(finish.last)).contains(&object.name.origin)
+            })
+        };
+        for done in &finish.compacted {
+            let Some(partition) = topics.partition(done.partition) else { continue };
+            let mut clean =
+                partition.extents().iter().take_while(|e| e.base_offset < done.clean_until);
+            if done.clean_until <= partition.next_offset && clean.all(is_output) {
+                compactions.advance(done, tracker);
+                changes
+                    .push(Change::Compacted { partition: done.partition, until: done.clean_until });
+            }
+        }
+        Ok(())
     }
 
     /// Replaces inline extents by those of an object.
@@ -68,16 +113,19 @@ impl State {
         commit: &CommitMerge,
         _: &mut ViewChanges,
     ) -> Result<MergeOutcome, Fenced> {
-        self.commit_output(JobId::MOVE, commit, |extent| extent.object().is_none())
+        self.replace_extents(JobId::MOVE, commit)
     }
 
-    fn commit_output(
+    fn replace_extents(
         &mut self,
         job: JobId,
         commit: &CommitMerge,
-        is_input: impl Fn(&ExtentEntry) -> bool,
     ) -> Result<MergeOutcome, Fenced> {
         self.check_lease(job, commit.lease)?;
+        let is_input = |extent: &ExtentEntry| match extent.object() {
+            Some(object) => job != JobId::MOVE && commit.inputs.binary_search(&object).is_ok(),
+            None => job == JobId::MOVE,
+        };
         let Self { tracker, topics, objects, leases, .. } = self;
         let Some(nonce) = leases.decide_output(job, commit.output, tracker) else {
             return Ok(MergeOutcome::DecidedEarlier);
@@ -91,16 +139,22 @@ impl State {
             references: 0,
             status: ObjectStatus::Live,
             level: commit.level,
+            dead_since: dead_since(commit.level == 0, tracker),
         };
         let mut released = ReleasedExtents::default();
         for run in commit.extents.chunk_by(MergedExtent::is_followed_by) {
             let Some(id) = run.first().map(|extent| extent.partition) else { continue };
             let Some(partition) = topics.partition_mut(id) else { continue };
             let merged: Vec<ExtentEntry> = run.iter().map(|extent| entry(extent, number)).collect();
-            let placed =
-                partition.replace_by_merged(id, &merged, &is_input, &mut released, tracker);
+            let placed = partition.replace_by_merged(id, &merged, is_input, &mut released, tracker);
             object.references += placed.len() as u32;
             object.live_bytes += placed.iter().map(ExtentEntry::length).sum::<u64>();
+            if placed.first().is_some_and(|first| first.base_offset < partition.log_start) {
+                object.dead_since = dead_since(true, tracker);
+            }
+        }
+        if (object.references as usize) < commit.extents.len() {
+            object.dead_since = dead_since(true, tracker);
         }
         if object.references == 0 {
             object.status = ObjectStatus::Condemned { at: tracker.counters.time };

@@ -5,6 +5,7 @@
 //! digest reach it through the trait `Table`.
 
 pub mod brokers;
+pub mod compactions;
 pub mod departures;
 pub mod entity_configs;
 pub mod expiry_delays;
@@ -12,6 +13,7 @@ pub mod extents;
 pub mod groups;
 pub mod leader_moves;
 pub mod leases;
+pub mod object_index;
 pub mod objects;
 pub mod offsets_topic;
 pub mod partition;
@@ -26,6 +28,8 @@ pub mod sweep_times;
 pub(crate) mod table;
 pub mod tombstones;
 pub mod topics;
+pub mod transaction_ranges;
+pub mod transactions;
 
 use ottla_format::state::{StateKey, StateRecord};
 use ottla_model::{AppliedIndex, ClusterId};
@@ -132,4 +136,8 @@ tables! {
     tombstones: tombstones::Tombstones,
     /// SCRAM credentials, ACLs, quotas and delegation tokens.
     security: security::SecurityTables,
+    /// Transactional ids with their open transactions.
+    transactions: transactions::Transactions,
+    /// The progress of key compaction.
+    compactions: compactions::Compactions,
 }

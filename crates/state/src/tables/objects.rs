@@ -2,8 +2,8 @@
 //!
 //! Numbers are assigned in commit order, so a new object is always the last one. Forgotten objects
 //! leave gaps, which cost nothing. Entries lie in chunks of 256 numbers that copies of the state
-//! share. An index holds the condemned objects by time. No record holds the index; a load rebuilds
-//! it.
+//! share. Indexes hold the condemned objects by time, and the candidates of merges. No record holds an
+//! index; a load rebuilds it.
 
 use std::sync::Arc;
 
@@ -15,6 +15,7 @@ use ottla_format::state::{
 };
 use ottla_model::{ObjectId, TimestampMs};
 
+use super::object_index::ObjectIndex;
 use super::released_extents::ReleasedExtents;
 use super::shared_chunk::writable_chunk;
 use super::table::{
@@ -23,6 +24,7 @@ use super::table::{
 use crate::assertions::assert_invariant;
 use crate::change_tracker::ChangeTracker;
 use crate::change_tracker::digest::StateDigest;
+use crate::semantics::REWRITES_FROM;
 
 /// Objects with their slots (number modulo 256), ascending.
 type ObjectChunk = Vec<(u8, ObjectEntry)>;
@@ -32,6 +34,7 @@ type ObjectChunk = Vec<(u8, ObjectEntry)>;
 pub struct Objects {
     by_chunk: OrdMap<u64, Arc<ObjectChunk>>,
     condemned: OrdSet<(TimestampMs, ObjectId)>,
+    index: ObjectIndex,
 }
 
 impl Objects {
@@ -81,6 +84,16 @@ impl Objects {
         &self.condemned
     }
 
+    /// The highest number of an object.
+    pub fn last(&self) -> Option<ObjectId> {
+        let (number, chunk) = self.by_chunk.get_max()?;
+        chunk.last().map(|(slot, _)| object_in_slot(*number, *slot))
+    }
+
+    pub(crate) fn index(&self) -> &ObjectIndex {
+        &self.index
+    }
+
     /// Inserts a new object, whose number is the highest so far.
     pub(crate) fn insert(
         &mut self,
@@ -97,6 +110,7 @@ impl Objects {
         assert_invariant("I-ONE", is_highest, || format!("object {object} comes behind {last:?}"));
         assert_counted(object, &entry);
         index_if_condemned(&mut self.condemned, object, &entry);
+        self.index.update(object, None, &entry);
         writable_chunk(self.by_chunk.entry(number).or_default()).push((slot, entry));
         tracker.counts.objects += 1;
         tracker.digest.add(&StateKey::Objects(object.0), |out| entry.put(out));
@@ -125,16 +139,36 @@ impl Objects {
                 });
                 let key = StateKey::Objects(object.0);
                 tracker.digest.remove(&key, |out| entry.put(out));
+                let before = *entry;
                 entry.references -= extents;
                 entry.live_bytes -= bytes;
+                entry.dead_since = entry.dead_since.min(at);
                 if entry.references == 0 && entry.status == ObjectStatus::Live {
                     entry.status = ObjectStatus::Condemned { at };
                 }
                 assert_counted(object, entry);
                 index_if_condemned(&mut self.condemned, object, entry);
+                self.index.update(object, Some(&before), entry);
                 tracker.digest.add(&key, |out| entry.put(out));
             }
         }
+    }
+
+    /// Notes that the log start has moved into an extent of an object.
+    pub(crate) fn note_dead_records(&mut self, object: ObjectId, tracker: &mut ChangeTracker) {
+        let known = self.get(object).copied();
+        let Some(before) = known.filter(|entry| entry.dead_since == ObjectEntry::ALL_LIVE) else {
+            return;
+        };
+        let after = ObjectEntry { dead_since: tracker.counters.time, ..before };
+        let (number, slot) = object_chunk_and_slot(object);
+        let chunk = Arc::make_mut(&mut self.by_chunk[&number]);
+        let at = chunk.partition_point(|(other, _)| *other < slot);
+        chunk[at].1 = after;
+        self.index.update(object, Some(&before), &after);
+        tracker.digest.remove(&StateKey::Objects(object.0), |out| before.put(out));
+        tracker.digest.add(&StateKey::Objects(object.0), |out| after.put(out));
+        tracker.dirty.mark(StateKey::Objects(number));
     }
 
     /// Forgets objects that were deleted from the bucket. Ignores all but condemned ones: no
@@ -145,6 +179,7 @@ impl Objects {
             let ObjectStatus::Condemned { at } = entry.status else { continue };
             let (number, slot) = object_chunk_and_slot(*object);
             self.condemned.remove(&(at, *object));
+            self.index.forget(&entry);
             tracker.digest.remove(&StateKey::Objects(object.0), |out| entry.put(out));
             tracker.dirty.mark(StateKey::Objects(number));
             tracker.counts.objects -= 1;
@@ -153,6 +188,9 @@ impl Objects {
                 chunk.retain(|(other, _)| *other != slot);
                 if chunk.is_empty() {
                     self.by_chunk.remove(&number);
+                } else if chunk.len() * 8 < chunk.capacity() * 7 {
+                    // Most objects of a chunk are merged away, and the others may stay for ever.
+                    chunk.shrink_to_fit();
                 }
             }
         }
@@ -170,7 +208,9 @@ impl Table for Objects {
         let StateRecord::Objects(number, chunk) = record else { return Err(FOREIGN_RECORD) };
         tracker.counts.objects += chunk.len() as u64;
         for (slot, entry) in &chunk {
-            index_if_condemned(&mut self.condemned, object_in_slot(number, *slot), entry);
+            let object = object_in_slot(number, *slot);
+            index_if_condemned(&mut self.condemned, object, entry);
+            self.index.update(object, None, entry);
         }
         self.by_chunk.insert(number, Arc::new(chunk));
         Ok(())
@@ -190,6 +230,15 @@ impl Table for Objects {
         for (object, entry) in self.iter() {
             digest.add(&StateKey::Objects(object.0), |out| entry.put(out));
         }
+    }
+}
+
+/// The `dead_since` of an object that is committed now.
+pub(crate) fn dead_since(may_have_dead_records: bool, tracker: &ChangeTracker) -> TimestampMs {
+    match may_have_dead_records {
+        _ if tracker.counters.feature_level < REWRITES_FROM => ObjectEntry::UNTRACKED,
+        true => tracker.counters.time,
+        false => ObjectEntry::ALL_LIVE,
     }
 }
 

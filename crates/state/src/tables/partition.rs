@@ -1,19 +1,27 @@
-//! One partition: its offsets, extents and producers.
+//! One partition: its offsets, extents, producers and transactions.
 
 use std::sync::Arc;
 
 use ottla_control_api::PartitionBounds;
-use ottla_format::command::{BatchOutcome, CommitBatch, InlineBatch};
+use ottla_format::command::{
+    BatchOutcome, BatchRefusal, BatchTransaction, CommitBatch, InlineBatch,
+};
+use ottla_format::marker::marker;
 use ottla_format::state::{ExtentEntry, ExtentLocation, PartitionEntry, StateKey};
-use ottla_model::{BytePosition, ExtentFlags, ObjectId, Offset, PartitionId, TimestampMs};
+use ottla_model::{
+    AbortedRange, BytePosition, ExtentFlags, ObjectId, Offset, PartitionId, ProducerIdAndEpoch,
+    TimestampMs,
+};
 
 use super::extents::Extents;
 use super::extents::splice::SpliceResult;
 use super::producer_ids::NewProducers;
 use super::producers::{Producers, SequenceCheck, check_sequence, record_count};
 use super::released_extents::ReleasedExtents;
+use super::transaction_ranges::TransactionRanges;
 use crate::assertions::assert_invariant;
 use crate::change_tracker::{ChangeTracker, CheckpointPeriod};
+use crate::semantics::REWRITES_FROM;
 
 /// A partition. Cheap to clone.
 #[derive(Clone, Debug, Default)]
@@ -22,6 +30,7 @@ pub struct Partition {
     pub(crate) next_offset: Offset,
     pub(crate) extents: Extents,
     pub(crate) producers: Producers,
+    pub(crate) ranges: TransactionRanges,
     /// Its time in the index of producer expiry; `None` without producers.
     pub(crate) expiry_time: Option<TimestampMs>,
     /// The checkpoint period in which it was last marked as changed.
@@ -49,19 +58,40 @@ pub(crate) struct CommitRun<'a> {
     pub(crate) batches: &'a [CommitBatch],
 }
 
+/// The check of a transactional batch against its transaction. The flag says that the partition remembers its producer.
+pub(crate) trait Admit:
+    FnMut((&CommitBatch, BatchTransaction), bool, &mut ChangeTracker) -> Result<(), BatchRefusal>
+{
+}
+
+impl<F> Admit for F where
+    F: FnMut(
+        (&CommitBatch, BatchTransaction),
+        bool,
+        &mut ChangeTracker,
+    ) -> Result<(), BatchRefusal>
+{
+}
+
 impl Partition {
-    /// The offsets that readers see. Without transactions, every committed record is stable.
+    /// The offsets that readers see.
     pub fn bounds(&self) -> PartitionBounds {
+        let first_open = self.ranges.first_open().unwrap_or(self.next_offset);
         PartitionBounds {
             log_start: self.log_start,
             high_watermark: self.next_offset,
-            last_stable: self.next_offset,
+            last_stable: first_open.max(self.log_start),
         }
     }
 
     /// Its extents.
     pub fn extents(&self) -> &Extents {
         &self.extents
+    }
+
+    /// The extent that has records below the log start, if there is one.
+    pub(crate) fn partly_trimmed(&self) -> Option<&ExtentEntry> {
+        self.extents.iter().next().filter(|first| first.base_offset < self.log_start)
     }
 
     /// Its producers.
@@ -103,6 +133,7 @@ impl Partition {
     pub(crate) fn append(
         &mut self,
         run: CommitRun<'_>,
+        admit: &mut impl Admit,
         tracker: &mut ChangeTracker,
         outcomes: &mut Vec<BatchOutcome>,
     ) {
@@ -111,7 +142,7 @@ impl Partition {
         // The extent that the next batch may continue.
         let mut open: Option<ExtentEntry> = None;
         for batch in run.batches {
-            let outcome = self.assign_offsets(run.terms, batch, tracker);
+            let outcome = self.assign_offsets(run.terms, batch, admit, tracker);
             outcomes.push(outcome);
             let BatchOutcome::Appended { base_offset, append_time, .. } = outcome else {
                 self.push_extent(id, open.take(), tracker);
@@ -134,11 +165,12 @@ impl Partition {
         &mut self,
         terms: AppendTerms,
         batch: &InlineBatch,
+        admit: &mut impl Admit,
         tracker: &mut ChangeTracker,
     ) -> BatchOutcome {
         let (id, before, summary) = (terms.partition, self.entry(), batch.summary());
         self.mark_changed(id, tracker);
-        let outcome = self.assign_offsets(terms, &summary, tracker);
+        let outcome = self.assign_offsets(terms, &summary, admit, tracker);
         if let BatchOutcome::Appended { base_offset, append_time, .. } = outcome {
             let location = ExtentLocation::Inline(Arc::clone(&batch.bytes));
             let extent = new_extent(&summary, (base_offset, append_time), location);
@@ -150,14 +182,58 @@ impl Partition {
         outcome
     }
 
-    /// Checks a batch against its producer (I-IDEM, I-ORDER), on either route. The caller adds the extent of one that
-    /// is appended.
+    /// Appends the marker of a transaction as an inline extent. Returns the range of an aborted one with records here.
+    pub(crate) fn append_marker(
+        &mut self,
+        id: PartitionId,
+        (producer, commits): (ProducerIdAndEpoch, bool),
+        has_log_append_time: bool,
+        tracker: &mut ChangeTracker,
+    ) -> Option<AbortedRange> {
+        let (before, base_offset) = (self.entry(), self.next_offset);
+        self.mark_changed(id, tracker);
+        let time = tracker.counters.append_time();
+        // The flags of its neighbours, which it joins in a merge.
+        let flags =
+            if has_log_append_time { ExtentFlags::LOG_APPEND_TIME } else { ExtentFlags::NONE };
+        let extent = ExtentEntry {
+            base_offset,
+            last_offset_delta: 0,
+            max_timestamp: time,
+            flags: flags.with(ExtentFlags::TRANSACTIONAL),
+            location: ExtentLocation::Inline(Arc::new(marker(producer, commits, time))),
+        };
+        self.next_offset = base_offset.plus(1);
+        tracker.inline.add(id, std::slice::from_ref(&extent));
+        self.push_extent(id, Some(extent), tracker);
+        self.assert_dense(id);
+        self.record_entry(id, before, tracker);
+        self.ranges.end(id, (producer.id, base_offset), commits, tracker)
+    }
+
+    /// Checks a batch against its transaction (I-TXN) and its producer (I-IDEM, I-ORDER), on either route. The caller
+    /// adds the extent of one that is appended.
     fn assign_offsets(
         &mut self,
         terms: AppendTerms,
         batch: &CommitBatch,
+        admit: &mut impl Admit,
         tracker: &mut ChangeTracker,
     ) -> BatchOutcome {
+        let producer = batch.producer.map(|sender| sender.id);
+        let admitted = match batch.transaction {
+            Some(sent) => {
+                let is_known = producer.is_some_and(|id| self.producers.get(id).is_some());
+                admit((batch, sent), is_known, tracker)
+            }
+            None if producer.is_some_and(|id| self.ranges.is_open(id)) => {
+                Err(BatchRefusal::OutsideTransaction)
+            }
+            None => Ok(()),
+        };
+        if let Err(refusal) = admitted {
+            return BatchOutcome::Refused(refusal);
+        }
         let log_start = self.log_start;
         let records = record_count(batch);
         let check = match batch.producer {
@@ -183,6 +259,9 @@ impl Partition {
         if let Some(sender) = batch.producer {
             let stored = (base_offset, append_time.unwrap_or(TimestampMs::NONE));
             self.producers.remember(terms.partition, batch, sender, stored, tracker);
+            if batch.transaction.is_some() {
+                self.ranges.append(terms.partition, (sender.id, base_offset), tracker);
+            }
         }
         BatchOutcome::Appended { base_offset, append_time, log_start }
     }
@@ -202,6 +281,7 @@ impl Partition {
         }
         let before = self.entry();
         self.log_start = log_start;
+        self.ranges.trim(id, log_start, tracker);
         let hashes = self.extents.digest();
         let spliced = self.extents.trim(log_start, |extent| extent_hash(id, extent, tracker));
         self.record_splice(id, (before, hashes), &spliced, tracker);
@@ -236,8 +316,11 @@ impl Partition {
         }
         let before = self.entry();
         let hashes = self.extents.digest();
+        // A merge removes the records below the log start.
+        let may_be_cut = tracker.counters.feature_level >= REWRITES_FROM;
+        let is_front = begin <= if may_be_cut { self.log_start } else { front };
         let hash = |extent: &ExtentEntry| extent_hash(id, extent, tracker);
-        let spliced = if begin <= front {
+        let spliced = if is_front {
             self.extents.replace_front(last, merged, hash)
         } else {
             self.extents.replace(begin, last, merged, hash)
@@ -245,6 +328,7 @@ impl Partition {
         let Ok(spliced) = spliced else { return &[] };
         self.record_splice(id, (before, hashes), &spliced, tracker);
         released.add(&spliced.removed);
+        self.ranges.forget_merged(id, (&self.extents, begin..=last), tracker);
         merged
     }
 
@@ -339,9 +423,13 @@ fn new_extent(
         base_offset,
         last_offset_delta: (record_count(batch) - 1).unsigned_abs(),
         max_timestamp: append_time.unwrap_or(batch.max_timestamp),
-        flags,
+        flags: flags.with(transaction_flag(batch)),
         location,
     }
+}
+
+fn transaction_flag(batch: &CommitBatch) -> ExtentFlags {
+    batch.transaction.map_or(ExtentFlags::NONE, |_| ExtentFlags::TRANSACTIONAL)
 }
 
 /// Adds the next batch of the object to an extent. Returns `false`, and changes nothing, when the
@@ -360,6 +448,7 @@ fn try_extend(extent: &mut ExtentEntry, batch: &CommitBatch, next_offset: Offset
         return false;
     }
     *length = new_length;
+    extent.flags = extent.flags.with(transaction_flag(batch));
     extent.last_offset_delta = last_offset_delta;
     if !extent.flags.contains(ExtentFlags::LOG_APPEND_TIME) {
         extent.max_timestamp = extent.max_timestamp.max(batch.max_timestamp);

@@ -181,12 +181,12 @@ impl Producers {
     }
 
     /// Forgets producers that were last used at `until` or earlier: at most `max`, the lowest ids
-    /// first. Returns their number.
+    /// first. Returns their number. One with an open transaction counts as used now instead.
     pub(crate) fn expire(
         &mut self,
         partition: PartitionId,
-        until: TimestampMs,
-        max: usize,
+        (until, max): (TimestampMs, usize),
+        is_open: impl Fn(ProducerId) -> bool,
         tracker: &mut ChangeTracker,
     ) -> usize {
         let due = self.iter().filter(|(_, entry)| entry.last_use <= until);
@@ -195,8 +195,14 @@ impl Producers {
             if let Some(producer) = self.0.remove(id) {
                 let key = StateKey::Producer(partition, *id);
                 tracker.digest.remove(&key, |out| producer.entry.put(out));
-                tracker.counts.producers -= 1;
-                tracker.dirty.mark_once(StateKey::Producer(partition, *id));
+                if is_open(*id) {
+                    let entry = ProducerEntry::used_at(producer.entry, tracker.counters.time);
+                    tracker.digest.add(&key, |out| entry.put(out));
+                    self.0.insert(*id, Arc::new(Producer { entry, ..*producer }));
+                } else {
+                    tracker.counts.producers -= 1;
+                }
+                tracker.dirty.mark_once(key);
             }
         }
         due.len()

@@ -53,10 +53,10 @@ impl SweepTimes {
     }
 
     /// Objects are forgotten now. `bytes` counts those of all objects before, if an hour begins.
-    pub(crate) fn deleted(&mut self, bytes: impl FnOnce() -> u64, tracker: &mut ChangeTracker) {
+    pub(crate) fn deleted(&mut self, bytes: u64, tracker: &mut ChangeTracker) {
         let began = tracker.counters.time;
         if self.0.is_some() && self.hour(began).is_none() {
-            let hour = SweepHour { began, bytes: bytes() };
+            let hour = SweepHour { began, bytes };
             self.change(tracker, |entry| entry.hour = Some(hour));
         }
     }

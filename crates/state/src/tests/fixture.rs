@@ -6,6 +6,7 @@ use ottla_format::command::*;
 use ottla_model::*;
 
 use crate::State;
+use crate::commands::Applied;
 
 pub(super) const CLUSTER: ClusterId = ClusterId(0xc1);
 
@@ -34,6 +35,7 @@ pub(super) fn batch(
         last_offset_delta: records - 1,
         max_timestamp: TimestampMs(5_000),
         producer,
+        transaction: None,
     }
 }
 
@@ -50,6 +52,7 @@ pub(super) fn inline_batch(
         max_timestamp: TimestampMs(time),
         producer: None,
         bytes: vec![time as u8; length].into(),
+        transaction: None,
     }
 }
 
@@ -143,14 +146,22 @@ pub(super) struct Fixture {
     pub(super) time: i64,
     /// The next output of its merges.
     pub(super) output: u32,
+    /// The commands so far.
+    pub(super) log: Vec<Command>,
 }
 
 impl Fixture {
     /// Broker 1 is registered; topic 1 has two partitions.
     pub(super) fn new() -> Self {
         let author = BrokerAuthor { broker: BrokerId(1), epoch: BrokerEpoch(1) };
-        let mut fixture =
-            Self { state: State::new(CLUSTER), author, seq: 0, time: 1_000, output: 0 };
+        let mut fixture = Self {
+            state: State::new(CLUSTER),
+            author,
+            seq: 0,
+            time: 1_000,
+            output: 0,
+            log: Vec::new(),
+        };
         assert_eq!(
             fixture.apply(CommandBody::RegisterBroker(register(1, 11))),
             CommandReply::Registered(Ok(BrokerEpoch(1)))
@@ -173,17 +184,14 @@ impl Fixture {
 
     /// Applies a command, and returns the changes for watchers.
     pub(super) fn changes_of(&mut self, body: CommandBody) -> Vec<Change> {
-        let index = AppliedIndex(self.state.applied().0 + 1);
-        let applied = self.state.apply(index, &Command { time: TimestampMs(self.time), body });
+        let applied = self.run(body);
         self.state.check().unwrap();
         applied.changes
     }
 
     pub(super) fn apply(&mut self, body: CommandBody) -> CommandReply {
         let before = self.state.clone();
-        let index = AppliedIndex(self.state.applied().0 + 1);
-        let command = Command { time: TimestampMs(self.time), body };
-        let applied = self.state.apply(index, &command);
+        let applied = self.run(body);
         self.state.check().unwrap();
         crate::invariants::forward(&before, &self.state).unwrap();
         before.check().unwrap();
@@ -241,8 +249,15 @@ impl Fixture {
 
     /// Applies a command without checking the state.
     pub(super) fn apply_unchecked(&mut self, body: CommandBody) -> CommandReply {
+        self.run(body).reply
+    }
+
+    fn run(&mut self, body: CommandBody) -> Applied {
         let index = AppliedIndex(self.state.applied().0 + 1);
-        self.state.apply(index, &Command { time: TimestampMs(self.time), body }).reply
+        let command = Command { time: TimestampMs(self.time), body };
+        let applied = self.state.apply(index, &command);
+        self.log.push(command);
+        applied
     }
 
     /// The command of its broker's next inline flush.

@@ -45,8 +45,8 @@ fn apply(state: &mut State, command: &[u8]) -> u128 {
     state.digest()
 }
 
-/// A log with the kinds that this version knows.
-fn new_log() -> Vec<u8> {
+/// A log with the kinds that this version knows, except those of transactions.
+fn new_log() -> Vec<Command> {
     let mut comparison = Comparison::new();
     let mut runner = TestRunner::deterministic();
     for at in 0..OPERATIONS {
@@ -55,8 +55,13 @@ fn new_log() -> Vec<u8> {
         }
         comparison.step(&an_operation().new_tree(&mut runner).unwrap().current());
     }
+    comparison.log
+}
+
+/// The file of a log.
+fn with_digests(log: Vec<Command>) -> Vec<u8> {
     let (mut state, mut out) = (State::new(CLUSTER), Vec::new());
-    for command in comparison.log {
+    for command in log {
         let mut bytes = Vec::new();
         command.encode(&mut bytes);
         let digest = apply(&mut state, &bytes);
@@ -98,11 +103,15 @@ fn replay(name: &str, file: &[u8]) -> BTreeSet<CommandKind> {
 
 #[test]
 fn the_golden_log_reaches_the_recorded_digests() {
-    let newest = folder().join("log_v11.bin");
-    if !newest.exists() && std::env::var_os("OTTLA_WRITE_GOLDEN").is_some() {
-        fs::create_dir_all(folder()).unwrap();
-        fs::write(&newest, new_log()).unwrap();
-    }
+    let write = |name: &str, log: fn() -> Vec<Command>| {
+        let path = folder().join(name);
+        if !path.exists() && std::env::var_os("OTTLA_WRITE_GOLDEN").is_some() {
+            fs::write(&path, with_digests(log())).unwrap();
+        }
+    };
+    write("log_v13.bin", new_log);
+    write("log_v13_rewrites.bin", super::merge_plan::scheduler::rewrites_log);
+    write("log_v12_transactions.bin", super::transactions::random_log);
     let mut kinds = BTreeSet::new();
     for file in fs::read_dir(folder()).unwrap() {
         let path = file.unwrap().path();

@@ -31,3 +31,4 @@ mod sweep;
 mod time_step;
 mod tombstones;
 mod topics;
+mod transactions;

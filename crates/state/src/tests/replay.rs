@@ -10,7 +10,10 @@ use super::random::Comparison;
 use crate::State;
 
 /// Cuts a checkpoint and updates `records` by the changed records alone.
-fn checkpoint(state: &mut State, records: &mut std::collections::BTreeMap<Vec<u8>, Vec<u8>>) {
+pub(super) fn checkpoint(
+    state: &mut State,
+    records: &mut std::collections::BTreeMap<Vec<u8>, Vec<u8>>,
+) {
     use crate::changed_records::RecordChange;
     let (copy, dirty) = state.cut_checkpoint();
     copy.changed_records(&dirty, &mut |change| match change {

@@ -1,7 +1,7 @@
 //! The size of the replicated state.
 
 use super::define::group;
-use super::handle::GaugeVec;
+use super::handle::{Gauge, GaugeVec};
 
 group! {
     /// The size of the replicated state.
@@ -9,7 +9,14 @@ group! {
         /// Entries in the replicated metadata, by kind: topic, partition, extent (a contiguous
         /// range of one partition's batches in one object), object (including those awaiting
         /// deletion), producer (one per partition it wrote to), group, group_offset, credential,
-        /// acl, quota, delegation_token. `ottla_memory_bytes` with the owner state estimates their memory.
+        /// acl, quota, delegation_token, transactional_id, open_transaction, aborted_range (not yet
+        /// merged into objects). `ottla_memory_bytes` with the owner state estimates their memory.
         entries: GaugeVec<1> = "ottla_state_entries", labels ["kind"];
+        /// Age of the oldest open transaction, as of the last applied command; 0 without one. No last stable offset
+        /// has been held back for longer.
+        oldest_transaction: Gauge = "ottla_oldest_open_transaction_seconds";
+        /// Memory of the metadata, in percent of its limit. While merges are behind, producers are slowed from 80 and
+        /// refused from 100. Only the leader reports it.
+        usage_percent: Gauge = "ottla_state_usage_percent";
     }
 }

@@ -7,6 +7,7 @@ use ottla_control_api::view::Change;
 use ottla_format::command::{Command, CommandBody};
 use ottla_model::{AppliedIndex, ClusterId, Offset, PartitionId, TimestampMs};
 use ottla_state::State;
+use ottla_state::merge_plan::MergeScheduler;
 
 use super::APPEND_TIME;
 use super::watch::Watcher;
@@ -15,6 +16,7 @@ use super::watch::Watcher;
 #[derive(Debug)]
 pub(super) struct Machine {
     pub state: State,
+    pub merges: MergeScheduler,
     /// The time of the next commands.
     pub time: TimestampMs,
     /// The last stable offsets of planted partitions. The state has no field for them.
@@ -29,6 +31,7 @@ impl Machine {
     pub fn new() -> Self {
         Self {
             state: State::new(ClusterId(1)),
+            merges: MergeScheduler::default(),
             time: APPEND_TIME,
             last_stable: BTreeMap::new(),
             watchers: BTreeMap::new(),

@@ -137,8 +137,13 @@ impl MemoryControl {
 
     /// Makes all committed offsets old: a year passes.
     pub fn age_offsets(&self) {
+        self.pass_time(YEAR_MS);
+    }
+
+    /// Advances replicated time.
+    pub fn pass_time(&self, ms: i64) {
         let mut machine = self.machine();
-        machine.time.0 += YEAR_MS;
+        machine.time.0 += ms;
         machine.apply(CommandBody::Tick);
     }
 

@@ -39,7 +39,12 @@ impl ControlPlane for MemoryControl {
         }
         tokio::task::yield_now().await;
         self.script().check_available()?;
-        let machine = self.machine();
+        let machine = &mut *self.machine();
+        if let Query::AssignMerge(request) = &query {
+            let assigned =
+                machine.merges.assign(&machine.state, request, (&Default::default(), machine.time));
+            return Ok(QueryResult::MergeAssignment(assigned));
+        }
         match machine.state.answer(&query) {
             Some(result) => Ok(machine.with_last_stable(&query, result)),
             None => answer_as_leader(&machine.state, &query),

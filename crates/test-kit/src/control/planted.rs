@@ -116,6 +116,7 @@ impl PartitionRecords {
                     references: 0,
                     status: ObjectStatus::Live,
                     level: 0,
+                    dead_since: ObjectEntry::UNTRACKED,
                 });
                 object.references += 1;
                 object.live_bytes += extent.length();

@@ -27,6 +27,10 @@
 //!
 //! Source: Kafka's `DefaultRecordBatch` (KIP-98).
 
+mod abort_mark;
+
+pub use abort_mark::with_abort_mark;
+
 use ottla_model::{
     BatchProducer, LEADER_EPOCH, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs,
     TimestampType,
@@ -52,7 +56,7 @@ const ATTRIBUTE_TRANSACTIONAL: u16 = 0b0001_0000;
 const ATTRIBUTE_CONTROL: u16 = 0b0010_0000;
 const ATTRIBUTE_DELETE_HORIZON: u16 = 0b0100_0000;
 
-/// The compression of a batch's records.
+/// The compression of a batch's records, in the order of the codecs' numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Compression {
     /// None.
@@ -133,9 +137,30 @@ impl BatchHeader {
         }
     }
 
-    /// The idempotent producer's fields; `None` for a plain producer.
+    /// The bytes of this header before a new body. Codec, length and checksum are those of the body.
+    pub fn for_body(&self, codec: Compression, body: &[u8]) -> [u8; BATCH_HEADER_BYTES] {
+        let mut header = [0; BATCH_HEADER_BYTES];
+        let mut put = |at: usize, bytes: &[u8]| header[at..at + bytes.len()].copy_from_slice(bytes);
+        put(0, &self.base_offset.to_be_bytes());
+        put(8, &((BATCH_HEADER_BYTES - LENGTH_OVERHEAD + body.len()) as u32).to_be_bytes());
+        put(LEADER_EPOCH_AT, &self.leader_epoch.to_be_bytes());
+        put(16, &MAGIC.to_be_bytes());
+        put(ATTRIBUTES_AT, &(self.attributes & !ATTRIBUTE_CODEC | codec as u16).to_be_bytes());
+        put(23, &self.last_offset_delta.to_be_bytes());
+        put(27, &self.base_timestamp.to_be_bytes());
+        put(MAX_TIMESTAMP_AT, &self.max_timestamp.to_be_bytes());
+        put(43, &self.producer_id.to_be_bytes());
+        put(51, &self.producer_epoch.to_be_bytes());
+        put(53, &self.base_sequence.to_be_bytes());
+        put(57, &self.record_count.to_be_bytes());
+        let crc = crc32c::crc32c_append(crc32c::crc32c(&header[ATTRIBUTES_AT..]), body);
+        header[CRC_AT..CRC_AT + 4].copy_from_slice(&crc.to_be_bytes());
+        header
+    }
+
+    /// The idempotent producer's fields; `None` for a plain producer, and for a marker.
     pub fn producer(&self) -> Option<BatchProducer> {
-        (self.producer_id >= 0).then_some(BatchProducer {
+        (self.producer_id >= 0 && !self.is_control()).then_some(BatchProducer {
             id: ProducerId(self.producer_id),
             epoch: ProducerEpoch(self.producer_epoch),
             base_sequence: Sequence(self.base_sequence),
@@ -268,12 +293,8 @@ pub fn without_records(
     Some(header)
 }
 
-/// Returns the header of a batch for consumers, with base offset and leader epoch. With
-/// `append_time` it also sets attribute bit 3, the maximum timestamp and the checksum.
-///
-/// The new checksum needs no pass over the records, because a CRC is linear. The same body behind
-/// two headers shifts the difference of their checksums by its length: `new = old ^
-/// shift(crc(header) ^ crc(patched header))`.
+/// Returns the header of a batch for consumers, with base offset and leader epoch, and without an abort mark. With
+/// `append_time` it also sets attribute bit 3 and the maximum timestamp.
 ///
 /// `batch` needs only its first [`BATCH_HEADER_BYTES`] bytes.
 pub fn patched_header(
@@ -287,25 +308,42 @@ pub fn patched_header(
     let mut patched = *original;
     patched[..8].copy_from_slice(&base_offset.0.to_be_bytes());
     patched[LEADER_EPOCH_AT..LEADER_EPOCH_AT + 4].copy_from_slice(&LEADER_EPOCH.0.to_be_bytes());
+    let stored = u16::from_be_bytes(array(original, ATTRIBUTES_AT));
+    let mut attributes = stored;
+    if attributes & ATTRIBUTE_TRANSACTIONAL != 0 {
+        attributes &= !abort_mark::MARK_BITS;
+    }
     if let Some(time) = append_time {
-        let attributes =
-            u16::from_be_bytes(array(original, ATTRIBUTES_AT)) | ATTRIBUTE_LOG_APPEND_TIME;
-        patched[ATTRIBUTES_AT..ATTRIBUTES_AT + 2].copy_from_slice(&attributes.to_be_bytes());
+        attributes |= ATTRIBUTE_LOG_APPEND_TIME;
         patched[MAX_TIMESTAMP_AT..MAX_TIMESTAMP_AT + 8].copy_from_slice(&time.0.to_be_bytes());
-
-        let length_field = i32::from_be_bytes(array(original, 8));
-        let body_bytes = usize::try_from(length_field)
-            .ok()
-            .and_then(|rest| (rest + LENGTH_OVERHEAD).checked_sub(BATCH_HEADER_BYTES))
-            .ok_or(BatchError::Length(length_field))?;
-        let change =
-            crc32c::crc32c(&original[ATTRIBUTES_AT..]) ^ crc32c::crc32c(&patched[ATTRIBUTES_AT..]);
-        // Combining with the checksum 0 only shifts.
-        let shifted = crc32c::crc32c_combine(change, 0, body_bytes);
-        let crc = u32::from_be_bytes(array(original, CRC_AT)) ^ shifted;
-        patched[CRC_AT..CRC_AT + 4].copy_from_slice(&crc.to_be_bytes());
+    }
+    if attributes != stored || append_time.is_some() {
+        patched[ATTRIBUTES_AT..ATTRIBUTES_AT + 2].copy_from_slice(&attributes.to_be_bytes());
+        reseal(original, &mut patched)?;
     }
     Ok(patched)
+}
+
+/// Sets the checksum of a changed header.
+///
+/// It needs no pass over the records, because a CRC is linear. The same body behind two headers shifts the difference
+/// of their checksums by its length: `new = old ^ shift(crc(header) ^ crc(changed header))`.
+fn reseal(
+    original: &[u8; BATCH_HEADER_BYTES],
+    changed: &mut [u8; BATCH_HEADER_BYTES],
+) -> Result<(), BatchError> {
+    let length_field = i32::from_be_bytes(array(original, 8));
+    let body_bytes = usize::try_from(length_field)
+        .ok()
+        .and_then(|rest| (rest + LENGTH_OVERHEAD).checked_sub(BATCH_HEADER_BYTES))
+        .ok_or(BatchError::Length(length_field))?;
+    let change =
+        crc32c::crc32c(&original[ATTRIBUTES_AT..]) ^ crc32c::crc32c(&changed[ATTRIBUTES_AT..]);
+    // Combining with the checksum 0 only shifts.
+    let shifted = crc32c::crc32c_combine(change, 0, body_bytes);
+    let crc = u32::from_be_bytes(array(original, CRC_AT)) ^ shifted;
+    changed[CRC_AT..CRC_AT + 4].copy_from_slice(&crc.to_be_bytes());
+    Ok(())
 }
 
 #[cfg(test)]

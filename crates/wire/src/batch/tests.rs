@@ -114,3 +114,21 @@ proptest! {
         prop_assert!(check(&copy).is_ok());
     }
 }
+
+#[test]
+fn an_abort_mark_keeps_the_batch_intact_and_no_consumer_sees_it() {
+    let sent = with(|bytes| bytes[22] |= 0x10);
+    let (base, first) = (Offset(70_000), Offset(3));
+    let header = patched_header(&sent, base, None).unwrap();
+    let marked = [&with_abort_mark(&header, first).unwrap(), &sent[BATCH_HEADER_BYTES..]].concat();
+    assert_eq!(check(&marked).unwrap().aborted_from(base), Ok(Some(first)));
+    assert_eq!(patched_header(&marked, base, None), Ok(header));
+    // The checksum leaves the distance out.
+    for bit in LEADER_EPOCH_AT * 8..(LEADER_EPOCH_AT + 4) * 8 {
+        let mut flipped = marked.clone();
+        flipped[bit / 8] ^= 1 << (bit % 8);
+        assert_eq!(check(&flipped).unwrap().aborted_from(base), Err(BatchError::AbortMark));
+    }
+    let far = patched_header(&sent, Offset(1 << 40), None).unwrap();
+    assert_eq!(with_abort_mark(&far, first), None);
+}

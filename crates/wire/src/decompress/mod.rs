@@ -175,7 +175,7 @@ impl<B: BufRead> Read for LimitedStream<B> {
 
 /// The first bytes of snappy-java's streams. Their version and the lowest compatible version
 /// follow.
-const XERIAL_MAGIC: &[u8] = b"\x82SNAPPY\0";
+pub(crate) const XERIAL_MAGIC: &[u8] = b"\x82SNAPPY\0";
 /// The magic and two version numbers of four bytes.
 const XERIAL_HEADER_BYTES: usize = 16;
 /// The longest copy has 64 bytes and needs three bytes of input.

@@ -16,9 +16,13 @@
 //! Source: Kafka's message format, version 2 (KIP-98), `DefaultRecord.readFrom`. Varints are zigzag
 //! encoded.
 
+mod whole;
+
 use std::io::{self, BufRead};
 
 use thiserror::Error;
+
+pub use whole::{PlainRecords, WholeRecord};
 
 /// The fields of a record without key, value and headers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -231,6 +231,9 @@ fn check_attributes(header: &BatchHeader) -> Result<(), BatchError> {
     if header.is_control() {
         return Err(BatchError::Control);
     }
+    if header.has_abort_mark() {
+        return Err(BatchError::AbortMark);
+    }
     if header.has_delete_horizon() {
         return Err(BatchError::DeleteHorizon);
     }
@@ -275,6 +278,11 @@ impl VerifiedBatch {
     /// The largest timestamp of its records.
     pub fn max_timestamp(&self) -> TimestampMs {
         self.max_timestamp
+    }
+
+    /// Whether it belongs to a transaction.
+    pub fn is_transactional(&self) -> bool {
+        self.header.is_transactional()
     }
 
     /// Its verified checksum.

@@ -1,16 +1,18 @@
 //! Merges of real objects in a memory store, with a control plane that records the commits.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use ottla_control_api::view::ObjectRef;
-use ottla_control_api::{JobLeases, MERGED_OBJECT_BYTES, MergePlan, PlanMerge, PlannedExtent};
+use ottla_control_api::{
+    AssignMerge, JobLeases, MERGED_EXTENT_BYTES, MERGED_OBJECT_BYTES, MergeAssignment,
+    MergeOverview, MergePlan, PlanMerge, PlannedExtent,
+};
 use ottla_format::command::{
-    AcquireLease, CommitMerge, LeaseRefusal, MergeOutcome, MergedExtent, ReleaseLease,
+    AcquireLease, CommitMerge, FinishMerge, LeaseRefusal, MergeOutcome, MergedExtent, ReleaseLease,
 };
 use ottla_format::object::{
     BATCH_CRC_FROM, BatchSummary, ObjectEncoder, ObjectHeader, decode_object,
@@ -26,9 +28,14 @@ use ottla_test_kit::values::object_name;
 use ottla_wire::batch;
 
 use super::*;
-use crate::limits::{MERGE_CHUNK_BYTES, MERGED_EXTENT_BYTES};
+use crate::limits::MERGE_CHUNK_BYTES;
 
+mod edits;
+mod leases;
+mod refusals;
 mod times;
+mod transactions;
+mod uploads;
 
 const CLUSTER: ClusterId = ClusterId(9);
 const AUTHOR: BrokerAuthor = BrokerAuthor { broker: BrokerId(1), epoch: BrokerEpoch(1) };
@@ -47,7 +54,23 @@ impl MergeControl for RecordedCommits {
         Err(CallError::Unavailable("the tests bring their plans".to_owned()))
     }
 
-    async fn commit_merge(&self, command: CommitMerge) -> Result<MergeOutcome, OpError<Fenced>> {
+    async fn merge_overview(&self) -> Result<MergeOverview, CallError> {
+        Ok(MergeOverview { next_object: ObjectId(1_000), assistants: vec![], vacancy: None })
+    }
+
+    async fn assign_merge(&self, request: AssignMerge) -> Result<MergeAssignment, OpError<Fenced>> {
+        Ok(self.plan_merge(request.objects).await?.into())
+    }
+
+    async fn finish_merge(&self, _: FinishMerge) -> Result<(), OpError<Fenced>> {
+        Ok(())
+    }
+
+    async fn commit_merge(
+        &self,
+        _: JobId,
+        command: CommitMerge,
+    ) -> Result<MergeOutcome, OpError<Fenced>> {
         let mut commits = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if commits.iter().any(|earlier| earlier.output == command.output) {
             return Ok(MergeOutcome::DecidedEarlier);
@@ -89,7 +112,13 @@ struct Setting {
 impl Setting {
     fn new() -> Self {
         let next_object = ObjectId(1_000);
-        let plan = MergePlan { level: 1, inputs: vec![], extents: vec![], next_object };
+        let plan = MergePlan {
+            level: 1,
+            inputs: vec![],
+            extents: vec![],
+            next_object,
+            transactions: Vec::new(),
+        };
         let store = ottla_object_io::memory();
         Self { store, control: Arc::default(), plan, next: BTreeMap::new() }
     }
@@ -100,6 +129,13 @@ impl Setting {
         let random = Random::seeded(1);
         let store = ottla_object_io::open("memory:", &options, random, Arc::clone(&metrics));
         (Self { store: store.unwrap(), ..Self::new() }, metrics)
+    }
+
+    /// Puts a store with faults in front of the objects.
+    fn add_faults(&mut self) -> Arc<FaultStore> {
+        let faults = FaultStore::charging(Arc::clone(&self.store), Random::seeded(1));
+        self.store = Arc::clone(&faults) as _;
+        faults
     }
 
     /// Writes an object with one batch for each partition, of this many records of this size.
@@ -145,6 +181,10 @@ impl Setting {
         self.plan.extents.sort_by_key(|extent| (extent.partition, extent.base_offset));
     }
 
+    fn step(&self) -> MergeAssignment {
+        self.plan.clone().into()
+    }
+
     fn merger(&self) -> Merger {
         Merger::new(MergeParts {
             cluster: CLUSTER,
@@ -162,7 +202,7 @@ impl Setting {
     }
 
     async fn merge(&self) -> Result<MergeResult, MergeError> {
-        self.merger().merge(&self.plan, &mut self.lease().await).await
+        self.merger().merge(&self.step(), &mut self.lease().await).await
     }
 
     /// Changes an input, or removes it.
@@ -293,7 +333,8 @@ async fn long_extents_are_read_once() {
 async fn a_merge_yields_its_thread_also_when_it_waits_for_nothing() {
     let mut setting = Setting::new();
     setting.write(&[0, 1, 2, 3, 4, 5, 6, 7], 1, MERGE_CHUNK_BYTES / 4, ExtentFlags::NONE).await;
-    let mut inputs = input::Inputs::new(&setting.store, CLUSTER, &setting.plan, MemoryScale::FULL);
+    let merger = setting.merger();
+    let mut inputs = input::Inputs::new(&merger.parts, &setting.plan, &setting.plan.extents);
     let (first, in_memory) = setting.plan.extents.split_first().unwrap();
     inputs.read(first).await.unwrap();
     let yielded = in_memory.iter().map(|planned| inputs.read(planned).now_or_never().is_none());
@@ -329,69 +370,12 @@ async fn outputs_and_extents_end_at_their_sizes() {
 async fn a_store_that_does_not_answer_is_no_fault_of_an_object() {
     let mut setting = Setting::new();
     setting.write(&[0], 3, 100, ExtentFlags::NONE).await;
-    let faults = FaultStore::new(Arc::clone(&setting.store), Random::seeded(1));
-    setting.store = Arc::clone(&faults) as _;
+    let faults = setting.add_faults();
     faults.set_outage(true);
     let error = setting.merge().await.unwrap_err();
     assert!(matches!(error, MergeError::Read(_)), "{error}");
     faults.set_outage(false);
     assert_eq!(setting.merge().await.unwrap().inputs, 1);
-}
-
-/// Plans one merge again and again, and counts the leases.
-struct SameMerge {
-    plan: MergePlan,
-    leases: AtomicU64,
-}
-
-#[async_trait]
-impl MergeControl for SameMerge {
-    async fn plan_merge(&self, _: PlanMerge) -> Result<MergePlan, CallError> {
-        Ok(self.plan.clone())
-    }
-
-    async fn commit_merge(&self, _: CommitMerge) -> Result<MergeOutcome, OpError<Fenced>> {
-        Err(OpError::Refused(Fenced))
-    }
-}
-
-#[async_trait]
-impl JobLeases for SameMerge {
-    async fn acquire_lease(&self, _: AcquireLease) -> Result<LeaseEpoch, OpError<LeaseRefusal>> {
-        Ok(LeaseEpoch(self.leases.fetch_add(1, Ordering::SeqCst)))
-    }
-
-    async fn release_lease(&self, _: ReleaseLease) -> Result<(), CallError> {
-        Ok(())
-    }
-
-    async fn is_paused(&self, _: JobId) -> Result<bool, CallError> {
-        Ok(false)
-    }
-}
-
-/// The control plane remembers the last leases only, and the objects of older ones would stay for ever.
-#[tokio::test(start_paused = true)]
-async fn merges_that_fail_for_hours_take_few_leases() {
-    let mut setting = Setting::new();
-    setting.write(&[0], 3, 100, ExtentFlags::NONE).await;
-    let faults = FaultStore::new(Arc::clone(&setting.store), Random::seeded(1));
-    faults.set_outage(true);
-    let control = Arc::new(SameMerge { plan: setting.plan.clone(), leases: AtomicU64::new(0) });
-    let parts = MergeParts {
-        cluster: CLUSTER,
-        store: faults,
-        control: Arc::clone(&control) as Arc<dyn MergeControl>,
-        random: Random::seeded(1),
-        memory: MemoryScale::FULL,
-        metrics: Metrics::new(),
-    };
-    let (_author, authors) = tokio::sync::watch::channel(AUTHOR);
-    let task = start_merging(parts, authors, MergeOptions::default());
-    ottla_env::delay(Duration::from_secs(4 * 3_600)).await;
-    task.stop().await;
-    let leases = control.leases.load(Ordering::SeqCst);
-    assert!((2..=25).contains(&leases), "{leases}");
 }
 
 #[tokio::test(start_paused = true)]

@@ -40,7 +40,7 @@ async fn the_times_of_small_extents_outlive_their_merges() {
         setting.write(&[0, 1], 1, 20_000, ExtentFlags::NONE).await;
     }
     let mut lease = setting.lease().await;
-    setting.merger().merge(&setting.plan, &mut lease).await.unwrap();
+    setting.merger().merge(&setting.step(), &mut lease).await.unwrap();
     let first = setting.commits().remove(0);
     let (name, index) = indexed(&setting, &first).await;
     assert_eq!(first.extents.len(), 2);
@@ -57,7 +57,7 @@ async fn the_times_of_small_extents_outlive_their_merges() {
     }
 
     plan_next(&mut setting, &first, name);
-    setting.merger().merge(&setting.plan, &mut lease).await.unwrap();
+    setting.merger().merge(&setting.step(), &mut lease).await.unwrap();
     let second = setting.commits().remove(1);
     assert_eq!(indexed(&setting, &second).await.1, index);
 }
@@ -69,14 +69,37 @@ async fn no_time_index_is_read_for_short_extents() {
         setting.write(&[0, 1], 1, 20_000, ExtentFlags::NONE).await;
     }
     let mut lease = setting.lease().await;
-    setting.merger().merge(&setting.plan, &mut lease).await.unwrap();
+    setting.merger().merge(&setting.step(), &mut lease).await.unwrap();
     let first = setting.commits().remove(0);
     let (name, index) = indexed(&setting, &first).await;
     plan_next(&mut setting, &first, name);
     let requests = || metrics.object_store.requests.with(["get", "merge", "ok"]).get();
     let before = requests();
-    setting.merger().merge(&setting.plan, &mut lease).await.unwrap();
+    setting.merger().merge(&setting.step(), &mut lease).await.unwrap();
     assert_eq!(requests() - before, 1, "one for the records");
     let second = setting.commits().remove(1);
     assert_eq!(indexed(&setting, &second).await.1, index);
+}
+
+/// An extent expires with its newest record.
+#[tokio::test(start_paused = true)]
+async fn no_extent_is_joined_with_one_of_a_later_segment() {
+    let mut setting = Setting::new();
+    for (at, time) in [1_000, 1_999, 2_000, 500, -1, 2_999, 9_000].into_iter().enumerate() {
+        setting.write(&[0], 1, 10, ExtentFlags::NONE).await;
+        setting.plan.extents[at].max_timestamp = TimestampMs(time);
+    }
+    let mut lease = setting.lease().await;
+    for _ in 0..2 {
+        let layout = ottla_control_api::TopicLayout { segment_ms: 1_000, ..Default::default() };
+        let step =
+            MergeAssignment { topics: [(partition(0).topic, layout)].into(), ..setting.step() };
+        setting.merger().merge(&step, &mut lease).await.unwrap();
+        let commit = setting.commits().pop().unwrap();
+        let extents =
+            commit.extents.iter().map(|extent| (extent.base_offset.0, extent.max_timestamp.0));
+        assert_eq!(extents.collect::<Vec<_>>(), [(0, 1_999), (2, 2_999), (6, 9_000)]);
+        let (name, _) = indexed(&setting, &commit).await;
+        plan_next(&mut setting, &commit, name);
+    }
 }

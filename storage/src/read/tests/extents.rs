@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use futures_util::future::join_all;
+use ottla_control_api::MERGED_EXTENT_BYTES;
 use ottla_control_api::TimestampQuery;
 use ottla_model::{ExtentFlags, Offset, TimestampMs, TimestampType};
 use ottla_wire::batch;
 
 use super::world::{World, bases, batch_of, change, finished, partition, request, sized};
-use crate::limits::{BLOCK_BYTES, MERGED_EXTENT_BYTES};
+use crate::limits::BLOCK_BYTES;
 use crate::time_index::limits::OBJECT_END_BYTES;
 use ottla_test_kit::values::bounds;
 

@@ -419,6 +419,7 @@ impl PendingObject {
                 last_offset_delta: batch.last_offset_delta,
                 max_timestamp: batch.max_timestamp,
                 producer: batch.producer,
+                transaction: batch.transaction,
             })
         });
         let (seq, attempt, size) = (self.seq, *attempt, *size);

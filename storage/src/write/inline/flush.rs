@@ -71,6 +71,7 @@ impl InlineCommitter {
             last_offset_delta: pending.last_offset_delta,
             max_timestamp: pending.max_timestamp,
             producer: pending.producer,
+            transaction: pending.transaction,
             // A copy: a slice would keep the whole request in a controller of this process.
             bytes: Arc::from(&payload.bytes[..]),
         });

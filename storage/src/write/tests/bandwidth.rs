@@ -37,6 +37,7 @@ async fn stored_bytes(world: &World, time: Duration) -> usize {
             batch,
             linger: None,
             class: WriteClass::Bulk,
+            transaction: None,
         }])
     };
     let end = Instant::now() + time;

@@ -13,7 +13,9 @@ import (
 	"ottla/clients/records"
 )
 
-func main() { records.Driver{Produce: produce, Consume: consume, Group: group, Load: load}.Run() }
+func main() {
+	records.Driver{Produce: produce, Consume: consume, Group: group, Load: load, Copy: copyTopic}.Run()
+}
 
 // retries last for a minute or more: the default of three ends before a broker has started again.
 const retries = 600

@@ -91,13 +91,14 @@ type at struct {
 // Lines of the records that were read, by their place.
 type Lines map[at]string
 
-// Driver does what a driver is asked for. Admin is nil where the library has no methods for it. Load does not end.
+// Driver does what a driver is asked for. Admin is nil where the library has no methods for it. Load and Copy do not end.
 type Driver struct {
 	Produce func(context.Context)
 	Consume func(context.Context) Lines
 	Group   func(context.Context) Lines
 	Admin   func(context.Context)
 	Load    func(context.Context)
+	Copy    func(context.Context)
 }
 
 // Run does what the command line asks for.
@@ -120,6 +121,8 @@ func (d Driver) Run() {
 		fmt.Println("done")
 	case "load":
 		d.Load(ctx)
+	case "copy":
+		d.Copy(ctx)
 	default:
 		log.Fatalf("unknown mode %q", mode)
 	}

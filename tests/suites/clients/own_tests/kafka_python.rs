@@ -11,22 +11,23 @@ use super::start_server;
 
 const WITHIN: Duration = Duration::from_secs(200);
 /// Tests that pass; a smaller number means that some were skipped.
-const PASSED: &str = "52 passed";
+const PASSED: &str = "54 passed";
 /// Tests that need something that Ottla lacks.
-const EXCLUDED: [(&str, &str); 3] = [
-    ("test_admin_integration.py::test_create_describe_delete_acls", "an authorizer"),
-    ("test_producer_integration.py::test_transactional_producer_messages", "transactions"),
-    ("test_producer_integration.py::test_transactional_producer_offsets", "transactions"),
-];
+const EXCLUDED: [(&str, &str); 1] =
+    [("test_admin_integration.py::test_create_describe_delete_acls", "an authorizer")];
 
 #[tokio::test]
 async fn kafka_pythons_own_tests_pass() -> Result<()> {
     ottla_tests::isolate!(Heavy, "python", "kafka-python-tests");
     let scratch = Scratch::new("kafka-python-tests")?;
     // Sessions are short, and groups hardly wait for members. Without any wait, the library's leader can assign before
-    // it has its topic's metadata, and then stays without partitions.
-    let settings =
-        [("KAFKA__GROUP_INITIAL_REBALANCE_DELAY", "500ms"), ("GROUPS__SESSION_TIMEOUT_MIN", "1s")];
+    // it has its topic's metadata, and then stays without partitions. A transaction commits an offset in the second partition of an
+    // automatically created topic.
+    let settings = [
+        ("KAFKA__GROUP_INITIAL_REBALANCE_DELAY", "500ms"),
+        ("GROUPS__SESSION_TIMEOUT_MIN", "1s"),
+        ("KAFKA__NUM_PARTITIONS", "4"),
+    ];
     let server = start_server(&scratch, &settings).await?;
 
     let tests = tool("kafka-python-tests")?;

@@ -37,10 +37,7 @@ const RDKAFKA: OwnTests = OwnTests {
     settings: &[("KAFKA__NUM_PARTITIONS", "3"), ("KAFKA__GROUP_INITIAL_REBALANCE_DELAY", "0ms")],
     address: "KAFKA_HOST",
     environment: &[],
-    failing: &[
-        ("test_transactions::test_transaction_abort", "transactions"),
-        ("test_transactions::test_transaction_commit", "transactions"),
-    ],
+    failing: &[],
     left_out: &[
         ("test_high_producers::test_future_producer_send", "port 9092, which others may use"),
         ("test_high_producers::test_future_producer_send_fail", "port 9092, which others may use"),

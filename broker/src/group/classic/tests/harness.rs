@@ -103,7 +103,10 @@ impl TestGroup {
                 GroupAction::StoreMetadata(reason, metadata) => {
                     self.output.stores.push((reason, metadata));
                 }
-                GroupAction::StoreOffsets(request, _) => self.output.commits.push(request),
+                GroupAction::StoreOffsets(request, _)
+                | GroupAction::StorePendingOffsets(request, ..) => {
+                    self.output.commits.push(request)
+                }
                 GroupAction::Delete(..) => panic!("no test of the state machine asks for it"),
             }
         }
@@ -218,6 +221,7 @@ impl TestGroup {
             offsets: BTreeMap::new(),
             response_bytes: 0,
             client: CLIENT,
+            transaction: None,
         }));
         match self.output.refused_commits.remove(&request) {
             Some(error) => Err(error),

@@ -38,6 +38,7 @@ fn new_clients_receive_group_not_found() {
         offsets: Default::default(),
         response_bytes: 0,
         client: super::harness::CLIENT,
+        transaction: None,
     }));
     assert_eq!(group.output.refused_commits.remove(&request), Some(GroupError::GroupNotFound));
 }

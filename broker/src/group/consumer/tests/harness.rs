@@ -123,7 +123,8 @@ impl TestConsumers {
                 GroupAction::StoreMetadata(_, metadata) => {
                     assert!(self.writing.replace(metadata).is_none(), "two writes in flight");
                 }
-                GroupAction::StoreOffsets(request, _) => {
+                GroupAction::StoreOffsets(request, _)
+                | GroupAction::StorePendingOffsets(request, ..) => {
                     self.responses.insert(request, GroupResponse::OffsetCommit(Ok(Vec::new())));
                 }
                 GroupAction::Delete(..) => panic!("no test of the state machine asks for it"),

@@ -68,7 +68,7 @@ fn a_claimed_length_reserves_no_memory() {
 
 #[test]
 fn extents_of_one_object_share_it_again_after_decoding() {
-    let page = ExtentPage { bounds: None, extents: extents() };
+    let page = ExtentPage { bounds: None, extents: extents(), aborted: Vec::new() };
     let QueryResult::Extents(page) =
         QueryResult::decode(&QueryResult::Extents(page).encode()).unwrap()
     else {

@@ -16,7 +16,7 @@ use ottla_format::codec::put_bytes;
 use super::*;
 
 /// The number of the newest golden files. Raise it for new samples.
-const NEWEST: usize = 6;
+const NEWEST: usize = 9;
 
 /// Checks that the golden files of a name hold exactly the bytes of the samples.
 fn check_golden<M: TransportMessage + PartialEq + Debug>(name: &str, samples: &[M]) {
@@ -46,7 +46,8 @@ fn check_golden<M: TransportMessage + PartialEq + Debug>(name: &str, samples: &[
 #[test]
 fn golden_messages_are_read_and_written_byte_for_byte() {
     check_golden("queries", &queries());
-    check_golden("results", &[results(), inspection_results()].concat());
+    let with_ranges = transactions::results_with_ranges().map(|(_, with)| with).to_vec();
+    check_golden("results", &[results(), inspection_results(), with_ranges].concat());
     check_golden("replies", &replies());
     check_golden("events", &events());
     check_golden("errors", &errors());

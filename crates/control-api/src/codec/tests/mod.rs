@@ -2,7 +2,9 @@
 
 mod encoding;
 mod golden;
+mod merges;
 mod security;
+mod transactions;
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -104,7 +106,15 @@ fn queries() -> Vec<Query> {
         Query::InlineExtents { after: Some((PARTITION, Offset(40))), bytes_max: 1 << 20 },
         Query::Aliases { client: u64::MAX, are_needed: true },
         Query::AwaitArchive,
+        Query::Transactions { after: Some("billing-1".into()), only_open: true },
+        Query::Transaction("billing-1".into()),
+        merges::next(),
+        Query::OpenRanges(PARTITION),
+        Query::PendingOffsets(GroupId::from("readers")),
     ]
+    .into_iter()
+    .chain(merges::queries())
+    .collect::<Vec<_>>()
 }
 
 fn object(id: u64) -> Arc<ObjectRef> {
@@ -238,7 +248,11 @@ fn results() -> Vec<QueryResult> {
         QueryResult::Session(Err(Fenced)),
         QueryResult::PartitionBounds(Some(BOUNDS)),
         QueryResult::PartitionBounds(None),
-        QueryResult::Extents(ExtentPage { bounds: Some(BOUNDS), extents: extents() }),
+        QueryResult::Extents(ExtentPage {
+            bounds: Some(BOUNDS),
+            extents: extents(),
+            aborted: Vec::new(),
+        }),
         QueryResult::Groups(vec![GroupId::from("a"), GroupId::from("b")]),
         QueryResult::GroupSummaries(vec![GroupSummary {
             id: GroupId::from("a"),
@@ -253,21 +267,8 @@ fn results() -> Vec<QueryResult> {
         QueryResult::PartitionsWithRecords(7),
         QueryResult::Lease(None),
         QueryResult::Lease(Some(HeldLease { epoch: LeaseEpoch(4_000), holder: AUTHOR })),
-        QueryResult::MergePlan(MergePlan {
-            level: 1,
-            inputs: vec![Arc::new(ObjectRef { id: ObjectId(3), name: wal_name(), size: 9_000 })],
-            extents: vec![PlannedExtent {
-                partition: PARTITION,
-                base_offset: Offset(5),
-                last_offset: Offset(9),
-                max_timestamp: TimestampMs(-1),
-                flags: ExtentFlags::LOG_APPEND_TIME,
-                input: 0,
-                position: BytePosition(64),
-                length: 1_000,
-            }],
-            next_object: ObjectId(301),
-        }),
+        QueryResult::MergePlan(merges::plan()),
+        merges::step(),
         QueryResult::Objects(vec![KnownObject {
             id: ObjectId(3),
             name: merged_name(),
@@ -285,6 +286,7 @@ fn results() -> Vec<QueryResult> {
         }]),
     ];
     results.extend(group_results());
+    results.extend(transactions::results().into_iter().chain(merges::results()));
     results
 }
 
@@ -409,7 +411,8 @@ fn replies() -> Vec<AppliedCommand> {
         security::reply(),
     ];
     let applied = |reply| AppliedCommand { index: AppliedIndex(1 << 40), reply };
-    replies.into_iter().map(applied).collect()
+    let later = transactions::replies().into_iter().chain([CommandReply::MergeFinished(Ok(()))]);
+    replies.into_iter().chain(later).map(applied).collect()
 }
 
 fn broker() -> BrokerInfo {
@@ -468,6 +471,8 @@ fn events() -> Vec<WatchEvent> {
         WatchEvent::Changes { applied, changes: moves.into() },
         security::piece(),
         security::changes(),
+        transactions::abort(),
+        merges::compacted(),
     ]
 }
 

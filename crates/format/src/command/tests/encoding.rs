@@ -22,6 +22,8 @@ fn golden_commands_are_read_and_written_byte_for_byte() {
         ("commands_v9.bin", 9..=9),
         ("commands_v10.bin", 10..=10),
         ("commands_v11.bin", 11..=11),
+        ("commands_v12.bin", 12..=12),
+        ("commands_v13.bin", 13..=13),
     ] {
         let is_in_file = |command: &Command| levels.contains(&command.body.needed_level().0);
         let samples: Vec<Command> = samples().into_iter().filter(is_in_file).collect();
@@ -156,6 +158,7 @@ fn any_batch() -> impl Strategy<Value = CommitBatch> {
             last_offset_delta: delta,
             max_timestamp: TimestampMs(timestamp),
             producer,
+            transaction: None,
         },
     )
 }
@@ -196,7 +199,7 @@ proptest! {
 
     #[test]
     fn any_bytes_decode_without_panic(
-        kind in 0u8..40,
+        kind in 0u8..50,
         version in 1u8..3,
         rest in proptest::collection::vec(any::<u8>(), 0..200),
     ) {

@@ -2,6 +2,7 @@
 
 mod encoding;
 mod texts;
+mod transactions;
 
 use bytes::Bytes;
 use ottla_model::{
@@ -34,6 +35,7 @@ fn batch(partition: PartitionId, position: u64, sequence: Option<i32>) -> Commit
             epoch: ProducerEpoch(1),
             base_sequence: Sequence(base),
         }),
+        transaction: None,
     }
 }
 
@@ -75,8 +77,41 @@ fn profile() -> BrokerProfile {
 }
 
 /// One command of each kind. New samples go to the end, like those in the golden file.
-#[expect(clippy::too_many_lines, reason = "a table")]
 fn samples() -> Vec<Command> {
+    [samples_to_level_11(), transactions::samples(), rewrite_samples()].concat()
+}
+
+fn rewrite_samples() -> Vec<Command> {
+    let (job, lease, partition) = (JobId(101), LeaseEpoch(4_000), partition(0xa, 3));
+    let long = MergedExtent {
+        flags: ExtentFlags::FINAL_HEADERS.with(ExtentFlags::LONG),
+        ..merged_extent(partition, 40, 64)
+    };
+    let (first, last) = (JobOutput(3), JobOutput(300));
+    let output = CommitMerge {
+        lease,
+        output: first,
+        attempt: Attempt(1),
+        size: 2_200,
+        level: 4,
+        inputs: vec![ObjectId(3)],
+        extents: vec![long],
+    };
+    let compacted = vec![CompactedPartition {
+        partition,
+        clean_until: Offset(300),
+        expired_until: Offset(7),
+        has_new_tombstones: true,
+    }];
+    let bodies = [
+        CommandBody::CommitOutput(CommitOutput { job, output }),
+        CommandBody::FinishMerge(FinishMerge { job, lease, first, last, compacted }),
+    ];
+    bodies.map(|body| Command { time: TimestampMs(1_700_000_000_000), body }).into()
+}
+
+#[expect(clippy::too_many_lines, reason = "a table")]
+fn samples_to_level_11() -> Vec<Command> {
     let fence = Some(GroupFence { epoch: GroupEpoch(4_000), sequence: 300 });
     let objects = vec![ObjectId(3), ObjectId(4), ObjectId(1_000)];
     let (until, wall) = (TimestampMs(1_699_000_000_000), TimestampMs(1_764_545_734_000));
@@ -310,7 +345,7 @@ fn inline_batch(partition: PartitionId, sequence: Option<i32>) -> InlineBatch {
     let CommitBatch { last_offset_delta, max_timestamp, producer, .. } =
         batch(partition, 0, sequence);
     let bytes = b"a record batch"[..].into();
-    InlineBatch { partition, last_offset_delta, max_timestamp, producer, bytes }
+    InlineBatch { partition, last_offset_delta, max_timestamp, producer, bytes, transaction: None }
 }
 
 fn merged_extent(partition: PartitionId, base: i64, position: u64) -> MergedExtent {

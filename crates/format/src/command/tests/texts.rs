@@ -108,6 +108,11 @@ fn every_text_is_accepted_up_to_its_limit_and_refused_above() {
         (GROUP_ID_BYTES_MAX, |n| {
             CommandBody::TakeGroup(TakeGroup { author: AUTHOR, group: GroupId(text(n)) })
         }),
+        (TRANSACTIONAL_ID_BYTES_MAX, |n| super::transactions::init(&text(n))),
+        (TRANSACTIONAL_ID_BYTES_MAX, |n| super::transactions::pending(&text(n), "g", "")),
+        (GROUP_ID_BYTES_MAX, |n| super::transactions::pending("t", &text(n), "")),
+        (OFFSET_METADATA_BYTES_MAX, |n| super::transactions::pending("t", "g", &text(n))),
+        (GROUP_ID_BYTES_MAX, |n| super::transactions::add(&text(n))),
         (ENTITY_TEXT_BYTES_MAX, |n| configure(n, 1, 1)),
         (ENTITY_TEXT_BYTES_MAX, |n| configure(1, n, 1)),
         (CONFIG_VALUE_BYTES_MAX, |n| configure(1, 1, n)),

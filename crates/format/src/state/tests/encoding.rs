@@ -24,6 +24,8 @@ fn golden_records_are_read_and_written_byte_for_byte() {
         ("state_v4_level_9.bin", 9..=9),
         ("state_v4_level_10.bin", 10..=10),
         ("state_v4_level_11.bin", 11..=11),
+        ("state_v4_level_12.bin", 12..=12),
+        ("state_v4_level_13.bin", 13..=13),
     ] {
         let is_in_file = |record: &StateRecord| {
             let level = feature_level::of_version(record.key().kind().levels(), record.version());
@@ -52,7 +54,9 @@ fn golden_records_are_read_and_written_byte_for_byte() {
 fn keys_are_short_and_have_one_length_per_kind() {
     for record in samples() {
         let key = record.key().to_bytes();
-        assert!(key.len() <= 29, "{record:?} has a key of {} bytes", key.len());
+        // That of a pending offset also has the producer and the position of the group.
+        let max = if matches!(record, StateRecord::PendingOffset(..)) { 31 } else { 29 };
+        assert!(key.len() <= max, "{record:?} has a key of {} bytes", key.len());
     }
 }
 
@@ -156,7 +160,7 @@ fn a_flag_without_a_name_and_an_offset_that_does_not_fit_are_errors() {
     };
     // version · count · base · delta · six bytes of time · flags
     assert!(read(extent(0), &|value| assert_eq!(value[10], 0)).is_ok());
-    for bit in 4..7 {
+    for bit in 5..7 {
         assert!(read(extent(0), &|value| value[10] = 1 << bit).is_err(), "bit {bit}");
     }
     let last = ExtentEntry { base_offset: Offset(i64::MAX - 9), ..extent(0) };

@@ -5,10 +5,11 @@ mod encoding;
 use std::sync::Arc;
 
 use ottla_model::{
-    Attempt, Az, BrokerAuthor, BrokerEpoch, BrokerId, BrokerProfile, BytePosition, Endpoint,
-    ExtentFlags, GroupEpoch, GroupId, GroupNumber, HostPort, JobId, JobOutput, LeaseEpoch,
-    LeaseNonce, ObjectId, ObjectName, ObjectSeq, Offset, PartitionId, PartitionIndex, ProcessNonce,
-    ProducerEpoch, ProducerId, Sequence, TimestampMs, TopicId, TopicName,
+    AppliedIndex, Attempt, Az, BrokerAuthor, BrokerEpoch, BrokerId, BrokerProfile, BytePosition,
+    Endpoint, ExtentFlags, GroupEpoch, GroupId, GroupNumber, HostPort, JobId, JobOutput,
+    LeaseEpoch, LeaseNonce, ObjectId, ObjectName, ObjectSeq, Offset, PartitionId, PartitionIndex,
+    ProcessNonce, ProducerEpoch, ProducerId, ProducerIdAndEpoch, Sequence, TimestampMs, TopicId,
+    TopicName, TransactionState,
 };
 
 use super::*;
@@ -46,7 +47,15 @@ fn inline(at: i64, length: usize) -> ExtentEntry {
 fn wal_object(status: ObjectStatus) -> ObjectEntry {
     let author = BrokerAuthor { broker: BrokerId(1), epoch: BrokerEpoch(2) };
     let name = ObjectName::wal(author, ProcessNonce(0xfeed), ObjectSeq(3), Attempt(4));
-    ObjectEntry { name, size: 9_000, live_bytes: 8_000, references: 2, status, level: 0 }
+    ObjectEntry {
+        name,
+        size: 9_000,
+        live_bytes: 8_000,
+        references: 2,
+        status,
+        level: 0,
+        dead_since: ObjectEntry::UNTRACKED,
+    }
 }
 
 fn merged_object(status: ObjectStatus) -> ObjectEntry {
@@ -333,7 +342,67 @@ fn samples() -> Vec<StateRecord> {
             InlineFlushEntry { seq: ObjectSeq(200), outcome },
         )
     }));
+    samples.extend(transaction_samples());
+    samples.extend(rewrite_samples());
+    samples.sort_by_key(|sample| sample.key().to_bytes());
     samples
+}
+
+fn transaction_samples() -> Vec<StateRecord> {
+    use BatchRefusal::{OutsideTransaction, TransactionsFull, UnknownTransaction};
+    let (producer, at) = (ProducerId(7), TimestampMs(1_700_000_000_000));
+    let partition = PartitionId { topic: TopicId(0xa), index: PartitionIndex(3) };
+    let refused =
+        [UnknownTransaction, OutsideTransaction, TransactionsFull].map(BatchOutcome::Refused);
+    let outcome = ObjectOutcome::Committed(refused.into());
+    let entry = TransactionEntry {
+        id: "billing-1".into(),
+        epoch: ProducerEpoch(300),
+        previous: Some(ProducerIdAndEpoch { id: producer, epoch: ProducerEpoch(299) }),
+        timeout_ms: 60_000,
+        state: TransactionState::Ongoing,
+        started: at,
+        ended: TimestampMs(at.0 - 5),
+        ended_at: AppliedIndex(4_000),
+        groups: vec![GroupId::from("readers")],
+    };
+    let committed =
+        CommittedOffset { offset: Offset(42), leader_epoch: -1, metadata: "note".into() };
+    vec![
+        StateRecord::Outcome(BrokerId(9), ObjectSeq(18), outcome.clone()),
+        StateRecord::InlineFlush(BrokerId(9), InlineFlushEntry { seq: ObjectSeq(200), outcome }),
+        StateRecord::Transaction(producer, entry),
+        StateRecord::AddedPartition(producer, partition, AddedPartitionEntry {}),
+        StateRecord::PendingOffset(
+            producer,
+            0,
+            partition,
+            PendingOffsetEntry { committed, written_at: AppliedIndex(4_001) },
+        ),
+        StateRecord::OpenRange(partition, Offset(300), OpenRangeEntry { producer }),
+        StateRecord::AbortedRange(
+            partition,
+            Offset(299),
+            AbortedRangeEntry { producer, first: Offset(200), later_from: Offset(250) },
+        ),
+    ]
+}
+
+fn rewrite_samples() -> [StateRecord; 2] {
+    let at = TimestampMs(1_700_000_000_000);
+    let objects = [at, ObjectEntry::ALL_LIVE, ObjectEntry::UNTRACKED].map(|dead_since| {
+        ObjectEntry { dead_since, level: 4, ..merged_object(ObjectStatus::Live) }
+    });
+    let partition = PartitionId { topic: TopicId(0xa), index: PartitionIndex(3) };
+    let progress = CompactionEntry {
+        clean_until: Offset(300),
+        expired_until: Offset(7),
+        waiting: vec![(Offset(200), at)],
+    };
+    [
+        StateRecord::Objects(900, (0..).zip(objects).collect()),
+        StateRecord::Compaction(partition, progress),
+    ]
 }
 
 fn head() -> CheckpointHead {
@@ -341,7 +410,7 @@ fn head() -> CheckpointHead {
         feature_level: FeatureLevel(1),
         software: SoftwareVersion::new("1.2.3"),
         cluster: ottla_model::ClusterId(0xc1),
-        applied: ottla_model::AppliedIndex(77),
+        applied: AppliedIndex(77),
         digest: 0xd1,
         meta: b"meta".to_vec(),
     }

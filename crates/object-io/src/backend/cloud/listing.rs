@@ -12,29 +12,35 @@ use super::requests::may_pass;
 use crate::backend::classify::classify;
 use crate::backend::client::{checked_path, push_listed};
 use crate::limits::{LIST_PAGES_MAX, READ_ATTEMPTS_MAX, READ_TIMEOUT};
-use crate::{ListedObject, StoreError, keys};
+use crate::{ListedPart, StoreError, keys};
 
 impl CloudStore {
-    pub(super) async fn list_pages(&self, prefix: &str) -> Result<Vec<ListedObject>, StoreError> {
+    /// The pages from a token on, until they have `enough` entries.
+    pub(super) async fn list_pages(
+        &self,
+        prefix: &str,
+        token: Option<&str>,
+        enough: usize,
+    ) -> Result<ListedPart, StoreError> {
         let folder = if prefix.is_empty() { Path::default() } else { checked_path(prefix)? };
         let whole: Path = self.prefix.parts().chain(folder.parts()).collect();
         let whole = (!whole.as_ref().is_empty()).then(|| format!("{whole}/"));
         let invalid = |reason: String| StoreError::Invalid { key: prefix.to_owned(), reason };
-        let (mut objects, mut token) = (Vec::new(), None);
-        for _ in 0..LIST_PAGES_MAX {
-            let page = self.page(&folder, whole.as_deref(), token.as_ref()).await?;
+        let (mut objects, mut token) = (Vec::new(), token.map(str::to_owned));
+        for number in 0..LIST_PAGES_MAX {
+            let page = self.page(&folder, whole.as_deref(), token.as_ref(), number == 0).await?;
             for entry in &page.result.objects {
                 if let Some(parts) = entry.location.prefix_match(&self.prefix) {
                     push_listed(&mut objects, prefix, &parts.collect(), entry)?;
                 }
             }
             let next = page.page_token.filter(|next| !next.is_empty());
-            if next.is_none() {
-                objects.sort_by(|a, b| a.key.cmp(&b.key));
-                return Ok(objects);
-            }
-            if next == token {
+            if next.is_some() && next == token {
                 return Err(invalid("the listing returns the same page again".to_owned()));
+            }
+            if next.is_none() || objects.len() >= enough {
+                objects.sort_by(|a, b| a.key.cmp(&b.key));
+                return Ok(ListedPart { objects, next });
             }
             token = next;
         }
@@ -47,6 +53,7 @@ impl CloudStore {
         folder: &Path,
         whole: Option<&str>,
         token: Option<&String>,
+        is_first: bool,
     ) -> Result<PaginatedListResult, StoreError> {
         let mut attempt = 1;
         loop {
@@ -56,7 +63,7 @@ impl CloudStore {
                 Ok(page) => page.map_err(|error| classify(folder, &error)),
                 Err(_) => Err(StoreError::no_response(folder.as_ref(), READ_TIMEOUT)),
             };
-            if token.is_none() {
+            if is_first {
                 return page;
             }
             self.requests.count("list", keys::area(folder.as_ref()), page.as_ref().err());

@@ -38,7 +38,8 @@ use super::bulk_delete::BulkDeletes;
 use crate::limits::S3_DELETES_AT_ONCE;
 use crate::store::delete_each;
 use crate::{
-    BucketRules, DeleteResults, ListedObject, Payload, PutResult, ReadCause, Store, StoreError,
+    BucketRules, DeleteResults, ListedObject, ListedPart, Payload, PutResult, ReadCause, Store,
+    StoreError,
 };
 
 /// A service's way to read the settings of a bucket.
@@ -170,7 +171,11 @@ impl Store for CloudStore {
     }
 
     async fn list(&self, prefix: &str) -> Result<Vec<ListedObject>, StoreError> {
-        self.list_pages(prefix).await
+        Ok(self.list_pages(prefix, None, usize::MAX).await?.objects)
+    }
+
+    async fn list_part(&self, prefix: &str, token: Option<&str>) -> Result<ListedPart, StoreError> {
+        self.list_pages(prefix, token, crate::limits::LIST_PART_ENTRIES).await
     }
 
     async fn delete(&self, key: &str) -> Result<(), StoreError> {

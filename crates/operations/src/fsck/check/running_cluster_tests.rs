@@ -161,6 +161,7 @@ async fn write(
         last_offset_delta: RECORDS as i32 - 1,
         max_timestamp: TimestampMs(1_000),
         producer: None,
+        transaction: None,
     };
     let object = CommitObject { seq, attempt: Attempt(0), size, batches: vec![batch] };
     let commit = CommitObjects { author, frontier: ObjectSeq(0), objects: vec![object] };
@@ -172,7 +173,7 @@ async fn merge_and_sweep(access: &ClusterAccess, author: BrokerAuthor) {
     let plan = access.extents_in(&access.objects().await.unwrap()).await.unwrap();
     let lease = MergeLease::acquire(&*access.control, author, &access.random).await;
     let mut lease = lease.unwrap().unwrap();
-    let merged = access.merger().merge(&plan, &mut lease).await.unwrap();
+    let merged = access.merger().merge(&plan.clone().into(), &mut lease).await.unwrap();
     assert_eq!((merged.inputs, merged.outputs), (OBJECTS, 1));
     for input in &plan.inputs {
         access.store.delete(&keys::object(CLUSTER, &input.name)).await.unwrap();
@@ -249,7 +250,8 @@ async fn a_merge_leaves_a_damaged_object_and_its_extents_alone() {
         flip(&access, &before[1].name, byte).await;
         let plan = access.extents_in(&before).await.unwrap();
         let lease = MergeLease::acquire(&*access.control, author, &access.random).await;
-        let merged = access.merger().merge(&plan, &mut lease.unwrap().unwrap()).await;
+        let merged =
+            access.merger().merge(&plan.clone().into(), &mut lease.unwrap().unwrap()).await;
         assert!(matches!(merged, Err(MergeError::Input { number, .. }) if number == before[1].id));
         assert_eq!(access.objects().await.unwrap()[1], before[1]);
     }

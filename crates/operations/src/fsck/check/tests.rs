@@ -50,6 +50,7 @@ fn state(names: &[ObjectName]) -> State {
         references: 1,
         status: ObjectStatus::Live,
         level: 0,
+        dead_since: ObjectEntry::UNTRACKED,
     };
     let objects = (0u8..).zip(names).map(|(slot, name)| (slot, object(*name)));
     let next_object = ObjectId(names.len() as u64);

@@ -55,6 +55,7 @@ async fn old_cluster() -> (OldCluster, Vec<ObjectName>) {
             last_offset_delta: 0,
             max_timestamp: TimestampMs(1),
             producer: None,
+            transaction: None,
         };
         let object = CommitObject { seq, attempt: Attempt(0), size: 8, batches: vec![batch] };
         let commit = CommitObjects { author, frontier: seq, objects: vec![object] };

@@ -13,7 +13,7 @@ use crate::client::cluster::{ClusterClient, RetryTimer, broker_addresses};
 use crate::client::kafka::KafkaClient;
 use crate::client::reader::TopicReader;
 use crate::client::topic_changes::{WantedTopic, create_topic, delete_topic};
-use crate::client::topics::TopicLayout;
+use crate::client::topics::TopicPlacement;
 use crate::client::writer::TopicWriter;
 use crate::deadline;
 use crate::exit::{Failure, UNHEALTHY};
@@ -79,7 +79,7 @@ async fn round_trip(broker: &HostPort, topic: &str, partition: i32) -> Result<()
     };
     let (mut client, mut retries) = (connect().await?, RetryTimer::start());
     // This broker's view may lack the topic.
-    while let Err(failure) = TopicLayout::read(&mut client, topic).await {
+    while let Err(failure) = TopicPlacement::read(&mut client, topic).await {
         retries.pause(failure).await?;
     }
     let value = Bytes::from(format!("through {broker}"));

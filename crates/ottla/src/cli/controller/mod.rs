@@ -7,15 +7,17 @@ mod rebuild;
 mod report;
 mod start_command;
 
+use std::time::Duration;
+
 use anyhow::Result;
 use clap::Subcommand;
 use ottla_config::Config;
 use ottla_env::Random;
 use ottla_node::utc;
 use ottla_object_io::StoreUrl;
-use ottla_operations::{BackupReport, back_up};
+use ottla_operations::{BackupReport, back_up, expire_backups};
 
-use crate::cli::args::SettingArgs;
+use crate::cli::args::{DURATION, SettingArgs, duration};
 use crate::cli::examples::Examples;
 use crate::cli::target::TargetArgs;
 use crate::exit::Failure;
@@ -64,12 +66,15 @@ pub const EXAMPLES: &[Examples] = &[
 pub enum ControllerCommand {
     /// Back up the cluster metadata to another object store.
     ///
-    /// The backup holds topics, offsets, groups and the locations of records, but not the records.
-    /// It is read from the metadata archive in the cluster's bucket, so the cluster may be running
-    /// or stopped.
+    /// The backup holds topics, offsets, groups and the locations of records. Of the records, it has
+    /// only the inline ones of the last seconds. It is read from the metadata archive in the cluster's
+    /// bucket, so the cluster may be running or stopped.
     Backup {
-        /// Destination, in the form of `object_store.url`. Earlier backups there are kept.
+        /// Destination, in the form of `object_store.url`.
         url: String,
+        /// Then delete this cluster's backups there that are older by this time. By default, all are kept.
+        #[arg(long, value_name = DURATION, value_parser = duration)]
+        keep: Option<Duration>,
         #[command(flatten)]
         target: TargetArgs,
     },
@@ -108,9 +113,9 @@ pub enum ControllerCommand {
 /// Runs a command for a controller's files.
 pub fn run_controller(command: ControllerCommand) -> Result<(), Failure> {
     let text = match command {
-        ControllerCommand::Backup { url, target } => {
+        ControllerCommand::Backup { url, keep, target } => {
             let config = target.store_settings()?;
-            block_on_threads(async { Ok(back_up_to(&config, &url).await?) })?
+            block_on_threads(async { Ok(back_up_to(&config, &url, keep).await?) })?
         }
         ControllerCommand::Prepare { args, settings } => {
             block_on_threads(prepare(&settings, &args))?
@@ -127,12 +132,15 @@ pub fn run_controller(command: ControllerCommand) -> Result<(), Failure> {
     print(&text)
 }
 
-async fn back_up_to(config: &Config, url: &str) -> Result<String> {
+async fn back_up_to(config: &Config, url: &str, keep: Option<Duration>) -> Result<String> {
     let random = Random::system();
     let (from, _) = open_store(config, None, &random, true)?;
     let (to, _) = open_store(config, Some(url), &random, false)?;
     let report = with_progress(back_up(&*from.store, &to.store, &random)).await?;
-    Ok(backup_text(&report, &to.url))
+    let text = backup_text(&report, &to.url);
+    let Some(keep) = keep else { return Ok(text) };
+    let deleted = with_progress(expire_backups(&*to.store, &report, keep)).await?;
+    Ok(format!("{text}Earlier backups deleted: {deleted}.\n"))
 }
 
 fn backup_text(report: &BackupReport, url: &StoreUrl) -> String {

@@ -60,7 +60,7 @@ pub async fn restore_as_new(
     let cluster = made.state.cluster();
     let finish =
         async { RestorePlan::of_copy(&new.store).await?.carry_out(directory, &random).await };
-    with_progress(finish).await?;
+    with_progress(Box::pin(finish)).await?;
     Ok(format!(
         "{}\nCluster {cluster} is restored. Start its node with this command. Beside an old node, \
          add free addresses\nwith --kafka-listen, --rpc-listen and --admin-listen.\n  {}\n",

@@ -20,6 +20,7 @@ use crate::deadline::TimeoutScope;
 pub const COMMAND_ALIASES: &[(&str, &[&str])] = &[
     ("topic", &["topics"]),
     ("group", &["groups", "consumer-groups"]),
+    ("txn", &["txns", "transaction", "transactions"]),
     ("node", &["nodes", "broker", "brokers"]),
     ("user", &["users"]),
     ("acl", &["acls"]),

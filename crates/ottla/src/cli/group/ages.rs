@@ -11,7 +11,7 @@ use ottla_wire::decompress::Scratch;
 use crate::client::batches::{PlainBatch, end_of};
 use crate::client::cluster::{ClusterClient, RetryTimer, is_transient};
 use crate::client::limits::{AGE_FETCH_BYTES_MIN, AGE_PARTITIONS_MAX, FETCH_BYTES};
-use crate::client::reader::fetch;
+use crate::client::reader::{READ_UNCOMMITTED, fetch};
 use crate::client::topics::{NamedPartition, follow_leader, partition_refusal};
 use crate::exit::Failure;
 
@@ -64,7 +64,7 @@ pub async fn find_timestamps(
             return failure.map_or(Ok(()), Err);
         }
         let (mut is_starved, mut refused) = (false, None);
-        for (partition, data) in fetch(client, &wanted, bytes).await? {
+        for (partition, data) in fetch(client, &wanted, bytes, READ_UNCOMMITTED).await? {
             let Some(search) = searches.get_mut(&partition) else { continue };
             let batches = data.records.unwrap_or_default();
             match data.error_code {

@@ -24,7 +24,7 @@ use crate::client::groups::{
 };
 use crate::client::kafka::topic_name;
 use crate::client::limits::COMMIT_PARTITIONS_MAX;
-use crate::client::topics::{NamedPartition, TopicLayout, offset_ranges, partition_refusal};
+use crate::client::topics::{NamedPartition, TopicPlacement, offset_ranges, partition_refusal};
 use crate::exit::{Failure, NOT_FOUND, PARTLY_DONE};
 use crate::output::{confirm, counted, print_error, printable};
 
@@ -181,7 +181,7 @@ async fn plan(
     let committed = committed.into_values().next().unwrap_or_default();
     let mut wanted = Vec::new();
     for (topic, mentions) in args.topics(&committed) {
-        let layout = TopicLayout::read(client, topic).await?;
+        let layout = TopicPlacement::read(client, topic).await?;
         if layout.is_internal {
             return Err(Failure::new(format!("topic {topic} is internal and takes no offsets")));
         }

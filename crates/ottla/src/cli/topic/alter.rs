@@ -12,7 +12,7 @@ use crate::cli::args::NodeArgs;
 use crate::cli::change_report::ChangeReport;
 use crate::client::cluster::ClusterClient;
 use crate::client::topic_changes::{grow_topic, set_topic_configs};
-use crate::client::topics::{TopicConfigValue, TopicLayout, configs, describe_command};
+use crate::client::topics::{TopicConfigValue, TopicPlacement, configs, describe_command};
 use crate::exit::{Failure, PARTLY_DONE};
 use crate::output::{OutputFormat, counted, print_error, printable, table};
 
@@ -142,7 +142,7 @@ pub async fn alter(args: &AlterTopicArgs) -> Result<(), Failure> {
         ));
     }
     let mut client = connect(&address, args.dry_run).await?;
-    let before = TopicLayout::read(&mut client, name).await?.leaders.len() as i32;
+    let before = TopicPlacement::read(&mut client, name).await?.leaders.len() as i32;
     let alteration = TopicAlteration {
         configs: altered(name, &configs(&mut client, name).await?, wanted)?,
         partition_count: PartitionGrowth { before, after: args.partitions.unwrap_or(before) },
@@ -159,7 +159,7 @@ pub async fn add_partitions(args: &AddPartitionsArgs) -> Result<(), Failure> {
     }
     let name = args.topic.name();
     let mut client = connect(&args.node.address, args.dry_run).await?;
-    let before = TopicLayout::read(&mut client, name).await?.leaders.len() as i32;
+    let before = TopicPlacement::read(&mut client, name).await?.leaders.len() as i32;
     let after = args.total.unwrap_or(before.saturating_add(args.num.unwrap_or(0)));
     let partition_count = PartitionGrowth { before, after };
     let alteration = TopicAlteration { configs: Vec::new(), partition_count };

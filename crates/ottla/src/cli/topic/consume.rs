@@ -13,7 +13,7 @@ use crate::cli::target::NodeAddress;
 use crate::client::cluster::ClusterClient;
 use crate::client::limits::{LAST_RECORDS_BYTES_MAX, LAYOUT_INTERVAL, OUTPUT_BYTES};
 use crate::client::reader::{ENDLESS, TopicReader};
-use crate::client::topics::{OffsetRanges, TopicLayout, offset_ranges};
+use crate::client::topics::{OffsetRanges, TopicPlacement, offset_ranges};
 use crate::deadline;
 use crate::exit::{Failure, TIMED_OUT};
 use crate::output::{OutputFormat, print_bytes};
@@ -137,7 +137,7 @@ pub async fn consume(args: &ConsumeArgs) -> Result<(), Failure> {
     let (name, format) = (args.topic.name(), RecordFormat::new(args.output, &args.fields)?);
     let mut out = RecordOutput { format, buffer: Vec::new(), left: args.count.unwrap_or(u64::MAX) };
     let mut client = ClusterClient::open(args.address.broker().await?).await?;
-    let layout = TopicLayout::read(&mut client, name).await?;
+    let layout = TopicPlacement::read(&mut client, name).await?;
     // Exit code 4 of this command means that the topic is missing.
     let partitions = layout.select(&args.partition).map_err(Failure::new)?;
     let mut ranges = offset_ranges(&mut client, name, &partitions).await?;
@@ -165,7 +165,7 @@ pub async fn consume(args: &ConsumeArgs) -> Result<(), Failure> {
 async fn print_all(
     client: &mut ClusterClient,
     args: &ConsumeArgs,
-    layout: &TopicLayout,
+    layout: &TopicPlacement,
     mut reader: TopicReader,
     mut out: RecordOutput,
 ) -> Result<(), Failure> {

@@ -8,7 +8,7 @@ use crate::cli::args::NodeArgs;
 use crate::cli::change_report::ChangeReport;
 use crate::client::cluster::ClusterClient;
 use crate::client::topic_changes::delete_topic;
-use crate::client::topics::{TopicLayout, offset_ranges};
+use crate::client::topics::{TopicPlacement, offset_ranges};
 use crate::exit::Failure;
 use crate::output::{confirm, counted};
 
@@ -67,8 +67,11 @@ async fn delete_existing(args: &DeleteTopicArgs) -> Result<ChangeReport, Failure
 }
 
 /// A topic, and a sentence about its content for those who are about to delete it.
-async fn content(client: &mut ClusterClient, name: &str) -> Result<(TopicLayout, String), Failure> {
-    let layout = TopicLayout::read(client, name).await?;
+async fn content(
+    client: &mut ClusterClient,
+    name: &str,
+) -> Result<(TopicPlacement, String), Failure> {
+    let layout = TopicPlacement::read(client, name).await?;
     if layout.is_internal {
         return Err(Failure::new(format!("topic {name} is internal and cannot be deleted")));
     }

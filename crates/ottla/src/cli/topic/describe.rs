@@ -14,7 +14,7 @@ use crate::cli::storage::StorageArgs;
 use crate::cli::target::NodeAddress;
 use crate::client::cluster::ClusterClient;
 use crate::client::topics::{
-    METADATA_VERSION, TopicConfigValue, TopicLayout, offset_ranges, visible_configs,
+    METADATA_VERSION, TopicConfigValue, TopicPlacement, offset_ranges, visible_configs,
 };
 use crate::exit::Failure;
 use crate::output::{OutputFormat, print, print_error, print_json, print_json_with, print_rows};
@@ -125,7 +125,7 @@ async fn read(
     all_configs: bool,
 ) -> Result<(TopicOverview, Vec<DescribedPartition>), Failure> {
     let mut client = ClusterClient::open(address.broker().await?).await?;
-    let layout = TopicLayout::read(&mut client, name).await?;
+    let layout = TopicPlacement::read(&mut client, name).await?;
     let ranges = offset_ranges(&mut client, name, &layout.select(&[])?).await?;
     let partitions = layout.leaders.iter().zip(ranges.values());
     let partitions = partitions.map(|((&partition, &leader), range)| DescribedPartition {

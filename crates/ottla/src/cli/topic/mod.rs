@@ -11,6 +11,7 @@ mod describe;
 mod lines;
 pub mod position;
 mod produce;
+mod purge;
 mod record_format;
 mod storage;
 mod trim;
@@ -28,6 +29,7 @@ pub use create::without_unit;
 use delete::DeleteTopicArgs;
 use describe::DescribeTopicArgs;
 use produce::ProduceArgs;
+use purge::PurgeArgs;
 use trim::TrimTopicArgs;
 
 /// The examples in the help of `ottla topic`.
@@ -80,6 +82,10 @@ pub const EXAMPLES: &[Examples] = &[
         &["ottla topic delete orders --dry-run", "ottla topic delete orders --yes"],
     ),
     (
+        "ottla topic purge",
+        &["ottla topic purge --config ottla.toml", "ottla topic purge orders --config ottla.toml"],
+    ),
+    (
         "ottla topic produce",
         &[
             "ottla topic create greetings --if-not-exists && echo hello | ottla topic produce greetings",
@@ -117,6 +123,11 @@ pub enum TopicCommand {
     Trim(TrimTopicArgs),
     /// Permanently delete a topic and its records; asks for confirmation.
     Delete(DeleteTopicArgs),
+    /// Remove the bytes of all deleted, expired and compacted records from the object store now.
+    ///
+    /// Topics share objects, so this covers the whole cluster, deleted topics included. The command
+    /// waits until the bytes are gone, which takes at least `sweep.condemned_delay`. Exit 3 if some may remain.
+    Purge(PurgeArgs),
     /// Produce each line of standard input as one record to an existing topic.
     ///
     /// Byte order marks and carriage returns at line ends are dropped, and UTF-16 is converted to
@@ -128,6 +139,7 @@ pub enum TopicCommand {
     /// A pipe receives the exact bytes; a terminal shows control characters as escapes. JSON
     /// output is lossless: `headerList` has every header, and `keyBase64` and `valueBase64` hold
     /// bytes that are not UTF-8. With --timeout, the command ends after that time without a record.
+    /// Records of aborted and open transactions are not printed.
     Consume(ConsumeArgs),
 }
 
@@ -158,6 +170,7 @@ pub fn run_topic(command: &TopicCommand) -> Result<(), Failure> {
         TopicCommand::AddPartitions(args) => block_on(alter::add_partitions(args)),
         TopicCommand::Trim(args) => block_on(trim::trim(args)),
         TopicCommand::Delete(args) => block_on(delete::delete(args)),
+        TopicCommand::Purge(args) => purge::purge(args),
         TopicCommand::Produce(args) => block_on(produce::produce(args)),
         TopicCommand::Consume(args) => block_on(consume::consume(args)),
     }

@@ -21,7 +21,7 @@ use super::lines::LineSplitter;
 use super::record_format::{is_true, property};
 use crate::cli::target::NodeAddress;
 use crate::client::limits::{INPUT_BLOCK_BYTES, INPUT_BLOCKS_MAX, LINGER, PRODUCE_BYTES};
-use crate::client::topics::{TopicLayout, visible_configs};
+use crate::client::topics::{TopicPlacement, visible_configs};
 use crate::client::writer::{PartitionedRecords, TopicWriter};
 use crate::exit::{DENIED, Failure};
 use crate::output::printable;
@@ -76,7 +76,7 @@ impl ProduceArgs {
 pub async fn produce(args: &ProduceArgs) -> Result<(), Failure> {
     let (name, separator) = (args.topic.name(), args.separator()?);
     let mut client = connect(&args.address, false).await?;
-    let layout = TopicLayout::read(&mut client, name).await?;
+    let layout = TopicPlacement::read(&mut client, name).await?;
     let partitions: Vec<i32> = layout.select(args.partition.as_slice())?.into_iter().collect();
     let batch_bytes_max = visible_configs(&mut client, name).await?.remove("max.message.bytes");
     let batch_bytes_max = batch_bytes_max.and_then(|config| config.value?.parse().ok());

@@ -14,7 +14,7 @@ use crate::cli::change_report::ChangeReport;
 use crate::client::cluster::{ClusterClient, is_transient, outcome_unknown, refusal};
 use crate::client::kafka::topic_name;
 use crate::client::limits::CHANGE_TIMEOUT_MS;
-use crate::client::topics::{TopicLayout, describe_command, offset_ranges, visible_configs};
+use crate::client::topics::{TopicPlacement, describe_command, offset_ranges, visible_configs};
 use crate::exit::{Failure, PARTLY_DONE};
 use crate::output::{confirm, counted, print_error};
 
@@ -56,7 +56,7 @@ pub async fn trim(args: &TrimTopicArgs) -> Result<(), Failure> {
         )));
     }
     let mut client = connect(&args.node.address, args.dry_run).await?;
-    let layout = TopicLayout::read(&mut client, name).await?;
+    let layout = TopicPlacement::read(&mut client, name).await?;
     let moves = plan(&mut client, &layout, &args.partition, position).await?;
     let records = moves.changes().map(OffsetMove::distance).fold(0, i64::saturating_add);
     let finding = match moves.changes().count() {
@@ -84,7 +84,7 @@ pub async fn trim(args: &TrimTopicArgs) -> Result<(), Failure> {
 
 async fn plan(
     client: &mut ClusterClient,
-    layout: &TopicLayout,
+    layout: &TopicPlacement,
     partitions: &[i32],
     position: Position,
 ) -> Result<OffsetMoves, Failure> {
@@ -121,7 +121,7 @@ async fn plan(
 
 async fn delete_records(
     client: &mut ClusterClient,
-    layout: &TopicLayout,
+    layout: &TopicPlacement,
     moves: &OffsetMoves,
 ) -> Result<(), Failure> {
     layout.read_again(client).await?;

@@ -122,7 +122,9 @@ async fn move_between(
     (moves, may_be_refused): (usize, bool),
 ) -> io::Result<()> {
     let mut positions: Positions = (0..PARTITIONS).map(|index| (index, Offset(0))).collect();
-    for moved in 0..moves {
+    let mut has_served_both = false;
+    for _ in 0..moves {
+        let mut is_refused = false;
         let before = positions.clone();
         for broker in brokers {
             let mut connection = client.open(broker).await?;
@@ -132,12 +134,13 @@ async fn move_between(
             positions.clone_from(&before);
             match fetch((&client, FIRST_READER), &mut leader, topic, &mut positions).await {
                 // The lags add up. A broker whose view stays behind for seconds refuses the fetch, as it should.
-                Err(error) if may_be_refused && moved > 0 && is_wrong_broker(&error) => {}
+                Err(error) if may_be_refused && is_wrong_broker(&error) => is_refused = true,
                 fetched => drop(fetched?),
             }
         }
+        has_served_both |= !is_refused;
     }
-    Ok(())
+    has_served_both.then_some(()).ok_or_else(|| io::Error::other("every move is refused"))
 }
 
 impl World {

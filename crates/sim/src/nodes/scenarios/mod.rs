@@ -17,13 +17,17 @@ mod copies;
 mod half_broken;
 mod identities;
 mod inline;
+mod merges;
 mod restores;
 mod rights;
 mod rule_defect;
 mod steps;
+mod transaction_defects;
+mod transactions;
 
 use std::process::Command;
 
+pub(super) use merges::with_planner;
 pub(super) use rule_defect::{BrokenRule, RuleDefect};
 
 use super::counts::Report;
@@ -59,6 +63,10 @@ pub enum Subject {
     Inline,
     /// Producers that need more requests in flight.
     Aliases,
+    /// Transactions.
+    Transactions,
+    /// The merge of objects.
+    Merges,
 }
 
 struct Scenario {
@@ -70,7 +78,7 @@ struct Scenario {
 }
 
 impl Subject {
-    const ALL: [Self; 9] = [
+    const ALL: [Self; 11] = [
         Self::Copies,
         Self::Restores,
         Self::HalfBroken,
@@ -80,6 +88,8 @@ impl Subject {
         Self::Balanced,
         Self::Inline,
         Self::Aliases,
+        Self::Transactions,
+        Self::Merges,
     ];
 
     fn scenarios(self) -> &'static [Scenario] {
@@ -93,6 +103,8 @@ impl Subject {
             Self::Balanced => balanced::SCENARIOS,
             Self::Inline => inline::SCENARIOS,
             Self::Aliases => aliases::SCENARIOS,
+            Self::Transactions => transactions::SCENARIOS,
+            Self::Merges => merges::SCENARIOS,
         }
     }
 }

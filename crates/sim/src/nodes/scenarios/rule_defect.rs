@@ -18,6 +18,7 @@ use ottla_format::command::{CommandBody, CommandReply, ObjectOutcome, SecurityCh
 use ottla_model::{AppliedIndex, Offset};
 use tokio::time::timeout;
 
+use super::{merges, transaction_defects};
 use crate::nodes::defects::WatchWithout;
 use crate::nodes::lock;
 
@@ -101,6 +102,30 @@ pub enum RuleDefect {
     ArchiveFailureHidden,
     /// Only the connection that has seen a blocked producer knows of its aliases.
     AliasesNotShared,
+    /// Brokers do not hear which transactions are aborted.
+    AbortNotShown,
+    /// A merge takes aborted transactions for committed ones.
+    AbortsNotMerged,
+    /// The offsets of a transaction apply before its commit.
+    OffsetsAppliedEarly,
+    /// The offsets of a transaction never apply.
+    OffsetsDropped,
+    /// The delayed copy of a commit ends the next transaction in its middle.
+    DelayedEndApplied,
+    /// An abandoned transaction stays open.
+    TimeOutIgnored,
+    /// A move swaps the records of two transactions.
+    MoveSwapsTransactions,
+    /// The ranges of a pass leave a partition out.
+    PartitionNotPlanned,
+    /// The planner does not hear which objects a compactor cannot read.
+    UnreadableObjectPlanned,
+    /// The extents of a merge are free again before its commits.
+    ClaimsReleasedEarly,
+    /// Key compaction reports records as clean whose keys it has not read.
+    DirtyKeysSkipped,
+    /// No object is rewritten for its dead records.
+    PurgeNotAssigned,
 }
 
 /// Whether the scenario's fault has begun. Some defects would break the cluster before it, in another way.
@@ -186,7 +211,7 @@ impl ControlPlane for BrokenRule {
                 let reply = CommandReply::ObjectOutcomes(vec![ObjectOutcome::Abandoned]);
                 Box::pin(async move { Ok(AppliedCommand { reply, ..applied.await? }) })
             }
-            _ => self.inner.propose(command),
+            _ => transaction_defects::propose(&self.inner, self.defect, command),
         }
     }
 
@@ -221,6 +246,29 @@ impl ControlPlane for BrokenRule {
             (RuleDefect::MoveDoublesBatch, query @ Query::InlineExtents { .. }) => {
                 self.inner.query(query).await.map(with_doubled_batch)
             }
+            (RuleDefect::MoveSwapsTransactions, query @ Query::InlineExtents { .. }) => {
+                self.inner.query(query).await.map(transaction_defects::with_swapped_transactions)
+            }
+            (RuleDefect::AbortsNotMerged, query @ Query::AssignMerge(_)) => {
+                self.inner.query(query).await.map(transaction_defects::without_aborts)
+            }
+            (RuleDefect::PartitionNotPlanned, query @ Query::AssignMerge(_)) => {
+                self.inner.query(query).await.map(merges::without_first_partition)
+            }
+            (RuleDefect::UnreadableObjectPlanned, Query::AssignMerge(mut request)) => {
+                request.objects.except.clear();
+                self.inner.query(Query::AssignMerge(request)).await
+            }
+            (RuleDefect::ClaimsReleasedEarly, Query::AssignMerge(mut request)) => {
+                request.unfinished = 0;
+                self.inner.query(Query::AssignMerge(request)).await
+            }
+            (RuleDefect::DirtyKeysSkipped, query) => {
+                self.inner.query(query).await.map(merges::without_dirty_keys)
+            }
+            (RuleDefect::PurgeNotAssigned, query) => {
+                self.inner.query(query).await.map(merges::without_purges)
+            }
             (_, query) => self.inner.query(query).await,
         }
     }
@@ -239,6 +287,9 @@ impl ControlPlane for BrokenRule {
                 watch,
                 |change| matches!(change, Change::Security(change) if matches!(**change, SecurityChange::Remove(_))),
             )),
+            RuleDefect::AbortNotShown => {
+                Box::new(WatchWithout(watch, |change| matches!(change, Change::Aborted { .. })))
+            }
             RuleDefect::StoredRightsNotShown => Box::new(EmptyTablesWatch(watch)),
             _ => watch,
         }

@@ -28,7 +28,7 @@ use super::layout::ServerPlace;
 use super::lock;
 use super::network::Network;
 use super::process::Process;
-use super::scenarios::{BrokenRule, RuleDefect};
+use super::scenarios::{BrokenRule, RuleDefect, with_planner};
 use super::store::{BucketStore, Diversions};
 use super::trace::Trace;
 use super::wall_clock::WallClock;
@@ -166,7 +166,7 @@ impl Server {
             options.broker.listeners.iter_mut().for_each(|listener| listener.is_balanced = false);
         }
         options.controller.snapshot_entries = place.snapshot_entries;
-        options.archive_tail_pieces_max = place.archive_tail_pieces_max;
+        options.bounds.archive_tail_pieces_max = place.archive_tail_pieces_max;
         let bare =
             BucketStore { user: place.address, random: random.clone(), shared: shared.clone() };
         let store = FaultStore::charging(Arc::new(bare), random.clone());
@@ -279,7 +279,7 @@ impl Server {
                 if let Some(defect) = rule_defect {
                     control = BrokenRule::wrap(control, defect);
                 }
-                let control = behind_bad_network(control, random.clone(), calls);
+                let control = behind_bad_network(with_planner(control), random.clone(), calls);
                 match defect {
                     Some(defect) => DefectiveControlPlane::wrap(control, defect, random),
                     None => control,

@@ -7,6 +7,7 @@
 mod at_rest;
 mod committed;
 mod deletions;
+mod lookups;
 mod restored;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -18,7 +19,7 @@ use ottla_control_plane::state::State;
 use ottla_format::command::{BatchOutcome, BatchRefusal};
 use ottla_format::state::LeaseEntry;
 use ottla_model::{
-    BrokerAuthor, ClusterId, ExtentFlags, JobId, ObjectOrigin, Offset, PartitionId, TopicId,
+    BrokerAuthor, ClusterId, ExtentFlags, ObjectOrigin, Offset, PartitionId, TopicId,
 };
 use ottla_object_io::keys;
 use ottla_storage::write::{AppendError, AppendResult};
@@ -69,6 +70,8 @@ struct PartitionHistory {
     first_read: i64,
     /// Earlier records were trimmed.
     log_start: Offset,
+    /// It has transactional or keyed batches, whose checker is another one.
+    has_other_checker: bool,
     /// By base offset.
     batches: BTreeMap<i64, BatchIdentity>,
     /// The highest batch number of each idempotent producer.
@@ -87,8 +90,10 @@ pub struct Checker {
     /// The ranges that extents of existing partitions refer to.
     references: References,
     topics: BTreeSet<TopicId>,
-    /// The last leases of the merge and the move, which change with each of their objects.
-    rewriters: [Option<LeaseEntry>; 2],
+    /// The records of compacted topics have another checker.
+    compacted: BTreeSet<TopicId>,
+    /// The last leases of the jobs, which change with each of their objects.
+    rewriters: Vec<LeaseEntry>,
     /// The epochs that may commit. One that ended since the last look at the state is still among them.
     living: BTreeSet<BrokerAuthor>,
     /// The next state was restored, or is being read.
@@ -112,7 +117,8 @@ impl Checker {
             partitions: BTreeMap::new(),
             references: References::default(),
             topics: BTreeSet::new(),
-            rewriters: [None, None],
+            compacted: BTreeSet::new(),
+            rewriters: Vec::new(),
             living: BTreeSet::new(),
             is_restored: false,
             unused_ms_min: None,
@@ -228,13 +234,16 @@ impl Checker {
         if topics != self.topics {
             self.references.retain_topics(&topics);
             self.topics = topics;
+            let compacted =
+                state.view([]).topics.into_iter().filter(|topic| topic.settings.keys_required);
+            self.compacted.extend(compacted.map(|topic| topic.id));
         }
         if self.is_restored {
             self.read_restored(state, bucket)?;
         }
-        let rewriters = [JobId::MERGE, JobId::MOVE].map(|job| state.leases().get(job));
-        if rewriters != self.rewriters.each_ref().map(Option::as_ref) {
-            self.rewriters = rewriters.map(Option::<&LeaseEntry>::cloned);
+        let rewriters = || state.leases().iter().map(|(_, lease)| lease);
+        if !rewriters().eq(&self.rewriters) {
+            self.rewriters = rewriters().cloned().collect();
             self.read_merged(state, bucket)?;
         }
         for shown in state.all_offsets() {
@@ -294,13 +303,24 @@ impl Checker {
         extent: &Extent,
         run: &[u8],
     ) -> Result<(), Violation> {
+        if self.compacted.contains(&partition.topic) {
+            return Ok(());
+        }
         self.count("O4");
         let has_final_headers = extent.flags.contains(ExtentFlags::FINAL_HEADERS);
         let mut next = extent.base_offset.0;
         for batch in walk(run) {
             let (header, bytes) = batch.map_err(|error| format!("I-ONE: {partition}: {error}"))?;
             let at = if has_final_headers { header.base_offset } else { next };
+            if header.is_transactional() {
+                next = at + 1 + i64::from(header.last_offset_delta);
+                continue;
+            }
             let found = read(bytes).map_err(|error| format!("I-ONE: {partition}: {error}"))?;
+            if at != next {
+                return broken("I-DENSE", format!("{partition}: {found:?} is at {at}, not {next}"));
+            }
+            let at = at - found.cut_from(&header);
             self.consumed(partition, Offset(at), &found)?;
             next = at + i64::from(found.records);
         }
@@ -380,13 +400,21 @@ impl Checker {
     /// I-ONE, I-IDEM, I-ORDER, D4 to D6: records the next batches of a partition.
     fn read_run(&mut self, partition: PartitionId, run: &[u8]) -> Result<(), Violation> {
         for batch in walk(run) {
-            let (_, bytes) = batch.map_err(|error| format!("I-ONE: {partition}: {error}"))?;
+            let (header, bytes) = batch.map_err(|error| format!("I-ONE: {partition}: {error}"))?;
+            if header.is_transactional() || self.compacted.contains(&partition.topic) {
+                let log = self.partitions.entry(partition).or_default();
+                // A merged batch names its offset, which may follow a gap.
+                log.next =
+                    log.next.max(header.base_offset) + 1 + i64::from(header.last_offset_delta);
+                log.has_other_checker = true;
+                continue;
+            }
             let found = read(bytes).map_err(|error| format!("I-ONE: {partition}: {error}"))?;
             self.count("I-IDEM");
             self.count("I-ONE");
             self.count("D6");
             let log = self.partitions.entry(partition).or_default();
-            let at = log.next;
+            let at = log.next - found.cut_from(&header);
             let Some(sent) = self.sent.get_mut(&found.send) else {
                 return broken("D6", format!("{found:?} was never sent"));
             };
@@ -419,7 +447,7 @@ impl Checker {
                 }
             }
             log.batches.insert(at, found);
-            log.next += i64::from(found.records);
+            log.next = at + i64::from(found.records);
         }
         self.count("I-ORDER");
         Ok(())
@@ -440,53 +468,5 @@ impl Checker {
                 broken("I-ONE", what)
             }
         }
-    }
-
-    /// Whether the topic exists.
-    pub fn has_topic(&self, topic: TopicId) -> bool {
-        self.topics.contains(&topic)
-    }
-
-    /// The partition that a batch was sent to.
-    pub fn partition_of(&self, send: u64) -> Option<PartitionId> {
-        self.sent.get(&send).map(|sent| sent.identity.partition)
-    }
-
-    /// Whether the last state ends before this offset of a partition that exists, or is one from before a restore.
-    pub fn is_ahead(&self, partition: PartitionId, at: Offset) -> bool {
-        if self.is_restored {
-            return true;
-        }
-        let end = self.partitions.get(&partition).map_or(0, |log| log.next);
-        self.has_topic(partition.topic) && end <= at.0
-    }
-
-    /// The first and the end offset of each partition that exists.
-    pub fn bounds(&self) -> impl Iterator<Item = (PartitionId, Offset, Offset)> {
-        let existing = self.partitions.iter().filter(|(at, _)| self.has_topic(at.topic));
-        existing.map(|(partition, log)| (*partition, log.log_start, Offset(log.next)))
-    }
-
-    /// A random range, for a reader that caches the reference.
-    pub fn some_range(&self, draw: impl FnOnce(u64) -> u64) -> Option<ReferencedRange> {
-        let count = self.references.all().count();
-        let at = if count == 0 { return None } else { draw(count as u64) as usize };
-        self.references.all().nth(at).cloned()
-    }
-
-    /// I-LIVE, I-ONE: a reader uses a cached reference.
-    pub fn read_later(
-        &mut self,
-        range: &ReferencedRange,
-        bucket: &Bucket,
-    ) -> Result<(), Violation> {
-        self.count("I-LIVE");
-        self.count("I-ONE");
-        range.check(bucket)
-    }
-
-    /// How many batches are stored, over all partitions that ever were.
-    pub fn stored(&self) -> u64 {
-        self.partitions.values().map(|log| log.batches.len() as u64).sum()
     }
 }

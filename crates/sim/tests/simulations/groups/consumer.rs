@@ -287,6 +287,7 @@ impl Consumer {
                 offsets: positions.iter().map(|(p, at)| (*p, offset(*at))).collect(),
                 response_bytes: 0,
                 client: CLIENT,
+                transaction: None,
             };
             let result = match self.coordinator() {
                 Ok(coordinator) => coordinator.commit_offsets(&self.group, commit).await,

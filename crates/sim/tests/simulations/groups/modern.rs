@@ -217,6 +217,7 @@ impl ModernConsumer {
             offsets: self.positions.iter().map(|(p, at)| (*p, offset(*at))).collect(),
             response_bytes: 0,
             client: CLIENT,
+            transaction: None,
         };
         self.state.with_checker(|checker| checker.commits(&self.group, &self.positions));
         self.coordinator()?.commit_offsets(&self.group, commit).await?;

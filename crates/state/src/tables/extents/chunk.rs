@@ -60,7 +60,8 @@ impl ExtentChunk {
     }
 
     /// A chunk whose extents' hashes have this sum.
-    pub(super) fn with_digest(extents: Vec<ExtentEntry>, digest: u128) -> Self {
+    pub(super) fn with_digest(mut extents: Vec<ExtentEntry>, digest: u128) -> Self {
+        extents.shrink_to_fit();
         let max_timestamp = extents.iter().map(|extent| extent.max_timestamp).max();
         let max_timestamp = max_timestamp.unwrap_or(TimestampMs(i64::MIN));
         let objects = ObjectSpan::of(&extents);

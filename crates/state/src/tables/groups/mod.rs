@@ -34,8 +34,7 @@ use std::sync::Arc;
 use imbl::{OrdMap, OrdSet};
 use ottla_control_api::offsets_partition;
 use ottla_format::command::{
-    CommitOffsets, CommittedOffset, Fenced, GroupFence, GroupKind, GroupMember, GroupMetadata,
-    PutGroup,
+    CommittedOffset, Fenced, GroupFence, GroupKind, GroupMember, GroupMetadata, PutGroup,
 };
 use ottla_format::state::{GroupEntry, StateKey, StoredOffset};
 use ottla_model::{
@@ -131,14 +130,31 @@ impl Groups {
         tracker.added(StateKey::GroupFence(number), &fence);
     }
 
-    /// Stores some of a command's offsets. The group is created if it does not exist.
+    /// The place of a group's last write.
+    pub(crate) fn fence(&self, group: &GroupId) -> Option<GroupFence> {
+        self.by_number.get(self.numbers.get(group)?)?.fence
+    }
+
+    /// Notes a write that another table stores. The group is created if it does not exist.
+    pub(crate) fn note_write(
+        &mut self,
+        group: &GroupId,
+        fence: GroupFence,
+        tracker: &mut ChangeTracker,
+    ) {
+        let number = self.get_or_create(group, tracker);
+        self.refresh_idle_time(number, tracker);
+        self.set_fence(number, fence, tracker);
+    }
+
+    /// Stores offsets, and the place of their write if they have one. The group is created if it does not exist.
     pub(crate) fn commit_offsets(
         &mut self,
-        commit: &CommitOffsets,
+        (group, fence): (&GroupId, Option<GroupFence>),
         offsets: &[&(PartitionId, CommittedOffset)],
         tracker: &mut ChangeTracker,
     ) {
-        let number = self.get_or_create(&commit.group, tracker);
+        let number = self.get_or_create(group, tracker);
         let keeps_time = tracker.counters.feature_level >= COMMIT_TIMES_FROM;
         let committed_at = keeps_time.then_some(tracker.counters.time);
         for (partition, committed) in offsets {
@@ -146,8 +162,8 @@ impl Groups {
             self.put_offset(number, *partition, offset, tracker);
         }
         self.refresh_idle_time(number, tracker);
-        committed_at.into_iter().for_each(|at| self.written(&commit.group, at));
-        commit.fence.into_iter().for_each(|fence| self.set_fence(number, fence, tracker));
+        committed_at.into_iter().for_each(|at| self.written(group, at));
+        fence.into_iter().for_each(|fence| self.set_fence(number, fence, tracker));
     }
 
     fn put_offset(
@@ -195,6 +211,25 @@ impl Groups {
         put.fence.into_iter().for_each(|fence| self.set_fence(number, fence, tracker));
         // A classic group that becomes a consumer group loses its record, as in Kafka.
         (was_shown && !is_shown).then(|| GroupRemoval::of_group(&put.group))
+    }
+
+    /// Removes the members of all groups. A group without offsets and without a fence goes with them.
+    pub(crate) fn remove_members(&mut self, tracker: &mut ChangeTracker) -> Vec<GroupRemoval> {
+        let (now, mut removals) = (tracker.counters.time, Vec::new());
+        for id in self.active.clone() {
+            let number = self.numbers[&id];
+            let written_at = self.by_number[&number].entry.written_at.map(|_| now);
+            self.change(number, tracker, |entry| {
+                let metadata = Arc::make_mut(entry.metadata.as_mut().expect("it has members"));
+                (metadata.members, metadata.leader, metadata.protocol) = (Vec::new(), None, None);
+                entry.written_at = written_at;
+            });
+            written_at.into_iter().for_each(|at| self.written(&id, at));
+            if !self.by_number[&number].is_needed() {
+                removals.extend(self.remove(number, tracker));
+            }
+        }
+        removals
     }
 
     fn written(&mut self, group: &GroupId, at: TimestampMs) {

@@ -267,6 +267,7 @@ impl Topics {
                 tracker.inline.remove(id, chunk.extents());
             }
             tracker.counts.extents -= partition.extents.len() as u64;
+            partition.ranges.deleted(id, tracker);
             for (producer, entry) in partition.producers.iter() {
                 tracker.digest.remove(&StateKey::Producer(id, producer), |out| entry.put(out));
                 tracker.counts.producers -= 1;
@@ -304,7 +305,8 @@ impl Topics {
             let Some(partition) = topic.partition_mut(id.index) else { continue };
             let mut oldest = partition.producers.oldest_use();
             if oldest == Some(time) {
-                left -= partition.producers.expire(id, until, left, tracker);
+                let is_open = |producer| partition.ranges.is_open(producer);
+                left -= partition.producers.expire(id, (until, left), is_open, tracker);
                 if left > 0 {
                     oldest = partition.producers.oldest_use();
                 }

@@ -1,4 +1,4 @@
-//! The topics as records, with their partitions, extents and producers.
+//! The topics as records, with their partitions, extents, producers and ranges of transactions.
 
 use std::sync::Arc;
 
@@ -18,8 +18,14 @@ use crate::tables::table::{
 };
 
 /// The kinds whose keys begin with a topic's id.
-const KINDS_OF_A_TOPIC: [StateKeyKind; 4] =
-    [StateKeyKind::Topic, StateKeyKind::Partition, StateKeyKind::Extents, StateKeyKind::Producer];
+const KINDS_OF_A_TOPIC: [StateKeyKind; 6] = [
+    StateKeyKind::Topic,
+    StateKeyKind::Partition,
+    StateKeyKind::Extents,
+    StateKeyKind::Producer,
+    StateKeyKind::OpenRange,
+    StateKeyKind::AbortedRange,
+];
 
 impl Table for Topics {
     const KINDS: &[StateKeyKind] = &[
@@ -28,6 +34,8 @@ impl Table for Topics {
         StateKeyKind::Extents,
         StateKeyKind::Producer,
         StateKeyKind::DeletedTopics,
+        StateKeyKind::OpenRange,
+        StateKeyKind::AbortedRange,
     ];
 
     fn load(
@@ -50,6 +58,15 @@ impl Table for Topics {
                 tracker.counts.producers += 1;
             }
             StateRecord::DeletedTopics(topics) => self.deleted = Arc::new(topics),
+            StateRecord::OpenRange(id, first, entry) => {
+                let partition = self.partition_mut(id).ok_or("a range without its partition")?;
+                partition.ranges.load_open(first, entry)?;
+            }
+            StateRecord::AbortedRange(id, marker, entry) => {
+                let partition = self.partition_mut(id).ok_or("a range without its partition")?;
+                partition.ranges.load_aborted(marker, entry);
+                tracker.counts.aborted_ranges += 1;
+            }
             _ => return Err(FOREIGN_RECORD),
         }
         Ok(())
@@ -82,7 +99,12 @@ impl Table for Topics {
             producers.map(move |(producer, entry)| record(&StateKey::Producer(id, producer), entry))
         });
         let deleted = self.deleted().map(|deleted| record(&StateKey::DeletedTopics, deleted));
-        topics.chain(headers).chain(extents).chain(producers).chain(deleted)
+        topics
+            .chain(headers)
+            .chain(extents)
+            .chain(producers)
+            .chain(deleted)
+            .chain(self.range_records())
     }
 
     /// A deleted topic takes all of its records along. A partition goes only with its topic.
@@ -114,6 +136,14 @@ impl Table for Topics {
                 write(put_or_remove(key, partition.producers.get(producer)));
             }
             StateKey::DeletedTopics => write(put_or_remove(key, self.deleted())),
+            StateKey::OpenRange(id, first) => {
+                let Some(partition) = self.partition(id) else { return };
+                write(put_or_remove(key, partition.ranges.open_entry(first)));
+            }
+            StateKey::AbortedRange(id, marker) => {
+                let Some(partition) = self.partition(id) else { return };
+                write(put_or_remove(key, partition.ranges.aborted_entry(marker)));
+            }
             _ => {}
         }
     }
@@ -186,7 +216,15 @@ impl Topics {
         })
     }
 
+    fn range_records(&self) -> impl Iterator<Item = RecordBytes> {
+        let open = self.partitions().flat_map(|(id, partition)| partition.ranges.open_records(id));
+        open.chain(
+            self.partitions().flat_map(|(id, partition)| partition.ranges.aborted_records(id)),
+        )
+    }
+
     fn digest_without_extents(&self, digest: &mut StateDigest) {
+        self.range_records().for_each(|(key, value)| digest.add_bytes(&key, &value));
         for topic in self.iter() {
             digest.add(&StateKey::Topic(topic.info.id), |out| topic.entry().put(out));
         }

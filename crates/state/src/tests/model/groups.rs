@@ -38,6 +38,21 @@ impl ModelGroups {
         }
     }
 
+    pub(super) fn remove_members(&mut self, now: i64) {
+        for (group, before) in self.metadata.clone() {
+            if !before.members.is_empty() {
+                let empty =
+                    GroupMetadata { members: vec![], leader: None, protocol: None, ..before };
+                self.metadata.insert(group.clone(), empty);
+                self.used.insert(group.clone(), now);
+                if !self.exists(&group) {
+                    self.metadata.remove(&group);
+                    self.used.remove(&group);
+                }
+            }
+        }
+    }
+
     /// A group that exists accepts only its last author, with this write or a later one.
     fn check_fence(&self, group: &GroupId, write: Option<GroupFence>) -> Result<(), Fenced> {
         let last = self.fences.get(group).copied();

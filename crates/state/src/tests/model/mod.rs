@@ -6,6 +6,7 @@ mod groups;
 mod inline;
 mod partitions;
 mod security;
+mod topics;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -182,6 +183,12 @@ impl Model {
             CommandBody::CommitMerge(merge) => {
                 CommandReply::MergeCommitted(self.merge(JobId::MERGE, merge, &merge.inputs))
             }
+            CommandBody::CommitOutput(CommitOutput { job, output }) => {
+                CommandReply::MergeCommitted(self.merge(*job, output, &output.inputs))
+            }
+            CommandBody::FinishMerge(_) => {
+                unreachable!("key compaction has its model in the storage crate")
+            }
             CommandBody::CommitMove(merge) => {
                 CommandReply::MergeCommitted(self.merge(JobId::MOVE, merge, &[ObjectId(INLINE)]))
             }
@@ -230,6 +237,14 @@ impl Model {
             }
             CommandBody::ChangeEntityConfigs(change) => self.configure_entity(change),
             CommandBody::ChangeSecurity(changes) => self.change_security(changes),
+            CommandBody::InitTransactions(_)
+            | CommandBody::AddToTransaction(_)
+            | CommandBody::CommitPendingOffsets(_)
+            | CommandBody::EndTransaction(_)
+            | CommandBody::AbortTransactions(_)
+            | CommandBody::ExpireTransactionalIds { .. } => {
+                unreachable!("transactions have a model of their own")
+            }
             CommandBody::Tick => {
                 self.expire_tokens();
                 let days = if self.level() >= FeatureLevel(8) { 2 } else { 1 };
@@ -258,6 +273,9 @@ impl Model {
                 self.producer_ids.next += PRODUCER_IDS_SKIPPED;
                 self.producer_ids.times.clear();
                 self.forget_brokers();
+                if self.level() >= FeatureLevel(13) {
+                    self.groups.remove_members(self.time);
+                }
                 CommandReply::Done
             }
             CommandBody::ForgetObjects(ForgetObjects { objects, lease }) => {
@@ -461,39 +479,5 @@ impl Model {
             is_merged: false,
         });
         Appended { base_offset: Offset(base), append_time, log_start }
-    }
-
-    fn create(&mut self, create: &CreateTopic) -> Result<(), CreateTopicRefusal> {
-        if self.topics.contains_key(&create.id.0) || self.deleted.contains(&create.id.0) {
-            return Ok(());
-        }
-        for (id, topic) in &self.topics {
-            if topic.name == create.name {
-                return Err(CreateTopicRefusal::Exists(TopicId(*id)));
-            }
-            if topic.name.collides_with(&create.name) {
-                return Err(CreateTopicRefusal::Collides(topic.name.clone()));
-            }
-        }
-        let topic = Topic {
-            name: create.name.clone(),
-            timestamps: create.configs.get("message.timestamp.type").cloned(),
-            first_new_producer: self.producer_ids.at_deletion.unwrap_or(0),
-            partitions: vec![Partition::default(); create.partitions as usize],
-        };
-        self.topics.insert(create.id.0, topic);
-        Ok(())
-    }
-
-    fn grow(&mut self, create: &CreatePartitions) -> Result<(), CreatePartitionsRefusal> {
-        let Some(topic) = self.topics.get_mut(&create.topic.0) else {
-            return Err(CreatePartitionsRefusal::UnknownTopic);
-        };
-        let current = topic.partitions.len() as i32;
-        if create.total < current {
-            return Err(CreatePartitionsRefusal::Fewer { current });
-        }
-        topic.partitions.resize(create.total as usize, Partition::default());
-        Ok(())
     }
 }

@@ -5,6 +5,7 @@ mod admin;
 mod consumers;
 mod telemetry;
 mod tokens;
+mod transactions;
 
 use kafka_protocol::messages::ApiKey;
 
@@ -370,6 +371,11 @@ pub const APIS: &[Api] = &[
             .always(),
         ]),
     ),
+    transactions::ADD_PARTITIONS,
+    transactions::ADD_OFFSETS,
+    transactions::END,
+    transactions::WRITE_MARKERS,
+    transactions::OFFSET_COMMIT,
     admin::DESCRIBE_ACLS,
     admin::CREATE_ACLS,
     admin::DELETE_ACLS,
@@ -431,6 +437,8 @@ pub const APIS: &[Api] = &[
     ),
     admin::DESCRIBE_PRODUCERS,
     admin::UNREGISTER_BROKER,
+    transactions::DESCRIBE,
+    transactions::LIST,
     consumers::CONSUMER_GROUP_HEARTBEAT,
     consumers::CONSUMER_GROUP_DESCRIBE,
     telemetry::GET_TELEMETRY_SUBSCRIPTIONS,

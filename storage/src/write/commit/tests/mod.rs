@@ -61,6 +61,7 @@ impl World {
             last_offset_delta: 0,
             max_timestamp: TimestampMs(0),
             producer: Some(producer),
+            transaction: None,
             sender,
         }
     }

@@ -158,6 +158,30 @@ async fn a_listing_outlasts_slow_empty_pages_and_a_failed_one() {
 }
 
 #[tokio::test]
+async fn a_long_folder_is_listed_in_parts() {
+    let (s3, store) = probed().await;
+    s3.intercept(|request| {
+        let page: usize =
+            request.query.get("continuation-token").map_or(0, |token| token.parse().unwrap());
+        let rest = "<Size>1</Size><LastModified>2026-01-01T00:00:00Z</LastModified>";
+        let entry = |at| format!("<Contents><Key>ottla/c/{page:02}{at:03}</Key>{rest}</Contents>");
+        let entries: String = (0..1_000).map(entry).collect();
+        let next = if page < 11 { (page + 1).to_string() } else { String::new() };
+        let token = format!("<NextContinuationToken>{next}</NextContinuationToken>");
+        Some(MockResponse::new(
+            200,
+            format!("<ListBucketResult>{entries}{token}</ListBucketResult>"),
+        ))
+    });
+    let mut listing = crate::FolderListing::new(&*store, ["c".to_owned()]);
+    for (first, length) in [("c/00000", 10_000), ("c/10000", 2_000)] {
+        let part = listing.next().await.unwrap().unwrap();
+        assert_eq!((part[0].key.as_str(), part.len()), (first, length));
+    }
+    assert_eq!(listing.next().await, Ok(None));
+}
+
+#[tokio::test]
 async fn a_listing_ends_at_an_empty_token_and_fails_at_a_repeated_one() {
     let (s3, store) = probed().await;
     s3.intercept(|_| Some(empty_page("")));

@@ -1,7 +1,11 @@
 //! The planner of merges: it converges, and writes no byte too often.
 
+mod ranges;
+pub(super) mod scheduler;
+
 use ottla_control_api::{
-    KnownObject, MERGED_OBJECT_BYTES, MERGED_OBJECT_EXTENTS, MergePlan, PlanMerge,
+    KnownObject, MERGED_OBJECT_BYTES, MERGED_OBJECT_EXTENTS, MergeCursors, MergePlan, MergeStep,
+    PlanMerge,
 };
 use ottla_env::Random;
 use ottla_format::command::*;
@@ -9,7 +13,8 @@ use ottla_model::*;
 use proptest::prelude::*;
 
 use super::fixture::*;
-use crate::merge_plan::{DEAD_BYTES_MIN, EXTENTS_MAX, INPUTS_MIN, LEVEL_MAX};
+use crate::merge_plan::{EXTENTS_MAX, INPUTS_MIN};
+use crate::tables::object_index::{DEAD_BYTES_MIN, FINISHED_LEVEL_MIN};
 
 const PARTITIONS: i32 = 8;
 /// Bytes of a batch in these tests.
@@ -19,13 +24,15 @@ struct Cluster {
     fixture: Fixture,
     /// Bytes that merges wrote.
     rewritten: u64,
+    cursors: MergeCursors,
+    extents_max: usize,
 }
 
 impl Cluster {
     fn new() -> Self {
         let mut fixture = Fixture::new();
         fixture.create_topic(5, "merged", PARTITIONS).unwrap();
-        Self { fixture, rewritten: 0 }
+        Self { fixture, rewritten: 0, cursors: MergeCursors::new(), extents_max: EXTENTS_MAX }
     }
 
     /// Commits an object with a batch for each partition in the list, in order.
@@ -85,16 +92,30 @@ impl Cluster {
         }
     }
 
-    /// Merges until there is nothing to merge.
+    /// Carries out the planner's next step.
+    fn step(&mut self) -> MergeStep {
+        let request = PlanMerge { before: ObjectId(u64::MAX), except: vec![] };
+        let step = self.fixture.state.next_merge(&request, self.cursors.clone(), self.extents_max);
+        let plan = &step.plan;
+        assert!(plan.inputs.is_sorted_by_key(|object| object.id));
+        assert!(plan.extents.is_sorted_by_key(|e| (e.partition, e.base_offset)));
+        assert!(plan.extents.len() <= self.extents_max);
+        if !plan.inputs.is_empty() {
+            self.merge(plan);
+        }
+        self.cursors = step.cursors.clone();
+        step
+    }
+
+    /// Merges until there is nothing to merge. Returns the number of merges.
     fn settle(&mut self) -> usize {
-        for merges in 0..200 {
-            let plan = self.plan();
-            if plan.inputs.is_empty() {
+        let mut merges = 0;
+        for _ in 0..200 {
+            let step = self.step();
+            if step.is_last() {
                 return merges;
             }
-            assert!(plan.inputs.is_sorted_by_key(|object| object.id));
-            assert!(plan.extents.is_sorted_by_key(|e| (e.partition, e.base_offset)));
-            self.merge(&plan);
+            merges += usize::from(!step.plan.inputs.is_empty());
         }
         panic!("merges without an end");
     }
@@ -153,8 +174,9 @@ fn two_objects_with_very_many_extents_are_merged() {
         let batches = (0..partitions).map(|index| batch(partition(6, index), 1, None));
         cluster.fixture.commit_unchecked(batches.collect());
     }
-    let plan = cluster.plan();
-    assert_eq!((plan.inputs.len(), plan.extents.len()), (2, 2 * partitions as usize));
+    let sizes =
+        [(); 2].map(|()| cluster.step().plan).map(|plan| (plan.inputs.len(), plan.extents.len()));
+    assert_eq!(sizes, [(2, EXTENTS_MAX), (2, 2 * partitions as usize - EXTENTS_MAX)]);
 }
 
 /// Their outputs are small in bytes, and have many extents.
@@ -198,7 +220,7 @@ proptest! {
         prop_assert_eq!(cluster.settle(), 0);
         cluster.fixture.state.check().unwrap();
         // The last output of a merge is small and comes in once more. So does what trims leave.
-        let most = written * u64::from(LEVEL_MAX) * 5 / 4;
+        let most = written * u64::from(FINISHED_LEVEL_MIN) * 5 / 4;
         prop_assert!(cluster.rewritten <= most, "{} of {written} bytes", cluster.rewritten);
     }
 }

@@ -1,0 +1,133 @@
+//! TxnOffsetCommit (key 28), versions 0–5: stores offsets that take effect if their transaction commits.
+//!
+//! The group's coordinator checks the member, as for [OffsetCommit](super::offset_commit). A producer that names no
+//! member may commit while the group has members. An old producer epoch gets INVALID_PRODUCER_EPOCH in every version.
+//!
+//! - 1: throttled clients are answered at once
+//! - 2: leader epoch (KIP-320)
+//! - 3: flexible; generation, member and instance id (KIP-447)
+//! - 4: TRANSACTION_ABORTABLE (KIP-890)
+//! - 5: adds the group to the transaction (KIP-890)
+//!
+//! Sources: `TxnOffsetCommitRequest.json`, `OffsetMetadataManager.commitTransactionalOffset`.
+
+use kafka_protocol::messages::txn_offset_commit_request::TxnOffsetCommitRequestTopic;
+use kafka_protocol::messages::txn_offset_commit_response::{
+    TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
+};
+use kafka_protocol::messages::{
+    ApiKey, TopicName, TxnOffsetCommitRequest, TxnOffsetCommitResponse,
+};
+use kafka_protocol::protocol::StrBytes;
+use ottla_format::command::{CommittedOffset, OffsetsTransaction, TransactionRefusal};
+use ottla_model::{GroupId, Offset, TransactionalId};
+
+use super::Handler;
+use super::transaction_fields::{abortable_as, fenced_as, producer};
+use crate::group::GroupError;
+use crate::request::text::{optional_text, text};
+use crate::request::{self, ApiResponse, ErrorCodes};
+use crate::service::{
+    Caller, CommitAuthor, PartitionsOf, Service, ServiceError, ServiceErrorKind as Kind,
+};
+
+pub(super) const HANDLER: Handler = Handler {
+    key: ApiKey::TxnOffsetCommit,
+    start: |request| Box::pin(request.respond(handle)),
+    refuse: request::refuse::<TxnOffsetCommitResponse>,
+};
+
+/// From this version on clients know TRANSACTION_ABORTABLE.
+const ABORTABLE_FROM: i16 = 4;
+/// From this version on no AddOffsetsToTxn precedes the request.
+const ADDS_GROUP_FROM: i16 = 5;
+
+/// Handles a request. Waits until the offsets are stored.
+async fn handle(
+    service: &Service,
+    caller: &Caller,
+    version: i16,
+    request: TxnOffsetCommitRequest,
+) -> TxnOffsetCommitResponse {
+    let group = GroupId(text(&request.group_id.0));
+    let author = CommitAuthor {
+        member_id: text(&request.member_id),
+        instance_id: optional_text(&request.group_instance_id),
+        generation: request.generation_id,
+        supports_group_id_not_found: false,
+        transaction: Some(OffsetsTransaction {
+            id: TransactionalId(text(&request.transactional_id.0)),
+            producer: producer(request.producer_id, request.producer_epoch),
+            adds_group: version >= ADDS_GROUP_FROM,
+        }),
+    };
+    let offsets = request.topics.iter().map(offsets_of).collect();
+    // The write of the offsets does not keep the frame.
+    drop(request);
+    let results = service.groups(caller).commit_offsets(group, author, offsets).await;
+    let topics = results.into_iter().map(|named| {
+        topic_response(TopicName(StrBytes::from(named.topic)), named.partitions, version)
+    });
+    TxnOffsetCommitResponse::default().with_topics(topics.collect())
+}
+
+fn offsets_of(topic: &TxnOffsetCommitRequestTopic) -> PartitionsOf<String, CommittedOffset> {
+    let partitions = topic.partitions.iter().map(|partition| {
+        let offset = CommittedOffset {
+            offset: Offset(partition.committed_offset),
+            leader_epoch: partition.committed_leader_epoch,
+            metadata: optional_text(&partition.committed_metadata).unwrap_or_default(),
+        };
+        (partition.partition_index, offset)
+    });
+    PartitionsOf::new(topic.name.as_str().to_owned(), partitions)
+}
+
+fn topic_response(
+    name: TopicName,
+    results: impl IntoIterator<Item = (i32, Result<(), Kind>)>,
+    version: i16,
+) -> TxnOffsetCommitResponseTopic {
+    let partitions = results.into_iter().map(|(index, result)| {
+        TxnOffsetCommitResponsePartition::default()
+            .with_partition_index(index)
+            .with_error_code(result.err().map_or(0, |kind| code(kind, version)))
+    });
+    TxnOffsetCommitResponseTopic::default().with_name(name).with_partitions(partitions.collect())
+}
+
+fn code(kind: Kind, version: i16) -> i16 {
+    let kind = match kind {
+        Kind::Group(GroupError::Transaction(TransactionRefusal::InvalidState)) => {
+            Kind::OutsideTransaction
+        }
+        Kind::Group(GroupError::Transaction(refusal)) => Kind::Transaction(refusal),
+        // Producers know the errors of the classic protocol only.
+        Kind::Group(GroupError::StaleMemberEpoch) => Kind::Group(GroupError::IllegalGeneration),
+        _ => kind,
+    };
+    abortable_as(fenced_as(kind, false), version >= ABORTABLE_FROM).code()
+}
+
+impl ApiResponse for TxnOffsetCommitResponse {
+    type Request = TxnOffsetCommitRequest;
+
+    fn refusal(request: Self::Request, version: i16, error: &ServiceError) -> Self {
+        let topics = request.topics.into_iter().map(|topic| {
+            let refused = topic.partitions.iter().map(|one| (one.partition_index, Err(error.kind)));
+            topic_response(topic.name, refused, version)
+        });
+        Self::default().with_topics(topics.collect())
+    }
+
+    fn throttle_time_ms(&mut self) -> Option<&mut i32> {
+        Some(&mut self.throttle_time_ms)
+    }
+}
+
+impl ErrorCodes for TxnOffsetCommitResponse {
+    fn for_each_code(&self, count: &mut dyn FnMut(i16)) {
+        let partitions = self.topics.iter().flat_map(|topic| &topic.partitions);
+        partitions.for_each(|partition| count(partition.error_code));
+    }
+}

@@ -1,0 +1,113 @@
+//! The merge of objects: what the compactor asks of the control plane.
+//!
+//! The leader assigns merges over disjoint extents to the holders of leases. Each reads its planned extents, writes
+//! them into new objects, and has the state refer to those.
+
+mod assignment;
+mod configs;
+mod layout;
+mod plan;
+
+use async_trait::async_trait;
+use ottla_format::command::{
+    CommandBody, CommandReply, CommitMerge, CommitOutput, Fenced, FinishMerge, MergeOutcome,
+};
+use ottla_model::{ExtentFlags, JobId};
+
+use crate::{CallError, ControlPlane, JobLeases, OpError, Query, QueryResult};
+pub use assignment::{
+    AssignMerge, MergeAssignment, MergeMode, MergeOverview, PlannedCompaction, PurgeProgress,
+};
+pub use configs::MergeConfigs;
+pub use layout::{
+    LARGE_OBJECT_BYTES, MERGED_EXTENT_BYTES, MERGED_OBJECT_BYTES, MERGED_OBJECT_EXTENTS,
+    OUTPUT_EXCESS_BYTES, OutputLimit, TopicLayout,
+};
+pub use plan::{
+    MergeCursor, MergeCursors, MergePlan, MergeStep, PlanMerge, PlannedExtent, PlannedTransactions,
+};
+
+/// The control plane as the merge sees it.
+#[async_trait]
+pub trait MergeControl: JobLeases {
+    /// The merge that the state alone suggests. Without inputs: there is nothing to merge now.
+    async fn plan_merge(&self, request: PlanMerge) -> Result<MergePlan, CallError>;
+
+    /// The leases of merges, and the need for a further one.
+    async fn merge_overview(&self) -> Result<MergeOverview, CallError>;
+
+    /// The next merge for the holder of a lease. No other holder gets its extents meanwhile.
+    async fn assign_merge(&self, request: AssignMerge) -> Result<MergeAssignment, OpError<Fenced>>;
+
+    /// Commits a merged object. May be repeated.
+    async fn commit_merge(
+        &self,
+        job: JobId,
+        output: CommitMerge,
+    ) -> Result<MergeOutcome, OpError<Fenced>>;
+
+    /// See [`CommandBody::FinishMerge`]. May be repeated.
+    async fn finish_merge(&self, command: FinishMerge) -> Result<(), OpError<Fenced>>;
+}
+
+#[async_trait]
+impl<C: ControlPlane> MergeControl for C {
+    async fn plan_merge(&self, request: PlanMerge) -> Result<MergePlan, CallError> {
+        match self.query(Query::PlanMerge(request)).await? {
+            QueryResult::MergePlan(plan) => Ok(plan),
+            other => Err(CallError::unexpected(&other)),
+        }
+    }
+
+    async fn merge_overview(&self) -> Result<MergeOverview, CallError> {
+        match self.query(Query::MergeOverview).await {
+            Ok(QueryResult::MergeOverview(overview)) => Ok(overview),
+            Ok(other) => Err(CallError::unexpected(&other)),
+            // A leader of an earlier version lacks the query.
+            Err(CallError::Internal(_)) => {
+                let next_object = self.plan_merge(PlanMerge::NOTHING).await?.next_object;
+                Ok(MergeOverview { next_object, assistants: Vec::new(), vacancy: None })
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn assign_merge(&self, request: AssignMerge) -> Result<MergeAssignment, OpError<Fenced>> {
+        match self.query(Query::AssignMerge(request.clone())).await {
+            Ok(QueryResult::MergeAssignment(assigned)) => assigned.map_err(OpError::Refused),
+            Ok(other) => Err(CallError::unexpected(&other).into()),
+            // As above. Such a leader would plan unfinished merges again.
+            Err(CallError::Internal(_))
+                if matches!(request.mode, MergeMode::Background | MergeMode::Now) =>
+            {
+                let objects =
+                    if request.unfinished == 0 { request.objects } else { PlanMerge::NOTHING };
+                Ok(self.plan_merge(objects).await?.into())
+            }
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    async fn commit_merge(
+        &self,
+        job: JobId,
+        output: CommitMerge,
+    ) -> Result<MergeOutcome, OpError<Fenced>> {
+        let has_long = output.extents.iter().any(|extent| extent.flags.contains(ExtentFlags::LONG));
+        let command = match job {
+            JobId::MERGE if !has_long => CommandBody::CommitMerge(output),
+            _ => CommandBody::CommitOutput(CommitOutput { job, output }),
+        };
+        match self.propose(command).await?.reply {
+            CommandReply::MergeCommitted(result) => result.map_err(OpError::Refused),
+            other => Err(CallError::unexpected(&other).into()),
+        }
+    }
+
+    async fn finish_merge(&self, command: FinishMerge) -> Result<(), OpError<Fenced>> {
+        match self.propose(CommandBody::FinishMerge(command)).await?.reply {
+            CommandReply::MergeFinished(result) => result.map_err(OpError::Refused),
+            other => Err(CallError::unexpected(&other).into()),
+        }
+    }
+}

@@ -1,0 +1,75 @@
+//! Merges in the process of a command. No compactor merges meanwhile.
+
+use std::collections::BTreeSet;
+
+use ottla_control_api::{MergeMode, PlanMerge};
+use ottla_model::{BrokerAuthor, JobId, ObjectId};
+use ottla_storage::merge::{MergeError, MergeLease, MergeResult};
+
+use super::MergeRun;
+use crate::access::{ClusterAccess, bytes_of_plan};
+use crate::error::OperationError;
+use crate::lease::take_lease;
+use crate::progress;
+
+/// See the module.
+pub(super) struct LocalMerges<'a> {
+    access: &'a ClusterAccess,
+    lease: MergeLease,
+    unreadable: BTreeSet<ObjectId>,
+    /// Several ranges of a pass read the same object.
+    inputs: BTreeSet<ObjectId>,
+    pub total: MergeResult,
+    /// The errors about objects that were left out.
+    pub failures: Vec<String>,
+}
+
+impl<'a> LocalMerges<'a> {
+    pub async fn begin(
+        access: &'a ClusterAccess,
+        author: BrokerAuthor,
+    ) -> Result<Self, OperationError> {
+        let acquire =
+            async || Ok(MergeLease::acquire(&*access.control, author, &access.random).await?);
+        let lease = take_lease(access, JobId::MERGE, acquire).await?;
+        let (unreadable, inputs, total, failures) = Default::default();
+        Ok(Self { access, lease, unreadable, inputs, total, failures })
+    }
+
+    /// Does all work of a mode in the objects that exist now. Brokers write faster than small merges end.
+    pub async fn run(&mut self, mode: MergeMode) -> Result<(), OperationError> {
+        let (access, merger) = (self.access, self.access.merger());
+        let before = access.control.merge_overview().await?.next_object;
+        loop {
+            let objects = PlanMerge { before, except: self.unreadable.iter().copied().collect() };
+            let assigned =
+                access.control.assign_merge(self.lease.request(objects, mode.clone())).await;
+            let assigned = assigned.map_err(MergeError::from)?;
+            if !assigned.has_more {
+                return Ok(());
+            }
+            let merging = Box::pin(merger.merge(&assigned, &mut self.lease));
+            match progress::reading(&access.metrics, bytes_of_plan(&assigned.plan), merging).await {
+                Ok(merged) => {
+                    self.inputs.extend(assigned.plan.inputs.iter().map(|input| input.id));
+                    self.total.outputs += merged.outputs;
+                    self.total.bytes += merged.bytes;
+                    self.total.opaque_batches += merged.opaque_batches;
+                }
+                Err(error @ MergeError::Input { number, .. }) => {
+                    self.failures.push(error.to_string());
+                    self.unreadable.insert(number);
+                }
+                Err(error) => return Err(error.into()),
+            }
+        }
+    }
+
+    pub fn result(&self) -> MergeRun {
+        MergeRun {
+            merged_objects: self.inputs.len() as u64,
+            new_objects: self.total.outputs,
+            bytes: self.total.bytes,
+        }
+    }
+}

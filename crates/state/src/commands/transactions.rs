@@ -1,0 +1,291 @@
+//! Transactions: each one ends with a single command (I-TXN).
+//!
+//! That command appends a marker to each partition, moves their last stable offsets, and applies or drops the pending
+//! offsets. No state lies between "open" and "ended", so no crash leaves a transaction half committed.
+//!
+//! # Epochs
+//!
+//! The epoch of a transactional id rises with each initialization, with an abort that its producer has not asked for,
+//! and under KIP-890 with each end. Batches are checked against it here, so a fence takes effect in all partitions at
+//! once. When the epochs are exhausted, the id gets a new producer id.
+//!
+//! # Repeated ends
+//!
+//! | State | Same epoch | Same epoch, KIP-890 | Previous epoch, KIP-890 |
+//! | --- | --- | --- | --- |
+//! | empty | refused | an abort succeeds | fenced |
+//! | complete | the same outcome succeeds | an abort succeeds | the same outcome succeeds |
+//!
+//! Sources: KIP-98, KIP-360, KIP-890; Kafka's `TransactionCoordinator`.
+
+use std::sync::Arc;
+
+use ottla_control_api::view::Change;
+use ottla_format::command::{
+    AddToTransaction, CommandReply, CommitPendingOffsets, EndTransaction, InitTransactions,
+    OffsetsTransaction, TransactionRef, TransactionRefusal as Refusal,
+};
+use ottla_format::state::{PendingOffsetEntry, TransactionEntry};
+use ottla_model::{
+    AppliedIndex, PartitionId, ProducerEpoch, ProducerId, ProducerIdAndEpoch, TimestampMs,
+    TransactionState, TransactionalId,
+};
+
+use crate::State;
+use crate::semantics::TRANSACTIONAL_IDS_EXPIRED_MAX;
+use crate::tables::transactions::{PendingOffset, Transaction};
+use crate::view_changes::{ViewChanges, view_extent};
+
+type ProducerResult = Result<ProducerIdAndEpoch, Refusal>;
+
+impl State {
+    pub(super) fn init_transactions(
+        &mut self,
+        init: &InitTransactions,
+        changes: &mut ViewChanges,
+    ) -> ProducerResult {
+        let InitTransactions { ref id, seen, timeout_ms, expected } = *init;
+        let known = match self.unchanged_since(id, seen) {
+            Err(Refusal::UnknownProducer) => return self.create_transactional_id(id, timeout_ms),
+            known => known?,
+        };
+        let is_open = known.open().is_some();
+        let is_repeated = expected.is_some() && expected == known.entry.previous && !is_open;
+        if !is_repeated && expected.is_some_and(|expected| expected != known.current()) {
+            return Err(Refusal::Fenced);
+        }
+        if is_open {
+            self.close(&known, false, 1, changes);
+        }
+        // A new instance skips the epoch of the marker, as in Kafka.
+        let bumps = if is_repeated { 0 } else { 1 + i16::from(is_open && expected.is_none()) };
+        let entry = TransactionEntry {
+            previous: expected,
+            timeout_ms,
+            state: TransactionState::Empty,
+            started: TimestampMs::NONE,
+            ..known.entry.clone()
+        };
+        Ok(self.store_ended(known.producer, entry, bumps))
+    }
+
+    pub(super) fn add_to_transaction(
+        &mut self,
+        add: &AddToTransaction,
+        _: &mut ViewChanges,
+    ) -> ProducerResult {
+        self.unchanged_since(&add.id, add.seen)?.check(add.producer)?;
+        let added = (&add.partitions[..], add.group.as_ref());
+        self.transactions.add(add.producer.id, added, 0, &mut self.tracker)?;
+        Ok(add.producer)
+    }
+
+    pub(super) fn end_transaction(
+        &mut self,
+        end: &EndTransaction,
+        changes: &mut ViewChanges,
+    ) -> ProducerResult {
+        use TransactionState::{CompleteAbort, CompleteCommit, Ongoing};
+        let EndTransaction { ref id, seen, producer, commits, bumps_epoch } = *end;
+        let known = self.unchanged_since(id, seen)?;
+        let (state, outcome) =
+            (known.entry.state, if commits { CompleteCommit } else { CompleteAbort });
+        let is_complete = matches!(state, CompleteCommit | CompleteAbort);
+        let repeated =
+            if state == outcome { Ok(known.current()) } else { Err(Refusal::InvalidState) };
+        if bumps_epoch && is_complete && known.entry.previous == Some(producer) {
+            return repeated;
+        }
+        known.check(producer)?;
+        match state {
+            Ongoing => self.close(&known, commits, i16::from(bumps_epoch), changes),
+            _ if !bumps_epoch => return repeated,
+            _ if commits => return Err(Refusal::InvalidState),
+            // A batch that would have begun the transaction may still be in flight. The new epoch fences it.
+            _ => {}
+        }
+        let entry = TransactionEntry {
+            previous: bumps_epoch.then_some(producer),
+            state: outcome,
+            started: known.open().map_or(self.time(), |open| open.started),
+            ..known.entry.clone()
+        };
+        Ok(self.store_ended(producer.id, entry, i16::from(bumps_epoch)))
+    }
+
+    /// Stores pending offsets and returns the partitions that do not exist.
+    pub(super) fn commit_pending_offsets(
+        &mut self,
+        commit: &CommitPendingOffsets,
+        _: &mut ViewChanges,
+    ) -> Result<Vec<PartitionId>, Refusal> {
+        let CommitPendingOffsets { author, ref group, fence, .. } = *commit;
+        let OffsetsTransaction { ref id, producer, adds_group } = commit.transaction;
+        let coordinator = self.check_not_fenced(author);
+        let coordinator = coordinator.and(self.groups.check_fence(group, Some(fence)));
+        coordinator.map_err(|_| Refusal::CoordinatorFenced)?;
+        let (known, unknown) = self.split_by_existence(&commit.offsets);
+        // A delayed copy must not reach the next transaction.
+        if self.groups.fence(group) == Some(fence) {
+            return Ok(unknown);
+        }
+        self.transactions.get(id).ok_or(Refusal::UnknownProducer)?.check(producer)?;
+        if !adds_group && self.transactions.slot(producer.id, group).is_none() {
+            return Err(Refusal::InvalidState);
+        }
+        let Self { transactions, groups, tracker, applied, .. } = self;
+        let bytes = transactions.added_bytes(producer.id, group, &known);
+        transactions.add(producer.id, (&[], Some(group)), bytes, tracker)?;
+        for (partition, offset) in known {
+            let entry = PendingOffsetEntry { committed: offset.clone(), written_at: *applied };
+            transactions.put_offset(producer.id, (group, *partition), entry, tracker);
+        }
+        groups.note_write(group, fence, tracker);
+        Ok(unknown)
+    }
+
+    pub(super) fn abort_transactions(
+        &mut self,
+        open: &[TransactionRef],
+        changes: &mut ViewChanges,
+    ) -> CommandReply {
+        for open in open {
+            let known = self.transactions.of_producer(open.producer.id);
+            let Some(known) = known.filter(|known| known.open() == Some(*open)).cloned() else {
+                continue;
+            };
+            self.close(&known, false, 1, changes);
+            let entry = TransactionEntry {
+                previous: Some(open.producer),
+                state: TransactionState::CompleteAbort,
+                ..known.entry.clone()
+            };
+            self.store_ended(known.producer, entry, 1);
+        }
+        CommandReply::Done
+    }
+
+    pub(super) fn expire_transactional_ids(
+        &mut self,
+        &until: &TimestampMs,
+        _: &mut ViewChanges,
+    ) -> CommandReply {
+        for _ in 0..TRANSACTIONAL_IDS_EXPIRED_MAX {
+            let Some(producer) = self.transactions.idle_since(until) else { break };
+            self.transactions.remove(producer, &mut self.tracker);
+        }
+        CommandReply::Done
+    }
+
+    /// Aborts every open transaction and forgets every id, after a loss. A producer of the lost time could otherwise
+    /// commit a transaction that lacks its lost part, or take an earlier outcome for its own.
+    pub(super) fn forget_transactions(&mut self, changes: &mut ViewChanges) {
+        let all: Vec<Transaction> = self.transactions.after(None).cloned().collect();
+        for known in all {
+            if known.open().is_some() {
+                self.close(&known, false, 1, changes);
+            }
+            self.transactions.remove(known.producer, &mut self.tracker);
+        }
+    }
+
+    /// A transactional id, unless an epoch or a transaction of it has ended after the log entry `seen`.
+    fn unchanged_since(
+        &self,
+        id: &TransactionalId,
+        seen: AppliedIndex,
+    ) -> Result<Arc<Transaction>, Refusal> {
+        let known = self.transactions.get(id).ok_or(Refusal::UnknownProducer)?;
+        // A later entry than this one is of a lost time.
+        let is_current = (known.entry.ended_at..self.applied).contains(&seen);
+        if is_current { Ok(Arc::clone(known)) } else { Err(Refusal::Stale) }
+    }
+
+    fn create_transactional_id(&mut self, id: &TransactionalId, timeout_ms: i32) -> ProducerResult {
+        if !self.transactions.has_room_for(id) {
+            return Err(Refusal::Full);
+        }
+        let entry = TransactionEntry {
+            id: id.clone(),
+            epoch: ProducerEpoch(0),
+            previous: None,
+            timeout_ms,
+            state: TransactionState::Empty,
+            started: TimestampMs::NONE,
+            ended: self.time(),
+            ended_at: self.applied,
+            groups: Vec::new(),
+        };
+        let producer = self.new_producer_id();
+        Ok(self.store_ended(producer, entry, 0))
+    }
+
+    /// Stores an id without an open transaction, `bumps` epochs later. Returns its producer.
+    fn store_ended(
+        &mut self,
+        mut id: ProducerId,
+        entry: TransactionEntry,
+        bumps: i16,
+    ) -> ProducerIdAndEpoch {
+        let mut epoch = ProducerEpoch(entry.epoch.0.saturating_add(bumps));
+        // The last epoch is for markers only.
+        if epoch.0 == i16::MAX {
+            self.transactions.remove(id, &mut self.tracker);
+            (id, epoch) = (self.new_producer_id(), ProducerEpoch(0));
+        }
+        let (ended, ended_at, groups) = (self.time(), self.applied, Vec::new());
+        let entry = TransactionEntry { epoch, ended, ended_at, groups, ..entry };
+        self.transactions.put(id, entry, &mut self.tracker);
+        ProducerIdAndEpoch { id, epoch }
+    }
+
+    fn new_producer_id(&mut self) -> ProducerId {
+        let id = self.tracker.counters.next_producer_id;
+        self.tracker.counters.next_producer_id = ProducerId(id.0.saturating_add(1));
+        self.producer_ids.assigned(id, &mut self.tracker);
+        id
+    }
+
+    /// Writes the markers of an open transaction, `bumps` epochs later, and applies or drops its offsets.
+    fn close(&mut self, open: &Transaction, commits: bool, bumps: i16, changes: &mut ViewChanges) {
+        let epoch = ProducerEpoch(open.entry.epoch.0.saturating_add(bumps));
+        let producer = ProducerIdAndEpoch { id: open.producer, epoch };
+        let (partitions, offsets) = self.transactions.take_content(producer.id, &mut self.tracker);
+        let stamps = self.entity_configs.has_log_append_time();
+        for id in partitions {
+            // A deleted topic needs no marker.
+            let Some((topic, _)) = self.topics.topic_mut(id.topic) else { continue };
+            let stamps = topic.has_log_append_time().unwrap_or(stamps);
+            let Some(partition) = topic.partition_mut(id.index) else { continue };
+            let aborted =
+                partition.append_marker(id, (producer, commits), stamps, &mut self.tracker);
+            if let Some(range) = aborted {
+                changes.push(Change::Aborted { partition: id, range });
+            }
+            let marker = partition.extents.last().and_then(|extent| view_extent(extent, |_| None));
+            changes.push_extents(
+                id,
+                partition.bounds(),
+                marker.map(Arc::new).into_iter().collect(),
+            );
+        }
+        if commits {
+            offsets.chunk_by(|a, b| a.group == b.group).for_each(|same| self.apply_offsets(same));
+        }
+    }
+
+    /// Stores the offsets that a committed transaction has for one group.
+    fn apply_offsets(&mut self, pending: &[PendingOffset]) {
+        let Some(group) = pending.first().map(|first| &first.group) else { return };
+        let mut offsets = Vec::with_capacity(pending.len());
+        for PendingOffset { partition, entry, .. } in pending {
+            self.transactions.supersede((group, *partition), entry.written_at, &mut self.tracker);
+            offsets.push((*partition, entry.committed.clone()));
+        }
+        self.tombstones.expire(&mut self.tracker);
+        let (known, _) = self.split_by_existence(&offsets);
+        if !known.is_empty() {
+            self.groups.commit_offsets((group, None), &known, &mut self.tracker);
+        }
+    }
+}

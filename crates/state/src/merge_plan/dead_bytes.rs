@@ -1,0 +1,58 @@
+//! Rewrites of objects without their dead records. An output keeps the level of its inputs.
+//!
+//! An object of which less than half is needed is rewritten at once, to save storage. Any other one with dead records
+//! is *purged* after half of `ottla.purge.deadline.ms`. Most objects have expired as a whole by then.
+
+use ottla_control_api::MergePlan;
+use ottla_format::state::ObjectEntry;
+use ottla_model::{ObjectId, TimestampMs};
+
+use super::{EXTENTS_MAX, INPUTS_MAX, MergePlanner};
+use crate::tables::object_index::MergeReason;
+
+/// The greatest distance between the numbers of inputs. A plan visits the extents of all objects between them.
+const NUMBERS_APART_MAX: u64 = 1 << 16;
+
+/// The earliest `dead_since` that is a time.
+pub(super) const TRACKED: TimestampMs = TimestampMs(ObjectEntry::UNTRACKED.0 + 1);
+
+impl MergePlanner<'_> {
+    pub(super) fn half_dead(self, level: u8) -> Option<MergePlan> {
+        self.rewrite(self.state.objects.index().candidates(
+            MergeReason::HalfDead,
+            level,
+            self.request.before,
+        ))
+    }
+
+    /// The purge that is due. Objects that have waited half as long join it, so that purges are rare and their outputs full.
+    pub(super) fn due_purge(self) -> Option<MergePlan> {
+        let deadline_ms = self.state.merge_configs().purge_deadline_ms;
+        let ago = |ms: i64| TimestampMs(self.state.time().0.saturating_sub(ms));
+        self.dead_until(ago(deadline_ms / 2)).find(|id| self.is_free(*id))?;
+        self.purge(ago(deadline_ms / 4))
+    }
+
+    /// A purge of objects that had dead records at this time.
+    pub(super) fn purge(self, until: TimestampMs) -> Option<MergePlan> {
+        self.rewrite(self.dead_until(until))
+    }
+
+    /// Untracked objects come last: there can be very many, and the others have a deadline.
+    fn dead_until(self, until: TimestampMs) -> impl Iterator<Item = ObjectId> {
+        let index = self.state.objects.index();
+        let untracked = index.dead(ObjectEntry::UNTRACKED..=ObjectEntry::UNTRACKED);
+        index.dead(TRACKED..=until).chain(untracked).map(|(_, id)| id)
+    }
+
+    /// The rewrite of the first free candidate, and of similar ones after it.
+    fn rewrite(self, candidates: impl Iterator<Item = ObjectId>) -> Option<MergePlan> {
+        let mut free = candidates.filter(|id| self.is_free(*id)).take(4 * INPUTS_MAX).peekable();
+        let first = *free.peek()?;
+        let level = |id| self.object(id).level.max(1);
+        let similar = free
+            .filter(|id| level(*id) == level(first) && id.0.abs_diff(first.0) <= NUMBERS_APART_MAX);
+        let (objects, _) = self.fitting(similar, EXTENTS_MAX);
+        Some(MergePlan { level: level(first), ..self.state.extents_in(&objects) })
+    }
+}

@@ -1,0 +1,77 @@
+//! The leases of the task that merges.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use super::*;
+
+/// Plans one merge again and again, and counts the leases.
+struct SameMerge {
+    plan: MergePlan,
+    leases: AtomicU64,
+}
+
+#[async_trait]
+impl MergeControl for SameMerge {
+    async fn plan_merge(&self, _: PlanMerge) -> Result<MergePlan, CallError> {
+        Ok(self.plan.clone())
+    }
+
+    async fn merge_overview(&self) -> Result<MergeOverview, CallError> {
+        Ok(MergeOverview { next_object: ObjectId(1_000), assistants: vec![], vacancy: None })
+    }
+
+    async fn assign_merge(&self, request: AssignMerge) -> Result<MergeAssignment, OpError<Fenced>> {
+        Ok(self.plan_merge(request.objects).await?.into())
+    }
+
+    async fn finish_merge(&self, _: FinishMerge) -> Result<(), OpError<Fenced>> {
+        Ok(())
+    }
+
+    async fn commit_merge(
+        &self,
+        _: JobId,
+        _: CommitMerge,
+    ) -> Result<MergeOutcome, OpError<Fenced>> {
+        Err(OpError::Refused(Fenced))
+    }
+}
+
+#[async_trait]
+impl JobLeases for SameMerge {
+    async fn acquire_lease(&self, _: AcquireLease) -> Result<LeaseEpoch, OpError<LeaseRefusal>> {
+        Ok(LeaseEpoch(self.leases.fetch_add(1, Ordering::SeqCst)))
+    }
+
+    async fn release_lease(&self, _: ReleaseLease) -> Result<(), CallError> {
+        Ok(())
+    }
+
+    async fn is_paused(&self, _: JobId) -> Result<bool, CallError> {
+        Ok(false)
+    }
+}
+
+/// The control plane remembers the last leases only, and the objects of older ones would stay for ever.
+#[tokio::test(start_paused = true)]
+async fn merges_that_fail_for_hours_take_few_leases() {
+    let mut setting = Setting::new();
+    setting.write(&[0], 3, 100, ExtentFlags::NONE).await;
+    let faults = FaultStore::new(Arc::clone(&setting.store), Random::seeded(1));
+    faults.set_outage(true);
+    let control = Arc::new(SameMerge { plan: setting.plan.clone(), leases: AtomicU64::new(0) });
+    let parts = MergeParts {
+        cluster: CLUSTER,
+        store: faults,
+        control: Arc::clone(&control) as Arc<dyn MergeControl>,
+        random: Random::seeded(1),
+        memory: MemoryScale::FULL,
+        metrics: Metrics::new(),
+    };
+    let (_author, authors) = tokio::sync::watch::channel(AUTHOR);
+    let task = start_merging(parts, authors, MergeOptions::default());
+    ottla_env::delay(Duration::from_secs(4 * 3_600)).await;
+    task.stop().await;
+    let leases = control.leases.load(Ordering::SeqCst);
+    assert!((2..=25).contains(&leases), "{leases}");
+}
