@@ -18,6 +18,8 @@ TOPIC, PARTITIONS = "orders", 32
 RECORDS_PER_SECOND = 10
 # librdkafka reports each lost connection, also to a broker that it no longer needs. No call of the application fails.
 CONNECTION_EVENTS = {KafkaError._TRANSPORT, KafkaError._ALL_BROKERS_DOWN}
+# The remedy of docs/clients.md for librdkafka's deadlock: requests to a dead leader fail instead of waiting for a reconnect.
+SHORT_BACKOFF = {"reconnect.backoff.max.ms": 100}
 
 
 def zone_of(broker):
@@ -39,7 +41,7 @@ class Clients(threading.Thread):
         settings = settings | {"statistics.interval.ms": 1000, "stats_cb": self.note_traffic, "error_cb": self.note_error}
         self.producer = Producer(settings | {"enable.idempotence": True, "linger.ms": 100})
         self.consumer = Consumer(
-            settings | {"group.id": f"shop-{name}", "auto.offset.reset": "earliest", "on_commit": self.note_commit}
+            settings | SHORT_BACKOFF | {"group.id": f"shop-{name}", "auto.offset.reset": "earliest", "on_commit": self.note_commit}
         )
         self.consumer.subscribe([TOPIC])
 
