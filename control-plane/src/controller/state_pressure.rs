@@ -58,7 +58,7 @@ impl StatePressure {
     }
 
     fn report(&self, usage: u64, MergeBacklog { bytes, age_ms, purge_age_ms }: MergeBacklog) {
-        self.metrics.state.usage_percent.set(usage.cast_signed());
+        self.metrics.state.usage.set(usage as f64 / 100.0);
         self.metrics.merge.backlog_bytes.set(bytes.cast_signed());
         self.metrics.merge.backlog_seconds.set(age_ms.unwrap_or(0) / 1_000);
         self.metrics.merge.purge_backlog_seconds.set(purge_age_ms / 1_000);

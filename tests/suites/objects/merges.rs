@@ -151,7 +151,7 @@ async fn producers_wait_for_merges_before_the_state_outgrows_its_memory() -> Res
     let times = std::iter::from_fn(|| (!is_full.get()).then(|| Clock::system().now().0));
     let operator = async {
         let wait = Wait::new("the limit of the state", 4 * SOON);
-        while server.scrape().await?.sum("ottla_state_usage_percent", &[]) < 100.0 {
+        while server.scrape().await?.sum("ottla_state_usage_ratio", &[]) < 1.0 {
             wait.pause().await?;
         }
         let extents = async || {

@@ -72,6 +72,17 @@ impl Gauge {
     }
 }
 
+/// A share of a whole, which is 1.
+#[derive(Clone, Debug)]
+pub struct RatioGauge(prometheus::Gauge);
+
+impl RatioGauge {
+    /// Replaces the value.
+    pub fn set(&self, ratio: f64) {
+        self.0.set(ratio);
+    }
+}
+
 /// A sum of times in seconds.
 #[derive(Clone, Debug)]
 pub struct SecondsCounter(prometheus::Counter);
@@ -191,6 +202,14 @@ impl Metric for Gauge {
     const KIND: &'static str = "gauge";
     fn register(registry: &Registry, definition: &Definition) -> Self {
         Self(registered(registry, IntGauge::with_opts(definition.opts()).expect(REGISTERS)))
+    }
+}
+
+impl Metric for RatioGauge {
+    const KIND: &'static str = "gauge";
+    fn register(registry: &Registry, definition: &Definition) -> Self {
+        let gauge = prometheus::Gauge::with_opts(definition.opts()).expect(REGISTERS);
+        Self(registered(registry, gauge))
     }
 }
 

@@ -38,7 +38,9 @@ pub use client_values::{ClientReport, ClientSeries, ClientValues};
 pub use clients::ClientMetrics;
 pub use define::MetricInfo;
 pub use fetch::FetchMetrics;
-pub use handle::{Counter, CounterVec, Gauge, GaugeVec, Histogram, HistogramVec, SecondsCounter};
+pub use handle::{
+    Counter, CounterVec, Gauge, GaugeVec, Histogram, HistogramVec, RatioGauge, SecondsCounter,
+};
 pub use inline::InlineMetrics;
 pub use kafka::KafkaMetrics;
 pub use memory::MemoryMetrics;

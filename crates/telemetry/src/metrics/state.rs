@@ -1,7 +1,7 @@
 //! The size of the replicated state.
 
 use super::define::group;
-use super::handle::{Gauge, GaugeVec};
+use super::handle::{Gauge, GaugeVec, RatioGauge};
 
 group! {
     /// The size of the replicated state.
@@ -15,8 +15,8 @@ group! {
         /// Age of the oldest open transaction, as of the last applied command; 0 without one. No last stable offset
         /// has been held back for longer.
         oldest_transaction: Gauge = "ottla_oldest_open_transaction_seconds";
-        /// Memory of the metadata, in percent of its limit. While merges are behind, producers are slowed from 80 and
-        /// refused from 100. Only the leader reports it.
-        usage_percent: Gauge = "ottla_state_usage_percent";
+        /// Memory of the metadata, as a share of its limit. While merges are behind, producers are slowed from 0.8 and
+        /// refused from 1. Only the leader reports it.
+        usage: RatioGauge = "ottla_state_usage_ratio";
     }
 }
