@@ -70,7 +70,8 @@ pub(super) fn final_batches(
         }
         let base = if has_final_headers { Offset(stored.base_offset) } else { next };
         let last = Offset(base.0.saturating_add(stored.last_offset_delta.into()));
-        if base < next || last > planned.last_offset {
+        let is_unsound = has_final_headers && !stored.has_sound_offset(Some(next));
+        if is_unsound || base < next || last > planned.last_offset {
             return Err(format!(
                 "a batch covers offsets {base} to {last}, but the next offset is {next}"
             ));

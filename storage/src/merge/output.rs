@@ -12,7 +12,7 @@ use ottla_model::{
     TimestampMs,
 };
 use ottla_object_io::Payload;
-use ottla_wire::batch::with_abort_mark;
+use ottla_wire::batch::{with_abort_mark, with_gap_mark};
 
 use super::batches::{FinalBatch, final_batches};
 use super::outcomes::{Outcomes, TransactionOutcome};
@@ -127,6 +127,9 @@ impl MergedObject {
         while self.bytes - bytes_before < MERGED_EXTENT_BYTES.max(planned.length.into())
             && let Some(mut batch) = batches.next()
         {
+            if batch.header().base_offset != next.0 {
+                batch.head = with_gap_mark(batch.head);
+            }
             let decided = match batch.outcome {
                 TransactionOutcome::Aborted(first) => with_abort_mark(&batch.head, first),
                 TransactionOutcome::Committed => Some(batch.head),

@@ -176,7 +176,8 @@ impl ExtentRead {
             };
             let header = verify(&bytes, source, &(position..batch_end)).map_err(damaged)?;
             let (base_offset, append_time) =
-                offset_and_time(&self.extent, offset, &header).map_err(damaged)?;
+                offset_and_time(&self.extent, BatchStart { position, offset }, &header)
+                    .map_err(damaged)?;
             let aborted_from =
                 header.aborted_from(base_offset).map_err(|error| damaged(error.to_string()))?;
             let batch =
@@ -213,7 +214,7 @@ fn verify(
 /// it. `next` is the first offset behind the previous batch. Final headers state both.
 fn offset_and_time(
     extent: &Extent,
-    next: Offset,
+    BatchStart { position, offset: next }: BatchStart,
     header: &BatchHeader,
 ) -> Result<(Offset, Option<TimestampMs>), String> {
     let is_final = extent.flags.contains(ExtentFlags::FINAL_HEADERS);
@@ -224,6 +225,11 @@ fn offset_and_time(
     let records_left = extent.last_offset.0.checked_sub(base_offset.0);
     if records_left.is_none_or(|left| left < i64::from(header.last_offset_delta)) {
         return Err("the batches hold more records than the metadata says".to_owned());
+    }
+    // A look-up by timestamp begins inside the extent, and knows only the extent's base offset.
+    let is_exact = next > extent.base_offset || position == extent.positions().start;
+    if is_final && !header.has_sound_offset(is_exact.then_some(next)) {
+        return Err(format!("base offset {base_offset} is damaged; the next offset is {next}"));
     }
     let has_time = is_final && extent.flags.contains(ExtentFlags::LOG_APPEND_TIME);
     let of_header = has_time.then_some(TimestampMs(header.max_timestamp));

@@ -6,10 +6,10 @@
 //!
 //! ```text
 //! 12  partition leader epoch u32   base offset − first offset of the transaction
-//! 21  attributes             u16   bit 7: marked; bits 8–15: the XOR of the four bytes above
+//! 21  attributes             u16   bit 7: marked; bits 8–15: the XOR of these four bytes and the base offset's
 //! ```
 //!
-//! The batch's CRC covers the attributes, and through them any one damaged byte of the distance. Kafka does not use
+//! The batch's CRC covers the attributes, and through them any one damaged byte of either. Kafka does not use
 //! these bits, and a transactional batch that has one is refused.
 
 use ottla_model::Offset;
@@ -20,8 +20,9 @@ use crate::batch_error::BatchError;
 /// All attribute bits of a mark.
 pub(super) const MARK_BITS: u16 = 0xff80;
 
-fn mark_bits(distance: u32) -> u16 {
-    let parity = distance.to_be_bytes().into_iter().fold(0, |sum, byte| sum ^ byte);
+fn mark_bits(distance: u32, base_offset: i64) -> u16 {
+    let covered = distance.to_be_bytes().into_iter().chain(base_offset.to_be_bytes());
+    let parity = covered.fold(0, |sum, byte| sum ^ byte);
     u16::from_be_bytes([parity, 0x80])
 }
 
@@ -41,7 +42,8 @@ impl BatchHeader {
         }
         let distance = self.leader_epoch.cast_unsigned();
         let first = base_offset.0.checked_sub(distance.into());
-        match first.filter(|_| self.attributes & MARK_BITS == mark_bits(distance)) {
+        match first.filter(|_| self.attributes & MARK_BITS == mark_bits(distance, self.base_offset))
+        {
             Some(first) => Ok(Some(Offset(first))),
             None => Err(BatchError::AbortMark),
         }
@@ -59,7 +61,7 @@ pub fn with_abort_mark(
     let distance = u32::try_from(parsed.base_offset.checked_sub(first.0)?).ok()?;
     let mut marked = *header;
     marked[LEADER_EPOCH_AT..LEADER_EPOCH_AT + 4].copy_from_slice(&distance.to_be_bytes());
-    let attributes = parsed.attributes | mark_bits(distance);
+    let attributes = parsed.attributes | mark_bits(distance, parsed.base_offset);
     marked[ATTRIBUTES_AT..ATTRIBUTES_AT + 2].copy_from_slice(&attributes.to_be_bytes());
     reseal(header, &mut marked).ok()?;
     Some(marked)

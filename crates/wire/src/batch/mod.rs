@@ -28,8 +28,10 @@
 //! Source: Kafka's `DefaultRecordBatch` (KIP-98).
 
 mod abort_mark;
+mod gap_mark;
 
 pub use abort_mark::with_abort_mark;
+pub use gap_mark::with_gap_mark;
 
 use ottla_model::{
     BatchProducer, LEADER_EPOCH, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs,

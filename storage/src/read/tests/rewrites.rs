@@ -275,3 +275,28 @@ async fn a_long_extent_is_read_and_rewritten_in_slices_and_a_seek_takes_two_requ
         }
     }
 }
+
+#[tokio::test]
+async fn a_damaged_base_offset_is_neither_served_nor_merged() {
+    // The first batch is at offset 0 or, after a gap, at 1. The flipped bit moves it into a gap.
+    for keys in [[1, 2, 2, 2], [2, 1, 2, 2]] {
+        let mut compactor = Compactor::new().await;
+        for key in keys {
+            compactor.write(0, vec![record(5, key, Some("v".into()))]).await;
+        }
+        compactor.compact().await;
+        let (extent, world) = (compactor.extents().await.remove(0), &compactor.world);
+        let key = keys::object(CLUSTER, &extent.object().unwrap().name);
+        let mut bytes = world.store.get(&key).await.unwrap().to_vec();
+        bytes[extent.positions().start as usize + 7] ^= 1;
+        world.store.put(&key, Bytes::from(bytes).into()).await.unwrap();
+        world.view.reached(world.control.publish_changes(vec![])).await.unwrap();
+        assert!(world.fetch(&[(0, 0)]).await[0].error.is_some(), "{keys:?}");
+
+        compactor.write(0, vec![record(5, 3, Some("v".into()))]).await;
+        compactor.world.control.pass_time(1_000);
+        let request = compactor.lease.request(PlanMerge::ALL, MergeMode::Compact(vec![TopicId(1)]));
+        let assigned = compactor.world.control.assign_merge(request).await.unwrap();
+        assert!(compactor.merger.merge(&assigned, &mut compactor.lease).await.is_err(), "{keys:?}");
+    }
+}

@@ -177,6 +177,11 @@ impl World {
                 bytes.extend_from_slice(batch);
                 let header = batch::parse(batch).unwrap();
                 if flags.contains(ExtentFlags::FINAL_HEADERS) {
+                    if header.base_offset != next && !header.has_abort_mark() {
+                        let start = bytes.len() - batch.len();
+                        let stored = bytes[start..].first_chunk_mut().unwrap();
+                        *stored = batch::with_gap_mark(*stored);
+                    }
                     next = header.base_offset;
                 }
                 next += i64::from(header.last_offset_delta) + 1;
