@@ -12,19 +12,22 @@
 //! backward. The count passes a damaged batch whose header states its number of records twice, alike. A batch that
 //! neither count reaches is placed by its own base offset, which only merged objects store. Otherwise it is lost: a record
 //! under a guessed offset would break I-ONE.
+//!
+//! No count passes a gap of key compaction. The batch after one is placed by its mark, and the gap is reported as lost.
 
 #[cfg(test)]
 mod tests;
 
 use bytes::Bytes;
 use ottla_control_api::PlannedExtent;
-use ottla_model::{ExtentFlags, Offset};
+use ottla_model::{ExtentFlags, LEADER_EPOCH, Offset};
 use ottla_storage::merge::SalvagedPart;
 use ottla_wire::batch::{self, BATCH_HEADER_BYTES, BatchHeader};
 
 /// The fields of a batch's header that its checksum omits. The length counts the bytes behind its field.
 const BASE_OFFSET_FIELD: std::ops::Range<usize> = 0..8;
 const LENGTH_FIELD: std::ops::Range<usize> = 8..12;
+const LEADER_EPOCH_FIELD: std::ops::Range<usize> = 12..16;
 const MAGIC_AT: usize = 16;
 const MAGIC: u8 = 2;
 
@@ -56,6 +59,10 @@ pub fn salvage(extent: &PlannedExtent, bytes: &[u8]) -> Vec<SalvagedPart> {
             parts.push(part(extent, (next, first - 1), None));
         }
         batch[BASE_OFFSET_FIELD].copy_from_slice(&first.to_be_bytes());
+        if extent.flags.contains(ExtentFlags::FINAL_HEADERS) && !header.has_abort_mark() {
+            // The parts have no gaps.
+            batch[LEADER_EPOCH_FIELD].copy_from_slice(&LEADER_EPOCH.0.to_be_bytes());
+        }
         parts.push(part(extent, (first, last), Some(batch.into())));
         next = last + 1;
     }
@@ -96,9 +103,33 @@ fn base_offsets(extent: &PlannedExtent, spans: &[ByteSpan]) -> Vec<Option<i64>> 
         }
     }
     if extent.flags.contains(ExtentFlags::FINAL_HEADERS) {
+        let is_dense = is_consistent(&counts) && !counts.contains(&None);
+        let has_marks = spans.iter().flat_map(|span| &span.batch).any(|(one, _)| has_mark(one));
+        if has_marks && !is_dense {
+            places = places_by_marks(extent, spans);
+        }
         place_by_headers(spans, &mut places, end);
     }
     places
+}
+
+/// Whether a final header has a check of its base offset, as each one after a gap does.
+fn has_mark(header: &BatchHeader) -> bool {
+    header.has_abort_mark() || header.leader_epoch != LEADER_EPOCH.0
+}
+
+/// The base offsets in an extent that may have gaps: those with a sound mark, and of the unmarked batches that follow.
+fn places_by_marks(extent: &PlannedExtent, spans: &[ByteSpan]) -> Vec<Option<i64>> {
+    let mut next = Some(extent.base_offset.0);
+    let place = |span: &ByteSpan| {
+        let place = span.batch.as_ref().and_then(|(header, _)| match has_mark(header) {
+            true => header.has_sound_offset(None).then_some(header.base_offset),
+            false => next,
+        });
+        next = place.zip(span.offsets).map(|(first, count)| first.saturating_add(count));
+        place
+    };
+    spans.iter().map(place).collect()
 }
 
 /// Places the remaining batches by their own base offsets, where they end before the next placed batch.
@@ -106,7 +137,8 @@ fn place_by_headers(spans: &[ByteSpan], places: &mut [Option<i64>], mut end: i64
     for (span, place) in spans.iter().zip(places).rev() {
         let Some((header, _)) = &span.batch else { continue };
         let last = header.base_offset.saturating_add(i64::from(header.last_offset_delta));
-        *place = place.or((last < end).then_some(header.base_offset));
+        *place =
+            place.or((last < end && header.has_sound_offset(None)).then_some(header.base_offset));
         end = place.unwrap_or(end);
     }
 }
@@ -137,7 +169,10 @@ fn intact_length(bytes: &[u8]) -> Option<usize> {
 /// Whether a header agrees with itself. Few random bytes do, which spares their checksums.
 fn is_plausible(header: &BatchHeader) -> bool {
     let is_filler = header.record_count == 0 && header.length as usize == BATCH_HEADER_BYTES;
-    header.last_offset_delta >= 0 && (is_filler || has_equal_counts(header))
+    // Key compaction leaves fewer records than offsets.
+    let has_records =
+        header.record_count > 0 && header.record_count - 1 <= header.last_offset_delta;
+    header.last_offset_delta >= 0 && (is_filler || has_records)
 }
 
 fn has_equal_counts(header: &BatchHeader) -> bool {

@@ -1,5 +1,5 @@
 use ottla_model::{BytePosition, PartitionId, PartitionIndex, TimestampMs, TopicId};
-use ottla_test_kit::batch::of_values;
+use ottla_test_kit::batch::{changed, of_values};
 
 use super::*;
 
@@ -25,7 +25,8 @@ impl Sample {
         for records in RECORDS {
             let mut batch = of_values(&vec![value; records], next).to_vec();
             if flags == ExtentFlags::FINAL_HEADERS {
-                batch[BASE_OFFSET_FIELD].copy_from_slice(&next.to_be_bytes());
+                let header = batch::patched_header(&batch, Offset(next), None).unwrap();
+                batch[..BATCH_HEADER_BYTES].copy_from_slice(&header);
             }
             batches.push((bytes.len(), next));
             bytes.extend(batch);
@@ -133,4 +134,27 @@ fn intact_batches_with_another_number_of_records_are_not_those_of_the_extent() {
     let mut sample = Sample::new(ExtentFlags::NONE);
     sample.extent.last_offset = sample.extent.last_offset.plus(1);
     assert_eq!(sample.saved(&sample.bytes), [] as [usize; 0]);
+}
+
+#[test]
+fn compacted_batches_keep_their_offsets_whichever_bit_is_flipped() {
+    let mut sample = Sample::new(ExtentFlags::FINAL_HEADERS);
+    (sample.bytes, sample.batches, sample.extent.last_offset) = (vec![], vec![], Offset(132));
+    for (first, follows_gap) in [(102, true), (105, false), (120, true), (123, false), (130, true)]
+    {
+        // One record remains of three.
+        let thinned = changed(&of_values(&[b"value"], first), |bytes| bytes[26] = 2);
+        let header = batch::patched_header(&thinned, Offset(first), None).unwrap();
+        sample.batches.push((sample.bytes.len(), first));
+        sample.bytes.extend(if follows_gap { batch::with_gap_mark(header) } else { header });
+        sample.bytes.extend(&thinned[BATCH_HEADER_BYTES..]);
+    }
+    sample.extent.length = sample.bytes.len() as u32;
+    for bit in 0..8 * sample.bytes.len() {
+        let mut bytes = sample.bytes.clone();
+        bytes[bit / 8] ^= 1 << (bit % 8);
+        let hit = sample.batches.iter().rposition(|(start, _)| *start <= bit / 8).unwrap();
+        let saved = sample.saved(&bytes);
+        assert!((0..5).all(|at| at == hit || saved.contains(&at)), "bit {bit}: {saved:?}");
+    }
 }
