@@ -409,6 +409,15 @@ impl NodeChecker {
         checker.bucket_is_clean(bucket)
     }
 
+    /// O3: the same, except for objects within their delay. After a clock jump, records expire long after the last fault.
+    pub fn none_overdue(&mut self, bucket: &Bucket) -> Result<(), Violation> {
+        /// `sweep.condemned_delay`, at half of real speed.
+        const DELAY_MS_MAX: i64 = 2 * 20_000;
+        let Some(checker) = &mut self.checker else { return Ok(()) };
+        checker.allow_doubted_uploads(bucket);
+        checker.bucket_is_clean_until(bucket, bucket.now_ms - DELAY_MS_MAX)
+    }
+
     /// O1: the bucket holds all referenced objects, unchanged.
     pub fn references_are_whole(&mut self, bucket: &Bucket) -> Result<(), Violation> {
         self.checker.as_mut().map_or(Ok(()), |checker| checker.references_are_whole(bucket))

@@ -254,9 +254,10 @@ impl World {
         self.turns.ms = QUIET_TURN_MS;
         self.run_until(Self::buffers_are_empty)?;
         self.run_until(|world| world.owner.all_are_moved())?;
-        self.run_until(|world| world.checker.no_orphans(&lock(&world.shared.bucket)))?;
+        self.run_until(|world| world.checker.none_overdue(&lock(&world.shared.bucket)))?;
         let clean = ("ms until the bucket was clean", self.now_ms - healed_ms);
         self.check_time("O3", clean, CLEAN_MS_MAX)?;
+        self.run_until(|world| world.checker.no_orphans(&lock(&world.shared.bucket)))?;
         self.checker.references_are_whole(&lock(&self.shared.bucket))?;
         let bytes = self.checker.bucket_is_small(&lock(&self.shared.bucket))?;
         self.fault_counts.add("bytes of objects at rest", bytes.stored);

@@ -144,6 +144,11 @@ impl References {
         self.is_used(key) || self.foreign.contains(key)
     }
 
+    /// Whether the object with this key has lost its last reference after this time.
+    pub fn was_used_after(&self, key: &str, ms: i64) -> bool {
+        self.unused_since.get(key).is_some_and(|since| *since > ms)
+    }
+
     /// The bytes of all ranges.
     pub fn bytes(&self) -> u64 {
         self.all().map(|range| range.length as u64).sum()

@@ -62,8 +62,15 @@ impl Checker {
 
     /// O3: when everything is at rest, the bucket holds the referenced objects and no others.
     pub fn bucket_is_clean(&self, bucket: &Bucket) -> Result<(), Violation> {
+        self.bucket_is_clean_until(bucket, i64::MAX)
+    }
+
+    /// The same, except for the objects that were in use after this time.
+    pub fn bucket_is_clean_until(&self, bucket: &Bucket, ms: i64) -> Result<(), Violation> {
         let is_object = |key: &String| keys::object_name(self.cluster, key).is_some();
-        match bucket.objects.keys().find(|key| !self.references.allows(key) && is_object(key)) {
+        let may_stay =
+            |key: &str| self.references.allows(key) || self.references.was_used_after(key, ms);
+        match bucket.objects.keys().find(|key| !may_stay(key) && is_object(key)) {
             Some(key) => broken("O3", format!("{key} is left in the bucket")),
             None => Ok(()),
         }
