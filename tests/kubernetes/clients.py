@@ -18,8 +18,6 @@ TOPIC, PARTITIONS = "orders", 32
 RECORDS_PER_SECOND = 10
 # librdkafka reports each lost connection, also to a broker that it no longer needs. No call of the application fails.
 CONNECTION_EVENTS = {KafkaError._TRANSPORT, KafkaError._ALL_BROKERS_DOWN}
-# The remedy of docs/clients.md for librdkafka's deadlock: requests to a dead leader fail instead of waiting for a reconnect.
-SHORT_BACKOFF = {"reconnect.backoff.max.ms": 100}
 
 
 def zone_of(broker):
@@ -40,9 +38,7 @@ class Clients(threading.Thread):
         self.is_producing = self.is_consuming = True
         settings = settings | {"statistics.interval.ms": 1000, "stats_cb": self.note_traffic, "error_cb": self.note_error}
         self.producer = Producer(settings | {"enable.idempotence": True, "linger.ms": 100})
-        self.consumer = Consumer(
-            settings | SHORT_BACKOFF | {"group.id": f"shop-{name}", "auto.offset.reset": "earliest", "on_commit": self.note_commit}
-        )
+        self.consumer = Consumer(settings | {"group.id": f"shop-{name}", "auto.offset.reset": "earliest", "on_commit": self.note_commit})
         self.consumer.subscribe([TOPIC])
 
     def note_error(self, error):
@@ -88,6 +84,8 @@ class Clients(threading.Thread):
         for record in self.consumer.consume(10_000, 0):
             if record.error():
                 self.errors.append(f"{self.name}, consume: {record.error()}")
+            elif record.leader_epoch() is not None:
+                self.errors.append(f"{self.name}, fatal: a record has a leader epoch, whose validation can deadlock librdkafka")
             else:
                 self.consumed.add(record.value())
 

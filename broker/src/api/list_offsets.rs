@@ -26,12 +26,13 @@ use kafka_protocol::messages::list_offsets_response::{
     ListOffsetsPartitionResponse, ListOffsetsResponse, ListOffsetsTopicResponse,
 };
 use ottla_control_api::TimestampQuery;
-use ottla_model::{LEADER_EPOCH, TimestampMs};
+use ottla_model::{LeaderEpoch, TimestampMs};
 use ottla_storage::read::IsolationLevel;
 
 use super::Handler;
 use crate::limits;
 use crate::request::{self, ApiResponse, ErrorCodes};
+use crate::routing::libraries::record_epoch;
 use crate::service::{
     Caller, FoundOffset, OffsetTarget, PartitionsOf, Service, ServiceError, ServiceErrorKind,
 };
@@ -72,14 +73,15 @@ async fn handle(
         .map(|topic| PartitionsOf::new(topic.name.as_str(), topic.partitions.iter().map(query)));
     let timeout = wait_max(version, request.timeout_ms);
     let found = service.list_offsets(caller, requested.collect(), isolation, timeout).await;
-    response(request, version, found)
+    let epoch = if version >= 4 { record_epoch(&caller.software) } else { LeaderEpoch::NONE };
+    response(request, epoch, found)
 }
 
 impl ApiResponse for ListOffsetsResponse {
     type Request = ListOffsetsRequest;
 
-    fn refusal(request: Self::Request, version: i16, error: &ServiceError) -> Self {
-        response(request, version, repeat(repeat(Err(error.kind))))
+    fn refusal(request: Self::Request, _version: i16, error: &ServiceError) -> Self {
+        response(request, LeaderEpoch::NONE, repeat(repeat(Err(error.kind))))
     }
 
     fn throttle_time_ms(&mut self) -> Option<&mut i32> {
@@ -118,10 +120,9 @@ fn target(version: i16, timestamp: i64) -> Option<OffsetTarget> {
 
 fn response(
     request: ListOffsetsRequest,
-    version: i16,
+    epoch: LeaderEpoch,
     found: impl IntoIterator<Item: IntoIterator<Item = Result<Option<FoundOffset>, ServiceErrorKind>>>,
 ) -> ListOffsetsResponse {
-    let epoch = if version >= 4 { LEADER_EPOCH.0 } else { -1 };
     let topics = request.topics.into_iter().zip(found).map(|(topic, found)| {
         let partitions = topic.partitions.iter().zip(found).map(|(partition, found)| {
             let response = ListOffsetsPartitionResponse::default()
@@ -133,7 +134,7 @@ fn response(
                 Ok(Some((offset, timestamp))) => response
                     .with_offset(offset.0)
                     .with_timestamp(timestamp.map_or(-1, |timestamp| timestamp.0))
-                    .with_leader_epoch(epoch),
+                    .with_leader_epoch(epoch.0),
                 Err(error) => response.with_error_code(error.code()),
             }
         });

@@ -38,7 +38,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 use ottla_format::command::CommittedOffset;
 use ottla_model::GroupId;
-use ottla_model::LEADER_EPOCH;
+use ottla_model::{LEADER_EPOCH, LeaderEpoch};
 use ottla_storage::budget::Reservation;
 
 use super::Handler;
@@ -46,6 +46,7 @@ use crate::errors;
 use crate::group::ConsumerEpoch;
 use crate::request::text::{kafka_text, text};
 use crate::request::{self, ApiResponse, ErrorCodes};
+use crate::routing::libraries::record_epoch;
 use crate::service::{
     Caller, GroupOffsetsFailure, GroupOffsetsRequest, GroupOffsetsResult, GroupService,
     PartitionsOf, ResponseSizes, Service, ServiceError, ServiceErrorKind, TopicOffsets,
@@ -69,7 +70,9 @@ async fn handle(
     version: i16,
     request: OffsetFetchRequest,
 ) -> (OffsetFetchResponse, Option<Reservation>) {
-    respond(service.groups(caller), version, request).await
+    let (mut response, memory) = respond(service.groups(caller), version, request).await;
+    response.adapt_to(caller);
+    (response, memory)
 }
 
 impl ApiResponse for OffsetFetchResponse {
@@ -82,6 +85,19 @@ impl ApiResponse for OffsetFetchResponse {
             groups
                 .map(|named| (named.group, Err((error.code(), named.topics.unwrap_or_default())))),
         )
+    }
+
+    fn adapt_to(&mut self, caller: &Caller) {
+        if record_epoch(&caller.software) != LeaderEpoch::NONE {
+            return;
+        }
+        for partition in self.topics.iter_mut().flat_map(|topic| &mut topic.partitions) {
+            partition.committed_leader_epoch = LeaderEpoch::NONE.0;
+        }
+        let topics = self.groups.iter_mut().flat_map(|group| &mut group.topics);
+        for partition in topics.flat_map(|topic| &mut topic.partitions) {
+            partition.committed_leader_epoch = LeaderEpoch::NONE.0;
+        }
     }
 
     fn throttle_time_ms(&mut self) -> Option<&mut i32> {

@@ -122,7 +122,9 @@ impl Forwarder<'_> {
                 None => whole = Some(response),
             }
         }
-        (whole.expect("a forwarded request names a group"), Some(memory))
+        let mut whole = whole.expect("a forwarded request names a group");
+        whole.adapt_to(self.caller);
+        (whole, Some(memory))
     }
 
     /// The bodies of the refusal of a part with one group, and of its response. Nothing of the part is kept meanwhile.

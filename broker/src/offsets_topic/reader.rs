@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use ottla_control_api::{
     OffsetsTopicQueries, OffsetsTopicRead, PartitionBounds, TimestampQuery, first_offset_at,
     time_of_offset,
@@ -10,6 +11,7 @@ use ottla_model::{Offset, PartitionIndex, TimestampMs};
 use ottla_storage::read::{
     FetchParams, FetchPartition, FetchedPartition, FetchedRecords, ReadError,
 };
+use ottla_wire::batch::{BATCH_HEADER_BYTES, with_leader_epoch};
 use tokio::time::Instant;
 
 use super::OFFSETS_TOPIC_ID;
@@ -82,7 +84,7 @@ impl OffsetsTopicReader {
         let fetched = requested.iter().map(|one| {
             let selected = match one.offset < Offset(0) || poll.is_beyond(one.offset, started) {
                 true => Err(ReadError::OffsetOutOfRange),
-                false => select(&poll, one, response_bytes, fetch.max_bytes),
+                false => select(&poll, one, response_bytes, fetch),
             };
             let fetched = match selected {
                 Ok((end, records)) => {
@@ -118,17 +120,19 @@ fn select(
     poll: &OffsetsTopicPoll,
     requested: &FetchPartition,
     response_bytes: usize,
-    max_bytes: usize,
+    fetch: &FetchParams,
 ) -> Result<(Offset, FetchedRecords), ReadError> {
     let found = poll.found.as_ref().map_err(Clone::clone)?;
     let mut records = FetchedRecords::default();
     for batch in found.batches(read_of(requested)) {
         let length = records.length + batch.bytes.len();
-        let is_too_long = length > requested.max_bytes || response_bytes + length > max_bytes;
+        let is_too_long = length > requested.max_bytes || response_bytes + length > fetch.max_bytes;
         if is_too_long && response_bytes + records.length > 0 {
             break;
         }
-        records.pieces.push(batch.bytes.clone());
+        let header = *batch.bytes.first_chunk().expect("this broker has encoded the batch");
+        let header = Bytes::copy_from_slice(&with_leader_epoch(header, fetch.record_epoch));
+        records.pieces.extend([header, batch.bytes.slice(BATCH_HEADER_BYTES..)]);
         records.length = length;
         records.next_offset = Some(batch.next);
     }

@@ -14,7 +14,7 @@ use super::{CloseConnection, ResponseMemory};
 use crate::context::Context;
 use crate::errors;
 use crate::security::quotas::QuotaTicket;
-use crate::service::{FetchOptions, ServiceError};
+use crate::service::{Caller, FetchOptions, ServiceError};
 
 /// The response to a request that was started. The requests behind it may start.
 pub(crate) enum PendingResponse {
@@ -52,6 +52,9 @@ pub(crate) trait ApiResponse: Encodable + ErrorCodes + Send + 'static {
 
     /// The response to a refused request: the error is in every place where clients of this version look for one.
     fn refusal(request: Self::Request, version: i16, error: &ServiceError) -> Self;
+
+    /// Adapts the response to the caller's library, which the coordinator of a forwarded request does not know.
+    fn adapt_to(&mut self, _caller: &Caller) {}
 
     /// The field for the client's pause; `None` when the API has none in any version.
     fn throttle_time_ms(&mut self) -> Option<&mut i32>;

@@ -22,6 +22,8 @@
 
 use std::ops::RangeInclusive;
 
+use ottla_model::{LEADER_EPOCH, LeaderEpoch};
+
 use crate::caller::Software;
 
 /// The Java client's name for itself.
@@ -32,6 +34,9 @@ const KAFKA_PYTHON: &str = "kafka-python";
 const FOLLOWS_FROM: i16 = 9;
 /// The versions of Produce that the releases of KafkaJS use with record batches, but for rskafka's.
 const OF_KAFKAJS: RangeInclusive<i16> = 4..=7;
+
+/// The first release of librdkafka that drops the brokers that Metadata lacks.
+const DROPS_BROKERS_FROM: (u32, u32) = (2, 10);
 
 /// The refusals that a producer follows without a loss, a duplicate or an error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,6 +71,28 @@ pub(crate) fn is_librdkafka(name: &str) -> bool {
     name.contains("rdkafka") || name.starts_with("confluent-kafka")
 }
 
+/// The major and minor version of a client's librdkafka. Wrappers append it to their own version, or report only it.
+fn librdkafka_version(software: &Software) -> Option<(u32, u32)> {
+    let version = match software.version.rsplit_once("rdkafka-") {
+        Some((_, appended)) => appended,
+        None if is_librdkafka(&software.name) => &software.version,
+        None => return None,
+    };
+    let mut numbers = version.trim_start_matches('v').split('.').map(str::parse);
+    Some((numbers.next()?.ok()?, numbers.next()?.ok()?))
+}
+
+/// The leader epoch of the records and offsets that a client reads.
+///
+/// librdkafka can deadlock when it drops a broker at which it waits to validate a position
+/// (<https://github.com/confluentinc/librdkafka/issues/5476>). It does not validate a position without an epoch.
+pub(crate) fn record_epoch(software: &Software) -> LeaderEpoch {
+    match librdkafka_version(software) {
+        Some(version) if version >= DROPS_BROKERS_FROM => LeaderEpoch::NONE,
+        _ => LEADER_EPOCH,
+    }
+}
+
 /// Whether a client forgets its bootstrap address. Java before 4.0 never returns to it, and librdkafka from 2.10 can take
 /// five minutes. Other libraries get no fallback: their tools would count the groups of the broker behind it twice.
 pub(crate) fn needs_fallback(software: &Software) -> bool {
@@ -97,6 +124,26 @@ pub(crate) fn needs_previous_coordinator(software: &Software) -> bool {
 mod tests {
     use super::FollowedRefusals::{Never, Partitions, WholeRequests};
     use super::*;
+
+    #[test]
+    fn only_a_librdkafka_that_drops_brokers_reads_records_without_an_epoch() {
+        for (name, version, epoch) in [
+            ("librdkafka", "2.10.0", -1),
+            ("librdkafka", "3.0.0-RC1", -1),
+            ("librdkafka", "2.8.0", 1),
+            ("librdkafka", "2", 1),
+            ("librdkafka", "v2.5.0-rdkafka-ruby-v0.22.0-librdkafka-v2.11.1", -1),
+            ("confluent-kafka-go", "2.12.0", -1),
+            ("confluent-kafka-python", "2.16.1-rdkafka-2.16.1", -1),
+            ("confluent-kafka-python", "2.10.0-rdkafka-2.2.0", 1),
+            ("a-wrapper", "1.11.1-librdkafka-2.16.0", -1),
+            ("apache-kafka-java", "4.3.1", 1),
+            ("", "", 1),
+        ] {
+            let software = Software { name: name.into(), version: version.into() };
+            assert_eq!(record_epoch(&software), LeaderEpoch(epoch), "{name} {version}");
+        }
+    }
 
     #[test]
     fn only_producers_that_are_known_to_follow_are_refused() {

@@ -17,7 +17,8 @@
 //! The next change exceeds their sum. A broker that is not cut off any more asks for one, so that its clients return.
 //!
 //! Below feature level 9 the epoch is [`LEADER_EPOCH`], because brokers of earlier releases refuse any other. Record
-//! batches always have that epoch: no log is ever truncated, so the records of a partition are one epoch.
+//! batches have that epoch, or [none](super::libraries::record_epoch): no log is ever truncated, so the records of a
+//! partition are one epoch.
 
 use std::sync::Arc;
 

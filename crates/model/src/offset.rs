@@ -41,6 +41,11 @@ pub struct LeaderEpoch(pub i32);
 /// clients treat 0 or an absent epoch as unknown, and refresh their metadata without end.
 pub const LEADER_EPOCH: LeaderEpoch = LeaderEpoch(1);
 
+impl LeaderEpoch {
+    /// Kafka's value for an unknown epoch.
+    pub const NONE: Self = Self(-1);
+}
+
 impl Default for LeaderEpoch {
     fn default() -> Self {
         LEADER_EPOCH

@@ -114,17 +114,24 @@ impl Reader {
         self.read_ahead(&reads, fetch.served_come_last);
         let is_truncated = reads.iter().any(|read| read.is_truncated);
         let copy = pins_too_much(&reads, &loaded, self.memory);
-        let fetched = reads.into_iter().map(|read| self.finish(read, copy, &loaded)).collect();
-        (fetched, is_truncated)
+        let fetched = reads.into_iter().map(|read| self.finish(fetch, read, copy, &loaded));
+        (fetched.collect(), is_truncated)
     }
 
     /// The result of a partition: its selected batches with patched headers.
-    fn finish(&self, read: PartitionRead, copy: bool, loaded: &LoadedObjects) -> FetchedPartition {
+    fn finish(
+        &self,
+        fetch: &FetchParams,
+        read: PartitionRead,
+        copy: bool,
+        loaded: &LoadedObjects,
+    ) -> FetchedPartition {
         let bounds = read.bounds;
         if read.class == ReadClass::CatchUp {
             self.objects.add_served(read.selected_ranges(), loaded);
         }
-        let mut records = match patch(read.selected().flat_map(|(_, batches)| batches), copy) {
+        let batches = read.selected().flat_map(|(_, batches)| batches);
+        let mut records = match patch(batches, fetch.record_epoch, copy) {
             Ok(records) => records,
             Err(error) => {
                 return FetchedPartition {

@@ -66,7 +66,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ottla_control_api::{CallError, ExtentQueries, PartitionBounds};
-use ottla_model::{ClientKey, ClusterId, Offset, PartitionId, ProducerId};
+use ottla_model::{ClientKey, ClusterId, LeaderEpoch, Offset, PartitionId, ProducerId};
 use ottla_object_io::{Store, StoreError};
 use ottla_telemetry::Metrics;
 use thiserror::Error;
@@ -155,6 +155,8 @@ pub struct FetchParams {
     pub max_bytes: usize,
     /// The records that the client may see.
     pub isolation: IsolationLevel,
+    /// The leader epoch in the headers of the batches.
+    pub record_epoch: LeaderEpoch,
     /// The partitions, in the order in which they share `max_bytes`.
     pub partitions: Arc<FetchPartitions>,
     /// Whether partitions that get records now come last in the client's next fetch, as in a session.

@@ -1,7 +1,8 @@
 //! The last stage of a pass: patched headers in front of the stored records.
 
 use bytes::{Bytes, BytesMut};
-use ottla_wire::batch::patched_header;
+use ottla_model::LeaderEpoch;
+use ottla_wire::batch::{patched_header, with_leader_epoch};
 
 use super::stored_batch::StoredBatch;
 use super::{FetchedRecords, ReadError};
@@ -19,6 +20,7 @@ enum Piece {
 /// are copied as a whole, and with `copy` all batches are.
 pub(super) fn patch<'a>(
     batches: impl IntoIterator<Item = &'a StoredBatch>,
+    epoch: LeaderEpoch,
     copy: bool,
 ) -> Result<FetchedRecords, ReadError> {
     let mut buffer = BytesMut::new();
@@ -29,7 +31,7 @@ pub(super) fn patch<'a>(
             .map_err(|error| ReadError::Corrupt(error.to_string()))?;
         let batch_length = batch.length();
         length += batch_length;
-        buffer.extend_from_slice(&header);
+        buffer.extend_from_slice(&with_leader_epoch(header, epoch));
         let mut copied = header.len();
         let small = copy || batch_length < COPY_BATCH_BYTES_MAX;
         if small {

@@ -1,5 +1,7 @@
 //! The brokers of three zones tell a client the same leaders, whose epoch rises when they move.
 
+mod record_epoch;
+
 use anyhow::{Context, Result, ensure};
 use kafka_protocol::ResponseError as Kafka;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;

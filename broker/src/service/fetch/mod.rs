@@ -47,6 +47,7 @@ use super::{
 };
 use crate::context::Context;
 use crate::limits;
+use crate::routing::libraries::record_epoch;
 use crate::routing::route::{ClientRoute, LeaderEndpoint, LeaderHint};
 
 /// The terms of a fetch.
@@ -185,6 +186,7 @@ impl Service {
             min_bytes: options.min_bytes.min(max_bytes),
             max_bytes,
             isolation: options.isolation,
+            record_epoch: record_epoch(&caller.software),
             partitions: Arc::new(partitions),
             served_come_last: options.served_come_last,
             memory: Some(PassMemory {

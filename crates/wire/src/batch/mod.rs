@@ -34,8 +34,8 @@ pub use abort_mark::with_abort_mark;
 pub use gap_mark::with_gap_mark;
 
 use ottla_model::{
-    BatchProducer, LEADER_EPOCH, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs,
-    TimestampType,
+    BatchProducer, LEADER_EPOCH, LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence,
+    TimestampMs, TimestampType,
 };
 
 use crate::batch_error::BatchError;
@@ -295,6 +295,16 @@ pub fn without_records(
     Some(header)
 }
 
+/// Replaces the leader epoch of a header. The checksum does not cover it.
+#[must_use]
+pub fn with_leader_epoch(
+    mut header: [u8; BATCH_HEADER_BYTES],
+    epoch: LeaderEpoch,
+) -> [u8; BATCH_HEADER_BYTES] {
+    header[LEADER_EPOCH_AT..LEADER_EPOCH_AT + 4].copy_from_slice(&epoch.0.to_be_bytes());
+    header
+}
+
 /// Returns the header of a batch for consumers, with base offset and leader epoch, and without an abort mark. With
 /// `append_time` it also sets attribute bit 3 and the maximum timestamp.
 ///
@@ -307,9 +317,8 @@ pub fn patched_header(
     let original: &[u8; BATCH_HEADER_BYTES] = batch
         .first_chunk()
         .ok_or(BatchError::Truncated { have: batch.len(), need: BATCH_HEADER_BYTES })?;
-    let mut patched = *original;
+    let mut patched = with_leader_epoch(*original, LEADER_EPOCH);
     patched[..8].copy_from_slice(&base_offset.0.to_be_bytes());
-    patched[LEADER_EPOCH_AT..LEADER_EPOCH_AT + 4].copy_from_slice(&LEADER_EPOCH.0.to_be_bytes());
     let stored = u16::from_be_bytes(array(original, ATTRIBUTES_AT));
     let mut attributes = stored;
     if attributes & ATTRIBUTE_TRANSACTIONAL != 0 {

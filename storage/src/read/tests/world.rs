@@ -282,6 +282,7 @@ pub(super) fn request(partitions: &[(i32, i64)]) -> FetchParams {
         max_bytes: 50 << 20,
         isolation: IsolationLevel::ReadUncommitted,
         partitions: Arc::new(partitions.iter().map(requested).collect()),
+        record_epoch: ottla_model::LEADER_EPOCH,
         served_come_last: false,
         memory: None,
     }
