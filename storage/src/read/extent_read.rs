@@ -188,6 +188,24 @@ impl ExtentRead {
         }
         if position < extent_end { Err(Incomplete::Truncated(extent_end)) } else { Ok(()) }
     }
+
+    /// Whether the base offset of the first assembled batch is verified, in a read that began at a batch of unknown
+    /// offset. Its mark, the next header or an end of the extent verifies it.
+    pub fn has_verified_start(&self, loaded: &LoadedObjects) -> bool {
+        let Some(first) = self.batches.first() else { return true };
+        let (whole, end) = (self.extent.positions(), first.position + first.length() as u64);
+        if first.position == whole.start || first.header.has_offset_mark() {
+            return true;
+        }
+        if end == whole.end {
+            return first.last_offset() == self.extent.last_offset;
+        }
+        let Some(source) = loaded.extent(&self.extent) else { return false };
+        let (pieces, _) = source.pieces(&(end..self.end.min(end + BATCH_HEADER_BYTES as u64)));
+        batch::parse_head(&pieces.concat()).is_ok_and(|next| {
+            !next.has_offset_mark() && Offset(next.base_offset) == first.last_offset().plus(1)
+        })
+    }
 }
 
 /// The batch's header. Its checksum is computed unless its range is known to be verified.

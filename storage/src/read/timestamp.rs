@@ -9,7 +9,7 @@
 //! batch have it, and none is scanned.
 //!
 //! The time index of a merged object names a part of the extent (`extent_part`). Only its blocks are read
-//! then. The whole extent follows when the part lacks the record.
+//! then. The whole extent follows when the part lacks the record, or its offsets cannot be verified.
 //!
 //! # Fairness
 //!
@@ -112,6 +112,8 @@ impl Reader {
             TimestampQuery::Max => extent.max_timestamp,
         };
         if let Some(part) = self.find_part(client, extent, time).await? {
+            // With the next header, which verifies the offset of a part that is one batch.
+            let part = part.start..extent.positions().end.min(part.end + BATCH_HEADER_BYTES as u64);
             match self.search_batches(client, extent, part, query, readable.clone()).await {
                 Ok(Some(found)) if found.record.1 >= time => return Ok(Some(found)),
                 // A record may be earlier than an unchecked batch claims, or not readable. The search then
@@ -171,7 +173,8 @@ impl Reader {
         reserved.unwrap_or_else(|_| self.timestamp_memory.charge(client, bytes))
     }
 
-    /// The batches of a part of an extent, or of all of it. Damaged ones are read again.
+    /// The batches of a part of an extent, or of all of it. Damaged ones are read again. A part with unverified
+    /// offsets has none.
     async fn read_batches(
         &self,
         extent: &Arc<Extent>,
@@ -189,6 +192,9 @@ impl Reader {
             let (class, cause) = (ReadClass::CatchUp, ReadCause::Timestamp);
             self.objects.load(&ranges, class, cause, &mut loaded).await;
             match read.assemble(&loaded) {
+                Ok(()) | Err(Incomplete::Truncated(_)) if !read.has_verified_start(&loaded) => {
+                    return Ok(Vec::new());
+                }
                 Ok(()) => return Ok(read.batches),
                 Err(Incomplete::Truncated(_)) if !is_whole => return Ok(read.batches),
                 Err(Incomplete::Unreadable(error)) => return Err(ReadError::Storage(error)),

@@ -14,6 +14,11 @@ fn gap_mark(base_offset: [u8; 8]) -> i32 {
 }
 
 impl BatchHeader {
+    /// Whether a final header has a check of its base offset, as each one after a gap does.
+    pub fn has_offset_mark(&self) -> bool {
+        self.has_abort_mark() || self.leader_epoch != LEADER_EPOCH.0
+    }
+
     /// Whether the base offset of a final header is sound. `next` is the offset after the previous batch, if it is known.
     pub fn has_sound_offset(&self, next: Option<Offset>) -> bool {
         if self.has_abort_mark() {

@@ -6,10 +6,11 @@ use bytes::Bytes;
 use ottla_control_api::TimestampQuery;
 use ottla_control_api::view::Extent;
 use ottla_model::{Offset, TimestampMs};
+use ottla_object_io::{Store, keys};
 use ottla_test_kit::batch::changed;
 use ottla_test_kit::values::bounds;
 
-use super::world::{World, bases, batch_of, finished};
+use super::world::{CLUSTER, World, bases, batch_of, finished};
 use crate::limits::BLOCK_BYTES;
 use crate::time_index::limits::OBJECT_END_BYTES;
 
@@ -75,4 +76,19 @@ async fn a_record_behind_a_false_time_is_found() {
     assert_eq!(find(&world, at(1_060)).await, Some((60, 1_060)));
     // The batch at offset 90 claims the largest time of all.
     assert_eq!(find(&world, TimestampQuery::Max).await, Some((119, 1_119)));
+}
+
+#[tokio::test]
+async fn a_damaged_base_offset_of_a_part_is_not_returned() {
+    for offset in [20, 21, 39] {
+        let world = World::new().await;
+        let extent = publish(&world, |_, batch| batch).await.remove(0);
+        let key = keys::object(CLUSTER, &extent.object().unwrap().name);
+        let mut bytes = world.store.get(&key).await.unwrap().to_vec();
+        let batch = extent.positions().start + extent.length() / 40 * offset;
+        bytes[batch as usize + 7] ^= 1;
+        world.store.put(&key, Bytes::from(bytes).into()).await.unwrap();
+        let found = world.look_up(0, at(1_000 + offset.cast_signed())).await;
+        assert!(found.is_err(), "{found:?} instead of {offset}");
+    }
 }
