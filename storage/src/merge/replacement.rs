@@ -8,13 +8,15 @@ use super::uploads::OutputUploads;
 use super::{MergeError, MergeLease, MergeResult, Merger};
 use crate::limits::MERGE_OUTPUTS_BYTES;
 
-/// Consecutive offsets of a damaged extent, which are either all saved or all lost.
+/// Consecutive offsets of a damaged extent, which are all saved, all lost, or a gap.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SalvagedPart {
     /// The damaged extent, with the offsets and the length of this part.
     pub extent: PlannedExtent,
-    /// The batch with these offsets. `None`: the records are lost.
+    /// The batch with these offsets. `None`: the records are lost, or there were none.
     pub batch: Option<Bytes>,
+    /// Whether key compaction had removed these offsets, so that nothing is lost.
+    pub is_gap: bool,
 }
 
 impl Merger {
@@ -37,7 +39,7 @@ impl Merger {
             let length =
                 parts.iter().flat_map(|part| &part.batch).map(|batch| batch.len() as u32).sum();
             let object = outputs.for_extent(&PlannedExtent { length, ..first.extent }, 0).await?;
-            for SalvagedPart { extent, batch } in parts {
+            for SalvagedPart { extent, batch, .. } in parts {
                 match batch {
                     Some(batch) => object
                         .push(extent, batch)
@@ -60,8 +62,11 @@ impl Merger {
         plan: &MergePlan,
         lease: &mut MergeLease,
     ) -> Result<MergeResult, MergeError> {
-        let lost: Vec<_> =
-            plan.extents.iter().map(|&extent| vec![SalvagedPart { extent, batch: None }]).collect();
+        let lost: Vec<_> = plan
+            .extents
+            .iter()
+            .map(|&extent| vec![SalvagedPart { extent, batch: None, is_gap: false }])
+            .collect();
         self.replace(plan, &lost, lease).await
     }
 }

@@ -135,6 +135,7 @@ impl RepairRun<'_> {
                 for part in damaged.salvage(&extent) {
                     match part.batch {
                         Some(_) => drop(self.salvageable.insert(object.id)),
+                        None if part.is_gap => {}
                         None => lost_parts.push((extent, part.extent)),
                     }
                 }
@@ -201,12 +202,12 @@ impl RepairRun<'_> {
         Ok(())
     }
 
-    fn count(&mut self, SalvagedPart { extent, batch }: &SalvagedPart) {
+    fn count(&mut self, SalvagedPart { extent, batch, is_gap }: &SalvagedPart) {
         let is_trimmed =
             self.starts.get(&extent.partition).is_some_and(|start| extent.last_offset < *start);
         match batch {
             Some(_) => self.done.saved += extent.last_offset.0 - extent.base_offset.0 + 1,
-            None => self.done.replaced += u64::from(!is_trimmed),
+            None => self.done.replaced += u64::from(!is_trimmed && !is_gap),
         }
     }
 }

@@ -275,7 +275,7 @@ impl Findings {
         parts: &[SalvagedPart],
         (object, reason): (ObjectName, &str),
     ) {
-        for SalvagedPart { extent, batch } in parts {
+        for SalvagedPart { extent, batch, .. } in parts.iter().filter(|part| !part.is_gap) {
             let (first, last) = (extent.base_offset, extent.last_offset);
             if batch.is_some() {
                 let saved = self.salvageable.entry(object.to_string());

@@ -13,7 +13,8 @@
 //! neither count reaches is placed by its own base offset, which only merged objects store. Otherwise it is lost: a record
 //! under a guessed offset would break I-ONE.
 //!
-//! No count passes a gap of key compaction. The batch after one is placed by its mark, and the gap is reported as lost.
+//! No count passes a gap of key compaction. The batch after one is placed by its mark. A gap beside a lost batch counts
+//! as lost, because its bounds are unknown.
 
 #[cfg(test)]
 mod tests;
@@ -48,23 +49,26 @@ pub fn salvage(extent: &PlannedExtent, bytes: &[u8]) -> Vec<SalvagedPart> {
     }
     let places = base_offsets(extent, &spans);
     let mut parts = Vec::new();
-    let mut next = extent.base_offset.0;
-    for (span, place) in spans.into_iter().zip(places) {
+    let is_final = extent.flags.contains(ExtentFlags::FINAL_HEADERS);
+    // The offset and the span after the last saved batch.
+    let (mut next, mut next_span) = (extent.base_offset.0, 0);
+    for (at, (span, place)) in spans.into_iter().zip(places).enumerate() {
         let (Some((header, mut batch)), Some(first)) = (span.batch, place) else { continue };
         let last = first.saturating_add(i64::from(header.last_offset_delta));
         if first < next || last > extent.last_offset.0 {
             continue;
         }
         if first > next {
-            parts.push(part(extent, (next, first - 1), None));
+            let is_gap = is_final && at == next_span && header.has_offset_mark();
+            parts.push(SalvagedPart { is_gap, ..part(extent, (next, first - 1), None) });
         }
         batch[BASE_OFFSET_FIELD].copy_from_slice(&first.to_be_bytes());
-        if extent.flags.contains(ExtentFlags::FINAL_HEADERS) && !header.has_abort_mark() {
+        if is_final && !header.has_abort_mark() {
             // The parts have no gaps.
             batch[LEADER_EPOCH_FIELD].copy_from_slice(&LEADER_EPOCH.0.to_be_bytes());
         }
         parts.push(part(extent, (first, last), Some(batch.into())));
-        next = last + 1;
+        (next, next_span) = (last + 1, at + 1);
     }
     if next <= extent.last_offset.0 {
         parts.push(part(extent, (next, extent.last_offset.0), None));
@@ -75,7 +79,8 @@ pub fn salvage(extent: &PlannedExtent, bytes: &[u8]) -> Vec<SalvagedPart> {
 fn part(whole: &PlannedExtent, (first, last): (i64, i64), batch: Option<Bytes>) -> SalvagedPart {
     let length = batch.as_ref().map_or(0, |batch| batch.len() as u32);
     let (base_offset, last_offset) = (Offset(first), Offset(last));
-    SalvagedPart { extent: PlannedExtent { base_offset, last_offset, length, ..*whole }, batch }
+    let extent = PlannedExtent { base_offset, last_offset, length, ..*whole };
+    SalvagedPart { extent, batch, is_gap: false }
 }
 
 /// The base offset of each span, if it is known.
@@ -104,7 +109,8 @@ fn base_offsets(extent: &PlannedExtent, spans: &[ByteSpan]) -> Vec<Option<i64>> 
     }
     if extent.flags.contains(ExtentFlags::FINAL_HEADERS) {
         let is_dense = is_consistent(&counts) && !counts.contains(&None);
-        let has_marks = spans.iter().flat_map(|span| &span.batch).any(|(one, _)| has_mark(one));
+        let has_marks =
+            spans.iter().flat_map(|span| &span.batch).any(|(one, _)| one.has_offset_mark());
         if has_marks && !is_dense {
             places = places_by_marks(extent, spans);
         }
@@ -113,16 +119,11 @@ fn base_offsets(extent: &PlannedExtent, spans: &[ByteSpan]) -> Vec<Option<i64>> 
     places
 }
 
-/// Whether a final header has a check of its base offset, as each one after a gap does.
-fn has_mark(header: &BatchHeader) -> bool {
-    header.has_abort_mark() || header.leader_epoch != LEADER_EPOCH.0
-}
-
 /// The base offsets in an extent that may have gaps: those with a sound mark, and of the unmarked batches that follow.
 fn places_by_marks(extent: &PlannedExtent, spans: &[ByteSpan]) -> Vec<Option<i64>> {
     let mut next = Some(extent.base_offset.0);
     let place = |span: &ByteSpan| {
-        let place = span.batch.as_ref().and_then(|(header, _)| match has_mark(header) {
+        let place = span.batch.as_ref().and_then(|(header, _)| match header.has_offset_mark() {
             true => header.has_sound_offset(None).then_some(header.base_offset),
             false => next,
         });

@@ -48,7 +48,7 @@ impl Sample {
     /// The indexes of the saved batches. The parts cover the extent, and each batch has its own offsets.
     fn saved(&self, bytes: &[u8]) -> Vec<usize> {
         let (mut saved, mut next) = (Vec::new(), self.extent.base_offset);
-        for SalvagedPart { extent, batch } in salvage(&self.extent, bytes) {
+        for SalvagedPart { extent, batch, .. } in salvage(&self.extent, bytes) {
             assert_eq!(extent.base_offset, next);
             next = extent.last_offset.plus(1);
             let Some(batch) = batch else { continue };
@@ -156,5 +156,10 @@ fn compacted_batches_keep_their_offsets_whichever_bit_is_flipped() {
         let hit = sample.batches.iter().rposition(|(start, _)| *start <= bit / 8).unwrap();
         let saved = sample.saved(&bytes);
         assert!((0..5).all(|at| at == hit || saved.contains(&at)), "bit {bit}: {saved:?}");
+        let first = Offset(sample.batches[hit].1);
+        for part in salvage(&sample.extent, &bytes).iter().filter(|part| part.batch.is_none()) {
+            let has_hit = (part.extent.base_offset..=part.extent.last_offset).contains(&first);
+            assert_eq!(part.is_gap, !has_hit, "bit {bit}: {part:?}");
+        }
     }
 }
