@@ -15,6 +15,7 @@
 //! | `backlog` | whether a consumer far behind disturbs one at the tail (`OTTLA_SCALE_BACKLOG_GIB`) |
 //! | `memory` | whether a node with all roles stays within a memory limit under full load (`OTTLA_SCALE_MEMORY_MIB`) |
 //! | `merging` | what a merge is worth to a reader of old records, and what it costs (`OTTLA_SCALE_MERGE_GIB`) |
+//! | `compactors` | whether merge throughput grows with the compactors |
 //! | `compaction` | what key compaction costs beside Kafka's cleaner |
 //! | `keys` | whether 50 million keys are compacted in 512 MiB (`OTTLA_SCALE_KEYS`) |
 //! | `growth` | whether the model of the state's growth agrees with a server |
@@ -35,6 +36,7 @@ mod acls;
 mod backlog;
 mod brokers;
 mod cluster;
+mod compactors;
 mod connections;
 mod fetches;
 mod flat;
@@ -71,6 +73,7 @@ async fn main() -> Result<()> {
             "backlog" => backlog::run().await,
             "memory" => memory::run().await,
             "merging" => merging::run().await,
+            "compactors" => compactors::run().await,
             "compaction" => key_compaction::speed().await,
             "keys" => key_compaction::memory().await,
             "growth" => growth::run().await,
@@ -83,7 +86,7 @@ async fn main() -> Result<()> {
             "brokers" => brokers::run().await,
             "scan" => scan::run().await,
             other => bail!(
-                "there is no case {other}; there are {}, memory, merging, compaction, keys, growth, acls, quotas, retention, flat, steady, cluster, brokers and scan",
+                "there is no case {other}; there are {}, memory, merging, compactors, compaction, keys, growth, acls, quotas, retention, flat, steady, cluster, brokers and scan",
                 CASES.join(", ")
             ),
         }
