@@ -44,11 +44,12 @@ const MAY_USE: &[(&str, &str)] = &[
          test-kit",
     ),
     ("format-1", "model env format object-io control-api control-plane"),
-    ("http", "model env telemetry tls sasl rpc control-api authorizer control-plane"),
+    ("monitor", "model env telemetry rpc control-api control-plane"),
+    ("http", "model env telemetry tls sasl rpc control-api authorizer control-plane monitor"),
     (
         "node",
         "model env telemetry config format object-io rpc control-api control-plane storage broker \
-         format-1 http tls sasl authorizer",
+         format-1 monitor http tls sasl authorizer",
     ),
     (
         "operations",

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use ottla_monitor::limits::{LEADER_ANSWER_TIME_MAX, NODE_REPORT_TIME_MAX, ROLL_CALL_TIME_MAX};
+
 /// Concurrent connections to the admin listener. A scraper and a few probes need one each. Beyond
 /// the limit the oldest connection is closed, so idle connections keep no probe out.
 pub const ADMIN_CONNECTIONS_MAX: usize = 64;
@@ -25,21 +27,9 @@ pub const TUNNEL_TIME_MAX: Duration = Duration::from_secs(3_600);
 /// The pause after a failed accept on the admin listener.
 pub const ADMIN_ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// The time for the leader's answers to one request. An election is over by then.
-pub const LEADER_ANSWER_TIME_MAX: Duration = Duration::from_secs(5);
-
-/// The time for a node's report about itself, with its probe of the store.
-pub const NODE_REPORT_TIME_MAX: Duration = Duration::from_secs(3);
-
-/// The time for a controller to say who it is, after a call has found no leader.
-pub const ROLL_CALL_TIME_MAX: Duration = Duration::from_secs(2);
-
 // A request without a leader and with a hanging node still gets its response.
 const _: () = assert!(
     LEADER_ANSWER_TIME_MAX.as_secs() + NODE_REPORT_TIME_MAX.as_secs()
         < ADMIN_CONNECTION_TIME_MAX.as_secs()
         && ROLL_CALL_TIME_MAX.as_secs() <= NODE_REPORT_TIME_MAX.as_secs()
 );
-
-/// Entries that a voter may lack while it keeps up: those in flight under load.
-pub const MISSING_ENTRIES_MAX: u64 = 10_000;

@@ -21,6 +21,7 @@ mod partition;
 mod producer;
 mod rendezvous;
 mod security;
+mod terminal;
 mod text;
 mod time;
 mod transaction;
@@ -46,6 +47,7 @@ pub use security::{
     AclBinding, AclOperation, AclPermission, AclResource, ClientAuth, PatternType, Principal,
     ResourceType, SaslMechanism, ScramMechanism, SecurityProtocol,
 };
+pub use terminal::{acts_on_terminal, printable, quoted};
 pub use text::{NotText, decode_text};
 pub use time::{TimestampMs, TimestampType};
 pub use transaction::{AbortedRange, ProducerIdAndEpoch, TransactionState, TransactionalId};

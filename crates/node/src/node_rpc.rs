@@ -8,9 +8,9 @@ use ottla_control_api::remote::{
 };
 use ottla_env::net::Bound;
 use ottla_env::{Random, VitalTasks};
-use ottla_http::health::NodeReporter;
-use ottla_http::{ClusterReporter, ControllerRoll};
 use ottla_model::{Az, ClusterId, HostPort};
+use ottla_monitor::health::NodeReporter;
+use ottla_monitor::{ClusterReporter, ControllerRoll};
 use ottla_rpc::{LocalNode, NodeTransport, Peers, RpcServer, Services};
 use ottla_storage::zone::ZoneMember;
 use ottla_telemetry::Metrics;

@@ -8,6 +8,8 @@ use std::thread;
 
 use anyhow::Context as _;
 use clap::ValueEnum;
+use ottla_model::acts_on_terminal;
+pub use ottla_model::{printable, quoted};
 use ottla_telemetry::logs;
 use serde::Serialize;
 
@@ -84,39 +86,8 @@ pub fn print_error(line: &str) {
     logs::write_last_line(&printable_lines(line));
 }
 
-/// A text of another process, with escapes for the characters that a terminal would act on.
-pub fn printable(text: &str) -> String {
-    let mut printed = String::with_capacity(text.len());
-    for char in text.chars() {
-        match is_active(char) {
-            true => printed.extend(char.escape_default()),
-            false => printed.push(char),
-        }
-    }
-    printed
-}
-
 fn printable_lines(text: &str) -> String {
     text.split('\n').map(printable).collect::<Vec<_>>().join("\n")
-}
-
-/// Whether a character controls a terminal, breaks a line, or changes the direction of text.
-fn is_active(char: char) -> bool {
-    char.is_control()
-        || matches!(char, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
-}
-
-/// A value as one word of a shell.
-pub fn quoted(value: &str) -> String {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "/:.,@_-".contains(c);
-    if !value.is_empty() && value.chars().all(is_plain) {
-        return value.to_owned();
-    }
-    if value.chars().any(is_active) {
-        // Between plain quotes, the escapes of `printable` would be another text.
-        return format!("$'{}'", value.as_bytes().escape_ascii());
-    }
-    format!("'{}'", value.replace('\'', r"'\''"))
 }
 
 /// A number with its noun: `1 record`, `2 records`.
@@ -220,7 +191,7 @@ pub fn json_line(value: &impl Serialize) -> Result<String, Failure> {
 fn inert_json(json: &str) -> String {
     let mut inert = String::with_capacity(json.len());
     for char in json.chars() {
-        match char != '\n' && is_active(char) {
+        match char != '\n' && acts_on_terminal(char) {
             true => inert.push_str(&format!("\\u{:04x}", u32::from(char))),
             false => inert.push(char),
         }
@@ -245,7 +216,7 @@ mod tests {
     #[test]
     fn json_has_no_active_character_and_keeps_its_value() {
         let line = json_line(&HOSTILE).unwrap();
-        assert!(!line.chars().any(is_active), "{line}");
+        assert!(!line.chars().any(acts_on_terminal), "{line}");
         assert_eq!(serde_json::from_str::<String>(&line).unwrap(), HOSTILE);
     }
 

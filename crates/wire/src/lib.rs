@@ -15,7 +15,7 @@
 //! seconds and gigabytes.
 //!
 //! In reading order: [`frame`], [`request`], [`shape`], [`apis`], [`response`], [`fetch_response`],
-//! [`batch`], [`batch_error`], [`decompress`], [`compress`], [`records`], [`verify`], [`otlp`], [`limits`].
+//! [`batch`], [`batch_error`], [`decompress`], [`compress`], [`records`], [`verify`], [`fetched`], [`otlp`], [`limits`].
 
 pub mod apis;
 pub mod batch;
@@ -23,6 +23,7 @@ pub mod batch_error;
 pub mod compress;
 pub mod decompress;
 pub mod fetch_response;
+pub mod fetched;
 pub mod frame;
 pub mod limits;
 mod lz4_frame;

@@ -6,12 +6,14 @@ use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use ottla_control_plane::raft::messages::quorum::{QuorumReply, QuorumRequest};
 use ottla_model::BrokerId;
+use ottla_monitor::health::{
+    ClusterUsage, HealthReport, NodeQuestion, findings, unready_reason, warnings,
+};
+use ottla_monitor::{BrokerOrder, ClusterReporter};
 use serde::Serialize;
 
 use super::connections::AdminClient;
 use super::{HttpRefusal, Phase, Shared};
-use crate::cluster_report::{BrokerOrder, ClusterReporter};
-use crate::health::{ClusterUsage, HealthReport, NodeQuestion, findings, unready_reason, warnings};
 
 /// The beginning of the only samples with names: client ids, and attributes such as topics (KIP-714).
 const NAMED_SAMPLES: &str = "ottla_client_metric{";

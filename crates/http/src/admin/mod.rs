@@ -26,6 +26,8 @@ use axum::http::StatusCode;
 use futures_util::future::{OptionFuture, join3};
 use ottla_env::VitalTasks;
 use ottla_env::net::Listener;
+use ottla_monitor::ClusterReporter;
+use ottla_monitor::ControllerRoll;
 use ottla_telemetry::Metrics;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -36,8 +38,6 @@ pub use self::gate::{AdminLogin, AdminSecurity, AdminTls};
 pub use self::hosts::AllowedHosts;
 pub use self::routes::realm_of;
 use self::tunnel::Tunnels;
-use crate::cluster_report::ClusterReporter;
-use crate::controller_roll::ControllerRoll;
 
 /// The name by which `log.filter` selects these lines.
 const LOG_TARGET: &str = "ottla::admin";

@@ -11,6 +11,7 @@ use axum::response::IntoResponse;
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
 use ottla_model::HostPort;
+use ottla_monitor::in_time;
 use ottla_rpc::NodeStream;
 use tokio::io::{copy, split};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
@@ -19,7 +20,6 @@ use tokio::time::timeout;
 
 use super::handlers::reporter;
 use super::{HttpRefusal, LOG_TARGET, Shared, TUNNEL_PROTOCOL};
-use crate::cluster_report::in_time;
 use crate::limits::{TUNNEL_TIME_MAX, TUNNELS_MAX};
 
 /// The open tunnels. They do not count as connections, so a flood of those closes none.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use ottla_http::limits::NODE_REPORT_TIME_MAX;
+use ottla_monitor::limits::NODE_REPORT_TIME_MAX;
 
 /// A report waits this long for a probe of the store. A healthy store needs a tenth of it.
 pub const PROBE_WAIT_MAX: Duration = Duration::from_secs(2);

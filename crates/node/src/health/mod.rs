@@ -19,7 +19,7 @@ use futures_util::future::{BoxFuture, join3};
 use ottla_config::Role;
 use ottla_control_api::ControlPlane;
 use ottla_env::StoppableTask;
-use ottla_http::health::{
+use ottla_monitor::health::{
     FaultReport, NodeQuestion, NodeReport, NodeReportService, NodeReporter, own_usage,
 };
 use ottla_object_io::{STORE_FAULTS, Store, known_remedy};

@@ -17,8 +17,8 @@ use futures_util::future::join_all;
 use ottla_config::{Role, show_duration};
 use ottla_control_api::{CallError, ControlPlane, MemberRole, Query, QueryResult};
 use ottla_env::delay;
-use ottla_http::health::{NodeAnswer, NodeQuestion, NodeReport, ask_node};
 use ottla_model::{BrokerId, HostPort, JobId};
+use ottla_monitor::health::{NodeAnswer, NodeQuestion, NodeReport, ask_node};
 use ottla_rpc::{LocalNode, Peers};
 use ottla_telemetry::{FaultKind, Faults};
 

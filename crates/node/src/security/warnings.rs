@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 
 use ottla_config::{Config, Role};
 use ottla_env::Clock;
-use ottla_http::health::Finding;
 use ottla_model::{ClientAuth, SaslMechanism, SecurityProtocol, TimestampMs};
+use ottla_monitor::health::Finding;
 use ottla_rpc::NodeTlsMode;
 use ottla_tls::Certificates;
 

@@ -1,6 +1,6 @@
 //! The report of a cluster, for `ottla cluster` and `ottla quorum`.
 
-use ottla_http::{BrokerReport, ClusterReport, ControllerReport};
+use ottla_monitor::{BrokerReport, ClusterReport, ControllerReport};
 
 use crate::cli::args::NodeArgs;
 use crate::exit::Failure;

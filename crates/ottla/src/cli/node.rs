@@ -5,8 +5,8 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use ottla_broker::is_virtual;
 use ottla_env::delay;
-use ottla_http::{BrokerReport, ClusterReport};
 use ottla_model::{BrokerId, HostPort};
+use ottla_monitor::{BrokerReport, ClusterReport};
 use ottla_operations::progress;
 use tokio::time::{Instant, timeout};
 

@@ -3,7 +3,6 @@
 pub mod acls;
 pub mod address;
 pub mod admin;
-pub mod batches;
 pub mod cluster;
 mod error_words;
 pub mod groups;

@@ -9,8 +9,8 @@ use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::{BrokerId, FetchRequest};
 use ottla_wire::batch;
 use ottla_wire::decompress::Scratch;
+use ottla_wire::fetched::{AbortedProducers, FetchedRecord, PlainBatch, end_of};
 
-use crate::client::batches::{AbortedProducers, FetchedRecord, PlainBatch, end_of};
 use crate::client::cluster::{ClusterClient, RetryTimer, is_transient, refusal};
 use crate::client::kafka::topic_name;
 use crate::client::limits::{FETCH_BYTES, FETCH_WAIT};
@@ -80,8 +80,10 @@ impl TopicReader {
                     .end_at_open_transaction(number, data.last_stable_offset..data.high_watermark),
                 0 => {
                     (self.first, self.retries) = (number.saturating_add(1), None);
-                    let aborted =
-                        AbortedProducers::new(data.aborted_transactions.unwrap_or_default());
+                    let listed = data.aborted_transactions.iter().flatten();
+                    let aborted = AbortedProducers::new(
+                        listed.map(|one| (one.producer_id.0, one.first_offset)).collect(),
+                    );
                     if !self.deliver(number, (&records, aborted), &mut accept)? {
                         return Ok(false);
                     }

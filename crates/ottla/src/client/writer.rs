@@ -6,10 +6,9 @@ use bytes::{Bytes, BytesMut};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{InitProducerIdRequest, ProduceRequest};
-use kafka_protocol::records::{
-    Compression, Record, RecordBatchEncoder, RecordEncodeOptions, TimestampType,
-};
+use kafka_protocol::records::{Compression, Record, RecordBatchEncoder, RecordEncodeOptions};
 use ottla_env::Clock;
+use ottla_wire::fetched::plain_record;
 
 use crate::client::cluster::{ClusterClient, RetryTimer, is_transient, refusal};
 use crate::client::kafka::topic_name;
@@ -141,25 +140,6 @@ impl TopicWriter {
         let options = RecordEncodeOptions { version: 2, compression: Compression::None };
         RecordBatchEncoder::encode(&mut batch, &records, &options)?;
         Ok(batch.freeze())
-    }
-}
-
-/// A record without a producer and without headers.
-pub fn plain_record(key: Option<Bytes>, value: Bytes, timestamp: i64) -> Record {
-    Record {
-        transactional: false,
-        control: false,
-        delete_horizon: false,
-        partition_leader_epoch: -1,
-        producer_id: -1,
-        producer_epoch: -1,
-        timestamp_type: TimestampType::Creation,
-        offset: 0,
-        sequence: -1,
-        timestamp,
-        key,
-        value: Some(value),
-        headers: Default::default(),
     }
 }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use ottla_env::delay;
-use ottla_http::health::{Finding, HealthReport};
+use ottla_monitor::health::{Finding, HealthReport};
 use ottla_operations::progress;
 use serde::Serialize;
 use tokio::time::Instant;

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::Subcommand;
-use ottla_http::ClusterReport;
+use ottla_monitor::ClusterReport;
 use serde::Serialize;
 
 use crate::cli::args::{DURATION, NodeArgs, duration};
@@ -189,7 +189,7 @@ fn zones_table(zones: &[Zone<'_>]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use ottla_http::BrokerReport;
+    use ottla_monitor::BrokerReport;
 
     use super::*;
     use crate::cli::cluster_report::fixture::report;

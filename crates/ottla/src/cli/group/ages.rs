@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_wire::batch;
 use ottla_wire::decompress::Scratch;
+use ottla_wire::fetched::{PlainBatch, end_of};
 
-use crate::client::batches::{PlainBatch, end_of};
 use crate::client::cluster::{ClusterClient, RetryTimer, is_transient};
 use crate::client::limits::{AGE_FETCH_BYTES_MIN, AGE_PARTITIONS_MAX, FETCH_BYTES};
 use crate::client::reader::{READ_UNCOMMITTED, fetch};
@@ -97,9 +97,9 @@ pub async fn find_timestamps(
 mod tests {
     use bytes::{Bytes, BytesMut};
     use kafka_protocol::records::{Compression, Record, RecordBatchEncoder, RecordEncodeOptions};
+    use ottla_wire::fetched::plain_record;
 
     use super::*;
-    use crate::client::writer::plain_record;
 
     #[test]
     fn one_fetch_answers_every_offset_up_to_its_last_record() {

@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::Args;
 use ottla_control_plane::limits::PROMOTED_LAG_MAX;
 use ottla_env::delay;
-use ottla_http::{ClusterReport, ControllerReport};
+use ottla_monitor::{ClusterReport, ControllerReport};
 use ottla_operations::progress;
 use tokio::time::Instant;
 

@@ -4,7 +4,7 @@ mod fill;
 mod learner;
 
 use clap::{Args, Subcommand};
-use ottla_http::ClusterReport;
+use ottla_monitor::ClusterReport;
 
 use crate::cli::args::NodeArgs;
 use crate::cli::change_report::ChangeReport;

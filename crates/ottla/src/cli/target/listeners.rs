@@ -5,8 +5,8 @@ use std::path::Path;
 
 use clap::{ArgMatches, Args, Command, FromArgMatches};
 use ottla_config::Config;
-use ottla_http::ClusterReport;
 use ottla_model::HostPort;
+use ottla_monitor::ClusterReport;
 use ottla_operations::{
     AccessError, ClusterPlace, RunningControllers, TargetSettings, on_this_machine,
 };

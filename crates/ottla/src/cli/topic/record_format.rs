@@ -9,9 +9,9 @@ use base64::engine::general_purpose::STANDARD;
 use clap::Args;
 use ottla_model::TimestampMs;
 use ottla_node::utc;
+use ottla_wire::fetched::FetchedRecord;
 use serde::Serialize;
 
-use crate::client::batches::FetchedRecord;
 use crate::exit::Failure;
 use crate::output::{OutputFormat, json_line, print_error, printable};
 

@@ -4,9 +4,9 @@
 //! them only on its own admin listener. That of a broker is found through its Kafka port. That of another node must be
 //! in `--admin`, and does not say which node it belongs to.
 
-use ottla_http::ClusterReport;
-use ottla_http::health::{ClusterUsage, UsageAnswer};
 use ottla_model::HostPort;
+use ottla_monitor::ClusterReport;
+use ottla_monitor::health::{ClusterUsage, UsageAnswer};
 use ottla_node::is_loopback;
 use ottla_operations::cost::{NodeCounters, start_time};
 use serde::Serialize;
@@ -178,7 +178,7 @@ impl CostCoverage {
 
 #[cfg(test)]
 mod tests {
-    use ottla_http::health::NodeUsage;
+    use ottla_monitor::health::NodeUsage;
 
     use super::*;
 

@@ -128,7 +128,7 @@ impl ClusterReporter {
     }
 
     /// The node ids of the brokers that have stopped or vanished, and are not forgotten.
-    pub(crate) async fn absent(&self) -> Result<Vec<i32>, String> {
+    pub async fn absent(&self) -> Result<Vec<i32>, String> {
         let absent = self.explained(self.control.absent_brokers()).await?;
         Ok(absent.iter().map(|one| one.author.broker.0).collect())
     }
@@ -178,7 +178,7 @@ impl ClusterReporter {
 }
 
 /// Applies [`LEADER_ANSWER_TIME_MAX`] to queries.
-pub(crate) async fn in_time<T>(
+pub async fn in_time<T>(
     queries: impl Future<Output = Result<T, CallError>>,
 ) -> Result<T, CallError> {
     timeout(LEADER_ANSWER_TIME_MAX, queries).await.unwrap_or_else(|_| {

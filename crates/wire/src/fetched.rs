@@ -1,23 +1,28 @@
 //! The records of fetched batches, with keys, values and headers.
 //!
 //! The decoder of `kafka-protocol` keeps one header of each name, and fails at a name that is no text. This one keeps
-//! everything. [`ottla_wire::records`] describes the layout.
+//! everything. [`crate::records`] describes the layout.
 
 use std::collections::BTreeSet;
-use std::io::Read;
+use std::io::{self, Read};
 
-use kafka_protocol::messages::fetch_response::AbortedTransaction;
+use bytes::Bytes;
+use kafka_protocol::records::Record;
 use ottla_model::TimestampType;
-use ottla_wire::batch::{self, BATCH_HEADER_BYTES, BatchHeader};
-use ottla_wire::decompress::{self, OutputLimits, Scratch};
+
+use crate::batch::{self, BATCH_HEADER_BYTES, BatchHeader};
+use crate::decompress::{self, OutputLimits, Scratch};
 
 /// A record, as slices of its batch.
 #[derive(Debug, PartialEq, Eq)]
 pub struct FetchedRecord<'a> {
+    /// Its offset.
     pub offset: i64,
     /// In milliseconds since 1970; -1 for none.
     pub timestamp: i64,
+    /// `None` is null.
     pub key: Option<&'a [u8]>,
+    /// `None` is a tombstone.
     pub value: Option<&'a [u8]>,
     /// Names and values, in their order. A name may repeat.
     pub headers: Vec<(&'a [u8], Option<&'a [u8]>)>,
@@ -31,15 +36,27 @@ pub struct PlainBatch {
 
 impl PlainBatch {
     /// Verifies and decompresses one batch. A control batch has no records: transaction markers are none.
-    pub fn new(bytes: &[u8], scratch: &mut Scratch) -> anyhow::Result<Self> {
-        let header = batch::check(bytes)?;
+    pub fn new(bytes: &[u8], scratch: &mut Scratch) -> io::Result<Self> {
+        Self::within(bytes, usize::MAX, scratch)
+    }
+
+    /// The same, with a bound on the decompressed bytes.
+    pub fn within(bytes: &[u8], bytes_max: usize, scratch: &mut Scratch) -> io::Result<Self> {
+        let header = batch::check(bytes).map_err(io::Error::other)?;
         let (packed, mut body) = (bytes.get(BATCH_HEADER_BYTES..).unwrap_or_default(), Vec::new());
         if !header.is_control() && !packed.is_empty() {
-            let limits = OutputLimits::full(packed.len());
-            decompress::plain(header.compression()?, packed, limits, scratch)?
-                .read_to_end(&mut body)?;
+            let mut limits = OutputLimits::full(packed.len());
+            limits.bytes_max = limits.bytes_max.min(bytes_max);
+            let codec = header.compression().map_err(io::Error::other)?;
+            let plain = decompress::plain(codec, packed, limits, scratch);
+            plain.map_err(io::Error::other)?.read_to_end(&mut body)?;
         }
         Ok(Self { header, body })
+    }
+
+    /// The length of its records.
+    pub fn plain_bytes(&self) -> usize {
+        self.body.len()
     }
 
     /// Its records. `None` stands for a malformed one, and is the last item.
@@ -61,25 +78,45 @@ impl PlainBatch {
 /// The aborted transactions of one partition in a response, while its batches pass.
 pub struct AbortedProducers {
     /// Those that have not begun yet, the first one last.
-    listed: Vec<AbortedTransaction>,
+    listed: Vec<(i64, i64)>,
     begun: BTreeSet<i64>,
 }
 
 impl AbortedProducers {
-    pub fn new(mut listed: Vec<AbortedTransaction>) -> Self {
-        listed.sort_by_key(|aborted| std::cmp::Reverse(aborted.first_offset));
+    /// Takes the producer id and the first offset of each.
+    pub fn new(mut listed: Vec<(i64, i64)>) -> Self {
+        listed.sort_by_key(|(_, first)| std::cmp::Reverse(*first));
         Self { listed, begun: BTreeSet::new() }
     }
 
     /// Whether the next batch belongs to one of them. A marker ends its transaction.
     pub fn is_aborted(&mut self, header: &BatchHeader) -> bool {
-        while let Some(begun) = self.listed.pop_if(|next| next.first_offset < end_of(header)) {
-            self.begun.insert(begun.producer_id.0);
+        while let Some((producer, _)) = self.listed.pop_if(|(_, first)| *first < end_of(header)) {
+            self.begun.insert(producer);
         }
         match header.is_control() {
             true => self.begun.remove(&header.producer_id),
             false => header.is_transactional() && self.begun.contains(&header.producer_id),
         }
+    }
+}
+
+/// A record without a producer and without headers.
+pub fn plain_record(key: Option<Bytes>, value: Bytes, timestamp: i64) -> Record {
+    Record {
+        transactional: false,
+        control: false,
+        delete_horizon: false,
+        partition_leader_epoch: -1,
+        producer_id: -1,
+        producer_epoch: -1,
+        timestamp_type: kafka_protocol::records::TimestampType::Creation,
+        offset: 0,
+        sequence: -1,
+        timestamp,
+        key,
+        value: Some(value),
+        headers: Default::default(),
     }
 }
 
@@ -133,7 +170,6 @@ mod tests {
     };
 
     use super::*;
-    use crate::client::writer::plain_record;
 
     /// Timestamp +1, offset +2, a null key, an empty value, and the headers `h=a`, `h=null` and `\xff=`.
     const RECORD: [u8; 17] = [32, 0, 2, 4, 1, 0, 6, 2, b'h', 2, b'a', 2, b'h', 1, 2, 0xff, 0];

@@ -22,7 +22,7 @@ pub use findings::{Finding, HealthReport, findings, warnings};
 pub use node_report::{
     FaultReport, NodeQuestion, NodeReport, NodeReportService, NodeReporter, ask_node,
 };
-pub(crate) use readiness::unready_reason;
+pub use readiness::unready_reason;
 pub use usage::{ClusterUsage, NodeUsage, UsageAnswer, own_usage};
 
 #[cfg(test)]

@@ -6,7 +6,7 @@
 use ottla_telemetry::{FaultKind, Faults};
 
 /// The reason why this node is not ready, if it has one.
-pub(crate) fn unready_reason(faults: &Faults) -> Option<&'static str> {
+pub fn unready_reason(faults: &Faults) -> Option<&'static str> {
     faults.active().iter().find(|fault| stops_node(fault.kind)).map(|fault| fault.kind.summary())
 }
 
