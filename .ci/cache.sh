@@ -11,7 +11,7 @@ shopt -s nullglob
 cd "$(dirname "$0")/.."
 archive=${XDG_CACHE_HOME:-$HOME/.cache}/ottla-ci/dependencies.tar
 # Other versions or profiles start anew, so that unused builds do not accumulate.
-key=$({ rustc -vV && cat Cargo.toml Cargo.lock; } | cksum)
+key=$({ rustc -vV && cat Cargo.toml Cargo.lock .cargo/config.toml; } | cksum)
 
 case ${1:-} in
   restore)

@@ -68,6 +68,8 @@ def split_symbols(built: Path, binary: Path, symbols: Path) -> None:
     binary.chmod(0o755)
     if (size := binary.stat().st_size) >= BINARY_BYTES_MAX:
         sys.exit(f"dist.py: the binary has {size} bytes, and must stay below {BINARY_BYTES_MAX}")
+    if "BIND_NOW" not in run("readelf", "--dynamic", binary):
+        sys.exit("dist.py: the binary lacks full RELRO; link it with -z now")
     for library in re.findall(r"NEEDED\s+(\S+)", run("objdump", "-p", binary)):
         if not C_LIBRARY.fullmatch(library):
             sys.exit(f"dist.py: the binary needs {library}, which is no part of the C library")
