@@ -45,7 +45,10 @@ const MAY_USE: &[(&str, &str)] = &[
     ),
     ("format-1", "model env format object-io control-api control-plane"),
     ("monitor", "model env telemetry rpc control-api control-plane"),
-    ("http", "model env telemetry tls sasl rpc control-api authorizer control-plane monitor"),
+    (
+        "http",
+        "model env telemetry wire tls sasl rpc control-api authorizer control-plane broker monitor",
+    ),
     (
         "node",
         "model env telemetry config format object-io rpc control-api control-plane storage broker \
@@ -54,7 +57,7 @@ const MAY_USE: &[(&str, &str)] = &[
     (
         "operations",
         "model env telemetry config format wire object-io rpc control-api control-plane storage \
-         broker node tls test-kit",
+         broker monitor node tls test-kit",
     ),
     ("test-kit", "model env format control-api state"),
     ("simulated-system", ""),
@@ -89,7 +92,8 @@ const OWNERS: &[(&str, &[&str])] = &[
     ("rustls", &["ottla-tls"]),
     ("jsonwebtoken", &["ottla-sasl"]),
     ("prometheus", &["ottla-telemetry"]),
-    ("prost", &["ottla-rpc"]),
+    ("prost", &["ottla-rpc", "ottla-monitor"]),
+    ("opentelemetry-proto", &["ottla-monitor"]),
     ("tonic", &["ottla-rpc"]),
     ("tracing-subscriber", &["ottla-telemetry", "ottla-tests"]),
     ("clap", &["ottla", "ottla-fuzz", "ottla-tests"]),

@@ -234,6 +234,11 @@ impl Broker {
         &self.service
     }
 
+    /// The same for parts that outlive the broker.
+    pub fn weak_service(&self) -> std::sync::Weak<Service> {
+        Arc::downgrade(&self.service)
+    }
+
     /// Its present registration.
     pub fn author(&self) -> watch::Receiver<BrokerAuthor> {
         self.session.author.subscribe()

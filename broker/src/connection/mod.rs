@@ -314,6 +314,7 @@ async fn serve_halves(
     }
     let (outgoing, queue) = mpsc::channel(limits::IN_FLIGHT_MAX);
     let channel = service.open_channel(&info.caller);
+    let _listed = service.list_connection(&channel);
     let long_polls = channel.long_polls().clone();
     let usage = Arc::<ConnectionUsage>::default();
     let meter = service.quota_meter(usage.clone());

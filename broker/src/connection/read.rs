@@ -191,6 +191,7 @@ impl ReadingHalf<'_> {
         } else {
             start.await?
         };
+        self.channel.traffic.note_request(&self.info.caller);
 
         let watched =
             (kind == ApiKind::Produce).then(|| WatchedProduce::new(&self.pending_produces_watch));

@@ -14,6 +14,7 @@
 
 mod envelope;
 mod parts;
+mod reset;
 
 use std::sync::{Arc, Weak};
 

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 /// The protocol type of consumers.
-pub(super) const CONSUMER: &str = "consumer";
+pub(crate) const CONSUMER: &str = "consumer";
 
 /// From this version on a subscription names the partitions that the consumer has.
 const OWNED_PARTITIONS: i16 = 1;
@@ -22,7 +22,7 @@ const GENERATION: i16 = 2;
 const RACK: i16 = 3;
 
 /// Partitions of one topic.
-pub(super) type NamedPartitions = (Arc<str>, Vec<i32>);
+pub(crate) type NamedPartitions = (Arc<str>, Vec<i32>);
 
 /// The subscription of a consumer.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -39,7 +39,7 @@ pub(super) struct EmbeddedSubscription {
 
 /// The assignment of a consumer.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct EmbeddedAssignment {
+pub(crate) struct EmbeddedAssignment {
     /// The partitions.
     pub partitions: Vec<NamedPartitions>,
     /// The assignor added bytes of its own.

@@ -124,6 +124,7 @@ pub(crate) mod tests;
 pub use budget::{Charge, GroupBudget, GroupMemory, MemoryLimit, MemoryPriority};
 pub use configs::GroupConfigs;
 pub use coordinator::{GroupCoordinator, GroupSurroundings, ServingBrokers};
+pub(crate) use embedded::{CONSUMER, EmbeddedAssignment};
 pub use error::GroupError;
 pub use placement::Coordinators;
 pub use request::{

@@ -22,7 +22,7 @@
 
 use std::ops::RangeInclusive;
 
-use ottla_model::{LEADER_EPOCH, LeaderEpoch};
+use ottla_model::{FeatureLevel, LEADER_EPOCH, LeaderEpoch};
 
 use crate::caller::Software;
 
@@ -36,7 +36,7 @@ const FOLLOWS_FROM: i16 = 9;
 const OF_KAFKAJS: RangeInclusive<i16> = 4..=7;
 
 /// The first release of librdkafka that drops the brokers that Metadata lacks.
-const DROPS_BROKERS_FROM: (u32, u32) = (2, 10);
+const DROPS_BROKERS_FROM: (u32, u32, u32) = (2, 10, 0);
 
 /// The refusals that a producer follows without a loss, a duplicate or an error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,15 +71,39 @@ pub(crate) fn is_librdkafka(name: &str) -> bool {
     name.contains("rdkafka") || name.starts_with("confluent-kafka")
 }
 
-/// The major and minor version of a client's librdkafka. Wrappers append it to their own version, or report only it.
-fn librdkafka_version(software: &Software) -> Option<(u32, u32)> {
+/// The version of a client's librdkafka. Wrappers append it to their own version, or report only it.
+fn librdkafka_version(software: &Software) -> Option<(u32, u32, u32)> {
     let version = match software.version.rsplit_once("rdkafka-") {
         Some((_, appended)) => appended,
         None if is_librdkafka(&software.name) => &software.version,
         None => return None,
     };
-    let mut numbers = version.trim_start_matches('v').split('.').map(str::parse);
-    Some((numbers.next()?.ok()?, numbers.next()?.ok()?))
+    version_numbers(version)
+}
+
+/// Major, minor and patch version. The last may be missing, or have a suffix.
+fn version_numbers(version: &str) -> Option<(u32, u32, u32)> {
+    let mut numbers =
+        version.trim_start_matches('v').split(['.', '-']).map(|part| part.parse().ok());
+    Some((numbers.next()??, numbers.next()??, numbers.next().flatten().unwrap_or(0)))
+}
+
+/// The defect of a library's version that an upgrade repairs, from `docs/clients.md`.
+pub(crate) fn known_defect(software: &Software, level: FeatureLevel) -> Option<&'static str> {
+    match librdkafka_version(software) {
+        Some((2, 1 | 2, _)) => Some(
+            "a consumer can reset its offsets when brokers change; use librdkafka 2.3.0 or later",
+        ),
+        Some(version) if ((2, 4, 0)..=(2, 6, 1)).contains(&version) && level < FeatureLevel(9) => {
+            Some("it stays with a stopped broker; run `ottla cluster upgrade finalize`")
+        }
+        _ if needs_previous_coordinator(software)
+            && version_numbers(&software.version)? <= (2, 0, 1) =>
+        {
+            Some("a consumer fails when its coordinator moves; use 2.2.3 or later")
+        }
+        _ => None,
+    }
 }
 
 /// The leader epoch of the records and offsets that a client reads.
@@ -124,6 +148,26 @@ pub(crate) fn needs_previous_coordinator(software: &Software) -> bool {
 mod tests {
     use super::FollowedRefusals::{Never, Partitions, WholeRequests};
     use super::*;
+
+    #[test]
+    fn defects_are_known_by_version_and_feature_level() {
+        for (name, version, level, is_known) in [
+            ("confluent-kafka-python", "2.10.0-rdkafka-2.2.0", 13, true),
+            ("librdkafka", "2.3.0", 8, false),
+            ("librdkafka", "2.6.1", 8, true),
+            ("librdkafka", "2.6.1", 9, false),
+            ("platformatic-kafka", "2.0.1", 13, true),
+            ("platformatic-kafka", "2.15.0", 13, false),
+            ("apache-kafka-java", "2.1.0", 13, false),
+        ] {
+            let software = Software { name: name.into(), version: version.into() };
+            assert_eq!(
+                known_defect(&software, FeatureLevel(level)).is_some(),
+                is_known,
+                "{name} {version}"
+            );
+        }
+    }
 
     #[test]
     fn only_a_librdkafka_that_drops_brokers_reads_records_without_an_epoch() {

@@ -7,6 +7,7 @@ use ottla_storage::write::ConnectionId;
 use tokio::time::Instant;
 
 use super::fetch::{FetchPositions, LongPolls, Redirects};
+use super::traffic::TrafficMeter;
 use super::{Caller, Service};
 use crate::limits;
 use crate::routing::producer_window::SharedWindow;
@@ -29,6 +30,7 @@ pub struct ClientChannel {
     pub(super) redirects: Redirects,
     /// Its producer, for the end of its connection.
     pub(crate) producer: ProducerHabits,
+    pub(crate) traffic: TrafficMeter,
 }
 
 /// The facts about a connection's producer that a stopping broker needs (`connection::farewell`).
@@ -85,6 +87,7 @@ impl Service {
             long_polls: LongPolls::new(),
             redirects: Redirects::default(),
             producer: ProducerHabits::default(),
+            traffic: TrafficMeter::new(Arc::clone(&self.traffic), caller),
         }
     }
 }

@@ -31,11 +31,14 @@
 //! | `groups` | members of groups, and committed offsets |
 //! | `transactions` | begins, ends, lists and describes transactions |
 //! | `users`, `tokens` | SCRAM credentials; delegation tokens |
+//! | `overview` | groups, partitions and transactions of the whole cluster, from any broker |
+//! | `traffic`, `canary` | counters by connection and topic; a round trip of the broker's own |
 //! | `change_turns`, `repeated` | rules for requests with many parts |
 
 mod access;
 mod acls;
 mod admission;
+mod canary;
 pub(crate) mod change_turns;
 mod channel;
 mod cluster;
@@ -43,12 +46,14 @@ mod configs;
 mod fetch;
 mod groups;
 mod offsets;
+mod overview;
 mod produce;
 mod quotas;
 pub(crate) mod repeated;
 mod resolver;
 mod tokens;
 mod topics;
+mod traffic;
 mod transactions;
 mod users;
 
@@ -67,6 +72,8 @@ pub use groups::{
     TopicOffsets,
 };
 pub use offsets::{FoundOffset, OffsetTarget};
+pub use ottla_storage::read::{FetchedRecords, IsolationLevel};
+pub use overview::{GroupOverview, MemberOverview};
 pub use produce::{
     AcknowledgedBatch, BatchRejection, PendingProduce, ProduceOutcome, ProduceParams,
 };
@@ -81,6 +88,7 @@ pub use topics::{
     CreatedTopic, DescribedProducer, NewPartitions, NewTopic, TopicChangeOptions, TopicDeletion,
     TopicResults, TopicSizes,
 };
+pub use traffic::{ConnectionTraffic, TrafficCounts};
 pub use transactions::{DescribedTransaction, TransactionFilter, TransactionalProducer};
 pub(crate) use users::CredentialChange;
 
@@ -111,6 +119,7 @@ pub struct Service {
     quotas: Arc<QuotaLedger>,
     /// The number of channels that were opened.
     channels: Arc<AtomicU64>,
+    traffic: Arc<traffic::BrokerTraffic>,
     /// The other nodes; `None` for a broker that reaches none.
     peers: Option<Peers>,
 }
@@ -130,6 +139,7 @@ impl Service {
             security: Arc::new(security),
             quotas,
             channels: Arc::default(),
+            traffic: Arc::default(),
             peers,
         }
     }

@@ -27,6 +27,18 @@ pub(crate) struct QuotaEditor<'a> {
 }
 
 impl Service {
+    /// Every quota: its clients as text, its name and its value.
+    pub async fn list_quotas(
+        &self,
+        caller: &Caller,
+    ) -> Result<Vec<(String, &'static str, f64)>, ServiceError> {
+        let stored = self.stored_quotas(caller).await?;
+        let rows = stored.quotas().flat_map(|(entity, quotas)| {
+            quotas.iter().map(|(kind, value)| (entity_text(entity), kind.name(), value))
+        });
+        Ok(rows.collect())
+    }
+
     /// The tables with every acknowledged change of a quota. Needs DESCRIBE_CONFIGS on the cluster.
     pub(crate) async fn stored_quotas(
         &self,
@@ -77,7 +89,7 @@ impl QuotaEditor<'_> {
         let audited = |alteration: QuotaAlteration| {
             let entry = security
                 .audit(self.caller, "AlterClientQuotas")
-                .resource("CLIENT_QUOTA", alteration.entity_text())
+                .resource("CLIENT_QUOTA", entity_text(&alteration.entity))
                 .with_configs("quotas", alteration.value_texts());
             (entry, alteration.values.len())
         };
@@ -105,16 +117,16 @@ impl QuotaAlteration {
         })
     }
 
-    /// For example `user="alice" client-id=<default>`.
-    fn entity_text(&self) -> String {
-        let parts = entities::parts(&self.entity).map(|(kind, name)| match name {
-            Some(name) => format!("{kind}={name:?}"),
-            None => format!("{kind}=<default>"),
-        });
-        parts.collect::<Vec<_>>().join(" ")
-    }
-
     fn value_texts(&self) -> impl Iterator<Item = (&'static str, Option<String>)> {
         self.values.iter().map(|(kind, value)| (kind.name(), value.map(|value| value.to_string())))
     }
+}
+
+/// For example `user="alice" client-id=<default>`.
+fn entity_text(entity: &QuotaEntity) -> String {
+    let parts = entities::parts(entity).map(|(kind, name)| match name {
+        Some(name) => format!("{kind}={name:?}"),
+        None => format!("{kind}=<default>"),
+    });
+    parts.collect::<Vec<_>>().join(" ")
 }

@@ -19,7 +19,7 @@ pub(crate) struct CredentialChange {
 
 impl Service {
     /// The tables with the users, including every acknowledged change.
-    pub(crate) async fn describe_users(
+    pub async fn describe_users(
         &self,
         caller: &Caller,
     ) -> Result<Arc<SecuritySnapshot>, ServiceError> {

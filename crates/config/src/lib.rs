@@ -57,9 +57,9 @@ pub use notation::address::{is_secure_scheme, parse_address};
 pub use notation::units::{ByteSize, parse_duration, parse_size, show_duration};
 pub use reference::reference_markdown;
 pub use settings::{
-    Admin, Audiences, Cache, Config, Controller, Fetch, Kafka, KafkaAddressing, KafkaSecurity, Log,
-    LogFormat, NameList, Node, Oauth, ObjectStore, Produce, Rpc, RpcTls, SaslMechanisms, Security,
-    SuperUsers, Sweep, Tls, settings,
+    Admin, Audiences, Cache, Config, Console, Controller, Fetch, Kafka, KafkaAddressing,
+    KafkaSecurity, Log, LogFormat, Monitoring, NameList, Node, Oauth, ObjectStore, Produce, Rpc,
+    RpcTls, SaslMechanisms, Security, SuperUsers, Sweep, Tls, settings,
 };
 pub use source::meaning::read_secret;
 pub use text_file::read_text;

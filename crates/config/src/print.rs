@@ -30,6 +30,19 @@ impl LoadedConfig {
     }
 }
 
+impl crate::Config {
+    /// Every setting as a line of TOML, without secrets and without the passwords and queries of URLs.
+    pub fn to_shareable_toml(&self) -> String {
+        let line = |(setting, value): (&crate::SettingInfo, RawValue)| {
+            let text = value.text();
+            let is_url = setting.section == "object_store" || text.contains("://");
+            let text = if is_url { crate::notation::text::redacted(&text) } else { text };
+            format!("{} = {}\n", setting.name(), toml::Value::String(text))
+        };
+        crate::settings().zip(self.shown()).map(line).collect()
+    }
+}
+
 fn put(text: &mut String, arguments: std::fmt::Arguments<'_>) {
     text.write_fmt(arguments).expect("writing into a String cannot fail");
 }

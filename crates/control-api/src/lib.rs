@@ -52,6 +52,7 @@ mod retry;
 pub mod security;
 mod sessions;
 mod storage;
+mod survey;
 mod sweep;
 pub mod topic_configs;
 mod topics;
@@ -84,6 +85,10 @@ pub use query::{Query, QueryResult};
 pub use retry::{BackOff, Retriable, retry};
 pub use sessions::{Absence, AbsentBroker, BrokerInfo, BrokerSessions, Registration, Session};
 pub use storage::{ExtentTotals, KnownObject, TopicStorage};
+pub use survey::{
+    ObjectTotals, SURVEY_PAGE, SurveyedGroup, SurveyedObjects, SurveyedOffset, SurveyedTopic,
+    Surveys,
+};
 pub use sweep::{
     BucketHour, CondemnedObject, CondemnedPage, MISSING_OBJECTS_MAX, ObjectStanding,
     REFERENCE_LIFE_MAX, SweepControl, SweepMark,

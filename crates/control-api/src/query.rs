@@ -18,7 +18,8 @@ use crate::{
     GroupState, GroupSummary, HeldLease, InlinePage, KnownObject, MergeAssignment, MergeCursors,
     MergeOverview, MergePlan, MergeStep, ObjectStanding, OffsetsTopicPage, OffsetsTopicRead,
     OldOffsets, OpenRange, PartitionBounds, PlanMerge, ProducerStatus, PurgeProgress, QuorumStatus,
-    Session, TimestampQuery, TopicStorage, TransactionDescription, TransactionSummary,
+    Session, SurveyedGroup, SurveyedObjects, SurveyedTopic, TimestampQuery, TopicStorage,
+    TransactionDescription, TransactionSummary,
 };
 
 /// Defines [`Query`] with its encoding.
@@ -250,6 +251,15 @@ queries! {
 
     /// The progress of a purge. The leader renews its archive until that starts at this entry or later.
     45 PurgeProgress(archive_start: AppliedIndex) -> PurgeProgress;
+
+    /// [`Surveys::survey_topics`](crate::Surveys::survey_topics).
+    46 SurveyTopics(from: TopicId, max: usize) -> SurveyedTopics;
+
+    /// [`Surveys::survey_groups`](crate::Surveys::survey_groups).
+    47 SurveyGroups(from: GroupId, max: usize) -> SurveyedGroups;
+
+    /// [`Surveys::survey_objects`](crate::Surveys::survey_objects).
+    48 SurveyObjects -> SurveyedObjects;
 }
 
 wire_messages! {
@@ -332,4 +342,10 @@ wire_messages! {
     37 MergeOverview(overview: MergeOverview);
     /// To [`Query::PurgeProgress`].
     38 PurgeProgress(progress: PurgeProgress);
+    /// To [`Query::SurveyTopics`].
+    39 SurveyedTopics(topics: Vec<SurveyedTopic>);
+    /// To [`Query::SurveyGroups`].
+    40 SurveyedGroups(groups: Vec<SurveyedGroup>);
+    /// To [`Query::SurveyObjects`].
+    41 SurveyedObjects(objects: SurveyedObjects);
 }

@@ -16,6 +16,17 @@ pub struct StoppableTask {
 }
 
 impl StoppableTask {
+    /// Starts work that a stop may cancel at any point.
+    pub fn cancelled_at_stop(name: &'static str, work: impl Future + Send + 'static) -> Self {
+        Self::start(name, |stopped| async move {
+            tokio::select! {
+                biased;
+                _ = stopped => {}
+                _ = work => {}
+            }
+        })
+    }
+
     /// Starts a task on the present runtime. `name` is for people: "the merge". The task has to end when
     /// its receiver gets a message, or the error that the sender was dropped.
     pub fn start<T: Future<Output = ()> + Send + 'static>(

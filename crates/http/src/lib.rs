@@ -1,7 +1,7 @@
 //! A node's HTTP interface.
 //!
-//! [`Admin`] is the listener for operators. It serves probes, metrics, the `ClusterReport` and the
-//! cluster's `health`, and accepts actions on brokers and controllers.
+//! [`Admin`] is the listener for operators. It serves probes, metrics, the reports of
+//! `ottla_monitor`, the console with its API, and accepts actions on brokers and controllers.
 //!
 //! # Absent knowledge
 //!
@@ -12,6 +12,6 @@ mod admin;
 pub mod limits;
 
 pub use admin::{
-    Admin, AdminLogin, AdminSecurity, AdminTls, AllowedHosts, COMMAND_HEADER, Phase,
-    TUNNEL_PROTOCOL, realm_of,
+    Admin, AdminLogin, AdminSecurity, AdminTls, AllowedHosts, ApiList, COMMAND_HEADER, ClientList,
+    LogFilterChange, LogFilterOutcome, NodeList, Phase, TUNNEL_PROTOCOL, openapi, realm_of,
 };

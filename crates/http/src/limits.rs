@@ -33,3 +33,27 @@ const _: () = assert!(
         < ADMIN_CONNECTION_TIME_MAX.as_secs()
         && ROLL_CALL_TIME_MAX.as_secs() <= NODE_REPORT_TIME_MAX.as_secs()
 );
+
+/// The time for an operation of the API, so that its error still fits into the connection's life.
+pub const OPERATION_TIME_MAX: Duration = Duration::from_secs(9);
+
+/// Concurrent operations that list topics, groups or clients, or read records. Findings need no turn.
+pub const OPERATION_TURNS: usize = 4;
+
+/// Concurrent requests to the OpenID provider, which strangers can cause.
+pub const LOGIN_TURNS: usize = 4;
+
+/// The body of a request: the offsets of more than ten thousand partitions.
+pub const BODY_BYTES_MAX: usize = 4 << 20;
+
+/// The body of a request without a credential.
+pub const OPEN_BODY_BYTES_MAX: usize = 16 << 10;
+
+/// The life of a session of the console: a shift.
+pub const SESSION_TIME_MAX: Duration = Duration::from_secs(8 * 3_600);
+
+/// The sessions of one user. A further login ends the oldest.
+pub const USER_SESSIONS_MAX: usize = 32;
+
+/// The sessions of one node.
+pub const SESSIONS_MAX: usize = 10_000;

@@ -47,7 +47,7 @@ pub use security::{
     AclBinding, AclOperation, AclPermission, AclResource, ClientAuth, PatternType, Principal,
     ResourceType, SaslMechanism, ScramMechanism, SecurityProtocol,
 };
-pub use terminal::{acts_on_terminal, printable, quoted};
+pub use terminal::{acts_on_terminal, human_bytes, printable, quoted};
 pub use text::{NotText, decode_text};
 pub use time::{TimestampMs, TimestampType};
 pub use transaction::{AbortedRange, ProducerIdAndEpoch, TransactionState, TransactionalId};

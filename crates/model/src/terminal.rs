@@ -1,4 +1,4 @@
-//! Users' text in terminals and in commands.
+//! Text for terminals and commands: sizes, and names that users have chosen.
 
 /// A text of another process, with escapes for the characters that a terminal would act on.
 pub fn printable(text: &str) -> String {
@@ -29,4 +29,18 @@ pub fn quoted(value: &str) -> String {
         return format!("$'{}'", value.as_bytes().escape_ascii());
     }
     format!("'{}'", value.replace('\'', r"'\''"))
+}
+
+/// A size for people: `1.5 GiB`.
+pub fn human_bytes(bytes: u64) -> String {
+    const UNITS: [&str; 6] = ["KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];
+    let mut size = bytes as f64;
+    let mut unit = "B";
+    for larger in UNITS {
+        if size < 1024.0 {
+            break;
+        }
+        (size, unit) = (size / 1024.0, larger);
+    }
+    if unit == "B" { format!("{bytes} B") } else { format!("{size:.1} {unit}") }
 }

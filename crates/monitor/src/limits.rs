@@ -13,3 +13,48 @@ pub const ROLL_CALL_TIME_MAX: Duration = Duration::from_secs(2);
 
 /// Entries that a voter may lack while it keeps up: those in flight under load.
 pub const MISSING_ENTRIES_MAX: u64 = 10_000;
+
+/// The time for the leader's list of nodes, before a relayed request goes to the known ones.
+pub const NODE_LIST_TIME_MAX: Duration = Duration::from_secs(2);
+
+/// The pause between two looks of a controller at whether it leads.
+pub const LEADERSHIP_POLL: Duration = Duration::from_millis(500);
+
+/// The time for one observation. A leader that is cut off reports its last one for no longer.
+pub const OBSERVATION_TIME_MAX: Duration = Duration::from_secs(15);
+
+/// The wait of a request for a new leader's first observation.
+pub const FIRST_OBSERVATION_WAIT: Duration = Duration::from_secs(2);
+
+/// The committed offsets that an observation holds: about 100 MB.
+pub const OBSERVED_OFFSETS_MAX: usize = 1_000_000;
+
+/// The points of a plot: an hour at the default interval.
+pub const HISTORY_POINTS_MAX: usize = 360;
+
+/// The groups with such a plot: 12 MB.
+pub const PLOTTED_GROUPS_MAX: usize = 1_000;
+
+/// The bytes that end a page of topics or groups between nodes.
+pub const PAGE_BYTES: usize = 1 << 20;
+
+/// The clients that one broker lists, the busiest first.
+pub const LISTED_CLIENTS_MAX: usize = 5_000;
+
+/// The clients that one broker names for findings.
+pub const NOTABLE_CLIENTS_MAX: usize = 100;
+
+/// The observer's findings with one id, the worst first.
+pub const FINDINGS_PER_ID_MAX: usize = 20;
+
+/// The lines of evidence in one finding.
+pub const EVIDENCE_MAX: usize = 5;
+
+/// The time for one push of metrics. Nothing is queued: the next push has newer values.
+pub const PUSH_TIME_MAX: Duration = Duration::from_secs(10);
+
+/// The series of one OTLP request. Collectors accept 4 MiB.
+pub const OTLP_SERIES_MAX: usize = 5_000;
+
+/// A StatsD datagram that an Ethernet frame holds.
+pub const DATAGRAM_BYTES_MAX: usize = 1_432;

@@ -81,7 +81,7 @@ fn limit_above_machine(config: &Config, machine: Option<MachineMemory>) -> Optio
 fn check_listeners(options: &NodeOptions) -> Result<(), OptionsError> {
     let mut listeners = vec![("the RPC listener (rpc.listen)".to_owned(), options.cluster.listen)];
     let admin = "the admin listener (admin.listen)".to_owned();
-    listeners.extend(options.admin_listen.map(|listen| (admin, listen)));
+    listeners.extend(options.operator.admin_listen.map(|listen| (admin, listen)));
     let monitoring = "the monitoring listener (admin.monitoring_listen)".to_owned();
     listeners.extend(options.security.monitoring_listen().map(|listen| (monitoring, listen)));
     let is_broker = options.cluster.roles.has(Role::Broker);

@@ -25,7 +25,7 @@ use crate::controller::{
 };
 use crate::environment::{NodeEnvironment, Wrapper};
 use crate::find_cluster::find_cluster;
-use crate::health::start_health;
+use crate::health::{OwnHealth, start_health, start_reporting};
 use crate::job_leases::start_job_leases;
 use crate::lone_rpc::{StartRpc, start_rpc_anywhere};
 use crate::node_end::NodeEnd;
@@ -50,6 +50,8 @@ pub struct Node {
     health: Option<StoppableTask>,
     broker: Option<Broker>,
     declaration: Option<StoppableTask>,
+    /// `None` without a canary and without a receiver of metrics.
+    reporting: Option<StoppableTask>,
     /// `None` with a broker: its session holds the leases of this node's jobs.
     job_session: Option<JobSession>,
     /// `None` without a broker.
@@ -108,6 +110,7 @@ impl Node {
             health: None,
             broker: None,
             declaration: None,
+            reporting: None,
             job_session: None,
             job_leases: None,
             sweep: None,
@@ -143,10 +146,11 @@ impl Node {
             let store = context.open_store(wrap_store).await?;
             return self.start_others(context, None, store, wrap_control).await;
         };
-        let started = Box::pin(start_controller(context, disk, &self.rpc, wrap_store)).await?;
+        let started =
+            Box::pin(start_controller(context, Arc::clone(&disk), &self.rpc, wrap_store)).await?;
         let StartedController { controller, store, stale_copy } = started;
         let others =
-            self.start_others(context, Some((&controller, stale_copy)), store, wrap_control);
+            self.start_others(context, Some((&controller, stale_copy, disk)), store, wrap_control);
         let started = tokio::select! {
             biased;
             reason = controller.failed() => Err(NodeStartError::Ended(NodeEnd::Controller(reason))),
@@ -160,29 +164,32 @@ impl Node {
     async fn start_others(
         &mut self,
         context: &StartContext<'_>,
-        mut controller: Option<(&Controller, StaleCopyCheck)>,
+        mut controller: Option<(&Controller, StaleCopyCheck, Arc<dyn Disk>)>,
         store: Arc<dyn Store>,
         wrap_control: Wrapper<dyn ControlPlane>,
     ) -> Result<(), NodeStartError> {
-        let local = controller.as_ref().map(|(controller, _)| controller.api());
+        let local = controller.as_ref().map(|(controller, ..)| controller.api());
         let control = self.rpc.control_plane(local, &context.random);
-        if let Some((controller, stale_copy)) = &mut controller {
+        if let Some((controller, stale_copy, _)) = &mut controller {
             stale_copy.accept_loss(controller, &*control, &*store, &context.random).await?;
             controller.own_bucket(bucket_options(context, &store));
             // It may lead already. The others must not wait for this node's object store then.
             self.rpc.services.offer_control(Arc::new(ControlPlaneService(controller.api())));
         }
         let (url, cluster) = (&context.options.store_url, self.cluster_id());
-        let local = controller.as_ref().map(|(controller, _)| *controller);
+        let local = controller.as_ref().map(|(controller, ..)| *controller);
         bucket::claim((&*store, url), (&*control, local), cluster, &context.random).await?;
-        let warnings = self.security.warnings.clone();
-        let (health, own) =
-            start_health(context, &self.rpc, store.clone(), control.clone(), warnings);
-        self.health = Some(health);
+        let own = OwnHealth::new(context, &self.rpc, store.clone(), self.security.warnings.clone());
+        let parts =
+            controller.as_ref().map(|(controller, _, disk)| (controller.api(), Arc::clone(disk)));
+        self.health = Some(start_health(context, &self.rpc, own.clone(), control.clone(), parts));
         if let Some(admin) = &self.admin {
-            admin.set_reporter(self.rpc.reporter(Arc::clone(&control), own));
+            admin.set_reporter(
+                self.rpc.reporter(Arc::clone(&control), own.clone()),
+                own.observer.clone(),
+            );
         }
-        if let Some((controller, stale_copy)) = controller {
+        if let Some((controller, stale_copy, _)) = controller {
             stale_copy.write_height(controller, &*store, &context.random).await?;
             if let Some(archive) = archive_options(context, &store) {
                 controller.archive_to(archive);
@@ -192,6 +199,11 @@ impl Node {
         let control = wrap_control(control);
         self.security.follow(Arc::clone(&control), context.random.clone());
         self.start_broker(context, &store, Arc::clone(&control)).await?;
+        if let Some(broker) = &self.broker {
+            own.set_service(broker.weak_service());
+            self.admin.iter().for_each(|admin| admin.set_service(broker.weak_service()));
+        }
+        self.reporting = start_reporting(context, &self.rpc, &own);
         self.start_jobs(context, store, control).await
     }
 
@@ -337,6 +349,7 @@ impl Node {
             task = if_some(self.health.as_ref().map(StoppableTask::failed)) => NodeEnd::Task(task),
             task = if_some(self.declaration.as_ref().map(StoppableTask::failed)) => NodeEnd::Task(task),
             task = if_some(self.job_leases.as_ref().map(StoppableTask::failed)) => NodeEnd::Task(task),
+            task = if_some(self.reporting.as_ref().map(StoppableTask::failed)) => NodeEnd::Task(task),
             task = self.security.failed() => NodeEnd::Task(task),
             task = self.rpc.failed() => NodeEnd::Task(task),
             task = if_some(self.admin.as_ref().map(Admin::failed)) => NodeEnd::Task(task),
@@ -353,8 +366,8 @@ impl Node {
 
     async fn stop_parts(self) {
         self.set_phase(Phase::Draining);
-        if let Some(declaration) = self.declaration {
-            declaration.stop().await;
+        for task in [self.reporting, self.declaration].into_iter().flatten() {
+            task.stop().await;
         }
         if let Some(broker) = self.broker {
             broker.drain().await;
@@ -405,7 +418,7 @@ fn open_listeners(
     let failed = |address| move |source| NodeStartError::AdminListen { address, source };
     let listen = |address| Ok((address, net::listen(address).map_err(failed(address))?));
     // No task has the socket yet: after a failure its port is free at once for the next attempt.
-    let socket: Result<_, NodeStartError> = options.admin_listen.map(listen).transpose();
+    let socket: Result<_, NodeStartError> = options.operator.admin_listen.map(listen).transpose();
     let socket = socket?;
     let monitor = |address| {
         net::listen(address).map_err(|source| NodeStartError::MonitoringListen { address, source })

@@ -1,6 +1,5 @@
 //! The conversion of settings into the options of each part.
 
-use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -20,6 +19,7 @@ use ottla_storage::write::WriteOptions;
 
 use crate::cluster_options::ClusterOptions;
 use crate::listener_options::listeners;
+use crate::operator_options::OperatorOptions;
 use crate::options_error::{OptionsError, require};
 use crate::security::SecurityOptions;
 
@@ -33,8 +33,8 @@ pub struct NodeOptions {
     pub cluster: ClusterOptions,
     /// The absolute path of the node's files.
     pub data_dir: PathBuf,
-    /// The address of the admin listener. `None`: the node serves no HTTP.
-    pub admin_listen: Option<SocketAddr>,
+    /// The admin listener and monitoring.
+    pub operator: OperatorOptions,
     /// The URL of the object store.
     pub store_url: String,
     /// The options of the object store.
@@ -116,7 +116,7 @@ impl NodeOptions {
             broker,
             cluster,
             data_dir,
-            admin_listen: Some(config.admin.listen),
+            operator: OperatorOptions::new(config)?,
             store_url,
             store,
             write: WriteSettings(config.produce.clone()),

@@ -39,7 +39,7 @@ async fn a_node_runs_without_admin_and_kafka_sockets() {
     let address = taken.local_addr().unwrap().to_string();
     let mut options = options(address.clone(), address);
     assert!(matches!(start(&options).await, Err(NodeStartError::AdminListen { .. })));
-    options.admin_listen = None;
+    options.operator.admin_listen = None;
     assert!(matches!(start(&options).await, Err(NodeStartError::KafkaListen(_))));
     options.broker.listeners.clear();
     let node = start(&options).await.unwrap();

@@ -8,6 +8,8 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use ottla_env::Clock;
+pub use ottla_monitor::prices::{GIB, MONTH_DAYS, is_request};
+use ottla_monitor::prices::{MONTH_SECONDS, PRICES, zone_crossings};
 use serde::Serialize;
 
 use crate::access::ControlAccess;
@@ -15,26 +17,9 @@ use crate::error::OperationError;
 
 /// The currency of all prices.
 pub const CURRENCY: &str = "USD";
-/// The days of a month.
-pub const MONTH_DAYS: u32 = 30;
-const MONTH_SECONDS: f64 = MONTH_DAYS as f64 * 86_400.0;
-/// The bytes of a GiB, the unit of all prices but those of requests.
-pub const GIB: f64 = (1u64 << 30) as f64;
 /// The cause of the traffic of the inline route.
 const INLINE: &str = "inline records";
 const THOUSAND: f64 = 1_000.0;
-
-/// The prices of S3 Standard and of traffic between zones in us-east-1, in US dollars. Transfer between a bucket and
-/// machines of its region is free, whatever their zone.
-const PRICES: [(&str, f64); 7] = [
-    ("put", 0.005),
-    ("list", 0.005),
-    ("get", 0.0004),
-    ("storage", 0.023),
-    ("upload", 0.0),
-    ("download", 0.0),
-    ("cross-zone", 0.02),
-];
 
 /// A price that replaces a default. It is parsed from `NAME=PRICE`.
 #[derive(Clone, Debug, PartialEq)]
@@ -135,18 +120,6 @@ pub async fn estimate(
     }
     lines.sort_by(|one, other| other.cost.total_cmp(&one.cost));
     Ok(lines)
-}
-
-/// How often an inline byte changes its zone, with one controller in each: on its ways to the leader, to every follower,
-/// to a consumer's broker and to the compactor. The first and the last two stay in the leader's zone now and then.
-fn zone_crossings(controllers: usize) -> f64 {
-    let followers = controllers.saturating_sub(1) as f64;
-    followers + 3.0 * followers / (followers + 1.0)
-}
-
-/// Whether an item counts requests. All others count GiB.
-pub fn is_request(item: &str) -> bool {
-    matches!(item, "put" | "list" | "get")
 }
 
 /// The requests of all nodes, their traffic with the store and that between zones.

@@ -49,6 +49,11 @@ pub struct Failure {
 }
 
 impl Failure {
+    /// The end of a command that has done all but these parts.
+    pub fn if_partial(errors: &[String]) -> Result<(), Self> {
+        if errors.is_empty() { Ok(()) } else { Err(Self::of_lines(errors).with_code(PARTLY_DONE)) }
+    }
+
     /// A failure with exit code 1.
     pub fn new(reason: impl fmt::Display) -> Self {
         Self { text: reason.to_string(), code: FAILED, is_wrong_port: false }

@@ -9,7 +9,7 @@ use std::thread;
 use anyhow::Context as _;
 use clap::ValueEnum;
 use ottla_model::acts_on_terminal;
-pub use ottla_model::{printable, quoted};
+pub use ottla_model::{human_bytes, printable, quoted};
 use ottla_telemetry::logs;
 use serde::Serialize;
 
@@ -51,20 +51,6 @@ pub fn print_in_background(text: String) {
     if let Err(error) = printing {
         tracing::warn!(%error, "cannot print the banner");
     }
-}
-
-/// A size for people: `1.5 GiB`.
-pub fn human_bytes(bytes: u64) -> String {
-    const UNITS: [&str; 6] = ["KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];
-    let mut size = bytes as f64;
-    let mut unit = "B";
-    for larger in UNITS {
-        if size < 1024.0 {
-            break;
-        }
-        (size, unit) = (size / 1024.0, larger);
-    }
-    if unit == "B" { format!("{bytes} B") } else { format!("{size:.1} {unit}") }
 }
 
 /// Lets the operator type a name before something is lost for ever.

@@ -147,6 +147,7 @@ impl AcceptedConnection {
             Method::TransferLeader => self.services.raft()?.transfer_leader(&peer, request).await,
             Method::Quorum => self.services.raft()?.quorum(&peer, request).await,
             Method::Report => self.services.health()?.report(request).await,
+            Method::Inspect => self.services.health()?.inspect(request).await,
             Method::Forward => self.services.groups()?.forward(request).await,
             Method::Query => self.services.control()?.query(&peer, request).await,
             Method::Witness => self.services.witness()?.witness(&peer, request).await,

@@ -92,6 +92,8 @@ methods! {
         Witness = Blocks "witness",
         /// A node's report about its own health.
         Report = Health "report",
+        /// An operator's request to one node, or to the leader's observer.
+        Inspect = Health "inspect",
         /// A client's request about a group, for the broker that coordinates it.
         Forward = Groups "forward",
     }

@@ -83,6 +83,9 @@ pub trait WitnessService: Send + Sync + 'static {
 pub trait HealthService: Send + Sync + 'static {
     /// Replies with this node's report about itself.
     async fn report(&self, request: Bytes) -> Result<Bytes, RpcError>;
+
+    /// Answers an operator's request that another node relays.
+    async fn inspect(&self, request: Bytes) -> Result<Bytes, RpcError>;
 }
 
 /// The group coordinator of this node, for the clients of other brokers.

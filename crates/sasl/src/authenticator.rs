@@ -113,7 +113,7 @@ impl fmt::Debug for BootstrapUser {
 /// Neither a stored credential nor a bearer token logs in under the bootstrap user's name. Others can make those.
 pub struct Authenticator {
     bootstrap: Mutex<Option<BootstrapUser>>,
-    issuer: Option<TokenIssuer>,
+    pub(crate) issuer: Option<TokenIssuer>,
     session_max: Option<Duration>,
     token_secret: Option<TokenSecret>,
     tokens: TokenLifetimes,
@@ -271,6 +271,14 @@ impl Authenticator {
     pub(crate) async fn verify_bearer(
         &self,
         token: &str,
+        client: IpAddr,
+    ) -> Result<Login, LoginError> {
+        self.verify_jwt((token, None), client).await
+    }
+
+    pub(crate) async fn verify_jwt(
+        &self,
+        token: (&str, Option<&OauthOptions>),
         client: IpAddr,
     ) -> Result<Login, LoginError> {
         let no_issuer = || LoginError::refused("a bearer token, but oauth.jwks_url is not set");

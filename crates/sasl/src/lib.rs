@@ -39,7 +39,9 @@ pub use authenticator::{Authenticator, AuthenticatorOptions, BootstrapUser, Toke
 pub use client::{ClientCredentials, ClientExchange, ExchangeError};
 pub use exchange::{ServerExchange, ServerStep};
 pub use login::{Login, LoginError, LoginSource};
-pub use oauth::{BearerMessage, Jwt, OauthOptions, OauthSetupError, SigningKeys};
+pub use oauth::{
+    AuthorizationCode, BearerMessage, Jwt, OauthOptions, OauthSetupError, OidcClient, SigningKeys,
+};
 pub use plain::PlainMessage;
 pub use scram::{
     ScramClientFinal, ScramClientFirst, ScramKeys, ScramServerFirst, new_salt, salted_password,

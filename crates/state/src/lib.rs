@@ -65,6 +65,7 @@ pub mod retention;
 pub mod semantics;
 pub mod size;
 mod storage;
+mod survey;
 mod sweep;
 pub mod tables;
 #[cfg(test)]

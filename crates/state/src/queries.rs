@@ -62,6 +62,8 @@ pub fn is_scan(query: &Query) -> bool {
             | Query::TrimsBehindLost(_)
             | Query::TopicStorage { .. }
             | Query::Transactions { .. }
+            | Query::SurveyTopics(..)
+            | Query::SurveyGroups(..)
     )
 }
 
@@ -125,6 +127,13 @@ impl State {
             Query::TopicStorage { after, extents_max } => {
                 QueryResult::TopicStorage(self.topic_storage(*after, *extents_max))
             }
+            Query::SurveyTopics(from, max) => {
+                QueryResult::SurveyedTopics(self.survey_topics(*from, *max))
+            }
+            Query::SurveyGroups(from, max) => {
+                QueryResult::SurveyedGroups(self.survey_groups(from, *max))
+            }
+            Query::SurveyObjects => QueryResult::SurveyedObjects(self.survey_objects()),
             Query::Lease(job) => QueryResult::Lease(self.lease(*job)),
             Query::EntityConfigs => QueryResult::EntityConfigs(self.entity_configs()),
             Query::TopicSizes(topics) => QueryResult::TopicSizes(self.topic_sizes(topics)),

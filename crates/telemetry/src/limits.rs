@@ -46,3 +46,12 @@ pub const CLIENT_VALUES_CLIENTS_MAX: usize = 2_000;
 
 /// The time that an ending process waits for the reader of its last lines.
 pub const FLUSH_MAX: Duration = Duration::from_secs(1);
+
+/// The latest log lines that a process keeps for debug bundles: some thousands.
+pub const RECENT_LINES_BYTES_MAX: usize = 512 << 10;
+
+/// The length of a log filter that is set at run time.
+pub const FILTER_BYTES_MAX: usize = 1_000;
+
+/// The life of such a filter. A forgotten `trace` fills disks.
+pub const FILTER_TIME_MAX: Duration = Duration::from_secs(86_400);

@@ -22,7 +22,7 @@ impl Program {
     }
 
     /// The installed program, or one with an unknown commit and no allocator values.
-    pub(crate) fn current() -> Self {
+    pub fn current() -> Self {
         INSTALLED.get().copied().unwrap_or(Self { commit: "unknown", allocator_bytes: Vec::new })
     }
 }

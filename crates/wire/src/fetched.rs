@@ -6,8 +6,8 @@
 use std::collections::BTreeSet;
 use std::io::{self, Read};
 
-use bytes::Bytes;
-use kafka_protocol::records::Record;
+use bytes::{Bytes, BytesMut};
+use kafka_protocol::records::{Compression, Record, RecordBatchEncoder, RecordEncodeOptions};
 use ottla_model::TimestampType;
 
 use crate::batch::{self, BATCH_HEADER_BYTES, BatchHeader};
@@ -61,12 +61,22 @@ impl PlainBatch {
 
     /// Its records. `None` stands for a malformed one, and is the last item.
     pub fn records(&self) -> impl Iterator<Item = Option<FetchedRecord<'_>>> {
+        self.records_within(usize::MAX)
+    }
+
+    /// The same, with the first headers of each. In memory, a header can take 16 times its length.
+    pub fn records_within(
+        &self,
+        headers_max: usize,
+    ) -> impl Iterator<Item = Option<FetchedRecord<'_>>> {
         let mut rest = &self.body[..];
         std::iter::from_fn(move || {
             if rest.is_empty() {
                 return None;
             }
-            let record = nullable(&mut rest).flatten().and_then(|one| record(one, &self.header));
+            let record = nullable(&mut rest)
+                .flatten()
+                .and_then(|one| record(one, &self.header, headers_max));
             if record.is_none() {
                 rest = &[];
             }
@@ -125,7 +135,11 @@ pub fn end_of(header: &BatchHeader) -> i64 {
     header.base_offset.saturating_add(i64::from(header.last_offset_delta) + 1)
 }
 
-fn record<'a>(bytes: &'a [u8], header: &BatchHeader) -> Option<FetchedRecord<'a>> {
+fn record<'a>(
+    bytes: &'a [u8],
+    header: &BatchHeader,
+    headers_max: usize,
+) -> Option<FetchedRecord<'a>> {
     let (_attributes, mut rest) = bytes.split_first()?;
     let created = header.base_timestamp.wrapping_add(varint(&mut rest)?);
     let timestamp = match header.timestamp_type() {
@@ -136,7 +150,8 @@ fn record<'a>(bytes: &'a [u8], header: &BatchHeader) -> Option<FetchedRecord<'a>
     let (key, value) = (nullable(&mut rest)?, nullable(&mut rest)?);
     let mut headers = Vec::new();
     for _ in 0..varint(&mut rest)? {
-        headers.push((nullable(&mut rest)??, nullable(&mut rest)?));
+        let pair = (nullable(&mut rest)??, nullable(&mut rest)?);
+        headers.extend((headers.len() < headers_max).then_some(pair));
     }
     rest.is_empty().then_some(FetchedRecord { offset, timestamp, key, value, headers })
 }
@@ -160,6 +175,14 @@ fn varint(rest: &mut &[u8]) -> Option<i64> {
         }
     }
     None
+}
+
+/// An uncompressed batch of one short record without a key.
+pub fn batch_of_value(value: Bytes, timestamp: i64) -> Bytes {
+    let (mut batch, record) = (BytesMut::new(), plain_record(None, value, timestamp));
+    let options = RecordEncodeOptions { version: 2, compression: Compression::None };
+    RecordBatchEncoder::encode(&mut batch, &[record], &options).expect("the record is short");
+    batch.freeze()
 }
 
 #[cfg(test)]

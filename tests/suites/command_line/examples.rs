@@ -87,7 +87,10 @@ impl Example {
     /// Some lines are repeated: a slow controller refuses a change of members, a slow disk is unhealthy, and the first
     /// archive follows a start by a moment.
     async fn run(&self, machine: &Machine) -> Result<()> {
-        match ["$RAFT_ID", "cluster health", "backup"].iter().any(|word| self.line.contains(word)) {
+        match ["$RAFT_ID", "cluster health", "doctor", "backup"]
+            .iter()
+            .any(|word| self.line.contains(word))
+        {
             true => machine.until_success(&self.line).await,
             false => machine.run(&self.line).await.map(drop),
         }

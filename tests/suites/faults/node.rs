@@ -45,7 +45,7 @@ const SETTINGS: [(&str, &str); 5] = [
 
 /// A node with faults between its parts.
 pub struct FaultyNode {
-    options: NodeOptions,
+    options: Box<NodeOptions>,
     bootstrap: String,
     random: Random,
     store: Arc<FaultStore>,
@@ -113,7 +113,7 @@ impl FaultyNode {
             FaultStore::new(inner, random.clone())
         };
         let mut node = Self {
-            options: NodeOptions::new(&sources.load()?.config)?,
+            options: Box::new(NodeOptions::new(&sources.load()?.config)?),
             bootstrap: listen,
             random,
             store,

@@ -144,6 +144,7 @@ pub struct PendingFetch {
     pause: Duration,
     /// Its bytes in the budget `fetch_plans`; `None` when that had no room.
     plan_memory: Option<Reservation>,
+    traffic: super::traffic::TrafficMeter,
 }
 
 impl Service {
@@ -210,6 +211,7 @@ impl Service {
             preferred,
             pause,
             plan_memory,
+            traffic: channel.traffic.clone(),
         }
     }
 
@@ -287,6 +289,8 @@ impl PendingFetch {
         };
         self.rights.check(&mut self.topics);
         self.positions.advance(&requested, &fetched);
+        let lengths = fetched.iter().map(|partition| partition.records.length);
+        self.traffic.note_fetched(requested.iter().map(|read| read.partition.topic).zip(lengths));
         if self.preferred.is_some() {
             self.positions.clear();
         }

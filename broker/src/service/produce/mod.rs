@@ -154,6 +154,7 @@ impl Service {
             PartitionsOf::new(topic.topic, partitions)
         });
         let topics = topics.collect();
+        channel.traffic.note_produced(&batches);
         detach_small_part(&mut batches, params.buffer_bytes);
         if self.context.stop.has_reached(StopPhase::Farewell) {
             batches.iter_mut().for_each(|batch| batch.linger = Some(Duration::ZERO));

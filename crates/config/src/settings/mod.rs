@@ -2,6 +2,7 @@
 //! `cargo run -p ottla -- docs --write`.
 
 mod kafka;
+mod monitoring;
 mod ports;
 mod security;
 mod tls;
@@ -12,6 +13,7 @@ use std::time::Duration;
 use ottla_model::GroupMigration;
 
 pub use self::kafka::{Kafka, KafkaAddressing, KafkaSecurity};
+pub use self::monitoring::{Console, Monitoring};
 pub use self::ports::{Admin, NameList, Rpc, RpcTls};
 pub use self::security::{Audiences, Oauth, SaslMechanisms, Security, SuperUsers};
 pub use self::tls::Tls;
@@ -318,6 +320,8 @@ config! {
     rpc: Rpc,
     controller: Controller,
     admin: Admin,
+    console: Console,
+    monitoring: Monitoring,
     object_store: ObjectStore,
     produce: Produce,
     fetch: Fetch,
@@ -325,6 +329,23 @@ config! {
     merge: Merge,
     sweep: Sweep,
     log: Log,
+}
+
+impl Config {
+    /// The value of every setting that is a secret.
+    pub fn secrets(&self) -> [&Option<Secret>; 6] {
+        let Self { object_store, security, monitoring, console, .. } = self;
+        let all = [
+            &object_store.access_key_id,
+            &object_store.secret_access_key,
+            &security.bootstrap_password,
+            &security.token_secret,
+            &monitoring.otlp_headers,
+            &console.oidc_client_secret,
+        ];
+        assert_eq!(all.len(), settings().filter(|setting| setting.secret).count());
+        all
+    }
 }
 
 pub(crate) fn section_names() -> impl Iterator<Item = &'static str> {

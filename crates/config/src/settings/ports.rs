@@ -45,14 +45,15 @@ section! {
 }
 
 section! {
-    /// The HTTP listener for operators: `/livez`, `/readyz`, `/metrics`.
+    /// The HTTP listener for operators: `/livez`, `/readyz`, `/metrics`, the console and its API.
     pub struct Admin in "admin" {
         /// Address of the HTTP listener for operators and monitoring; with `tls.certificate_file`
         /// it also speaks HTTPS. It accepts admin actions, such as draining a broker or removing a
         /// controller: without security, keep it off shared networks.
         listen: SocketAddr = "127.0.0.1:9094", flag "admin-listen";
         /// Address of a second listener with only `/livez`, `/readyz` and `/metrics`. It changes
-        /// nothing, and shows no name of a topic, group or client. Not set: no such listener.
+        /// nothing, and shows no name of a topic, group or client (but see
+        /// `monitoring.expose_names`). Not set: no such listener.
         monitoring_listen: Option<SocketAddr> = "";
         /// Require a password, token or client certificate for all requests but probes and metrics.
         /// Not set: true with a certificate, a SASL listener, a bootstrap user or authorization.

@@ -28,6 +28,12 @@ impl Disk for LocalDisk {
         let tree = DirectoryTree { turns: self.turns.clone(), lock: OnceLock::new() };
         LocalDirectory::open(path.to_owned(), Arc::new(tree))
     }
+
+    fn space(&self, path: &Path) -> Option<super::DiskSpace> {
+        let system = rustix::fs::statvfs(path).ok().filter(|system| system.f_blocks > 0)?;
+        let bytes = |blocks: u64| blocks.saturating_mul(system.f_frsize);
+        Some(super::DiskSpace { available: bytes(system.f_bavail), size: bytes(system.f_blocks) })
+    }
 }
 
 /// Shared by a directory and everything that was opened through it.

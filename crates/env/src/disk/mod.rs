@@ -27,6 +27,20 @@ pub trait Disk: Debug + Send + Sync + 'static {
     /// Opens a directory, which is made when it is missing. Its name is durable when this returns,
     /// also when an earlier process made it and was killed.
     fn open_directory(&self, path: &Path) -> io::Result<Arc<dyn Directory>>;
+
+    /// The space of a directory's file system; `None` if it is unknown.
+    fn space(&self, _path: &Path) -> Option<DiskSpace> {
+        None
+    }
+}
+
+/// The space of a file system.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct DiskSpace {
+    /// The bytes that a process without privileges can still write.
+    pub available: u64,
+    /// All bytes.
+    pub size: u64,
 }
 
 /// An open directory.

@@ -4,6 +4,7 @@
 //! network when the thread plays a simulated machine ([`crate::simulation`]). Which one it is is a
 //! branch beside each system call, no virtual call. A layer, such as TLS, turns either into another [`Socket`].
 
+mod datagrams;
 mod layer;
 mod simulated;
 mod socket;
@@ -13,6 +14,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 
+pub use datagrams::DatagramSender;
 pub use layer::LayerReader;
 pub use simulated::{ConnectFuture, SimulatedListener, SimulatedReader, SimulatedWriter};
 pub use socket::{Socket, SocketReader, SocketWriter};

@@ -12,7 +12,7 @@ use ottla_env::delay;
 use ottla_model::{AclOperation, AclResource, Principal, ResourceType};
 use ottla_rpc::is_same_holder;
 use ottla_sasl::limits::FAILURE_DELAY;
-use ottla_sasl::{Authenticator, LoginError};
+use ottla_sasl::{Authenticator, Login, LoginError};
 use ottla_telemetry::Metrics;
 use ottla_tls::{
     AcceptOptions, Acceptor, Certificates, ClientAuth, PeerCertificate, PeerUsage, PrincipalRules,
@@ -20,6 +20,7 @@ use ottla_tls::{
 
 use super::connections::{AdminClient, PortPurpose};
 use super::hosts::{AllowedHosts, is_cross_site};
+use super::sessions::{ConsoleSessions, token_of};
 use super::{COMMAND_HEADER, HttpRefusal, LOG_TARGET};
 
 /// The protections of the admin listener. The default checks only hosts and origins.
@@ -31,8 +32,12 @@ pub struct AdminSecurity {
     pub login: Option<AdminLogin>,
     /// The names of this node.
     pub hosts: AllowedHosts,
-    /// Whether changes and denials go to the audit log.
+    /// Whether the node has any security. Changes and denials then go to the audit log.
     pub is_audited: bool,
+    /// Whether the monitoring port has the metrics of topics and groups.
+    pub exposes_names: bool,
+    /// Whether the console, and the operations on records and offsets, are served.
+    pub has_console: bool,
 }
 
 /// HTTPS, and client certificates as credentials.
@@ -57,6 +62,8 @@ pub struct AdminLogin {
     pub authorizer: Option<Arc<Authorizer>>,
     /// The super users, also without an authorizer.
     pub super_users: BTreeSet<Principal>,
+    /// The console's client at the issuer of tokens.
+    pub oidc: Option<Arc<ottla_sasl::OidcClient>>,
 }
 
 /// The right that a route needs. A change has the name of its action in the audit log.
@@ -87,15 +94,24 @@ impl<'a> AdminRequest<'a> {
 }
 
 /// An authenticated client.
-struct AdminUser {
-    principal: Principal,
+pub(super) struct AdminUser {
+    pub principal: Principal,
+    /// The login, if this request has brought a password or an issuer's token.
+    pub login: Option<Login>,
     /// It has this node's key, which opens the node port anyway.
     is_node: bool,
 }
 
+impl From<Principal> for AdminUser {
+    fn from(principal: Principal) -> Self {
+        Self { principal, login: None, is_node: false }
+    }
+}
+
 /// See the module.
 pub(super) struct AdminGate {
-    security: AdminSecurity,
+    pub security: AdminSecurity,
+    pub sessions: ConsoleSessions,
     /// Admits only super users, and logs the denials that no ACL decides.
     without_acls: Authorizer,
 }
@@ -105,7 +121,11 @@ impl AdminGate {
         let super_users = security.login.iter().flat_map(|login| login.super_users.clone());
         let options =
             AuthorizerOptions { super_users: super_users.collect(), ..Default::default() };
-        Self { without_acls: Authorizer::fixed(options, [], metrics), security }
+        Self {
+            without_acls: Authorizer::fixed(options, [], metrics),
+            security,
+            sessions: ConsoleSessions::default(),
+        }
     }
 
     /// The handshakes of one port, if the node has a certificate.
@@ -127,21 +147,52 @@ impl AdminGate {
         request: AdminRequest<'_>,
         right: AdminRight,
     ) -> Result<AuditEntry, HttpRefusal> {
-        if let Err((reason, text)) = self.check_browser(request.headers) {
-            return Err(self.deny(request, reason, (StatusCode::FORBIDDEN, text)));
+        self.grant(request, &self.identify(request).await?, right)
+    }
+
+    /// Refuses a request that a page of another site has caused.
+    pub fn check_origin(&self, request: AdminRequest<'_>) -> Result<(), HttpRefusal> {
+        let checked = self.check_browser(request.headers);
+        checked.map_err(|(reason, text)| self.deny(request, reason, (StatusCode::FORBIDDEN, text)))
+    }
+
+    /// Refuses a credential that has crossed a network without the encryption that this node offers.
+    pub fn check_encryption(&self, request: AdminRequest<'_>) -> Result<(), HttpRefusal> {
+        if !self.needs_https(request.client) {
+            return Ok(());
         }
-        let principal = match (&self.security.login, right) {
-            (Some(login), _) => {
-                let user = self.authenticate(login, request).await?;
-                self.authorize(login, request, &user, right)?;
-                user.principal
-            }
+        let text = "this node accepts credentials only over HTTPS: use https:// on this port\n";
+        Err(self.deny(request, "credential_without_tls", (StatusCode::FORBIDDEN, text.to_owned())))
+    }
+
+    pub fn needs_https(&self, client: &AdminClient) -> bool {
+        self.security.tls.is_some() && !client.is_encrypted && !client.address.is_loopback()
+    }
+
+    /// The first half of [`admit`](Self::admit): the user of a request.
+    pub async fn identify(&self, request: AdminRequest<'_>) -> Result<AdminUser, HttpRefusal> {
+        self.check_origin(request)?;
+        match &self.security.login {
+            Some(login) => self.authenticate(login, request).await,
+            None => Ok(Principal::anonymous().into()),
+        }
+    }
+
+    /// The second half: the user's right.
+    pub fn grant(
+        &self,
+        request: AdminRequest<'_>,
+        user: &AdminUser,
+        right: AdminRight,
+    ) -> Result<AuditEntry, HttpRefusal> {
+        match (&self.security.login, right) {
+            (Some(login), _) => self.authorize(login, request, user, right)?,
             (None, AdminRight::SuperUser(_)) => {
                 let reason = "this route needs security; see admin.authentication\n";
                 return Err((StatusCode::NOT_FOUND, reason.to_owned()));
             }
-            (None, _) => Principal::anonymous(),
-        };
+            (None, _) => {}
+        }
         let (AdminRight::Alter(action) | AdminRight::SuperUser(action)) = right else {
             return Ok(AuditEntry::disabled());
         };
@@ -153,7 +204,8 @@ impl AdminGate {
         if !self.security.is_audited {
             return Ok(AuditEntry::disabled());
         }
-        let entry = AuditEntry::new(request.by(&principal), action).with("request", request.line);
+        let entry =
+            AuditEntry::new(request.by(&user.principal), action).with("request", request.line);
         Ok(entry.resource(ResourceType::Cluster, AclResource::CLUSTER_NAME))
     }
 
@@ -191,7 +243,7 @@ impl AdminGate {
         login: &AdminLogin,
         request: AdminRequest<'_>,
     ) -> Result<AdminUser, HttpRefusal> {
-        let AdminClient { address, is_encrypted, certificate, .. } = request.client;
+        let AdminClient { address, certificate, .. } = request.client;
         let refuse = |status, reason, text: &str| {
             Err(self.deny(request, reason, (status, format!("{text}\n"))))
         };
@@ -205,13 +257,21 @@ impl AdminGate {
             let unmapped = || refuse(StatusCode::UNAUTHORIZED, "invalid_credential", text);
             return self.holder_of(certificate).map_or_else(unmapped, Ok);
         };
-        if self.security.tls.is_some() && !is_encrypted && !address.is_loopback() {
-            let text = "this node accepts credentials only over HTTPS: use https:// on this port";
-            return refuse(StatusCode::FORBIDDEN, "credential_without_tls", text);
+        self.check_encryption(request)?;
+        if let Some(token) = token_of(request.headers) {
+            let text = "this session has ended, or belongs to another node; log in again";
+            return match self.sessions.find(token, &login.authenticator) {
+                Some(session) => Ok(session.principal.into()),
+                None => refuse(StatusCode::UNAUTHORIZED, "invalid_credential", text),
+            };
         }
         let credential = String::from_utf8_lossy(credential.as_bytes());
         match login.authenticator.check_http(&credential, *address).await {
-            Ok(login) => Ok(AdminUser { principal: login.principal, is_node: false }),
+            Ok(login) => Ok(AdminUser {
+                principal: login.principal.clone(),
+                login: Some(login),
+                is_node: false,
+            }),
             Err(LoginError::Unavailable(reason)) => {
                 let text = format!("this node cannot check the credential: {reason}\n");
                 Err((StatusCode::SERVICE_UNAVAILABLE, text))
@@ -234,11 +294,12 @@ impl AdminGate {
             return Some(AdminUser {
                 principal: Principal::user(certificate.subject()),
                 is_node: true,
+                login: None,
             });
         }
         let principal = rules.principal(certificate.subject());
         let principal = principal.filter(|_| certificate.may_be_client())?;
-        Some(AdminUser { principal, is_node: false })
+        Some(principal.into())
     }
 
     fn authorize(

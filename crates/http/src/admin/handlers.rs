@@ -6,16 +6,17 @@ use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use ottla_control_plane::raft::messages::quorum::{QuorumReply, QuorumRequest};
 use ottla_model::BrokerId;
-use ottla_monitor::health::{
-    ClusterUsage, HealthReport, NodeQuestion, findings, unready_reason, warnings,
-};
+use ottla_monitor::health::{ClusterUsage, HealthReport, NodeQuestion, unready_reason};
 use ottla_monitor::{BrokerOrder, ClusterReporter};
+use ottla_telemetry::metrics::ClusterMetrics;
 use serde::Serialize;
 
 use super::connections::AdminClient;
 use super::{HttpRefusal, Phase, Shared};
 
-/// The beginning of the only samples with names: client ids, and attributes such as topics (KIP-714).
+const METRICS_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
+
+/// The beginning of the only samples of `/metrics` with names: client ids, and attributes such as topics (KIP-714).
 const NAMED_SAMPLES: &str = "ottla_client_metric{";
 
 pub(super) async fn readyz(State(shared): State<Shared>) -> (StatusCode, String) {
@@ -57,7 +58,7 @@ pub(super) async fn cluster(State(shared): State<Shared>) -> Result<Response, Ht
 pub(super) async fn health(State(shared): State<Shared>) -> Result<Response, HttpRefusal> {
     let question = NodeQuestion { probes_store: true, ..NodeQuestion::default() };
     let facts = reporter(&shared).await?.facts(question).await;
-    json(&HealthReport { findings: findings(&facts), warnings: warnings(&facts) })
+    json(&HealthReport::of(&facts))
 }
 
 pub(super) async fn usage(State(shared): State<Shared>) -> Result<Response, HttpRefusal> {
@@ -145,5 +146,14 @@ pub(super) async fn metrics(
     if !shows_names {
         text = text.split_inclusive('\n').filter(|line| !line.starts_with(NAMED_SAMPLES)).collect();
     }
-    ([(header::CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], text)
+    ([(header::CONTENT_TYPE, METRICS_TYPE)], text)
+}
+
+/// Empty on all nodes but the leader, so that a scraper of all nodes gets each series once.
+pub(super) async fn cluster_metrics(State(shared): State<Shared>) -> impl IntoResponse {
+    let text = match shared.sources.observer.get() {
+        Some(observer) => observer.series(ClusterMetrics::render).await,
+        None => None,
+    };
+    ([(header::CONTENT_TYPE, METRICS_TYPE)], text.unwrap_or_default())
 }

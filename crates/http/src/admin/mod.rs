@@ -9,29 +9,36 @@
 //! | `routes` | the table of all routes, each with the right that it needs |
 //! | `gate`, `hosts` | the checks of a request: host, origin, credential and right |
 //! | `handlers`, `tunnel` | the answers |
+//! | `api`, `console`, `sessions` | the JSON API under `/v1`, the files of the console, and its logins |
 
+mod api;
 mod connections;
+mod console;
 mod gate;
 mod handlers;
 mod hosts;
 mod routes;
+mod sessions;
 #[cfg(test)]
 mod tests;
 mod tunnel;
 
 use std::net::SocketAddr;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 
 use axum::http::StatusCode;
 use futures_util::future::{OptionFuture, join3};
+use ottla_broker::service::Service;
 use ottla_env::VitalTasks;
 use ottla_env::net::Listener;
 use ottla_monitor::ClusterReporter;
 use ottla_monitor::ControllerRoll;
+use ottla_monitor::observer::Observer;
 use ottla_telemetry::Metrics;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
+pub use self::api::{ApiList, ClientList, LogFilterChange, LogFilterOutcome, NodeList, openapi};
 use self::connections::{AdminPort, PortPurpose};
 use self::gate::AdminGate;
 pub use self::gate::{AdminLogin, AdminSecurity, AdminTls};
@@ -69,6 +76,7 @@ struct Shared {
     metrics: Arc<Metrics>,
     gate: Arc<AdminGate>,
     tunnels: Tunnels,
+    turns: Arc<api::ApiTurns>,
     phase: watch::Receiver<Phase>,
     sources: Arc<ReportSources>,
 }
@@ -78,6 +86,8 @@ struct Shared {
 struct ReportSources {
     roll: OnceLock<ControllerRoll>,
     reporter: OnceLock<ClusterReporter>,
+    observer: OnceLock<Arc<Observer>>,
+    service: OnceLock<Weak<Service>>,
 }
 
 /// The reason why a request has no result, with its status.
@@ -102,7 +112,14 @@ impl Admin {
         let (vital, sources) = (VitalTasks::default(), Arc::default());
         let gate = Arc::new(AdminGate::new(security, &metrics));
         let (tunnels, carrying) = Tunnels::new();
-        let shared = Shared { metrics, gate, tunnels, phase: seen, sources: Arc::clone(&sources) };
+        let shared = Shared {
+            metrics,
+            gate,
+            tunnels,
+            turns: Arc::default(),
+            phase: seen,
+            sources: Arc::clone(&sources),
+        };
         let monitoring = monitoring
             .map(|listener| AdminPort::new(PortPurpose::Monitoring, &shared).serve(listener));
         let all = AdminPort::new(PortPurpose::Admin, &shared).serve(listener);
@@ -138,8 +155,14 @@ impl Admin {
     }
 
     /// Answers questions about the cluster from now on.
-    pub fn set_reporter(&self, reporter: ClusterReporter) {
+    pub fn set_reporter(&self, reporter: ClusterReporter, observer: Arc<Observer>) {
         self.sources.reporter.get_or_init(|| reporter);
+        self.sources.observer.get_or_init(|| observer);
+    }
+
+    /// Answers questions about topics, groups and users from now on.
+    pub fn set_service(&self, service: Weak<Service>) {
+        self.sources.service.get_or_init(|| service);
     }
 
     /// Closes the listener and its connections.

@@ -1,4 +1,6 @@
 //! The table of all routes. Routers are built from it alone, so no route lacks a right.
+//!
+//! The API has a table of its own, with the right of each operation.
 
 use axum::Router;
 use axum::extract::{Request, State};
@@ -9,8 +11,10 @@ use axum::routing::{MethodRouter, get, post};
 
 use super::connections::{AdminClient, PortPurpose};
 use super::gate::{AdminRequest, AdminRight};
-use super::{Shared, handlers, tunnel};
+use super::{Shared, api, console, handlers, tunnel};
 use crate::limits::REALM_CHARS;
+
+const CLUSTER_METRICS: &str = "/metrics/cluster";
 
 /// One route.
 pub(super) struct AdminRoute {
@@ -27,6 +31,7 @@ pub(super) fn routes() -> Vec<AdminRoute> {
         route("/livez", None, get(async || "ok\n")),
         route("/readyz", None, get(handlers::readyz)),
         route("/metrics", None, get(handlers::metrics)),
+        route(CLUSTER_METRICS, Some(Describe), get(handlers::cluster_metrics)),
         route("/cluster", Some(Describe), get(handlers::cluster)),
         route("/cluster/health", Some(Describe), get(handlers::health)),
         route("/cluster/usage", Some(Describe), get(handlers::usage)),
@@ -45,17 +50,35 @@ pub(super) fn router(purpose: PortPurpose, shared: &Shared) -> Router {
             (Some(right), PortPurpose::Admin) => {
                 handler.route_layer(from_fn_with_state((shared.clone(), right), guard))
             }
+            (Some(_), PortPurpose::Monitoring)
+                if path == CLUSTER_METRICS && shared.gate.security.exposes_names =>
+            {
+                handler
+            }
             (Some(_), PortPurpose::Monitoring) => continue,
         };
         router = router.route(path, handler);
     }
-    let not_found = match purpose {
-        PortPurpose::Admin => "not found; try /livez, /readyz, /metrics or /cluster\n",
+    let not_found = "not found; this port has only /livez, /readyz and /metrics, and admin.listen has the \
+                     rest; monitoring.expose_names adds /metrics/cluster\n";
+    let router = match purpose {
+        PortPurpose::Admin => router.fallback(api_or_console),
         PortPurpose::Monitoring => {
-            "not found; this port has only /livez, /readyz and /metrics, and admin.listen has the rest\n"
+            router.fallback(async move || (StatusCode::NOT_FOUND, not_found))
         }
     };
-    router.fallback(async move || (StatusCode::NOT_FOUND, not_found)).with_state(shared.clone())
+    router.with_state(shared.clone())
+}
+
+async fn api_or_console(State(shared): State<Shared>, request: Request) -> Response {
+    let path = request.uri().path();
+    if path.starts_with("/v1/") {
+        return console::protected(Box::pin(api::serve(shared, request)).await);
+    }
+    let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
+    let file = console::file(path).filter(|_| is_read && shared.gate.security.has_console);
+    let not_found = "not found; try /livez, /readyz, /metrics or /cluster\n";
+    file.unwrap_or_else(|| (StatusCode::NOT_FOUND, not_found).into_response())
 }
 
 /// Passes a request through the gate, and audits the outcome of a change.

@@ -5,20 +5,22 @@
 
 use std::collections::BTreeMap;
 
-use futures_util::future::{join_all, try_join3};
+use futures_util::future::{join, join_all, try_join3};
 use ottla_control_api::CallError;
 use ottla_model::{BrokerId, HostPort, JobId};
 
+use super::finding::Finding;
 use super::node_report::{NodeQuestion, NodeReport, ask_node};
 use crate::cluster_report::{
     BrokerReport, ClusterReport, ClusterReporter, ControllerReport, broker, in_time,
 };
+use crate::inspection::ObservedPart;
 
 /// The jobs that an operator can pause, by the names of their commands.
 const JOBS: [(JobId, &str); 2] = [(JobId::MERGE, "merge"), (JobId::SWEEP, "sweep")];
 
 /// All that is known about a cluster at one moment.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct ClusterFacts {
     /// The leader's answers, or the reason why there are none.
     pub leader: Result<LeaderFacts, String>,
@@ -26,6 +28,8 @@ pub struct ClusterFacts {
     pub known_controllers: Vec<String>,
     /// The answers of the nodes, by RPC address. A node that was not asked has no entry.
     pub answers: BTreeMap<String, NodeAnswer>,
+    /// The findings of the leader's observer.
+    pub observed: Vec<Finding>,
 }
 
 /// The facts that only the leader has.
@@ -54,7 +58,7 @@ impl LeaderFacts {
 }
 
 /// A node's answer to a [`NodeQuestion`].
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub enum NodeAnswer {
     /// Its report.
     Report(NodeReport),
@@ -68,7 +72,12 @@ impl From<ClusterReport> for ClusterFacts {
     /// The facts that a node of an earlier release has.
     fn from(cluster: ClusterReport) -> Self {
         let leader = LeaderFacts::new(cluster, Vec::new(), Vec::new());
-        Self { leader: Ok(leader), known_controllers: Vec::new(), answers: BTreeMap::new() }
+        Self {
+            leader: Ok(leader),
+            known_controllers: Vec::new(),
+            answers: BTreeMap::new(),
+            observed: Vec::new(),
+        }
     }
 }
 
@@ -87,11 +96,40 @@ impl ClusterReporter {
     /// Collects the facts, with every node's answer to the question.
     pub async fn facts(&self, question: NodeQuestion) -> ClusterFacts {
         let leader = in_time(self.leader_facts()).await.map_err(|error| error.to_string());
-        let known_controllers: Vec<String> =
-            self.roll.controllers.all().iter().map(HostPort::to_string).collect();
-        let listed = known_controllers.iter().cloned().chain([self.own.0.to_string()]);
+        let cluster = leader.as_ref().ok().map(|leader| &leader.cluster);
+        let (answers, observed) =
+            join(self.answers(self.addresses(cluster), question), self.observed_findings(cluster))
+                .await;
+        ClusterFacts { leader, known_controllers: self.known_controllers(), answers, observed }
+    }
+
+    /// The facts for the observer. It asks all the time, so it spares the addresses that may have been given away.
+    pub(crate) async fn facts_with_activity(&self) -> Result<ClusterFacts, CallError> {
+        let leader = in_time(self.leader_facts()).await?;
+        let mut nodes = self.addresses(Some(&leader.cluster));
+        nodes.retain(|address, node| node.is_some() || *address == self.own.0.to_string());
+        let question = NodeQuestion { takes_activity: true, ..NodeQuestion::default() };
+        let answers = self.answers(nodes, question).await;
+        Ok(ClusterFacts {
+            leader: Ok(leader),
+            known_controllers: Vec::new(),
+            answers,
+            observed: Vec::new(),
+        })
+    }
+
+    fn known_controllers(&self) -> Vec<String> {
+        self.roll.controllers.all().iter().map(HostPort::to_string).collect()
+    }
+
+    /// The RPC addresses of all nodes, with the ids that are certain.
+    pub(crate) fn addresses(
+        &self,
+        cluster: Option<&ClusterReport>,
+    ) -> BTreeMap<String, Option<i32>> {
+        let listed = self.known_controllers().into_iter().chain([self.own.0.to_string()]);
         let mut nodes: BTreeMap<String, Option<i32>> = listed.map(|at| (at, None)).collect();
-        if let Ok(LeaderFacts { cluster, .. }) = &leader {
+        if let Some(cluster) = cluster {
             // The address of a controller that the leader misses may be another node's by now.
             let id = |one: &ControllerReport| one.missing_entries.and(one.node);
             for one in &cluster.controllers {
@@ -100,10 +138,25 @@ impl ClusterReporter {
             }
             nodes.extend(cluster.brokers.iter().map(|one| (one.address.clone(), Some(one.node))));
         }
+        nodes
+    }
+
+    async fn answers(
+        &self,
+        nodes: BTreeMap<String, Option<i32>>,
+        question: NodeQuestion,
+    ) -> BTreeMap<String, NodeAnswer> {
         let answers =
             join_all(nodes.iter().map(|(at, node)| self.answer_at(at, *node, question))).await;
-        let answers = nodes.into_keys().zip(answers).collect();
-        ClusterFacts { leader, known_controllers, answers }
+        nodes.into_keys().zip(answers).collect()
+    }
+
+    async fn observed_findings(&self, cluster: Option<&ClusterReport>) -> Vec<Finding> {
+        let Some(cluster) = cluster else { return Vec::new() };
+        self.observed_in(cluster, ObservedPart::Findings).await.unwrap_or_else(|reason| {
+            let message = format!("consumers, clients and merges were not checked: {reason}");
+            vec![Finding::new("not_observed", None, message, "retry, or upgrade the controllers")]
+        })
     }
 
     async fn answer_at(
@@ -125,7 +178,7 @@ impl ClusterReporter {
         }
     }
 
-    async fn leader_facts(&self) -> Result<LeaderFacts, CallError> {
+    pub(crate) async fn leader_facts(&self) -> Result<LeaderFacts, CallError> {
         let (cluster, vanished, paused_jobs) =
             try_join3(self.leader_report(), self.vanished(), self.paused_jobs()).await?;
         Ok(LeaderFacts::new(cluster, vanished.iter().map(broker).collect(), paused_jobs))

@@ -3,43 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_telemetry::FaultKind;
-use serde::{Deserialize, Serialize};
 
 use super::facts::{ClusterFacts, LeaderFacts, NodeAnswer};
+use super::finding::Finding;
 use super::node_report::NodeReport;
 use super::remedies::remedy;
 use crate::cluster_report::ControllerReport;
 use crate::limits::MISSING_ENTRIES_MAX;
-
-/// The result of a health check.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct HealthReport {
-    /// Empty in a healthy cluster.
-    pub findings: Vec<Finding>,
-    /// Risks that leave the cluster healthy. An earlier release reports none.
-    #[serde(default)]
-    pub warnings: Vec<Finding>,
-}
-
-/// One problem of a cluster.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Finding {
-    /// The kind of problem. An id never changes.
-    pub id: String,
-    /// The node id, if the problem is that of one node.
-    pub node: Option<i32>,
-    /// The problem.
-    pub message: String,
-    /// The operator's next step.
-    pub remedy: String,
-}
-
-impl Finding {
-    /// A finding from its parts.
-    pub fn new(id: &str, node: Option<i32>, message: String, remedy: &str) -> Self {
-        Self { id: id.to_owned(), node, message, remedy: remedy.to_owned() }
-    }
-}
 
 /// All problems that the facts show, those of the control plane first.
 pub fn findings(facts: &ClusterFacts) -> Vec<Finding> {
@@ -67,10 +37,9 @@ pub fn findings(facts: &ClusterFacts) -> Vec<Finding> {
 /// The warnings of all nodes.
 pub fn warnings(facts: &ClusterFacts) -> Vec<Finding> {
     let of_node = |(node, report): (i32, &NodeReport)| {
-        let named = move |one: Finding| Finding {
-            node: Some(node),
-            message: format!("node {node}: {}", one.message),
-            ..one
+        let named = move |one: Finding| {
+            let message = format!("node {node}: {}", one.message);
+            Finding::new(&one.id, Some(node), message, &one.remedy).with_evidence(one.evidence)
         };
         report.warnings.clone().into_iter().map(named)
     };
@@ -104,7 +73,11 @@ fn no_quorum(facts: &ClusterFacts, reason: &str) -> Vec<Finding> {
     };
     let remedy = "bring a majority of the controllers back; if their disks are lost, run `ottla \
                   controller restore`";
-    [Finding::new("no_quorum", None, message, remedy)].into_iter().chain(silent).collect()
+    let evidence = silent.iter().map(|one| one.message.clone());
+    [Finding::new("no_quorum", None, message, remedy).with_evidence(evidence)]
+        .into_iter()
+        .chain(silent)
+        .collect()
 }
 
 fn lagging_voter(member: &ControllerReport) -> Option<Finding> {
@@ -135,6 +108,7 @@ fn non_voters(facts: &ClusterFacts, leader: &LeaderFacts) -> Vec<Finding> {
             None => format!("start and promote it, or run `ottla quorum remove {id}`"),
         };
         finding(learner.node, format!("{} is a learner", controller_name(learner)), &remedy)
+            .with_command(format!("ottla quorum promote {id}"))
     });
     let outsiders = facts.answers.iter().filter_map(|(address, answer)| {
         let NodeAnswer::Report(report) = answer else { return None };
@@ -189,6 +163,7 @@ fn vanished_brokers(leader: &LeaderFacts) -> impl Iterator<Item = Finding> {
         let message = format!("{role} {node} at {address} vanished without leaving");
         let remedy = format!("start it again, or run `ottla node forget {node}`");
         Finding::new("broker_vanished", Some(node), message, &remedy)
+            .with_command(format!("ottla node forget {node}"))
     })
 }
 
@@ -208,6 +183,7 @@ fn paused_jobs(leader: &LeaderFacts) -> impl Iterator<Item = Finding> {
     leader.paused_jobs.iter().map(|job| {
         let remedy = format!("run `ottla {job} resume`");
         Finding::new("job_paused", None, format!("the {job} is paused"), &remedy)
+            .with_command(format!("ottla {job} resume"))
     })
 }
 

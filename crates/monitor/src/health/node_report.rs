@@ -15,8 +15,10 @@ use ottla_telemetry::ActiveFault;
 use serde::{Deserialize, Serialize};
 
 use super::facts::NodeAnswer;
-use super::findings::Finding;
+use super::finding::Finding;
 use super::remedies::remedy;
+use crate::activity::NodeActivity;
+use crate::inspection::{InspectionReply, NodeRequest, is_of_earlier_release};
 use crate::limits::NODE_REPORT_TIME_MAX;
 
 /// A request for a [`NodeReport`].
@@ -28,10 +30,13 @@ pub struct NodeQuestion {
     /// The report has the node's usage.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub with_usage: bool,
+    /// The report has the node's activity since the previous such question. Only the observer asks.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub takes_activity: bool,
 }
 
 /// A node's own view of its health.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct NodeReport {
     /// Its node id.
     pub node: i32,
@@ -50,6 +55,26 @@ pub struct NodeReport {
     /// The samples of its usage, if they were asked for and its release has them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub usage: Option<String>,
+    /// `None` from an earlier release.
+    pub process: Option<Box<ProcessReport>>,
+    /// Its activity, if it was asked for and its release has it.
+    pub activity: Option<Box<NodeActivity>>,
+}
+
+/// The process of a node.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, schemars::JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ProcessReport {
+    /// Version and commit.
+    pub version: String,
+    /// The setting `node.zone`.
+    pub zone: String,
+    /// Open connections of Kafka clients.
+    pub connections: i64,
+    /// The log filter in force.
+    pub log_filter: Option<String>,
+    /// The time until the configured filter returns.
+    pub log_filter_seconds: Option<u64>,
 }
 
 impl NodeReport {
@@ -87,6 +112,9 @@ impl From<&ActiveFault> for FaultReport {
 pub trait NodeReporter: Send + Sync + 'static {
     /// Answers well within [`NODE_REPORT_TIME_MAX`], whatever the state of the store.
     fn report(&self, question: NodeQuestion) -> BoxFuture<'_, NodeReport>;
+
+    /// Answers an operator's request, within the same time.
+    fn inspect(&self, request: NodeRequest) -> BoxFuture<'_, InspectionReply>;
 }
 
 /// Offers the reports of this node to other nodes.
@@ -98,6 +126,12 @@ impl HealthService for NodeReportService {
         let refused = |error: serde_json::Error| RpcError::Refused(error.to_string());
         let report = self.0.report(serde_json::from_slice(&request).map_err(refused)?).await;
         serde_json::to_vec(&report).map(Bytes::from).map_err(refused)
+    }
+
+    async fn inspect(&self, request: Bytes) -> Result<Bytes, RpcError> {
+        let request =
+            serde_json::from_slice(&request).map_err(|error| RpcError::Refused(error.to_string()));
+        self.0.inspect(request?).await.map_err(RpcError::Refused)
     }
 }
 
@@ -117,10 +151,7 @@ fn answer_of(reply: Result<Bytes, RpcError>) -> NodeAnswer {
     match reply.map(|reply| serde_json::from_slice(&reply)) {
         Ok(Ok(report)) => NodeAnswer::Report(report),
         Ok(Err(error)) => NodeAnswer::Silent(format!("its report is damaged: {error}")),
-        // The wording of the releases that lack the method.
-        Err(RpcError::Refused(reason)) if reason.contains("unknown method") => {
-            NodeAnswer::EarlierRelease
-        }
+        Err(error) if is_of_earlier_release(&error) => NodeAnswer::EarlierRelease,
         Err(error) => NodeAnswer::Silent(error.to_string()),
     }
 }

@@ -29,3 +29,6 @@ pub const COMPARISON_PAUSE_FIRST: Duration = Duration::from_secs(1);
 
 /// The longest such pause. Only a restart changes a setting.
 pub const COMPARISON_PAUSE_MAX: Duration = Duration::from_secs(30);
+
+/// The time by which an override of the log filter may outlast its end.
+pub const FILTER_EXPIRY_POLL: Duration = Duration::from_secs(1);

@@ -1,74 +1,57 @@
-//! A node's checks of itself, and its report for `ottla cluster health`.
+//! A node's checks of itself, and its `reports` for operators and for the observer.
 //!
 //! | Module | Checks |
 //! | --- | --- |
 //! | `store_probe` | the object store, when an operator asks and while it has a fault |
 //! | `leader_contact` | that a controller or compactor reaches a leader with a majority |
 //! | `shared_settings` | the settings that must be equal on all nodes |
+//! | `disk_space` | the free space of a controller's disk |
 //!
 //! Other parts report their faults themselves. All of them meet in `Metrics::faults`.
 
+mod disk_space;
 mod leader_contact;
 mod limits;
+mod reports;
 mod shared_settings;
 mod store_probe;
+mod traffic;
 
 use std::sync::Arc;
 
-use futures_util::future::{BoxFuture, join3};
+use futures_util::future::{OptionFuture, join, join_all, join5};
 use ottla_config::Role;
 use ottla_control_api::ControlPlane;
-use ottla_env::StoppableTask;
-use ottla_monitor::health::{
-    FaultReport, NodeQuestion, NodeReport, NodeReportService, NodeReporter, own_usage,
-};
-use ottla_object_io::{STORE_FAULTS, Store, known_remedy};
-use ottla_rpc::LocalNode;
-use ottla_telemetry::{ActiveFault, FaultKind, Metrics};
+use ottla_env::disk::Disk;
+use ottla_env::{StoppableTask, delay};
+use ottla_monitor::health::NodeReportService;
+use ottla_monitor::push::PushSource;
+use ottla_telemetry::logs;
 
 use crate::node_rpc::NodeRpc;
-use crate::security::SecurityWarnings;
 use crate::start_context::StartContext;
 use leader_contact::watch_leader_contact;
-use shared_settings::{SettingsComparison, shared_settings};
-use store_probe::StoreProbe;
+use limits::FILTER_EXPIRY_POLL;
+pub use reports::OwnHealth;
+use shared_settings::SettingsComparison;
 
-/// Makes the reports of this node.
-struct OwnHealth {
-    /// An automatic node id is chosen after the start of the checks.
-    local: LocalNode,
-    /// The report without faults.
-    fixed: NodeReport,
-    probe: StoreProbe,
-    warnings: SecurityWarnings,
-    metrics: Arc<Metrics>,
-}
-
-/// Starts the checks, and answers other nodes from this moment on.
+/// Starts the checks, and answers other nodes from this moment on. `controller` has the parts of that role.
 pub fn start_health(
     context: &StartContext<'_>,
     rpc: &NodeRpc,
-    store: Arc<dyn Store>,
+    own: Arc<OwnHealth>,
     control: Arc<dyn ControlPlane>,
-    warnings: SecurityWarnings,
-) -> (StoppableTask, Arc<dyn NodeReporter>) {
-    let (options, metrics) = (context.options, Arc::clone(&context.metrics));
-    let (node, roles) = (rpc.local.id(), &options.cluster.roles);
-    let fixed = NodeReport {
-        node: node.0,
-        roles: roles.to_string().split(',').map(str::to_owned).collect(),
-        faults: Vec::new(),
-        warnings: Vec::new(),
-        settings: shared_settings(options),
-        authorization: options.security.authorization_settings(),
-        usage: None,
-    };
-    let probe = StoreProbe::new(store, rpc.cluster_id(), rpc.local.clone());
-    let health = Arc::new(OwnHealth { local: rpc.local.clone(), fixed, probe, warnings, metrics });
-    rpc.services.offer_health(Arc::new(NodeReportService(health.clone())));
-    let (own, peers, address) = (Arc::clone(&health), rpc.peers.clone(), rpc.address.clone());
-    let (is_controller, is_broker) = (roles.has(Role::Controller), roles.has(Role::Broker));
-    let task = StoppableTask::start("the health checks", |stopped| async move {
+    controller: Option<(Arc<dyn ControlPlane>, Arc<dyn Disk>)>,
+) -> StoppableTask {
+    rpc.services.offer_health(Arc::new(NodeReportService(own.clone())));
+    let (node, peers, address) = (rpc.local.id(), rpc.peers.clone(), rpc.address.clone());
+    let (is_controller, is_broker) =
+        (controller.is_some(), context.options.cluster.roles.has(Role::Broker));
+    let (reporter, interval) = (
+        rpc.reporter(Arc::clone(&control), own.clone()),
+        context.options.operator.observer.interval,
+    );
+    StoppableTask::cancelled_at_stop("the health checks", async move {
         let (faults, control) = (&own.metrics.faults, &*control);
         let contact = async {
             // A broker watches its session.
@@ -79,41 +62,56 @@ pub fn start_health(
         };
         let comparison =
             SettingsComparison { own: &own.fixed, local: &own.local, control, peers: &peers };
-        let checks = join3(own.probe.run(faults), contact, comparison.run(faults));
-        tokio::select! {
-            biased;
-            _ = stopped => {}
-            _ = checks => {}
-        }
-    });
-    (task, health)
+        let of_controller = controller.map(|(local, disk)| {
+            join(own.observer.run(local, reporter), own.disk.run(disk, interval, &own.metrics))
+        });
+        let of_controller = OptionFuture::from(of_controller);
+        Box::pin(join5(
+            own.probe.run(faults),
+            contact,
+            comparison.run(faults),
+            of_controller,
+            expire_log_filter(),
+        ))
+        .await;
+    })
 }
 
-impl NodeReporter for OwnHealth {
-    fn report(&self, question: NodeQuestion) -> BoxFuture<'_, NodeReport> {
-        Box::pin(async move {
-            let overdue = if question.probes_store { self.probe.request().await } else { None };
-            let mut faults = self.metrics.faults.active();
-            // The requests of a hanging store end late, and count only then.
-            if let Some(lasted) = overdue
-                && !faults.iter().any(|fault| STORE_FAULTS.contains(&fault.kind))
-            {
-                let detail = store_probe::OVERDUE_PROBE.to_owned();
-                faults.push(ActiveFault { kind: FaultKind::StoreSlow, detail, lasted });
-            }
-            let faults = faults.iter().map(fault_report).collect();
-            let usage = question.with_usage.then(|| own_usage(&self.metrics));
-            let warnings = self.warnings.current();
-            NodeReport { node: self.local.id().0, faults, warnings, usage, ..self.fixed.clone() }
+async fn expire_log_filter() {
+    while logs::current_filter().is_some() {
+        delay(FILTER_EXPIRY_POLL).await;
+        logs::expire_override();
+    }
+}
+
+/// Starts the canary and the push of metrics, if the settings have them. The node has its id and its broker by now.
+pub fn start_reporting(
+    context: &StartContext<'_>,
+    rpc: &NodeRpc,
+    own: &OwnHealth,
+) -> Option<StoppableTask> {
+    let (options, node) = (&context.options.operator, rpc.local.id().to_string());
+    own.metrics
+        .monitor()
+        .node
+        .with([&node, &context.options.broker.az.0, &own.fixed.roles.join(",")])
+        .set(1);
+    let canary = own.service().zip(options.canary_interval);
+    let (receivers, interval) = (options.receivers.clone(), options.push_interval);
+    let source = PushSource {
+        cluster: rpc.cluster_id().to_string(),
+        node,
+        metrics: Arc::clone(&own.metrics),
+        observer: Arc::clone(&own.observer),
+        clock: context.clock.clone(),
+    };
+    (canary.is_some() || !receivers.is_empty()).then(|| {
+        StoppableTask::cancelled_at_stop("the canary and the push of metrics", async move {
+            let canary =
+                canary.as_ref().map(|(service, interval)| Box::pin(service.run_canary(*interval)));
+            let pushes =
+                join_all(receivers.into_iter().map(|receiver| receiver.run(&source, interval)));
+            join(OptionFuture::from(canary), pushes).await;
         })
-    }
-}
-
-/// The store's error code may have a more exact remedy than the kind of the fault.
-fn fault_report(fault: &ActiveFault) -> FaultReport {
-    let report = FaultReport::from(fault);
-    match known_remedy(&fault.detail).filter(|_| STORE_FAULTS.contains(&fault.kind)) {
-        Some(remedy) => FaultReport { remedy, ..report },
-        None => report,
-    }
+    })
 }

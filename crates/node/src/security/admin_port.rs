@@ -3,8 +3,9 @@
 use std::net::SocketAddr;
 
 use ottla_broker::ListenerOptions;
-use ottla_config::Config;
+use ottla_config::{Config, Console, Secret};
 use ottla_http::AllowedHosts;
+use ottla_sasl::OidcClient;
 
 use crate::cluster_options::ClusterOptions;
 use crate::options_error::{OptionsError, require};
@@ -17,6 +18,8 @@ pub(super) struct AdminOptions {
     pub trusts_own_certificate: bool,
     pub hosts: AllowedHosts,
     pub monitoring_listen: Option<SocketAddr>,
+    pub exposes_names: bool,
+    pub console: Console,
 }
 
 impl AdminOptions {
@@ -50,6 +53,24 @@ impl AdminOptions {
                 .iter()
                 .all(|file| file.is_none());
         let monitoring_listen = admin.monitoring_listen;
-        Ok(Self { needs_credential, trusts_own_certificate, hosts, monitoring_listen })
+        let (exposes_names, console) = (config.monitoring.expose_names, config.console.clone());
+        require!(
+            console.oidc_client_id.is_none() || (needs_credential && config.oauth.issuer.is_some()),
+            "console.oidc_client_id needs the section [oauth], and admin.authentication"
+        );
+        Ok(Self {
+            needs_credential,
+            trusts_own_certificate,
+            hosts,
+            monitoring_listen,
+            exposes_names,
+            console,
+        })
+    }
+
+    pub fn oidc_client(&self) -> Option<OidcClient> {
+        let Console { oidc_client_id, oidc_client_secret, oidc_scopes, .. } = &self.console;
+        let secret = oidc_client_secret.as_ref().map(Secret::reveal);
+        Some(OidcClient::new(oidc_client_id.as_ref()?, secret, oidc_scopes))
     }
 }

@@ -106,6 +106,11 @@ impl SecurityOptions {
         settings.into_iter().map(|(key, value)| (format!("security.{key}"), value)).collect()
     }
 
+    /// Whether the admin port serves the console.
+    pub fn has_console(&self) -> bool {
+        self.admin.console.enabled
+    }
+
     /// Whether the admin port speaks HTTPS.
     pub fn has_https(&self) -> bool {
         self.tls.is_some()
@@ -155,7 +160,7 @@ impl NodeSecurity {
         certificates.dedup_by(|one, other| Arc::ptr_eq(one, other));
         tasks.extend(certificates.iter().map(|certificates| {
             let renewal = Arc::clone(certificates).keep_current(Arc::clone(metrics));
-            until_stopped("the renewal of certificates", renewal)
+            StoppableTask::cancelled_at_stop("the renewal of certificates", renewal)
         }));
         let mut authenticator = None;
         if options.is_on {
@@ -171,6 +176,7 @@ impl NodeSecurity {
             authenticator: authenticator.clone().expect("a need for credentials turns security on"),
             authorizer: authorizer.clone(),
             super_users: options.super_users.clone(),
+            oidc: options.admin.oidc_client().map(Arc::new),
         });
         let admin = AdminSecurity {
             tls: tls.clone().map(|(tls, certificates)| AdminTls {
@@ -182,6 +188,8 @@ impl NodeSecurity {
             login,
             hosts: options.admin.hosts.clone(),
             is_audited: options.is_on,
+            exposes_names: options.admin.exposes_names,
+            has_console: options.admin.console.enabled,
         };
         let tls = tls.map(|(tls, certificates)| tls.for_broker(certificates, Arc::clone(metrics)));
         let broker = BrokerSecurity { tls, authenticator, authorizer, store };
@@ -197,7 +205,7 @@ impl NodeSecurity {
     /// Loads the users, ACLs and quotas, and keeps them current.
     pub fn follow(&mut self, control: Arc<dyn ControlPlane>, random: Random) {
         let following = self.broker.store.follow(control, random);
-        self.tasks.push(until_stopped("the watch of users and ACLs", following));
+        self.tasks.push(StoppableTask::cancelled_at_stop("the watch of users and ACLs", following));
     }
 
     /// Waits until a task has panicked, and returns its name. Never returns otherwise.
@@ -212,16 +220,6 @@ impl NodeSecurity {
     pub async fn stop(self) {
         join_all(self.tasks.into_iter().map(StoppableTask::stop)).await;
     }
-}
-
-fn until_stopped(name: &'static str, work: impl Future + Send + 'static) -> StoppableTask {
-    StoppableTask::start(name, |stopped| async move {
-        tokio::select! {
-            biased;
-            _ = stopped => {}
-            _ = work => {}
-        }
-    })
 }
 
 /// Whether only processes of this machine reach a listener.

@@ -58,10 +58,16 @@ pub(super) fn unsecured_listeners(options: &NodeOptions) -> Vec<Finding> {
     if let Some(remedy) = remedy {
         warn("the RPC listener", options.cluster.listen, "control the cluster", remedy);
     }
-    if let Some(listen) = options.admin_listen.filter(|_| !security.admin.needs_credential) {
+    if let Some(listen) = options.operator.admin_listen.filter(|_| !security.admin.needs_credential)
+    {
         let remedy = "set security.bootstrap_user (see admin.authentication), or keep it on \
                       loopback and expose admin.monitoring_listen";
-        warn("the admin listener", listen, "remove controllers and drain brokers", remedy);
+        warn(
+            "the admin listener",
+            listen,
+            "remove controllers and drain brokers, and read records in the console",
+            remedy,
+        );
     }
     found
 }

@@ -3,13 +3,17 @@
 mod acl;
 mod apply;
 mod args;
+mod bench;
 mod change_report;
+mod clients;
 mod cluster;
 mod cluster_report;
 mod config;
 mod controller;
 mod conventions;
+mod debug;
 mod docs;
+mod doctor;
 mod examples;
 mod fsck;
 mod group;
@@ -41,11 +45,14 @@ use crate::output::{print, print_bytes};
 use crate::{deadline, program};
 use acl::AclCommand;
 use apply::{ApplyArgs, ExportArgs};
-use args::SettingArgs;
+use args::{NodeArgs, SettingArgs};
+use bench::BenchCommand;
+use clients::ClientCommand;
 use cluster::ClusterCommand;
 use config::ConfigCommand;
 use controller::ControllerCommand;
 use conventions::{in_parsing_order, timeout_of, with_conventions};
+use debug::DebugCommand;
 use examples::{Examples, with_examples};
 use fsck::CheckArgs;
 use group::GroupCommand;
@@ -128,6 +135,22 @@ pub enum Subcommands {
     ///
     /// Passwords cannot be exported.
     Export(ExportArgs),
+    /// Find what is wrong with a cluster, and say how to fix it.
+    ///
+    /// Findings are ranked: by severity, and causes before their symptoms. Exit 10 on a critical
+    /// finding or a warning; notices leave the cluster healthy.
+    Doctor(NodeArgs),
+    /// Show the connected clients.
+    #[command(subcommand)]
+    Client(ClientCommand),
+    /// Collect a debug bundle, or change log levels at run time.
+    #[command(subcommand)]
+    Debug(DebugCommand),
+    /// Measure the throughput and latency of Ottla or another Kafka cluster.
+    ///
+    /// Records go to a temporary topic `ottla-bench-…`. Without --rate, the load can slow other clients.
+    #[command(subcommand)]
+    Bench(BenchCommand),
     /// Show a running cluster's status, health and cost.
     #[command(subcommand)]
     Cluster(ClusterCommand),
@@ -212,6 +235,10 @@ fn all_examples() -> Vec<Examples> {
         quota::EXAMPLES,
         apply::EXAMPLES,
         profile::EXAMPLES,
+        doctor::EXAMPLES,
+        clients::EXAMPLES,
+        debug::EXAMPLES,
+        bench::EXAMPLES,
         cluster::EXAMPLES,
         cluster::UPGRADE_EXAMPLES,
         node::EXAMPLES,
@@ -258,6 +285,10 @@ pub fn run(subcommand: Subcommands) -> Result<(), Failure> {
         Subcommands::Apply(args) => apply::run_apply(&args),
         Subcommands::Export(args) => apply::run_export(&args),
         Subcommands::Profile(command) => profile::run_profile(&command),
+        Subcommands::Doctor(node) => doctor::run_doctor(&node),
+        Subcommands::Client(command) => clients::run_client(&command),
+        Subcommands::Debug(command) => debug::run_debug(&command),
+        Subcommands::Bench(command) => bench::run_bench(&command),
         Subcommands::Cluster(command) => cluster::run_cluster(&command),
         Subcommands::Node(command) => node::run_node(&command),
         Subcommands::Quorum(command) => quorum::run_quorum(&command),

@@ -80,7 +80,7 @@ impl NodeClient {
     /// One line that says why there is no answer.
     pub async fn health(&self) -> Result<HealthReport, Failure> {
         match self.report::<HealthReport>("/cluster/health").await? {
-            Some(report) => Ok(report),
+            Some(report) => Ok(report.completed()),
             // A node of an earlier release knows only controllers and brokers.
             None => {
                 let findings = findings(&self.cluster().await?.into());
@@ -99,6 +99,51 @@ impl NodeClient {
             Some(404) => Ok(None),
             _ => self.read(&answer, from_json).await.map(Some),
         }
+    }
+
+    /// Calls an operation of the API. `None`: the node runs a release without it.
+    ///
+    /// # Errors
+    /// One line that says why there is no result.
+    pub async fn try_call<T: DeserializeOwned>(
+        &self,
+        method: Method,
+        path: &str,
+        body: String,
+    ) -> Result<Option<T>, Failure> {
+        let mut answer =
+            self.send_body(with_login(self.request(method, path)).await?, body).await?;
+        if answer.status != Some(200) {
+            let error =
+                serde_json::from_slice::<serde_json::Value>(&answer.body).unwrap_or_default();
+            match error["message"].as_str() {
+                Some(message) if answer.status == Some(400) => {
+                    return Err(Failure::of_usage(&printable(message)));
+                }
+                Some(message) => answer.body = format!("{message}\n").into_bytes(),
+                None if answer.status == Some(404) => return Ok(None),
+                None => {}
+            }
+        }
+        self.read(&answer, from_json).await.map(Some)
+    }
+
+    /// The same, for a command that no earlier release can serve.
+    pub async fn call<T: DeserializeOwned>(
+        &self,
+        method: Method,
+        path: &str,
+        body: String,
+    ) -> Result<T, Failure> {
+        let missing = || {
+            Failure::new(format!("{} has no /v1; upgrade the node, or {CHECK_THE_PORT}", self.0))
+        };
+        self.try_call(method, path, body).await?.ok_or_else(missing)
+    }
+
+    /// The same, for a read.
+    pub async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, Failure> {
+        self.call(Method::GET, path, String::new()).await
     }
 
     /// Asks for the metrics, in Prometheus's text format.
@@ -217,6 +262,10 @@ impl NodeClient {
     }
 
     async fn send(&self, request: Builder) -> Result<HttpAnswer, Failure> {
+        self.send_body(request, String::new()).await
+    }
+
+    async fn send_body(&self, request: Builder, body: String) -> Result<HttpAnswer, Failure> {
         let exchange = async {
             let HostPort { host, port } = &self.0;
             let socket = net::connect_host(host, *port).await.map_err(|error| {
@@ -227,7 +276,7 @@ impl NodeClient {
             })?;
             let tls = credentials::current().admin_tls.as_ref();
             let socket = secured(socket, &self.0, tls, PortKind::Admin).await?;
-            Ok(http::send(socket, request, String::new()).await)
+            Ok(http::send(socket, request, body).await)
         };
         let answer = timeout(deadline::within(ANSWER_TIMEOUT), Box::pin(exchange)).await;
         answer.unwrap_or_else(|_| Err(deadline::no_answer(&self.0, ANSWER_TIMEOUT)))

@@ -8,7 +8,7 @@ use anyhow::Result;
 use ottla_broker::BrokerOptions;
 use ottla_config::Config;
 use ottla_model::AppliedIndex;
-use ottla_node::{ClusterOptions, ControllerBounds, SecurityOptions};
+use ottla_node::{ClusterOptions, ControllerBounds, OperatorOptions, SecurityOptions};
 use ottla_object_io::{Store, StoreOptions, StoreUrl};
 use ottla_storage::merge::MergeOptions;
 use ottla_storage::sweep::SweepOptions;
@@ -51,12 +51,13 @@ pub struct NodeOptions {
 
 /// The settings of the write path. Some defaults depend on the opened store.
 ///
-/// [`NodeOptions`] never gets another field, so this value also carries the node's security. Take it from the options
-/// of the same settings.
+/// [`NodeOptions`] never gets another field, so this value also carries the node's security and monitoring. Take it from
+/// the options of the same settings.
 #[derive(Clone, Debug)]
 pub struct WriteSettings {
     write: ottla_node::WriteSettings,
     security: SecurityOptions,
+    operator: OperatorOptions,
 }
 
 impl WriteSettings {
@@ -79,7 +80,11 @@ impl NodeOptions {
             admin_listen: config.admin.listen,
             store_url: options.store_url,
             store: options.store,
-            write: WriteSettings { write: options.write, security: options.security },
+            write: WriteSettings {
+                write: options.write,
+                security: options.security,
+                operator: options.operator,
+            },
             cache_bytes: options.cache_bytes,
             merge: options.merge,
             sweep: options.sweep,
@@ -96,11 +101,12 @@ impl NodeOptions {
         self.controller.accept_loss_up_to.map(AppliedIndex)
     }
 
-    pub(super) fn into_inner(self) -> ottla_node::NodeOptions {
+    pub(super) fn into_inner(mut self) -> ottla_node::NodeOptions {
+        self.write.operator.admin_listen = Some(self.admin_listen);
         ottla_node::NodeOptions {
             cluster: self.cluster,
             data_dir: self.data_dir,
-            admin_listen: Some(self.admin_listen),
+            operator: self.write.operator,
             store_url: self.store_url,
             store: self.store,
             write: self.write.write,

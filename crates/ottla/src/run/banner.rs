@@ -1,6 +1,6 @@
 //! The text that is printed once the node is ready: addresses, paths, and first commands.
 
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 
 use ottla_config::Roles;
@@ -16,6 +16,8 @@ pub struct Banner<'a> {
     pub admin: Option<SocketAddr>,
     /// Whether it speaks HTTPS.
     pub has_https: bool,
+    /// Whether it serves the console.
+    pub has_console: bool,
     /// The address of the listener for probes and metrics alone.
     pub monitoring: Option<SocketAddr>,
     /// The data directory, of a controller.
@@ -46,6 +48,15 @@ impl Banner<'_> {
         if let Some(admin) = admin {
             let https = if self.has_https { "; also https" } else { "" };
             line("Admin", format!("http://{admin}  (/livez /readyz /metrics{https})"));
+        }
+        if let Some(mut admin) = admin.filter(|_| self.has_console) {
+            if admin.ip().is_unspecified() {
+                admin.set_ip(Ipv4Addr::LOCALHOST.into());
+            }
+            line(
+                "Console",
+                format!("{}://{admin}/", if self.has_https { "https" } else { "http" }),
+            );
         }
         if let Some(monitoring) = self.monitoring {
             line("Monitoring", format!("http://{monitoring}"));

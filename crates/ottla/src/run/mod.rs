@@ -119,6 +119,7 @@ fn banner<'a>(node: &Node, options: &'a NodeOptions) -> Banner<'a> {
         protocol: options.broker.listeners[0].protocol,
         admin: node.admin_address(),
         has_https: options.security.has_https(),
+        has_console: options.security.has_console(),
         monitoring: node.monitoring_address(),
         data_dir: options.cluster.roles.has(Role::Controller).then_some(&options.data_dir),
         object_store: &options.store_url,

@@ -27,8 +27,8 @@ struct FetchedKeys {
 }
 
 pub(crate) struct TokenIssuer {
-    options: OauthOptions,
-    client: reqwest::Client,
+    pub options: OauthOptions,
+    pub client: reqwest::Client,
     url: Url,
     fetched: watch::Sender<FetchedKeys>,
     /// A token names an unknown key.
@@ -44,16 +44,16 @@ impl TokenIssuer {
         Ok(Self { options, client, url, fetched, wanted: Notify::new(), refreshes })
     }
 
-    /// Checks the claims first: a token of another issuer causes no request.
+    /// Checks the claims first: a token of another issuer causes no request. `rules` replace those of the settings.
     pub async fn verify(
         &self,
-        token: &str,
+        (token, rules): (&str, Option<&OauthOptions>),
         now: TimestampMs,
         attempts: &Attempts,
         client: IpAddr,
     ) -> Result<Login, LoginError> {
         let token = Jwt::parse(token)?;
-        let login = token.login(&self.options, now)?;
+        let login = token.login(rules.unwrap_or(&self.options), now)?;
         let keys = self.keys_for(&token).await?;
         let check = move || match keys.has_signed(&token) {
             true => Ok(login),
@@ -123,18 +123,24 @@ impl TokenIssuer {
     }
 
     async fn fetch(&self) -> Result<SigningKeys, String> {
-        let mut response = self.client.get(self.url.clone()).send().await.map_err(causes)?;
-        if !response.status().is_success() {
-            return Err(format!("HTTP status {}", response.status()));
-        }
-        let mut body = Vec::new();
-        while let Some(chunk) = response.chunk().await.map_err(causes)? {
-            if body.len() + chunk.len() > limits::JWKS_BYTES_MAX {
-                return Err(format!("the response has more than {} bytes", limits::JWKS_BYTES_MAX));
-            }
-            body.extend_from_slice(&chunk);
-        }
+        let body = response_body(self.client.get(self.url.clone())).await?;
         let no_jwks = "the response is not a JWKS; use the jwks_uri of the issuer's configuration";
         SigningKeys::parse(&body).ok_or_else(|| no_jwks.to_owned())
     }
+}
+
+/// The body of the issuer's successful response.
+pub(super) async fn response_body(request: reqwest::RequestBuilder) -> Result<Vec<u8>, String> {
+    let mut response = request.send().await.map_err(causes)?;
+    if !response.status().is_success() {
+        return Err(format!("HTTP status {}", response.status()));
+    }
+    let mut body = Vec::new();
+    while let Some(chunk) = response.chunk().await.map_err(causes)? {
+        if body.len() + chunk.len() > limits::JWKS_BYTES_MAX {
+            return Err(format!("the response has more than {} bytes", limits::JWKS_BYTES_MAX));
+        }
+        body.extend_from_slice(&chunk);
+    }
+    Ok(body)
 }

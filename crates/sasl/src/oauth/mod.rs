@@ -3,12 +3,14 @@
 //! Keys come only from the URL in the settings. A token's own `jku`, `jwk` and `x5u` are ignored, and redirects are
 //! not followed.
 
+mod code_flow;
 mod issuer;
 mod jwt;
 mod keys;
 mod message;
 mod options;
 
+pub use code_flow::{AuthorizationCode, OidcClient};
 pub(crate) use issuer::TokenIssuer;
 pub use jwt::Jwt;
 pub use keys::SigningKeys;

@@ -56,8 +56,9 @@ impl OauthOptions {
         self.client().map(drop)
     }
 
-    pub(super) fn client(&self) -> Result<(Client, Url), OauthSetupError> {
-        let url = Url::parse(&self.jwks_url).map_err(|_| OauthSetupError::Url)?;
+    /// A URL of the issuer that may be used, and whether it is on loopback.
+    pub(super) fn checked_url(&self, url: &str) -> Result<(Url, bool), OauthSetupError> {
+        let url = Url::parse(url).map_err(|_| OauthSetupError::Url)?;
         let has_user = !url.username().is_empty() || url.password().is_some();
         if has_user || !matches!(url.scheme(), "http" | "https") {
             return Err(OauthSetupError::Url);
@@ -67,10 +68,15 @@ impl OauthOptions {
             Host::Ipv4(address) => address.is_loopback(),
             Host::Ipv6(address) => address.is_loopback(),
         };
-        let has_tls = url.scheme() == "https";
-        if !(has_tls || is_loopback || self.allow_http) {
+        if !(url.scheme() == "https" || is_loopback || self.allow_http) {
             return Err(OauthSetupError::Insecure);
         }
+        Ok((url, is_loopback))
+    }
+
+    pub(super) fn client(&self) -> Result<(Client, Url), OauthSetupError> {
+        let (url, is_loopback) = self.checked_url(&self.jwks_url)?;
+        let has_tls = url.scheme() == "https";
         let mut client = Client::builder()
             .redirect(Policy::none())
             .timeout(limits::JWKS_REQUEST_MAX)

@@ -56,3 +56,8 @@ fn transactions_are_whole_or_absent_with_their_offsets_and_none_hangs() {
 fn merges_reach_every_readable_object() {
     assert_rules_hold(Subject::Merges);
 }
+
+#[test]
+fn the_series_of_a_cluster_come_from_one_controller() {
+    assert_rules_hold(Subject::Observer);
+}

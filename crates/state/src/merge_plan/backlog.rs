@@ -29,7 +29,7 @@ impl State {
         let completing =
             index.candidates(MergeReason::Unfinished, 0, ObjectId(u64::MAX)).nth(INPUTS_MIN - 1);
         MergeBacklog {
-            bytes: index.unmerged_bytes,
+            bytes: index.levels[0].live_bytes,
             // At level 0 that is the time of the commit.
             age_ms: completing
                 .and_then(|id| self.objects.get(id))

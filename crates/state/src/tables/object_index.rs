@@ -5,6 +5,7 @@
 use std::ops::RangeInclusive;
 
 use imbl::{OrdMap, OrdSet};
+use ottla_control_api::ObjectTotals;
 use ottla_control_api::{LARGE_OBJECT_BYTES, MERGED_OBJECT_BYTES};
 use ottla_format::state::{ObjectEntry, ObjectStatus};
 use ottla_model::{ObjectId, ObjectName, ObjectOrigin, TimestampMs};
@@ -62,8 +63,10 @@ pub(crate) struct ObjectIndex {
     names: OrdMap<ObjectName, [u64; 4]>,
     /// The size of all objects.
     pub bytes: u64,
-    /// The live bytes in objects of level 0.
-    pub unmerged_bytes: u64,
+    /// The objects with extents, by level.
+    pub levels: [ObjectTotals; LEVEL_MAX as usize + 1],
+    /// The others.
+    pub condemned: ObjectTotals,
 }
 
 impl ObjectIndex {
@@ -112,11 +115,10 @@ impl ObjectIndex {
                 .then_some((object.dead_since, id))
         };
         replace(&mut self.dead, before.and_then(key), key(after));
-        if after.level == 0 {
-            let gained =
-                after.live_bytes.wrapping_sub(before.map_or(0, |object| object.live_bytes));
-            self.unmerged_bytes = self.unmerged_bytes.wrapping_add(gained);
+        if let Some(before) = before {
+            self.count(before, u64::wrapping_sub);
         }
+        self.count(after, u64::wrapping_add);
         if before.is_none() {
             // A damaged record can claim any size.
             self.bytes = self.bytes.wrapping_add(after.size);
@@ -125,8 +127,20 @@ impl ObjectIndex {
         }
     }
 
+    /// Adds an object to its totals, or subtracts it.
+    fn count(&mut self, object: &ObjectEntry, apply: impl Fn(u64, u64) -> u64) {
+        let totals = match object.references {
+            0 => &mut self.condemned,
+            _ => &mut self.levels[usize::from(object.level.min(LEVEL_MAX))],
+        };
+        totals.objects = apply(totals.objects, 1);
+        totals.bytes = apply(totals.bytes, object.size);
+        totals.live_bytes = apply(totals.live_bytes, object.live_bytes);
+    }
+
     /// Follows the removal of a condemned object.
     pub(crate) fn forget(&mut self, object: &ObjectEntry) {
+        self.count(object, u64::wrapping_sub);
         self.bytes = self.bytes.wrapping_sub(object.size);
         let (first, word, bit) = bit_of(object.name);
         let bits = self.names.entry(first).or_default();

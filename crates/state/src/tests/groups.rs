@@ -33,7 +33,11 @@ pub(super) fn metadata(members: usize) -> GroupMetadata {
     }
 }
 
-fn commit(fixture: &mut Fixture, group: &str, offsets: &[(PartitionId, i64)]) -> CommandReply {
+pub(super) fn commit(
+    fixture: &mut Fixture,
+    group: &str,
+    offsets: &[(PartitionId, i64)],
+) -> CommandReply {
     let offsets = offsets.iter().map(|(partition, at)| (*partition, offset(*at))).collect();
     let (author, group) = (fixture.author, GroupId::from(group));
     let commit = CommitOffsets { author, group, offsets, fence: None };

@@ -9,9 +9,11 @@
 //! Callers of `tracing` need no care. Lines of the audit log have their own rules (`audit`).
 
 mod audit;
+mod filter;
 mod line;
 mod queue;
 mod rate;
+mod recent;
 
 use std::io::{self, IsTerminal, Write as _};
 use std::panic::PanicHookInfo;
@@ -21,8 +23,10 @@ use tracing_subscriber::EnvFilter;
 use tracing_subscriber::util::SubscriberInitExt;
 
 pub use self::audit::{AUDIT_ACCESS_TARGET, AUDIT_CHANGE_TARGET};
+pub use self::filter::{check_override, current_filter, expire_override, override_filter};
 use self::line::LineFormat;
 use self::queue::{DroppedLines, LineQueue, LineSinks};
+pub use self::recent::recent_lines;
 use crate::limits::FLUSH_MAX;
 
 static LINES: LineQueue = LineQueue::new();
@@ -47,6 +51,9 @@ pub enum LogError {
     /// Logs are initialised already.
     #[error("logging is already initialized")]
     Twice,
+    /// The process has not initialised these logs.
+    #[error("the program that embeds this node owns its logs")]
+    NotOwned,
     /// The thread for writing could not be started.
     #[error("cannot start the log writer thread: {0}")]
     Thread(io::Error),
@@ -68,8 +75,11 @@ pub fn init(format: LogEncoding, filter: &str) -> Result<(), LogError> {
         .with_ansi(has_colour())
         .with_writer(LineSinks(&LINES))
         .event_format(LineFormat::new(format))
-        .finish();
-    subscriber.try_init().map_err(|_| LogError::Twice)?;
+        .with_filter_reloading();
+    let handle = subscriber.reload_handle();
+    subscriber.finish().try_init().map_err(|_| LogError::Twice)?;
+    // A reload fails only after the end of the subscriber.
+    filter::install(filter, Box::new(move |filter| drop(handle.reload(filter))));
     let thread = std::thread::Builder::new().name("log".to_owned());
     thread.spawn(|| LINES.write_to(io::stderr(), report_dropped)).map_err(LogError::Thread)?;
     IS_INITIALISED.store(true, Ordering::Release);

@@ -193,20 +193,30 @@ impl MakeWriter<'_> for LineSinks {
     type Writer = LineSink;
 
     fn make_writer(&self) -> LineSink {
-        LineSink(self.0, LineClass::Ordinary)
+        LineSink { queue: self.0, class: LineClass::Ordinary, is_kept: false }
     }
 
     fn make_writer_for(&self, line: &Metadata<'_>) -> LineSink {
-        LineSink(self.0, LineClass::of(line))
+        let class = LineClass::of(line);
+        let is_kept = class == LineClass::Ordinary && *line.level() <= tracing::Level::INFO;
+        LineSink { queue: self.0, class, is_kept }
     }
 }
 
 /// The writer for `tracing-subscriber`, which makes one call per line.
-pub(super) struct LineSink(&'static LineQueue, LineClass);
+pub(super) struct LineSink {
+    queue: &'static LineQueue,
+    class: LineClass,
+    /// Whether the line is for debug bundles too.
+    is_kept: bool,
+}
 
 impl Write for LineSink {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        self.0.push(self.1, line);
+        self.queue.push(self.class, line);
+        if self.is_kept {
+            super::recent::keep(line);
+        }
         Ok(line.len())
     }
 

@@ -153,6 +153,27 @@ impl<const N: usize> GaugeVec<N> {
     pub fn with(&self, values: [&str; N]) -> Gauge {
         Gauge(self.0.get_metric_with_label_values(&values).expect(LABELS))
     }
+
+    /// Removes all series.
+    pub fn clear(&self) {
+        self.0.reset();
+    }
+}
+
+/// Gauges with fractions that differ in `N` labels.
+#[derive(Clone, Debug)]
+pub struct FloatGaugeVec<const N: usize>(prometheus::GaugeVec);
+
+impl<const N: usize> FloatGaugeVec<N> {
+    /// Sets the gauge with these label values, in the order of the definition.
+    pub fn set(&self, values: [&str; N], value: f64) {
+        self.0.get_metric_with_label_values(&values).expect(LABELS).set(value);
+    }
+
+    /// Removes all series.
+    pub fn clear(&self) {
+        self.0.reset();
+    }
 }
 
 /// Histograms that differ in `N` labels.
@@ -241,6 +262,14 @@ impl<const N: usize> Metric for GaugeVec<N> {
     const KIND: &'static str = "gauge";
     fn register(registry: &Registry, definition: &Definition) -> Self {
         let gauges = IntGaugeVec::new(definition.opts(), definition.labels::<N>());
+        Self(registered(registry, gauges.expect(REGISTERS)))
+    }
+}
+
+impl<const N: usize> Metric for FloatGaugeVec<N> {
+    const KIND: &'static str = "gauge";
+    fn register(registry: &Registry, definition: &Definition) -> Self {
+        let gauges = prometheus::GaugeVec::new(definition.opts(), definition.labels::<N>());
         Self(registered(registry, gauges.expect(REGISTERS)))
     }
 }

@@ -5,6 +5,7 @@
 //! Names begin with `ottla_` (`process_` for values of the operating system) and use base units
 //! (`_seconds`, `_bytes`, `_ratio`). Counters end in `_total`. Label values come from small fixed
 //! sets, so clients cannot add series. The exception is `ottla_client_metric`, whose series have a bound.
+//! Names of topics and groups are only in [`ClusterMetrics`].
 //!
 //! # Adding a metric
 //!
@@ -15,6 +16,7 @@ mod archive;
 mod buckets;
 mod client_values;
 mod clients;
+mod cluster;
 mod define;
 mod fault;
 mod fetch;
@@ -23,11 +25,13 @@ mod inline;
 mod kafka;
 mod memory;
 mod merge;
+mod monitor;
 mod object_store;
 mod process;
 mod produce;
 mod raft;
 mod rpc;
+mod sampled;
 mod security;
 mod state;
 mod sweep;
@@ -36,19 +40,23 @@ mod zone;
 pub use archive::ArchiveMetrics;
 pub use client_values::{ClientReport, ClientSeries, ClientValues};
 pub use clients::ClientMetrics;
+pub use cluster::{ClusterMetrics, ExporterMetrics, NamedMetrics};
 pub use define::MetricInfo;
 pub use fetch::FetchMetrics;
 pub use handle::{
-    Counter, CounterVec, Gauge, GaugeVec, Histogram, HistogramVec, RatioGauge, SecondsCounter,
+    Counter, CounterVec, FloatGaugeVec, Gauge, GaugeVec, Histogram, HistogramVec, RatioGauge,
+    SecondsCounter,
 };
 pub use inline::InlineMetrics;
 pub use kafka::KafkaMetrics;
 pub use memory::MemoryMetrics;
 pub use merge::MergeMetrics;
+pub use monitor::MonitorMetrics;
 pub use object_store::ObjectStoreMetrics;
 pub use produce::ProduceMetrics;
 pub use raft::RaftMetrics;
 pub use rpc::RpcMetrics;
+pub use sampled::{SampledMetric, SampledSeries, SampledValue};
 pub use security::SecurityMetrics;
 pub use state::StateMetrics;
 pub use sweep::SweepMetrics;
@@ -56,7 +64,7 @@ pub use zone::ZoneMetrics;
 
 use std::sync::Arc;
 
-use prometheus::{Registry, TextEncoder};
+use prometheus::Registry;
 
 use crate::Faults;
 use fault::FaultMetrics;
@@ -101,6 +109,7 @@ pub struct Metrics {
 struct PrivateMetrics {
     inline: InlineMetrics,
     security: SecurityMetrics,
+    monitor: MonitorMetrics,
     process: ProcessMetrics,
     registry: Registry,
 }
@@ -127,6 +136,7 @@ impl Metrics {
             rest: PrivateMetrics {
                 inline: InlineMetrics::register(&registry),
                 security: SecurityMetrics::register(&registry),
+                monitor: MonitorMetrics::register(&registry),
                 process: ProcessMetrics::register(&registry),
                 registry,
             },
@@ -143,14 +153,25 @@ impl Metrics {
         &self.rest.security
     }
 
+    /// The observer, the canary, and the push of metrics.
+    pub fn monitor(&self) -> &MonitorMetrics {
+        &self.rest.monitor
+    }
+
     /// The current values in Prometheus' text format (version 0.0.4).
     pub fn render(&self) -> String {
+        self.refresh_process();
+        sampled::render(&self.rest.registry)
+    }
+
+    /// Reads the values of the operating system and of the allocator.
+    pub fn refresh_process(&self) {
         self.rest.process.refresh();
-        let mut text = String::new();
-        TextEncoder::new()
-            .encode_utf8(&self.rest.registry.gather(), &mut text)
-            .expect("writing into a String cannot fail, and gathered families are never empty");
-        text
+    }
+
+    /// The current values, with those of the last [`refresh_process`](Self::refresh_process).
+    pub fn sample(&self) -> Vec<SampledMetric> {
+        sampled::sample(&self.rest.registry)
     }
 
     /// Every metric, sorted by name.
@@ -171,6 +192,7 @@ impl Metrics {
             ArchiveMetrics::inventory(),
             ZoneMetrics::inventory(),
             SecurityMetrics::inventory(),
+            MonitorMetrics::inventory(),
             FaultMetrics::inventory(),
             ProcessMetrics::inventory(),
         ];
@@ -190,7 +212,7 @@ mod tests {
     #[test]
     fn names_follow_the_conventions() {
         let mut seen = BTreeSet::new();
-        for metric in Metrics::inventory() {
+        for metric in [Metrics::inventory(), NamedMetrics::inventory()].concat() {
             let MetricInfo { name, kind, ref help, labels, .. } = metric;
             assert!(seen.insert(name), "{name} is defined twice");
             assert!(name.starts_with("ottla_") || name.starts_with("process_"), "{name}: prefix");

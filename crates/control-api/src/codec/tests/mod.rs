@@ -4,6 +4,7 @@ mod encoding;
 mod golden;
 mod merges;
 mod security;
+mod surveys;
 mod transactions;
 
 use std::collections::BTreeMap;
@@ -114,6 +115,7 @@ fn queries() -> Vec<Query> {
     ]
     .into_iter()
     .chain(merges::queries())
+    .chain(surveys::queries())
     .collect::<Vec<_>>()
 }
 
@@ -287,6 +289,7 @@ fn results() -> Vec<QueryResult> {
     ];
     results.extend(group_results());
     results.extend(transactions::results().into_iter().chain(merges::results()));
+    results.extend(surveys::results());
     results
 }
 

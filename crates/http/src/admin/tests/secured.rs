@@ -66,6 +66,7 @@ impl SecuredAdmin {
         let login = AdminLogin {
             authenticator: Arc::new(authenticator.unwrap()),
             super_users: options.super_users.clone(),
+            oidc: None,
             authorizer: Some(Arc::new(Authorizer::fixed(options, acls.map(on_cluster), &metrics))),
         };
         let tls = AdminTls {
@@ -75,7 +76,14 @@ impl SecuredAdmin {
             trusts_own_certificate: true,
         };
         let (tls, login, hosts) = (Some(tls), Some(login), AllowedHosts::default());
-        let security = AdminSecurity { tls, login, hosts, is_audited: true };
+        let security = AdminSecurity {
+            tls,
+            login,
+            hosts,
+            is_audited: true,
+            exposes_names: false,
+            has_console: true,
+        };
         metrics.clients.values.replace(ClientReport {
             instance: "one".to_owned(),
             client_id: "payroll".to_owned(),
@@ -139,7 +147,8 @@ fn outcome(answer: &str) -> &str {
 }
 
 /// A request for each guarded route, and the outcomes for a stranger, a viewer and an operator.
-const GUARDED: [(&str, &str, &str); 7] = [
+const GUARDED: [(&str, &str, &str); 8] = [
+    ("/metrics/cluster", "GET /metrics/cluster", "403 200 200"),
     ("/cluster", "GET /cluster", "403 in in"),
     ("/cluster/health", "GET /cluster/health", "403 in in"),
     ("/cluster/usage", "GET /cluster/usage", "403 in in"),
@@ -175,8 +184,9 @@ async fn each_route_needs_a_credential_and_its_right() {
         let anonymous = node.over_http(line, "").await;
         assert!(outcome(&anonymous) == "401" && anonymous.contains("Basic realm="), "{anonymous}");
         assert_eq!(outcome(&node.over_https(None, line, "").await), "401", "{line}");
-        assert_eq!(outcome(&node.over_https(None, line, &as_root()).await), "in", "{line}");
-        assert_eq!(outcome(&node.over_https(Some(&node.own), line, "").await), "in", "{line}");
+        let admitted = if expected.ends_with("200") { "200" } else { "in" };
+        assert_eq!(outcome(&node.over_https(None, line, &as_root()).await), admitted, "{line}");
+        assert_eq!(outcome(&node.over_https(Some(&node.own), line, "").await), admitted, "{line}");
         for (client, expected) in clients.iter().zip(expected.split(' ')) {
             assert_eq!(outcome(&node.over_https(Some(client), line, "").await), expected, "{line}");
         }
@@ -262,4 +272,66 @@ async fn the_certificate_for_clients_opens_no_tunnel_to_a_stricter_node_port() {
 #[test]
 fn the_realm_has_only_the_beginning_of_the_cluster_id() {
     assert_eq!([realm_of("0123456789abcdefghijkA"), realm_of("ab")], ["012345", "ab"]);
+}
+
+#[tokio::test]
+async fn only_the_ways_to_log_in_are_open_in_the_api() {
+    let (node, mut open) = (SecuredAdmin::start(), Vec::new());
+    let viewer = node.authority.client("viewer");
+    for (path, methods) in openapi()["paths"].as_object().unwrap() {
+        for method in methods.as_object().unwrap().keys() {
+            let line = format!("{} {path}", method.to_uppercase());
+            let monitoring = net::connect(node.admin.monitoring_address().unwrap()).await.unwrap();
+            assert_eq!(outcome(&exchange(monitoring, &line, &as_root()).await), "404", "{line}");
+            let foreign = as_root() + "origin: http://other.example\r\n";
+            assert_eq!(outcome(&node.over_http(&line, &foreign).await), "403", "{line}");
+            open.extend((outcome(&node.over_http(&line, "").await) != "401").then_some(line));
+        }
+    }
+    assert_eq!(open, ["GET /v1/login", "GET /v1/oidc", "POST /v1/oidc", "GET /v1/openapi.json"]);
+    for line in ["PUT /v1/log-filter", "GET /v1/diagnostics"] {
+        assert_eq!(outcome(&node.over_https(Some(&viewer), line, "").await), "403", "{line}");
+    }
+}
+
+#[tokio::test]
+async fn an_admin_port_without_logins_is_no_way_around_security_or_to_remote_changes() {
+    for (is_audited, line, headers, words) in [
+        (true, "GET /v1/records?topic=t", "", "set admin.authentication"),
+        (false, "GET /v1/records?topic=t", "x-forwarded-for: 10.0.0.1\r\n", "no broker runs"),
+        (false, "POST /v1/offset-reset", "x-forwarded-for: 10.0.0.1\r\n", "read-only"),
+        (false, "PUT /v1/log-filter", "forwarded: for=10.0.0.1\r\n", "read-only"),
+        (false, "POST /v1/offset-reset", "", "invalid body"),
+    ] {
+        let security = AdminSecurity { is_audited, has_console: true, ..Default::default() };
+        let listener = net::listen(([127, 0, 0, 1], 0).into()).unwrap();
+        let admin = Admin::start((listener, None), security, Metrics::new()).unwrap();
+        let answer = exchange(net::connect(admin.address()).await.unwrap(), line, headers).await;
+        assert!(answer.contains(words), "{line}: {answer}");
+    }
+}
+
+#[tokio::test]
+async fn sessions_end_in_time_with_their_user_and_beyond_their_number() {
+    use ottla_sasl::{Login, LoginSource};
+    let authenticator = SecuredAdmin::start().security.login.unwrap().authenticator;
+    tokio::time::pause();
+    let all = sessions::ConsoleSessions::default();
+    let open = |user, source| {
+        let token = all.open(
+            Login { principal: Principal::user(user), expires: None, source },
+            &authenticator,
+        );
+        u128::from_str_radix(token.rsplit('-').next().unwrap(), 16).unwrap()
+    };
+    let lives = |token: u128| all.find(token, &authenticator).is_some();
+    let (own, deleted) = (open("root", LoginSource::Bootstrap), open("gone", LoginSource::User));
+    let many: Vec<_> = (0..100).map(|_| open("busy", LoginSource::Bearer)).collect();
+    assert_eq!(
+        many.into_iter().filter(|token| lives(*token)).count(),
+        crate::limits::USER_SESSIONS_MAX
+    );
+    assert!(lives(own) && !lives(deleted));
+    tokio::time::advance(crate::limits::SESSION_TIME_MAX).await;
+    assert!(!lives(own));
 }

@@ -72,16 +72,20 @@ pub fn check_health(node: &NodeArgs, wait: Option<Option<Duration>>) -> Result<(
 /// When the command's credentials are invalid or refused, which says nothing about the cluster.
 pub async fn health_of(node: &NodeArgs) -> Result<HealthReport, Failure> {
     node.address.as_target().signed_in()?;
-    let failure = match async { node.address.admin().await?.health().await }.await {
-        Err(failure) if !failure.is_denied() => failure,
-        answer => return answer,
-    };
+    let answer = async { node.address.admin().await?.health().await }.await;
+    answer.or_else(|failure| {
+        Ok(HealthReport { findings: vec![no_answer(failure)?], warnings: Vec::new() })
+    })
+}
+
+/// The finding about a node that does not answer. Refused credentials stay a failure.
+pub fn no_answer(failure: Failure) -> Result<Finding, Failure> {
     let remedy = match failure.is_wrong_port() {
+        _ if failure.is_denied() => return Err(failure),
         true => "correct the address",
         false => "retry, or ask another node",
     };
-    let findings = vec![Finding::new("no_answer", None, failure.to_string(), remedy)];
-    Ok(HealthReport { findings, warnings: Vec::new() })
+    Ok(Finding::new("no_answer", None, failure.to_string(), remedy))
 }
 
 /// Writes the warnings of a report to standard error. They do not make a cluster unhealthy.
@@ -120,7 +124,12 @@ mod tests {
             "kind": "Problem",
             "apiVersion": "ottla/v1",
             "items": ["none"],
-            "findings": [{"id": "no_broker", "node": null, "message": "none", "remedy": "start one"}],
+            "findings": [{
+                "id": "no_broker", "node": null, "message": "none", "remedy": "start one",
+                "severity": "critical", "evidence": ["none"], "command": "ottla node list",
+                "runbook": "https://github.com/ottla/ottla/blob/main/docs/operations/runbooks.md#no_broker",
+                "dollarsPerMonth": null,
+            }],
             "warnings": [],
         });
         assert_eq!(serde_json::to_value(output(&["none"], &report)).unwrap(), expected);

@@ -19,6 +19,7 @@ use crate::exit::Failure;
 use crate::output::{OutputFormat, counted, print, print_json, printable, table};
 use crate::runtime::block_on;
 use cost::{CostArgs, run_cost};
+pub use health::no_answer;
 use health::{check_health, health_of, print_warnings};
 pub use upgrade::EXAMPLES as UPGRADE_EXAMPLES;
 use upgrade::{UpgradeCommand, run_upgrade};

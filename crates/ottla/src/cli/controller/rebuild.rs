@@ -89,7 +89,7 @@ pub async fn restore_in_place(
         confirm_end(&plan)?;
     }
     let path = directory.data_dir.display().to_string();
-    let outcome = with_progress(plan.carry_out(directory, &random)).await?;
+    let outcome = with_progress(Box::pin(plan.carry_out(directory, &random))).await?;
     Ok(format!(
         "{}The controller's files are in {path}: start the node with this --data-dir.\n  {}\n",
         restore_text(&outcome, &gaps),

@@ -26,6 +26,8 @@ pub const COMMAND_ALIASES: &[(&str, &[&str])] = &[
     ("acl", &["acls"]),
     ("quota", &["quotas"]),
     ("profile", &["profiles"]),
+    ("client", &["clients"]),
+    ("bench", &["benchmark"]),
     ("cluster", &["clusters"]),
     ("controller", &["controllers"]),
     ("object", &["objects"]),
@@ -75,8 +77,14 @@ const TIMEOUT: &str = "timeout";
 const WAITING_FOR_A_STORE: [&str; 3] =
     ["ottla controller restore", "ottla controller prepare", "ottla object-store check"];
 
-/// Commands that run as long as their input or their topic.
-const STREAMING: [&str; 2] = ["ottla topic produce", "ottla topic consume"];
+/// Commands that run as long as their input, their topic or their own duration.
+const STREAMING: [&str; 5] = [
+    "ottla topic produce",
+    "ottla topic consume",
+    "ottla bench produce",
+    "ottla bench consume",
+    "ottla bench end-to-end",
+];
 
 /// The flags that may stand before the last word of a command. Each takes a value.
 const LEADING_FLAGS: &[&str] = &[

@@ -101,7 +101,8 @@ fn every_noun_with_commands_has_its_plural() {
     let root = command();
     for noun in root.get_subcommands().filter(|noun| noun.has_subcommands()) {
         let name = noun.get_name();
-        assert!(name == "quorum" || root.find_subcommand(format!("{name}s")).is_some(), "{name}");
+        let has_none = ["quorum", "debug", "bench"].contains(&name);
+        assert!(has_none || root.find_subcommand(format!("{name}s")).is_some(), "{name}");
     }
 }
 

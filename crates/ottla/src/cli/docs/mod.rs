@@ -9,7 +9,8 @@ use std::fs;
 use std::path::Path;
 
 use clap::Command;
-use ottla_telemetry::Metrics;
+use ottla_telemetry::metrics::ClusterMetrics;
+use ottla_telemetry::{MetricInfo, Metrics};
 
 use crate::exit::Failure;
 use crate::output::print;
@@ -21,8 +22,8 @@ const DIRECTORY: &str = "docs/reference";
 /// The command that renews stale pages.
 const RENEW: &str = "cargo run -p ottla -- docs --write";
 
-fn pages(root: Command) -> [(&'static str, String); 7] {
-    [
+fn pages(root: Command) -> Vec<(&'static str, String)> {
+    let pages = [
         ("config.md", ottla_config::reference_markdown()),
         ("metrics.md", metrics_page()),
         ("kafka-api.md", ottla_wire::apis::reference_page()),
@@ -31,7 +32,8 @@ fn pages(root: Command) -> [(&'static str, String); 7] {
         ("rights.md", ottla_broker::rights_page()),
         ("cli.md", cli_page(root)),
     ]
-    .map(|(name, page)| (name, with_notice(&page)))
+    .map(|(name, page)| (name, with_notice(&page)));
+    pages.into_iter().chain([("openapi.json", format!("{:#}\n", ottla_http::openapi()))]).collect()
 }
 
 /// Adds the origin of a page below its heading.
@@ -81,19 +83,15 @@ fn metrics_page() -> String {
         "# Metrics\n\nServed as `/metrics` on the admin listener, in Prometheus' text format. A \
          metric with labels appears when it was first counted. Label values come from small fixed \
          sets: clients cannot add series. The exception is `ottla_client_metric`, whose series have a \
-         bound.\n\n\
-         | Name | Type | Unit | Labels | Meaning |\n| --- | --- | --- | --- | --- |\n",
+         bound.\n\n",
     );
     let inventory = Metrics::inventory();
-    for metric in &inventory {
-        let labels: Vec<String> = metric.labels.iter().map(|label| format!("`{label}`")).collect();
-        let help = metric.help.replace('|', "\\|");
-        let (name, kind, unit) = (metric.name, metric.kind, metric.unit());
-        page.push_str(&format!(
-            "| `{name}` | {kind} | {unit} | {} | {help} |\n",
-            labels.join(", ")
-        ));
-    }
+    add_metrics(&mut page, &inventory);
+    page.push_str(
+        "\n## Topics and groups\n\nServed as `/metrics/cluster`, by the leader alone and \
+         [within bounds](../operations/monitoring.md#bounds).\n\n",
+    );
+    add_metrics(&mut page, &ClusterMetrics::inventory());
     page.push_str(
         "\n## Buckets\n\nUpper bounds of the histograms, in their units; the last bucket takes all.\n\n\
          | Histogram | Bounds |\n| --- | --- |\n",
@@ -103,4 +101,17 @@ fn metrics_page() -> String {
         page.push_str(&format!("| `{}` | {} |\n", metric.name, bounds.join(" ")));
     }
     page
+}
+
+fn add_metrics(page: &mut String, inventory: &[MetricInfo]) {
+    page.push_str("| Name | Type | Unit | Labels | Meaning |\n| --- | --- | --- | --- | --- |\n");
+    for metric in inventory {
+        let labels: Vec<String> = metric.labels.iter().map(|label| format!("`{label}`")).collect();
+        let help = metric.help.replace('|', "\\|");
+        let (name, kind, unit) = (metric.name, metric.kind, metric.unit());
+        page.push_str(&format!(
+            "| `{name}` | {kind} | {unit} | {} | {help} |\n",
+            labels.join(", ")
+        ));
+    }
 }

@@ -18,6 +18,7 @@ mod half_broken;
 mod identities;
 mod inline;
 mod merges;
+mod observer;
 mod restores;
 mod rights;
 mod rule_defect;
@@ -67,6 +68,8 @@ pub enum Subject {
     Transactions,
     /// The merge of objects.
     Merges,
+    /// The leader's metrics about the cluster.
+    Observer,
 }
 
 struct Scenario {
@@ -78,7 +81,7 @@ struct Scenario {
 }
 
 impl Subject {
-    const ALL: [Self; 11] = [
+    const ALL: [Self; 12] = [
         Self::Copies,
         Self::Restores,
         Self::HalfBroken,
@@ -90,6 +93,7 @@ impl Subject {
         Self::Aliases,
         Self::Transactions,
         Self::Merges,
+        Self::Observer,
     ];
 
     fn scenarios(self) -> &'static [Scenario] {
@@ -105,6 +109,7 @@ impl Subject {
             Self::Aliases => aliases::SCENARIOS,
             Self::Transactions => transactions::SCENARIOS,
             Self::Merges => merges::SCENARIOS,
+            Self::Observer => observer::SCENARIOS,
         }
     }
 }

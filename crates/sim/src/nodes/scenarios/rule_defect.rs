@@ -34,6 +34,8 @@ pub enum RuleDefect {
     OlderBucketNotNoticed,
     /// A start takes a bucket without a marker for an empty one.
     ObjectsNotNoticed,
+    /// A controller keeps a series of the cluster after its term.
+    SeriesKept,
     /// Each renewal of a session writes a log entry.
     RenewalLogged,
     /// A control plane trusts its last proof for good.

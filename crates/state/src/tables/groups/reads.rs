@@ -76,6 +76,14 @@ impl Groups {
         self.active.range::<_, GroupId>((from, Bound::Unbounded)).take(max).cloned().collect()
     }
 
+    /// The groups with metadata or offsets from an id on, in the order of their ids.
+    pub(crate) fn listed_from(&self, from: &GroupId) -> impl Iterator<Item = &Arc<Group>> {
+        let numbers = self.numbers.range(from.clone()..);
+        numbers
+            .filter_map(|(_, number)| self.by_number.get(number))
+            .filter(|group| group.is_listed())
+    }
+
     /// The first `max` groups with metadata or offsets after the id `after`, in the order of their ids.
     pub fn list(&self, after: Option<&GroupId>, max: usize) -> Vec<GroupSummary> {
         let from = after.map_or(Bound::Unbounded, Bound::Excluded);

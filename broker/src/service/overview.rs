@@ -1,0 +1,170 @@
+//! Groups, partitions and transactions as the control plane stores them.
+//!
+//! Kafka's requests ask each coordinator. These operations work at any broker, with the same rights.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use ottla_control_api::view::TopicInfo;
+use ottla_control_api::{PartitionBounds, SurveyedOffset, TransactionSummary};
+use ottla_format::command::{ConsumerAssignment, GroupKind, GroupMember};
+use ottla_model::{GroupId, Principal, ResourceType, TimestampMs, TopicName};
+
+use super::{
+    AclOperation, Caller, GroupService, Service, ServiceError, ServiceErrorKind as Kind, TopicKey,
+    is_internal,
+};
+use crate::group::{CONSUMER, EmbeddedAssignment, GroupError};
+use crate::options::LISTENER_DEFAULT;
+
+/// A group after its last rebalance, with the topics that the caller may describe.
+#[derive(Clone, Debug)]
+pub struct GroupOverview {
+    /// `classic` or `consumer`.
+    pub protocol: &'static str,
+    /// In the order of their ids.
+    pub members: Vec<MemberOverview>,
+    /// Its committed offsets.
+    pub offsets: Vec<(TopicName, SurveyedOffset)>,
+    /// Whether it has offsets in further topics.
+    pub has_hidden_topics: bool,
+    /// The time of this overview.
+    pub time: TimestampMs,
+}
+
+/// A member of a group.
+#[derive(Clone, Debug)]
+pub struct MemberOverview {
+    /// Its stored form.
+    pub member: GroupMember,
+    /// Its partitions by topic.
+    pub assignment: BTreeMap<String, Vec<i32>>,
+}
+
+impl Service {
+    /// A caller in this process. It sees the brokers as a client of the first listener does.
+    pub fn local_caller(
+        &self,
+        principal: Principal,
+        address: SocketAddr,
+        client_id: &str,
+    ) -> Caller {
+        let first = self.context.options.listeners.first();
+        let listener = first.map_or(LISTENER_DEFAULT, |listener| &listener.name);
+        Caller { principal, client_id: client_id.into(), ..Caller::new(listener.into(), address) }
+    }
+
+    /// Whether the caller has a right, for the filter of a list. A denial is not audited.
+    pub fn permits(
+        &self,
+        caller: &Caller,
+        operation: AclOperation,
+        kind: ResourceType,
+        name: &str,
+    ) -> bool {
+        self.access(caller).permits(operation, kind, name)
+    }
+
+    /// A topic, with the offsets and the stored bytes of each partition.
+    pub async fn topic_overview(
+        &self,
+        caller: &Caller,
+        name: &str,
+    ) -> Result<(Arc<TopicInfo>, Vec<(PartitionBounds, u64)>), ServiceError> {
+        let found = self.describe_topics(caller, vec![TopicKey::Name(name)], false).await.pop();
+        let topic = found.expect("a name has a result")?;
+        if is_internal(&topic) {
+            let mut partitions = Vec::new();
+            for index in 0..topic.partitions {
+                let bounds = self.context.reader.bounds(super::partition_of(&topic, index)?).await;
+                partitions.push((bounds.map_err(|_| Kind::TimedOut)?, 0));
+            }
+            return Ok((topic, partitions));
+        }
+        let surveyed = self.context.control.survey_topics(topic.id, 1).await?.pop();
+        let surveyed = surveyed.filter(|one| one.id == topic.id).ok_or(Kind::UnknownTopic)?;
+        Ok((topic, surveyed.partitions))
+    }
+
+    /// The members and the offsets of a group.
+    pub async fn group_overview(
+        &self,
+        caller: &Caller,
+        group: GroupId,
+    ) -> Result<GroupOverview, ServiceError> {
+        let (control, groups) = (&self.context.control, self.groups(caller));
+        let group =
+            self.resolver(caller).group(AclOperation::Describe, group).map_err(Kind::Group)?;
+        let surveyed =
+            control.survey_groups(group.clone(), 1).await?.pop().filter(|one| one.id == group);
+        let found = surveyed.zip(control.group(&group).await?);
+        let (surveyed, stored) = found.ok_or(Kind::Group(GroupError::GroupNotFound))?;
+        let mut offsets = Vec::new();
+        for run in
+            surveyed.offsets.chunk_by(|one, next| one.partition.topic == next.partition.topic)
+        {
+            if let Some(topic) = groups.described_topic(TopicKey::Id(run[0].partition.topic)) {
+                offsets.extend(run.iter().map(|offset| (topic.name.clone(), *offset)));
+            }
+        }
+        let are_consumers =
+            stored.metadata.as_ref().is_some_and(|one| &*one.protocol_type == CONSUMER);
+        let members =
+            stored.metadata.into_iter().flat_map(|metadata| metadata.members).map(|member| {
+                let assignment = are_consumers.then(|| assignment_of(groups, stored.kind, &member));
+                MemberOverview { member, assignment: assignment.flatten().unwrap_or_default() }
+            });
+        Ok(GroupOverview {
+            protocol: if stored.kind == GroupKind::Classic { "classic" } else { "consumer" },
+            members: members.collect(),
+            time: self.context.clock.now(),
+            has_hidden_topics: offsets.len() < surveyed.offsets.len(),
+            offsets,
+        })
+    }
+
+    /// The open transactions that the caller may describe, among the first page of all.
+    pub async fn open_transactions(
+        &self,
+        caller: &Caller,
+    ) -> Result<Vec<TransactionSummary>, ServiceError> {
+        let mut open = self.context.control.transactions(None, true).await?;
+        open.retain(|one| {
+            self.permits(
+                caller,
+                AclOperation::Describe,
+                ResourceType::TransactionalId,
+                one.id.as_str(),
+            )
+        });
+        Ok(open)
+    }
+}
+
+/// `None` if the group's leader has sent bytes that are no assignment.
+fn assignment_of(
+    groups: GroupService<'_>,
+    kind: GroupKind,
+    member: &GroupMember,
+) -> Option<BTreeMap<String, Vec<i32>>> {
+    let mut found: BTreeMap<String, Vec<i32>> = BTreeMap::new();
+    let mut add = |key: TopicKey<'_>, indexes: &[i32]| {
+        if let Some(topic) = groups.described_topic(key) {
+            found.entry(topic.name.to_string()).or_default().extend(indexes);
+        }
+    };
+    match kind {
+        GroupKind::Classic => {
+            for (name, indexes) in EmbeddedAssignment::read(member.assignment.clone())?.partitions {
+                add(TopicKey::Name(&name), &indexes);
+            }
+        }
+        GroupKind::Consumer => {
+            for partition in ConsumerAssignment::decode(&member.assignment).ok()?.assigned {
+                add(TopicKey::Id(partition.topic), &[partition.index.0]);
+            }
+        }
+    }
+    Some(found)
+}

@@ -1,0 +1,50 @@
+// Requests to the node, and parts of a page that renew themselves.
+
+import { failure, fill, h } from './dom.js'
+
+const REFRESH_MS = 5000
+
+/** Sends a request. A failure has the node's `message` and `status`. An ended session leads to the login. */
+export async function request (method, path, body, credential) {
+  const token = sessionStorage.getItem('token')
+  const headers = { 'ottla-command': '1', 'content-type': 'application/json' }
+  if (credential || token) headers.authorization = credential ?? `Bearer ${token}`
+  const response = await fetch(`v1/${path}`, { method, headers, body: JSON.stringify(body) }).catch(() => null)
+  const result = await response?.json().catch(() => null)
+  if (response?.ok && result) return result
+  if (response?.status === 401 && token) forgetSession()
+  throw Object.assign(new Error(result?.message ?? 'this node does not answer'), { status: response?.status })
+}
+
+export function forgetSession () {
+  sessionStorage.removeItem('token')
+  location.reload()
+}
+
+export function get (path, query = {}) {
+  return request('GET', `${path}?${new URLSearchParams(Object.entries(query).filter(([, value]) => value != null))}`)
+}
+
+/** An element with the children that `load` returns, renewed while it is on a visible page. `refresh` renews it now. */
+export function live (load) {
+  const element = h('div.stack', { 'aria-busy': true }, h('p.empty', 'Loading…'))
+  let [timer, latest] = [0, 0]
+  const tick = () => {
+    const isSelected = !getSelection().isCollapsed && element.contains(getSelection().anchorNode)
+    if (!element.isConnected) return
+    if (document.hidden || isSelected) timer = setTimeout(tick, 1000)
+    else element.refresh()
+  }
+  element.refresh = async () => {
+    clearTimeout(timer)
+    const own = ++latest
+    // A denial is audited, and would not change.
+    const [children, isDenied] = await load().then(loaded => [loaded], error => [failure(error), error.status === 403])
+    if (own !== latest) return
+    fill(element, children)
+    element.removeAttribute('aria-busy')
+    if (!isDenied) timer = setTimeout(tick, REFRESH_MS)
+  }
+  element.refresh()
+  return element
+}

@@ -1,0 +1,94 @@
+//! The errors of the API.
+
+use axum::http::{StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use ottla_broker::group::GroupError;
+use ottla_broker::service::{ServiceError, ServiceErrorKind as Kind};
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use crate::admin::HttpRefusal;
+
+pub(super) type ApiResult<T> = Result<T, ApiError>;
+
+/// The body of a response without success.
+#[derive(Debug, Serialize, JsonSchema)]
+pub(super) struct ApiError {
+    #[serde(skip)]
+    pub status: StatusCode,
+    /// The problem and the next step, for people.
+    pub message: String,
+}
+
+impl ApiError {
+    pub fn new(status: StatusCode, message: impl Into<String>) -> Self {
+        Self { status, message: message.into() }
+    }
+
+    pub fn invalid(message: impl Into<String>) -> Self {
+        Self::new(StatusCode::BAD_REQUEST, message)
+    }
+}
+
+/// The reason why another node or the leader has not answered.
+impl From<String> for ApiError {
+    fn from(reason: String) -> Self {
+        Self::new(StatusCode::SERVICE_UNAVAILABLE, reason)
+    }
+}
+
+impl From<HttpRefusal> for ApiError {
+    fn from((status, reason): HttpRefusal) -> Self {
+        Self::new(status, reason.trim_end())
+    }
+}
+
+impl From<Kind> for ApiError {
+    fn from(kind: Kind) -> Self {
+        ServiceError::from(kind).into()
+    }
+}
+
+impl From<ServiceError> for ApiError {
+    fn from(error: ServiceError) -> Self {
+        let denied = |resource| {
+            Self::new(
+                StatusCode::FORBIDDEN,
+                format!("the ACLs deny this on the {resource}; see `ottla acl check`"),
+            )
+        };
+        let missing = |message| Self::new(StatusCode::NOT_FOUND, message);
+        let conflict = |message| Self::new(StatusCode::CONFLICT, message);
+        match error.kind {
+            Kind::TopicDenied => denied("topic"),
+            Kind::Group(GroupError::Denied) => denied("group"),
+            Kind::ClusterDenied => denied("cluster"),
+            Kind::UnknownTopic | Kind::UnknownTopicId | Kind::InvalidTopic => {
+                missing("no such topic or partition; see `ottla topic list`")
+            }
+            Kind::Group(GroupError::GroupNotFound) => {
+                missing("no such group; see `ottla group list`")
+            }
+            Kind::Group(GroupError::NotEmpty) => {
+                conflict("the group has members; stop its consumers first")
+            }
+            Kind::SecurityDisabled => conflict("authorization is off; set security.authorization"),
+            Kind::Storage => {
+                "the object store did not return the records; see `ottla doctor`".to_owned().into()
+            }
+            _ => {
+                format!("the cluster cannot answer ({error}); see `ottla doctor`, and retry").into()
+            }
+        }
+    }
+}
+
+impl IntoResponse for ApiError {
+    fn into_response(self) -> Response {
+        // `Basic` would open the browser's own dialog.
+        let challenge = (self.status == StatusCode::UNAUTHORIZED)
+            .then_some([(header::WWW_AUTHENTICATE, "Bearer")]);
+        let body = serde_json::to_string(&self).expect("a struct of strings is valid JSON");
+        (self.status, challenge, [(header::CONTENT_TYPE, "application/json")], body).into_response()
+    }
+}

@@ -1,0 +1,99 @@
+//! The OpenAPI description, from the table of operations and the types of their functions.
+
+use schemars::Schema;
+use schemars::generate::SchemaSettings;
+use schemars::transform::{RecursiveTransform, Transform as _};
+use serde_json::{Map, Value, json};
+
+use super::table::{ApiOperation, ApiRight, NoFields, OPERATIONS};
+use super::{ApiCall, ApiError, ApiResult, COMMAND_HEADER};
+
+pub(super) async fn get_openapi(_: &ApiCall, _: NoFields) -> ApiResult<Value> {
+    Ok(openapi())
+}
+
+/// The description of the API, in OpenAPI 3.1.
+pub fn openapi() -> Value {
+    let settings = SchemaSettings::draft2020_12;
+    let mut inputs = settings().with(|all| all.inline_subschemas = true).into_generator();
+    let mut outputs = settings()
+        .for_serialize()
+        .with(|all| all.definitions_path = "/components/schemas".into())
+        .into_generator();
+    let mut paths = json!({});
+    for operation in OPERATIONS {
+        let schemas = (operation.schemas)([&mut inputs, &mut outputs]);
+        paths[operation.path()][operation.method().to_lowercase()] = described(operation, schemas);
+    }
+    let error = json!({
+        "description": "400: invalid input. 401: no valid credential. 403: no right. 404: no such \
+                        resource. 409: the resource's state forbids it. 503: retry, or ask another node.",
+        "content": content(&outputs.subschema_for::<ApiError>()),
+    });
+    json!({
+        "openapi": "3.1.0",
+        "info": {
+            "title": "Ottla",
+            "version": "1",
+            "description": "The API of a node's admin listener. Later releases only add to it.",
+        },
+        "security": [{"password": []}, {"token": []}],
+        "paths": paths,
+        "components": {
+            "schemas": outputs.definitions(),
+            "responses": {"Error": error},
+            "securitySchemes": {
+                "password": {"type": "http", "scheme": "basic"},
+                "token": {"type": "http", "scheme": "bearer", "description": "Of a session, or of oauth.issuer."},
+            },
+        },
+    })
+}
+
+/// OpenAPI has no formats for unsigned integers, so their ranges are spelled out.
+fn bound_unsigned(schema: &mut Schema) {
+    if schema.get("format").and_then(Value::as_str).is_some_and(|format| format.starts_with("uint"))
+    {
+        schema.ensure_object().entry("maximum").or_insert(u64::MAX.into());
+    }
+}
+
+fn described(operation: &ApiOperation, [mut input, output]: [Schema; 2]) -> Value {
+    RecursiveTransform(bound_unsigned).transform(&mut input);
+    let error = json!({"$ref": "#/components/responses/Error"});
+    let mut parameters = if operation.has_body() { Vec::new() } else { query(input.as_value()) };
+    if operation.has_header() {
+        parameters.push(json!({"name": COMMAND_HEADER, "in": "header", "required": true, "schema": {"type": "string"}}));
+    }
+    let mut described = json!({
+        "operationId": operation.id,
+        "description": operation.description.trim(),
+        "parameters": parameters,
+        "responses": {"200": {"description": "Success.", "content": content(&output)}, "4XX": error, "503": error},
+    });
+    if operation.has_body() {
+        described["requestBody"] = json!({"required": true, "content": content(&input)});
+    }
+    if operation.right == ApiRight::Open {
+        described["security"] = json!([]);
+    }
+    described
+}
+
+fn query(input: &Value) -> Vec<Value> {
+    let parameter = |(name, schema): (&String, &Value)| {
+        let mut schema: Map<String, Value> = schema.as_object().cloned().unwrap_or_default();
+        // A query has no null.
+        if let Some(kind) = schema.get_mut("type").filter(|kind| kind.is_array()) {
+            *kind = kind[0].take();
+        }
+        let is_required =
+            input["required"].as_array().is_some_and(|all| all.iter().any(|one| one == name));
+        json!({"name": name, "in": "query", "required": is_required, "description": schema.remove("description"), "schema": schema})
+    };
+    input["properties"].as_object().into_iter().flatten().map(parameter).collect()
+}
+
+fn content(schema: &Schema) -> Value {
+    json!({"application/json": {"schema": schema}})
+}

@@ -1,0 +1,177 @@
+//! Reads of records.
+//!
+//! A request does a bounded amount of work, and returns a cursor. The node keeps nothing between requests: a client
+//! continues a search, or follows a topic, by sending the cursor again. Partitions take turns in the cursor's order.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use ottla_broker::service::{
+    Caller, FetchOptions, FetchOutcome, FetchedRecords, IsolationLevel, Service,
+    ServiceErrorKind as Kind, TopicKey, WantedPartition,
+};
+use ottla_control_api::PartitionBounds;
+use ottla_env::spawn_blocking;
+use ottla_model::{AclOperation, ResourceType};
+use schemars::JsonSchema;
+use serde::Deserialize;
+use tokio::time::Instant;
+
+use super::list::UpTo;
+use super::position::{SeekKind, seek};
+use super::record_page::{RecordPage, RecordScan};
+use super::{ApiCall, ApiError, ApiResult};
+
+/// The partitions of a cursor, which has to fit into a URL.
+const CURSOR_PARTITIONS_MAX: usize = 1_000;
+
+/// The partitions and the bytes of one fetch.
+const FETCH_PARTITIONS_MAX: usize = 16;
+const FETCH_BYTES_MAX: usize = 2 << 20;
+
+/// No further fetch begins after this time.
+const SCAN_TIME_MAX: Duration = Duration::from_secs(2);
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub(super) struct RecordsQuery {
+    /// The topic.
+    topic: String,
+    /// One of its partitions. Not set: all, up to 1,000.
+    partition: Option<i32>,
+    /// The first position.
+    #[serde(default)]
+    from: SeekKind,
+    /// The records before the end, which the partitions share; the offset; or the milliseconds since 1970.
+    at: Option<u64>,
+    /// The cursor of the previous page. It replaces `partition`, `from` and `at`.
+    cursor: Option<String>,
+    /// Only records with this text in their key, their value or a header.
+    #[serde(default)]
+    filter: String,
+    /// The most records of the page.
+    #[serde(default)]
+    limit: UpTo<1_000, 50>,
+    /// The most bytes of each key, value and header.
+    #[serde(default)]
+    field_bytes: UpTo<1_048_576, 16_384>,
+}
+
+/// Partitions with their next offsets.
+type RecordCursor = VecDeque<(i32, i64)>;
+
+pub(super) async fn read_records(call: &ApiCall, query: RecordsQuery) -> ApiResult<RecordPage> {
+    let (service, caller) = call.service().await?;
+    let (_, partitions) = service.topic_overview(&caller, &query.topic).await?;
+    let bounds: Vec<PartitionBounds> = partitions.into_iter().map(|(bounds, _)| bounds).collect();
+    if !service.permits(&caller, AclOperation::Read, ResourceType::Topic, &query.topic) {
+        // The fetch audits the denial.
+        fetch((&service, &caller), &query.topic, &[(0, 0)]).await?;
+    }
+    let cursor = match &query.cursor {
+        Some(text) => parse_cursor(text, &bounds)
+            .ok_or_else(|| ApiError::invalid("the cursor does not fit this topic; seek again"))?,
+        None => first_cursor((&service, &caller), &query, &bounds).await?,
+    };
+    let is_unread = |(index, offset): &(i32, i64)| *offset < bounds[*index as usize].last_stable.0;
+    let (mut unread, mut done): (RecordCursor, RecordCursor) =
+        cursor.into_iter().partition(is_unread);
+    let (mut scan, began) =
+        (RecordScan::new(&query.filter, query.limit.0, query.field_bytes.0), Instant::now());
+    while !unread.is_empty() && scan.room() > 0 && began.elapsed() < SCAN_TIME_MAX {
+        let share = (scan.room() / unread.len()).max(1);
+        let wanted: Vec<_> =
+            unread.drain(..unread.len().min(scan.room()).min(FETCH_PARTITIONS_MAX)).collect();
+        let fetched = fetch((&service, &caller), &query.topic, &wanted).await?;
+        let is_empty = fetched.iter().all(|records| records.length == 0);
+        let turn = Arc::clone(&call.shared.turns.decoding).acquire_owned().await;
+        let decode = move || {
+            let _turn = turn;
+            let next = wanted
+                .into_iter()
+                .zip(fetched)
+                .map(|(from, records)| (from.0, scan.add(from, &records, share)));
+            (next.collect::<Vec<_>>(), scan)
+        };
+        let next;
+        (next, scan) = spawn_blocking(decode).await.map_err(|error| error.to_string())?;
+        for position in next {
+            if is_unread(&position) && !is_empty { &mut unread } else { &mut done }
+                .push_back(position);
+        }
+    }
+    let cursor: Vec<String> =
+        unread.iter().chain(&done).map(|(index, offset)| format!("{index}.{offset}")).collect();
+    Ok(scan.finish(cursor.join("_"), unread.is_empty()))
+}
+
+/// Retention may have passed a cursor, which then continues at the log start.
+fn parse_cursor(text: &str, bounds: &[PartitionBounds]) -> Option<RecordCursor> {
+    let mut seen = BTreeSet::new();
+    let positions = text.split('_').map(|position| {
+        let (index, offset) = position.split_once('.')?;
+        let (index, offset): (usize, i64) = (index.parse().ok()?, offset.parse().ok()?);
+        let bounds = bounds.get(index).filter(|bounds| offset <= bounds.high_watermark.0)?;
+        (seen.insert(index) && seen.len() <= CURSOR_PARTITIONS_MAX)
+            .then_some((index as i32, offset.max(bounds.log_start.0)))
+    });
+    positions.collect()
+}
+
+async fn first_cursor(
+    broker: (&Service, &Caller),
+    query: &RecordsQuery,
+    bounds: &[PartitionBounds],
+) -> ApiResult<RecordCursor> {
+    let all = (0..).zip(bounds.iter().copied());
+    let partitions: Vec<_> =
+        all.filter(|(index, _)| query.partition.is_none_or(|wanted| wanted == *index)).collect();
+    match partitions.len() {
+        0 => return Err(Kind::UnknownTopic.into()),
+        1..=CURSOR_PARTITIONS_MAX => {}
+        _ => {
+            return Err(ApiError::invalid(format!(
+                "this topic has more than {CURSOR_PARTITIONS_MAX} partitions; name one"
+            )));
+        }
+    }
+    let with_records =
+        partitions.iter().filter(|(_, one)| one.log_start < one.last_stable).count().max(1);
+    let at = query.at.map(|at| {
+        if query.from == SeekKind::Last { (at / with_records as u64).max(at.min(1)) } else { at }
+    });
+    let offsets = seek(broker, (&query.topic, &partitions), (query.from, at)).await?;
+    Ok(partitions.iter().map(|(index, _)| *index).zip(offsets).collect())
+}
+
+async fn fetch(
+    (service, caller): (&Service, &Caller),
+    topic: &str,
+    positions: &[(i32, i64)],
+) -> ApiResult<Vec<FetchedRecords>> {
+    let max_bytes = (FETCH_BYTES_MAX / positions.len()) as i32;
+    let wanted = positions.iter().map(|&(index, offset)| {
+        (TopicKey::Name(topic), WantedPartition { index, offset, max_bytes })
+    });
+    let options = FetchOptions {
+        max_bytes: FETCH_BYTES_MAX,
+        isolation: IsolationLevel::ReadCommitted,
+        ignores_refusals: true,
+        ..FetchOptions::default()
+    };
+    let mut channel = service.open_channel(caller);
+    let fetched =
+        service.fetch(caller, &mut channel, wanted, &options).records(|_, outcome| match outcome {
+            FetchOutcome::Read { records, .. } => Ok(records),
+            FetchOutcome::Refused(kind) | FetchOutcome::Failed(kind) => Err(ApiError::from(kind)),
+            FetchOutcome::Moved(_) | FetchOutcome::Redirected(_) => Err(Kind::WrongBroker.into()),
+        });
+    fetched
+        .await
+        .map_err(|_| Kind::TimedOut)?
+        .topics
+        .into_iter()
+        .flat_map(|topic| topic.partitions)
+        .collect()
+}

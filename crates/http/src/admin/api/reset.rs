@@ -1,0 +1,128 @@
+//! The reset of a group's offsets. The change names the offsets of its preview, so it commits what a person has seen.
+
+use std::collections::BTreeMap;
+
+use axum::http::StatusCode;
+use ottla_broker::group::GroupError;
+use ottla_broker::service::{PartitionsOf, ServiceErrorKind as Kind};
+use ottla_model::{AclOperation, GroupId, ResourceType};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::position::{SeekKind, seek};
+use super::table::{NoFields, integer};
+use super::{ApiCall, ApiError, ApiResult};
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct ResetQuery {
+    /// The group's id.
+    group: String,
+    /// The topic.
+    topic: String,
+    /// One of its partitions. Not set: all.
+    partition: Option<i32>,
+    /// The new position.
+    to: SeekKind,
+    /// The records before the end of each partition, the offset, or the milliseconds since 1970.
+    at: Option<u64>,
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct ResetPreview {
+    offsets: Vec<PreviewedOffset>,
+    /// The reason why this user cannot apply it now.
+    refusal: Option<String>,
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct ResetChange {
+    group: String,
+    topic: String,
+    /// Those of the preview.
+    offsets: Vec<PreviewedOffset>,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+struct PreviewedOffset {
+    #[serde(deserialize_with = "integer")]
+    partition: i32,
+    /// The committed offset, if there is one. The change is refused if it has moved since.
+    #[serde(default, deserialize_with = "integer")]
+    from: Option<i64>,
+    #[serde(deserialize_with = "integer")]
+    to: i64,
+}
+
+pub(super) async fn preview_reset(call: &ApiCall, query: ResetQuery) -> ApiResult<ResetPreview> {
+    let ((service, caller), ResetQuery { group, topic, partition, to, at }) =
+        (call.service().await?, query);
+    let stored = service.group_overview(&caller, GroupId::from(&*group)).await?;
+    let (_, all) = service.topic_overview(&caller, &topic).await?;
+    let all = (0..).zip(all).map(|(index, (bounds, _))| (index, bounds));
+    let partitions: Vec<_> =
+        all.filter(|(index, _)| partition.is_none_or(|wanted| wanted == *index)).collect();
+    let last_end = partitions
+        .iter()
+        .map(|(_, bounds)| bounds.high_watermark.0)
+        .max()
+        .ok_or(Kind::UnknownTopic)?;
+    if to == SeekKind::Offset && at > Some(last_end.unsigned_abs()) {
+        return Err(conflict(format!(
+            "this offset would skip every record: the last partition ends at {last_end}"
+        )));
+    }
+    let (targets, committed) = (
+        seek((&service, &caller), (&topic, &partitions), (to, at)).await?,
+        committed_in(&stored, &topic),
+    );
+    let moves = partitions.iter().zip(targets).map(|(&(partition, _), to)| PreviewedOffset {
+        partition,
+        from: committed.get(&partition).copied(),
+        to,
+    });
+    let may_read = |kind, name| service.permits(&caller, AclOperation::Read, kind, name);
+    let refusal = if call.is_read_only() {
+        Some("without security, the console is read-only beyond loopback".to_owned())
+    } else if !may_read(ResourceType::Group, &group) || !may_read(ResourceType::Topic, &topic) {
+        Some(format!("{} needs READ on the group and on the topic", caller.principal))
+    } else {
+        (!stored.members.is_empty())
+            .then(|| ApiError::from(Kind::Group(GroupError::NotEmpty)).message)
+    };
+    Ok(ResetPreview { offsets: moves.collect(), refusal })
+}
+
+pub(super) async fn apply_reset(call: &ApiCall, change: ResetChange) -> ApiResult<NoFields> {
+    let ((service, caller), ResetChange { group, topic, offsets }) =
+        (call.service().await?, change);
+    let stored = service.group_overview(&caller, GroupId::from(&*group)).await?;
+    let ((_, partitions), mut committed) =
+        (service.topic_overview(&caller, &topic).await?, committed_in(&stored, &topic));
+    for PreviewedOffset { partition, from, to } in &offsets {
+        let (bounds, _) = usize::try_from(*partition)
+            .ok()
+            .and_then(|at| partitions.get(at))
+            .ok_or(Kind::UnknownTopic)?;
+        if committed.insert(*partition, *to) != *from
+            || !(bounds.log_start.0..=bounds.high_watermark.0).contains(to)
+        {
+            return Err(conflict(format!(
+                "partition {partition} does not match the preview; nothing was changed, so preview again"
+            )));
+        }
+    }
+    let offsets = PartitionsOf::new(topic, offsets.iter().map(|one| (one.partition, one.to)));
+    service.reset_offsets(&caller, &group, vec![offsets]).await?;
+    Ok(NoFields {})
+}
+
+fn committed_in(group: &ottla_broker::service::GroupOverview, topic: &str) -> BTreeMap<i32, i64> {
+    let offsets = group.offsets.iter().filter(|(name, _)| name.as_str() == topic);
+    offsets.map(|(_, one)| (one.partition.index.0, one.committed.0)).collect()
+}
+
+fn conflict(message: String) -> ApiError {
+    ApiError::new(StatusCode::CONFLICT, message)
+}

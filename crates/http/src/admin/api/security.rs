@@ -1,0 +1,99 @@
+//! Users, ACLs, quotas and open transactions.
+
+use ottla_authorizer::AclFilter;
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use super::list::{ApiList, ListQuery};
+use super::{ApiCall, ApiResult};
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct UserDetail {
+    name: String,
+    /// Those of its stored credentials.
+    mechanisms: Vec<&'static str>,
+}
+
+#[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct AclDetail {
+    principal: String,
+    host: String,
+    permission: &'static str,
+    operation: &'static str,
+    resource_type: &'static str,
+    pattern_type: &'static str,
+    resource_name: String,
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct QuotaDetail {
+    /// The clients that it is for, such as `user="alice" client-id=<default>`.
+    entity: String,
+    quota: &'static str,
+    value: f64,
+}
+
+#[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct TransactionDetail {
+    /// The transactional id.
+    id: String,
+    producer_id: i64,
+    /// Milliseconds since 1970.
+    started: i64,
+    timeout_ms: i32,
+}
+
+pub(super) async fn list_users(call: &ApiCall, query: ListQuery) -> ApiResult<ApiList<UserDetail>> {
+    let (service, caller) = call.service().await?;
+    let stored = service.describe_users(&caller).await?;
+    let users = stored.users().map(|name| UserDetail {
+        name: name.to_string(),
+        mechanisms: stored.credentials_of(name).map(|(mechanism, _)| mechanism.name()).collect(),
+    });
+    Ok(query.page(users, |user| [&user.name]))
+}
+
+pub(super) async fn list_acls(call: &ApiCall, query: ListQuery) -> ApiResult<ApiList<AclDetail>> {
+    let (service, caller) = call.service().await?;
+    let acls = service.describe_acls(&caller, Some(&AclFilter::default())).await?;
+    let acls = acls.into_iter().map(|acl| AclDetail {
+        principal: acl.principal.to_string(),
+        host: acl.host.to_string(),
+        permission: acl.permission.name(),
+        operation: acl.operation.name(),
+        resource_type: acl.resource.kind.name(),
+        pattern_type: acl.resource.pattern.name(),
+        resource_name: acl.resource.name.to_string(),
+    });
+    Ok(query.page(acls, |acl| [&acl.principal, &acl.resource_name]))
+}
+
+pub(super) async fn list_quotas(
+    call: &ApiCall,
+    query: ListQuery,
+) -> ApiResult<ApiList<QuotaDetail>> {
+    let (service, caller) = call.service().await?;
+    let quotas = service.list_quotas(&caller).await?.into_iter();
+    Ok(query
+        .page(quotas.map(|(entity, quota, value)| QuotaDetail { entity, quota, value }), |one| {
+            [&one.entity]
+        }))
+}
+
+pub(super) async fn list_transactions(
+    call: &ApiCall,
+    query: ListQuery,
+) -> ApiResult<ApiList<TransactionDetail>> {
+    let (service, caller) = call.service().await?;
+    let mut open = service.open_transactions(&caller).await?;
+    open.sort_by_key(|one| one.started);
+    let open = open.into_iter().map(|one| TransactionDetail {
+        id: one.id.as_str().to_owned(),
+        producer_id: one.producer.id.0,
+        started: one.started.0,
+        timeout_ms: one.timeout_ms,
+    });
+    Ok(query.page(open, |one| [&one.id]))
+}

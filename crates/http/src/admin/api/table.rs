@@ -1,0 +1,166 @@
+//! The table of all operations.
+
+use futures_util::future::BoxFuture;
+use schemars::{JsonSchema, Schema, SchemaGenerator};
+use serde::de::{DeserializeOwned, Deserializer, Error as _};
+use serde::{Deserialize, Serialize};
+use serde_json::{Number, Value};
+
+use self::ApiRight::{ByAcl, Cluster, Offsets, Open, Records, User};
+use super::{
+    ApiCall, ApiError, ApiResult, cluster, groups, login, openapi, records, reset, security, topics,
+};
+use crate::admin::gate::AdminRight::{self, Alter, Describe};
+
+/// The right that an operation needs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ApiRight {
+    /// No credential.
+    Open,
+    /// Any user.
+    User,
+    /// A right on the cluster.
+    Cluster(AdminRight),
+    /// The service layer checks each resource.
+    ByAcl,
+    /// The same, for a read of records.
+    Records,
+    /// The same, for a change of offsets.
+    Offsets,
+}
+
+type PendingJson<'a> = BoxFuture<'a, ApiResult<Vec<u8>>>;
+
+pub(super) struct ApiOperation {
+    /// Method and path.
+    pub line: &'static str,
+    pub id: &'static str,
+    pub description: &'static str,
+    pub right: ApiRight,
+    /// Decodes the query or the body, and encodes the result.
+    pub run: for<'a> fn(&'a ApiCall, &'a [u8]) -> PendingJson<'a>,
+    /// The schemas of the input and of the output, each from its generator.
+    pub schemas: fn([&mut SchemaGenerator; 2]) -> [Schema; 2],
+}
+
+/// No input, or no output.
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct NoFields {}
+
+macro_rules! operations {
+    ($($(#[doc = $doc:literal])+ $line:literal, $right:expr => $module:ident::$handler:ident;)+) => {
+        pub(super) static OPERATIONS: &[ApiOperation] = &[$(ApiOperation {
+            line: $line,
+            id: stringify!($handler),
+            description: concat!($($doc),+),
+            right: $right,
+            run: |call, input| {
+                Box::pin(async move { encode(&$module::$handler(call, decode(call, input)?).await?) })
+            },
+            schemas: |generators| schemas_of($module::$handler, generators),
+        },)+];
+    };
+}
+
+operations! {
+    /// This description.
+    "GET /v1/openapi.json", Open => openapi::get_openapi;
+    /// The ways to log in at this node.
+    "GET /v1/login", Open => login::get_login;
+    /// Exchanges a password or an issuer's token for a session of this node.
+    "POST /v1/session", User => login::open_session;
+    /// The user of this request.
+    "GET /v1/session", User => login::get_session;
+    /// Ends the session of this request.
+    "DELETE /v1/session", User => login::close_session;
+    /// The URL at which a login by OpenID Connect begins.
+    "GET /v1/oidc", Open => login::begin_oidc;
+    /// Exchanges the code of such a login for a session of this node.
+    "POST /v1/oidc", Open => login::finish_oidc;
+    /// The ranked findings of `ottla doctor`. Needs DESCRIBE on the cluster.
+    "GET /v1/findings", Cluster(Describe) => cluster::get_findings;
+    /// All nodes, with their zones and their part in the quorum. Needs DESCRIBE on the cluster.
+    "GET /v1/nodes", Cluster(Describe) => cluster::list_nodes;
+    /// Throughput, latency and cost under the current leader. Needs DESCRIBE on the cluster.
+    "GET /v1/history", Cluster(Describe) => cluster::get_history;
+    /// Objects by level, the backlog of merges, and the cost. Needs DESCRIBE on the cluster.
+    "GET /v1/storage", Cluster(Describe) => cluster::get_storage;
+    /// The connected clients of all brokers, the busiest first. Needs DESCRIBE on the cluster.
+    "GET /v1/clients", Cluster(Describe) => cluster::list_clients;
+    /// A node's settings, metrics and latest log lines. Needs ALTER on the cluster.
+    "GET /v1/diagnostics", Cluster(Alter("ReadDiagnostics")) => cluster::get_diagnostics;
+    /// Overrides the log filter of nodes for some time. Needs ALTER on the cluster.
+    "PUT /v1/log-filter", Cluster(Alter("AlterLogFilter")) => cluster::set_log_filter;
+    /// The topics that the user may describe.
+    "GET /v1/topics", ByAcl => topics::list_topics;
+    /// A topic with its partitions. Needs DESCRIBE on it, and DESCRIBE_CONFIGS for its configs.
+    "GET /v1/topic", ByAcl => topics::get_topic;
+    /// Committed records of a topic. Needs READ on it.
+    "GET /v1/records", Records => records::read_records;
+    /// The groups that the user may describe, the stalled ones first and then by lag.
+    "GET /v1/groups", ByAcl => groups::list_groups;
+    /// A group with its members and offsets. Needs DESCRIBE on it.
+    "GET /v1/group", ByAcl => groups::get_group;
+    /// The offsets that a reset would commit. It changes nothing. Needs DESCRIBE on the group.
+    "GET /v1/offset-reset", ByAcl => reset::preview_reset;
+    /// Commits offsets of a group without members. Needs READ on the group and on the topics.
+    "POST /v1/offset-reset", Offsets => reset::apply_reset;
+    /// The users with a password. Needs DESCRIBE on the cluster.
+    "GET /v1/users", ByAcl => security::list_users;
+    /// The ACLs. Needs DESCRIBE on the cluster.
+    "GET /v1/acls", ByAcl => security::list_acls;
+    /// The quotas. Needs DESCRIBE_CONFIGS on the cluster.
+    "GET /v1/quotas", ByAcl => security::list_quotas;
+    /// The open transactions that the user may describe, the oldest first.
+    "GET /v1/transactions", ByAcl => security::list_transactions;
+}
+
+impl ApiOperation {
+    pub fn method(&self) -> &'static str {
+        self.line.split_once(' ').unwrap_or_default().0
+    }
+
+    pub fn path(&self) -> &'static str {
+        self.line.split_once(' ').unwrap_or_default().1
+    }
+
+    pub fn has_body(&self) -> bool {
+        matches!(self.method(), "POST" | "PUT")
+    }
+}
+
+fn decode<I: DeserializeOwned>(call: &ApiCall, input: &[u8]) -> ApiResult<I> {
+    if !call.operation.has_body() {
+        return serde_urlencoded::from_bytes(input)
+            .map_err(|error| ApiError::invalid(format!("invalid query: {error}")));
+    }
+    // serde also reads a struct from an array.
+    if !input.trim_ascii_start().starts_with(b"{") {
+        return Err(ApiError::invalid("invalid body: expected a JSON object"));
+    }
+    serde_json::from_slice(input)
+        .map_err(|error| ApiError::invalid(format!("invalid body: {error}")))
+}
+
+/// Reads an integer of a body, or its `Option`. `5.0` is an integer in JSON Schema, and not in serde.
+pub(super) fn integer<'a, D: Deserializer<'a>, T: DeserializeOwned>(
+    input: D,
+) -> Result<T, D::Error> {
+    /// Larger floats may have been rounded.
+    const EXACT_MAX: f64 = (1_u64 << f64::MANTISSA_DIGITS) as f64;
+    let value = Value::from(Option::<Number>::deserialize(input)?);
+    let whole = value.as_f64().filter(|number| number.fract() == 0.0 && number.abs() < EXACT_MAX);
+    T::deserialize(whole.map_or(value, |whole| (whole as i64).into())).map_err(D::Error::custom)
+}
+
+fn encode(output: &impl Serialize) -> ApiResult<Vec<u8>> {
+    Ok(serde_json::to_vec(output).expect("every key of an output is a string"))
+}
+
+fn schemas_of<I: JsonSchema, O: JsonSchema>(
+    _handler: impl AsyncFn(&ApiCall, I) -> ApiResult<O>,
+    [inputs, outputs]: [&mut SchemaGenerator; 2],
+) -> [Schema; 2] {
+    [I::json_schema(inputs), outputs.subschema_for::<O>()]
+}

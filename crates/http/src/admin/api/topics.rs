@@ -1,0 +1,149 @@
+//! Topics: their names from the broker's view, their figures from the observer.
+
+use ottla_broker::service::{ConfigResource, ResourceKind};
+use ottla_monitor::inspection::ObservedPart;
+use ottla_monitor::observer::TopicFigures;
+use ottla_monitor::prices;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::list::{ApiList, ListQuery, PageLimit};
+use super::{ApiCall, ApiResult};
+
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct TopicsQuery {
+    /// Only topics with this text in their name, in any case.
+    search: String,
+    /// The order. Numbers descend.
+    sort: TopicOrder,
+    /// The number of topics before the page.
+    skip: usize,
+    /// The most topics of the page.
+    limit: PageLimit,
+}
+
+#[derive(Clone, Copy, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+enum TopicOrder {
+    #[default]
+    Name,
+    Bytes,
+    Produced,
+    Fetched,
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct TopicQuery {
+    /// The topic's name.
+    topic: String,
+    /// The number of partitions before the page.
+    #[serde(default)]
+    skip: usize,
+    /// The most partitions of the page.
+    #[serde(default)]
+    limit: PageLimit,
+}
+
+#[derive(Serialize, JsonSchema)]
+pub(super) struct TopicDetail {
+    topic: TopicFigures,
+    partitions: ApiList<PartitionDetail>,
+    /// Null without the right to see them.
+    configs: Option<Vec<ConfigDetail>>,
+}
+
+#[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+struct PartitionDetail {
+    partition: i32,
+    log_start: i64,
+    high_watermark: i64,
+    last_stable: i64,
+    bytes: u64,
+}
+
+#[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+struct ConfigDetail {
+    name: &'static str,
+    value: String,
+    /// Whether the topic sets it.
+    is_own: bool,
+    documentation: &'static str,
+}
+
+/// A topic that is younger than the last observation has no figures yet.
+pub(super) async fn list_topics(
+    call: &ApiCall,
+    query: TopicsQuery,
+) -> ApiResult<ApiList<TopicFigures>> {
+    let ((service, caller), TopicsQuery { search, sort, skip, limit }) =
+        (call.service().await?, query);
+    let observed: Vec<TopicFigures> =
+        call.reporter().await?.observed_list(ObservedPart::Topics).await?;
+    let topics = service.list_topics(&caller).await;
+    let figures =
+        topics.iter().map(|topic| figures_of(&observed, topic.name.as_str(), topic.partitions));
+    let mut figures: Vec<TopicFigures> = figures.collect();
+    let key = |topic: &TopicFigures| match sort {
+        TopicOrder::Name => f64::from(!topic.name.starts_with("__")),
+        TopicOrder::Bytes => topic.bytes as f64,
+        TopicOrder::Produced => topic.produced_bytes_per_second,
+        TopicOrder::Fetched => topic.fetched_bytes_per_second,
+    };
+    figures.sort_by(|one, other| key(other).total_cmp(&key(one)));
+    Ok(ListQuery { search, skip, limit }.page(figures, |topic| [&topic.name]))
+}
+
+pub(super) async fn get_topic(call: &ApiCall, query: TopicQuery) -> ApiResult<TopicDetail> {
+    let ((service, caller), name) = (call.service().await?, &query.topic);
+    let (topic, partitions) = service.topic_overview(&caller, name).await?;
+    let observed: Option<TopicFigures> =
+        call.reporter().await?.observed(ObservedPart::Topic(name.clone())).await?;
+    let bytes = partitions.iter().map(|(_, bytes)| bytes).sum();
+    // The offsets of `__consumer_offsets` are times.
+    let stored = partitions.iter().filter(|(_, bytes)| *bytes > 0);
+    let figures = TopicFigures {
+        bytes,
+        records: stored
+            .map(|(one, _)| one.high_watermark.0 - one.log_start.0)
+            .fold(0, i64::saturating_add),
+        storage_dollars_per_month: prices::of_storage(bytes),
+        ..figures_of(observed.as_slice(), name, topic.partitions)
+    };
+    let resource = ConfigResource { kind: ResourceKind::TOPIC, name };
+    let configs =
+        service.read_configs(&caller, vec![resource]).await.describe(resource).ok().map(|all| {
+            let details = all.into_iter().map(|one| ConfigDetail {
+                name: one.name,
+                is_own: topic.configs.contains_key(one.name),
+                value: one.value,
+                documentation: one.documentation,
+            });
+            details.collect()
+        });
+    let partitions = (0..).zip(partitions).map(|(partition, (bounds, bytes))| PartitionDetail {
+        partition,
+        log_start: bounds.log_start.0,
+        high_watermark: bounds.high_watermark.0,
+        last_stable: bounds.last_stable.0,
+        bytes,
+    });
+    Ok(TopicDetail {
+        topic: figures,
+        partitions: ApiList::page(partitions, query.skip, query.limit),
+        configs,
+    })
+}
+
+fn figures_of(observed: &[TopicFigures], name: &str, partitions: i32) -> TopicFigures {
+    let known =
+        observed.binary_search_by_key(&name, |one| &one.name).map(|at| observed[at].clone());
+    TopicFigures {
+        name: name.to_owned(),
+        partitions: partitions.unsigned_abs(),
+        ..known.unwrap_or_default()
+    }
+}

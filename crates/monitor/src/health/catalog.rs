@@ -1,0 +1,112 @@
+//! Every kind of finding. `docs/operations/runbooks.md` has a section for each.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use self::Severity::{Critical, Notice, Warning};
+
+/// The urgency of a finding, the highest first.
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(rename_all = "camelCase")]
+pub enum Severity {
+    /// Clients are affected now, or records are at risk.
+    Critical,
+    /// Somebody has to act soon.
+    #[default]
+    Warning,
+    /// Advice. The cluster is healthy.
+    Notice,
+}
+
+impl Severity {
+    /// Its name in JSON and in metrics.
+    pub fn name(self) -> &'static str {
+        match self {
+            Critical => "critical",
+            Warning => "warning",
+            Notice => "notice",
+        }
+    }
+}
+
+/// Id, severity and usual command, in the order of the ranking: a cause precedes its symptoms.
+pub const CATALOG: &[(&str, Severity, &str)] = &[
+    ("no_answer", Critical, "ottla node ready"),
+    ("no_quorum", Critical, "ottla cluster health --wait"),
+    ("history_diverged", Critical, "ottla controller restore --help"),
+    ("foreign_store", Critical, "ottla config print"),
+    ("store_denied", Critical, "ottla object-store check"),
+    ("store_unreachable", Critical, "ottla object-store check"),
+    ("store_slow", Critical, "ottla object-store check"),
+    ("missing_objects", Critical, "ottla fsck"),
+    ("bucket_unproven", Critical, "ottla object-store check"),
+    ("no_broker", Critical, "ottla node list"),
+    ("metadata_memory", Critical, "ottla merge status"),
+    ("canary_failing", Critical, "ottla cluster test"),
+    ("disk_nearly_full", Warning, "ottla quorum status"),
+    ("controller_silent", Warning, "ottla quorum status"),
+    ("wrong_node", Warning, "ottla cluster nodes"),
+    ("node_silent", Warning, "ottla cluster nodes"),
+    ("broker_vanished", Warning, "ottla cluster nodes"),
+    ("no_leader", Warning, "ottla quorum status"),
+    ("no_session", Warning, "ottla quorum status"),
+    ("stepped_aside", Warning, "ottla object-store check"),
+    ("store_errors", Warning, "ottla object-store check"),
+    ("archive_behind", Warning, "ottla object-store check"),
+    ("disk_slow", Warning, "ottla quorum status"),
+    ("controller_behind", Warning, "ottla quorum status"),
+    ("controller_not_voting", Warning, "ottla quorum status"),
+    ("watch_behind", Warning, "ottla quorum status"),
+    ("certificate_expires", Warning, "ottla config check"),
+    ("no_compactor", Warning, "ottla merge status"),
+    ("job_paused", Warning, "ottla merge status"),
+    ("objects_unreadable", Warning, "ottla fsck --deep"),
+    ("merges_behind", Warning, "ottla merge run"),
+    ("deletions_behind", Warning, "ottla sweep status"),
+    ("zone_without_broker", Warning, "ottla client list"),
+    ("transaction_stuck", Warning, "ottla txn list --open"),
+    ("group_stalled", Warning, "ottla group list"),
+    ("settings_differ", Warning, "ottla config print"),
+    ("authorization_differs", Warning, "ottla config print"),
+    ("unsecured_listener", Notice, "ottla config check"),
+    ("client_defect", Notice, "ottla client list"),
+    ("cross_zone_traffic", Notice, "ottla client list"),
+    ("inline_budget_exhausted", Notice, "ottla client list"),
+    ("tiny_batches", Notice, "ottla client list"),
+    ("version_skew", Notice, "ottla cluster upgrade status"),
+    ("not_observed", Notice, "ottla quorum status"),
+];
+
+pub(super) fn runbook_url(id: &str) -> String {
+    format!("{}/blob/main/docs/operations/runbooks.md#{id}", env!("CARGO_PKG_REPOSITORY"))
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_telemetry::FaultKind;
+
+    use super::*;
+
+    #[test]
+    fn every_fault_is_listed_and_severities_descend() {
+        assert!(CATALOG.is_sorted_by_key(|(_, severity, _)| severity));
+        for kind in FaultKind::ALL {
+            assert_eq!(CATALOG.iter().filter(|(id, ..)| *id == kind.id()).count(), 1, "{kind:?}");
+        }
+    }
+
+    #[test]
+    fn every_finding_has_a_runbook_and_all_but_notices_have_an_alert() {
+        let read = |path| {
+            std::fs::read_to_string(format!("{}/../../{path}", env!("CARGO_MANIFEST_DIR"))).unwrap()
+        };
+        let (runbooks, alerts) =
+            (read("docs/operations/runbooks.md"), read("deploy/monitoring/alerts.yaml"));
+        for (id, severity, _) in CATALOG {
+            assert!(runbooks.contains(&format!("\n### {id}\n")), "{id} has no runbook");
+            assert!(*severity == Notice || alerts.contains(id), "{id} has no alert");
+        }
+    }
+}

@@ -1,0 +1,31 @@
+//! The findings of an observation. Each check returns its worst cases first.
+
+mod clients;
+mod consumers;
+mod nodes;
+mod storage;
+
+pub use self::clients::is_notable;
+use super::{Observation, ObserverOptions};
+use crate::health::Finding;
+use crate::limits::FINDINGS_PER_ID_MAX;
+
+pub(super) fn all(seen: &Observation, options: &ObserverOptions) -> Vec<Finding> {
+    let by_check = [
+        nodes::each(seen, nodes::metadata_memory),
+        nodes::each(seen, nodes::canary),
+        nodes::each(seen, nodes::store_errors),
+        nodes::each(seen, nodes::slow_disk),
+        nodes::each(seen, nodes::unreadable_objects),
+        storage::merges(seen, options).into_iter().collect(),
+        storage::deletions(seen).into_iter().collect(),
+        consumers::stuck_transactions(seen, options),
+        consumers::stalled_groups(seen),
+        clients::zones_without_broker(seen),
+        clients::cross_zone_traffic(seen).into_iter().collect(),
+        clients::defects(seen),
+        clients::inline_budgets(seen),
+        clients::tiny_batches(seen).into_iter().collect(),
+    ];
+    by_check.into_iter().flat_map(|found| found.into_iter().take(FINDINGS_PER_ID_MAX)).collect()
+}

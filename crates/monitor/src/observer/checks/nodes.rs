@@ -1,0 +1,94 @@
+//! Checks of the activity of one node.
+
+use crate::activity::NodeActivity;
+use crate::health::Finding;
+use crate::observer::Observation;
+
+/// The usage of the metadata's memory from which producers are slowed.
+const STATE_USAGE_MAX: f64 = 0.8;
+
+/// The share of retried requests that a healthy store stays below.
+const RETRY_SHARE_MAX: f64 = 0.1;
+
+/// Fewer events in one activity prove nothing.
+const EVENTS_MIN: u64 = 10;
+
+/// The median of an fsync. Every commit waits for one.
+const FSYNC_SECONDS_MAX: f64 = 0.25;
+
+pub(super) fn each(
+    seen: &Observation,
+    check: fn(i32, &NodeActivity) -> Option<Finding>,
+) -> Vec<Finding> {
+    seen.activities.iter().filter_map(|(node, activity)| check(*node, activity)).collect()
+}
+
+pub(super) fn metadata_memory(node: i32, activity: &NodeActivity) -> Option<Finding> {
+    let usage = activity.value("state_usage");
+    (usage >= STATE_USAGE_MAX).then(|| {
+        let message =
+            format!("the metadata takes {:.0} % of its memory on controller {node}", usage * 100.0);
+        Finding::new(
+            "metadata_memory",
+            Some(node),
+            message,
+            "add compactors, or give the controllers more memory",
+        )
+    })
+}
+
+pub(super) fn canary(node: i32, activity: &NodeActivity) -> Option<Finding> {
+    let failures = activity.value("canary_failures");
+    (failures >= 2.0).then(|| {
+        let message = format!("the canary of broker {node} has failed {failures} times in a row");
+        Finding::new(
+            "canary_failing",
+            Some(node),
+            message,
+            "fix the other findings, or read this broker's log",
+        )
+    })
+}
+
+pub(super) fn store_errors(node: i32, activity: &NodeActivity) -> Option<Finding> {
+    let requests: f64 = ["store.put", "store.get", "store.list", "store.delete"]
+        .map(|key| activity.value(key))
+        .iter()
+        .sum();
+    let retries = activity.value("store_retries");
+    (retries * activity.seconds >= EVENTS_MIN as f64 && retries > requests * RETRY_SHARE_MAX).then(
+        || {
+            let message = format!(
+                "node {node} retries {retries:.1} of {requests:.1} requests per second to the store"
+            );
+            Finding::new(
+                "store_errors",
+                Some(node),
+                message,
+                "check the store's request limits and its status",
+            )
+        },
+    )
+}
+
+pub(super) fn slow_disk(node: i32, activity: &NodeActivity) -> Option<Finding> {
+    let median =
+        activity.latencies.get("fsync").filter(|all| all.count() >= EVENTS_MIN)?.quantile(0.5)?;
+    (median > FSYNC_SECONDS_MAX).then(|| {
+        let message = format!("an fsync takes {:.0} ms on controller {node}", median * 1_000.0);
+        Finding::new("disk_slow", Some(node), message, "give it a faster volume, or one of its own")
+    })
+}
+
+pub(super) fn unreadable_objects(node: i32, activity: &NodeActivity) -> Option<Finding> {
+    let count = activity.value("skipped_objects");
+    (count > 0.0).then(|| {
+        let message = format!("compactor {node} skips objects that it could not read: {count}");
+        Finding::new(
+            "objects_unreadable",
+            Some(node),
+            message,
+            "find them, and put them back from a copy",
+        )
+    })
+}

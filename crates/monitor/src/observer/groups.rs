@@ -1,0 +1,249 @@
+//! The lag of groups, and the rule by which one is stalled.
+//!
+//! **Lag in seconds** comes from the largest timestamp of the first unread extent, so it costs no request to the store.
+//! It is a lower bound. A merge makes extents longer, so the earliest estimate is kept while the offset stands still.
+//!
+//! **A stall** is measured by the observer's own clock, because timestamps are the producers' choice. A partition
+//! *waits* from the observation that finds readable records behind the committed offset until that offset moves.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use ottla_control_api::{CallError, ControlPlane, SURVEY_PAGE, SurveyedGroup, SurveyedOffset};
+use ottla_model::GroupId;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+
+use super::topics::ObservedTopics;
+use super::{ObserverOptions, extended};
+use crate::limits::{OBSERVED_OFFSETS_MAX, PLOTTED_GROUPS_MAX};
+
+/// So many unread offsets at the end of an idle partition may all be markers of transactions.
+const MARKERS_MAX: i64 = 8;
+
+/// A group without members and commits for so long is retired, not stalled.
+const RETIRED_AFTER_MS: u64 = 3_600_000;
+
+/// The interval at which the sinks of Kafka Connect commit by default.
+const CONNECT_COMMIT_INTERVAL: Duration = Duration::from_secs(60);
+
+/// The longest wait that counts as a group's habit.
+const USUAL_WAIT_MAX: Duration = Duration::from_secs(15 * 60);
+
+/// A group at the last observation.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GroupFigures {
+    /// Its id.
+    pub id: String,
+    /// The number of its members.
+    pub members: u32,
+    /// The topics in which it has offsets.
+    pub topics: Vec<TopicLagFigures>,
+}
+
+/// A group's lag in one topic.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TopicLagFigures {
+    /// The topic.
+    pub topic: String,
+    /// The sum over its partitions.
+    pub lag: i64,
+    /// The largest of its partitions.
+    pub lag_seconds: i64,
+    /// Whether a partition has waited for too long.
+    pub is_stalled: bool,
+}
+
+/// A group's lag at one time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct LagPoint {
+    /// Milliseconds since 1970.
+    pub time: i64,
+    /// In records.
+    pub lag: i64,
+    /// A lower bound on the age of the oldest unread record.
+    pub lag_seconds: i64,
+}
+
+/// The knowledge about a group that only the observer has.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct GroupPast {
+    /// The oldest first.
+    pub history: VecDeque<LagPoint>,
+    /// The time of the first unread record, by topic id, partition and committed offset.
+    pub unread_since_ms: Vec<((u128, i32, i64), i64)>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct ObservedOffset {
+    pub surveyed: SurveyedOffset,
+    waits_since: Option<Instant>,
+    /// The length of its wait, if that is too long.
+    pub stalled_seconds: Option<u32>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct ObservedGroup {
+    pub figures: GroupFigures,
+    /// In the order of their partitions.
+    offsets: Vec<ObservedOffset>,
+    /// The longest wait that its latest commits have ended.
+    usual_wait: Duration,
+    history: VecDeque<LagPoint>,
+}
+
+impl ObservedGroup {
+    /// Its topics, each with its offsets.
+    pub fn topics(&self) -> impl Iterator<Item = (&TopicLagFigures, &[ObservedOffset])> {
+        self.figures.topics.iter().zip(by_topic(&self.offsets))
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct ObservedGroups {
+    pub by_id: BTreeMap<String, ObservedGroup>,
+    /// The offsets of the groups that did not fit.
+    pub omitted_offsets: usize,
+    offsets: usize,
+    plotted: usize,
+}
+
+/// The surroundings of one observation of groups.
+pub(super) struct GroupBasis<'a> {
+    pub topics: &'a ObservedTopics,
+    pub previous: &'a ObservedGroups,
+    pub options: &'a ObserverOptions,
+    pub time_ms: i64,
+    pub now: Instant,
+}
+
+impl ObservedGroups {
+    pub async fn survey(
+        control: &dyn ControlPlane,
+        basis: &GroupBasis<'_>,
+    ) -> Result<Self, CallError> {
+        let (mut groups, mut next) = (Self::default(), Some(String::new()));
+        while let Some(from) = next {
+            let page = control.survey_groups(GroupId(from.into()), SURVEY_PAGE).await?;
+            next = page.last().map(|last| format!("{}\0", last.id.as_str()));
+            page.into_iter().for_each(|group| groups.insert(group, basis));
+        }
+        Ok(groups)
+    }
+
+    pub fn insert(&mut self, mut surveyed: SurveyedGroup, basis: &GroupBasis<'_>) {
+        // A topic may be younger than the survey of topics.
+        surveyed.offsets.retain(|one| basis.topics.names.contains_key(&one.partition.topic));
+        if self.offsets >= OBSERVED_OFFSETS_MAX {
+            self.omitted_offsets += surveyed.offsets.len();
+            return;
+        }
+        self.offsets += surveyed.offsets.len().max(1);
+        let unknown = ObservedGroup::default();
+        let earlier = basis.previous.by_id.get(surveyed.id.as_str()).unwrap_or(&unknown);
+        let mut group = basis.follow(&surveyed, earlier);
+        if self.plotted < PLOTTED_GROUPS_MAX && surveyed.idle_ms < RETIRED_AFTER_MS {
+            let topics = group.figures.topics.iter();
+            let lag = topics.clone().map(|one| one.lag).fold(0, i64::saturating_add);
+            let lag_seconds = topics.map(|one| one.lag_seconds).max().unwrap_or(0);
+            group.history =
+                extended(&earlier.history, LagPoint { time: basis.time_ms, lag, lag_seconds });
+            self.plotted += 1;
+        }
+        self.by_id.insert(group.figures.id.clone(), group);
+    }
+
+    pub fn past(&self, id: &str) -> GroupPast {
+        let Some(group) = self.by_id.get(id) else { return GroupPast::default() };
+        let unread = group.offsets.iter().filter_map(|ObservedOffset { surveyed: one, .. }| {
+            Some((
+                (one.partition.topic.0, one.partition.index.0, one.committed.0),
+                one.unread_since_ms?,
+            ))
+        });
+        GroupPast {
+            history: group.history.clone(),
+            unread_since_ms: unread.take(SURVEY_PAGE).collect(),
+        }
+    }
+}
+
+impl GroupBasis<'_> {
+    fn follow(&self, group: &SurveyedGroup, earlier: &ObservedGroup) -> ObservedGroup {
+        let (patience, mut ended_wait) = (self.patience(group, earlier.usual_wait), None);
+        let mut follow = |mut surveyed: SurveyedOffset| {
+            let at = earlier
+                .offsets
+                .binary_search_by_key(&surveyed.partition, |one| one.surveyed.partition);
+            let mut before = at.ok().map(|at| &earlier.offsets[at]);
+            let has_grown = before
+                .is_some_and(|one| one.surveyed.bounds.last_stable < surveyed.bounds.last_stable);
+            if let Some(moved) = before.take_if(|one| one.surveyed.committed != surveyed.committed)
+            {
+                ended_wait = ended_wait.max(Some(self.now - moved.waits_since.unwrap_or(self.now)));
+            }
+            let unread = surveyed.unread_below(surveyed.bounds.last_stable);
+            let begins = (has_grown && unread > 1) || (unread > MARKERS_MAX && group.members > 0);
+            let waits_since = before
+                .and_then(|one| one.waits_since)
+                .or(begins.then_some(self.now))
+                .filter(|_| unread > 0);
+            if let Some(known) = before.and_then(|one| one.surveyed.unread_since_ms)
+                && surveyed.committed >= surveyed.bounds.log_start
+            {
+                surveyed.unread_since_ms = surveyed.unread_since_ms.min(Some(known));
+            }
+            let wait = waits_since.map(|since| self.now - since).filter(|wait| *wait >= patience);
+            ObservedOffset {
+                surveyed,
+                waits_since,
+                stalled_seconds: wait.map(|wait| wait.as_secs() as u32),
+            }
+        };
+        let offsets: Vec<ObservedOffset> = group.offsets.iter().map(|one| follow(*one)).collect();
+        let topics = by_topic(&offsets).map(|run| TopicLagFigures {
+            topic: self.topics.names[&run[0].surveyed.partition.topic].clone(),
+            lag: run.iter().map(|one| one.surveyed.lag()).fold(0, i64::saturating_add),
+            lag_seconds: seconds_since(
+                run.iter().filter_map(|one| one.surveyed.unread_since_ms).min(),
+                self.time_ms,
+            ),
+            is_stalled: run.iter().any(|one| one.stalled_seconds.is_some()),
+        });
+        ObservedGroup {
+            figures: GroupFigures {
+                id: group.id.as_str().to_owned(),
+                members: group.members,
+                topics: topics.collect(),
+            },
+            offsets,
+            usual_wait: ended_wait.unwrap_or(earlier.usual_wait).min(USUAL_WAIT_MAX),
+            history: VecDeque::new(),
+        }
+    }
+
+    /// The wait from which a group is stalled.
+    fn patience(&self, group: &SurveyedGroup, usual_wait: Duration) -> Duration {
+        let id = group.id.as_str();
+        let matches = |name: &String| {
+            name.strip_suffix('*').map_or(name == id, |start| id.starts_with(start))
+        };
+        if group.idle_ms >= RETIRED_AFTER_MS || self.options.ignored_groups.iter().any(matches) {
+            return Duration::MAX;
+        }
+        let known =
+            if id.starts_with("connect-") { CONNECT_COMMIT_INTERVAL } else { Duration::ZERO };
+        self.options.stall_time.max(2 * usual_wait.max(known))
+    }
+}
+
+fn by_topic(offsets: &[ObservedOffset]) -> impl Iterator<Item = &[ObservedOffset]> {
+    offsets.chunk_by(|one, next| one.surveyed.partition.topic == next.surveyed.partition.topic)
+}
+
+/// The whole seconds from a timestamp until now; 0 without one, or for one in the future.
+pub fn seconds_since(time_ms: Option<i64>, now_ms: i64) -> i64 {
+    time_ms.map_or(0, |time_ms| now_ms.saturating_sub(time_ms).max(0) / 1_000)
+}

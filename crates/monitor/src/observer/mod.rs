@@ -1,0 +1,256 @@
+//! The observer: the one place that measures lag, rates and cost.
+//!
+//! Every controller runs it, and it works while that controller leads. An observation surveys the state, takes the
+//! activity of all nodes, and compares both with the previous observation.
+//!
+//! # One place
+//!
+//! The survey asks this controller alone, which answers only while a majority confirms it. So a controller that has lost
+//! its term withdraws its figures when it learns that, and at the latest when its next observation fails.
+//!
+//! # Nothing is stored
+//!
+//! A new leader begins anew: plots are empty, counters start at 0, and a group has to stall for the whole time again.
+//!
+//! | Module | Job |
+//! | --- | --- |
+//! | `topics`, `groups`, `totals` | the figures |
+//! | `checks` | the findings, as pure functions of the figures |
+//! | `series` | the metrics, within their bounds |
+
+mod checks;
+mod groups;
+mod series;
+#[cfg(test)]
+mod tests;
+mod topics;
+mod totals;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use ottla_control_api::{CallError, ControlPlane, SurveyedObjects, TransactionSummary};
+use ottla_env::{Clock, delay, spawn_blocking};
+use ottla_telemetry::Metrics;
+use ottla_telemetry::metrics::ClusterMetrics;
+use serde::Serialize;
+use tokio::sync::{Semaphore, watch};
+use tokio::time::{Instant, timeout};
+
+pub use self::checks::is_notable;
+use self::groups::ObservedGroups;
+pub use self::groups::{GroupFigures, GroupPast, LagPoint, TopicLagFigures, seconds_since};
+use self::topics::ObservedTopics;
+pub use self::topics::TopicFigures;
+pub use self::totals::{HistoryPoint, LevelFigures, StorageFigures};
+use crate::activity::NodeActivity;
+use crate::health::{Diagnosis, Finding, NodeAnswer};
+use crate::inspection::{InspectionReply, ObservedPage, ObservedPart, reply};
+use crate::limits::{
+    FIRST_OBSERVATION_WAIT, HISTORY_POINTS_MAX, LEADERSHIP_POLL, OBSERVATION_TIME_MAX, PAGE_BYTES,
+};
+use crate::{BrokerReport, ClusterReporter};
+
+/// The settings of the observer; see `[monitoring]`.
+#[derive(Clone, Debug)]
+pub struct ObserverOptions {
+    /// The pause between two observations.
+    pub interval: Duration,
+    /// The least time after which a group is stalled.
+    pub stall_time: Duration,
+    /// Groups that never are; a final `*` matches any rest.
+    pub ignored_groups: Vec<String>,
+    /// The age at which a transaction is stuck.
+    pub transaction_time: Duration,
+    /// Topics with series of their own.
+    pub topics_max: usize,
+    /// Pairs of a group and a topic with series.
+    pub groups_max: usize,
+    /// Partitions with series of their own, and as many committed offsets.
+    pub partitions_max: usize,
+}
+
+/// The cluster at one moment.
+#[derive(Debug, Default)]
+struct Observation {
+    time_ms: i64,
+    /// Those that serve clients.
+    brokers: Vec<BrokerReport>,
+    controllers: usize,
+    /// By node id.
+    activities: BTreeMap<i32, NodeActivity>,
+    topics: ObservedTopics,
+    groups: ObservedGroups,
+    objects: SurveyedObjects,
+    transactions: Vec<TransactionSummary>,
+    request_rates: BTreeMap<&'static str, f64>,
+    history: VecDeque<HistoryPoint>,
+    findings: Vec<Finding>,
+}
+
+/// See the module.
+pub struct Observer {
+    options: ObserverOptions,
+    clock: Clock,
+    metrics: Arc<Metrics>,
+    latest: watch::Sender<Option<Arc<Observation>>>,
+    /// One set of series is in memory at a time, however many scrapers ask.
+    rendering: Arc<Semaphore>,
+}
+
+impl Observer {
+    /// An observer without an observation.
+    pub fn new(options: ObserverOptions, clock: Clock, metrics: Arc<Metrics>) -> Arc<Self> {
+        let (latest, rendering) = (watch::Sender::new(None), Arc::new(Semaphore::new(1)));
+        Arc::new(Self { options, clock, metrics, latest, rendering })
+    }
+
+    /// Observes whenever `local`, the controller of this node, leads. Never returns.
+    pub async fn run(&self, local: Arc<dyn ControlPlane>, reporter: ClusterReporter) {
+        let reporter = ClusterReporter { control: local, ..reporter };
+        loop {
+            self.until_leading(true).await;
+            tokio::select! {
+                biased;
+                () = self.until_leading(false) => {}
+                () = Box::pin(self.observe_repeatedly(&reporter)) => {}
+            }
+            self.withdraw();
+        }
+    }
+
+    fn is_leading(&self) -> bool {
+        self.metrics.raft.is_leader.get() == 1
+    }
+
+    async fn until_leading(&self, is_leading: bool) {
+        while self.is_leading() != is_leading {
+            delay(LEADERSHIP_POLL).await;
+        }
+    }
+
+    async fn observe_repeatedly(&self, reporter: &ClusterReporter) {
+        let mut previous = Arc::default();
+        loop {
+            let observed = timeout(OBSERVATION_TIME_MAX, self.observe(reporter, &previous)).await;
+            match observed.unwrap_or_else(|_| Err(CallError::Unavailable("timed out".to_owned()))) {
+                Ok(observation) => {
+                    previous = Arc::new(observation);
+                    self.latest.send_replace(Some(Arc::clone(&previous)));
+                }
+                Err(error) => {
+                    tracing::debug!(%error, "cannot observe the cluster");
+                    self.withdraw();
+                }
+            }
+            // At a start, the leader is a moment ahead of the brokers.
+            let is_early = previous.brokers.is_empty() && previous.history.len() < 3;
+            delay(if is_early { LEADERSHIP_POLL } else { self.options.interval }).await;
+        }
+    }
+
+    async fn observe(
+        &self,
+        reporter: &ClusterReporter,
+        previous: &Observation,
+    ) -> Result<Observation, CallError> {
+        let (control, options) = (&*reporter.control, &self.options);
+        let mut facts = reporter.facts_with_activity().await?;
+        let mut seen = Observation { time_ms: self.clock.now().0, ..Observation::default() };
+        for answer in facts.answers.values_mut() {
+            if let NodeAnswer::Report(report) = answer {
+                seen.activities.extend(report.activity.take().map(|taken| (report.node, *taken)));
+            }
+        }
+        if let Ok(leader) = &facts.leader {
+            seen.controllers = leader.cluster.controllers.len();
+            seen.brokers.clone_from(&leader.cluster.brokers);
+            seen.brokers.retain(|one| one.state == "serving" && !one.endpoints.is_empty());
+        }
+        seen.topics = ObservedTopics::survey(control).await?;
+        seen.topics.add_traffic(&previous.topics, &seen.activities, options.topics_max);
+        let basis = groups::GroupBasis {
+            topics: &seen.topics,
+            previous: &previous.groups,
+            options,
+            time_ms: seen.time_ms,
+            now: Instant::now(),
+        };
+        seen.groups = ObservedGroups::survey(control, &basis).await?;
+        seen.objects = control.survey_objects().await?;
+        seen.transactions = control.transactions(None, true).await?;
+        seen.average_requests(previous);
+        seen.history = extended(&previous.history, seen.history_point());
+        seen.findings = checks::all(&seen, options);
+        facts.observed.clone_from(&seen.findings);
+        series::set_gauges(self.metrics.monitor(), &seen, &Diagnosis::of(&facts));
+        Ok(seen)
+    }
+
+    fn withdraw(&self) {
+        self.latest.send_replace(None);
+        series::clear_gauges(self.metrics.monitor());
+    }
+
+    /// Converts the series of topics and groups, off the serving threads. `None` unless this node observes.
+    pub async fn series<T: Send + 'static>(&self, convert: fn(&ClusterMetrics) -> T) -> Option<T> {
+        let turn = Arc::clone(&self.rendering).acquire_owned().await.ok()?;
+        let seen = self.latest.borrow().clone().filter(|_| self.is_leading())?;
+        let options = self.options.clone();
+        let work = move || {
+            let _turn = turn;
+            convert(&series::named(&seen, &options))
+        };
+        spawn_blocking(work).await.ok()
+    }
+
+    /// Answers from the last observation.
+    pub async fn answer(&self, part: ObservedPart) -> InspectionReply {
+        let mut latest = self.latest.subscribe();
+        let first = timeout(FIRST_OBSERVATION_WAIT, latest.wait_for(Option::is_some)).await;
+        let seen = first.ok().and_then(|seen| seen.ok()?.clone());
+        let seen = seen.ok_or("the leader has not observed the cluster yet")?;
+        match part {
+            ObservedPart::Findings => reply(&seen.findings),
+            ObservedPart::History => reply(&seen.history),
+            ObservedPart::Storage => reply(&seen.storage()),
+            ObservedPart::Topics(from) => {
+                page(seen.topics.by_name.range(from..).map(|(name, one)| (name, &one.figures, 0)))
+            }
+            ObservedPart::Topic(name) => {
+                reply(&seen.topics.by_name.get(&name).map(|one| &one.figures))
+            }
+            ObservedPart::Groups(from) => page(
+                seen.groups
+                    .by_id
+                    .range(from..)
+                    .map(|(id, one)| (id, &one.figures, one.figures.topics.len())),
+            ),
+            ObservedPart::Group(id) => reply(&seen.groups.past(&id)),
+        }
+    }
+}
+
+/// The first items of a list. Each comes with its key, and the number of topics in it.
+fn page<'a, T: Serialize + 'a>(
+    items: impl Iterator<Item = (&'a String, &'a T, usize)>,
+) -> InspectionReply {
+    const ITEM_BYTES: usize = 200;
+    let (mut page, mut bytes): (ObservedPage<&T>, usize) = ((Vec::new(), None), 0);
+    for (key, item, topics) in items {
+        if bytes >= PAGE_BYTES {
+            page.1 = Some(key.clone());
+            break;
+        }
+        bytes += key.len() + ITEM_BYTES * (1 + topics);
+        page.0.push(item);
+    }
+    reply(&page)
+}
+
+/// A plot with one more point.
+fn extended<T: Clone>(points: &VecDeque<T>, point: T) -> VecDeque<T> {
+    let surplus = (points.len() + 1).saturating_sub(HISTORY_POINTS_MAX);
+    points.iter().skip(surplus).cloned().chain([point]).collect()
+}

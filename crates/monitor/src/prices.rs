@@ -1,0 +1,46 @@
+//! List prices, for `ottla cluster cost`, findings and metrics.
+
+/// The days of a month.
+pub const MONTH_DAYS: u32 = 30;
+/// Its seconds.
+pub const MONTH_SECONDS: f64 = MONTH_DAYS as f64 * 86_400.0;
+/// The bytes of a GiB, the unit of all prices but those of requests.
+pub const GIB: f64 = (1u64 << 30) as f64;
+
+/// The prices of S3 Standard and of traffic between zones in us-east-1, in US dollars. Transfer between a bucket and
+/// machines of its region is free, whatever their zone.
+pub const PRICES: [(&str, f64); 7] = [
+    ("put", 0.005),
+    ("list", 0.005),
+    ("get", 0.0004),
+    ("storage", 0.023),
+    ("upload", 0.0),
+    ("download", 0.0),
+    ("cross-zone", 0.02),
+];
+
+/// How often an inline byte changes its zone, with one controller in each: on its ways to the leader, to every follower,
+/// to a consumer's broker and to the compactor. The first and the last two stay in the leader's zone now and then.
+pub fn zone_crossings(controllers: usize) -> f64 {
+    let followers = controllers.saturating_sub(1) as f64;
+    followers + 3.0 * followers / (followers + 1.0)
+}
+
+/// Whether an item counts requests. All others count GiB.
+pub fn is_request(item: &str) -> bool {
+    matches!(item, "put" | "list" | "get")
+}
+
+/// The dollars of a month with so many requests or bytes in each second.
+pub fn of_rate(item: &str, per_second: f64) -> f64 {
+    price(item) * per_second * MONTH_SECONDS / if is_request(item) { 1_000.0 } else { GIB }
+}
+
+/// The dollars of a month with so many stored bytes.
+pub fn of_storage(bytes: u64) -> f64 {
+    price("storage") * bytes as f64 / GIB
+}
+
+fn price(item: &str) -> f64 {
+    PRICES.iter().find(|(name, _)| *name == item).map_or(0.0, |(_, price)| *price)
+}

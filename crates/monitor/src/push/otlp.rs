@@ -1,0 +1,185 @@
+//! OTLP over HTTP with protobuf. Counters and histograms are cumulative, so a lost request loses no count.
+
+use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceRequest;
+use opentelemetry_proto::tonic::common::v1::{AnyValue, InstrumentationScope, KeyValue, any_value};
+use opentelemetry_proto::tonic::metrics::v1::metric::Data;
+use opentelemetry_proto::tonic::metrics::v1::{
+    AggregationTemporality, Gauge, Histogram, HistogramDataPoint, Metric, NumberDataPoint,
+    ResourceMetrics, ScopeMetrics, Sum, number_data_point,
+};
+use opentelemetry_proto::tonic::resource::v1::Resource;
+use ottla_model::{SOFTWARE_VERSION, TimestampMs};
+use ottla_telemetry::metrics::{SampledMetric, SampledSeries, SampledValue};
+use prost::Message as _;
+use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
+use reqwest::redirect::Policy;
+use reqwest::{Client, Url};
+
+use super::PushSource;
+use crate::limits::OTLP_SERIES_MAX;
+
+const PATH: &str = "/v1/metrics";
+
+/// See the module.
+#[derive(Clone, Debug)]
+pub struct OtlpReceiver {
+    client: Client,
+    url: Url,
+}
+
+impl OtlpReceiver {
+    /// Checks the settings without sending a request. No error repeats them: they may have a secret.
+    pub fn new(endpoint: &str, headers: &str) -> Result<Self, String> {
+        let is_plain = |url: &Url| {
+            url.username().is_empty() && url.password().is_none() && url.query().is_none()
+        };
+        let url = Url::parse(endpoint)
+            .ok()
+            .filter(|url| matches!(url.scheme(), "http" | "https") && is_plain(url));
+        let mut url = url.ok_or(
+            "monitoring.otlp_endpoint: expected a URL such as http://collector:4318; credentials \
+             belong in monitoring.otlp_headers",
+        )?;
+        url.set_path(&format!("{}{PATH}", url.path().trim_end_matches('/').trim_end_matches(PATH)));
+        let header = |pair: &str| {
+            let (name, value) = pair.split_once('=')?;
+            // The spelling of OTEL_EXPORTER_OTLP_HEADERS.
+            let mut value = HeaderValue::try_from(value.trim().replace("%20", " ")).ok()?;
+            value.set_sensitive(true);
+            Some((HeaderName::try_from(name.trim()).ok()?, value))
+        };
+        let headers: Option<HeaderMap> =
+            headers.split([',', '\n']).filter(|pair| !pair.trim().is_empty()).map(header).collect();
+        let headers =
+            headers.ok_or("monitoring.otlp_headers: expected name=value, separated by commas")?;
+        let mut client =
+            Client::builder().redirect(Policy::none()).user_agent("ottla").default_headers(headers);
+        if url.scheme() == "http" {
+            // The system may have no authorities, and a proxy is for the way out of the network.
+            client = client.tls_certs_only([]).no_proxy();
+        }
+        let client = client
+            .build()
+            .map_err(|error| format!("monitoring.otlp_endpoint: {}", cause(&error)))?;
+        Ok(Self { client, url })
+    }
+
+    pub(super) async fn push(
+        &self,
+        source: &PushSource,
+        started: TimestampMs,
+        sampled: &[SampledMetric],
+    ) -> Result<(), String> {
+        let times = [started, source.clock.now()]
+            .map(|time| time.0.unsigned_abs().saturating_mul(1_000_000));
+        let (mut metrics, mut count) = (Vec::new(), 0);
+        for SampledMetric { name, help, series } in sampled {
+            for series in series.chunks(OTLP_SERIES_MAX) {
+                if count + series.len() > OTLP_SERIES_MAX {
+                    self.send(source, std::mem::take(&mut metrics)).await?;
+                    count = 0;
+                }
+                count += series.len();
+                metrics.push(Metric {
+                    name: name.clone(),
+                    description: help.clone(),
+                    data: data(series, times),
+                    ..Metric::default()
+                });
+            }
+        }
+        self.send(source, metrics).await
+    }
+
+    async fn send(&self, source: &PushSource, metrics: Vec<Metric>) -> Result<(), String> {
+        let attributes = vec![
+            attribute("service.name", "ottla"),
+            attribute("service.namespace", &source.cluster),
+            attribute("service.instance.id", &source.node),
+            attribute("service.version", SOFTWARE_VERSION),
+        ];
+        let scope = Some(InstrumentationScope { name: "ottla".to_owned(), ..Default::default() });
+        let resource_metrics = vec![ResourceMetrics {
+            resource: Some(Resource { attributes, ..Default::default() }),
+            scope_metrics: vec![ScopeMetrics { scope, metrics, ..Default::default() }],
+            ..Default::default()
+        }];
+        let body = ExportMetricsServiceRequest { resource_metrics }.encode_to_vec();
+        let request =
+            self.client.post(self.url.clone()).header(CONTENT_TYPE, "application/x-protobuf");
+        let status = request.body(body).send().await.map_err(|error| cause(&error))?.status();
+        if status.is_success() { Ok(()) } else { Err(format!("HTTP status {status}")) }
+    }
+}
+
+fn data(
+    series: &[SampledSeries],
+    [start_time_unix_nano, time_unix_nano]: [u64; 2],
+) -> Option<Data> {
+    let (mut numbers, mut histograms) = (Vec::new(), Vec::new());
+    for SampledSeries { labels, value } in series {
+        let attributes = labels.iter().map(|(name, value)| attribute(name, value)).collect();
+        match value {
+            SampledValue::Counter(value) | SampledValue::Gauge(value) => {
+                numbers.push(NumberDataPoint {
+                    attributes,
+                    start_time_unix_nano,
+                    time_unix_nano,
+                    value: Some(number_data_point::Value::AsDouble(*value)),
+                    ..Default::default()
+                })
+            }
+            SampledValue::Histogram { bounds, counts, sum } => {
+                histograms.push(HistogramDataPoint {
+                    attributes,
+                    start_time_unix_nano,
+                    time_unix_nano,
+                    count: counts.iter().sum(),
+                    sum: Some(*sum),
+                    bucket_counts: counts.clone(),
+                    explicit_bounds: bounds.clone(),
+                    ..Default::default()
+                })
+            }
+        }
+    }
+    let aggregation_temporality = AggregationTemporality::Cumulative.into();
+    Some(match series.first()?.value {
+        SampledValue::Counter(_) => {
+            Data::Sum(Sum { data_points: numbers, aggregation_temporality, is_monotonic: true })
+        }
+        SampledValue::Gauge(_) => Data::Gauge(Gauge { data_points: numbers }),
+        SampledValue::Histogram { .. } => {
+            Data::Histogram(Histogram { data_points: histograms, aggregation_temporality })
+        }
+    })
+}
+
+fn attribute(key: &str, value: &str) -> KeyValue {
+    let value = Some(AnyValue { value: Some(any_value::Value::StringValue(value.to_owned())) });
+    KeyValue { key: key.to_owned(), value, ..Default::default() }
+}
+
+/// The innermost cause.
+fn cause(error: &dyn std::error::Error) -> String {
+    error.source().map_or_else(|| error.to_string(), cause)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_endpoint_gets_its_path_once_and_no_error_shows_a_secret() {
+        for endpoint in ["http://127.0.0.1:1/otlp/", "http://127.0.0.1:1/otlp/v1/metrics"] {
+            let receiver = OtlpReceiver::new(endpoint, "authorization=Basic hush=, a=b").unwrap();
+            assert_eq!(receiver.url.path(), "/otlp/v1/metrics");
+            assert!(!format!("{receiver:?}").contains("hush"));
+        }
+        for (endpoint, headers) in
+            [("localhost:4317", ""), ("http://a:hush@127.0.0.1", ""), ("http://127.0.0.1", "hush")]
+        {
+            assert!(!OtlpReceiver::new(endpoint, headers).unwrap_err().contains("hush"));
+        }
+    }
+}

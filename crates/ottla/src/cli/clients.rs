@@ -1,0 +1,87 @@
+//! `ottla client`: the connected clients of all brokers.
+
+use clap::Subcommand;
+use ottla_http::ClientList;
+use ottla_monitor::activity::ConnectedClient;
+
+use crate::cli::args::NodeArgs;
+use crate::cli::examples::Examples;
+use crate::client::http::percent_encoded;
+use crate::exit::Failure;
+use crate::output::{OutputFormat, human_bytes, print_error, print_json, print_rows};
+use crate::runtime::block_on;
+
+/// The examples in the help of `ottla client`.
+pub const EXAMPLES: &[Examples] = &[
+    ("ottla client", &["ottla client list"]),
+    ("ottla client list", &["ottla client list", "ottla client list --search librdkafka -o json"]),
+];
+
+/// The commands about clients.
+#[derive(Debug, Subcommand)]
+pub enum ClientCommand {
+    /// List the connected clients with their library, zone, user and rates, the busiest first.
+    ///
+    /// A client has a row for each broker. Rates are of the last 5 to 20 seconds.
+    List {
+        /// Only clients with this text in their id, user, host, library or zone.
+        #[arg(long, value_name = "TEXT")]
+        search: Option<String>,
+        #[command(flatten)]
+        node: NodeArgs,
+    },
+}
+
+/// Runs a command about clients.
+pub fn run_client(ClientCommand::List { search, node }: &ClientCommand) -> Result<(), Failure> {
+    let path = format!(
+        "/v1/clients?limit=10000&search={}",
+        percent_encoded(search.as_deref().unwrap_or_default())
+    );
+    let ClientList { items, total, errors } =
+        block_on(async { node.address.admin().await?.get(&path).await })?;
+    match node.output {
+        OutputFormat::Json => print_json("Client", &items)?,
+        OutputFormat::Table => {
+            let heads = [
+                "CLIENT-ID",
+                "USER",
+                "HOST",
+                "LIBRARY",
+                "ZONE",
+                ">BROKER",
+                ">CONNECTIONS",
+                ">REQUESTS/S",
+                ">PRODUCED/S",
+                ">FETCHED/S",
+                ">BATCH",
+            ];
+            print_rows(heads, items.iter().map(row))?;
+        }
+    }
+    if total > items.len() {
+        print_error(&format!(
+            "note: {} of {total} clients; --search finds the others",
+            items.len()
+        ));
+    }
+    Failure::if_partial(&errors)
+}
+
+fn row(client: &ConnectedClient) -> [String; 11] {
+    let text = |text: &str| if text.is_empty() { "-" } else { text }.to_owned();
+    let bytes = |bytes: f64| if bytes >= 1.0 { human_bytes(bytes as u64) } else { text("") };
+    [
+        text(&client.client_id),
+        text(&client.user),
+        text(&client.host),
+        text(&client.library),
+        text(&client.zone),
+        client.broker.to_string(),
+        client.connections.to_string(),
+        format!("{:.1}", client.requests_per_second),
+        bytes(client.produced_bytes_per_second),
+        bytes(client.fetched_bytes_per_second),
+        bytes(client.produced_bytes_per_second / client.batches_per_second),
+    ]
+}

@@ -1,0 +1,99 @@
+//! The series with names of topics and groups. The leader fills a new set for each scrape.
+
+use prometheus::Registry;
+
+use super::define::{MetricInfo, group};
+use super::handle::{CounterVec, Gauge, GaugeVec};
+use super::sampled::{SampledMetric, render, sample};
+
+group! {
+    /// Topics and groups, under Ottla's names.
+    pub struct NamedMetrics {
+        /// Stored bytes of a topic.
+        topic_bytes: GaugeVec<1> = "ottla_topic_size_bytes", labels ["topic"];
+        /// Offsets between the log starts and the ends of a topic's partitions.
+        topic_records: GaugeVec<1> = "ottla_topic_records", labels ["topic"];
+        /// Bytes of record batches that all brokers have accepted for a topic.
+        produced_bytes: CounterVec<1> = "ottla_topic_produced_bytes_total", labels ["topic"];
+        /// Records that all brokers have accepted for a topic.
+        produced_records: CounterVec<1> = "ottla_topic_produced_records_total", labels ["topic"];
+        /// Bytes of record batches that all brokers have served from a topic.
+        fetched_bytes: CounterVec<1> = "ottla_topic_fetched_bytes_total", labels ["topic"];
+        /// Offsets between a group's committed offsets and the ends of a topic's partitions.
+        lag: GaugeVec<2> = "ottla_group_lag_records", labels ["group", "topic"];
+        /// Lower bound on the age of a group's oldest unread record in a topic.
+        lag_seconds: GaugeVec<2> = "ottla_group_lag_seconds", labels ["group", "topic"];
+        /// Items beyond the limits of `[monitoring]`, by kind: topic, group (with one topic),
+        /// partition, offset.
+        omitted: GaugeVec<1> = "ottla_observer_omitted", labels ["kind"];
+    }
+}
+
+group! {
+    /// The same under the names of kafka_exporter.
+    pub struct ExporterMetrics {
+        /// Brokers that serve clients.
+        brokers: Gauge = "kafka_brokers";
+        /// Always 1; the labels have a broker's id and its first address for clients.
+        broker: GaugeVec<2> = "kafka_broker_info", labels ["id", "address"];
+        /// Partitions of a topic.
+        partitions: GaugeVec<1> = "kafka_topic_partitions", labels ["topic"];
+        /// High watermark of a partition.
+        end: GaugeVec<2> = "kafka_topic_partition_current_offset", labels ["topic", "partition"];
+        /// Log start offset of a partition.
+        start: GaugeVec<2> = "kafka_topic_partition_oldest_offset", labels ["topic", "partition"];
+        /// Always 0: the object store replicates records.
+        under_replicated: GaugeVec<2> = "kafka_topic_partition_under_replicated_partition",
+            labels ["topic", "partition"];
+        /// Members of a group.
+        members: GaugeVec<1> = "kafka_consumergroup_members", labels ["consumergroup"];
+        /// Committed offset of a group in a partition.
+        committed: GaugeVec<3> = "kafka_consumergroup_current_offset",
+            labels ["consumergroup", "topic", "partition"];
+        /// Sum of a group's committed offsets in a topic.
+        committed_sum: GaugeVec<2> = "kafka_consumergroup_current_offset_sum",
+            labels ["consumergroup", "topic"];
+        /// Lag of a group in a partition, in offsets.
+        lag: GaugeVec<3> = "kafka_consumergroup_lag", labels ["consumergroup", "topic", "partition"];
+        /// Lag of a group in a topic, in offsets.
+        lag_sum: GaugeVec<2> = "kafka_consumergroup_lag_sum", labels ["consumergroup", "topic"];
+    }
+}
+
+/// One set of these series.
+#[derive(Debug)]
+pub struct ClusterMetrics {
+    /// Ottla's names.
+    pub own: NamedMetrics,
+    /// The names of kafka_exporter.
+    pub exporter: ExporterMetrics,
+    registry: Registry,
+}
+
+impl Default for ClusterMetrics {
+    fn default() -> Self {
+        let registry = Registry::new();
+        Self {
+            own: NamedMetrics::register(&registry),
+            exporter: ExporterMetrics::register(&registry),
+            registry,
+        }
+    }
+}
+
+impl ClusterMetrics {
+    /// The values in Prometheus' text format.
+    pub fn render(&self) -> String {
+        render(&self.registry)
+    }
+
+    /// The values, for other formats.
+    pub fn sample(&self) -> Vec<SampledMetric> {
+        sample(&self.registry)
+    }
+
+    /// Every metric.
+    pub fn inventory() -> Vec<MetricInfo> {
+        [NamedMetrics::inventory(), ExporterMetrics::inventory()].concat()
+    }
+}
