@@ -17,6 +17,9 @@ HERE = Path(__file__).resolve().parent
 REFERENCE = HERE.parent.parent / "docs/reference"
 TYPES = {bool: "boolean", int: "integer", str: "string", list: "array", dict: "object"}
 
+# Values that a released chart lacks. `helm upgrade --reuse-values` does not add their defaults.
+OPTIONAL = {"serviceMonitor.topicsAndGroups", "prometheusRule", "dashboards"}
+
 # The forms of the settings with a simple type. A node checks the rest when it starts.
 SETTING_TYPES: dict[str, Schema] = {
     "true or false": {"enum": [True, False, "true", "false"]},
@@ -32,7 +35,7 @@ def closed_map() -> Schema:
 
 def schema_of_values() -> Schema:
     root = closed_map()
-    parents = [root]
+    parents, section = [root], ""
     comments: list[str] = []
     for line in (HERE / "ottla/values.yaml").read_text().splitlines():
         text = line.strip()
@@ -44,7 +47,9 @@ def schema_of_values() -> Schema:
         schema = schema_of_value(key, json.loads(value), comments) if value else closed_map()
         parents[-1]["properties"][key] = schema
         # Helm removes a key whose value is null.
-        parents[-1].setdefault("required", []).append(key)
+        section = key if len(parents) == 1 else section
+        if not OPTIONAL & {section, f"{section}.{key}"}:
+            parents[-1].setdefault("required", []).append(key)
         parents.append(schema)
         comments = []
     # Helm passes this to a chart that is another one's dependency, and that chart may switch it by `enabled`.

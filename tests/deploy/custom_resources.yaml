@@ -39,4 +39,16 @@ ServiceMonitor:
       type: array
       items:
         additionalProperties: false
-        properties: {port: *string, path: *string, interval: {type: string, pattern: "^([0-9]+(ms|s|m|h))+$"}}
+        properties:
+          port: *string
+          path: *string
+          interval: {type: string, pattern: "^([0-9]+(ms|s|m|h))+$"}
+          relabelings:
+            type: array
+            items: {additionalProperties: false, properties: {action: *string, targetLabel: *string, replacement: *string}}
+
+# promtool checks the groups.
+PrometheusRule:
+  additionalProperties: false
+  required: [groups]
+  properties: {groups: {type: array}}

@@ -6,7 +6,7 @@ tools=${OTTLA_TOOLS:-.tools}
 skip() { echo "Skipped: the tests of the packages and the chart, because $1 is missing" && exit 0; }
 
 [ "${CI:-}" = true ] || command -v dpkg-deb >/dev/null || skip dpkg-deb
-tests/tools/install.sh helm deploy-tests
-for tool in helm deploy-tests; do [ ! -f "$tools/missing/$tool" ] || skip "$tool"; done
+tests/tools/install.sh helm promtool deploy-tests
+for tool in helm promtool deploy-tests; do [ ! -f "$tools/missing/$tool" ] || skip "$tool"; done
 deploy/package/dist.py target/release/ottla dist
 exec "$tools/deploy-tests/bin/python" -B -m pytest -q -rs -p no:cacheprovider tests/deploy "$@"

@@ -25,10 +25,10 @@ tools=$(cd "$tools" && pwd -P)
 LANES=(
   "versitygw go"
   "rskafka rust-tests"
-  "node-native node azurite"
+  "node-native node azurite console"
   "java kafka flink kubernetes"
-  "python kafka-python-tests old-confluent deploy-tests"
-  "minio helm vault kcat promtool rsyslog postgres linters"
+  "python kafka-python-tests old-confluent deploy-tests monitoring"
+  "minio helm vault kcat promtool prometheus chromium rsyslog postgres linters"
 )
 
 say() { printf 'tools: %s\n' "$*"; }
@@ -57,7 +57,9 @@ version_of() {
     helm) echo "$HELM_VERSION" ;;
     kubernetes) echo "$KUBERNETES_PACKAGES" ;;
     minio) echo "$MINIO_VERSION" ;;
-    kcat | promtool) command -v "$1" || echo packaged ;;
+    console) checksum tests/console/package*.json ;;
+    monitoring) checksum tests/monitoring/requirements.txt ;;
+    kcat | promtool | prometheus | chromium) command -v "$1" || echo packaged ;;
     rsyslog) command -v rsyslogd || echo packaged ;;
     postgres) system_postgres || echo "$POSTGRES_VERSION" ;;
     linters)
@@ -365,6 +367,41 @@ install_promtool() {
     { from_debian "$to" $package && link promtool "$to/usr/bin/promtool"; } ||
     give_up "promtool is not on the PATH, and neither apt nor micromamba provides it" "install promtool (part of Prometheus)"
   "$tools/bin/promtool" --version
+}
+
+install_prometheus() {
+  local to=$tools/prometheus
+  link_from_path prometheus ||
+    { from_debian "$to" prometheus && link prometheus "$to/usr/bin/prometheus"; } ||
+    give_up "prometheus is not on the PATH, and apt does not provide it" "install Prometheus 2.42 or newer"
+  "$tools/bin/prometheus" --version
+}
+
+install_chromium() {
+  local to=$tools/chromium
+  link_from_path chromium || {
+    from_debian_with_libraries "$to" chromium-headless-shell chromium-common &&
+      mkdir -p "$to/libraries/" &&
+      find "$to" -name 'libpulsecommon*' -exec ln -s {} "$to/libraries/" ';' &&
+      wrap chromium "$to" usr/lib/chromium/chromium-headless-shell
+  } || give_up "chromium is not on the PATH, and apt does not provide it" "install Chromium"
+  "$tools/bin/chromium" --version
+}
+
+# The driver of the browser, its checks of accessibility, and a StatsD server.
+install_console() {
+  need_npm
+  mkdir -p "$tools/console"
+  cp tests/console/package*.json "$tools/console/"
+  npm ci --no-audit --no-fund --omit=optional --ignore-scripts --prefix "$tools/console"
+}
+
+# Schemathesis, and Rotel: a collector of OpenTelemetry.
+install_monitoring() {
+  need_python
+  python3 -m venv --clear "$tools/monitoring"
+  pip_of monitoring install --no-compile -r tests/monitoring/requirements.txt
+  ln -s "$tools"/monitoring/lib/python*/site-packages/rotel/rotel-agent "$tools/monitoring/bin/"
 }
 
 rsyslog_has_kafka() {

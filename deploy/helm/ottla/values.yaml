@@ -243,12 +243,35 @@ networkPolicy:
 serviceMonitor:
   # Let the Prometheus Operator scrape all nodes.
   enabled: false
+  # Also serve and scrape the metrics of topics and groups. Their names then need no login on the metrics port.
+  topicsAndGroups: false
   # Time between two scrapes.
   # @schema {"pattern": "^([0-9]+(ms|s|m|h))+$"}
   interval: "30s"
   # Labels by which Prometheus selects it.
   # @schema {"$ref": "#/definitions/strings"}
   labels: {}
+
+prometheusRule:
+  # Install the [alert rules](../operations/monitoring.md#alerts) for this release. Needs `serviceMonitor.enabled`.
+  enabled: false
+  # Labels by which Prometheus selects them.
+  # @schema {"$ref": "#/definitions/strings"}
+  labels: {}
+  # Names of the alerts to leave out.
+  # @schema {"items": {"type": "string"}}
+  disabled: []
+  # The label `severity` of symptoms, for Alertmanager's routes.
+  pageSeverity: "page"
+  # The same of causes.
+  ticketSeverity: "ticket"
+
+dashboards:
+  # Install the Grafana dashboards as a ConfigMap. One release is enough for all clusters.
+  enabled: false
+  # Labels by which Grafana's sidecar selects it.
+  # @schema {"$ref": "#/definitions/strings"}
+  labels: {"grafana_dashboard": "1"}
 
 serviceAccount:
   # Create the pods' service account. It has no rights in Kubernetes.

@@ -12,7 +12,9 @@ external:
   sourceRanges: [192.0.2.0/24]
 compactors: {dedicated: true}
 networkPolicy: {enabled: true}
-serviceMonitor: {enabled: true, labels: {release: prometheus}}
+serviceMonitor: {enabled: true, topicsAndGroups: true, labels: {release: prometheus}}
+prometheusRule: {enabled: true, pageSeverity: critical, disabled: [OttlaConsumerLagging]}
+dashboards: {enabled: true}
 settings:
   produce: {linger: 100ms, object_size: 16777216}
   kafka: {auto_create_topics: false, client_zones: [10.1.0.0/16=eu-central-1a], listener_mechanisms: "OUTSIDE:SCRAM-SHA-512"}

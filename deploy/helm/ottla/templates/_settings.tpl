@@ -10,6 +10,7 @@
 {{- $all := dict "node.data_dir" "/ottla-data" "rpc.listen" (print $any ":9093") "admin.listen" (print $any ":9094") -}}
 {{- $all = merge $all (dict "admin.monitoring_listen" (print $any ":9097") "kafka.security_protocol" $protocol) -}}
 {{- $all = merge $all (dict "object_store.url" $store.url "object_store.region" $store.region "object_store.endpoint" $store.endpoint) -}}
+{{- if (.Values.serviceMonitor).topicsAndGroups }}{{ $_ := set $all "monitoring.expose_names" "true" }}{{ end -}}
 {{- if hasPrefix "http://" $store.endpoint }}{{ $_ := set $all "object_store.allow_http" "true" }}{{ end -}}
 
 {{- if not .Values.singleNode -}}

@@ -21,6 +21,8 @@ apiVersion: v1
 kind: Service
 metadata: {{- include "ottla.metadata" (list . "-admin") | nindent 2 }}
 spec:
+  # A session of the console belongs to one node.
+  sessionAffinity: ClientIP
   selector: {{- $brokers | nindent 4 }}
   ports:
     - {name: admin, port: 9094, targetPort: admin}
