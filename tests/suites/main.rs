@@ -22,6 +22,7 @@ mod identity;
 mod kill;
 mod metrics;
 mod objects;
+mod operate;
 mod protocol;
 mod recovery;
 mod releases;

@@ -33,10 +33,19 @@ impl OidcProvider {
 
     /// Starts a provider whose tokens have this lifetime.
     pub async fn start(scratch: &Scratch, lifetime: Duration) -> Result<Self> {
+        Self::start_with_console(scratch, lifetime, "").await
+    }
+
+    /// The same with the client `console` at this URL, whose secret is [`PASSWORD`].
+    pub async fn start_with_console(
+        scratch: &Scratch,
+        lifetime: Duration,
+        url: &str,
+    ) -> Result<Self> {
         let port = ports::free()?;
         let mut command = Command::new(tool(NODE)?);
         command.arg(tool("node/oidc-provider.js")?).arg(port.to_string());
-        command.args([AUDIENCE, Self::CLIENT, PASSWORD, &lifetime.as_secs().to_string()]);
+        command.args([AUDIENCE, Self::CLIENT, PASSWORD, &lifetime.as_secs().to_string(), url]);
         let mut process =
             Process::start("oidc-provider", command, &scratch.path().join("oidc.log"))?;
         let wait = Wait::new("the OpenID provider", SOON);

@@ -1,0 +1,170 @@
+//! The console in Chromium, and its API.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, UNIX_EPOCH};
+
+use anyhow::{Context, Result, ensure};
+use ottla_tests::cluster::Cluster;
+use ottla_tests::ottla::{Ottla, binary};
+use ottla_tests::process::run;
+use ottla_tests::security::{ADMIN, OidcProvider, PASSWORD};
+use ottla_tests::wait::SOON;
+use ottla_tests::{Scratch, http, root, tool};
+use rdkafka::producer::{BaseProducer, BaseRecord, Producer as _};
+use serde_json::Value;
+use tokio::process::Command;
+
+use super::shell;
+use super::workload::client_config;
+
+/// Leaves a screenshot of each page in `target/console`.
+#[tokio::test]
+async fn people_log_in_and_use_every_page_within_their_rights() -> Result<()> {
+    ottla_tests::isolate!(Heavy, "chromium", "console", "node");
+    let scratch = Scratch::new("console")?;
+    let mut cluster = Cluster::new(&scratch, 1, &["a", "b"], None)?
+        .env("OTTLA__MONITORING__INTERVAL", "1s")
+        .env("OTTLA__KAFKA__SECURITY_PROTOCOL", "SASL_PLAINTEXT")
+        .env("OTTLA__KAFKA__GROUP_INITIAL_REBALANCE_DELAY", "0s")
+        .env("OTTLA__SECURITY__AUTHORIZATION", "true")
+        .env("OTTLA__SECURITY__BOOTSTRAP_USER", ADMIN)
+        .env("OTTLA__SECURITY__BOOTSTRAP_PASSWORD", PASSWORD);
+    let urls: Vec<_> = cluster
+        .brokers
+        .iter()
+        .map(|one| format!("http://127.0.0.1:{}/", one.admin_port()))
+        .collect();
+    let provider =
+        OidcProvider::start_with_console(&scratch, Duration::from_secs(600), &urls[0]).await?;
+    let with_oidc = |node| {
+        provider
+            .configure(node)
+            .env("OTTLA__CONSOLE__OIDC_CLIENT_ID", "console")
+            .env("OTTLA__CONSOLE__OIDC_CLIENT_SECRET", PASSWORD)
+    };
+    cluster.brokers = cluster.brokers.into_iter().map(with_oidc).collect();
+    cluster.start().await?;
+    cluster.brokers[0].until_logged(&["Console", &urls[0]]).await?;
+    let mut tests = Command::new(tool("node/runtime/bin/node")?);
+    tests.arg(root().join("tests/console/console.test.js")).current_dir(scratch.path());
+    tests.envs([
+        ("OTTLA_BOOTSTRAP", &*cluster.bootstrap()),
+        ("OTTLA_USER", ADMIN),
+        ("OTTLA_PASSWORD", PASSWORD),
+        ("CONSOLES", &urls.join(" ")),
+    ]);
+    tests.envs([
+        ("BINARY", binary()?),
+        ("CHROMIUM", tool("bin/chromium")?),
+        ("SCREENSHOTS", root().join("target/console")),
+    ]);
+    tests.env(
+        "NODE_PATH",
+        std::env::join_paths([tool("console/node_modules")?, tool("node/node_modules")?])?,
+    );
+    println!("{}", run(tests, 5 * SOON).await?);
+    cluster.brokers[0].until_logged(&["ResetOffsets", "billing"]).await?;
+    scratch.done();
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_api_conforms_to_its_description() -> Result<()> {
+    ottla_tests::isolate!(Heavy, "monitoring");
+    let scratch = Scratch::new("console-api")?;
+    let mut node = Ottla::new(&scratch, "ottla")?
+        .env("OTTLA__MONITORING__INTERVAL", "500ms")
+        .env("OTTLA__SECURITY__AUTHORIZATION", "true")
+        .env("OTTLA__SECURITY__SUPER_USERS", "User:ANONYMOUS")
+        .env("OTTLA__SECURITY__BOOTSTRAP_USER", ADMIN)
+        .env("OTTLA__SECURITY__BOOTSTRAP_PASSWORD", PASSWORD);
+    node.start().await?;
+    let script = "unset OTTLA_ADMIN; ottla topic create orders --partitions 2; seq 20 | ottla topic produce orders
+        ottla group reset-offsets billing --topic orders --to 0 --create --yes
+        echo secret | ottla user create alice --new-password-file -
+        ottla acl create --allow-principal User:alice --operation read --topic orders
+        ottla quota set --name user=alice producer_byte_rate=1MiB";
+    let mut setup = shell(0, script)?;
+    setup.env("OTTLA_BOOTSTRAP", node.bootstrap());
+    run(setup, SOON).await?;
+    let mut check = Command::new(tool("monitoring/bin/schemathesis")?);
+    check.current_dir(scratch.path()).env("NODE_ADDRESS", node.rpc_address());
+    check.arg("--config-file").arg(root().join("tests/monitoring/schemathesis.toml"));
+    check.arg("run").arg(root().join("docs/reference/openapi.json"));
+    check.args([
+        "--url",
+        &format!("http://127.0.0.1:{}", node.admin_port()),
+        "--auth",
+        &format!("{ADMIN}:{PASSWORD}"),
+    ]);
+    println!("{}", run(check, 5 * SOON).await?);
+    ensure!(!node.output().contains("panic"));
+    scratch.done();
+    Ok(())
+}
+
+#[tokio::test]
+async fn pages_have_each_committed_record_once_and_no_other() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    // Later than the transaction markers, which a lookup by time finds too.
+    let base = (UNIX_EPOCH.elapsed()? + 10 * SOON).as_millis() as i64;
+    let scratch = Scratch::new("console-records")?;
+    let node = Ottla::start_default(&scratch).await?;
+    node.ask("topic create t --partitions 20").await?;
+    let producer: BaseProducer = client_config(&node.bootstrap(), "")
+        .set("transactional.id", "t")
+        .set("compression.type", "zstd")
+        .create()?;
+    producer.init_transactions(SOON)?;
+    for (round, outcome) in (0..).zip(["kept", "aborted", "kept", "open"]) {
+        producer.begin_transaction()?;
+        for number in 1..=100 {
+            let value = format!("{outcome} {}", if number % 10 == 0 { "needle" } else { "hay" });
+            let record = BaseRecord::<(), _>::to("t")
+                .partition(number % 19)
+                .timestamp(base + round * 100 + i64::from(number));
+            producer.send(record.payload(&value)).map_err(|(error, _)| error)?;
+        }
+        producer.flush(SOON)?;
+        match outcome {
+            "kept" => producer.commit_transaction(SOON)?,
+            "aborted" => producer.abort_transaction(SOON)?,
+            _ => {}
+        }
+    }
+    for (query, count) in [
+        ("limit=7", 200),
+        ("limit=1000", 200),
+        ("limit=3&filter=needle", 20),
+        (&format!("from=time&at={}", base + 251), 50),
+        ("partition=1&from=offset&at=2", 10),
+        ("from=end", 0),
+    ] {
+        let (mut cursor, mut times) = (String::new(), BTreeSet::new());
+        for pages in 0.. {
+            let (_, body) =
+                http::get(node.admin_port(), &format!("/v1/records?topic=t&{query}{cursor}"))
+                    .await?;
+            let page: Value = serde_json::from_str(&body)?;
+            for time in page["items"]
+                .as_array()
+                .context(body)?
+                .iter()
+                .filter_map(|one| one["timestamp"].as_i64())
+            {
+                ensure!(
+                    matches!(time - base, 1..=100 | 201..=300) && times.insert(time),
+                    "{query}: record {time}"
+                );
+            }
+            ensure!(pages < 100, "{query}: the cursor does not advance");
+            cursor = format!("&cursor={}", page["cursor"].as_str().context("no cursor")?);
+            if page["isAtEnd"] == true {
+                break;
+            }
+        }
+        ensure!(times.len() == count, "{query}: {times:?}");
+    }
+    scratch.done();
+    Ok(())
+}
