@@ -260,13 +260,20 @@ async fn entries_are_readable_at_once_and_share_syncs() {
     log.save_vote(vote(1)).await.unwrap();
     let before = disk.syncs();
     let mut waiting = Vec::new();
+    // The writer blocks after its first sync. Otherwise the scheduler decides how many entries share one.
+    let (resume, resumed) = std::sync::mpsc::channel();
+    let mut resumed = Some(resumed);
     for index in 0..100 {
-        let (sender, durable) = tokio::sync::oneshot::channel();
-        let on_durable = Box::new(move |result: io::Result<()>| sender.send(result).unwrap());
+        let ((sender, durable), resumed) = (tokio::sync::oneshot::channel(), resumed.take());
+        let on_durable = Box::new(move |result: io::Result<()>| {
+            resumed.inspect(|resumed| resumed.recv().unwrap());
+            sender.send(result).unwrap();
+        });
         log.append(vec![log_entry(1, index)], on_durable).await.unwrap();
         waiting.push(durable);
         assert_eq!(log.read(index..index + 1).await.unwrap()[0].entry, log_entry(1, index).entry);
     }
+    resume.send(()).unwrap();
     for durable in waiting {
         durable.await.unwrap().unwrap();
     }
