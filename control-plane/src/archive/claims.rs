@@ -16,7 +16,7 @@ use ottla_env::{Random, delay};
 use ottla_format::claim::{Claim, ClaimKind, EntryMark};
 use ottla_model::{AppliedIndex, ArchiveLine, ClusterId, ObjectId};
 use ottla_object_io::{Store, StoreErrorKind, get_decoded, keys};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{ArchiveError, ArchiveListing};
 use crate::limits::{
@@ -92,9 +92,10 @@ impl ChainEnd {
         );
         while Instant::now() < end {
             delay(CLAIM_WATCH_STEP.min(end.saturating_duration_since(Instant::now()))).await;
-            // A failed read misses nothing: the next write finds the number taken.
-            let next = read_claim(store, cluster, self.number + 1).await;
-            if next.is_ok_and(|next| next != StoredClaim::Missing) {
+            // A failed or late read misses nothing: the next write finds the number taken.
+            let read = read_claim(store, cluster, self.number + 1);
+            let next = timeout_at(end + CLAIM_WATCH_STEP, read).await;
+            if matches!(next, Ok(Ok(StoredClaim::Whole(_) | StoredClaim::Damaged))) {
                 return false;
             }
         }
@@ -273,6 +274,8 @@ async fn fence(
 
 #[cfg(test)]
 mod tests {
+    use ottla_object_io::faults::{FaultStore, ReadFault};
+
     use super::*;
 
     const CLUSTER: ClusterId = ClusterId(7);
@@ -308,6 +311,17 @@ mod tests {
         fence_for_restore(&*store, CLUSTER, &random).await.unwrap();
         assert_eq!(fence_for_restore(&*store, CLUSTER, &random).await.unwrap(), ArchiveLine(2));
         assert_eq!(began.elapsed(), Duration::ZERO);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_read_that_hangs_does_not_extend_the_wait_for_a_lease() {
+        let store = FaultStore::new(ottla_object_io::memory(), Random::seeded(1));
+        write(&*store, 1, ClaimKind::Held, 5_000).await;
+        let end = ChainEnd::read(&*store, CLUSTER).await.unwrap();
+        store.script_read(ReadFault::Slow(Duration::from_secs(9)));
+        let began = Instant::now();
+        assert!(end.outlast(&*store, CLUSTER).await);
+        assert_eq!(began.elapsed(), Duration::from_millis(5_500) + CLAIM_WATCH_STEP);
     }
 
     #[tokio::test(start_paused = true)]
