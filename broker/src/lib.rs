@@ -19,6 +19,7 @@
 //! | `errors` | Kafka's error codes |
 //! | [`service`] | admission, and the operations on records, offsets, topics, configs and groups |
 //! | `security`, `configs` | stored credentials and quotas; the configs of each kind of resource |
+//! | `share` | sessions, cursors and offers of share groups |
 //! | `service_error` | the errors of operations |
 //! | `context`, `cluster_settings`, `inline_terms`, `budgets` | the parts of a broker; defaults of topic configs; the use of the inline route; the memory of requests and responses |
 //! | `fetch_sessions` | the partitions that clients fetch, so that requests name only changes |
@@ -61,6 +62,7 @@ pub mod service;
 mod service_error;
 mod session;
 mod session_status;
+mod share;
 mod stop;
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use ottla_control_api::security::SecurityError;
 use ottla_control_api::{CallError, CallErrorKind};
 use ottla_format::command::{
-    BatchRefusal, CreatePartitionsRefusal, CreateTopicRefusal, TransactionRefusal,
+    BatchRefusal, CreatePartitionsRefusal, CreateTopicRefusal, ShareRefusal, TransactionRefusal,
 };
 use ottla_model::NameError;
 use ottla_storage::read::ReadError;
@@ -106,6 +106,15 @@ pub enum ServiceErrorKind {
     TopicSubscribed,
     /// No assignor has the name.
     UnsupportedAssignor,
+    /// The member has no share session here. It opens one.
+    ShareSessionNotFound,
+    /// The request is not the next one of its share session. The member opens a new one.
+    InvalidShareSessionEpoch,
+    /// No memory is free for a share session. Retry.
+    ShareSessionLimit,
+    /// The member does not hold an acknowledged record.
+    InvalidRecordState,
+
     /// A credential is invalid.
     UnacceptableCredential,
     /// The SASL mechanism is unknown.
@@ -356,6 +365,37 @@ impl From<CreatePartitionsRefusal> for ServiceError {
                 "the cluster has reached its partition limit",
             ),
         }
+    }
+}
+
+impl From<ShareRefusal> for ServiceError {
+    fn from(refusal: ShareRefusal) -> Self {
+        let (kind, message) = match refusal {
+            ShareRefusal::UnknownGroup => {
+                (Kind::Group(GroupError::GroupNotFound), "No share group has this id.")
+            }
+            ShareRefusal::UnknownPartition => {
+                (Kind::UnknownTopic, "The group has no start offset in this partition.")
+            }
+            ShareRefusal::NotEmpty => {
+                (Kind::Group(GroupError::NotEmpty), "The group has members. Stop them first.")
+            }
+            ShareRefusal::WrongState => (
+                Kind::InvalidRecordState,
+                "The member does not hold the record. Its lock may have expired.",
+            ),
+            ShareRefusal::NotDelivered => {
+                (Kind::InvalidRequest, "The offset has not been delivered.")
+            }
+            ShareRefusal::RenewalDisabled => {
+                (Kind::InvalidRecordState, "The group has share.renew.acknowledge.enable=false.")
+            }
+            ShareRefusal::Full => (
+                Kind::PolicyViolation,
+                "The cluster has too many share partitions. Delete unused groups.",
+            ),
+        };
+        Self::fixed(kind, message)
     }
 }
 

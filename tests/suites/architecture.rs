@@ -86,6 +86,7 @@ const OWNERS: &[(&str, &[&str])] = &[
             "ottla-broker",
             "ottla-fuzz",
             "ottla-sim",
+            "ottla-test-kit",
             "ottla-tests",
         ],
     ),

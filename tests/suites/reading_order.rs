@@ -24,6 +24,7 @@ const READING_ORDER: &[(&str, &[&str])] = &[
             "service",
             "security",
             "configs",
+            "share",
             "service_error",
             "context",
             "cluster_settings",

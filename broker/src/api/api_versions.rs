@@ -18,7 +18,7 @@ use kafka_protocol::messages::api_versions_response::{
 };
 use kafka_protocol::messages::{ApiKey, ApiVersionsRequest};
 use kafka_protocol::protocol::StrBytes;
-use ottla_format::feature_level::{NEWEST, TRANSACTIONS_FROM};
+use ottla_format::feature_level::{NEWEST, SHARE_GROUPS_FROM, TRANSACTIONS_FROM};
 use ottla_model::FeatureLevel;
 use ottla_wire::apis::APIS;
 
@@ -72,11 +72,8 @@ pub(super) const FEATURES: &[Feature] = &[
     },
     Feature { name: "group.version", min: 1, levels: &[(CONSUMER_GROUPS_FROM, 1)] },
     Feature { name: "transaction.version", min: 1, levels: &[(TRANSACTIONS_FROM, 2)] },
+    Feature { name: "share.version", min: 1, levels: &[(SHARE_GROUPS_FROM, 1)] },
 ];
-
-/// The APIs of consumer groups.
-const OF_CONSUMER_GROUPS: [ApiKey; 2] =
-    [ApiKey::ConsumerGroupHeartbeat, ApiKey::ConsumerGroupDescribe];
 
 async fn respond(scope: RequestContext<'_>) -> Result<PendingResponse, CloseConnection> {
     let RequestContext { service, caller, mut request, responses, .. } = scope;
@@ -185,16 +182,28 @@ fn is_software(text: &str) -> bool {
 
 /// The APIs that the cluster has: clients choose their group protocol by this list.
 fn api_keys(level: FeatureLevel) -> Vec<ApiVersion> {
-    let has = |api: &&ottla_wire::apis::Api| {
-        level >= CONSUMER_GROUPS_FROM || !OF_CONSUMER_GROUPS.contains(&api.key)
-    };
     let one = |api: &ottla_wire::apis::Api| {
-        ApiVersion::default()
-            .with_api_key(api.key as i16)
-            .with_min_version(api.advertised.min)
-            .with_max_version(api.advertised.max)
+        let max = match api.key {
+            ApiKey::ConsumerGroupHeartbeat | ApiKey::ConsumerGroupDescribe
+                if level < CONSUMER_GROUPS_FROM =>
+            {
+                return None;
+            }
+            _ if level >= SHARE_GROUPS_FROM => api.advertised.max,
+            _ if api.name.contains("Share") => return None,
+            // The request may reach a broker of an earlier release, through a load balancer or as its coordinator.
+            ApiKey::OffsetCommit | ApiKey::OffsetFetch => 9,
+            ApiKey::ListOffsets => 10,
+            _ => api.advertised.max,
+        };
+        Some(
+            ApiVersion::default()
+                .with_api_key(api.key as i16)
+                .with_min_version(api.advertised.min)
+                .with_max_version(max),
+        )
     };
-    APIS.iter().filter(has).map(one).collect()
+    APIS.iter().filter_map(one).collect()
 }
 
 #[cfg(test)]

@@ -16,6 +16,7 @@ use kafka_protocol::messages::{
     ApiKey, ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, TopicName as KafkaName,
 };
 use kafka_protocol::protocol::StrBytes;
+use ottla_format::command::GroupKind;
 use ottla_model::{GroupId, PartitionId, ResourceType};
 use ottla_storage::budget::Reservation;
 use tokio::time::Instant;
@@ -88,7 +89,9 @@ pub(crate) async fn respond(
     for id in request.group_ids {
         let group = GroupId(text(&id.0));
         let result = match &mut memory {
-            Some(memory) => groups.describe_consumers(group, memory, deadline).await,
+            Some(memory) => {
+                groups.describe_consumers((group, GroupKind::Consumer), memory, deadline).await
+            }
             None => Err(GroupError::NotAvailable),
         };
         let response = match result {
@@ -105,7 +108,7 @@ pub(crate) async fn respond(
     (ConsumerGroupDescribeResponse::default().with_groups(described), memory)
 }
 
-fn message(group: &str, error: GroupError) -> Option<StrBytes> {
+pub(super) fn message(group: &str, error: GroupError) -> Option<StrBytes> {
     match error {
         GroupError::Denied => None,
         GroupError::TopicDenied => Some(StrBytes::from_static_str(

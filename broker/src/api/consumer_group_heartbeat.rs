@@ -122,7 +122,7 @@ pub(crate) async fn respond(
 }
 
 /// Reserves the memory of a response, which may have to wait until it is encoded; `None` for a small one.
-fn reserve(
+pub(super) fn reserve(
     groups: GroupService<'_>,
     progress: &ConsumerProgress,
 ) -> Result<Option<Reservation>, GroupError> {

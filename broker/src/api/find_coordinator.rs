@@ -5,7 +5,7 @@
 //!
 //! Transactional ids are spread in the same way. Below their feature level they get a final error with a message.
 //!
-//! Share groups are not served: INVALID_REQUEST with a message.
+//! A share partition has no coordinator, and only Kafka's brokers ask for one: INVALID_REQUEST with a message.
 //!
 //! - 1: key type, error message, throttle time
 //! - 3: flexible

@@ -3,7 +3,7 @@
 //! - 1: throttle time
 //! - 3: flexible
 //! - 4: states, and a filter by them (KIP-518)
-//! - 5: types, and a filter by them (KIP-848): classic, consumer
+//! - 5: types, and a filter by them (KIP-848): classic, consumer, share
 //!
 //! Filters ignore case. An unknown name in a filter matches no group.
 //!

@@ -1,4 +1,4 @@
-//! ListOffsets (key 2), versions 1–10.
+//! ListOffsets (key 2), versions 1–11.
 //!
 //! The offsets come from the leader of the control plane, not from this broker's view. A look-up by
 //! timestamp finds the first record, in offset order, that is as late. A client that reads only
@@ -13,6 +13,7 @@
 //! - v8: −4, the earliest local offset (KIP-405): there is one tier, so this is the earliest.
 //! - v9: −5, the latest tiered offset (KIP-1005): nothing is tiered, so there is none.
 //! - v10: the client's time-out (KIP-1075), for tiered look-ups.
+//! - v11: −6, the first offset that waits for its upload to a tier (KIP-1023): there is none.
 //!
 //! Sources: Kafka's `ListOffsetsRequest.json`, `ReplicaManager.fetchOffset`,
 //! `UnifiedLog.fetchOffsetByTimestamp`.
@@ -51,6 +52,7 @@ const EARLIEST: i64 = -2;
 const MAX_TIMESTAMP: i64 = -3;
 const EARLIEST_LOCAL: i64 = -4;
 const LATEST_TIERED: i64 = -5;
+const EARLIEST_PENDING_UPLOAD: i64 = -6;
 
 /// Answers a request.
 async fn handle(
@@ -113,6 +115,7 @@ fn target(version: i16, timestamp: i64) -> Option<OffsetTarget> {
         MAX_TIMESTAMP => (7, OffsetTarget::Timestamp(TimestampQuery::Max)),
         EARLIEST_LOCAL => (8, OffsetTarget::Earliest),
         LATEST_TIERED => (9, OffsetTarget::LatestTiered),
+        EARLIEST_PENDING_UPLOAD => (11, OffsetTarget::LatestTiered),
         _ => return None,
     };
     (version >= first_version).then_some(target)

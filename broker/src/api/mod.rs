@@ -16,6 +16,7 @@ mod alter_client_quotas;
 mod alter_configs;
 mod alter_partition_reassignments;
 mod alter_replica_log_dirs;
+mod alter_share_group_offsets;
 mod alter_user_scram_credentials;
 pub(crate) mod api_versions;
 pub(crate) mod consumer_group_describe;
@@ -27,6 +28,7 @@ mod create_topics;
 mod delete_acls;
 pub(crate) mod delete_groups;
 mod delete_records;
+mod delete_share_group_offsets;
 mod delete_topics;
 mod describe_acls;
 mod describe_client_quotas;
@@ -37,6 +39,7 @@ pub(crate) mod describe_groups;
 mod describe_log_dirs;
 mod describe_producers;
 mod describe_quorum;
+mod describe_share_group_offsets;
 mod describe_topic_partitions;
 mod describe_transactions;
 mod describe_user_scram_credentials;
@@ -68,6 +71,11 @@ mod renew_delegation_token;
 pub(crate) mod rights;
 mod sasl_authenticate;
 mod sasl_handshake;
+mod share_acknowledge;
+mod share_fetch;
+mod share_fields;
+mod share_group_describe;
+mod share_group_heartbeat;
 pub(crate) mod sync_group;
 mod token_fields;
 mod transaction_fields;
@@ -154,6 +162,13 @@ const HANDLERS: &[Handler; APIS.len()] = &[
     push_telemetry::HANDLER,
     list_config_resources::HANDLER,
     describe_topic_partitions::HANDLER,
+    share_group_heartbeat::HANDLER,
+    share_group_describe::HANDLER,
+    share_fetch::HANDLER,
+    share_acknowledge::HANDLER,
+    describe_share_group_offsets::HANDLER,
+    alter_share_group_offsets::HANDLER,
+    delete_share_group_offsets::HANDLER,
 ];
 
 // An API without a handler, or in another place than its handler, does not compile.

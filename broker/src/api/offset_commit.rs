@@ -1,4 +1,4 @@
-//! OffsetCommit (key 8), versions 2–9: stores a group's offsets.
+//! OffsetCommit (key 8), versions 2–10: stores a group's offsets.
 //!
 //! The response follows when the control plane has stored the offsets. A member commits under its
 //! generation. A client without membership, or an operator, commits under none, and only while the
@@ -11,6 +11,7 @@
 //! - 7: instance id: static membership (KIP-345)
 //! - 8: flexible
 //! - 9: GROUP_ID_NOT_FOUND for an unknown group, and the epochs of consumer groups (KIP-848)
+//! - 10: topics by id (KIP-848)
 //!
 //! Source: `OffsetCommitRequest.json`, `OffsetMetadataManager.commitOffset`.
 
@@ -23,10 +24,12 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 use ottla_format::command::CommittedOffset;
-use ottla_model::{GroupId, Offset};
+use ottla_model::{AclOperation, GroupId, Offset, ResourceType, TopicId};
+use ottla_wire::codec::{TOPIC_ID, TaggedFields};
+use uuid::Uuid;
 
 use super::Handler;
-use crate::request::text::{optional_text, text};
+use crate::request::text::{kafka_text, optional_text, text};
 use crate::request::{self, ApiResponse, ErrorCodes};
 use crate::service::{
     Caller, CommitAuthor, GroupService, PartitionsOf, Service, ServiceError, ServiceErrorKind,
@@ -41,6 +44,9 @@ pub(super) const HANDLER: Handler = Handler {
 /// From this version on clients understand GROUP_ID_NOT_FOUND.
 const GROUP_NOT_FOUND: i16 = 9;
 
+/// From this version on topics have ids instead of names.
+const BY_ID: i16 = 10;
+
 /// Handles a request. Waits until the offsets are stored.
 async fn handle(
     service: &Service,
@@ -48,19 +54,62 @@ async fn handle(
     version: i16,
     request: OffsetCommitRequest,
 ) -> OffsetCommitResponse {
-    respond(service.groups(caller), version, request).await
+    match version {
+        BY_ID.. => Box::pin(respond_by_id(service.groups(caller), version, request)).await,
+        _ => respond(service.groups(caller), version, request).await,
+    }
+}
+
+/// The id that a topic has in a request of version 10.
+pub(super) fn topic_id(fields: &TaggedFields) -> TopicId {
+    TopicId(TOPIC_ID.get(fields).cast_unsigned())
+}
+
+async fn respond_by_id(
+    groups: GroupService<'_>,
+    version: i16,
+    mut request: OffsetCommitRequest,
+) -> OffsetCommitResponse {
+    if let Err(kind) =
+        groups.access().require(AclOperation::Read, ResourceType::Group, &request.group_id)
+    {
+        return ApiResponse::refusal(request, version, &kind.into());
+    }
+    let ids = request.topics.iter().map(|topic| topic_id(&topic.unknown_tagged_fields)).collect();
+    let (mut known, mut refused) = (Vec::new(), Vec::new());
+    for (found, topic) in groups
+        .topics_by_id(AclOperation::Read, ids)
+        .await
+        .into_iter()
+        .zip(std::mem::take(&mut request.topics))
+    {
+        match found {
+            Ok(found) => {
+                request.topics.push(topic.with_name(kafka_text(found.name.as_str()).into()));
+                known.push(Uuid::from_u128(found.id.0));
+            }
+            Err(kind) => refused.push(refused_topic(topic, kind)),
+        }
+    }
+    let mut response = respond(groups, version, request).await;
+    response.topics.iter_mut().zip(known).for_each(|(topic, id)| topic.topic_id = id);
+    response.topics.splice(..0, refused);
+    response
+}
+
+fn refused_topic(
+    topic: OffsetCommitRequestTopic,
+    kind: ServiceErrorKind,
+) -> OffsetCommitResponseTopic {
+    topic_response(topic.name, topic.partitions.iter().map(|one| (one.partition_index, Err(kind))))
+        .with_topic_id(Uuid::from_u128(topic_id(&topic.unknown_tagged_fields).0))
 }
 
 impl ApiResponse for OffsetCommitResponse {
     type Request = OffsetCommitRequest;
 
     fn refusal(request: Self::Request, _version: i16, error: &ServiceError) -> Self {
-        let results = request.topics.into_iter().map(|topic| {
-            topic_response(
-                topic.name,
-                topic.partitions.iter().map(|one| (one.partition_index, Err(error.kind))),
-            )
-        });
+        let results = request.topics.into_iter().map(|topic| refused_topic(topic, error.kind));
         Self::default().with_topics(results.collect())
     }
 

@@ -1,4 +1,4 @@
-//! OffsetFetch (key 9), versions 1–9: returns a group's committed offsets.
+//! OffsetFetch (key 9), versions 1–10: returns a group's committed offsets.
 //!
 //! Any broker can respond to others: it reads the offsets from the control plane for each request. A
 //! committed offset is never reported as missing (G1); −1 means that there is none. The error is
@@ -22,11 +22,13 @@
 //! - 7: `require_stable` (KIP-447)
 //! - 8: several groups in one request (KIP-709)
 //! - 9: member id and epoch (KIP-848)
+//! - 10: topics by id (KIP-848)
 //!
 //! Source: `OffsetFetchRequest.json`, `OffsetMetadataManager.fetchOffsets`.
 
 use std::sync::Arc;
 
+use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestTopics;
 use kafka_protocol::messages::offset_fetch_response::{
     OffsetFetchResponseGroup, OffsetFetchResponsePartition, OffsetFetchResponsePartitions,
     OffsetFetchResponseTopic, OffsetFetchResponseTopics,
@@ -38,18 +40,20 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 use ottla_format::command::CommittedOffset;
 use ottla_model::GroupId;
-use ottla_model::{LEADER_EPOCH, LeaderEpoch};
+use ottla_model::{AclOperation, LEADER_EPOCH, LeaderEpoch};
 use ottla_storage::budget::Reservation;
+use uuid::Uuid;
 
 use super::Handler;
+use super::offset_commit::topic_id;
 use crate::errors;
-use crate::group::ConsumerEpoch;
+use crate::group::{ConsumerEpoch, GroupError};
 use crate::request::text::{kafka_text, text};
 use crate::request::{self, ApiResponse, ErrorCodes};
 use crate::routing::libraries::record_epoch;
 use crate::service::{
     Caller, GroupOffsetsFailure, GroupOffsetsRequest, GroupOffsetsResult, GroupService,
-    PartitionsOf, ResponseSizes, Service, ServiceError, ServiceErrorKind, TopicOffsets,
+    PartitionsOf, ResponseSizes, Service, ServiceError, ServiceErrorKind, TopicKey, TopicOffsets,
 };
 
 pub(super) const HANDLER: Handler = Handler {
@@ -63,6 +67,9 @@ const GROUP_ERROR: i16 = 2;
 /// From this version on a request has a list of groups.
 const GROUP_LIST: i16 = 8;
 
+/// From this version on topics have ids instead of names.
+const BY_ID: i16 = 10;
+
 /// Handles a request. The reservation is the memory of the response.
 async fn handle(
     service: &Service,
@@ -70,7 +77,10 @@ async fn handle(
     version: i16,
     request: OffsetFetchRequest,
 ) -> (OffsetFetchResponse, Option<Reservation>) {
-    let (mut response, memory) = respond(service.groups(caller), version, request).await;
+    let (mut response, memory) = match version {
+        BY_ID.. => Box::pin(respond_by_id(service.groups(caller), version, request)).await,
+        _ => respond(service.groups(caller), version, request).await,
+    };
     response.adapt_to(caller);
     (response, memory)
 }
@@ -134,6 +144,58 @@ pub(crate) async fn respond(
     let (results, memory) = groups.committed_offsets(requested, SIZES).await;
     let results = results.into_iter().map(|(group, fetched)| (group, coded(fetched)));
     (response(version, results), memory)
+}
+
+async fn respond_by_id(
+    groups: GroupService<'_>,
+    version: i16,
+    mut request: OffsetFetchRequest,
+) -> (OffsetFetchResponse, Option<Reservation>) {
+    let named = request.groups.iter().flat_map(|group| group.topics.iter().flatten());
+    let ids = named.map(|topic| topic_id(&topic.unknown_tagged_fields)).collect();
+    let mut found = groups.topics_by_id(AclOperation::Describe, ids).await.into_iter();
+    let mut refused = vec![Vec::new(); request.groups.len()];
+    for (group, refused) in request.groups.iter_mut().zip(&mut refused) {
+        let Some(topics) = &mut group.topics else { continue };
+        for (topic, found) in std::mem::take(topics).into_iter().zip(&mut found) {
+            match found {
+                Ok(found) => topics.push(topic.with_name(kafka_text(found.name.as_str()).into())),
+                Err(kind) => refused.push(refused_topic(&topic, kind)),
+            }
+        }
+    }
+    let (mut response, memory) = respond(groups, version, request).await;
+    for (group, refused) in
+        response.groups.iter_mut().zip(refused).filter(|(group, _)| group.error_code == 0)
+    {
+        for topic in &mut group.topics {
+            match groups.described_topic(TopicKey::Name(&topic.name)) {
+                Some(found) => topic.topic_id = Uuid::from_u128(found.id.0),
+                // It was deleted meanwhile.
+                None => group.error_code = errors::group(GroupError::Loading).code(),
+            }
+        }
+        group.topics.extend(refused);
+    }
+    (response, memory)
+}
+
+fn refused_topic(
+    topic: &OffsetFetchRequestTopics,
+    kind: ServiceErrorKind,
+) -> OffsetFetchResponseTopics {
+    let refused = OffsetFetchResponsePartitions::default()
+        .with_committed_offset(-1)
+        .with_error_code(kind.code());
+    OffsetFetchResponseTopics::default()
+        .with_topic_id(Uuid::from_u128(topic_id(&topic.unknown_tagged_fields).0))
+        .with_partitions(
+            topic
+                .partition_indexes
+                .iter()
+                .map(|index| refused.clone().with_partition_index(*index))
+                .collect(),
+        )
 }
 
 /// The offsets of a group, or its error code with the requested partitions. Version 1 has room for the code only at these.

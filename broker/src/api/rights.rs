@@ -126,6 +126,13 @@ pub(crate) const RIGHTS: &[ApiRights] = &[
     row(Key::ListConfigResources, &[(DescribeConfigs, Cluster)]),
     row(Key::DescribeTopicPartitions, &[(Describe, Topic)])
         .note("The list of all topics omits the others."),
+row(Key::ShareGroupHeartbeat, &[(Read, Group), (Describe, Topic)]),
+row(Key::ShareGroupDescribe, &[(Describe, Group)]).note("Also DESCRIBE on every TOPIC that is assigned to a member."),
+row(Key::ShareFetch, &[(Read, Group), (Read, Topic)]),
+row(Key::ShareAcknowledge, &[(Read, Group), (Read, Topic)]),
+row(Key::DescribeShareGroupOffsets, &[(Describe, Group), (Describe, Topic)]),
+row(Key::AlterShareGroupOffsets, &[(Read, Group), (Read, Topic)]),
+row(Key::DeleteShareGroupOffsets, &[(Delete, Group), (Read, Topic)]),
 ];
 
 /// The page `docs/reference/rights.md`.

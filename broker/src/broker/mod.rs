@@ -9,7 +9,7 @@
 //!
 //! # Tasks
 //!
-//! Seven belong to a [`Broker`]. They stop in this order:
+//! Eight belong to a [`Broker`]. They stop in this order:
 //!
 //! | Task | Module |
 //! | --- | --- |
@@ -17,6 +17,7 @@
 //! | refresh of the cluster's settings, which other brokers change, too | `context` |
 //! | fault detection: an overdue session, a cut network, a lost store | `session`, `routing::cut_off` |
 //! | listener, which owns the tasks of the connections | `listener` |
+//! | deliveries and dead letters of share groups | `share` |
 //! | writer | `session` |
 //! | session | `session` |
 //! | view | `ottla_storage::view` |
@@ -40,7 +41,7 @@ use std::time::Duration;
 
 use ottla_control_api::watch::WatchStart;
 use ottla_control_api::{BrokerInfo, ControlPlane, Registration, retry};
-use ottla_env::{Clock, Random, VitalTasks};
+use ottla_env::{Clock, Random, StoppableTask, VitalTasks};
 use ottla_format::command::RegisterBroker;
 use ottla_model::{BrokerAuthor, ClusterId, ProcessNonce};
 use ottla_object_io::Store;
@@ -134,6 +135,7 @@ pub struct Broker {
     group_loading: JoinHandle<()>,
     settings_refresh: JoinHandle<()>,
     listener: JoinHandle<()>,
+    share_groups: StoppableTask,
     session: HeldSession,
     view: ViewTask,
     /// Notices panics of the tasks that this module starts.
@@ -208,6 +210,10 @@ impl Broker {
         let peers = parts.zone.as_ref().map(|member| member.peers.clone());
         let service = Arc::new(Service::new(context, policy, parts.security, peers));
         parts.zone.inspect(|member| forwarding::offer(&member.services, &service));
+        let share_groups = StoppableTask::cancelled_at_stop(
+            "the share groups",
+            Service::clone(&service).run_share_groups(session.author.clone()),
+        );
         let listener = listener::serve(listening, Service::clone(&service));
         let listener = vital.spawn("the listener", listener);
         tracing::info!(addresses = ?local_addresses, "serving Kafka clients");
@@ -218,6 +224,7 @@ impl Broker {
             group_loading,
             settings_refresh,
             listener,
+            share_groups,
             session,
             view: view_task,
             vital,
@@ -261,6 +268,7 @@ impl Broker {
             end = self.session.ended() => end,
             task = self.vital.failed() => BrokerEnd::Task(task),
             task = self.view.failed() => BrokerEnd::Task(task),
+            task = self.share_groups.failed() => BrokerEnd::Task(task),
         }
     }
 
@@ -303,6 +311,7 @@ impl Broker {
         if let Err(error) = self.listener.await {
             tracing::error!(%error, "the listener task failed");
         }
+        self.share_groups.stop().await;
         context.reader.stop().await;
         self.session.leave().await;
         self.view.stop().await;

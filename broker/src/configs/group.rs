@@ -1,4 +1,4 @@
-//! The configs of groups. Share groups and Streams groups have none here.
+//! The configs of groups. Those of share groups are in `share`; Streams groups have none.
 //!
 //! Kafka checks a value with the bounds of its brokers. Here the broker that gets the request has the bounds
 //! (`consumer_groups.session_timeout_min` and the like).
@@ -8,17 +8,20 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use ottla_control_api::ShareConfigs;
 use ottla_format::command::{ChangeEntityConfigs, ConfigEntity, EntityConfigs, EntityKind};
+use ottla_format::feature_level::SHARE_GROUPS_FROM;
 
 use super::entity::{change_entity, set_configs};
-use super::values::{ConfigChanges, DescribedConfig, INT, SOURCE_BROKER, SOURCE_DEFAULT};
+use super::share;
+use super::topic::has_level;
+use super::values::{
+    ConfigChanges, DescribedConfig, INT, SOURCE_BROKER, SOURCE_DEFAULT, SOURCE_GROUP,
+};
 use crate::context::Context;
 use crate::group::configs::{HEARTBEAT_INTERVAL, SESSION_TIMEOUT};
 use crate::options::ConsumerGroupOptions;
 use crate::service_error::{ServiceError, ServiceErrorKind as Kind};
-
-/// Kafka's number for a value that is set for one group.
-const SOURCE_GROUP: i8 = 8;
 
 /// A config, with the broker's value for groups without it, and the bounds.
 struct GroupConfig {
@@ -98,7 +101,9 @@ pub(crate) fn describe(
             documentation: config.documentation,
         }
     });
-    Ok(configs.collect())
+    let mut all: Vec<_> = configs.chain(share::describe(ShareConfigs::new(set, name))).collect();
+    all.sort_by_key(|config| config.name);
+    Ok(all)
 }
 
 /// The groups with configs.
@@ -114,7 +119,10 @@ pub(crate) async fn change(
     validate_only: bool,
 ) -> Result<(), ServiceError> {
     let entity = entity(name)?;
-    let present = set_configs(context).await?.remove(&entity).unwrap_or_default();
+    let mut all = set_configs(context).await?;
+    let present = all.remove(&entity).unwrap_or_default();
+    // Their readers parse values without spaces.
+    changes.values_mut().flatten().for_each(|value| *value = value.trim().to_owned());
     // Tools remove configs that were never set: that changes nothing.
     changes.retain(|config, value| value.is_some() || present.contains_key(config));
     let mut after = present;
@@ -124,14 +132,27 @@ pub(crate) async fn change(
             None => _ = after.remove(config),
         }
     }
-    check(&context.options.groups.consumers, &after)
-        .map_err(|message| ServiceError::new(Kind::InvalidConfig, message))?;
+    let invalid = |message: String| ServiceError::new(Kind::InvalidConfig, message);
+    for (config, value) in
+        after.iter().filter(|(config, _)| share::is_known(config) && changes.contains_key(*config))
+    {
+        if !has_level(context, SHARE_GROUPS_FROM).await? {
+            return Err(invalid(format!(
+                "{config} needs a higher feature level: run `ottla cluster upgrade finalize`"
+            )));
+        }
+        share::check(
+            ShareConfigs { own: Some(&after), ..ShareConfigs::new(&all, name) },
+            config,
+            value,
+        )
+        .map_err(invalid)?;
+    }
+    after.retain(|config, _| !share::is_known(config));
+    check(&context.options.groups.consumers, &after).map_err(invalid)?;
     if validate_only || changes.is_empty() {
         return Ok(());
     }
-    // A value in its shortest form, which the coordinator parses.
-    let trimmed = |value: String| value.trim().to_owned();
-    let changes = changes.into_iter().map(|(name, value)| (name, value.map(trimmed))).collect();
     change_entity(context, ChangeEntityConfigs { entity, changes }).await?;
     // Otherwise the next look has it.
     let _ = context.read_cluster_settings().await;
@@ -187,7 +208,7 @@ mod tests {
             (HEARTBEAT_INTERVAL, "4999"),
             // As long as the session.
             (HEARTBEAT_INTERVAL, "45000"),
-            ("share.session.timeout.ms", "45000"),
+            ("streams.session.timeout.ms", "45000"),
         ] {
             assert!(check(&[(name, value)]).is_err(), "{name}={value}");
         }

@@ -5,5 +5,6 @@ pub(crate) mod client_metrics;
 pub(crate) mod edits;
 pub(crate) mod entity;
 pub(crate) mod group;
+pub(crate) mod share;
 pub(crate) mod topic;
 pub(crate) mod values;

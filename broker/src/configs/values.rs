@@ -24,6 +24,9 @@ pub(crate) const SOURCE_BROKER: i8 = 4;
 /// Kafka's number for a default.
 pub(crate) const SOURCE_DEFAULT: i8 = 5;
 
+/// Kafka's number for a value that is set for one group.
+pub(crate) const SOURCE_GROUP: i8 = 8;
+
 /// The values of a request that replace others, by name; `None` returns one to its default.
 pub(crate) type ConfigChanges = BTreeMap<String, Option<String>>;
 

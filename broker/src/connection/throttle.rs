@@ -49,7 +49,7 @@ pub(super) async fn admit(
     caller.may_overdraw = refusals_from.is_some_and(|from| version < from);
     let demand = match key {
         Some(ApiKey::Produce) => QuotaDemand::Produce(head.length),
-        Some(ApiKey::Fetch) => QuotaDemand::Fetch,
+        Some(ApiKey::Fetch | ApiKey::ShareFetch) => QuotaDemand::Fetch,
         _ if refusals_from.is_some() => QuotaDemand::Mutation,
         _ => QuotaDemand::Other,
     };

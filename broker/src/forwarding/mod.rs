@@ -19,20 +19,20 @@ mod reset;
 use std::sync::{Arc, Weak};
 
 use async_trait::async_trait;
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
 use kafka_protocol::messages::{
     ApiKey, ConsumerGroupDescribeResponse, ConsumerGroupHeartbeatResponse, DeleteGroupsResponse,
     DescribeGroupsResponse, HeartbeatResponse, JoinGroupResponse, LeaveGroupResponse,
-    OffsetCommitResponse, OffsetDeleteResponse, OffsetFetchResponse, SyncGroupResponse,
-    TxnOffsetCommitResponse,
+    OffsetCommitResponse, OffsetDeleteResponse, OffsetFetchResponse, ShareGroupDescribeResponse,
+    ShareGroupHeartbeatResponse, SyncGroupResponse, TxnOffsetCommitResponse,
 };
-use kafka_protocol::protocol::Encodable;
 use ottla_control_api::BrokerInfo;
 use ottla_model::GroupId;
 use ottla_rpc::{GroupsService, Method, RpcError, Services};
 use ottla_storage::budget::Reservation;
 use ottla_wire::apis::{Api, ApiKind};
+use ottla_wire::codec::MessageCodec;
 use tokio::time::Instant;
 
 use self::envelope::Envelope;
@@ -69,6 +69,8 @@ fn router(key: ApiKey) -> Option<for<'a> fn(RequestContext<'a>) -> HandlerFuture
         ApiKey::OffsetDelete => route::<OffsetDeleteResponse>,
         ApiKey::DescribeGroups => route::<DescribeGroupsResponse>,
         ApiKey::ConsumerGroupDescribe => route::<ConsumerGroupDescribeResponse>,
+        ApiKey::ShareGroupHeartbeat => route::<ShareGroupHeartbeatResponse>,
+        ApiKey::ShareGroupDescribe => route::<ShareGroupDescribeResponse>,
         ApiKey::DeleteGroups => route::<DeleteGroupsResponse>,
         _ => return None,
     })
@@ -132,23 +134,19 @@ impl Forwarder<'_> {
     async fn one<A: AboutGroups>(&self, part: A::Request) -> (Bytes, Option<Bytes>) {
         let group = A::groups(&part).next().map(|group| GroupId(text(group)));
         let coordinator = group.and_then(|group| self.coordinators.of(&group).ok());
-        let body = self.encoded(&part);
-        let refusal = self.encoded(&self.unavailable::<A>(part)).unwrap_or_default();
+        let body = MessageCodec::request(self.api.key, self.version).encode(&part);
+        let refusal = MessageCodec::response(self.api.key, self.version)
+            .encode(&self.unavailable::<A>(part))
+            .unwrap_or_default();
         let reply = match body {
             Ok(body) => self.exchange(coordinator, body).await,
-            Err(error) => Err(error),
+            Err(error) => Err(RpcError::Refused(error.0)),
         };
         let (api, client) = (self.api.name, self.caller.address);
         let reply = reply.inspect_err(|error| {
             tracing::warn!(api, %client, %error, "cannot forward a request to its group's coordinator");
         });
         (refusal, reply.ok())
-    }
-
-    fn encoded(&self, message: &impl Encodable) -> Result<Bytes, RpcError> {
-        let mut body = BytesMut::new();
-        let encoded = message.encode(&mut body, self.version);
-        encoded.map(|()| body.freeze()).map_err(|error| RpcError::Refused(error.to_string()))
     }
 
     /// Sends a request to a coordinator. Without one, this broker gives the reason.

@@ -3,8 +3,8 @@
 use kafka_protocol::messages::{
     ConsumerGroupDescribeResponse, ConsumerGroupHeartbeatResponse, DeleteGroupsResponse,
     DescribeGroupsResponse, HeartbeatResponse, JoinGroupResponse, LeaveGroupResponse,
-    OffsetCommitResponse, OffsetDeleteResponse, OffsetFetchResponse, SyncGroupResponse,
-    TxnOffsetCommitResponse,
+    OffsetCommitResponse, OffsetDeleteResponse, OffsetFetchResponse, ShareGroupDescribeResponse,
+    ShareGroupHeartbeatResponse, SyncGroupResponse, TxnOffsetCommitResponse,
 };
 use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
 
@@ -71,6 +71,7 @@ about_one_group!(
     HeartbeatResponse,
     LeaveGroupResponse,
     ConsumerGroupHeartbeatResponse,
+    ShareGroupHeartbeatResponse,
     OffsetCommitResponse,
     OffsetDeleteResponse,
     TxnOffsetCommitResponse
@@ -79,6 +80,7 @@ about_one_group!(
 about_many_groups! {
     DescribeGroupsResponse: groups, |id| Some(&id.0), groups;
     ConsumerGroupDescribeResponse: group_ids, |id| Some(&id.0), groups;
+    ShareGroupDescribeResponse: group_ids, |id| Some(&id.0), groups;
     DeleteGroupsResponse: groups_names, |id| Some(&id.0), results;
     // Any broker reads offsets. Only the coordinator can check a member.
     OffsetFetchResponse: groups, |group| group.member_id.is_some().then_some(&group.group_id.0), groups;

@@ -6,6 +6,7 @@ use kafka_protocol::messages::offset_commit_request::{
 };
 use kafka_protocol::messages::{ApiKey, OffsetCommitRequest, OffsetCommitResponse};
 use kafka_protocol::protocol::StrBytes;
+use ottla_format::command::GroupKind;
 use ottla_model::{AclOperation, ResourceType};
 use ottla_wire::apis::Api;
 use tokio::time::Instant;
@@ -29,6 +30,23 @@ impl Service {
         access.require(AclOperation::Read, ResourceType::Group, group)?;
         for named in &offsets {
             access.require(AclOperation::Read, ResourceType::Topic, &named.topic)?;
+        }
+        if self
+            .context()
+            .control
+            .group(&group.into())
+            .await?
+            .is_some_and(|stored| stored.kind == GroupKind::Share)
+        {
+            let named: Vec<_> = offsets
+                .iter()
+                .map(|one| PartitionsOf::new(one.topic.as_str(), one.partitions.clone()))
+                .collect();
+            let results = self.alter_share_offsets(caller, group.into(), &named).await?;
+            return Ok(results
+                .into_iter()
+                .flat_map(|(_, partitions)| partitions)
+                .collect::<Result<(), _>>()?);
         }
         let listed =
             offsets.iter().map(|named| (&named.topic, Some(format!("{:?}", named.partitions))));

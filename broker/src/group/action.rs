@@ -67,6 +67,8 @@ pub enum StoreReason {
     StaticMemberReplaced(ReplacedStaticMember),
     /// A consumer group changed.
     ConsumerGroup,
+    /// A share group changed.
+    ShareGroup,
 }
 
 impl StoreReason {
@@ -77,6 +79,7 @@ impl StoreReason {
                 GroupKind::Classic
             }
             Self::ConsumerGroup => GroupKind::Consumer,
+            Self::ShareGroup => GroupKind::Share,
         }
     }
 }

@@ -4,9 +4,10 @@
 //! made itself. A group uses them with its next request.
 
 use std::collections::BTreeMap;
-use std::sync::{PoisonError, RwLock};
+use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
+use ottla_control_api::{ShareConfigs, ShareNumber};
 use ottla_format::command::{EntityConfigs, EntityKind};
 use ottla_model::GroupId;
 
@@ -23,12 +24,13 @@ pub struct GroupConfigs {
     /// The options of groups without configs.
     options: ConsumerGroupOptions,
     own: RwLock<BTreeMap<GroupId, ConsumerGroupOptions>>,
+    all: RwLock<Arc<EntityConfigs>>,
 }
 
 impl GroupConfigs {
     /// No group has configs of its own.
     pub fn new(options: ConsumerGroupOptions) -> Self {
-        Self { options, own: RwLock::default() }
+        Self { options, own: RwLock::default(), all: RwLock::default() }
     }
 
     /// The options of a group.
@@ -37,7 +39,24 @@ impl GroupConfigs {
         own.get(group).copied().unwrap_or(self.options)
     }
 
-    /// Replaces the configs of all groups. Other entities are ignored.
+    /// The options of a share group.
+    pub fn of_shared(&self, group: &GroupId) -> ConsumerGroupOptions {
+        let all = self.all();
+        let configs = ShareConfigs::new(&all, group.as_str());
+        let time = |config| Duration::from_millis(configs.number(config).unsigned_abs().into());
+        ConsumerGroupOptions {
+            session_timeout: time(ShareNumber::SESSION_TIMEOUT),
+            heartbeat_interval: time(ShareNumber::HEARTBEAT_INTERVAL),
+            ..self.options
+        }
+    }
+
+    /// The configs of all entities.
+    pub fn all(&self) -> Arc<EntityConfigs> {
+        self.all.read().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Replaces the configs of all groups.
     pub fn replace(&self, configs: &EntityConfigs) {
         let of_group = |(entity, configs): (&_, &BTreeMap<String, String>)| {
             let name: &Option<String> = BTreeMap::get(entity, &EntityKind::Group)?;
@@ -52,5 +71,6 @@ impl GroupConfigs {
         };
         let own = configs.iter().filter_map(of_group).collect();
         *self.own.write().unwrap_or_else(PoisonError::into_inner) = own;
+        *self.all.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(configs.clone());
     }
 }

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ottla_control_api::{GroupSummary, retry};
+use ottla_format::command::GroupKind;
 use ottla_model::{BrokerId, ClientKey, GroupId};
 use ottla_storage::budget::Reservation;
 use tokio::time::{Instant, timeout_at};
@@ -45,15 +46,18 @@ impl GroupCoordinator {
         if has_memory { Ok(description) } else { Err(GroupError::NotAvailable) }
     }
 
-    /// ConsumerGroupDescribe: the state and the members of one consumer group, like
+    /// The state and the members of one consumer group or share group, like
     /// [`GroupCoordinator::describe`].
     pub async fn describe_consumers(
         &self,
-        group: &GroupId,
+        (group, kind): (&GroupId, GroupKind),
         memory: &mut Reservation,
         deadline: Instant,
     ) -> Result<ConsumerGroupDescription, GroupError> {
-        let described = timeout_at(deadline, self.request(group, GroupRequest::DescribeConsumers));
+        let described = timeout_at(
+            deadline,
+            self.request(group, GroupRequest::DescribeConsumers.of_kind(kind)),
+        );
         let description = match described.await.map_err(|_| GroupError::Loading)?? {
             GroupResponse::DescribeConsumers(result) => result?,
             _ => return Err(GroupError::Internal),

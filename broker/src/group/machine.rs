@@ -10,6 +10,8 @@
 //!
 //! A consumer group always accepts members of the classic protocol, as in Kafka. A classic group that stays
 //! one refuses those of the newer protocol.
+//!
+//! A share group is one from its creation to its deletion.
 
 use std::sync::Arc;
 
@@ -67,6 +69,12 @@ impl GroupParts {
         ConsumerGroup::new(id, options, budget, catalog, is_stored)
     }
 
+    fn shared(&self, is_stored: bool) -> ConsumerGroup {
+        let mut group = self.consumer(is_stored).shared();
+        group.configure(self.configs.of_shared(&self.id));
+        group
+    }
+
     /// A classic group with the members of a consumer group. They join the next generation.
     fn downgraded(&self, consumers: GroupMetadata, now: Instant) -> ClassicGroup {
         info!(
@@ -85,6 +93,7 @@ impl GroupMachine {
     pub fn load(mut parts: GroupParts, stored: GroupState, now: Instant) -> Self {
         parts.options.consumers = parts.configs.of(&parts.id);
         let protocol = match stored.kind {
+            GroupKind::Share => GroupProtocol::Consumer(parts.shared(true).load(stored, now)),
             GroupKind::Consumer if stored.metadata.is_some() => {
                 let group = parts.consumer(true).load(stored, now);
                 // The former coordinator ended before the change of the protocol.
@@ -111,7 +120,11 @@ impl GroupMachine {
         let consumers = self.parts.configs.of(&self.parts.id);
         self.parts.options.consumers = consumers;
         if let GroupProtocol::Consumer(group) = &mut self.protocol {
-            group.configure(consumers);
+            group.configure(if group.is_shared() {
+                self.parts.configs.of_shared(&self.parts.id)
+            } else {
+                consumers
+            });
         }
         let may_upgrade = consumers.migration.allows_upgrade();
         let actions = match (&mut self.protocol, &request) {
@@ -120,8 +133,23 @@ impl GroupMachine {
             {
                 self.join_consumer_group(now, id, request)
             }
-            (GroupProtocol::Consumer(group), GroupRequest::JoinGroup(_)) if group.is_empty() => {
+            (GroupProtocol::Consumer(group), GroupRequest::JoinGroup(_))
+                if group.is_empty() && !group.is_shared() =>
+            {
                 self.join_classic_group(now, id, request)
+            }
+            (GroupProtocol::Classic(group), GroupRequest::Share(_))
+                if request.creates_group()
+                    && !group.is_stored()
+                    && group.can_unload()
+                    && self.classic_writes == 0 =>
+            {
+                let mut group = self.parts.shared(false);
+                let actions = group.handle(now, id, request);
+                if !group.is_empty() {
+                    self.protocol = GroupProtocol::Consumer(group);
+                }
+                actions
             }
             (GroupProtocol::Classic(group), _) => group.handle(now, id, request),
             (GroupProtocol::Consumer(group), _) => group.handle(now, id, request),
@@ -288,6 +316,7 @@ impl GroupMachine {
     pub fn phase(&self) -> GroupPhase {
         match &self.protocol {
             GroupProtocol::Classic(group) => GroupPhase::Classic(group.state()),
+            GroupProtocol::Consumer(group) if group.is_shared() => GroupPhase::Share(group.state()),
             GroupProtocol::Consumer(group) => GroupPhase::Consumer(group.state()),
         }
     }
@@ -296,7 +325,7 @@ impl GroupMachine {
     pub fn protocol_type(&self) -> Option<Arc<str>> {
         match &self.protocol {
             GroupProtocol::Classic(group) => group.protocol_type().cloned(),
-            GroupProtocol::Consumer(_) => Some(ConsumerGroup::protocol_type()),
+            GroupProtocol::Consumer(group) => Some(group.protocol_type()),
         }
     }
 

@@ -33,6 +33,7 @@
 //! | `task`, `writes` | one task per loaded group: it runs the state machine and writes to the control plane |
 //! | `loaded_groups`, `unload` | the groups in memory |
 //! | `lookup`, `scan` | groups that are not in memory |
+//! | `share` | the members of share groups, which run on [`consumer`] |
 //! | `configs` | the configs of single groups |
 //! | `moves` | groups that moved to other brokers |
 //! | `offset_expiry` | old offsets of groups that live |
@@ -111,6 +112,7 @@ mod placement;
 mod request;
 mod response;
 mod scan;
+mod share;
 mod sizes;
 mod task;
 mod topic_catalog;

@@ -5,12 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use ottla_format::command::CommittedOffset;
 use ottla_format::command::OffsetsTransaction;
+use ottla_format::command::{CommittedOffset, GroupKind};
 use ottla_model::{ClientKey, PartitionId, TimestampMs, TopicName};
 
 use super::consumer::Assignor;
 use super::topic_catalog::TopicViewer;
+use super::{GroupError, GroupResponse, JoinGroupError};
 
 /// Identifies one request of a group until its response. A group's task uses each id once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -41,6 +42,8 @@ pub enum GroupRequest {
     DescribeConsumers,
     /// An operator deletes offsets, or the group.
     Delete(GroupDeletion),
+    /// A heartbeat, leave or description of the consumer protocol, for a share group.
+    Share(Box<GroupRequest>),
 }
 
 /// A member joins the next generation.
@@ -237,10 +240,40 @@ pub enum GroupDeletion {
 }
 
 impl GroupRequest {
+    /// The request for a group of this kind.
+    pub(super) fn of_kind(self, kind: GroupKind) -> Self {
+        if kind == GroupKind::Share { Self::Share(Box::new(self)) } else { self }
+    }
+
+    /// The response of a group of another kind, with Kafka's errors.
+    pub(super) fn wrong_kind(self) -> GroupResponse {
+        use GroupError::{GroupNotFound, InconsistentProtocol, UnknownMember};
+        match self {
+            Self::JoinGroup(JoinGroup { member_id, .. }) => {
+                GroupResponse::JoinGroup(Err(JoinGroupError {
+                    error: InconsistentProtocol,
+                    member_id,
+                }))
+            }
+            Self::SyncGroup(_) => GroupResponse::SyncGroup(Err(UnknownMember)),
+            Self::Heartbeat(_) => GroupResponse::Heartbeat(Err(UnknownMember)),
+            Self::LeaveGroup(_) => GroupResponse::LeaveGroup(Err(UnknownMember)),
+            Self::ConsumerHeartbeat(_) => GroupResponse::ConsumerHeartbeat(Err(GroupNotFound)),
+            Self::ConsumerLeave(_) => GroupResponse::ConsumerLeave(Err(GroupNotFound)),
+            Self::CheckConsumer(_) => GroupResponse::CheckConsumer(Err(GroupNotFound)),
+            Self::OffsetCommit(_) => GroupResponse::OffsetCommit(Err(GroupNotFound)),
+            Self::Describe => GroupResponse::Describe(Err(GroupNotFound)),
+            Self::DescribeConsumers => GroupResponse::DescribeConsumers(Err(GroupNotFound)),
+            Self::Delete(_) => GroupResponse::Delete(Err(GroupNotFound)),
+            Self::Share(request) => request.wrong_kind(),
+        }
+    }
+
     /// Whether the request creates a group that does not exist. Only the join of a new member and
     /// the commit of a client without membership do.
     pub(super) fn creates_group(&self) -> bool {
         match self {
+            Self::Share(request) => request.creates_group(),
             Self::JoinGroup(join) => join.member_id.is_empty(),
             Self::ConsumerHeartbeat(heartbeat) => heartbeat.member.epoch == 0,
             Self::OffsetCommit(commit) => commit.generation < 0,
@@ -264,6 +297,7 @@ impl GroupRequest {
     /// of their frame.
     pub(super) fn client(&self) -> Option<ClientKey> {
         match self {
+            Self::Share(request) => request.client(),
             Self::JoinGroup(join) => Some(join.client),
             Self::SyncGroup(sync) => Some(sync.client),
             Self::LeaveGroup(leave) => Some(leave.client),

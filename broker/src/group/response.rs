@@ -97,6 +97,8 @@ pub enum GroupPhase {
     Classic(ClassicGroupState),
     /// Of a consumer group.
     Consumer(ConsumerGroupState),
+    /// Of a share group, which never reconciles.
+    Share(ConsumerGroupState),
 }
 
 impl Default for GroupPhase {
@@ -113,6 +115,8 @@ impl GroupPhase {
             (GroupKind::Classic, false) => Self::Classic(ClassicGroupState::Empty),
             (GroupKind::Consumer, true) => Self::Consumer(ConsumerGroupState::Stable),
             (GroupKind::Consumer, false) => Self::Consumer(ConsumerGroupState::Empty),
+            (GroupKind::Share, true) => Self::Share(ConsumerGroupState::Stable),
+            (GroupKind::Share, false) => Self::Share(ConsumerGroupState::Empty),
         }
     }
 
@@ -120,7 +124,7 @@ impl GroupPhase {
     pub fn name(self) -> &'static str {
         match self {
             Self::Classic(state) => state.name(),
-            Self::Consumer(state) => state.name(),
+            Self::Consumer(state) | Self::Share(state) => state.name(),
         }
     }
 
@@ -129,6 +133,7 @@ impl GroupPhase {
         match self {
             Self::Classic(_) => "classic",
             Self::Consumer(_) => "consumer",
+            Self::Share(_) => "share",
         }
     }
 
@@ -136,7 +141,9 @@ impl GroupPhase {
     pub(super) fn is_empty(self) -> bool {
         matches!(
             self,
-            Self::Classic(ClassicGroupState::Empty) | Self::Consumer(ConsumerGroupState::Empty)
+            Self::Classic(ClassicGroupState::Empty)
+                | Self::Consumer(ConsumerGroupState::Empty)
+                | Self::Share(ConsumerGroupState::Empty)
         )
     }
 }

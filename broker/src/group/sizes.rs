@@ -170,6 +170,7 @@ pub(super) fn read_offsets(offsets: &BTreeMap<PartitionId, CommittedOffset>) -> 
 /// memory of its frame.
 pub(super) fn request(request: &GroupRequest) -> usize {
     let lists = match request {
+        GroupRequest::Share(inner) => return self::request(inner),
         GroupRequest::JoinGroup(join) => protocols(&join.protocols, PROTOCOL_BYTES),
         GroupRequest::SyncGroup(sync) => assignment(sync.assignments.iter()),
         GroupRequest::Heartbeat(_)

@@ -43,6 +43,7 @@ pub(super) fn check(group: &GroupId, request: &GroupRequest) -> Result<(), Group
         return Err(GroupError::InvalidGroupId);
     }
     match request {
+        GroupRequest::Share(request) => check(group, request),
         GroupRequest::JoinGroup(join) => check_join(join),
         GroupRequest::SyncGroup(sync) => check_sync(sync),
         GroupRequest::Heartbeat(heartbeat) => {

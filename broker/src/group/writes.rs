@@ -254,7 +254,7 @@ impl GroupWriter {
         fence: Option<GroupFence>,
         (kind, metadata): (GroupKind, GroupMetadata),
     ) -> Result<(), GroupError> {
-        if kind == GroupKind::Consumer && fence.is_none() {
+        if kind != GroupKind::Classic && fence.is_none() {
             // The group was loaded before the cluster had epochs.
             return Err(GroupError::Unsupported);
         }

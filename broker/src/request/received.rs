@@ -7,6 +7,7 @@ use bytes::Bytes;
 use kafka_protocol::messages::ApiKey;
 use kafka_protocol::protocol::Decodable;
 use ottla_wire::apis::Api;
+use ottla_wire::codec::MessageCodec;
 use ottla_wire::limits::ELEMENT_BYTES;
 use ottla_wire::request::{self, RequestHead};
 use tokio::time::Instant;
@@ -105,7 +106,7 @@ impl ReceivedRequest {
 
     /// Decodes the body, and keeps it.
     pub fn peek<Q: Decodable>(&self) -> Option<Q> {
-        Q::decode(&mut self.body.clone(), self.version).ok()
+        MessageCodec::request(self.api.key, self.version).decode(&mut self.body.clone()).ok()
     }
 
     /// Bytes that the decoded request takes in addition to its frame; 0 when that is little.
@@ -116,10 +117,12 @@ impl ReceivedRequest {
 
     /// Decodes the body, and leaves an empty one.
     pub fn decode<Q: Decodable>(&mut self) -> Result<Q, CloseConnection> {
-        Q::decode(&mut self.body, self.version).map_err(|error| CloseConnection::Undecodable {
-            api: self.api.name,
-            version: self.version,
-            error: error.to_string(),
+        MessageCodec::request(self.api.key, self.version).decode(&mut self.body).map_err(|error| {
+            CloseConnection::Undecodable {
+                api: self.api.name,
+                version: self.version,
+                error: error.to_string(),
+            }
         })
     }
 

@@ -9,6 +9,7 @@ use ottla_storage::budget::Reservation;
 use ottla_wire::apis::Api;
 use ottla_wire::fetch_response::FetchResponse;
 use ottla_wire::response::{EncodeError, Frame};
+use ottla_wire::share_fetch_response::SharedRecords;
 
 use super::{CloseConnection, ResponseMemory};
 use crate::context::Context;
@@ -140,6 +141,19 @@ impl ResponseEncoder {
         self.count_errors(context, &response);
         let flexible = self.api.response_is_flexible(self.version);
         Frame::with_header(self.correlation_id, flexible, pieces)
+    }
+
+    /// The same for a ShareFetch.
+    pub fn share_fetch_frame(
+        &self,
+        context: &Context,
+        response: &SharedRecords,
+    ) -> Result<Frame, EncodeError> {
+        if let Some(quotas) = &self.quotas {
+            quotas.charge_fetch(response.encode(0).iter().map(|piece| piece.len()).sum());
+        }
+        self.count_errors(context, response);
+        Frame::with_header(self.correlation_id, true, response.encode(self.throttle_time_ms()))
     }
 
     /// Counts the errors of a response, or of a part of one, in the metrics.

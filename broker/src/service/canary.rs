@@ -1,20 +1,15 @@
 //! The canary: a record of the broker's own, through the write path and the read path.
 
-use std::net::{Ipv4Addr, SocketAddr};
-use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
-use ottla_model::{Offset, Principal};
 use ottla_wire::batch::BATCH_HEADER_BYTES;
 use ottla_wire::fetched::batch_of_value;
 use tokio::time::{Instant, timeout};
 
 use super::{
-    Caller, FetchOptions, FetchOutcome, FollowedRefusals, NewTopic, PartitionsOf, ProduceParams,
-    Service, ServiceError, ServiceErrorKind as Kind, TopicChangeOptions, TopicKey, WantedPartition,
+    Caller, FetchOptions, FetchOutcome, NewTopic, Service, ServiceError, ServiceErrorKind as Kind,
+    TopicChangeOptions, TopicKey, WantedPartition,
 };
-use crate::security::BrokerSecurity;
 
 const TOPIC: &str = "__ottla_canary";
 
@@ -32,9 +27,7 @@ const ROUND_TRIP_MAX: Duration = Duration::from_secs(10);
 impl Service {
     /// Makes a round trip after each interval, and reports it in the metrics. Never returns.
     pub async fn run_canary(&self, interval: Duration) {
-        // The canary is no user, and needs no ACL.
-        let security = BrokerSecurity { authorizer: None, ..self.security().clone() };
-        let own = Self { security: Arc::new(security), ..self.clone() };
+        let own = self.without_acls();
         let metrics = self.context.metrics.monitor();
         loop {
             let began = Instant::now();
@@ -56,13 +49,12 @@ impl Service {
     }
 
     async fn round_trip(&self) -> Result<(), ServiceError> {
-        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
-        let caller = self.local_caller(Principal::anonymous(), address, "ottla-canary");
+        let caller = self.own_caller("ottla-canary");
         self.create_canary_topic(&caller).await?;
         let context = &self.context;
         let value = format!("broker {} {:016x}", context.options.node_id, context.random.u64());
         let batch = batch_of_value(value.into(), context.clock.now().0);
-        let offset = self.write_canary(&caller, batch.clone()).await?;
+        let offset = self.produce_own(&caller, (TopicKey::Name(TOPIC), 0), batch.clone()).await?;
         let wanted =
             [(TopicKey::Name(TOPIC), WantedPartition { index: 0, offset: offset.0, max_bytes: 1 })];
         let options = FetchOptions {
@@ -105,26 +97,5 @@ impl Service {
             _ => self.resolver(caller).catch_up(true).await,
         }
         Ok(())
-    }
-
-    async fn write_canary(&self, caller: &Caller, batch: Bytes) -> Result<Offset, ServiceError> {
-        let params = ProduceParams {
-            acks: -1,
-            transactional_id: None,
-            adds_partitions: false,
-            follows: FollowedRefusals::Never,
-            timeout: ROUND_TRIP_MAX,
-            arrival: Instant::now(),
-            allows_zstd: false,
-            buffer_bytes: batch.len(),
-            memory: Some(
-                self.reserve_produce(caller, batch.len()).await.map_err(|_| Kind::NotStored)?,
-            ),
-            topics: vec![PartitionsOf::new(TopicKey::Name(TOPIC), [(0, batch)])],
-        };
-        let outcomes =
-            self.produce(caller, &self.open_channel(caller), params).await.outcomes().await;
-        let (_, outcome) = outcomes.into_iter().flatten().next().expect("a batch has an outcome");
-        outcome.map(|stored| stored.base_offset).map_err(|rejection| rejection.error)
     }
 }

@@ -11,6 +11,7 @@ use super::traffic::TrafficMeter;
 use super::{Caller, Service};
 use crate::limits;
 use crate::routing::producer_window::SharedWindow;
+use crate::share::OwnedSessions;
 use crate::stop::RemainingProducer;
 
 /// One sequence of produces and fetches: a connection, or a producer or consumer in this process.
@@ -31,6 +32,7 @@ pub struct ClientChannel {
     /// Its producer, for the end of its connection.
     pub(crate) producer: ProducerHabits,
     pub(crate) traffic: TrafficMeter,
+    pub(super) share_sessions: OwnedSessions,
 }
 
 /// The facts about a connection's producer that a stopping broker needs (`connection::farewell`).
@@ -87,6 +89,7 @@ impl Service {
             long_polls: LongPolls::new(),
             redirects: Redirects::default(),
             producer: ProducerHabits::default(),
+            share_sessions: OwnedSessions::default(),
             traffic: TrafficMeter::new(Arc::clone(&self.traffic), caller),
         }
     }

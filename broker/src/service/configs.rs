@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use ottla_authorizer::AuditEntry;
 use ottla_control_api::topic_configs::REPLICAS;
 use ottla_control_api::view::TopicInfo;
-use ottla_control_api::{ConfigsRefusal, OpError, retry};
+use ottla_control_api::{ConfigsRefusal, OpError, ShareConfigs, retry};
 use ottla_format::command::{ChangeTopicConfigs, EntityConfigs};
 use ottla_model::{AclResource, GroupId, ResourceType, TopicName};
 use tokio::time::Instant;
@@ -320,6 +320,12 @@ impl Service {
         let changes = compute(before.keys().cloned().collect())?;
         // A refused config may be a secret of Kafka's, so only a valid change reaches the audit log.
         entity.change(&self.context, changes.clone(), true).await?;
+        let letters =
+            changes.get(ShareConfigs::LETTER_TOPIC).and_then(Option::as_deref).map(str::trim);
+        if let Some(name) = letters.filter(|name| !name.is_empty()) {
+            self.resolver(caller).refresh(true).await;
+            self.letter_topic(caller, name)?;
+        }
         if validate_only {
             return Ok(());
         }

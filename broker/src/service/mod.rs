@@ -29,10 +29,11 @@
 //! | `quotas` | describes and alters quotas; charges connections and changes of topics |
 //! | `acls` | lists, creates and deletes ACLs |
 //! | `groups` | members of groups, and committed offsets |
+//! | `share` | share groups: records, start offsets and dead letters |
 //! | `transactions` | begins, ends, lists and describes transactions |
 //! | `users`, `tokens` | SCRAM credentials; delegation tokens |
 //! | `overview` | groups, partitions and transactions of the whole cluster, from any broker |
-//! | `traffic`, `canary` | counters by connection and topic; a round trip of the broker's own |
+//! | `traffic`, `canary`, `own_records` | counters by connection and topic; a round trip of the broker's own |
 //! | `change_turns`, `repeated` | rules for requests with many parts |
 
 mod access;
@@ -47,10 +48,12 @@ mod fetch;
 mod groups;
 mod offsets;
 mod overview;
+mod own_records;
 mod produce;
 mod quotas;
 pub(crate) mod repeated;
 mod resolver;
+mod share;
 mod tokens;
 mod topics;
 mod traffic;
@@ -82,6 +85,7 @@ pub use resolver::TopicKey;
 #[cfg(test)]
 pub(crate) use resolver::TopicLookup;
 pub(crate) use resolver::{AclOperation, is_internal, partition_of};
+pub(crate) use share::{ShareFetchOptions, ShareReply, ShareRequest, ShareTopicProgress};
 pub(crate) use tokens::IssuedToken;
 pub(crate) use topics::random_id;
 pub use topics::{
@@ -109,6 +113,7 @@ use self::resolver::Resolver;
 use crate::context::Context;
 use crate::security::BrokerSecurity;
 use crate::security::quotas::QuotaLedger;
+use crate::share::ShareDelivery;
 
 /// The operations of one broker. Cheap to clone.
 #[derive(Clone)]
@@ -120,6 +125,7 @@ pub struct Service {
     /// The number of channels that were opened.
     channels: Arc<AtomicU64>,
     traffic: Arc<traffic::BrokerTraffic>,
+    share: Arc<ShareDelivery>,
     /// The other nodes; `None` for a broker that reaches none.
     peers: Option<Peers>,
 }
@@ -134,6 +140,7 @@ impl Service {
         let quotas =
             Arc::new(QuotaLedger::new(security.store.subscribe(), context.metrics.clone()));
         Self {
+            share: Arc::new(ShareDelivery::new(context.clone())),
             context,
             policy,
             security: Arc::new(security),

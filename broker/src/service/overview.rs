@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use ottla_control_api::view::TopicInfo;
-use ottla_control_api::{PartitionBounds, SurveyedOffset, TransactionSummary};
+use ottla_control_api::{PartitionBounds, ShareProgress, SurveyedOffset, TransactionSummary};
 use ottla_format::command::{ConsumerAssignment, GroupKind, GroupMember};
 use ottla_model::{GroupId, Principal, ResourceType, TimestampMs, TopicName};
 
@@ -21,12 +21,14 @@ use crate::options::LISTENER_DEFAULT;
 /// A group after its last rebalance, with the topics that the caller may describe.
 #[derive(Clone, Debug)]
 pub struct GroupOverview {
-    /// `classic` or `consumer`.
+    /// `classic`, `consumer` or `share`.
     pub protocol: &'static str,
     /// In the order of their ids.
     pub members: Vec<MemberOverview>,
     /// Its committed offsets.
     pub offsets: Vec<(TopicName, SurveyedOffset)>,
+    /// The progress of a share group, by partition. Its start offsets are also among `offsets`.
+    pub deliveries: Vec<ShareProgress>,
     /// Whether it has offsets in further topics.
     pub has_hidden_topics: bool,
     /// The time of this overview.
@@ -108,15 +110,18 @@ impl Service {
                 offsets.extend(run.iter().map(|offset| (topic.name.clone(), *offset)));
             }
         }
-        let are_consumers =
-            stored.metadata.as_ref().is_some_and(|one| &*one.protocol_type == CONSUMER);
+        let is_shared = stored.kind == GroupKind::Share;
+        let deliveries = if is_shared { self.share_progress(&group).await? } else { Vec::new() };
+        let are_consumers = is_shared
+            || stored.metadata.as_ref().is_some_and(|one| &*one.protocol_type == CONSUMER);
         let members =
             stored.metadata.into_iter().flat_map(|metadata| metadata.members).map(|member| {
                 let assignment = are_consumers.then(|| assignment_of(groups, stored.kind, &member));
                 MemberOverview { member, assignment: assignment.flatten().unwrap_or_default() }
             });
         Ok(GroupOverview {
-            protocol: if stored.kind == GroupKind::Classic { "classic" } else { "consumer" },
+            protocol: stored.kind.name(),
+            deliveries,
             members: members.collect(),
             time: self.context.clock.now(),
             has_hidden_topics: offsets.len() < surveyed.offsets.len(),
@@ -160,7 +165,7 @@ fn assignment_of(
                 add(TopicKey::Name(&name), &indexes);
             }
         }
-        GroupKind::Consumer => {
+        GroupKind::Consumer | GroupKind::Share => {
             for partition in ConsumerAssignment::decode(&member.assignment).ok()?.assigned {
                 add(TopicKey::Id(partition.topic), &[partition.index.0]);
             }

@@ -7,6 +7,7 @@ use kafka_protocol::messages::{ApiKey, RequestHeader, ResponseHeader};
 use kafka_protocol::protocol::{Decodable, Encodable, Request, StrBytes};
 use ottla_env::net::{self, Socket};
 use ottla_test_kit::batch::{changed, of_values};
+use ottla_wire::codec::MessageCodec;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::NOW;
@@ -41,7 +42,11 @@ impl Client {
             .with_client_id(Some(StrBytes::from_static_str("test")))
             .encode(&mut frame, Q::header_version(version))
             .unwrap();
-        request.encode(&mut frame, version).unwrap();
+        frame.put(
+            MessageCodec::request(ApiKey::try_from(Q::KEY).unwrap(), version)
+                .encode(request)
+                .unwrap(),
+        );
         let length = frame.len() as i32 - 4;
         frame[..4].copy_from_slice(&length.to_be_bytes());
         frame.to_vec()
@@ -63,7 +68,7 @@ impl Client {
         let header =
             ResponseHeader::decode(&mut frame, key.response_header_version(version)).unwrap();
         assert_eq!(header.correlation_id, correlation_id);
-        let response = Q::Response::decode(&mut frame, version).unwrap();
+        let response = MessageCodec::response(key, version).decode(&mut frame).unwrap();
         assert!(frame.is_empty(), "{key:?} v{version} leaves {} bytes over", frame.len());
         response
     }

@@ -177,6 +177,16 @@ async fn check_requests_with_parts(probe: &mut Probe) {
     probe.check::<ConsumerGroupDescribeRequest>(|r, _| r.group_ids.push(Default::default())).await;
 }
 
+async fn check_share_requests(probe: &mut Probe) {
+    probe.check::<ShareGroupHeartbeatRequest>(|_, _| {}).await;
+    probe.check::<ShareGroupDescribeRequest>(|r, _| r.group_ids.push(Default::default())).await;
+    probe.check::<ShareFetchRequest>(|_, _| {}).await;
+    probe.check::<ShareAcknowledgeRequest>(|_, _| {}).await;
+    probe.check::<DescribeShareGroupOffsetsRequest>(|r, _| r.groups.push(Default::default())).await;
+    probe.check::<AlterShareGroupOffsetsRequest>(|_, _| {}).await;
+    probe.check::<DeleteShareGroupOffsetsRequest>(|_, _| {}).await;
+}
+
 async fn check_transactional_requests(probe: &mut Probe) {
     probe
         .check::<AddPartitionsToTxnRequest>(|r, version| {
@@ -243,6 +253,7 @@ async fn every_version_of_every_api_can_be_refused_with_a_pause() {
     check_requests_with_parts(&mut probe).await;
     check_whole_requests(&mut probe).await;
     check_transactional_requests(&mut probe).await;
+    check_share_requests(&mut probe).await;
     assert_eq!(probe.checked, APIS.iter().map(|api| api.key as i16).collect());
 }
 

@@ -22,6 +22,7 @@ mod quotas;
 mod records;
 mod replicas;
 mod service;
+mod share;
 mod sharing;
 mod text;
 mod tls;

@@ -26,6 +26,7 @@ use ottla_control_api::view::Change;
 use ottla_env::delay;
 use ottla_test_kit::values::broker;
 use ottla_wire::apis::Api;
+use ottla_wire::codec::TOPIC_ID;
 use tokio::time::timeout;
 
 use super::*;
@@ -253,9 +254,19 @@ async fn asked_too_early<Q: Request>(
 where
     Q::Response: ErrorCodes,
 {
-    behind.control.hold_watch(0);
-    create(&mut ahead.client().await, topic).await;
     let version = Api::find(Q::KEY).unwrap().served.max;
+    asked_too_early_in((behind, ahead), topic, version, |_| request).await
+}
+
+/// The same in one version. The request may name the topic's id.
+async fn asked_too_early_in<Q: Request<Response: ErrorCodes>>(
+    (behind, ahead): (&World, &World),
+    topic: &str,
+    version: i16,
+    request: impl FnOnce(uuid::Uuid) -> Q,
+) -> Vec<i16> {
+    behind.control.hold_watch(0);
+    let request = request(create(&mut ahead.client().await, topic).await.topics[0].topic_id);
     let mut client = behind.client().await;
     let sent = client.send(version, &request).await;
     delay(Duration::from_millis(20)).await;
@@ -328,7 +339,13 @@ async fn the_offsets_of_a_topic_that_another_broker_created_are_found_and_commit
         .with_group_id(GroupId(text(&group)))
         .with_generation_id_or_member_epoch(-1)
         .with_topics(vec![topic]);
-    assert_eq!(asked_too_early(worlds, "b", request).await, [0]);
+    assert_eq!(asked_too_early_in(worlds, "b", 9, |_| request.clone()).await, [0]);
+    let by_id = |id: uuid::Uuid| {
+        let mut request = request;
+        request.topics[0].unknown_tagged_fields.extend([TOPIC_ID.with(id.as_u128().cast_signed())]);
+        request
+    };
+    assert_eq!(asked_too_early_in(worlds, "by-id", 10, by_id).await, [0]);
 
     let partition = DeleteRecordsPartition::default().with_offset(0);
     let topic = DeleteRecordsTopic::default().with_name(name("c")).with_partitions(vec![partition]);

@@ -209,3 +209,19 @@ async fn the_time_of_requests_counts_for_their_percentage() {
     client.call(1, &SaslHandshakeRequest::default()).await;
     assert!(began.elapsed() >= Duration::from_secs(1));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_share_consumer_that_ignores_the_pause_gets_its_rate() {
+    let _network = TestNetwork::default().enter();
+    let (world, mut client) = world_with("consumer_byte_rate", RATE).await;
+    for _ in 0..120 {
+        client.call(9, &produce("t", -1, &[(0, record(10_000))])).await;
+    }
+    let mut member = super::share::Sharer::start(&world, "a").await;
+    let (began, mut end) = (Instant::now(), 0);
+    while end < 100 {
+        end = member.acquire(500).await[0].0.end;
+    }
+    let rate = end as f64 * 10_000.0 / began.elapsed().as_secs_f64();
+    assert!((0.9 * RATE..=1.25 * RATE).contains(&rate), "{rate}");
+}

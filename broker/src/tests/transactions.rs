@@ -22,13 +22,13 @@ fn init() -> InitProducerIdRequest {
 }
 
 /// A producer that follows KIP-890, and writes one batch in each transaction.
-struct Writer {
+pub(super) struct Writer {
     client: Client,
     producer: (ProducerId, i16),
 }
 
 impl Writer {
-    async fn start(world: &World) -> Self {
+    pub(super) async fn start(world: &World) -> Self {
         let mut client = world.client().await;
         create(&mut client, "t").await;
         let assigned = client.call(5, &init()).await;
@@ -47,11 +47,11 @@ impl Writer {
         self.client.call(version, &request).await.responses[0].partition_responses[0].error_code
     }
 
-    async fn write(&mut self) {
+    pub(super) async fn write(&mut self) {
         assert_eq!(self.write_in(12).await, 0);
     }
 
-    async fn end(&mut self, commits: bool) {
+    pub(super) async fn end(&mut self, commits: bool) {
         let (producer, epoch) = self.producer;
         let request = EndTxnRequest::default()
             .with_transactional_id(id())

@@ -1,5 +1,5 @@
 //! A leader's task for everything that is due as time passes: the ends of sessions, ticks, the expiry of
-//! records, producers, groups, transactions and broker ids, the begin of the delay of condemned objects. It makes a step every half
+//! records, producers, groups, transactions, record locks and broker ids, the begin of the delay of condemned objects. It makes a step every half
 //! second. An idle cluster costs next to nothing, and no log but a tick every [`TICK_INTERVAL`].
 //!
 //! One command expires a bounded number of records, producers or groups, so that no apply takes long. While more
@@ -11,7 +11,7 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use futures_util::future::{join, join5};
+use futures_util::future::{join, join3, join5};
 use ottla_control_api::BrokerInfo;
 use ottla_format::command::{CommandBody, StepTime};
 use ottla_model::{AppliedIndex, BrokerId, PartitionId, TimestampMs};
@@ -59,14 +59,15 @@ impl Housekeeper {
             self.expire(|time| self.expired_groups(time)),
             self.expire(|_| self.expired_brokers()),
         );
-        let of_transactions = join(
+        let timeouts = join3(
+            self.expire(|time| self.expired_locks(time)),
             self.expire(|time| self.timed_out_transactions(time)),
             self.expire(|time| self.expired_transactional_ids(time)),
         );
         tokio::select! {
             biased;
             _ = ended.wait_for(Option::is_some) => {}
-            _ = join(work, of_transactions) => {}
+            _ = join(work, timeouts) => {}
         }
         self.pressure.end();
     }
@@ -249,6 +250,11 @@ impl Housekeeper {
             let until = TimestampMs(time.0.saturating_sub(age_ms));
             state.has_idle_groups(until).then_some(CommandBody::ExpireGroups { until })
         })
+    }
+
+    fn expired_locks(&self, time: TimestampMs) -> Option<CommandBody> {
+        // A copy, because the search visits every share partition with a lock.
+        self.machine.state().expired_locks(time, &self.clocks())
     }
 
     fn timed_out_transactions(&self, time: TimestampMs) -> Option<CommandBody> {

@@ -7,7 +7,7 @@ use crate::state::State;
 use crate::state::size::{StateSize, TransactionsSize};
 
 /// The kinds, in the order of their gauges.
-const KINDS: [&str; 14] = [
+const KINDS: [&str; 16] = [
     "topic",
     "partition",
     "extent",
@@ -22,6 +22,8 @@ const KINDS: [&str; 14] = [
     "transactional_id",
     "open_transaction",
     "aborted_range",
+    "share_partition",
+    "delivery_range",
 ];
 
 /// One gauge per kind of entry, one for the memory of all, one for the applied index.
@@ -57,7 +59,11 @@ impl StateGauges {
         let group_offsets = size.group_offsets;
         let all = [topics, partitions, extents, objects, producers, groups, group_offsets];
         let TransactionsSize { ids, open, aborted_ranges, .. } = size.transactions;
-        let counts = all.into_iter().chain(size.security).chain([ids, open, aborted_ranges]);
+        let counts = all
+            .into_iter()
+            .chain(size.security)
+            .chain([ids, open, aborted_ranges])
+            .chain(size.deliveries);
         for (gauge, count) in self.entries.iter().zip(counts) {
             gauge.set(gauge_value(count));
         }

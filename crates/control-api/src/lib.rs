@@ -51,6 +51,7 @@ pub mod remote;
 mod retry;
 pub mod security;
 mod sessions;
+mod share;
 mod storage;
 mod survey;
 mod sweep;
@@ -84,6 +85,9 @@ pub use producer_ids::ProducerIdAllocation;
 pub use query::{Query, QueryResult};
 pub use retry::{BackOff, Retriable, retry};
 pub use sessions::{Absence, AbsentBroker, BrokerInfo, BrokerSessions, Registration, Session};
+pub use share::{
+    DueLetters, SHARE_PAGE, ShareConfigs, ShareControl, ShareCursors, ShareNumber, ShareProgress,
+};
 pub use storage::{ExtentTotals, KnownObject, TopicStorage};
 pub use survey::{
     ObjectTotals, SURVEY_PAGE, SurveyedGroup, SurveyedObjects, SurveyedOffset, SurveyedTopic,

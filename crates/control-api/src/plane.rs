@@ -10,7 +10,7 @@ use crate::watch::{Watch, WatchStart};
 use crate::{
     BrokerSessions, CallError, ExtentQueries, GroupStore, Inspection, JobLeases, MergeControl,
     MoveControl, ObjectCommits, OffsetsTopicQueries, ProducerIdAllocation, Query, QueryResult,
-    Surveys, SweepControl, TopicCommands, TransactionControl,
+    ShareControl, Surveys, SweepControl, TopicCommands, TransactionControl,
 };
 
 /// The reply of a call in flight; its message was already handed over.
@@ -41,6 +41,7 @@ pub trait ControlPlane:
     + JobLeases
     + MergeControl
     + MoveControl
+    + ShareControl
     + Surveys
     + SweepControl
     + TransactionControl

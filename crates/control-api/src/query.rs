@@ -5,6 +5,7 @@
 //! version answers an unknown one with [`CallError::Internal`](crate::CallError::Internal).
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use ottla_format::command::{CommittedOffset, EntityConfigs, Fenced, PartitionTrim};
 use ottla_format::wire_value::wire_messages;
@@ -14,12 +15,13 @@ use ottla_model::{
 };
 
 use crate::{
-    AbsentBroker, AssignMerge, BrokerInfo, BucketHour, CondemnedPage, ExtentPage, FindExtents,
-    GroupState, GroupSummary, HeldLease, InlinePage, KnownObject, MergeAssignment, MergeCursors,
-    MergeOverview, MergePlan, MergeStep, ObjectStanding, OffsetsTopicPage, OffsetsTopicRead,
-    OldOffsets, OpenRange, PartitionBounds, PlanMerge, ProducerStatus, PurgeProgress, QuorumStatus,
-    Session, SurveyedGroup, SurveyedObjects, SurveyedTopic, TimestampQuery, TopicStorage,
-    TransactionDescription, TransactionSummary,
+    AbsentBroker, AssignMerge, BrokerInfo, BucketHour, CondemnedPage, DueLetters, ExtentPage,
+    FindExtents, GroupState, GroupSummary, HeldLease, InlinePage, KnownObject, MergeAssignment,
+    MergeCursors, MergeOverview, MergePlan, MergeStep, ObjectStanding, OffsetsTopicPage,
+    OffsetsTopicRead, OldOffsets, OpenRange, PartitionBounds, PlanMerge, ProducerStatus,
+    PurgeProgress, QuorumStatus, Session, ShareCursors, ShareProgress, SurveyedGroup,
+    SurveyedObjects, SurveyedTopic, TimestampQuery, TopicStorage, TransactionDescription,
+    TransactionSummary,
 };
 
 /// Defines [`Query`] with its encoding.
@@ -260,6 +262,18 @@ queries! {
 
     /// [`Surveys::survey_objects`](crate::Surveys::survey_objects).
     48 SurveyObjects -> SurveyedObjects;
+
+    /// [`ShareControl::share_cursors`](crate::ShareControl::share_cursors).
+    49 ShareCursors(group: GroupId, partitions: Vec<PartitionId>) -> ShareCursors;
+
+    /// [`ShareControl::share_progress`](crate::ShareControl::share_progress).
+    50 ShareProgress(group: GroupId, after: Option<PartitionId>) -> ShareProgress;
+
+    /// [`ShareControl::member_rack`](crate::ShareControl::member_rack).
+    51 MemberRack(group: GroupId, member: Arc<str>) -> MemberRack;
+
+    /// [`ShareControl::due_letters`](crate::ShareControl::due_letters).
+    52 DueLetters(groups: Vec<GroupId>, after: Option<PartitionId>) -> DueLetters;
 }
 
 wire_messages! {
@@ -348,4 +362,12 @@ wire_messages! {
     40 SurveyedGroups(groups: Vec<SurveyedGroup>);
     /// To [`Query::SurveyObjects`].
     41 SurveyedObjects(objects: SurveyedObjects);
+    /// To [`Query::ShareCursors`].
+    42 ShareCursors(cursors: Option<ShareCursors>);
+    /// To [`Query::ShareProgress`].
+    43 ShareProgress(progress: Vec<ShareProgress>);
+    /// To [`Query::MemberRack`].
+    44 MemberRack(rack: Option<Arc<str>>);
+    /// To [`Query::DueLetters`].
+    45 DueLetters(letters: Vec<DueLetters>);
 }

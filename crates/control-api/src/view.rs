@@ -6,10 +6,11 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use ottla_format::command::{ReplicaAssignment, SecurityChange, SecurityEntry};
+use ottla_format::command::{DeliveryCursor, ReplicaAssignment, SecurityChange, SecurityEntry};
+use ottla_format::wire_value::wire_struct;
 use ottla_model::{
-    AbortedRange, AppliedIndex, BrokerId, BytePosition, ExtentFlags, LeaderEpoch, ObjectId,
-    ObjectName, Offset, PartitionId, TimestampMs, TopicId, TopicName,
+    AbortedRange, AppliedIndex, BrokerId, BytePosition, ExtentFlags, GroupId, LeaderEpoch,
+    ObjectId, ObjectName, Offset, PartitionId, TimestampMs, TopicId, TopicName,
 };
 
 use crate::topic_configs::TopicSettings;
@@ -269,7 +270,24 @@ pub enum Change {
         /// The extents that begin below this offset are outdated.
         until: Offset,
     },
+    /// The cursor of a share group has moved. From feature level 14 on.
+    Cursor(Arc<MovedCursor>),
 }
+
+/// The cursor of a share group in a partition, after a log entry.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MovedCursor {
+    /// The group.
+    pub group: GroupId,
+    /// The partition.
+    pub partition: PartitionId,
+    /// The log entry.
+    pub applied: AppliedIndex,
+    /// `None`: the group has no start offset there.
+    pub cursor: Option<DeliveryCursor>,
+}
+
+wire_struct!(MovedCursor { group, partition, applied, cursor });
 
 impl Change {
     /// The partition that it is about; `None` when it concerns every reader of its scope.
@@ -278,6 +296,7 @@ impl Change {
             Self::Partition { partition, .. }
             | Self::Aborted { partition, .. }
             | Self::Compacted { partition, .. } => Some(*partition),
+            Self::Cursor(moved) => Some(moved.partition),
             _ => None,
         }
     }

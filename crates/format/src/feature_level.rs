@@ -38,6 +38,7 @@
 //! | 11 | clusters that can commit records inline, and move them into objects |
 //! | 12 | clusters with transactions |
 //! | 13 | clusters with parallel merges, long extents, key compaction and purges; groups lose their members in a restore |
+//! | 14 | clusters with share groups |
 //!
 //! # Additions
 //!
@@ -48,7 +49,7 @@
 pub use ottla_model::FeatureLevel;
 
 /// The newest level that this version of Ottla knows.
-pub const NEWEST: FeatureLevel = FeatureLevel(13);
+pub const NEWEST: FeatureLevel = FeatureLevel(14);
 
 /// From this level on, an accepted loss begins a new history of broker epochs.
 pub const HISTORIES_FROM: FeatureLevel = FeatureLevel(7);
@@ -79,6 +80,9 @@ pub const REWRITES_FROM: FeatureLevel = FeatureLevel(13);
 
 /// From this level on, an accepted loss removes the members of all groups.
 pub const LOSS_EMPTIES_GROUPS_FROM: FeatureLevel = FeatureLevel(13);
+
+/// From this level on, consumers can form share groups.
+pub const SHARE_GROUPS_FROM: FeatureLevel = FeatureLevel(14);
 
 /// The level that a version needs, from the `levels` of its kind; `None` when this version of Ottla
 /// does not know it.

@@ -86,3 +86,6 @@ const _: () = assert!(2 * TOKENS_PER_OWNER_MAX * TOKEN_BYTES_MAX < SECURITY_TABL
 
 /// The longest transactional id, in bytes. Kafka Streams and Connect compose it of an application's name and a suffix.
 pub const TRANSACTIONAL_ID_BYTES_MAX: usize = 1_024;
+
+/// The longest member id in a share group: a UUID, as in Kafka.
+pub const SHARE_MEMBER_BYTES_MAX: usize = 36;

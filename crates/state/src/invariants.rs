@@ -46,6 +46,7 @@ impl State {
         inline_index(self)?;
         security_index(self)?;
         transactions(self)?;
+        deliveries(self)?;
         digest(self)
     }
 }
@@ -192,6 +193,23 @@ pub fn size(state: &State) -> Result<(), Violation> {
     let (counted, found) = (state.size(), state.recount());
     if counted != found {
         return violated("the size", format!("{counted:?} was counted, {found:?} is there"));
+    }
+    Ok(())
+}
+
+/// I-SHARE: every share partition has its share group, and has delivered only offsets that exist.
+pub fn deliveries(state: &State) -> Result<(), Violation> {
+    for ((number, id), entry) in state.deliveries.iter() {
+        let group = state
+            .groups
+            .by_number
+            .get(&number)
+            .and_then(|group| state.share_group(&group.entry.id));
+        if group.is_none()
+            || state.topics.partition(id).is_none_or(|stored| stored.next_offset < entry.end)
+        {
+            return violated("I-SHARE", format!("group {number} has {entry:?} in {id}"));
+        }
     }
     Ok(())
 }

@@ -63,6 +63,7 @@ pub mod queries;
 pub mod records;
 pub mod retention;
 pub mod semantics;
+mod share;
 pub mod size;
 mod storage;
 mod survey;

@@ -63,3 +63,12 @@ pub const TRANSACTIONAL_IDS_CROWDED_MS: i64 = 3_600_000;
 
 /// The most open and aborted ranges in the plan of a merge: 5 MB of a message.
 pub const PLANNED_RANGES_MAX: usize = 200_000;
+
+/// The share partitions in one expiry of locks.
+pub const LOCKS_EXPIRED_MAX: usize = 1_000;
+
+/// The share partitions in one page of dead letters.
+pub const LETTER_PARTITIONS: usize = 64;
+
+/// The ranges of each of them.
+pub const LETTER_RANGES: usize = 2_000;

@@ -64,6 +64,7 @@ pub fn is_scan(query: &Query) -> bool {
             | Query::Transactions { .. }
             | Query::SurveyTopics(..)
             | Query::SurveyGroups(..)
+            | Query::ShareProgress(..)
     )
 }
 
@@ -134,6 +135,18 @@ impl State {
                 QueryResult::SurveyedGroups(self.survey_groups(from, *max))
             }
             Query::SurveyObjects => QueryResult::SurveyedObjects(self.survey_objects()),
+            Query::ShareCursors(group, partitions) => {
+                QueryResult::ShareCursors(self.share_cursors(group, partitions))
+            }
+            Query::ShareProgress(group, after) => {
+                QueryResult::ShareProgress(self.share_progress(group, *after))
+            }
+            Query::MemberRack(group, member) => {
+                QueryResult::MemberRack(self.member_rack(group, member))
+            }
+            Query::DueLetters(groups, after) => {
+                QueryResult::DueLetters(self.due_letters(groups, *after))
+            }
             Query::Lease(job) => QueryResult::Lease(self.lease(*job)),
             Query::EntityConfigs => QueryResult::EntityConfigs(self.entity_configs()),
             Query::TopicSizes(topics) => QueryResult::TopicSizes(self.topic_sizes(topics)),

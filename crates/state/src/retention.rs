@@ -12,7 +12,7 @@
 //!
 //! **Holds.** A topic can name consumer groups (`ottla.retention.hold.groups`). What one of them has not
 //! consumed stays, as long as it is not older than `ottla.retention.hold.max.ms` on top of its retention.
-//! A group that has committed no offset has consumed nothing.
+//! A group that has committed no offset has consumed nothing. A share group has consumed up to its start offset.
 //!
 //! **Lost objects.** Records whose object is gone from the store expire by the sweep's decision, where a
 //! partition begins with them.
@@ -181,7 +181,7 @@ impl State {
             let oldest = self.oldest_kept(retention.time_ms, clocks);
             expired_until(partition, (retention, grace), oldest, (end, extents_max))
         };
-        let consumed = |group| self.groups.committed(group, id).unwrap_or(Offset::ZERO);
+        let consumed = |group| self.consumed(group, id).unwrap_or(Offset::ZERO);
         let Some(held_from) = holders.iter().map(consumed).min() else {
             return expired_until(retention, Offset(i64::MAX));
         };

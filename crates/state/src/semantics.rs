@@ -195,6 +195,15 @@ pub const MARKERS_INLINE_BYTES_MAX: u64 = 96 << 20;
 /// The most transactional ids that one command forgets, so that no apply takes long.
 pub const TRANSACTIONAL_IDS_EXPIRED_MAX: usize = 1_000;
 
+/// The most share partitions of all groups.
+pub const SHARE_PARTITIONS_MAX: usize = 1_000_000;
+
+/// The most offsets from a share partition's start offset to an acquired record. It divides only very long batches.
+pub const DELIVERY_SPAN_MAX: i64 = 20_000;
+
+/// From this number of unfinished ranges in the cluster on, each share partition delivers one new record at a time.
+pub const DELIVERY_RANGES_MAX: u64 = 2_000_000;
+
 #[cfg(test)]
 mod tests {
     use ottla_control_api::topic_configs::TopicDefaults;
@@ -328,5 +337,18 @@ mod tests {
         for (at, (value, at_level_12)) in numbers.into_iter().enumerate() {
             assert_eq!(value, at_level_12, "number {at} of the list");
         }
+    }
+
+    #[test]
+    fn no_value_of_level_14_changes_without_a_feature_level() {
+        use ottla_control_api::ShareNumber;
+
+        let bounds = (SHARE_PARTITIONS_MAX, DELIVERY_SPAN_MAX, DELIVERY_RANGES_MAX);
+        assert_eq!(bounds, (1_000_000, 20_000, 2_000_000));
+        let configs = [ShareNumber::DELIVERY_LIMIT, ShareNumber::WINDOW, ShareNumber::LOCK];
+        assert_eq!(
+            configs.map(|config| (config.of_kafka[0], config.bounds)),
+            [("5", (2, 25)), ("2000", (100, 10_000)), ("30000", (1_000, 3_600_000))]
+        );
     }
 }

@@ -32,6 +32,12 @@ const SECURITY_ENTRY_BYTES: u64 = 320;
 /// The estimated memory of an aborted range, in a tree whose nodes are half full.
 const ABORTED_RANGE_BYTES: u64 = 72;
 
+/// The estimated memory of a share partition without its ranges.
+const SHARE_PARTITION_BYTES: u64 = 256;
+
+/// The estimated memory of an unfinished range, with its part of a lock.
+const DELIVERY_RANGE_BYTES: u64 = 96;
+
 /// The entries of transactions in a state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TransactionsSize {
@@ -77,6 +83,8 @@ pub struct StateSize {
     pub text_bytes: u64,
     /// The entries of transactions.
     pub transactions: TransactionsSize,
+    /// Share partitions, and their unfinished ranges.
+    pub deliveries: [u64; 2],
 }
 
 impl StateSize {
@@ -97,6 +105,8 @@ impl StateSize {
             + self.text_bytes
             + self.transactions.bytes
             + self.transactions.aborted_ranges * ABORTED_RANGE_BYTES
+            + self.deliveries[0] * SHARE_PARTITION_BYTES
+            + self.deliveries[1] * DELIVERY_RANGE_BYTES
     }
 }
 
@@ -127,6 +137,7 @@ impl State {
             inline_bytes,
             text_bytes,
             transactions: self.transactions_size(aborted_ranges),
+            deliveries: [self.deliveries.count() as u64, self.deliveries.ranges()],
         }
     }
 
@@ -161,6 +172,10 @@ impl State {
             inline_extents: self.tracker.inline.count(),
             inline_bytes: partitions().map(|p| inline_bytes(p.extents.iter())).sum(),
             text_bytes: self.text_bytes_of_tables(),
+            deliveries: [
+                self.deliveries.count() as u64,
+                self.deliveries.iter().map(|(_, entry)| entry.ranges.len() as u64).sum(),
+            ],
             transactions: self
                 .transactions_size(partitions().map(|p| p.ranges.aborted_count() as u64).sum()),
         }

@@ -27,13 +27,20 @@ impl State {
     /// See [`Surveys::survey_groups`](ottla_control_api::Surveys::survey_groups).
     pub fn survey_groups(&self, from: &GroupId, max: usize) -> Vec<SurveyedGroup> {
         let groups = self.groups.listed_from(from).map(|group| {
-            let (entry, offsets) = (&group.entry, group.offsets.iter());
+            let entry = &group.entry;
+            let committed = group.offsets.iter().map(|(id, stored)| (*id, stored.committed.offset));
+            let shared = self
+                .share_group(&entry.id)
+                .into_iter()
+                .flat_map(|number| self.deliveries.of_group(number, None));
+            let offsets =
+                committed.chain(shared.map(|((_, id), deliveries)| (id, deliveries.start())));
             SurveyedGroup {
                 id: entry.id.clone(),
                 members: entry.metadata.as_ref().map_or(0, |stored| stored.members.len() as u32),
                 idle_ms: entry.idle_since.map_or(0, |since| self.ms_since(since)),
                 offsets: offsets
-                    .filter_map(|(id, stored)| self.survey_offset(*id, stored.committed.offset))
+                    .filter_map(|(id, offset)| self.survey_offset(id, offset))
                     .collect(),
             }
         });

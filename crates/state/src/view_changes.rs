@@ -1,12 +1,13 @@
 //! The changes of a command that brokers see in their metadata view.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use ottla_control_api::PartitionBounds;
-use ottla_control_api::view::{Change, Extent, ExtentBytes, ObjectRange, ObjectRef};
+use ottla_control_api::view::{Change, Extent, ExtentBytes, MovedCursor, ObjectRange, ObjectRef};
 use ottla_format::state::{ExtentEntry, ExtentLocation};
-use ottla_model::{ObjectId, PartitionId};
+use ottla_model::{GroupId, ObjectId, PartitionId};
 
 use super::assertions::assert_invariant;
 
@@ -17,11 +18,17 @@ pub(crate) struct ViewChanges {
     /// Changes of topics and brokers, in order.
     list: Vec<Change>,
     partitions: Vec<(PartitionId, PartitionBounds, Vec<Arc<Extent>>)>,
+    cursors: BTreeMap<(PartitionId, GroupId), MovedCursor>,
 }
 
 impl ViewChanges {
     pub(super) fn push(&mut self, change: Change) {
         self.list.push(change);
+    }
+
+    /// Adds the cursor of a share partition. Only its last one is shown.
+    pub(super) fn push_cursor(&mut self, moved: MovedCursor) {
+        self.cursors.insert((moved.partition, moved.group.clone()), moved);
     }
 
     /// Adds new extents of a partition, whose bounds include them.
@@ -62,6 +69,7 @@ impl ViewChanges {
                 extents,
             }),
         );
+        self.list.extend(self.cursors.into_values().map(|moved| Change::Cursor(Arc::new(moved))));
         self.list
     }
 }

@@ -7,6 +7,7 @@
 //! * [`TestNetwork`]: a network in the present thread, for tests of code on sockets. Peers can hang in it, and
 //!   with tokio's paused clock no timeout takes time.
 //! * [`batch`]: record batches as producers send them, written without the code under test.
+//! * [`share`]: consumers of a share group, and the check of their history.
 //! * [`values`]: topics, offsets, extents with the fields that tests care about.
 
 pub mod batch;
@@ -15,6 +16,7 @@ mod faulty_control;
 pub mod key_history;
 pub mod keyed;
 mod network;
+pub mod share;
 pub mod values;
 
 pub use control::{APPEND_TIME, DecidedObjects, Fault, MemoryControl};

@@ -9,6 +9,8 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 
+use crate::codec::put_unsigned_varint;
+
 /// The lowest version that can be encoded.
 pub const VERSION_MIN: i16 = 4;
 /// The highest version that can be encoded.
@@ -112,7 +114,7 @@ impl FetchResponse {
 }
 
 impl FetchNode {
-    fn encode(&self, out: &mut ResponsePieces) {
+    pub(crate) fn encode(&self, out: &mut ResponsePieces) {
         out.fields.put_i32(self.id);
         out.length(self.host.len());
         out.fields.put_slice(self.host.as_bytes());
@@ -180,20 +182,20 @@ impl PartitionResponse {
 }
 
 /// The encoded fields, and the records between them.
-struct ResponsePieces {
+pub(crate) struct ResponsePieces {
     flexible: bool,
-    fields: BytesMut,
+    pub(crate) fields: BytesMut,
     done: Vec<Bytes>,
 }
 
 impl ResponsePieces {
-    fn new(flexible: bool) -> Self {
+    pub(crate) fn new(flexible: bool) -> Self {
         Self { flexible, fields: BytesMut::with_capacity(256), done: Vec::new() }
     }
 
     /// Encodes the length of a list or of bytes. It is far below 2 GiB, which
     /// [`crate::response::Frame`] checks for the whole response.
-    fn length(&mut self, length: usize) {
+    pub(crate) fn length(&mut self, length: usize) {
         if self.flexible {
             self.unsigned_varint(length as u32 + 1);
         } else {
@@ -202,22 +204,18 @@ impl ResponsePieces {
     }
 
     /// Encodes a list that is not there.
-    fn null(&mut self) {
+    pub(crate) fn null(&mut self) {
         match self.flexible {
             true => self.unsigned_varint(0),
             false => self.fields.put_i32(-1),
         }
     }
 
-    fn unsigned_varint(&mut self, mut value: u32) {
-        while value >= 0x80 {
-            self.fields.put_u8(value as u8 | 0x80);
-            value >>= 7;
-        }
-        self.fields.put_u8(value as u8);
+    fn unsigned_varint(&mut self, value: u32) {
+        put_unsigned_varint(&mut self.fields, value);
     }
 
-    fn end_of_struct(&mut self) {
+    pub(crate) fn end_of_struct(&mut self) {
         if self.flexible {
             self.fields.put_u8(0); // no tagged field
         }
@@ -233,7 +231,7 @@ impl ResponsePieces {
         self.fields.put_slice(&field.fields);
     }
 
-    fn records(&mut self, records: &[Bytes]) {
+    pub(crate) fn records(&mut self, records: &[Bytes]) {
         self.length(records.iter().map(Bytes::len).sum());
         if records.iter().all(Bytes::is_empty) {
             return;
@@ -242,7 +240,7 @@ impl ResponsePieces {
         self.done.extend(records.iter().filter(|piece| !piece.is_empty()).cloned());
     }
 
-    fn finish(mut self) -> Vec<Bytes> {
+    pub(crate) fn finish(mut self) -> Vec<Bytes> {
         self.done.push(self.fields.freeze());
         self.done
     }

@@ -14,7 +14,7 @@ use crate::batch::{self, BATCH_HEADER_BYTES, BatchHeader};
 use crate::decompress::{self, OutputLimits, Scratch};
 
 /// A record, as slices of its batch.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, Default, PartialEq, Eq)]
 pub struct FetchedRecord<'a> {
     /// Its offset.
     pub offset: i64,

@@ -14,12 +14,13 @@
 //! copy records. Its decoder of records is never used: a batch of a few dozen bytes can make it use
 //! seconds and gigabytes.
 //!
-//! In reading order: [`frame`], [`request`], [`shape`], [`apis`], [`response`], [`fetch_response`],
+//! In reading order: [`frame`], [`request`], [`shape`], [`apis`], [`codec`], [`response`], [`fetch_response`], [`share_fetch_response`],
 //! [`batch`], [`batch_error`], [`decompress`], [`compress`], [`records`], [`verify`], [`fetched`], [`otlp`], [`limits`].
 
 pub mod apis;
 pub mod batch;
 pub mod batch_error;
+pub mod codec;
 pub mod compress;
 pub mod decompress;
 pub mod fetch_response;
@@ -34,4 +35,5 @@ pub mod records;
 pub mod request;
 pub mod response;
 pub mod shape;
+pub mod share_fetch_response;
 pub mod verify;

@@ -7,6 +7,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kafka_protocol::protocol::Encodable;
 
 use crate::apis::Api;
+use crate::codec::MessageCodec;
 use crate::limits::WRITE_SLICES_MAX;
 
 /// A response that cannot be encoded: the version lacks a field, or the response is larger than 2
@@ -32,7 +33,9 @@ impl Frame {
         version: i16,
         body: &impl Encodable,
     ) -> Result<usize, EncodeError> {
-        let size = body.compute_size(version).map_err(|error| EncodeError(error.to_string()))?;
+        let size = MessageCodec::response(api.key, version)
+            .length(body)
+            .map_err(|error| EncodeError(error.0))?;
         Ok(LENGTH_BYTES + header_bytes(api.response_is_flexible(version)) + size)
     }
 
@@ -43,12 +46,11 @@ impl Frame {
         correlation_id: i32,
         body: &impl Encodable,
     ) -> Result<Self, EncodeError> {
-        let failed = |error: &dyn std::fmt::Display| EncodeError(error.to_string());
-        let size = body.compute_size(version).map_err(|error| failed(&error))?;
-        let mut bytes = BytesMut::with_capacity(size);
-        body.encode(&mut bytes, version).map_err(|error| failed(&error))?;
+        let bytes = MessageCodec::response(api.key, version)
+            .encode(body)
+            .map_err(|error| EncodeError(error.0))?;
         let flexible = api.response_is_flexible(version);
-        Self::with_header(correlation_id, flexible, [bytes.freeze()])
+        Self::with_header(correlation_id, flexible, [bytes])
     }
 
     /// Adds length and header to the pieces of a body.

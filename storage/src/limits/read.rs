@@ -248,3 +248,6 @@ const _: () = assert!(
         <= CACHE_BYTES_DEFAULT / 100 * CACHE_CATCH_UP_PERCENT,
     "blocks that were read ahead are still cached when they are fetched"
 );
+
+/// The moved cursors of share groups that wait for their reader. A dropped one delays a fetch until its next query.
+pub const MOVED_CURSORS_MAX: usize = 1_024;

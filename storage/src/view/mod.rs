@@ -77,7 +77,7 @@ pub use task::ViewTask;
 use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
-use ottla_control_api::view::{Extent, TopicInfo};
+use ottla_control_api::view::{Extent, MovedCursor, TopicInfo};
 use ottla_control_api::watch::Watch;
 use ottla_control_api::{BrokerInfo, OFFSETS_TOPIC_ID, PartitionBounds, initial_offsets_topic};
 use ottla_model::{
@@ -85,10 +85,12 @@ use ottla_model::{
 };
 use ottla_telemetry::Metrics;
 use ottla_telemetry::metrics::Gauge;
-use tokio::sync::watch;
+use tokio::sync::{broadcast, watch};
 use tokio::time::Instant;
 
 use partitions::PartitionViews;
+
+use crate::limits::MOVED_CURSORS_MAX;
 
 /// The view. Shared as an `Arc`; the module describes its contract.
 #[derive(Debug)]
@@ -97,6 +99,7 @@ pub struct View {
     brokers: watch::Sender<KnownBrokers>,
     partitions: PartitionViews,
     progress: watch::Sender<ViewProgress>,
+    cursors: broadcast::Sender<Arc<MovedCursor>>,
     held: Gauge,
 }
 
@@ -157,6 +160,7 @@ impl View {
             }),
             partitions: PartitionViews::new(),
             progress: watch::Sender::new(progress),
+            cursors: broadcast::Sender::new(MOVED_CURSORS_MAX),
             held: metrics.memory.bytes.with(["view"]),
         });
         let task = ViewTask::start(Arc::clone(&view), watch);
@@ -269,6 +273,11 @@ impl View {
         max_bytes: u64,
     ) -> Option<RecentExtents> {
         self.partitions.recent(partition, from, max_bytes)
+    }
+
+    /// The cursors of share groups that move from now on, in the partitions in use. Some may be missing.
+    pub fn moved_cursors(&self) -> broadcast::Receiver<Arc<MovedCursor>> {
+        self.cursors.subscribe()
     }
 
     /// The last log entry that the view includes.

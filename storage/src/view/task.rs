@@ -178,6 +178,7 @@ impl View {
             Change::Compacted { partition, until } => {
                 self.partitions.forget_below(*partition, *until)
             }
+            Change::Cursor(moved) => drop(self.cursors.send(Arc::clone(moved))),
             Change::Broker(broker) => brokers.change_broker(broker.author.broker, Some(broker)),
             Change::BrokerGone(broker) => brokers.change_broker(*broker, None),
             Change::AbsentBrokers(absent) => brokers.absent = Arc::clone(absent),

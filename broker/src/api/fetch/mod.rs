@@ -194,7 +194,7 @@ fn topic_response(topic: TopicRecords<PartitionResponse>) -> FetchTopic {
     FetchTopic { name: topic.name, id: topic.id.0, partitions: topic.partitions }
 }
 
-fn node(LeaderEndpoint { broker, address, zone }: LeaderEndpoint) -> FetchNode {
+pub(super) fn node(LeaderEndpoint { broker, address, zone }: LeaderEndpoint) -> FetchNode {
     FetchNode { id: broker.0, host: address.host, port: address.port, rack: zone.0 }
 }
 

@@ -1,10 +1,11 @@
 //! A config of brokers, and the origins of its value.
 
+use ottla_control_api::ShareNumber;
 use ottla_control_api::topic_configs::{ConfigEffect, TopicConfig};
 use ottla_model::FeatureLevel;
 
 use super::security::NodeProtections;
-use crate::configs::values::number_of;
+use crate::configs::values::{INT, number_of};
 use crate::options::BrokerOptions;
 
 /// A config of Kafka's brokers, or one of Ottla's own.
@@ -119,4 +120,16 @@ pub const fn live(
 pub fn of_topics(name: &'static str, config: &'static TopicConfig) -> BrokerConfig {
     let value_type = number_of(config.value_type);
     BrokerConfig { name, value_type, origin: ConfigOrigin::TopicDefault(config), doc: config.doc }
+}
+
+/// The defaults and the bounds of the configs of share groups.
+pub fn of_share_groups() -> impl Iterator<Item = BrokerConfig> {
+    ShareNumber::ALL.iter().flat_map(|config| {
+        let docs = [
+            config.doc,
+            "The lowest value that a group may set.",
+            "The highest value that a group may set.",
+        ];
+        (0..3).map(move |at| live(config.of_brokers[at], INT, config.of_kafka[at], docs[at]))
+    })
 }

@@ -15,7 +15,7 @@ mod table;
 pub use page::reference_page;
 
 use ottla_control_api::topic_configs::TopicDefaults;
-use ottla_control_api::{InlineConfigs, MergeConfigs};
+use ottla_control_api::{InlineConfigs, MergeConfigs, ShareConfigs, ShareNumber};
 use ottla_format::command::{ChangeEntityConfigs, ConfigEntity, EntityConfigs, EntityKind};
 use ottla_format::feature_level::INLINE_FROM;
 use ottla_model::{BrokerId, FeatureLevel};
@@ -24,6 +24,7 @@ use self::config::{BrokerConfig, ConfigOrigin};
 pub(crate) use self::security::NodeProtections;
 pub(crate) use self::table::BROKER_CONFIGS;
 use super::entity::{change_entity, set_configs};
+use super::share::check_session;
 use super::topic::has_level;
 use super::values::{
     ConfigChanges, DescribedConfig, INT, LONG, SOURCE_ALL_BROKERS, SOURCE_BROKER, SOURCE_DEFAULT,
@@ -124,8 +125,13 @@ pub(crate) async fn change(
         return Err(ServiceError::new(Kind::InvalidConfig, message));
     }
     // Tools remove configs that were never set: that changes nothing.
-    let set = set_names(context, name).await?;
-    changes.retain(|config, value| value.is_some() || set.contains(config));
+    let mut set = set_configs(context).await?.remove(&entity(name)).unwrap_or_default();
+    changes.retain(|config, value| value.is_some() || set.contains_key(config));
+    set.extend(
+        changes.iter().map(|(config, value)| (config.clone(), value.clone().unwrap_or_default())),
+    );
+    check_session(ShareConfigs { own: None, of_brokers: Some(&set) })
+        .map_err(|message| ServiceError::new(Kind::InvalidConfig, message))?;
     if validate_only || changes.is_empty() {
         return Ok(());
     }
@@ -152,15 +158,13 @@ async fn check_level(context: &Context) -> Result<(), ServiceError> {
     Err(ServiceError::new(Kind::Unsupported, message))
 }
 
-/// The names of the configs that are set for one broker, or for all with an empty name.
-async fn set_names(context: &Context, name: &str) -> Result<Vec<String>, ServiceError> {
-    let mut set = set_configs(context).await?;
-    Ok(set.remove(&entity(name)).unwrap_or_default().into_keys().collect())
-}
-
 /// Checks a config of one broker, or of all with an empty name.
 fn check(name: &str, value: &str, broker: &str) -> Result<(), ServiceError> {
     let refuse = |message: String| Err(ServiceError::new(Kind::InvalidConfig, message));
+    let check_range = |min: i64, max: i64| match value.trim().parse() {
+        Ok(number) if (min..=max).contains(&number) => Ok(()),
+        _ => refuse(format!("{name} must be a number from {min} to {max}, not {value}")),
+    };
     let known = BROKER_CONFIGS.iter().find(|config| config.name == name);
     if !broker.is_empty() && known.is_some_and(BrokerConfig::is_cluster_wide) {
         return refuse(format!(
@@ -177,16 +181,13 @@ fn check(name: &str, value: &str, broker: &str) -> Result<(), ServiceError> {
                 MergeConfigs::PURGE_DEADLINE => (MergeConfigs::PURGE_DEADLINE_MS_MIN, i64::MAX),
                 _ => (0, InlineConfigs::RATE_MAX.cast_signed()),
             };
-            return match value.trim().parse() {
-                Ok(number) if (min..=max).contains(&number) => Ok(()),
-                _ => refuse(format!("{name} must be a number from {min} to {max}, not {value}")),
-            };
+            return check_range(min, max);
         }
         Some((ConfigOrigin::Live(_), INT)) => {
-            return match value.trim().parse::<i32>() {
-                Ok(1..) => Ok(()),
-                _ => refuse(format!("{name} must be a number from 1 to {}, not {value}", i32::MAX)),
-            };
+            let of_share_groups =
+                ShareNumber::ALL.iter().find(|config| config.of_brokers.contains(&name));
+            let (min, max) = of_share_groups.map_or((1, i32::MAX), |config| config.bounds);
+            return check_range(min.into(), max.into());
         }
         Some((ConfigOrigin::Live(_), _)) => {
             return match value {

@@ -5,7 +5,9 @@ use std::sync::LazyLock;
 use ottla_control_api::topic_configs::TopicDefaults;
 use ottla_control_api::{InlineConfigs, MergeConfigs, TransactionConfigs};
 
-use super::config::{BrokerConfig, accepted, fixed, live, of_level, of_topics, setting};
+use super::config::{
+    BrokerConfig, accepted, fixed, live, of_level, of_share_groups, of_topics, setting,
+};
 use super::security::SECURITY_CONFIGS;
 use crate::cluster_settings::{CONSUMER_GROUPS_FROM, metadata_version_name};
 use crate::configs::values::{BOOLEAN, DOUBLE, INT, LIST, LONG, SHORT, STRING};
@@ -16,8 +18,13 @@ pub static BROKER_CONFIGS: LazyLock<Vec<BrokerConfig>> = LazyLock::new(|| {
     let defaults = TopicDefaults::NAMES.iter();
     let defaults =
         defaults.filter_map(|&(name, _)| Some(of_topics(name, TopicDefaults::config(name)?)));
-    let mut all: Vec<BrokerConfig> =
-        OTHER_CONFIGS.iter().chain(SECURITY_CONFIGS).copied().chain(defaults).collect();
+    let mut all: Vec<BrokerConfig> = OTHER_CONFIGS
+        .iter()
+        .chain(SECURITY_CONFIGS)
+        .copied()
+        .chain(defaults)
+        .chain(of_share_groups())
+        .collect();
     all.sort_unstable_by_key(|config| config.name);
     all
 });
@@ -424,14 +431,17 @@ mod tests {
         assert!(BROKER_CONFIGS.windows(2).all(|pair| pair[0].name < pair[1].name));
         assert_eq!(
             BROKER_CONFIGS.len(),
-            OTHER_CONFIGS.len() + SECURITY_CONFIGS.len() + TopicDefaults::NAMES.len()
+            OTHER_CONFIGS.len()
+                + SECURITY_CONFIGS.len()
+                + TopicDefaults::NAMES.len()
+                + of_share_groups().count()
         );
     }
 
     #[test]
     fn live_configs_have_the_names_and_defaults_that_their_readers_know() {
         let live =
-            BROKER_CONFIGS.iter().filter(|config| matches!(config.origin, ConfigOrigin::Live(_)));
+            OTHER_CONFIGS.iter().filter(|config| matches!(config.origin, ConfigOrigin::Live(_)));
         let [merge, sweep] = [JobId::MERGE, JobId::SWEEP].map(pause_config);
         let jobs =
             [Some(MergeConfigs::LARGE_FROM), merge, Some(MergeConfigs::PURGE_DEADLINE), sweep];

@@ -131,20 +131,13 @@ impl ClassicGroup {
             }
             GroupRequest::LeaveGroup(leave) => self.leave(now, id, leave),
             GroupRequest::OffsetCommit(commit) => self.commit_offsets(now, id, commit),
-            GroupRequest::ConsumerHeartbeat(_) => {
-                let refused = Err(GroupError::GroupNotFound);
-                self.respond(id, GroupResponse::ConsumerHeartbeat(refused));
-            }
-            GroupRequest::ConsumerLeave(_) => {
-                self.respond(id, GroupResponse::ConsumerLeave(Err(GroupError::GroupNotFound)));
-            }
+            GroupRequest::ConsumerHeartbeat(_)
+            | GroupRequest::ConsumerLeave(_)
+            | GroupRequest::DescribeConsumers
+            | GroupRequest::Share(_) => self.respond(id, request.wrong_kind()),
             // Classic members read offsets without any check, as in Kafka.
             GroupRequest::CheckConsumer(_) => {
                 self.respond(id, GroupResponse::CheckConsumer(Ok(())))
-            }
-            GroupRequest::DescribeConsumers => {
-                let refused = Err(GroupError::GroupNotFound);
-                self.respond(id, GroupResponse::DescribeConsumers(refused));
             }
             GroupRequest::Describe => {
                 let description = self.describe();

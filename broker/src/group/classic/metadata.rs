@@ -119,7 +119,7 @@ impl ClassicGroup {
                 self.static_member_stored(now, replaced, result);
             }
             // Of the consumer group that this one follows.
-            StoreReason::ConsumerGroup => {}
+            StoreReason::ConsumerGroup | StoreReason::ShareGroup => {}
         }
         self.take_actions()
     }

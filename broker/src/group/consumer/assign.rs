@@ -21,7 +21,9 @@ impl ConsumerGroup {
         self.subscriptions.retain_patterns(&patterns.collect());
         self.subscriptions.look(now);
         self.subscriptions.show(&self.members);
-        self.assignor = self.preferred_assignor();
+        if !self.is_shared() {
+            self.assignor = self.preferred_assignor();
+        }
         let (subscribers, topics) = self.subscribers();
         let parts = self.assignor.assign(&subscribers, &topics);
         let mut is_changed = self.epoch == 0;

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 
 use ottla_model::{PartitionId, PartitionIndex, TopicId};
 
+use super::simple::simple;
 use super::subscriptions::SubscribedTopics;
 use super::topic_classes::TopicClasses;
 use super::uniform::uniform;
@@ -19,6 +20,8 @@ pub enum Assignor {
     /// Members get neighbouring partitions of each topic. Topics with as many partitions and the same
     /// members are divided in the same way.
     Range,
+    /// That of share groups: a partition may have several members.
+    Simple,
 }
 
 /// A member, as an assignor sees it.
@@ -41,7 +44,7 @@ impl Subscriber<'_> {
 }
 
 impl Assignor {
-    /// All of them, the default first.
+    /// Those of consumer groups, the default first.
     pub const ALL: [Self; 2] = [Self::Uniform, Self::Range];
 
     /// The name in Kafka's protocol.
@@ -49,6 +52,7 @@ impl Assignor {
         match self {
             Self::Uniform => "uniform",
             Self::Range => "range",
+            Self::Simple => "simple",
         }
     }
 
@@ -68,6 +72,7 @@ impl Assignor {
         match self {
             Self::Uniform => uniform(subscribers, topics),
             Self::Range => range(subscribers, topics),
+            Self::Simple => simple(subscribers, topics),
         }
     }
 }

@@ -9,6 +9,7 @@ use super::assignor::Assignor;
 use super::changes::Changes;
 use super::members::{ConsumerMember, Consumers};
 use super::subscriptions::Subscriptions;
+use crate::group::GroupDeletion;
 use crate::group::action::{GroupAction, StoreReason};
 use crate::group::budget::{Charge, GroupBudget};
 use crate::group::error::GroupError;
@@ -92,6 +93,16 @@ impl ConsumerGroup {
         }
     }
 
+    /// The same as a share group.
+    pub fn shared(self) -> Self {
+        Self { assignor: Assignor::Simple, ..self }
+    }
+
+    /// Whether it is a share group.
+    pub fn is_shared(&self) -> bool {
+        self.assignor == Assignor::Simple
+    }
+
     /// Handles a request. Its response is an action of this call or of a later one.
     pub fn handle(
         &mut self,
@@ -99,6 +110,12 @@ impl ConsumerGroup {
         id: RequestId,
         request: GroupRequest,
     ) -> Vec<GroupAction> {
+        let request = match request {
+            GroupRequest::Share(request) if self.is_shared() => *request,
+            GroupRequest::Delete(GroupDeletion::Group) => request,
+            _ if self.is_shared() => return vec![GroupAction::Respond(id, request.wrong_kind())],
+            _ => request,
+        };
         match request {
             GroupRequest::ConsumerHeartbeat(heartbeat) => self.heartbeat(now, id, heartbeat),
             GroupRequest::ConsumerLeave(leave) => self.leave(now, id, &leave),
@@ -112,8 +129,8 @@ impl ConsumerGroup {
                 let description = self.describe();
                 self.respond(id, GroupResponse::DescribeConsumers(Ok(description)));
             }
-            GroupRequest::Describe => {
-                self.respond(id, GroupResponse::Describe(Err(GroupError::GroupNotFound)));
+            GroupRequest::Describe | GroupRequest::Share(_) => {
+                self.respond(id, request.wrong_kind())
             }
             GroupRequest::JoinGroup(join) => self.classic_join(now, id, join),
             GroupRequest::SyncGroup(sync) => self.classic_sync(now, id, &sync),
@@ -164,7 +181,9 @@ impl ConsumerGroup {
     pub(super) fn refresh_state(&mut self) {
         let state = if self.members.is_empty() {
             ConsumerGroupState::Empty
-        } else if self.members.iter().all(|member| member.is_reconciled(self.epoch)) {
+        } else if self.is_shared()
+            || self.members.iter().all(|member| member.is_reconciled(self.epoch))
+        {
             ConsumerGroupState::Stable
         } else {
             ConsumerGroupState::Reconciling
@@ -248,7 +267,9 @@ impl ConsumerGroup {
         }
         if self.changes.begin_write() {
             let metadata = self.metadata();
-            self.actions.push(GroupAction::StoreMetadata(StoreReason::ConsumerGroup, metadata));
+            let reason =
+                if self.is_shared() { StoreReason::ShareGroup } else { StoreReason::ConsumerGroup };
+            self.actions.push(GroupAction::StoreMetadata(reason, metadata));
         }
     }
 

@@ -183,7 +183,12 @@ impl ConsumerGroup {
         let nothing = BTreeSet::new();
         let owned = if joins && !is_classic { Some(&nothing) } else { heartbeat.owned.as_ref() };
         let before = self.members.get(member_id).map_or(0, |member| member.assignment.epoch);
-        let step = self.members.reconcile(member_id, self.epoch, owned);
+        let step = match self.is_shared() {
+            true => self.members.jump(member_id, self.epoch),
+            false => self.members.reconcile(member_id, self.epoch, owned),
+        };
+        let is_reminded =
+            self.is_shared() && (heartbeat.topics.is_some() || heartbeat.member.epoch != before);
         if step.is_moved {
             self.member_changed(member_id);
         }
@@ -198,7 +203,7 @@ impl ConsumerGroup {
         let is_full = heartbeat.rebalance_timeout_ms.is_some()
             && (heartbeat.topics.is_some() || heartbeat.regex.is_some())
             && heartbeat.owned.is_some();
-        let is_told = joins || is_full || step.is_reassigned;
+        let is_told = joins || is_full || is_reminded || step.is_reassigned;
         let assigned = is_told.then(|| member.assignment.assigned.clone());
         let progress = ConsumerProgress { epoch: member.assignment.epoch, assigned };
         self.wake_by(wake_at);

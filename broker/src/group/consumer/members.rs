@@ -210,6 +210,17 @@ impl Consumers {
         member.step_end = None;
     }
 
+    /// Moves a member of a share group to the assignment `epoch`.
+    pub fn jump(&mut self, id: &str, epoch: i32) -> ConsumerStep {
+        let member = self.members.get_mut(id).filter(|member| !member.is_reconciled(epoch));
+        let Some(ConsumerMember { assignment, target, .. }) = member else {
+            return ConsumerStep::default();
+        };
+        let is_reassigned = assignment.assigned != *target;
+        (assignment.epoch, assignment.assigned) = (epoch, target.clone());
+        ConsumerStep { is_moved: true, is_reassigned }
+    }
+
     /// Moves a member as far as it can go towards the assignment `epoch`. `owned`: the partitions that it
     /// says it has.
     pub fn reconcile(

@@ -8,7 +8,9 @@ use std::sync::Arc;
 
 use ottla_control_api::GroupState;
 use ottla_format::codec::DecodeError;
-use ottla_format::command::{ConsumerAssignment, ConsumerSubscription, GroupMember, GroupMetadata};
+use ottla_format::command::{
+    ConsumerAssignment, ConsumerSubscription, GroupKind, GroupMember, GroupMetadata,
+};
 use tokio::time::Instant;
 use tracing::warn;
 
@@ -92,8 +94,8 @@ impl ConsumerGroup {
     }
 
     /// The type of its protocol.
-    pub fn protocol_type() -> Arc<str> {
-        CONSUMER.into()
+    pub fn protocol_type(&self) -> Arc<str> {
+        if self.is_shared() { GroupKind::Share.name().into() } else { CONSUMER.into() }
     }
 
     /// The metadata to store.
@@ -114,7 +116,7 @@ impl ConsumerGroup {
         };
         GroupMetadata {
             generation: self.epoch,
-            protocol_type: Self::protocol_type(),
+            protocol_type: self.protocol_type(),
             protocol: (!self.members.is_empty()).then(|| self.assignor.name().into()),
             leader: None,
             members: self.members.iter().map(stored_member).collect(),

@@ -32,6 +32,11 @@
 //! (`classic_member`). They get their partitions in the same way, with a JoinGroup and a SyncGroup for each
 //! step. A heartbeat tells them when there is one.
 //!
+//! # Share groups
+//!
+//! A share group (KIP-932) has the same members and sessions. They own no partitions, so each moves to its part at once
+//! (`simple`). The control plane has the deliveries.
+//!
 //! # Epochs
 //!
 //! Kafka's protocol calls the number of a group's assignment *group epoch*, and the number that a member
@@ -59,6 +64,7 @@ mod metadata;
 mod offsets;
 mod pattern;
 mod session;
+mod simple;
 mod subscriptions;
 mod topic_classes;
 mod uniform;

@@ -1,5 +1,6 @@
 //! Consumer groups over a control plane, beside classic ones.
 
+use ottla_format::command::GroupKind;
 use tokio::time::Instant;
 
 use super::{TestCoordinator, group, offset_commit};
@@ -15,7 +16,7 @@ impl TestCoordinator {
     async fn describe_consumers(&self) -> Result<ConsumerGroupDescription, GroupError> {
         let mut memory = self.groups.reserve(CLIENT, 0).unwrap();
         let deadline = Instant::now() + limits::LOAD_WAIT;
-        self.groups.describe_consumers(&group(), &mut memory, deadline).await
+        self.groups.describe_consumers((&group(), GroupKind::Consumer), &mut memory, deadline).await
     }
 
     async fn consumer_leaves(&self, member_id: &str) -> Result<(), GroupError> {

@@ -19,7 +19,7 @@ mod preferred_replica;
 mod read_rights;
 mod record_reader;
 
-pub(crate) use long_polls::LongPolls;
+pub(crate) use long_polls::{LongPoll, LongPolls};
 pub(super) use positions::FetchPositions;
 pub(super) use preferred_replica::Redirects;
 
@@ -36,7 +36,6 @@ use ottla_storage::read::{
     ReadError,
 };
 
-use self::long_polls::LongPoll;
 use self::plan::ResponseTopics;
 use self::preferred_replica::PreferredReplicas;
 use self::read_rights::ReadRights;

@@ -16,7 +16,8 @@ use std::time::Duration;
 
 use ottla_control_api::BrokerInfo;
 use ottla_control_api::view::TopicInfo;
-use ottla_model::{BrokerId, GroupId, HostPort, ResourceType};
+use ottla_format::command::GroupKind;
+use ottla_model::{BrokerId, GroupId, HostPort, ResourceType, TopicId};
 use ottla_storage::budget::Reservation;
 use tokio::time::Instant;
 
@@ -216,16 +217,17 @@ impl<'a> GroupService<'a> {
         self.coordinator.describe(&group, memory, deadline).await
     }
 
-    /// Describes a consumer group, if the caller may describe all its assigned topics. `memory` and `deadline` are
+    /// Describes a consumer or share group, if the caller may describe all its assigned topics. `memory` and `deadline` are
     /// those of the request, which may name many groups.
     pub async fn describe_consumers(
         self,
-        group: GroupId,
+        (group, kind): (GroupId, GroupKind),
         memory: &mut Reservation,
         deadline: Instant,
     ) -> Result<ConsumerGroupDescription, GroupError> {
         let group = self.resolver.group(AclOperation::Describe, group)?;
-        let description = self.coordinator.describe_consumers(&group, memory, deadline).await?;
+        let description =
+            self.coordinator.describe_consumers((&group, kind), memory, deadline).await?;
         let members = description.members.iter();
         let assigned = members.flat_map(|one| one.assignment.assigned.iter().chain(&one.target));
         for id in assigned.map(|partition| partition.topic).collect::<BTreeSet<_>>() {
@@ -261,6 +263,18 @@ impl<'a> GroupService<'a> {
         let deleted = self.coordinator.delete(&group, GroupDeletion::Group).await.map(drop);
         entry.finish(&deleted);
         deleted
+    }
+
+    /// The topics that a request names by id.
+    pub(crate) async fn topics_by_id(
+        self,
+        operation: AclOperation,
+        ids: Vec<TopicId>,
+    ) -> Vec<Result<Arc<TopicInfo>, ServiceErrorKind>> {
+        let memo = Default::default();
+        let resolver = self.resolver.remembering(&memo);
+        resolver.catch_up(ids.iter().any(|id| resolver.lacks(operation, TopicKey::Id(*id)))).await;
+        ids.into_iter().map(|id| resolver.topic(operation, TopicKey::Id(id))).collect()
     }
 
     /// A topic in which a group has offsets or partitions, if the caller may describe it.

@@ -10,7 +10,9 @@ use ottla_model::AclOperation::{
     Write,
 };
 use ottla_model::{AclBinding, AclOperation, ResourceType};
+use ottla_test_kit::share::requests::{self, SessionRequests};
 use ottla_wire::apis::{APIS, Api};
+use ottla_wire::codec::TOPIC_ID;
 use uuid::Uuid;
 
 use super::groups::commit_as_admin;
@@ -38,6 +40,12 @@ struct Subject {
     name: &'static str,
     id: Uuid,
     version: i16,
+}
+
+impl Subject {
+    fn id_from_version_10(self) -> Option<(i32, bytes::Bytes)> {
+        (self.version >= 10).then(|| TOPIC_ID.with(self.id.as_u128().cast_signed()))
+    }
 }
 
 struct RightsProbe {
@@ -285,6 +293,7 @@ async fn check_offsets(probe: &mut RightsProbe) {
         r.group_id = text(s.name);
         let named = add(&mut r.topics);
         named.name = text(s.name);
+        named.unknown_tagged_fields.extend(s.id_from_version_10());
         add(&mut named.partitions);
     };
     probe.check(&[group(Read), topic(Read)], fill).await;
@@ -297,6 +306,7 @@ async fn check_offsets(probe: &mut RightsProbe) {
             let group = add(&mut r.groups);
             group.group_id = text(s.name);
             let named = add(group.topics.insert(Vec::new()));
+            named.unknown_tagged_fields.extend(s.id_from_version_10());
             (named.name, named.partition_indexes) = (text(s.name), vec![0]);
         }
     };
@@ -311,6 +321,46 @@ async fn check_offsets(probe: &mut RightsProbe) {
     commit_as_admin(&probe.guarded, PRESENT, PRESENT).await;
     let fill = |r: &mut DeleteGroupsRequest, s: Subject| r.groups_names.push(text(s.name));
     probe.check(&[group(Delete)], fill).await;
+}
+
+async fn check_share_groups(probe: &mut RightsProbe) {
+    // The name is free for a share group only in a new cluster.
+    probe.guarded = GuardedWorld::start().await;
+    let (id, consume) = (probe.guarded.topic(PRESENT).await, [group(Read), topic(Read)]);
+    probe.guarded.set(&consume.clone().map(|right| right.0));
+    probe.guarded.client.call(0, &requests::reset(PRESENT, PRESENT, 0..1, 0)).await;
+    // Each request that passes the check of its group closes one of these sessions.
+    for member in 0..10 {
+        probe
+            .guarded
+            .client
+            .call(1, &SessionRequests::new(PRESENT, &member.to_string(), id).fetch(0, &[]))
+            .await;
+    }
+    let member = std::cell::Cell::new(0);
+    let fill = |r: &mut _, s: Subject| {
+        let mut session =
+            SessionRequests::new(s.name, &member.replace(member.get() + 1).to_string(), s.id);
+        session.epoch = -1;
+        *r = session.acknowledge(0..1, &[requests::ACCEPT]);
+    };
+    probe.check(&consume, fill).await;
+    probe.check(&consume, |r, s| *r = SessionRequests::new(s.name, "m", s.id).fetch(1, &[])).await;
+    probe.check(&consume, |r, s| *r = requests::reset(s.name, s.name, 0..1, 0)).await;
+    probe
+        .check(&[group(Describe), topic(Describe)], |r, s| {
+            *r = requests::describe(s.name, s.name, 0..1)
+        })
+        .await;
+    probe.check(&[group(Delete), topic(Read)], |r, s| *r = requests::delete(s.name, s.name)).await;
+    probe
+        .check(&[group(Describe)], |r: &mut ShareGroupDescribeRequest, s| {
+            r.group_ids.push(text(s.name))
+        })
+        .await;
+    probe
+        .check(&[group(Read), topic(Describe)], |r, s| *r = requests::join(s.name, "m", s.name))
+        .await;
 }
 
 async fn check_cluster(probe: &mut RightsProbe) {
@@ -371,6 +421,7 @@ async fn every_api_needs_its_rights_and_tells_nothing_without_them() {
     check_security(&mut probe).await;
     check_topics(&mut probe).await;
     assert_eq!(probe.guarded.topic_names().await, [""; 0], "a denied request created a topic");
+    check_share_groups(&mut probe).await;
 
     probe.guarded.set(&[]);
     let subscribed =

@@ -221,6 +221,7 @@ fn put_change(out: &mut Vec<u8>, change: &Change, codec: &mut ExtentCodec) {
         Change::Security(change) => put_variant(out, 9, change),
         Change::Aborted { partition, range } => put_variant(out, 10, &(*partition, *range)),
         Change::Compacted { partition, until } => put_variant(out, 11, &(*partition, *until)),
+        Change::Cursor(moved) => put_variant(out, 12, moved),
     }
 }
 
@@ -247,6 +248,7 @@ fn read_change(r: &mut ByteReader<'_>, codec: &mut ExtentCodec) -> Result<Change
             partition: WireValue::read(r, "partition")?,
             until: WireValue::read(r, "offset")?,
         },
+        12 => Change::Cursor(WireValue::read(r, "cursor")?),
         kind => return Err(unknown("change", kind)),
     })
 }

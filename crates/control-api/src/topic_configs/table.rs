@@ -76,6 +76,12 @@ pub const TOPIC_CONFIGS: &[TopicConfig] = &[
         "How long key compaction keeps tombstones.",
     ),
     kept("diskless.enable", ConfigType::OneOf(&["true"]), "true", "Every topic is diskless."),
+    honoured(
+        crate::ShareConfigs::TOPIC_TAKES_LETTERS,
+        ConfigType::Boolean,
+        "true",
+        "Whether a share group may use the topic for its dead letters.",
+    ),
     kept("file.delete.delay.ms", from(0), "60000", "Applies to Kafka's segment files."),
     kept("flush.messages", from(1), LONG_MAX, "Every acknowledged record is durable."),
     kept("flush.ms", from(0), LONG_MAX, "Every acknowledged record is durable."),

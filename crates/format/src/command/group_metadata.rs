@@ -20,12 +20,26 @@ pub enum GroupKind {
     /// ConsumerGroupHeartbeat: the coordinator computes the assignment (KIP-848). See
     /// [`ConsumerAssignment`](super::ConsumerAssignment) for the parts of its members.
     Consumer,
+    /// ShareGroupHeartbeat: members share partitions (KIP-932). They are stored like those of a consumer group.
+    Share,
 }
 
 wire_enum!(GroupKind, "group kind", {
     1 Classic,
     2 Consumer,
+    3 Share,
 });
+
+impl GroupKind {
+    /// Its name in Kafka's responses. For a group that is not classic, this is also the protocol type.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Classic => "classic",
+            Self::Consumer => "consumer",
+            Self::Share => "share",
+        }
+    }
+}
 
 /// The metadata with which a new coordinator continues a group without a rebalance.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -103,12 +117,14 @@ const PROTOCOL_BYTES_MIN: usize = 2;
 
 const CLASSIC: u8 = 1;
 const CONSUMER: u8 = 2;
+const SHARE: u8 = 3;
 
-/// Appends a group's kind: 1 for a classic one, 2 for a consumer group.
+/// Appends a group's kind: 1 for a classic one, 2 for a consumer group, 3 for a share group.
 pub(crate) fn put_group_kind(out: &mut Vec<u8>, kind: GroupKind) {
     out.push(match kind {
         GroupKind::Classic => CLASSIC,
         GroupKind::Consumer => CONSUMER,
+        GroupKind::Share => SHARE,
     });
 }
 
@@ -116,6 +132,7 @@ pub(crate) fn read_group_kind(r: &mut ByteReader<'_>) -> Result<GroupKind> {
     match r.u8("group kind")? {
         CLASSIC => Ok(GroupKind::Classic),
         CONSUMER => Ok(GroupKind::Consumer),
+        SHARE => Ok(GroupKind::Share),
         other => Err(DecodeError::Invalid { what: "group kind", value: i128::from(other) }),
     }
 }

@@ -22,6 +22,9 @@ const VALUES_VERSION: u8 = 1;
 /// The version of PutGroup with consumer groups.
 const CONSUMERS_VERSION: u8 = 3;
 
+/// The version of PutGroup with share groups.
+const SHARE_VERSION: u8 = 4;
+
 /// See [`CommandBody::CommitOffsets`](super::CommandBody::CommitOffsets).
 #[derive(Clone, Debug, PartialEq)]
 pub struct CommitOffsets {
@@ -137,6 +140,7 @@ impl CommandField for PutGroup {
         match self.kind {
             GroupKind::Classic => 1 + u8::from(self.fence.is_some()),
             GroupKind::Consumer => CONSUMERS_VERSION,
+            GroupKind::Share => SHARE_VERSION,
         }
     }
 
@@ -151,8 +155,11 @@ impl CommandField for PutGroup {
     fn decode(r: &mut ByteReader<'_>, version: u8) -> Result<Self> {
         let (author, group) = (BrokerAuthor::decode(r, version)?, GroupId::decode(r, version)?);
         let kind = read_group_kind(r)?;
-        // Version 3 has consumer groups, and nothing else.
-        let lowest = if kind == GroupKind::Consumer { CONSUMERS_VERSION } else { version.min(2) };
+        let lowest = match kind {
+            GroupKind::Classic => version.min(2),
+            GroupKind::Consumer => CONSUMERS_VERSION,
+            GroupKind::Share => SHARE_VERSION,
+        };
         check_lowest(version, lowest)?;
         let metadata = read_group_metadata(r)?;
         Ok(Self { author, group, kind, metadata, fence: read_fence(r, version)? })

@@ -37,6 +37,7 @@ mod merge;
 mod objects;
 mod outcomes;
 mod security;
+mod share;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -64,6 +65,7 @@ pub use merge::*;
 pub use objects::*;
 pub use outcomes::*;
 pub use security::*;
+pub use share::*;
 pub use table::*;
 pub use texts::TextTooLong;
 pub use topics::*;

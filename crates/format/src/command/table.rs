@@ -28,13 +28,13 @@ use super::declare::{command_struct, commands};
 use super::field::CommandField;
 use super::{
     AbandonObject, AcquireLease, AddToTransaction, AllocateProducerIds, AssignRefusal,
-    AssignReplicas, ChangeEntityConfigs, ChangeTopicConfigs, CommitInline, CommitMerge,
-    CommitObjects, CommitOffsets, CommitPendingOffsets, CompactedPartition, CreatePartitions,
-    CreatePartitionsRefusal, CreateTopic, CreateTopicRefusal, DeleteGroup, DeleteOffsets,
-    EndSession, EndTransaction, Fenced, ForgetObjects, InitTransactions, LeaseRefusal,
-    LevelRefusal, MergeOutcome, ObjectOutcome, PartitionTrim, PutGroup, RegisterBroker,
-    RegisterRefusal, ReleaseLease, SecurityChange, SecurityRefusal, StepTime, TextTooLong,
-    TransactionRef, TransactionRefusal, TrimRefusal,
+    AssignReplicas, ChangeDeliveries, ChangeEntityConfigs, ChangeTopicConfigs, CommitInline,
+    CommitMerge, CommitObjects, CommitOffsets, CommitPendingOffsets, CompactedPartition,
+    CreatePartitions, CreatePartitionsRefusal, CreateTopic, CreateTopicRefusal, DeleteGroup,
+    DeleteOffsets, EndSession, EndTransaction, ExpiredLocks, Fenced, ForgetObjects,
+    InitTransactions, LeaseRefusal, LevelRefusal, MergeOutcome, ObjectOutcome, PartitionTrim,
+    PutGroup, RegisterBroker, RegisterRefusal, ReleaseLease, SecurityChange, SecurityRefusal,
+    ShareResult, StepTime, TextTooLong, TransactionRef, TransactionRefusal, TrimRefusal,
 };
 use crate::codec::{ByteReader, DecodeError};
 use crate::wire_value::wire_messages;
@@ -75,7 +75,7 @@ commands! {
     10 CommitOffsets(commit: CommitOffsets) as commit_offsets -> OffsetsCommitted, levels [1, 2];
 
     /// Replaces a group's durable metadata.
-    11 PutGroup(put: PutGroup) as put_group -> GroupStored, levels [1, 2, 5];
+    11 PutGroup(put: PutGroup) as put_group -> GroupStored, levels [1, 2, 5, 14];
 
     /// Advances replicated time and expires producers without a batch for a day; from feature level 8
     /// on, for two days. Their number is bounded, as with [`CommandBody::ExpireProducers`].
@@ -256,6 +256,12 @@ commands! {
         /// Each counts only if all its clean records are in these outputs.
         compacted: Vec<CompactedPartition>,
     }) as finish_merge -> MergeFinished, levels [13];
+
+    /// Acquires, acknowledges and releases records of share groups. A repetition gets the first reply.
+    50 ChangeDeliveries(change: ChangeDeliveries) as change_deliveries -> DeliveriesChanged, levels [14];
+
+    /// Releases records whose locks have ended, and finishes those whose dead letters are stored.
+    51 ExpireLocks(expired: Vec<ExpiredLocks>) as expire_locks, levels [14];
 }
 
 wire_messages! {
@@ -310,4 +316,6 @@ wire_messages! {
     23 PendingOffsetsStored(partitions: Result<Vec<PartitionId>, TransactionRefusal>);
     /// The outputs are decided.
     24 MergeFinished(finished: Result<(), Fenced>);
+    /// One result per operation. A command that its successor has overtaken counts as fenced.
+    25 DeliveriesChanged(results: Result<Vec<ShareResult>, Fenced>);
 }

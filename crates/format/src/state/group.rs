@@ -88,6 +88,7 @@ impl StoredValue for GroupEntry {
         match (self.written_at, self.kind) {
             (None, GroupKind::Classic) => 1,
             (None, GroupKind::Consumer) => 2,
+            (None, GroupKind::Share) => 4,
             (Some(_), _) => 3,
         }
     }
@@ -116,7 +117,7 @@ impl StoredValue for GroupEntry {
         let has_metadata = r.flag("group metadata")?;
         let metadata = if has_metadata { Some(Arc::new(read_group_metadata(r)?)) } else { None };
         let written_at =
-            if version < 3 { None } else { Some(TimestampMs(r.zigzag("time of metadata")?)) };
+            if version != 3 { None } else { Some(TimestampMs(r.zigzag("time of metadata")?)) };
         Ok(Self { id, kind, idle_since, metadata, written_at })
     }
 }

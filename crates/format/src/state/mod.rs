@@ -31,6 +31,7 @@ mod broker;
 mod chunk;
 mod compaction;
 mod counters;
+mod delivery;
 mod departure;
 mod entity_configs;
 mod extent;
@@ -63,6 +64,9 @@ pub use broker::{BrokerEntry, BrokerStatus, InlineFlushEntry, ReplacedProcess};
 pub use chunk::{CHUNK_LENGTH, put_extent_chunk, put_object_chunk};
 pub use compaction::CompactionEntry;
 pub use counters::Counters;
+pub use delivery::{
+    DeadCause, DeliveryEntry, DeliveryRange, DeliveryState, LetterPlan, RecordLock, ShareReplyEntry,
+};
 pub use departure::{DepartureEntry, ForgottenEntry};
 pub use extent::{
     EXTENT_INLINE_BYTES_MAX, EXTENT_INLINE_OVERHEAD_BYTES, ExtentEntry, ExtentLocation,
@@ -115,7 +119,7 @@ records! {
         => ObjectOutcome, "the outcome of an object", levels [1, 7, 12];
 
     /// A group.
-    9 Group(group: GroupNumber) => GroupEntry, "the value of a group", levels [1, 5, 9];
+    9 Group(group: GroupNumber) => GroupEntry, "the value of a group", levels [1, 5, 9, 14];
 
     /// A group's offset in a partition.
     10 GroupOffset(group: GroupNumber, partition: PartitionId)
@@ -195,4 +199,8 @@ records! {
 
     /// The progress of key compaction in a partition that was compacted.
     33 Compaction(partition: PartitionId) => CompactionEntry, "the progress of key compaction", levels [13];
+    /// The deliveries of a share group in a partition.
+    34 Delivery(group: GroupNumber, partition: PartitionId) => DeliveryEntry, "the state of deliveries", levels [14];
+    /// The reply to a broker's last change of deliveries.
+    35 ShareReply(broker: BrokerId) => ShareReplyEntry, "the last change of deliveries", levels [14];
 }

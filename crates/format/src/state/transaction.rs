@@ -81,6 +81,8 @@ macro_rules! stored_structs {
     )*};
 }
 
+pub(super) use stored_structs;
+
 stored_structs! {
     TransactionEntry { id, epoch, previous, timeout_ms, state, started, ended, ended_at, groups }
     PendingOffsetEntry { committed, written_at }

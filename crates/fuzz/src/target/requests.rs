@@ -4,6 +4,7 @@ use bytes::Bytes;
 use kafka_protocol::messages::RequestKind;
 use ottla_env::Random;
 use ottla_wire::apis::{APIS, Api};
+use ottla_wire::codec::MessageCodec;
 use ottla_wire::frame::FrameReader;
 use ottla_wire::otlp;
 use ottla_wire::request::{self, RequestHead};
@@ -66,7 +67,8 @@ fn read_request(bytes: &[u8]) -> Verdict {
         let again = api.shape.check(&rest, head.version, flexible)?;
         assert!(!again.has_malformed_text, "a string is still not UTF-8");
     }
-    RequestKind::decode(api.key, &mut rest, head.version)?;
+    let codec = MessageCodec::request(api.key, head.version);
+    RequestKind::decode(api.key, &mut codec.for_struct(rest)?, codec.struct_version)?;
     Ok(())
 }
 

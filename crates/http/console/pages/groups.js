@@ -8,6 +8,10 @@ import { plot } from '../plot.js'
 import { resetCard } from './reset.js'
 import { topicLink } from './topics.js'
 
+const DELIVERY_COLUMNS = Object.entries({
+  '>In flight': 'inFlight', '>Redelivered': 'redelivered', '>Failed': 'failed', '>Pending dead letters': 'pendingDeadLetters'
+}).map(([title, key]) => [title, one => count(one.deliveries?.[key] ?? 0)])
+
 const named = id => id.trim() ? id : JSON.stringify(id)
 
 export const groups = ({ group }) => group === undefined ? allGroups() : oneGroup(group)
@@ -48,10 +52,11 @@ function oneGroup (id) {
       card('Offsets', table([
         ['Topic', one => topicLink(one.topic)],
         ['>Partition', one => one.partition],
-        ['>Committed', one => count(one.committed)],
+        [protocol === 'share' ? '>Start offset' : '>Committed', one => count(one.committed)],
         ['>High watermark', one => count(one.highWatermark)],
         ['>Lag in records', one => count(one.lag)],
-        ['>Lag in time', one => duration(one.lagSeconds)]
+        ['>Lag in time', one => duration(one.lagSeconds)],
+        ...protocol === 'share' ? DELIVERY_COLUMNS : []
       ], offsets.items, { empty: 'No committed offsets.' }), pager(query, offsets.total, body.refresh))
     ]
   })

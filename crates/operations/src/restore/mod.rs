@@ -280,7 +280,7 @@ impl RestorePlan {
         archived.unused_line = archived.unused_line.max(line);
         repair_marker(&*store, cluster, random).await?;
         end_line(&store, &mut archived).await?;
-        let (mut outcome, unplaced) = rebuild(&*store, archived).await?;
+        let (mut outcome, unplaced) = Box::pin(rebuild(&*store, archived)).await?;
         progress::begin("writing the controller's files");
         for name in &unplaced {
             keep_copy(&*store, cluster, name).await?;

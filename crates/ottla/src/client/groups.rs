@@ -7,8 +7,8 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
 use kafka_protocol::messages::{
     ConsumerGroupDescribeRequest, DescribeGroupsRequest, FindCoordinatorRequest, GroupId,
-    ListGroupsRequest, MetadataRequest, OffsetFetchRequest, consumer_group_describe_response,
-    describe_groups_response,
+    ListGroupsRequest, MetadataRequest, OffsetFetchRequest, ShareGroupDescribeRequest,
+    consumer_group_describe_response, describe_groups_response,
 };
 use kafka_protocol::protocol::StrBytes;
 use ottla_model::HostPort;
@@ -17,6 +17,7 @@ use serde::Serialize;
 use crate::client::cluster::{ClusterClient, RetryTimer, broker_addresses, is_transient, refusal};
 use crate::client::kafka::host_port;
 use crate::client::limits::REQUEST_GROUPS_MAX;
+use crate::client::share_groups::{deliveries, has_share_groups, shared};
 use crate::client::topics::{METADATA_VERSION, NamedPartition};
 use crate::exit::{Failure, NOT_FOUND};
 use crate::output::{printable, quoted};
@@ -28,6 +29,7 @@ mod version {
     pub const FIND_COORDINATOR: i16 = 4;
     pub const LIST_GROUPS: i16 = 5;
     pub const OFFSET_FETCH: i16 = 8;
+    pub const SHARE_GROUP_DESCRIBE: i16 = 1;
 }
 
 /// The protocol type of groups whose members share partitions, and the name of the protocol of KIP-848.
@@ -76,7 +78,7 @@ pub struct GroupWithMembers {
 type GroupsByCoordinator = BTreeMap<(i32, HostPort), Vec<String>>;
 
 /// The result of one attempt: the inner failure is transient, the outer one final.
-type GroupAttempt<T> = Result<Result<T, Failure>, Failure>;
+pub(super) type GroupAttempt<T> = Result<Result<T, Failure>, Failure>;
 
 /// A group id as messages hold it.
 pub fn group_id(group: &str) -> GroupId {
@@ -103,7 +105,7 @@ pub fn group_refusal(group: &str, code: i16) -> Failure {
     }
 }
 
-fn attempt(group: &str, code: i16) -> GroupAttempt<()> {
+pub(super) fn attempt(group: &str, code: i16) -> GroupAttempt<()> {
     match code {
         0 => Ok(Ok(())),
         _ if is_transient(code) => Ok(Err(group_refusal(group, code))),
@@ -239,10 +241,27 @@ async fn try_describe(
         Ok(response) => response,
         Err(failure) => return Ok(Err(failure)),
     };
-    for group in response.groups.into_iter().filter(|group| group.error_code != UNKNOWN_GROUP) {
+    let (others, found): (Vec<_>, Vec<_>) =
+        response.groups.into_iter().partition(|group| group.error_code == UNKNOWN_GROUP);
+    for group in found {
         match attempt(&group.group_id, group.error_code)? {
             Err(failure) => outcome = Err(failure),
             Ok(()) => drop(described.insert(group.group_id.to_string(), consumer(*id, group))),
+        }
+    }
+    if others.is_empty() || !has_share_groups(client).await? {
+        return Ok(outcome);
+    }
+    let request = ShareGroupDescribeRequest::default()
+        .with_group_ids(others.into_iter().map(|group| group.group_id).collect());
+    let response = match client.call_at(address, version::SHARE_GROUP_DESCRIBE, &request).await {
+        Ok(response) => response,
+        Err(failure) => return Ok(Err(failure)),
+    };
+    for group in response.groups.into_iter().filter(|group| group.error_code != UNKNOWN_GROUP) {
+        match attempt(&group.group_id, group.error_code)? {
+            Err(failure) => outcome = Err(failure),
+            Ok(()) => drop(described.insert(group.group_id.to_string(), shared(*id, group))),
         }
     }
     Ok(outcome)
@@ -340,6 +359,26 @@ pub async fn committed_offsets(
         }
     }
     Ok(committed)
+}
+
+/// The committed offsets of one group, or the start offsets of a share group.
+pub async fn positions(
+    client: &mut ClusterClient,
+    group: &str,
+    is_shared: bool,
+) -> Result<BTreeMap<NamedPartition, i64>, Failure> {
+    Ok(match is_shared {
+        true => deliveries(client, group)
+            .await?
+            .into_iter()
+            .map(|(place, one)| (place, one.start))
+            .collect(),
+        false => committed_offsets(client, &[group.to_owned()])
+            .await?
+            .into_values()
+            .next()
+            .unwrap_or_default(),
+    })
 }
 
 #[cfg(test)]

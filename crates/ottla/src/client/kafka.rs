@@ -15,6 +15,7 @@ use kafka_protocol::protocol::{Decodable, Encodable, Request, StrBytes};
 use ottla_env::net::{self, Socket};
 use ottla_model::HostPort;
 use ottla_operations::PortKind;
+use ottla_wire::codec::MessageCodec;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
@@ -208,7 +209,8 @@ impl KafkaClient {
             .with_client_id(Some(StrBytes::from_static_str(client_id)));
         let mut body = BytesMut::new();
         header.encode(&mut body, R::header_version(version))?;
-        request.encode(&mut body, version)?;
+        let key = ApiKey::try_from(R::KEY).expect("a request has the key of an API");
+        body.put(MessageCodec::request(key, version).encode(request)?);
         let mut frame = BytesMut::with_capacity(body.len() + 4);
         frame.put_u32(u32::try_from(body.len())?);
         frame.put(body);
@@ -232,7 +234,7 @@ impl KafkaClient {
         let mut frame = Bytes::from(frame);
         let api = ApiKey::try_from(R::KEY).map_err(|()| anyhow::anyhow!("unknown API key"))?;
         ResponseHeader::decode(&mut frame, api.response_header_version(version))?;
-        let response = R::Response::decode(&mut frame, version)?;
+        let response = MessageCodec::response(api, version).decode(&mut frame)?;
         anyhow::ensure!(
             !frame.has_remaining(),
             "{} unexpected bytes after the response",

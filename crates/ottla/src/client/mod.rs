@@ -13,6 +13,7 @@ pub mod limits;
 pub mod quotas;
 pub mod reader;
 pub mod sasl;
+pub mod share_groups;
 pub mod topic_changes;
 pub mod topics;
 pub mod transactions;

@@ -1,8 +1,8 @@
 //! The fence, committed offsets, durable metadata, deletion and expiry of consumer groups.
 
 use ottla_format::command::{
-    CommandReply, CommitOffsets, CommittedOffset, DeleteGroup, DeleteOffsets, Fenced, PutGroup,
-    TakeGroup,
+    CommandReply, CommitOffsets, CommittedOffset, DeleteGroup, DeleteOffsets, Fenced, GroupKind,
+    PutGroup, TakeGroup,
 };
 use ottla_format::state::TombstoneEntry;
 use ottla_model::{GroupEpoch, GroupId, PartitionId, TimestampMs};
@@ -67,9 +67,16 @@ impl State {
         (known, unknown.into_iter().map(|(partition, _)| *partition).collect())
     }
 
-    pub(super) fn put_group(&mut self, put: &PutGroup, _: &mut ViewChanges) -> Result<(), Fenced> {
+    pub(super) fn put_group(
+        &mut self,
+        put: &PutGroup,
+        changes: &mut ViewChanges,
+    ) -> Result<(), Fenced> {
         self.check_not_fenced(put.author)?;
         self.groups.check_fence(&put.group, put.fence)?;
+        if put.kind != GroupKind::Share {
+            self.forget_deliveries(&put.group, changes);
+        }
         let removal = self.groups.put(put, &mut self.tracker);
         self.add_tombstones(removal);
         Ok(())
@@ -93,12 +100,13 @@ impl State {
     pub(super) fn delete_group(
         &mut self,
         delete: &DeleteGroup,
-        _: &mut ViewChanges,
+        changes: &mut ViewChanges,
     ) -> Result<(), Fenced> {
         self.check_not_fenced(delete.author)?;
         self.groups.check_fence(&delete.group, Some(delete.fence))?;
         let pending = self.transactions.pending_partitions(&delete.group);
         self.supersede_pending(&delete.group, pending.into_iter());
+        self.forget_deliveries(&delete.group, changes);
         let removal = self.groups.delete(delete, &mut self.tracker);
         self.add_tombstones(removal);
         Ok(())
@@ -109,7 +117,9 @@ impl State {
         &until: &TimestampMs,
         _: &mut ViewChanges,
     ) -> CommandReply {
-        let removals = self.groups.expire(until, &mut self.tracker);
+        // A queue that lost its position would skip or repeat records.
+        let is_kept = |group| self.deliveries.of_group(group, None).next().is_some();
+        let removals = self.groups.expire(until, is_kept, &mut self.tracker);
         self.add_tombstones(removals);
         CommandReply::Done
     }

@@ -16,6 +16,7 @@
 //! | `partitions` | trim partitions, merge their extents, move inline ones |
 //! | `security` | change credentials, ACLs, quotas and delegation tokens; expire tokens |
 //! | `transactions` | initialize and expire transactional ids; add to, end and abort transactions |
+//! | `share` | acquire, acknowledge and release records of share groups; plan dead letters |
 
 mod brokers;
 pub mod cluster;
@@ -26,6 +27,7 @@ mod objects;
 pub(super) mod partitions;
 mod producers;
 mod security;
+mod share;
 mod topics;
 mod transactions;
 

@@ -167,6 +167,7 @@ impl State {
         let Some(released) = self.topics.delete(topic, &mut self.tracker) else { return false };
         self.objects.release(&released, &mut self.tracker);
         self.compactions.topic_deleted(topic, &mut self.tracker);
+        self.deliveries.topic_deleted(topic, &mut self.tracker);
         self.producer_ids.topic_deleted(&mut self.tracker);
         changes.push(Change::TopicDeleted(topic));
         true

@@ -239,7 +239,7 @@ impl State {
         ProducerIdAndEpoch { id, epoch }
     }
 
-    fn new_producer_id(&mut self) -> ProducerId {
+    pub(super) fn new_producer_id(&mut self) -> ProducerId {
         let id = self.tracker.counters.next_producer_id;
         self.tracker.counters.next_producer_id = ProducerId(id.0.saturating_add(1));
         self.producer_ids.assigned(id, &mut self.tracker);

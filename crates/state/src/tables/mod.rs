@@ -6,6 +6,7 @@
 
 pub mod brokers;
 pub mod compactions;
+pub mod deliveries;
 pub mod departures;
 pub mod entity_configs;
 pub mod expiry_delays;
@@ -140,4 +141,6 @@ tables! {
     transactions: transactions::Transactions,
     /// The progress of key compaction.
     compactions: compactions::Compactions,
+    /// The deliveries of share groups.
+    deliveries: deliveries::Deliveries,
 }

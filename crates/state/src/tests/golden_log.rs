@@ -111,6 +111,7 @@ fn the_golden_log_reaches_the_recorded_digests() {
     };
     write("log_v13.bin", new_log);
     write("log_v13_rewrites.bin", super::merge_plan::scheduler::rewrites_log);
+    write("log_v14_share.bin", super::share::mixed_log);
     write("log_v12_transactions.bin", super::transactions::random_log);
     let mut kinds = BTreeSet::new();
     for file in fs::read_dir(folder()).unwrap() {

@@ -27,6 +27,7 @@ mod retention;
 mod rewrite;
 mod security;
 mod sequences;
+mod share;
 mod survey;
 mod sweep;
 mod time_step;

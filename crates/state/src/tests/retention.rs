@@ -231,3 +231,39 @@ fn partitions_begin_behind_their_first_lost_records_and_no_others() {
     fixture.trim(partition(5, 3), 10).unwrap();
     assert_eq!(trims(&fixture, &[0]), [(0, 10), (1, 10)]);
 }
+
+#[test]
+fn a_share_group_holds_records_from_its_first_unfinished_one() {
+    let mut fixture =
+        with_topic(&[("retention.ms", "1000"), ("ottla.retention.hold.groups", "workers")]);
+    fixture.time = DAY;
+    (0..4).for_each(|_| commit_at(&mut fixture, DAY - 2_000));
+    let (id, all) = (partition(5, 0), Offset(0)..Offset(40));
+    let offers = vec![(id, RecordOffer::new(all.clone(), [all], false))];
+    let accept = |first, end| RecordExchange {
+        acknowledgements: vec![(id, vec![(Offset(first)..Offset(end), AcknowledgeType::Accept)])],
+        ..Default::default()
+    };
+    let steps = [
+        (ShareOperation::Reset(vec![(id, Some(Offset(0)))]), None),
+        (
+            ShareOperation::Exchange(RecordExchange {
+                offers,
+                records_max: 40,
+                ..Default::default()
+            }),
+            None,
+        ),
+        (ShareOperation::Exchange(accept(1, 30)), None),
+        (ShareOperation::Exchange(accept(0, 1)), Some(30)),
+    ];
+    for (sequence, (operation, log_start)) in (1..).zip(steps) {
+        let (author, operations) = (fixture.author, vec![("workers".into(), operation)]);
+        fixture.apply(CommandBody::ChangeDeliveries(ChangeDeliveries {
+            author,
+            sequence,
+            operations,
+        }));
+        assert_eq!(expired(&fixture), log_start, "step {sequence}");
+    }
+}

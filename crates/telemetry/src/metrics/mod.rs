@@ -33,6 +33,7 @@ mod raft;
 mod rpc;
 mod sampled;
 mod security;
+mod share;
 mod state;
 mod sweep;
 mod zone;
@@ -58,6 +59,7 @@ pub use raft::RaftMetrics;
 pub use rpc::RpcMetrics;
 pub use sampled::{SampledMetric, SampledSeries, SampledValue};
 pub use security::SecurityMetrics;
+pub use share::ShareMetrics;
 pub use state::StateMetrics;
 pub use sweep::SweepMetrics;
 pub use zone::ZoneMetrics;
@@ -110,6 +112,7 @@ struct PrivateMetrics {
     inline: InlineMetrics,
     security: SecurityMetrics,
     monitor: MonitorMetrics,
+    share: ShareMetrics,
     process: ProcessMetrics,
     registry: Registry,
 }
@@ -137,10 +140,16 @@ impl Metrics {
                 inline: InlineMetrics::register(&registry),
                 security: SecurityMetrics::register(&registry),
                 monitor: MonitorMetrics::register(&registry),
+                share: ShareMetrics::register(&registry),
                 process: ProcessMetrics::register(&registry),
                 registry,
             },
         })
+    }
+
+    /// Share groups.
+    pub fn share(&self) -> &ShareMetrics {
+        &self.rest.share
     }
 
     /// The inline route.
@@ -179,6 +188,7 @@ impl Metrics {
         let groups = [
             ProduceMetrics::inventory(),
             InlineMetrics::inventory(),
+            ShareMetrics::inventory(),
             FetchMetrics::inventory(),
             ObjectStoreMetrics::inventory(),
             RaftMetrics::inventory(),

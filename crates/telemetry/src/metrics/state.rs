@@ -10,7 +10,8 @@ group! {
         /// range of one partition's batches in one object), object (including those awaiting
         /// deletion), producer (one per partition it wrote to), group, group_offset, credential,
         /// acl, quota, delegation_token, transactional_id, open_transaction, aborted_range (not yet
-        /// merged into objects). `ottla_memory_bytes` with the owner state estimates their memory.
+        /// merged into objects), share_partition, delivery_range.
+        /// `ottla_memory_bytes` with the owner state estimates their memory.
         entries: GaugeVec<1> = "ottla_state_entries", labels ["kind"];
         /// Age of the oldest open transaction, as of the last applied command; 0 without one. No last stable offset
         /// has been held back for longer.

@@ -134,7 +134,9 @@ mod tests {
         assert!(APIS.windows(2).all(|pair| (pair[0].key as i16) < (pair[1].key as i16)));
         for api in APIS {
             let known = api.key.valid_versions();
-            assert!(known.min <= api.served.min && api.served.max <= known.max, "{}", api.name);
+            let newest =
+                crate::codec::MessageCodec::request(api.key, api.served.max).struct_version;
+            assert!(known.min <= api.served.min && newest <= known.max, "{}", api.name);
             assert!(api.served.min <= api.served.max, "{}", api.name);
             assert_eq!(api.served.max, api.advertised.max, "{}", api.name);
             assert_eq!(format!("{:?}", api.key), api.name);

@@ -28,6 +28,7 @@
 //! Source: Kafka's `DefaultRecordBatch` (KIP-98).
 
 mod abort_mark;
+pub mod builder;
 mod gap_mark;
 
 pub use abort_mark::with_abort_mark;

@@ -22,6 +22,7 @@ use std::io::{self, BufRead};
 
 use thiserror::Error;
 
+pub(crate) use whole::put_varint;
 pub use whole::{PlainRecords, WholeRecord};
 
 /// The fields of a record without key, value and headers.

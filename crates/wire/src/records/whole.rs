@@ -75,7 +75,7 @@ impl WholeRecord<'_> {
 }
 
 /// Appends a number that is not negative, zigzag encoded.
-fn put_varint(number: u64, out: &mut Vec<u8>) {
+pub(crate) fn put_varint(number: u64, out: &mut Vec<u8>) {
     let mut rest = number << 1;
     while rest >= 0x80 {
         out.push(rest as u8 | 0x80);

@@ -24,8 +24,9 @@ fn walk(api: &Api, version: i16, body: &[u8]) -> Result<(usize, usize), RequestE
 
 /// Whether `kafka-protocol` reads the body, and how many bytes it leaves.
 fn decoded(key: ApiKey, version: i16, body: &[u8]) -> Option<usize> {
-    let mut bytes = Bytes::copy_from_slice(body);
-    RequestKind::decode(key, &mut bytes, version).ok().map(|_| bytes.len())
+    let codec = crate::codec::MessageCodec::request(key, version);
+    let mut bytes = codec.for_struct(Bytes::copy_from_slice(body)).ok()?;
+    RequestKind::decode(key, &mut bytes, codec.struct_version).ok().map(|_| bytes.len())
 }
 
 #[test]

@@ -4,6 +4,7 @@ mod encoding;
 mod golden;
 mod merges;
 mod security;
+mod share;
 mod surveys;
 mod transactions;
 
@@ -116,6 +117,7 @@ fn queries() -> Vec<Query> {
     .into_iter()
     .chain(merges::queries())
     .chain(surveys::queries())
+    .chain(share::queries())
     .collect::<Vec<_>>()
 }
 
@@ -289,7 +291,7 @@ fn results() -> Vec<QueryResult> {
     ];
     results.extend(group_results());
     results.extend(transactions::results().into_iter().chain(merges::results()));
-    results.extend(surveys::results());
+    results.extend(surveys::results().into_iter().chain(share::results()));
     results
 }
 
@@ -415,7 +417,7 @@ fn replies() -> Vec<AppliedCommand> {
     ];
     let applied = |reply| AppliedCommand { index: AppliedIndex(1 << 40), reply };
     let later = transactions::replies().into_iter().chain([CommandReply::MergeFinished(Ok(()))]);
-    replies.into_iter().chain(later).map(applied).collect()
+    replies.into_iter().chain(later).chain(share::replies()).map(applied).collect()
 }
 
 fn broker() -> BrokerInfo {
@@ -476,6 +478,7 @@ fn events() -> Vec<WatchEvent> {
         security::changes(),
         transactions::abort(),
         merges::compacted(),
+        share::moved(),
     ]
 }
 

@@ -1,6 +1,7 @@
 //! Samples of every kind, which the tests of this folder share.
 
 mod encoding;
+mod share;
 
 use std::sync::Arc;
 
@@ -344,6 +345,7 @@ fn samples() -> Vec<StateRecord> {
     }));
     samples.extend(transaction_samples());
     samples.extend(rewrite_samples());
+    samples.extend(share::samples());
     samples.sort_by_key(|sample| sample.key().to_bytes());
     samples
 }

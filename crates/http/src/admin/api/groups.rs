@@ -44,7 +44,7 @@ pub(super) struct GroupQuery {
 #[derive(Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct GroupDetail {
-    /// `classic` or `consumer`.
+    /// `classic`, `consumer` or `share`.
     protocol: &'static str,
     /// In records.
     lag: i64,
@@ -78,6 +78,21 @@ struct OffsetDetail {
     high_watermark: i64,
     lag: i64,
     lag_seconds: i64,
+    /// Only of a share group, whose start offset is `committed`.
+    deliveries: Option<DeliveryDetail>,
+}
+
+#[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+struct DeliveryDetail {
+    /// The records that members hold.
+    in_flight: u64,
+    /// The deliveries so far that were not a record's first.
+    redelivered: u64,
+    /// The records so far that were rejected or have reached the delivery limit.
+    failed: u64,
+    /// Those of them that wait for their dead letters.
+    pending_dead_letters: u64,
 }
 
 pub(super) async fn list_groups(
@@ -114,12 +129,21 @@ pub(super) async fn get_group(call: &ApiCall, query: GroupQuery) -> ApiResult<Gr
         let key = (one.partition.topic.0, one.partition.index.0, one.committed.0);
         let known = past.unread_since_ms.binary_search_by_key(&key, |(key, _)| *key);
         let since = known.ok().map(|at| past.unread_since_ms[at].1).or(one.unread_since_ms);
+        let shared =
+            group.deliveries.binary_search_by_key(&one.partition, |shared| shared.partition);
+        let shared = shared.ok().map(|at| group.deliveries[at]);
         OffsetDetail {
             topic: topic.to_string(),
             partition: one.partition.index.0,
             committed: one.committed.0,
             high_watermark: one.bounds.high_watermark.0,
-            lag: one.lag(),
+            lag: shared.map_or(one.lag(), |shared| shared.lag.cast_signed()),
+            deliveries: shared.map(|one| DeliveryDetail {
+                in_flight: one.acquired,
+                redelivered: one.redelivered,
+                failed: one.failed,
+                pending_dead_letters: one.dead,
+            }),
             lag_seconds: seconds_since(since, group.time.0),
         }
     });

@@ -12,9 +12,9 @@ use crate::cli::change_report::ChangeReport;
 use crate::cli::topic::change::connect;
 use crate::client::cluster::{ClusterClient, RetryTimer, is_transient, outcome_unknown};
 use crate::client::groups::{
-    UNKNOWN_GROUP, committed_offsets, coordinator, describe_group, group_id, group_refusal,
-    missing_group,
+    UNKNOWN_GROUP, coordinator, describe_group, group_id, group_refusal, missing_group, positions,
 };
+use crate::client::share_groups::SHARE;
 use crate::exit::{Failure, PARTLY_DONE};
 use crate::output::{OutputFormat, confirm, counted, print_json};
 
@@ -92,8 +92,7 @@ pub async fn delete(args: &DeleteGroupArgs) -> Result<(), Failure> {
 async fn offset_count(client: &mut ClusterClient, group: &str) -> Result<Option<usize>, Failure> {
     let Some(described) = describe_group(client, group).await? else { return Ok(None) };
     check_inactive(&described)?;
-    let committed = committed_offsets(client, &[group.to_owned()]).await?;
-    Ok(Some(committed.values().map(|offsets| offsets.len()).sum()))
+    Ok(Some(positions(client, group, described.row.group_protocol == SHARE).await?.len()))
 }
 
 async fn delete_group(client: &mut ClusterClient, group: &str) -> Result<(), Failure> {

@@ -19,10 +19,11 @@ use crate::client::groups::{
     CONSUMER, committed_offsets, describe_groups, group_command, list_groups,
 };
 use crate::client::limits::{AGES_TIME_MAX, OWNERS_TIME_MAX};
+use crate::client::share_groups::{DeliveryFigures, deliveries, has_share_groups};
 use crate::client::topics::{EARLIEST, LATEST, NamedPartition, offsets};
 use crate::deadline;
 use crate::exit::{Failure, NOT_FOUND};
-use crate::output::{OutputFormat, print_error, print_json_with, print_rows, printable};
+use crate::output::{OutputFormat, print, print_error, print_json_with, print_rows, printable};
 
 /// Kafka's state of a group without members.
 const EMPTY: &str = "Empty";
@@ -59,6 +60,9 @@ struct PartitionLag {
     /// The age of the first unread record; 0 without one, and `None` if it is unknown.
     lag_seconds: Option<i64>,
     owner: Option<PartitionOwner>,
+    /// Only of a share group, whose start offset is `committed`.
+    #[serde(flatten)]
+    deliveries: Option<DeliveryFigures>,
 }
 
 /// The member that a partition is assigned to.
@@ -139,7 +143,15 @@ async fn read_lags(
     groups: &[String],
 ) -> Result<Vec<PartitionLag>, Failure> {
     // The log ends are read later than the commits, so they are not behind them.
-    let committed = committed_offsets(client, groups).await?;
+    let mut committed = committed_offsets(client, groups).await?;
+    let mut shared = BTreeMap::new();
+    if committed.values().any(BTreeMap::is_empty) && has_share_groups(client).await? {
+        for (group, offsets) in committed.iter_mut().filter(|(_, offsets)| offsets.is_empty()) {
+            let found = deliveries(client, group).await?;
+            offsets.extend(found.iter().map(|(place, one)| (place.clone(), one.start)));
+            shared.insert(group.clone(), found);
+        }
+    }
     let partitions: BTreeSet<_> = committed.values().flat_map(BTreeMap::keys).cloned().collect();
     let ends = offsets(client, &Vec::from_iter(partitions), LATEST).await?;
     let mut lags = Vec::new();
@@ -147,7 +159,8 @@ async fn read_lags(
         for (place, committed) in offsets {
             // Its topic was deleted meanwhile.
             let Some(&log_end) = ends.get(&place) else { continue };
-            let lag = log_end.saturating_sub(committed).max(0);
+            let deliveries = shared.get(&group).and_then(|found| found.get(&place)).copied();
+            let lag = deliveries.map_or(log_end.saturating_sub(committed).max(0), |one| one.lag);
             lags.push(PartitionLag {
                 group: group.clone(),
                 topic: place.0,
@@ -157,6 +170,7 @@ async fn read_lags(
                 lag,
                 lag_seconds: (lag == 0).then_some(0),
                 owner: None,
+                deliveries,
             });
         }
     }
@@ -189,7 +203,7 @@ async fn add_owners(client: &mut ClusterClient, groups: &[String], lags: &mut [P
                 owners.extend(partitions.iter().map(|number| ((topic.as_str(), *number), member)));
             }
         }
-        for one in of_group {
+        for one in of_group.iter_mut().filter(|one| one.deliveries.is_none()) {
             one.owner =
                 owners.get(&(one.topic.as_str(), one.partition)).map(|member| PartitionOwner {
                     member: member.member.clone(),
@@ -265,7 +279,43 @@ fn print_lags(lags: &[PartitionLag], output: OutputFormat) -> Result<(), Failure
         "OWNER",
         "HOST",
     ];
-    print_rows(heads, rows)
+    print_rows(heads, rows)?;
+    print_deliveries(lags)
+}
+
+fn print_deliveries(lags: &[PartitionLag]) -> Result<(), Failure> {
+    let rows: Vec<_> = lags
+        .iter()
+        .filter_map(|one| {
+            let DeliveryFigures { in_flight, pending_dead_letters, redelivered, failed, .. } =
+                one.deliveries?;
+            Some([
+                one.group.clone(),
+                one.topic.clone(),
+                one.partition.to_string(),
+                cell(in_flight),
+                cell(redelivered),
+                cell(failed),
+                cell(pending_dead_letters),
+            ])
+        })
+        .collect();
+    if rows.is_empty() {
+        return Ok(());
+    }
+    print("\n")?;
+    print_rows(
+        [
+            "SHARE-GROUP",
+            "TOPIC",
+            ">PARTITION",
+            ">IN-FLIGHT",
+            ">REDELIVERED",
+            ">FAILED",
+            ">PENDING-DEAD-LETTERS",
+        ],
+        rows.into_iter(),
+    )
 }
 
 #[cfg(test)]
@@ -283,6 +333,7 @@ mod tests {
             lag,
             lag_seconds,
             owner: None,
+            deliveries: None,
         };
         let lags = [(3, Some(60)), (4, Some(5)), (i64::MAX, None)].map(partition);
         assert_eq!(

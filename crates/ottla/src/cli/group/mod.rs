@@ -5,6 +5,7 @@ mod delete;
 mod describe;
 mod lag;
 mod reset;
+mod share;
 
 use clap::{Args, Subcommand};
 

@@ -13,6 +13,7 @@ use kafka_protocol::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
 
+use super::share::set_start_offsets;
 use super::{GroupArg, active_group, check_inactive};
 use crate::cli::args::NodeArgs;
 use crate::cli::change_report::ChangeReport;
@@ -20,10 +21,11 @@ use crate::cli::topic::change::{OffsetMove, OffsetMoves, connect};
 use crate::cli::topic::position::{Position, PositionFlags, out_of_range, time};
 use crate::client::cluster::{ClusterClient, RetryTimer, is_transient, outcome_unknown};
 use crate::client::groups::{
-    committed_offsets, coordinator, describe_group, group_command, group_id, missing_group,
+    coordinator, describe_group, group_command, group_id, missing_group, positions,
 };
 use crate::client::kafka::topic_name;
 use crate::client::limits::COMMIT_PARTITIONS_MAX;
+use crate::client::share_groups::SHARE;
 use crate::client::topics::{NamedPartition, TopicPlacement, offset_ranges, partition_refusal};
 use crate::exit::{Failure, NOT_FOUND, PARTLY_DONE};
 use crate::output::{confirm, counted, print_error, printable};
@@ -132,7 +134,14 @@ impl ResetOffsetsArgs {
 pub async fn reset_offsets(args: &ResetOffsetsArgs) -> Result<(), Failure> {
     let (group, rule) = (args.group.id(), args.rule()?);
     let mut client = connect(&args.node.address, args.dry_run).await?;
-    let moves = plan(&mut client, args, rule).await?;
+    let is_shared = match describe_group(&mut client, group).await? {
+        Some(described) => {
+            check_inactive(&described).map(|()| described.row.group_protocol == SHARE)?
+        }
+        None if args.create => false,
+        None => return Err(missing_group(group).with_advice("--create with --topic creates it")),
+    };
+    let moves = plan(&mut client, args, rule, is_shared).await?;
     let (finding, is_change) = (summary(group, &moves), moves.changes().next().is_some());
     let change = if args.dry_run {
         ChangeReport::dry_run(ACTION, group, format!("{finding}; {UNCHANGED}"))
@@ -143,7 +152,10 @@ pub async fn reset_offsets(args: &ResetOffsetsArgs) -> Result<(), Failure> {
             print_error(&moves.excerpt());
             confirm(&format!("{finding}."), group, UNCHANGED)?;
         }
-        commit(&mut client, group, &moves).await?;
+        match is_shared {
+            true => set_start_offsets(&mut client, group, &moves).await?,
+            false => commit(&mut client, group, &moves).await?,
+        }
         ChangeReport::done(ACTION, group)
     };
     moves.print(change, args.node.output)
@@ -170,15 +182,10 @@ async fn plan(
     client: &mut ClusterClient,
     args: &ResetOffsetsArgs,
     rule: ResetRule,
+    is_shared: bool,
 ) -> Result<OffsetMoves, Failure> {
     let group = args.group.id();
-    match describe_group(client, group).await? {
-        Some(described) => check_inactive(&described)?,
-        None if args.create => {}
-        None => return Err(missing_group(group).with_advice("--create with --topic creates it")),
-    }
-    let committed = committed_offsets(client, &[group.to_owned()]).await?;
-    let committed = committed.into_values().next().unwrap_or_default();
+    let committed = positions(client, group, is_shared).await?;
     let mut wanted = Vec::new();
     for (topic, mentions) in args.topics(&committed) {
         let layout = TopicPlacement::read(client, topic).await?;

@@ -83,7 +83,7 @@ impl Group {
     }
 
     /// Whether clients see the group: it has more than a fence.
-    fn is_listed(&self) -> bool {
+    pub(crate) fn is_listed(&self) -> bool {
         self.entry.metadata.is_some() || !self.offsets.is_empty()
     }
 

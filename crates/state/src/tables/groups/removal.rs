@@ -64,11 +64,12 @@ impl Groups {
         removal.map(|removal| GroupRemoval { is_group_gone, ..removal })
     }
 
-    /// Forgets groups that have been idle since `until` or longer, the longest idle first. At least
-    /// one goes; the numbers of groups and of offsets are bounded.
+    /// Forgets groups that have been idle since `until` or longer, the longest idle first. A kept
+    /// one counts as used now. The numbers of groups and of offsets are bounded.
     pub(crate) fn expire(
         &mut self,
         until: TimestampMs,
+        is_kept: impl Fn(GroupNumber) -> bool,
         tracker: &mut ChangeTracker,
     ) -> Vec<GroupRemoval> {
         let offsets_before = tracker.counts.group_offsets;
@@ -76,6 +77,10 @@ impl Groups {
         for _ in 0..GROUPS_EXPIRED_MAX {
             let first = self.idle.get_min().filter(|(since, _)| *since <= until);
             let Some((_, number)) = first.copied() else { break };
+            if is_kept(number) {
+                self.refresh_idle_time(number, tracker);
+                continue;
+            }
             removals.extend(self.remove(number, tracker));
             if offsets_before - tracker.counts.group_offsets >= GROUP_OFFSETS_EXPIRED_MAX {
                 break;

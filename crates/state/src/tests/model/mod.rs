@@ -245,6 +245,9 @@ impl Model {
             | CommandBody::ExpireTransactionalIds { .. } => {
                 unreachable!("transactions have a model of their own")
             }
+            CommandBody::ChangeDeliveries(_) | CommandBody::ExpireLocks(_) => {
+                unreachable!("share groups have a model of their own")
+            }
             CommandBody::Tick => {
                 self.expire_tokens();
                 let days = if self.level() >= FeatureLevel(8) { 2 } else { 1 };

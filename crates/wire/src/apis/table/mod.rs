@@ -3,6 +3,7 @@
 
 mod admin;
 mod consumers;
+mod share;
 mod telemetry;
 mod tokens;
 mod transactions;
@@ -88,7 +89,7 @@ pub const APIS: &[Api] = &[
     api(
         ApiKey::ListOffsets,
         "ListOffsets",
-        (1, 10),
+        (1, 11),
         ApiKind::Call,
         Shape::of(&[
             Fixed(INT32).always(), // replica id
@@ -125,7 +126,7 @@ pub const APIS: &[Api] = &[
     api(
         ApiKey::OffsetCommit,
         "OffsetCommit",
-        (2, 9),
+        (2, 10),
         ApiKind::Call,
         Shape::of(&[
             Text.always(),         // group
@@ -134,7 +135,8 @@ pub const APIS: &[Api] = &[
             Text.since(7),         // instance
             Fixed(INT64).until(4), // retention
             List(&Shape::of(&[
-                Text.always(), // name
+                Text.until(9),         // name
+                Fixed(UUID).since(10), // id
                 List(&Shape::of(&[
                     Fixed(INT32).always(), // partition
                     Fixed(INT64).always(), // offset
@@ -149,7 +151,7 @@ pub const APIS: &[Api] = &[
     api(
         ApiKey::OffsetFetch,
         "OffsetFetch",
-        (1, 9),
+        (1, 10),
         ApiKind::Call,
         Shape::of(&[
             Text.until(7), // group
@@ -445,6 +447,13 @@ pub const APIS: &[Api] = &[
     telemetry::PUSH_TELEMETRY,
     admin::LIST_CONFIG_RESOURCES,
     admin::DESCRIBE_TOPIC_PARTITIONS,
+    share::HEARTBEAT,
+    share::DESCRIBE,
+    share::FETCH,
+    share::ACKNOWLEDGE,
+    share::DESCRIBE_OFFSETS,
+    share::ALTER_OFFSETS,
+    share::DELETE_OFFSETS,
 ];
 
 const fn api(
@@ -472,6 +481,7 @@ const FETCH_PARTITION: Shape = Shape::of(&[
 ]);
 
 const OFFSET_FETCH_TOPIC: Shape = Shape::of(&[
-    Text.always(),             // name
+    Text.until(9),             // name
+    Fixed(UUID).since(10),     // id
     FixedList(INT32).always(), // partitions
 ]);

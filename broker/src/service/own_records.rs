@@ -1,0 +1,57 @@
+//! Records that the broker writes itself. It is no user, and needs no ACL.
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use ottla_model::{Offset, Principal};
+use tokio::time::Instant;
+
+use super::{
+    Caller, FollowedRefusals, PartitionsOf, ProduceParams, Service, ServiceError,
+    ServiceErrorKind as Kind, TopicKey,
+};
+use crate::limits::REQUEST_WAIT_MAX;
+use crate::security::BrokerSecurity;
+
+impl Service {
+    pub(super) fn without_acls(&self) -> Self {
+        let security = BrokerSecurity { authorizer: None, ..self.security().clone() };
+        Self { security: Arc::new(security), ..self.clone() }
+    }
+
+    pub(super) fn own_caller(&self, client_id: &str) -> Caller {
+        self.local_caller(
+            Principal::anonymous(),
+            SocketAddr::from((Ipv4Addr::LOCALHOST, 0)),
+            client_id,
+        )
+    }
+
+    /// Stores one batch, and returns its offset.
+    pub(super) async fn produce_own(
+        &self,
+        caller: &Caller,
+        (topic, index): (TopicKey<'_>, i32),
+        batch: Bytes,
+    ) -> Result<Offset, ServiceError> {
+        let params = ProduceParams {
+            acks: -1,
+            transactional_id: None,
+            adds_partitions: false,
+            follows: FollowedRefusals::Never,
+            timeout: REQUEST_WAIT_MAX,
+            arrival: Instant::now(),
+            allows_zstd: false,
+            buffer_bytes: batch.len(),
+            memory: Some(
+                self.reserve_produce(caller, batch.len()).await.map_err(|_| Kind::NotStored)?,
+            ),
+            topics: vec![PartitionsOf::new(topic, [(index, batch)])],
+        };
+        let outcomes =
+            self.produce(caller, &self.open_channel(caller), params).await.outcomes().await;
+        let (_, outcome) = outcomes.into_iter().flatten().next().expect("a batch has an outcome");
+        outcome.map(|stored| stored.base_offset).map_err(|rejection| rejection.error)
+    }
+}

@@ -1,0 +1,169 @@
+//! The deliveries of share groups, which the state machine owns. All calls need feature level 14.
+
+mod configs;
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use ottla_format::command::{
+    ChangeDeliveries, CommandBody, CommandReply, DeliveryCursor, Fenced, ShareResult,
+};
+use ottla_format::state::DeliveryRange;
+use ottla_format::wire_value::wire_struct;
+use ottla_model::{AppliedIndex, GroupId, Offset, PartitionId};
+
+pub use configs::{ShareConfigs, ShareNumber};
+
+use crate::{CallError, ControlPlane, OpError, Query, QueryResult};
+
+/// The most partitions in one call.
+pub const SHARE_PAGE: usize = 10_000;
+
+/// The progress of a share group in a partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ShareProgress {
+    /// The partition.
+    pub partition: PartitionId,
+    /// The first unfinished offset.
+    pub start: Offset,
+    /// The unfinished offsets below the high watermark.
+    pub lag: u64,
+    /// The records that members hold.
+    pub acquired: u64,
+    /// The records that wait for their dead letters.
+    pub dead: u64,
+    /// The deliveries so far that were not a record's first.
+    pub redelivered: u64,
+    /// The records so far that were rejected or have reached the delivery limit.
+    pub failed: u64,
+}
+
+wire_struct!(ShareProgress { partition, start, lag, acquired, dead, redelivered, failed });
+
+/// The cursors of some partitions of a group.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ShareCursors {
+    /// The last log entry that they include.
+    pub applied: AppliedIndex,
+    /// One per partition; `None` without a start offset.
+    pub cursors: Vec<Option<DeliveryCursor>>,
+}
+
+wire_struct!(ShareCursors { applied, cursors });
+
+/// The next dead letters of a group in a partition.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DueLetters {
+    /// The group.
+    pub group: GroupId,
+    /// The partition of the records.
+    pub source: PartitionId,
+    /// The name of the dead-letter topic.
+    pub topic: String,
+    /// Whether the letters have the content of their records.
+    pub copies: bool,
+    /// The records.
+    pub ranges: Vec<DeliveryRange>,
+    /// The target of a plan for exactly these records.
+    pub planned: Option<PartitionId>,
+}
+
+wire_struct!(DueLetters { group, source, topic, copies, ranges, planned });
+
+/// See the module.
+#[async_trait]
+pub trait ShareControl: Send + Sync + 'static {
+    /// Applies operations once, however often the call is repeated. Returns the log entry, and their results.
+    async fn change_deliveries(
+        &self,
+        command: ChangeDeliveries,
+    ) -> Result<(AppliedIndex, Vec<ShareResult>), OpError<Fenced>>;
+
+    /// The cursors of at most [`SHARE_PAGE`] partitions; `None` when no share group has the id.
+    async fn share_cursors(
+        &self,
+        group: GroupId,
+        partitions: Vec<PartitionId>,
+    ) -> Result<Option<ShareCursors>, CallError>;
+
+    /// The progress in the first [`SHARE_PAGE`] partitions after one.
+    async fn share_progress(
+        &self,
+        group: GroupId,
+        after: Option<PartitionId>,
+    ) -> Result<Vec<ShareProgress>, CallError>;
+
+    /// The rack that a member has named in its heartbeats.
+    async fn member_rack(
+        &self,
+        group: GroupId,
+        member: Arc<str>,
+    ) -> Result<Option<Arc<str>>, CallError>;
+
+    /// The next dead letters of these groups, in some partitions. Those of the first group begin after `after`.
+    async fn due_letters(
+        &self,
+        groups: Vec<GroupId>,
+        after: Option<PartitionId>,
+    ) -> Result<Vec<DueLetters>, CallError>;
+}
+
+#[async_trait]
+impl<C: ControlPlane> ShareControl for C {
+    async fn change_deliveries(
+        &self,
+        command: ChangeDeliveries,
+    ) -> Result<(AppliedIndex, Vec<ShareResult>), OpError<Fenced>> {
+        let applied = self.propose(CommandBody::ChangeDeliveries(command)).await?;
+        match applied.reply {
+            CommandReply::DeliveriesChanged(results) => {
+                Ok((applied.index, results.map_err(OpError::Refused)?))
+            }
+            other => Err(CallError::unexpected(&other).into()),
+        }
+    }
+
+    async fn share_cursors(
+        &self,
+        group: GroupId,
+        partitions: Vec<PartitionId>,
+    ) -> Result<Option<ShareCursors>, CallError> {
+        match self.query(Query::ShareCursors(group, partitions)).await? {
+            QueryResult::ShareCursors(cursors) => Ok(cursors),
+            other => Err(CallError::unexpected(&other)),
+        }
+    }
+
+    async fn share_progress(
+        &self,
+        group: GroupId,
+        after: Option<PartitionId>,
+    ) -> Result<Vec<ShareProgress>, CallError> {
+        match self.query(Query::ShareProgress(group, after)).await? {
+            QueryResult::ShareProgress(progress) => Ok(progress),
+            other => Err(CallError::unexpected(&other)),
+        }
+    }
+
+    async fn member_rack(
+        &self,
+        group: GroupId,
+        member: Arc<str>,
+    ) -> Result<Option<Arc<str>>, CallError> {
+        match self.query(Query::MemberRack(group, member)).await? {
+            QueryResult::MemberRack(rack) => Ok(rack),
+            other => Err(CallError::unexpected(&other)),
+        }
+    }
+
+    async fn due_letters(
+        &self,
+        groups: Vec<GroupId>,
+        after: Option<PartitionId>,
+    ) -> Result<Vec<DueLetters>, CallError> {
+        match self.query(Query::DueLetters(groups, after)).await? {
+            QueryResult::DueLetters(letters) => Ok(letters),
+            other => Err(CallError::unexpected(&other)),
+        }
+    }
+}

@@ -1,0 +1,71 @@
+//! Samples of the records of share groups.
+
+use super::*;
+use crate::command::ShareRefusal::*;
+use crate::command::{DeliveryCursor, ShareOutcome};
+
+pub(super) fn samples() -> [StateRecord; 3] {
+    let partition = PartitionId { topic: TopicId(0xa), index: PartitionIndex(7) };
+    let author = BrokerAuthor { broker: BrokerId(3), epoch: BrokerEpoch(300) };
+    let producer = ProducerIdAndEpoch { id: ProducerId(1_000), epoch: ProducerEpoch(4) };
+    let (since, ten) =
+        (TimestampMs(1_700_000_000_000), |at: i64| Offset(10 * at)..Offset(10 * at + 10));
+    let states = [
+        DeliveryState::Available,
+        DeliveryState::Acquired(Arc::new(RecordLock {
+            member: "m-1".into(),
+            author,
+            connection: 700,
+            since,
+        })),
+        DeliveryState::Dead(DeadCause::Rejected),
+        DeliveryState::Dead(DeadCause::DeliveryLimit),
+    ];
+    let entry = DeliveryEntry {
+        end: Offset(400),
+        ranges: (1..)
+            .zip(states)
+            .map(|(count, state)| DeliveryRange { offsets: ten(i64::from(count)), count, state })
+            .collect(),
+        redelivered: 300,
+        failed: 20,
+        letters: Some(LetterPlan { target: partition, producer, offsets: vec![ten(3)] }),
+    };
+    let cursor = DeliveryCursor {
+        next: Offset(10),
+        until: Offset(2_010),
+        is_committed: true,
+        lock_ms: 30_000,
+    };
+    let refusals = [UnknownPartition, NotEmpty, WrongState, NotDelivered, RenewalDisabled, Full];
+    let outcome = ShareOutcome {
+        refused: refusals.map(|refusal| (partition, refusal)).to_vec(),
+        acquired: vec![(partition, vec![(ten(2), 2)])],
+        cursors: vec![(partition, Some(cursor))],
+        producer: Some(producer),
+    };
+    let reply = ShareReplyEntry {
+        epoch: author.epoch,
+        sequence: 900,
+        results: vec![Ok(outcome), Err(UnknownGroup)],
+    };
+    let metadata = GroupMetadata {
+        generation: 3,
+        protocol_type: "share".into(),
+        protocol: None,
+        leader: None,
+        members: Vec::new(),
+    };
+    let group = GroupEntry {
+        id: "workers".into(),
+        kind: GroupKind::Share,
+        idle_since: Some(since),
+        metadata: Some(Arc::new(metadata)),
+        written_at: None,
+    };
+    [
+        StateRecord::Group(GroupNumber(9), group),
+        StateRecord::Delivery(GroupNumber(9), partition, entry),
+        StateRecord::ShareReply(author.broker, reply),
+    ]
+}
