@@ -153,11 +153,11 @@ impl ShareSession {
         ids
     }
 
-    /// Whether its consumer should be redirected to its own zone now.
-    pub fn is_redirected(&self) -> bool {
+    /// Whether its consumer should be redirected to its own zone now. `is_far`: that is another one, and has a broker.
+    pub fn is_redirected(&self, is_far: bool) -> bool {
         let mut state = lock(&self.state);
-        state.redirected.take_if(|since| since.elapsed() >= REDIRECT_PERIOD);
-        state.redirected.get_or_insert_with(Instant::now).elapsed() < REDIRECT_TIME
+        state.redirected.take_if(|since| !is_far || since.elapsed() >= REDIRECT_PERIOD);
+        is_far && state.redirected.get_or_insert_with(Instant::now).elapsed() < REDIRECT_TIME
     }
 
     /// Whether it must acquire no more records.

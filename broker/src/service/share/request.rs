@@ -160,7 +160,7 @@ impl Service {
                 !caller.zone.is_empty() && !context.options.is_balanced(&caller.listener);
             let route = may_be_far.then(|| context.route(caller))?;
             let is_far = route.placement.serves(&route.zone) && route.zone != context.options.az.0;
-            (is_far && session.is_redirected()).then_some(route)
+            session.is_redirected(is_far).then_some(route)
         })
     }
 }
