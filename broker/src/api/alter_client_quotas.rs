@@ -24,7 +24,7 @@ use crate::service::{Caller, QuotaAlteration, Service, ServiceError};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::AlterClientQuotas,
-    start: |request| Box::pin(request.respond(handle)),
+    start: |request| request.respond(handle),
     refuse: request::refuse::<AlterClientQuotasResponse>,
 };
 

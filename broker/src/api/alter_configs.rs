@@ -21,7 +21,7 @@ use crate::service::{Caller, ConfigResource, ResourceKind, Service, ServiceError
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::AlterConfigs,
-    start: |request| Box::pin(request.respond(handle)),
+    start: |request| request.respond(handle),
     refuse: request::refuse::<AlterConfigsResponse>,
 };
 

@@ -26,7 +26,7 @@ use crate::service::{Caller, PartitionsOf, Service, ServiceError};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::AlterPartitionReassignments,
-    start: |request| Box::pin(request.respond(handle)),
+    start: |request| request.respond(handle),
     refuse: request::refuse::<AlterPartitionReassignmentsResponse>,
 };
 

@@ -20,7 +20,7 @@ use crate::service::{Caller, CredentialChange, Service, ServiceError, ServiceErr
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::AlterUserScramCredentials,
-    start: |request| Box::pin(request.respond(handle)),
+    start: |request| request.respond(handle),
     refuse: request::refuse::<AlterUserScramCredentialsResponse>,
 };
 

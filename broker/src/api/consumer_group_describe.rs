@@ -33,7 +33,7 @@ use crate::service::{Caller, GroupService, Service, ServiceError, TopicKey};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::ConsumerGroupDescribe,
-    start: |request| Box::pin(request.respond_with_memory(handle)),
+    start: |request| request.respond_with_memory(handle),
     refuse: request::refuse::<ConsumerGroupDescribeResponse>,
 };
 

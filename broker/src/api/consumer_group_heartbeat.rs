@@ -30,7 +30,7 @@ use crate::service::{Caller, GroupService, Service, ServiceError, ServiceErrorKi
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::ConsumerGroupHeartbeat,
-    start: |request| Box::pin(request.respond_with_memory(handle)),
+    start: |request| request.respond_with_memory(handle),
     refuse: request::refuse::<ConsumerGroupHeartbeatResponse>,
 };
 

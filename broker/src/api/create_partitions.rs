@@ -23,7 +23,7 @@ use crate::service::{Caller, NewPartitions, Service, ServiceError, TopicChangeOp
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::CreatePartitions,
-    start: |request| Box::pin(request.respond(handle)),
+    start: |request| request.respond(handle),
     refuse: request::refuse::<CreatePartitionsResponse>,
 };
 

@@ -19,7 +19,7 @@ use crate::service::{Caller, DeletedAcls, Service, ServiceError, ServiceErrorKin
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::DeleteAcls,
-    start: |request| Box::pin(request.respond(handle)),
+    start: |request| request.respond(handle),
     refuse: request::refuse::<DeleteAclsResponse>,
 };
 

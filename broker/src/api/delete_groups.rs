@@ -23,7 +23,7 @@ use crate::{errors, limits};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::DeleteGroups,
-    start: |request| Box::pin(request.respond(handle)),
+    start: |request| request.respond(handle),
     refuse: request::refuse::<DeleteGroupsResponse>,
 };
 

@@ -23,7 +23,7 @@ use crate::service::{Caller, PartitionsOf, Service, ServiceError, ServiceErrorKi
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::DeleteRecords,
-    start: |request| Box::pin(request.respond(handle)),
+    start: |request| request.respond(handle),
     refuse: request::refuse::<DeleteRecordsResponse>,
 };
 

@@ -28,7 +28,7 @@ use crate::service::{Caller, Service, ServiceError, ServiceErrorKind, TopicDelet
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::DeleteTopics,
-    start: |request| Box::pin(request.respond(handle)),
+    start: |request| request.respond(handle),
     refuse: request::refuse::<DeleteTopicsResponse>,
 };
 

@@ -19,7 +19,7 @@ use crate::service::{Caller, IssuedToken, Service, ServiceError};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::DescribeDelegationToken,
-    start: |request| Box::pin(request.respond(handle)),
+    start: |request| request.respond(handle),
     refuse: request::refuse::<DescribeDelegationTokenResponse>,
 };
 

@@ -32,7 +32,7 @@ use crate::service::{Caller, GroupService, Service, ServiceError};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::DescribeGroups,
-    start: |request| Box::pin(request.respond_with_memory(handle)),
+    start: |request| request.respond_with_memory(handle),
     refuse: request::refuse::<DescribeGroupsResponse>,
 };
 

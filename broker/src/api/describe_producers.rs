@@ -20,7 +20,7 @@ use crate::service::{Caller, DescribedProducer, PartitionsOf, Service, ServiceEr
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::DescribeProducers,
-    start: |request| Box::pin(request.respond(handle)),
+    start: |request| request.respond(handle),
     refuse: request::refuse::<DescribeProducersResponse>,
 };
 

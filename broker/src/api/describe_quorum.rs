@@ -26,7 +26,7 @@ use crate::service::{Caller, Service, ServiceError, ServiceErrorKind};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::DescribeQuorum,
-    start: |request| Box::pin(request.respond(handle)),
+    start: |request| request.respond(handle),
     refuse: request::refuse::<DescribeQuorumResponse>,
 };
 

@@ -31,7 +31,7 @@ use crate::service::{
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::DescribeShareGroupOffsets,
-    start: |request| Box::pin(request.respond_with_memory(handle)),
+    start: |request| request.respond_with_memory(handle),
     refuse: request::refuse::<DescribeShareGroupOffsetsResponse>,
 };
 

@@ -22,7 +22,7 @@ use crate::service::{Caller, Service, ServiceError};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::DescribeUserScramCredentials,
-    start: |request| Box::pin(request.respond(handle)),
+    start: |request| request.respond(handle),
     refuse: request::refuse::<DescribeUserScramCredentialsResponse>,
 };
 

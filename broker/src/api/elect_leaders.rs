@@ -21,7 +21,7 @@ use crate::service::{Caller, PartitionsOf, Service, ServiceError, partition_of};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::ElectLeaders,
-    start: |request| Box::pin(request.respond(handle)),
+    start: |request| request.respond(handle),
     refuse: request::refuse::<ElectLeadersResponse>,
 };
 

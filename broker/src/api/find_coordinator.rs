@@ -32,7 +32,7 @@ use crate::{errors, limits};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::FindCoordinator,
-    start: |request| Box::pin(request.respond(handle)),
+    start: |request| request.respond(handle),
     refuse: request::refuse::<FindCoordinatorResponse>,
 };
 

@@ -19,7 +19,7 @@ use crate::service::{Caller, Service, ServiceError, random_id};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::GetTelemetrySubscriptions,
-    start: |request| Box::pin(request.respond(handle)),
+    start: |request| request.respond(handle),
     refuse: request::refuse::<GetTelemetrySubscriptionsResponse>,
 };
 

@@ -24,7 +24,7 @@ use crate::service::{
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::IncrementalAlterConfigs,
-    start: |request| Box::pin(request.respond(handle)),
+    start: |request| request.respond(handle),
     refuse: request::refuse::<IncrementalAlterConfigsResponse>,
 };
 

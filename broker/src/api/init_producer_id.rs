@@ -22,7 +22,7 @@ use crate::service::{Caller, Service, ServiceError, ServiceErrorKind};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::InitProducerId,
-    start: |request| Box::pin(request.respond(handle)),
+    start: |request| request.respond(handle),
     refuse: request::refuse::<InitProducerIdResponse>,
 };
 

@@ -31,7 +31,7 @@ use crate::service::{Caller, GroupService, Service, ServiceError};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::JoinGroup,
-    start: |request| Box::pin(request.respond(handle)),
+    start: |request| request.respond(handle),
     refuse: request::refuse::<JoinGroupResponse>,
 };
 

@@ -16,7 +16,7 @@ use crate::service::{Caller, ResourceKind, Service, ServiceError};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::ListConfigResources,
-    start: |request| Box::pin(request.respond(handle)),
+    start: |request| request.respond(handle),
     refuse: request::refuse::<ListConfigResourcesResponse>,
 };
 

@@ -40,7 +40,7 @@ use crate::service::{
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::ListOffsets,
-    start: |request| Box::pin(request.respond(handle)),
+    start: |request| request.respond(handle),
     refuse: request::refuse::<ListOffsetsResponse>,
 };
 

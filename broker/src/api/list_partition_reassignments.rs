@@ -13,7 +13,7 @@ use crate::service::{Caller, Service, ServiceError};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::ListPartitionReassignments,
-    start: |request| Box::pin(request.respond(handle)),
+    start: |request| request.respond(handle),
     refuse: request::refuse::<ListPartitionReassignmentsResponse>,
 };
 

@@ -25,7 +25,7 @@ use crate::service::{Caller, Service, ServiceError, ServiceErrorKind as Kind, Tr
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::ListTransactions,
-    start: |request| Box::pin(request.respond_with_memory(handle)),
+    start: |request| request.respond_with_memory(handle),
     refuse: request::refuse::<ListTransactionsResponse>,
 };
 

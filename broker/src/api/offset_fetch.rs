@@ -58,7 +58,7 @@ use crate::service::{
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::OffsetFetch,
-    start: |request| Box::pin(request.respond_with_memory(handle)),
+    start: |request| request.respond_with_memory(handle),
     refuse: request::refuse::<OffsetFetchResponse>,
 };
 

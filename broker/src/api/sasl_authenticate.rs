@@ -17,7 +17,7 @@ use crate::service::{Caller, Service, ServiceError};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::SaslAuthenticate,
-    start: |request| Box::pin(request.respond(handle)),
+    start: |request| request.respond(handle),
     refuse: request::refuse::<SaslAuthenticateResponse>,
 };
 

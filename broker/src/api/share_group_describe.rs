@@ -24,7 +24,7 @@ use crate::service::{Caller, GroupService, Service, ServiceError, TopicKey};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::ShareGroupDescribe,
-    start: |request| Box::pin(request.respond_with_memory(handle)),
+    start: |request| request.respond_with_memory(handle),
     refuse: request::refuse::<ShareGroupDescribeResponse>,
 };
 

@@ -19,7 +19,7 @@ use crate::service::{Caller, Service, ServiceError, ServiceErrorKind};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::ShareGroupHeartbeat,
-    start: |request| Box::pin(request.respond_with_memory(handle)),
+    start: |request| request.respond_with_memory(handle),
     refuse: request::refuse::<ShareGroupHeartbeatResponse>,
 };
 

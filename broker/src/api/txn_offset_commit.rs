@@ -33,7 +33,7 @@ use crate::service::{
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::TxnOffsetCommit,
-    start: |request| Box::pin(request.respond(handle)),
+    start: |request| request.respond(handle),
     refuse: request::refuse::<TxnOffsetCommitResponse>,
 };
 

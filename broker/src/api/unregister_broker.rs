@@ -14,7 +14,7 @@ use crate::service::{Caller, Service, ServiceError};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::UnregisterBroker,
-    start: |request| Box::pin(request.respond(handle)),
+    start: |request| request.respond(handle),
     refuse: request::refuse::<UnregisterBrokerResponse>,
 };
 

@@ -23,7 +23,7 @@ use crate::service::{Caller, Service, ServiceError, ServiceErrorKind as Kind};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::UpdateFeatures,
-    start: |request| Box::pin(request.respond(handle)),
+    start: |request| request.respond(handle),
     refuse: request::refuse::<UpdateFeaturesResponse>,
 };
 

@@ -92,9 +92,9 @@ fn route<A: AboutGroups>(scope: RequestContext<'_>) -> HandlerFuture<'_> {
         _ => limits::REQUEST_WAIT_MAX,
     };
     let deadline = Instant::now() + wait;
-    Box::pin(scope.respond_with_memory(move |service, caller, version, request| async move {
+    scope.respond_with_memory(move |service, caller, version, request| async move {
         Forwarder { service, caller, api, version, coordinators, deadline }.all::<A>(request).await
-    }))
+    })
 }
 
 /// Takes the parts of one request to their coordinators.

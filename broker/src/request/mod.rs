@@ -22,10 +22,12 @@ pub(crate) use response_memory::ResponseMemory;
 
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use ottla_storage::budget::Reservation;
 use ottla_wire::apis::ApiKind;
 
+use self::response::ErasedResponse;
 use crate::fetch_sessions::FetchSession;
 use crate::service::{Caller, ClientChannel, Service, ServiceError};
 
@@ -53,46 +55,71 @@ pub(crate) type HandlerFuture<'a> = BoxFuture<'a, Result<PendingResponse, CloseC
 
 impl<'a> RequestContext<'a> {
     /// Decodes the request, calls `handle`, and encodes its response.
-    pub async fn respond<A, F>(
+    pub fn respond<A: ApiResponse, F: Future<Output = A> + Send + 'a>(
         self,
-        handle: impl FnOnce(&'a Service, &'a Caller, i16, A::Request) -> F,
-    ) -> Result<PendingResponse, CloseConnection>
-    where
-        A: ApiResponse,
-        F: Future<Output = A>,
-    {
+        handle: impl FnOnce(&'a Service, &'a Caller, i16, A::Request) -> F + Send + 'a,
+    ) -> HandlerFuture<'a> {
         self.respond_with_memory(|service, caller, version, request| {
-            let response = handle(service, caller, version, request);
-            async move { (response.await, None) }
+            handle(service, caller, version, request).map(|response| (response, None))
         })
-        .await
     }
 
     /// The same for a handler that reserves memory for a response that is larger than its request.
-    pub async fn respond_with_memory<A, F>(
-        self,
-        handle: impl FnOnce(&'a Service, &'a Caller, i16, A::Request) -> F,
-    ) -> Result<PendingResponse, CloseConnection>
-    where
+    pub fn respond_with_memory<
         A: ApiResponse,
-        F: Future<Output = (A, Option<Reservation>)>,
-    {
+        F: Future<Output = (A, Option<Reservation>)> + Send + 'a,
+    >(
+        self,
+        handle: impl FnOnce(&'a Service, &'a Caller, i16, A::Request) -> F + Send + 'a,
+    ) -> HandlerFuture<'a> {
+        self.respond_erased(Box::new(|service, caller, request| {
+            let handled = handle(service, caller, request.version, request.decode()?);
+            Ok(handled.map(|(response, memory)| (Box::new(response) as _, memory)).boxed())
+        }))
+    }
+
+    /// Not generic, so that the binary has it once for all APIs.
+    #[inline(never)]
+    fn respond_erased(self, handle: ErasedHandler<'a>) -> HandlerFuture<'a> {
         let Self { service, caller, mut request, memory, responses, .. } = self;
-        let body = request.decode()?;
-        let encoder = request.encoder();
-        // The response shares the strings of the request, and its lists are as long. So the memory
-        // of the request is held until the response is encoded: `ELEMENT_BYTES` counts both. A
-        // member that waits for others holds none, because they may need it.
-        let memory = Some(memory).filter(|_| request.api.kind != ApiKind::Rebalance);
-        drop(request);
-        // No memory of responses is held while the handler waits for the control plane or the
-        // store.
-        let (response, reserved) = handle(service, caller, encoder.version, body).await;
-        let encoded = encoder.encode(service.context(), responses, response).await?;
-        drop((memory, reserved));
-        Ok(PendingResponse::ready(encoded))
+        Box::pin(async move {
+            let handled = handle(service, caller, &mut request)?;
+            let encoder = request.encoder();
+            // The response shares the strings of the request, and its lists are as long. So the memory
+            // of the request is held until the response is encoded: `ELEMENT_BYTES` counts both. A
+            // member that waits for others holds none, because they may need it.
+            let memory = Some(memory).filter(|_| request.api.kind != ApiKind::Rebalance);
+            drop(request);
+            // No memory of responses is held while the handler waits for the control plane or the
+            // store.
+            let (response, reserved) = handled.await;
+            let encoded = encoder.encode_erased(service.context(), responses, response).await?;
+            drop((memory, reserved));
+            Ok(PendingResponse::ready(encoded))
+        })
+    }
+
+    #[inline(never)]
+    fn refuse_erased(self, error: ServiceError, refusal: ErasedRefusal) -> HandlerFuture<'a> {
+        let Self { service, mut request, memory, responses, .. } = self;
+        Box::pin(async move {
+            let response = refusal(&mut request, &error)?;
+            let encoded =
+                request.encoder().encode_erased(service.context(), responses, response).await?;
+            drop(memory);
+            Ok(PendingResponse::ready(encoded))
+        })
     }
 }
+
+/// Decodes a request of any API, and starts its handler.
+type ErasedHandler<'a> = Box<
+    dyn FnOnce(&'a Service, &'a Caller, &mut ReceivedRequest) -> StartedHandler<'a> + Send + 'a,
+>;
+type StartedHandler<'a> =
+    Result<BoxFuture<'a, (Box<dyn ErasedResponse>, Option<Reservation>)>, CloseConnection>;
+type ErasedRefusal =
+    fn(&mut ReceivedRequest, &ServiceError) -> Result<Box<dyn ErasedResponse>, CloseConnection>;
 
 /// Answers a refused request with the response `A` of its API. The request's memory is held until the response is
 /// encoded, which repeats its names.
@@ -100,11 +127,7 @@ pub(crate) fn refuse<A: ApiResponse>(
     scope: RequestContext<'_>,
     error: ServiceError,
 ) -> HandlerFuture<'_> {
-    Box::pin(async move {
-        let RequestContext { service, mut request, memory, responses, .. } = scope;
-        let response = A::refusal(request.decode()?, request.version, &error);
-        let encoded = request.encoder().encode(service.context(), responses, response).await?;
-        drop(memory);
-        Ok(PendingResponse::ready(encoded))
+    scope.refuse_erased(error, |request, error| {
+        Ok(Box::new(A::refusal(request.decode()?, request.version, error)))
     })
 }

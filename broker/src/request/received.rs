@@ -117,13 +117,27 @@ impl ReceivedRequest {
 
     /// Decodes the body, and leaves an empty one.
     pub fn decode<Q: Decodable>(&mut self) -> Result<Q, CloseConnection> {
-        MessageCodec::request(self.api.key, self.version).decode(&mut self.body).map_err(|error| {
-            CloseConnection::Undecodable {
-                api: self.api.name,
-                version: self.version,
-                error: error.to_string(),
-            }
-        })
+        let version = self.convert_body()?;
+        Q::decode(&mut self.body, version).map_err(|error| self.undecodable(&error))
+    }
+
+    /// Gives the body the layout of its struct, and returns that version.
+    #[inline(never)]
+    fn convert_body(&mut self) -> Result<i16, CloseConnection> {
+        let codec = MessageCodec::request(self.api.key, self.version);
+        self.body = codec
+            .for_struct(std::mem::take(&mut self.body))
+            .map_err(|error| self.undecodable(&error))?;
+        Ok(codec.struct_version)
+    }
+
+    #[cold]
+    fn undecodable(&self, error: &dyn std::fmt::Display) -> CloseConnection {
+        CloseConnection::Undecodable {
+            api: self.api.name,
+            version: self.version,
+            error: error.to_string(),
+        }
     }
 
     /// The encoder of the response, which outlives the request.

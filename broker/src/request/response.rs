@@ -61,6 +61,30 @@ pub(crate) trait ApiResponse: Encodable + ErrorCodes + Send + 'static {
     fn throttle_time_ms(&mut self) -> Option<&mut i32>;
 }
 
+/// The response of any API.
+pub(super) trait ErasedResponse: Send {
+    fn length(&self, encoder: &ResponseEncoder) -> Result<usize, EncodeError>;
+    fn frame(
+        self: Box<Self>,
+        encoder: &ResponseEncoder,
+        context: &Context,
+    ) -> Result<Frame, EncodeError>;
+}
+
+impl<A: ApiResponse> ErasedResponse for A {
+    fn length(&self, encoder: &ResponseEncoder) -> Result<usize, EncodeError> {
+        Frame::encoded_length(encoder.api, encoder.version, self)
+    }
+
+    fn frame(
+        self: Box<Self>,
+        encoder: &ResponseEncoder,
+        context: &Context,
+    ) -> Result<Frame, EncodeError> {
+        encoder.frame(context, *self)
+    }
+}
+
 /// A pause as responses have it. It is rounded up, so that no pause reads as none.
 pub(crate) fn throttle_time_ms(pause: Duration) -> i32 {
     i32::try_from(pause.as_nanos().div_ceil(1_000_000)).unwrap_or(i32::MAX)
@@ -105,9 +129,17 @@ impl ResponseEncoder {
         responses: &ResponseMemory,
         response: A,
     ) -> Result<EncodedResponse, CloseConnection> {
-        let bytes = Frame::encoded_length(self.api, self.version, &response)?;
-        let memory = responses.reserve(bytes).await?;
-        Ok(EncodedResponse { frame: self.frame(context, response)?, memory })
+        self.encode_erased(context, responses, Box::new(response)).await
+    }
+
+    pub(super) async fn encode_erased(
+        &self,
+        context: &Context,
+        responses: &ResponseMemory,
+        response: Box<dyn ErasedResponse>,
+    ) -> Result<EncodedResponse, CloseConnection> {
+        let memory = responses.reserve(response.length(self)?).await?;
+        Ok(EncodedResponse { frame: response.frame(self, context)?, memory })
     }
 
     /// Encodes a response whose memory is reserved.
@@ -157,7 +189,8 @@ impl ResponseEncoder {
     }
 
     /// Counts the errors of a response, or of a part of one, in the metrics.
-    pub fn count_errors(&self, context: &Context, response: &impl ErrorCodes) {
+    #[inline(never)]
+    pub fn count_errors(&self, context: &Context, response: &dyn ErrorCodes) {
         response.for_each_code(&mut |code| {
             if code != 0 {
                 let error = errors::label(code);
