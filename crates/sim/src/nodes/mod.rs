@@ -7,7 +7,7 @@
 //! Real: controllers with openraft, brokers, the sweep, the calls between nodes, every byte on the wire.
 //! Simulated: time (`process`), the network (`network`, `pipe`, `names`), disks (`ottla_env::disk`, which lose
 //! unsynced writes), the object store (`store`, behind injected faults), the clients (`producer`,
-//! `consumer`, `reader`, `deleter`, `trimmer`, `ledger`, `table`).
+//! `consumer`, `reader`, `deleter`, `trimmer`, `ledger`, `table`, `queue`).
 //!
 //! The world (`world`) runs each process for a turn of some milliseconds. It kills and freezes nodes, cuts
 //! links between machines, moves their clocks, and injects outages of the store. After every turn the
@@ -25,6 +25,7 @@
 //! is therefore the test `run_of_one_seed` in a new process, which the other tests start (`runs`). A broken
 //! promise ends only that process, and the next seed still runs.
 
+mod actors;
 mod client;
 mod client_zone;
 mod connection;
@@ -57,6 +58,7 @@ mod pipe;
 mod process;
 mod producer;
 mod progress;
+mod queue;
 mod races;
 mod raft_checker;
 mod reader;

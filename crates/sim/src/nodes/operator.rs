@@ -47,6 +47,10 @@ pub struct Operator {
     pub table_from: Option<u64>,
     /// Its history, from then on.
     pub table: Option<super::table::SharedTable>,
+    /// The second at which a share group begins; `None` in a run without one.
+    pub queue_from: Option<u64>,
+    /// Its workers with their history, from then on.
+    pub queue: Option<ottla_test_kit::share::QueueWorker>,
     /// The next node of a rolling restart.
     pub next_restart: Option<usize>,
     /// The change of the control plane's members, until each controller votes with the disk that it has.

@@ -76,8 +76,6 @@ const PHASE_SECONDS: u64 = 20;
 const BUSY: f64 = 0.1;
 /// The part of the runs that use the inline route.
 const INLINE: f64 = 0.6;
-/// The part of the runs with transactions.
-const TRANSACTIONS: f64 = 0.5;
 /// The rests of clients in quiet times, in proportion to busy ones.
 const QUIET_PACE: u64 = 10;
 
@@ -135,7 +133,7 @@ impl World {
             // They have events of their own, which other faults could end.
             faults = Faults::none();
         }
-        let (mut inline, mut ledger_from, mut table_from) = (None, None, None);
+        let mut inline = None;
         // The seeds that find a planted defect are known without these.
         if defect.is_none() {
             let more = Random::seeded(!seed);
@@ -148,15 +146,12 @@ impl World {
             faults.draw_mistakes(&more, layout.servers.len());
             layout.draw_timestamps(&more);
             inline = more.chance(INLINE).then_some(more);
-            // A restore keeps copies of the transactional batches that it cannot place, which the checkers take for orphans.
-            let after_losses = faults.all_disks.max(faults.more.all_disks).map_or(0, |at| at + 1);
-            ledger_from =
-                Random::seeded(seed.rotate_left(32)).chance(TRANSACTIONS).then_some(after_losses);
-            table_from = Random::seeded(seed.rotate_left(16)).chance(0.4).then_some(after_losses);
         }
         let mut world = Self::assemble(random, (layout, turn_ms), faults, trace, (defect, None));
-        (world.operator.inline, world.operator.ledger_from) = (inline, ledger_from);
-        world.operator.table_from = table_from;
+        world.operator.inline = inline;
+        if defect.is_none() {
+            world.draw_actors(seed);
+        }
         world
     }
 
@@ -249,6 +244,7 @@ impl World {
         self.run_until(Self::members_are_settled)?;
         self.audit_ledger()?;
         let before_audit_ms = self.now_ms;
+        self.audit_queue()?;
         self.audit_table()?;
         let healed_ms = healed_ms + self.now_ms - before_audit_ms;
         self.turns.ms = QUIET_TURN_MS;
@@ -295,10 +291,7 @@ impl World {
                 self.check_progress()?;
                 self.draw_faults();
                 self.draw_inline_change();
-                self.run_table();
-                if self.operator.ledger_from == Some(self.now_ms / SECOND_MS) {
-                    self.start_ledger(2);
-                }
+                self.run_actors();
                 self.draw_mistakes(ms - self.now_ms);
             }
             if self.turns.has_pauses

@@ -61,3 +61,8 @@ fn merges_reach_every_readable_object() {
 fn the_series_of_a_cluster_come_from_one_controller() {
     assert_rules_hold(Subject::Observer);
 }
+
+#[test]
+fn a_share_group_finishes_each_record_once() {
+    assert_rules_hold(Subject::Share);
+}

@@ -22,6 +22,7 @@ mod observer;
 mod restores;
 mod rights;
 mod rule_defect;
+mod share;
 mod steps;
 mod transaction_defects;
 mod transactions;
@@ -70,6 +71,8 @@ pub enum Subject {
     Merges,
     /// The leader's metrics about the cluster.
     Observer,
+    /// Share groups.
+    Share,
 }
 
 struct Scenario {
@@ -81,7 +84,7 @@ struct Scenario {
 }
 
 impl Subject {
-    const ALL: [Self; 12] = [
+    const ALL: [Self; 13] = [
         Self::Copies,
         Self::Restores,
         Self::HalfBroken,
@@ -94,6 +97,7 @@ impl Subject {
         Self::Transactions,
         Self::Merges,
         Self::Observer,
+        Self::Share,
     ];
 
     fn scenarios(self) -> &'static [Scenario] {
@@ -110,6 +114,7 @@ impl Subject {
             Self::Transactions => transactions::SCENARIOS,
             Self::Merges => merges::SCENARIOS,
             Self::Observer => observer::SCENARIOS,
+            Self::Share => share::SCENARIOS,
         }
     }
 }

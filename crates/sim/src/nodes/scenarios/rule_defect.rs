@@ -18,6 +18,7 @@ use ottla_format::command::{CommandBody, CommandReply, ObjectOutcome, SecurityCh
 use ottla_model::{AppliedIndex, Offset};
 use tokio::time::timeout;
 
+use super::share::ShareDefect;
 use super::{merges, transaction_defects};
 use crate::nodes::defects::WatchWithout;
 use crate::nodes::lock;
@@ -128,6 +129,8 @@ pub enum RuleDefect {
     DirtyKeysSkipped,
     /// No object is rewritten for its dead records.
     PurgeNotAssigned,
+    /// A rule of share groups is missing.
+    Share(ShareDefect),
 }
 
 /// Whether the scenario's fault has begun. Some defects would break the cluster before it, in another way.
@@ -213,6 +216,7 @@ impl ControlPlane for BrokenRule {
                 let reply = CommandReply::ObjectOutcomes(vec![ObjectOutcome::Abandoned]);
                 Box::pin(async move { Ok(AppliedCommand { reply, ..applied.await? }) })
             }
+            (RuleDefect::Share(defect), _) => defect.propose(&*self.inner, command),
             _ => transaction_defects::propose(&self.inner, self.defect, command),
         }
     }

@@ -156,4 +156,19 @@ impl World {
         self.until_all_progress(RETURN_MS_MAX)?;
         self.read_acknowledged(self.layout.servers[self.servers.len() - 1].kafka_address())
     }
+
+    pub(super) fn kill_leader(&mut self) {
+        self.leader().into_iter().for_each(|at| self.servers[at].kill(true));
+        self.start_all();
+    }
+
+    pub(super) fn kill_broker(&mut self) {
+        self.servers[self.layout.first_broker()].kill(false);
+        self.start_all();
+    }
+
+    pub(super) fn lose_power(&mut self) {
+        self.servers.iter_mut().for_each(|server| server.kill(true));
+        self.start_all();
+    }
 }

@@ -99,19 +99,4 @@ impl World {
             world.committed_transactions() >= wanted
         })
     }
-
-    fn kill_leader(&mut self) {
-        self.leader().into_iter().for_each(|at| self.servers[at].kill(true));
-        self.start_all();
-    }
-
-    fn kill_broker(&mut self) {
-        self.servers[self.layout.first_broker()].kill(false);
-        self.start_all();
-    }
-
-    fn lose_power(&mut self) {
-        self.servers.iter_mut().for_each(|server| server.kill(true));
-        self.start_all();
-    }
 }

@@ -90,8 +90,8 @@ pub struct Checker {
     /// The ranges that extents of existing partitions refer to.
     references: References,
     topics: BTreeSet<TopicId>,
-    /// The records of compacted topics have another checker.
-    compacted: BTreeSet<TopicId>,
+    /// The records of these topics have another checker.
+    keyed: BTreeSet<TopicId>,
     /// The last leases of the jobs, which change with each of their objects.
     rewriters: Vec<LeaseEntry>,
     /// The epochs that may commit. One that ended since the last look at the state is still among them.
@@ -103,6 +103,9 @@ pub struct Checker {
     /// How often each promise was checked.
     pub evaluated: BTreeMap<&'static str, u64>,
 }
+
+/// The topic of the share group, and that of its dead letters.
+pub const QUEUE_TOPICS: [&str; 2] = ["queue", "letters"];
 
 fn broken<T>(promise: &str, what: String) -> Result<T, Violation> {
     Err(format!("{promise}: {what}"))
@@ -117,7 +120,7 @@ impl Checker {
             partitions: BTreeMap::new(),
             references: References::default(),
             topics: BTreeSet::new(),
-            compacted: BTreeSet::new(),
+            keyed: BTreeSet::new(),
             rewriters: Vec::new(),
             living: BTreeSet::new(),
             is_restored: false,
@@ -234,9 +237,10 @@ impl Checker {
         if topics != self.topics {
             self.references.retain_topics(&topics);
             self.topics = topics;
-            let compacted =
-                state.view([]).topics.into_iter().filter(|topic| topic.settings.keys_required);
-            self.compacted.extend(compacted.map(|topic| topic.id));
+            let keyed = state.view([]).topics.into_iter().filter(|topic| {
+                topic.settings.keys_required || QUEUE_TOPICS.contains(&topic.name.as_str())
+            });
+            self.keyed.extend(keyed.map(|topic| topic.id));
         }
         if self.is_restored {
             self.read_restored(state, bucket)?;
@@ -303,7 +307,7 @@ impl Checker {
         extent: &Extent,
         run: &[u8],
     ) -> Result<(), Violation> {
-        if self.compacted.contains(&partition.topic) {
+        if self.keyed.contains(&partition.topic) {
             return Ok(());
         }
         self.count("O4");
@@ -401,7 +405,7 @@ impl Checker {
     fn read_run(&mut self, partition: PartitionId, run: &[u8]) -> Result<(), Violation> {
         for batch in walk(run) {
             let (header, bytes) = batch.map_err(|error| format!("I-ONE: {partition}: {error}"))?;
-            if header.is_transactional() || self.compacted.contains(&partition.topic) {
+            if header.is_transactional() || self.keyed.contains(&partition.topic) {
                 let log = self.partitions.entry(partition).or_default();
                 // A merged batch names its offset, which may follow a gap.
                 log.next =
