@@ -12,7 +12,7 @@ use ottla_tests::ottla::Ottla;
 use ottla_tests::paced::Paced;
 use ottla_tests::raw::{RawClient, version};
 use ottla_tests::scrape::Scrape;
-use ottla_tests::wait::SOON;
+use ottla_tests::wait::{SOON, Wait};
 use ottla_tests::{Scratch, process, tool, topic};
 use tokio::process::Command;
 use tokio::time::Instant;
@@ -78,6 +78,18 @@ async fn clients_push_the_metrics_that_an_operator_subscribes_to() -> Result<()>
     Ok(())
 }
 
+/// A response is counted after its write, so its client can be ahead of the metrics.
+async fn scrape_when(server: &Ottla, is_counted: impl Fn(&Scrape) -> bool) -> Result<Scrape> {
+    let wait = Wait::new("the count of the last response", SOON);
+    loop {
+        let now = server.scrape().await?;
+        if is_counted(&now) {
+            return Ok(now);
+        }
+        wait.pause().await?;
+    }
+}
+
 /// A server that has answered some requests, how many, and its metrics after them. On a busy machine an upload may be
 /// slow and get a second attempt, whose object stays as well: then another server is tried.
 async fn loaded_server(scratch: &Scratch) -> Result<(Ottla, u64, Scrape)> {
@@ -96,7 +108,10 @@ async fn loaded_server(scratch: &Scratch) -> Result<(Ottla, u64, Scrape)> {
             record_bytes: 5_000,
         };
         let requests = load.run(Duration::from_secs(3)).await?.count() as u64;
-        let now = server.scrape().await?;
+        let now = scrape_when(&server, |now| {
+            now.sum("ottla_kafka_requests_total", &[("api", "Produce")]) >= requests as f64
+        })
+        .await?;
         if now.sum("ottla_upload_extra_attempts_total", &[]) == 0.0 {
             return Ok((server, requests, now));
         }
@@ -148,10 +163,12 @@ async fn requests_batches_and_bytes_are_those_that_were_sent_and_stored() -> Res
     ensure!(owned < sum("process_resident_memory_bytes"), "{owned} bytes are more than all");
 
     let read = read_all(&bootstrap).await?;
-    let after = server.scrape().await?;
+    let after = scrape_when(&server, |after| {
+        after.since(&now, "ottla_kafka_sent_bytes_total", &[]) > read as f64
+    })
+    .await?;
     let sent = after.since(&now, "ottla_fetch_response_bytes_sum", &[]);
     same("bytes of fetch answers", sent, read)?;
-    ensure!(after.since(&now, "ottla_kafka_sent_bytes_total", &[]) > read as f64);
     scratch.done();
     Ok(())
 }
