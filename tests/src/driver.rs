@@ -245,6 +245,23 @@ impl Client {
         Process::start(self.name(), command, output)
     }
 
+    /// Starts a share consumer of Java, confluent-kafka or franz-go. It prints `delivered PARTITION OFFSET COUNT` for each
+    /// record, and does what the value says: `reject`, `release`, `retry` (release the first delivery), or else accept.
+    /// franz-go also knows `crash`.
+    pub fn share(
+        self,
+        bootstrap: &str,
+        topic: &str,
+        group: &str,
+        rack: &str,
+        output: &Path,
+    ) -> Result<Process> {
+        let mut command = self.command()?;
+        command.args(["share", "--bootstrap", bootstrap, "--topic", topic, "--group", group]);
+        command.args(["--partitions", "0", "--count", "0", "--rack", rack]);
+        Process::start(self.name(), command, output)
+    }
+
     /// Reads records from the beginning.
     pub async fn consume(self, read: &Read<'_>) -> Result<Report> {
         match self {

@@ -51,6 +51,7 @@ pub mod quota;
 pub mod raw;
 pub mod real_clients;
 pub mod records;
+pub mod share;
 pub mod topic;
 
 pub mod azurite;

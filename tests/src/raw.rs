@@ -9,6 +9,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kafka_protocol::messages::{ApiKey, MetadataRequest, RequestHeader, ResponseHeader, TopicName};
 use kafka_protocol::protocol::{Decodable, Encodable, Request, StrBytes};
 use ottla_wire::apis::Api;
+use ottla_wire::codec::MessageCodec;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::timeout;
@@ -155,7 +156,7 @@ impl RawClient {
             "answer {} where {correlation} was due",
             header.correlation_id
         );
-        let response = R::Response::decode(&mut frame, version)?;
+        let response = MessageCodec::response(api, version).decode(&mut frame)?;
         ensure!(!frame.has_remaining(), "{} bytes after the response", frame.remaining());
         Ok(response)
     }
@@ -216,9 +217,8 @@ pub struct Frames {
 impl Frames {
     /// A request with its length and header.
     pub fn frame<R: Request>(&mut self, version: i16, request: &R) -> Result<Bytes> {
-        let mut body = BytesMut::new();
-        request.encode(&mut body, version)?;
-        self.frame_of(R::KEY, version, &body)
+        let api = ApiKey::try_from(R::KEY).ok().context("unknown API key")?;
+        self.frame_of(R::KEY, version, &MessageCodec::request(api, version).encode(request)?)
     }
 
     /// The same for a body that is encoded already.

@@ -8,6 +8,7 @@
 //! DRIVER admin   --bootstrap H:P --topic T --partitions N --count C --group G    (`Client::ADMINS`)
 //! DRIVER load    --bootstrap H:P --topic T --partitions 1 --count 0 --pause MS --settings "NAME=VALUE …"    (`Client::load`)
 //! DRIVER copy    --bootstrap H:P --topic T --partitions 0 --count 0 --group G    (`Client::copy`)
+//! DRIVER share   --bootstrap H:P --topic T --partitions 0 --count 0 --group G --rack Z    (`Client::share`)
 //! ```
 //!
 //! `produce` writes records 0 to C−1 of the seed, record i to partition i mod N, and pauses after

@@ -29,6 +29,7 @@ mod releases;
 mod restart;
 mod routing;
 mod security;
+mod share;
 mod store_access;
 mod stores;
 mod targets;

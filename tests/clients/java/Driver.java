@@ -37,6 +37,7 @@ public final class Driver {
             driver.options.put(arguments[i].substring(2), arguments[i + 1]);
         }
         switch (arguments[0]) {
+            case "share" -> ShareWorker.run(driver.options);
             case "produce" -> driver.produce();
             case "consume" -> driver.consume();
             case "group" -> driver.group();

@@ -106,8 +106,24 @@ def copy(a):
             (producer.commit_transaction if commits else producer.abort_transaction)()
 
 
+def share(a):
+    # The old version of the library lacks these.
+    from confluent_kafka import AcknowledgeType, ShareConsumer
+
+    consumer = ShareConsumer({"bootstrap.servers": a.bootstrap, "group.id": a.group, "client.rack": a.rack,
+                              "share.acknowledgement.mode": "explicit"})
+    consumer.subscribe([a.topic])
+    while True:
+        for message in consumer.poll(1):
+            count = message.delivery_count()
+            print("delivered", message.partition(), message.offset(), count, flush=True)
+            verdicts = {b"reject": AcknowledgeType.REJECT, b"release": AcknowledgeType.RELEASE,
+                        b"retry": AcknowledgeType.RELEASE if count == 1 else AcknowledgeType.ACCEPT}
+            consumer.acknowledge(message, verdicts.get(message.value(), AcknowledgeType.ACCEPT))
+
+
 if __name__ == "__main__":
     options = records.arguments()
     modes = {"produce": produce, "consume": consume, "group": group, "admin": admin_confluent.run, "load": load,
-             "copy": copy}
+             "copy": copy, "share": share}
     modes[options.mode](options)

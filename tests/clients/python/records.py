@@ -92,7 +92,7 @@ def arguments():
     import argparse
 
     parser = argparse.ArgumentParser()
-    parser.add_argument("mode", choices=["produce", "consume", "group", "admin", "load", "copy"])
+    parser.add_argument("mode", choices=["produce", "consume", "group", "admin", "load", "copy", "share"])
     parser.add_argument("--bootstrap", required=True)
     parser.add_argument("--topic", required=True)
     parser.add_argument("--partitions", type=int, required=True)
@@ -104,6 +104,7 @@ def arguments():
     parser.add_argument("--pause-until", default="")
     parser.add_argument("--retries", help="no effect: these drivers have the libraries' defaults")
     parser.add_argument("--group", default="")
+    parser.add_argument("--rack", default="")
     parser.add_argument("--settings", default="")
     parser.add_argument("--login", type=argparse.FileType(), default=[])
     arguments = parser.parse_args()

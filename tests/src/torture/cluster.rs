@@ -2,7 +2,7 @@
 //! at a time.
 //!
 //! The clients are those of a single server's rounds; librdkafka as applications use it; the Java client and
-//! franz-go; transactions; and topics that lose their oldest records. Objects are merged from their first second on. Three
+//! franz-go; transactions; a share group; and topics that lose their oldest records. Objects are merged from their first second on. Three
 //! rounds in four use the inline route, with topics of all write classes. A seed repeats the events of a round, not an interleaving.
 //!
 //! After the faults, everything that clients wrote, read and committed is compared with the log. All nodes are
@@ -24,6 +24,7 @@ use super::compacted::CompactedTopic;
 use super::ledger::Ledger;
 use super::libraries::Libraries;
 use super::plan::{Plan, StoreKind};
+use super::queue::TorturedQueue;
 use super::report::Counts;
 use super::round::{BucketContent, Logs, check_and_delete, check_left};
 use super::round_clients::RoundClients;
@@ -66,6 +67,8 @@ pub struct ClusterCounts {
     pub merge_lease_changes: u64,
     /// Transactions whose commit was acknowledged.
     pub transactions: u64,
+    /// Deliveries to a share group.
+    pub deliveries: u64,
     /// The longest time without an acknowledged record of an idempotent librdkafka producer.
     pub longest_silence: Duration,
 }
@@ -83,6 +86,7 @@ impl ClusterCounts {
         self.merged_objects += other.merged_objects;
         self.merge_lease_changes += other.merge_lease_changes;
         self.transactions += other.transactions;
+        self.deliveries += other.deliveries;
         self.longest_silence = self.longest_silence.max(other.longest_silence);
     }
 }
@@ -91,7 +95,7 @@ impl fmt::Display for ClusterCounts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { clients, lost_disks, blackouts, cuts, longest_silence, .. } = self;
         let Self { client_cuts, snapshots, installed_snapshots, .. } = self;
-        let Self { merged_objects, merge_lease_changes, transactions, .. } = self;
+        let Self { merged_objects, merge_lease_changes, transactions, deliveries, .. } = self;
         let Counts { rounds, kills, restarts, freezes, outages, store_faults, .. } = clients;
         let Counts { acknowledged, read, commits, .. } = clients;
         write!(
@@ -101,7 +105,8 @@ impl fmt::Display for ClusterCounts {
              store outages, {store_faults} faulty requests, {snapshots} Raft snapshots, \
              {installed_snapshots} received from a leader, {merged_objects} merged objects, \
              {merge_lease_changes} changes of the merge's lease; {acknowledged} records acknowledged, \
-             {read} read, {commits} commits, {transactions} transactions, longest silence {longest_silence:.1?}"
+             {read} read, {commits} commits, {transactions} transactions, {deliveries} deliveries, \
+             longest silence {longest_silence:.1?}"
         )
     }
 }
@@ -205,6 +210,7 @@ struct ClusterClients {
     real: RealClients,
     libraries: Libraries,
     ledger: Ledger,
+    queue: TorturedQueue,
     trimmed: Vec<JoinHandle<Result<TrimmedResult>>>,
     stop: Arc<AtomicBool>,
 }
@@ -228,9 +234,17 @@ impl ClusterClients {
         trimmed.push(tokio::spawn(compacted.run(stop.clone())));
         let ledger =
             Ledger::start(bootstrap, format!("round-{number}-ledger"), plan.seed, &stop).await?;
+        let queue = TorturedQueue::start(
+            bootstrap,
+            format!("round-{number}-queue"),
+            plan.seed,
+            &stop,
+            None,
+        )
+        .await?;
         mix_routes(bootstrap, number).await?;
         let bootstrap = bootstrap.to_owned();
-        Ok(Self { bootstrap, round, real, libraries, ledger, trimmed, stop })
+        Ok(Self { bootstrap, round, real, libraries, ledger, queue, trimmed, stop })
     }
 
     /// Ends the clients after all faults. Returns the history, and the content of all topics that keep theirs.
@@ -253,6 +267,7 @@ impl ClusterClients {
         logs.extend(of_libraries);
 
         counts.transactions += self.ledger.finish(anomalies).await.context("transactions")?;
+        counts.deliveries += self.queue.finish(anomalies).await.context("the share group")?;
         let summary = self.real.stop().await.context("librdkafka's clients")?;
         counts.clients.acknowledged += summary.stored as u64;
         counts.longest_silence = summary.longest_silence;

@@ -12,7 +12,7 @@
 //! | [`round_history`] | the history of a round: its file and its anomalies |
 //! | [`report`] | the printed counts |
 //! | [`cluster`] | rounds of a cluster, with faults of its nodes and its network (`cluster_faults`, `cluster_network`), and with the number of its merges (`merge_counts`) |
-//! | `libraries`, `trimmed`, `compacted`, `ledger` | more clients of a cluster: Java and franz-go; topics that lose their oldest or their replaced records; transactions |
+//! | `libraries`, `trimmed`, `compacted`, `ledger`, [`queue`] | more clients of a cluster: Java and franz-go; topics that lose their oldest or their replaced records; transactions; a share group |
 //!
 //! A seed repeats a plan, not an interleaving. A failed round therefore keeps its history and its
 //! world. A world lasts several rounds, so that later restarts find logs, snapshots and objects of
@@ -40,6 +40,7 @@ pub mod librdkafka;
 pub mod members;
 mod merge_counts;
 pub mod plan;
+pub mod queue;
 pub mod recreated;
 pub mod report;
 pub mod round;

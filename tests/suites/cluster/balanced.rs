@@ -41,7 +41,7 @@ async fn balance(listener: TcpListener, brokers: Vec<String>) -> Result<()> {
 }
 
 /// Two brokers in each of two zones, not started yet. Returns the addresses of the load balancers, which run in `tasks`.
-async fn balanced_cluster(
+pub(crate) async fn balanced_cluster(
     scratch: &Scratch,
     store: &ClusterStore,
     tasks: &mut JoinSet<Result<()>>,

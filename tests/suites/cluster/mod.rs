@@ -2,7 +2,7 @@
 //! killed or stopped.
 
 mod aliases;
-mod balanced;
+pub(crate) mod balanced;
 mod drain;
 mod every_library;
 mod feature_level;
@@ -51,13 +51,13 @@ fn sound_store() -> ProxyFaults {
 }
 
 /// The object store of a cluster: a folder. In the long form it is an S3 server that takes as long as a remote one.
-struct ClusterStore {
+pub(crate) struct ClusterStore {
     folder: String,
     remote: Option<(Versitygw, FaultProxy)>,
 }
 
 impl ClusterStore {
-    async fn start(scratch: &Scratch) -> Result<Self> {
+    pub(crate) async fn start(scratch: &Scratch) -> Result<Self> {
         let folder = format!("file://{}", scratch.path().join("objects").display());
         if short_or(true, false) {
             return Ok(Self { folder, remote: None });

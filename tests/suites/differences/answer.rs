@@ -38,8 +38,13 @@ const NOT_COMPARED: [&str; 32] = [
     "usable_bytes",
 ];
 /// Texts for people. Their words do not count, but a client may see a difference between none and an empty one.
-const TEXTS: [&str; 4] =
-    ["error_message", "error_string", "documentation", "batch_index_error_message"];
+const TEXTS: [&str; 5] = [
+    "acknowledge_error_message",
+    "error_message",
+    "error_string",
+    "documentation",
+    "batch_index_error_message",
+];
 /// The fields that tell the elements of a list apart.
 const NAMES: [&str; 12] = [
     "name",
@@ -133,7 +138,9 @@ fn flatten(value: &Value, path: &str, found: &mut BTreeMap<String, String>) {
         Value::Plain(text) => drop(found.insert(path.to_owned(), text.clone())),
         Value::Fields(fields) => {
             for (name, value) in fields {
-                if name == "unknown_tagged_fields" || NOT_COMPARED.contains(&name.as_str()) {
+                // Those of a version that the codec's structs lack are among the tagged fields.
+                let is_empty = name == "unknown_tagged_fields" && matches!(value, Value::Plain(_));
+                if is_empty || NOT_COMPARED.contains(&name.as_str()) {
                     continue;
                 }
                 let path = if path.is_empty() { name.clone() } else { format!("{path}.{name}") };

@@ -7,11 +7,12 @@ use std::fmt::Debug;
 use anyhow::{Context, Result};
 use bytes::Bytes;
 use kafka_protocol::messages::{
-    ApiKey, FetchRequest, FetchResponse, ProduceRequest, ResponseHeader,
+    ApiKey, FetchRequest, FetchResponse, ProduceRequest, ResponseHeader, ShareFetchResponse,
 };
 use kafka_protocol::protocol::{Decodable, Request, StrBytes};
 use ottla_tests::topic;
 use ottla_wire::apis::Api;
+use ottla_wire::codec::MessageCodec;
 use ottla_wire::shape::Variation;
 use uuid::Uuid;
 
@@ -39,6 +40,8 @@ pub struct Case {
     pub is_varied: bool,
     /// Whether the question before it has changed the answer.
     pub follows_change: bool,
+    /// Whether all such questions use one connection.
+    pub keeps_connection: bool,
     encode: Encode,
     /// The debug texts of a request and of an answer.
     request_text: fn(&[u8], i16) -> Result<String>,
@@ -54,22 +57,31 @@ where
     R: Request + Debug + 'static,
     R::Response: Debug + 'static,
 {
+    fn api<R: Request>() -> ApiKey {
+        ApiKey::try_from(R::KEY).expect("a request has an API")
+    }
     Case {
         key: R::KEY,
         name,
         is_varied: false,
         follows_change: false,
+        keeps_connection: false,
         encode: Box::new(move |version, member| {
-            let mut body = Vec::new();
-            request(version, member).encode(&mut body, version)?;
-            Ok(body)
+            Ok(MessageCodec::request(api::<R>(), version)
+                .encode(&request(version, member))?
+                .to_vec())
         }),
-        request_text: |mut body, version| Ok(format!("{:#?}", R::decode(&mut body, version)?)),
+        request_text: |body, version| {
+            let request: R = MessageCodec::request(api::<R>(), version)
+                .decode(&mut Bytes::copy_from_slice(body))?;
+            Ok(format!("{request:#?}"))
+        },
         answer_text: |mut frame, version| {
-            let api = ApiKey::try_from(R::KEY).ok().context("no such API")?;
-            ResponseHeader::decode(&mut frame, api.response_header_version(version))?;
-            let mut response = R::Response::decode(&mut frame, version)?;
+            ResponseHeader::decode(&mut frame, api::<R>().response_header_version(version))?;
+            let mut response: R::Response =
+                MessageCodec::response(api::<R>(), version).decode(&mut frame)?;
             clear_leader_epochs(&mut response);
+            omit_idle_partitions(&mut response);
             Ok(format!("{response:#?}"))
         },
     }
@@ -95,14 +107,35 @@ where
 
 /// The leader epoch of stored batches is the server's own, and their checksum leaves it out.
 fn clear_leader_epochs(response: &mut dyn Any) {
-    let Some(fetched) = response.downcast_mut::<FetchResponse>() else { return };
-    for partition in fetched.responses.iter_mut().flat_map(|topic| &mut topic.partitions) {
-        let mut records = partition.records.take().map(|records| records.to_vec());
-        if let Some(epoch) = records.as_mut().and_then(|batch| batch.get_mut(12..16)) {
-            epoch.fill(0);
+    let clear = |records: &mut Option<Bytes>| {
+        if let Some(batch) = records.as_mut().filter(|batch| batch.len() >= 16) {
+            *batch = [&batch[..12], &[0; 4], &batch[16..]].concat().into();
         }
-        partition.records = records.map(Bytes::from);
+    };
+    if let Some(fetched) = response.downcast_mut::<FetchResponse>() {
+        fetched
+            .responses
+            .iter_mut()
+            .flat_map(|topic| &mut topic.partitions)
+            .for_each(|one| clear(&mut one.records));
+    } else if let Some(fetched) = response.downcast_mut::<ShareFetchResponse>() {
+        fetched
+            .responses
+            .iter_mut()
+            .flat_map(|topic| &mut topic.partitions)
+            .for_each(|one| clear(&mut one.records));
     }
+}
+
+/// Whether Kafka's ShareFetch lists a partition without records and errors depends on its timing.
+fn omit_idle_partitions(response: &mut dyn Any) {
+    let Some(fetched) = response.downcast_mut::<ShareFetchResponse>() else { return };
+    fetched.responses.retain_mut(|topic| {
+        topic.partitions.retain(|one| {
+            (one.error_code, one.acknowledge_error_code, one.acquired_records.len()) != (0, 0, 0)
+        });
+        !topic.partitions.is_empty()
+    });
 }
 
 /// A text in a message.
@@ -145,6 +178,11 @@ impl Case {
     /// Repeats the question until the brokers know of the change before it.
     pub fn after_change(self) -> Self {
         Self { follows_change: true, ..self }
+    }
+
+    /// Asks on the connection that share sessions end with.
+    pub fn in_session(self) -> Self {
+        Self { keeps_connection: true, ..self }
     }
 
     /// The name of the API.

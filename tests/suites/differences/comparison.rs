@@ -17,7 +17,11 @@ use super::server::{CONNECTION, Fields, SILENT, Server};
 const ONLY_ADVERTISED: [(i16, i16); 3] = [(0, 0), (0, 1), (0, 2)];
 
 /// Variations that nobody asks, by the beginning of their names.
-const LEFT_OUT: [&str; 3] = [
+const LEFT_OUT: [&str; 5] = [
+    // Both wait for records.
+    "ShareFetch max_wait_ms is the largest",
+    // Kafka's answer depends on its speed in loading that group.
+    "ShareFetch group_id",
     // The answer has the topics of other questions, or the bytes that those have written.
     "DescribeLogDirs topics is a null list",
     "ElectLeaders topic_partitions is a null list",

@@ -18,11 +18,17 @@ use kafka_protocol::messages::{
     OffsetDeleteRequest, OffsetFetchRequest, SyncGroupRequest,
 };
 use ottla_tests::raw::topic_name;
+use ottla_wire::codec::{TOPIC_ID, TaggedFields};
 
-use super::case::{Case, TOPIC, by_version, case, own_name, text};
+use super::case::{Case, TOPIC, by_version, case, id_of, own_name, text};
 
 fn group(name: &str) -> GroupId {
     GroupId(text(name))
+}
+
+/// The field that names a topic from version 10 on. Earlier versions ignore it.
+fn with_id(topic: &str) -> TaggedFields {
+    [TOPIC_ID.with(id_of(topic).as_u128().cast_signed())].into()
 }
 
 /// All questions of this file.
@@ -107,6 +113,7 @@ fn offsets() -> Vec<Case> {
             .with_committed_offset(2)
             .with_committed_metadata(Some(text(metadata)));
         let topic = OffsetCommitRequestTopic::default()
+            .with_unknown_tagged_fields(with_id(topic))
             .with_name(topic_name(topic))
             .with_partitions(vec![partition]);
         OffsetCommitRequest::default()
@@ -122,7 +129,9 @@ fn offsets() -> Vec<Case> {
     };
     let fetch_groups = |names: &[&str], topic: Option<&str>| {
         let topics = topic.map(|topic| {
-            let topic = OffsetFetchRequestTopics::default().with_name(topic_name(topic));
+            let topic = OffsetFetchRequestTopics::default()
+                .with_unknown_tagged_fields(with_id(topic))
+                .with_name(topic_name(topic));
             vec![topic.with_partition_indexes(vec![0, 1])]
         });
         let of_group = |name: &&str| {

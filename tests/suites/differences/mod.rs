@@ -24,6 +24,7 @@ mod records;
 mod rights;
 mod security;
 mod server;
+mod share;
 mod transactions;
 mod versions;
 
@@ -48,7 +49,8 @@ async fn ottla_answers_as_kafka_does() -> Result<()> {
     ottla_tests::isolate!(Heavy, "kafka");
     let scratch = Scratch::new("differences")?;
     // The first member of a group does not wait for others. Kafka's own topics leave room for others in a page of partitions.
-    let settings = "group.initial.rebalance.delay.ms=0\ntransaction.state.log.num.partitions=1\n";
+    let settings = "group.initial.rebalance.delay.ms=0\ntransaction.state.log.num.partitions=1\n\
+        share.coordinator.state.topic.num.partitions=1\n";
     let kafka = Kafka::start_with(&scratch, settings).await?;
     let ottla = Ottla::new(&scratch, "ottla")?;
     let mut ottla = ottla.env("OTTLA__KAFKA__GROUP_INITIAL_REBALANCE_DELAY", "0ms");
@@ -85,6 +87,7 @@ async fn ottla_answers_as_kafka_does() -> Result<()> {
         }
     }
     transactions::ask_through_life(&mut comparison).await?;
+    share::ask_all(&mut comparison).await?;
     let report = comparison.report(KNOWN)?;
     ensure!(report.is_empty(), "{report}");
     comparison.check_all_varied()?;

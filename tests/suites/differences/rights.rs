@@ -155,7 +155,12 @@ async fn ask_as_users(comparison: &mut Comparison, users: &[String]) -> Result<(
     let doomed = DeleteTopicState::default().with_name(Some(topic_name("doomed")));
     let delete = DeleteTopicsRequest::default().with_topics(vec![doomed]).with_timeout_ms(10_000);
     let create = case("a topic", create.with_timeout_ms(10_000));
-    comparison.ask_as_each(users, &case("a topic", delete), Some(&create)).await
+    comparison.ask_as_each(users, &case("a topic", delete), Some(&create)).await?;
+    super::share::prepare(comparison).await?;
+    for case in &super::share::single() {
+        comparison.ask_as_each(users, case, None).await?;
+    }
+    Ok(())
 }
 
 /// The names of all users, beginning with one without rights, and their ACLs.

@@ -96,7 +96,8 @@ impl Server {
         }
         replace(&mut body, &PRODUCER.to_be_bytes(), &self.producer.to_be_bytes());
         let frame = Frames::default().frame_of(case.key, version, &body)?;
-        let client = match (user, user.and_then(|user| self.sessions.remove(user))) {
+        let kept = user.or(case.keeps_connection.then_some(""));
+        let client = match (user, kept.and_then(|user| self.sessions.remove(user))) {
             (_, Some(session)) => session,
             (Some(user), None) => logins::log_in(&self.sasl_address, user).await?,
             (None, None) => RawClient::connect(&self.bootstrap).await?,
@@ -106,7 +107,7 @@ impl Server {
         let end = match client.receive_frame().await {
             Ok(frame) => match case.answer_text(frame, version) {
                 Ok(answer) => {
-                    self.sessions.extend(user.map(|user| (user.to_owned(), client)));
+                    self.sessions.extend(kept.map(|user| (user.to_owned(), client)));
                     return Ok(self.comparable(case.key, version, answer));
                 }
                 Err(_) => "malformed",

@@ -22,7 +22,7 @@ const POLL: Duration = Duration::from_millis(50);
 const PARTITIONS: i32 = 2;
 
 /// Three zones with the inline route, and merges within seconds.
-async fn start_cluster(scratch: &Scratch) -> Result<Cluster> {
+pub(crate) async fn start_cluster(scratch: &Scratch) -> Result<Cluster> {
     let cluster = Cluster::new(scratch, 3, &["a", "b", "c"], None)?.with_inline_route();
     let mut cluster = cluster
         .env("OTTLA__MERGE__INTERVAL", "1s")
@@ -34,16 +34,16 @@ async fn start_cluster(scratch: &Scratch) -> Result<Cluster> {
 
 /// The faults of the cluster, each followed by a start of what was killed.
 #[derive(Clone, Copy, Debug)]
-enum Fault {
+pub(crate) enum Fault {
     /// All of them, so every coordinator is among them.
     Brokers,
     Leader,
 }
 
 impl Fault {
-    const ALL: [Self; 2] = [Self::Brokers, Self::Leader];
+    pub(crate) const ALL: [Self; 2] = [Self::Brokers, Self::Leader];
 
-    async fn inject(self, cluster: &mut Cluster) -> Result<()> {
+    pub(crate) async fn inject(self, cluster: &mut Cluster) -> Result<()> {
         match self {
             Self::Brokers => {
                 for broker in &mut cluster.brokers {
@@ -57,7 +57,10 @@ impl Fault {
 }
 
 /// Repeats a step until it returns `true`.
-async fn until(awaited: &str, mut step: impl AsyncFnMut() -> Result<bool>) -> Result<()> {
+pub(crate) async fn until(
+    awaited: &str,
+    mut step: impl AsyncFnMut() -> Result<bool>,
+) -> Result<()> {
     let begin = Instant::now();
     while !step().await? {
         ensure!(begin.elapsed() < WITHIN, "no {awaited} after {WITHIN:?}");

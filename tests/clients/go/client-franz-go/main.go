@@ -14,7 +14,7 @@ import (
 )
 
 func main() {
-	records.Driver{Produce: produce, Consume: consume, Group: group, Admin: admin, Load: load, Copy: copyTopic}.Run()
+	records.Driver{Produce: produce, Consume: consume, Group: group, Admin: admin, Load: load, Copy: copyTopic, Share: share}.Run()
 }
 
 func open(options ...kgo.Opt) *kgo.Client {

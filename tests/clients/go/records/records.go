@@ -26,6 +26,7 @@ var (
 	Count      = flag.Int("count", 0, "records")
 	Codec      = flag.String("codec", "none", "compression")
 	Group      = flag.String("group", "", "consumer group")
+	Rack       = flag.String("rack", "", "zone of a share consumer")
 	Reset      = flag.String("reset", "earliest", "where to begin without an offset")
 	bootstrap  = flag.String("bootstrap", "", "host:port,…")
 	seed       = flag.Int64("seed", 0, "seed of the records")
@@ -91,7 +92,7 @@ type at struct {
 // Lines of the records that were read, by their place.
 type Lines map[at]string
 
-// Driver does what a driver is asked for. Admin is nil where the library has no methods for it. Load and Copy do not end.
+// Driver does what a driver is asked for. Admin is nil where the library has no methods for it. Load, Copy and Share do not end.
 type Driver struct {
 	Produce func(context.Context)
 	Consume func(context.Context) Lines
@@ -99,6 +100,7 @@ type Driver struct {
 	Admin   func(context.Context)
 	Load    func(context.Context)
 	Copy    func(context.Context)
+	Share   func(context.Context)
 }
 
 // Run does what the command line asks for.
@@ -123,6 +125,8 @@ func (d Driver) Run() {
 		d.Load(ctx)
 	case "copy":
 		d.Copy(ctx)
+	case "share":
+		d.Share(ctx)
 	default:
 		log.Fatalf("unknown mode %q", mode)
 	}
