@@ -28,6 +28,7 @@
 //! | `untuned` | producers with default settings on the inline route: three nodes on a slow store, and one on a directory |
 //! | `transactions` | small transactions of 1 and 50 producers, and Kafka Streams with exactly-once: three nodes on a slow store |
 //! | `transaction-state` | a controller's state after a million transactions |
+//! | `share` | 20 share consumers on 4 partitions, with implicit and explicit acknowledgements: three nodes on a slow store |
 //! | `cluster` | three nodes of each, Ottla's on an S3 server: throughput, traffic between nodes, latency |
 //! | `remote` | latency and objects of such a cluster on a store as slow as a remote one |
 //!
@@ -165,11 +166,12 @@ async fn run_case(bench: &mut Bench, case: &str) -> Result<()> {
         "untuned" => cases::untuned::run(bench).await,
         "transactions" => cases::transactions::run(bench).await,
         "transaction-state" => cases::transaction_state::run(bench).await,
+        "share" => cases::share::run(bench).await,
         "cluster" => cases::cluster::run(bench).await,
         "remote" => cases::remote::run(bench).await,
         _ => bail!(
             "there is no case {case}; there are {}, clients, classes, untuned, transactions, \
-             transaction-state, cluster and remote",
+             transaction-state, share, cluster and remote",
             DEFAULT_CASES.join(", ")
         ),
     }

@@ -40,7 +40,7 @@ const CPU: &str = "MB per CPU second";
 
 /// Whether a greater figure is the better one: true of rates, false of times and sizes.
 pub fn is_rate(unit: &str) -> bool {
-    unit.ends_with("/s") || unit == CPU
+    unit.ends_with("/s") || unit.ends_with("per CPU second")
 }
 
 /// Four idempotent producers, 16 partitions, acks=all.
@@ -358,3 +358,15 @@ pub const TRANSACTION_STATE: [[Measure; 2]; 2] = [
 /// Of the 100,000 aborted transactions among them.
 pub const ABORTED_RANGES: Measure =
     measure("Aborted ranges left in the state", "ranges", Target::None);
+/// The groups of the case `share`.
+pub const SHARE: [(&str, [Measure; 2]); 2] = [
+    ("implicit", shared("Share group, implicit acknowledgements")),
+    ("explicit", shared("Share group, explicit acknowledgements")),
+];
+
+const fn shared(name: &'static str) -> [Measure; 2] {
+    [
+        measure(name, "records/s", TimesKafka(1.0)),
+        measure(name, "records per CPU second", TimesKafka(2.0)),
+    ]
+}

@@ -74,20 +74,24 @@ impl ThreeZones {
         Ok(total)
     }
 
-    /// Begins to measure the cost.
-    pub async fn meter(&mut self) -> Result<CostMeter> {
-        let ids: Result<Vec<u32>> = match self {
+    /// The ids of the nodes' processes.
+    pub fn process_ids(&mut self) -> Result<Vec<u32>> {
+        match self {
             Self::Kafka(nodes) => nodes.iter_mut().map(|node| node.process().id()).collect(),
             Self::Ottla { cluster, .. } => {
                 cluster.nodes().map(|node| node.process()?.id()).collect()
             }
-        };
+        }
+    }
+
+    /// Begins to measure the cost.
+    pub async fn meter(&mut self) -> Result<CostMeter> {
         let mut request_dollars = 0.0;
         for (op, price) in REQUEST_PRICES {
             request_dollars +=
                 price * self.total("ottla_objectstore_requests_total", ("op", op)).await?;
         }
-        let traffic = Traffic::between(&ids?).await?;
+        let traffic = Traffic::between(&self.process_ids()?).await?;
         Ok(CostMeter { begin: Instant::now(), request_dollars, traffic })
     }
 

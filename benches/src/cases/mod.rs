@@ -14,6 +14,7 @@ pub mod merged;
 pub mod one;
 pub mod overhead;
 pub mod remote;
+pub mod share;
 pub mod start;
 pub mod throughput;
 pub mod tls;
