@@ -216,7 +216,8 @@ async fn the_stages_of_a_request_add_up_to_its_latency() -> Result<()> {
     }
     let seen = begin.elapsed().as_secs_f64();
 
-    let now: Scrape = server.scrape().await?;
+    let timed = |now: &Scrape| now.sum("ottla_kafka_request_seconds_count", &[("api", "Produce")]);
+    let now = scrape_when(&server, |now| timed(now) >= f64::from(REQUESTS)).await?;
     let sum = |name: &str| now.sum(name, &[]);
     same("objects", sum("ottla_object_bytes_count"), u64::from(REQUESTS))?;
     let stages = sum("ottla_produce_stage_seconds_sum");
