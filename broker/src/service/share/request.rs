@@ -155,13 +155,14 @@ impl Service {
     /// consumer with the rack of another zone gets another leader.
     fn moved_route(&self, caller: &Caller, session: &ShareSession) -> Option<ClientRoute> {
         let context = &self.context;
-        context.departures(caller).map(|departures| departures.route).or_else(|| {
-            let may_be_far =
-                !caller.zone.is_empty() && !context.options.is_balanced(&caller.listener);
-            let route = may_be_far.then(|| context.route(caller))?;
-            let is_far = route.placement.serves(&route.zone) && route.zone != context.options.az.0;
-            session.is_redirected(is_far).then_some(route)
-        })
+        let may_be_far = !caller.zone.is_empty() && !context.options.is_balanced(&caller.listener);
+        // Also during departures, so that the session sees a time in which its zone has no broker.
+        let to_own_zone = may_be_far.then(|| context.route(caller)).filter(|route| {
+            session.is_redirected(
+                route.placement.serves(&route.zone) && route.zone != context.options.az.0,
+            )
+        });
+        context.departures(caller).map(|departures| departures.route).or(to_own_zone)
     }
 }
 
