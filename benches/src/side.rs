@@ -61,14 +61,14 @@ impl Side {
 
     /// A node of this side's binary that is not started yet.
     pub fn node(self, scratch: &Scratch) -> Result<Ottla> {
-        let mut node = Ottla::new(scratch, "ottla")?.with_inline_route();
+        let mut node = Ottla::new(scratch, "ottla")?;
         node.set_binary(self.binary());
         Ok(node)
     }
 
     /// Three controllers of this side's binary and a broker in each zone, not started yet.
     pub fn cluster(self, scratch: &Scratch, zones: &[&str], s3: &Versitygw) -> Result<Cluster> {
-        let mut cluster = Cluster::new(scratch, 3, zones, Some(s3))?.with_inline_route();
+        let mut cluster = Cluster::new(scratch, 3, zones, Some(s3))?;
         cluster.nodes().for_each(|node| node.set_binary(self.binary()));
         Ok(cluster)
     }

@@ -7,10 +7,10 @@ use ottla_env::delay;
 use serde_json::Value;
 use tokio::time::Instant;
 
-use crate::Scratch;
 use crate::ottla::Ottla;
 use crate::versitygw::Versitygw;
 use crate::wait::{SOON, Wait};
+use crate::{Route, Scratch};
 
 /// The bound of the wait for all nodes. On a busy machine, starting their processes alone can take ten seconds.
 const READY_WITHIN: Duration = Duration::from_secs(60);
@@ -114,9 +114,14 @@ impl Cluster {
         self.map(|node| node.env(name, value))
     }
 
-    /// See [`Ottla::with_inline_route`].
-    pub fn with_inline_route(self) -> Self {
-        self.map(Ottla::with_inline_route)
+    /// See [`Ottla::on_route`].
+    pub fn on_route(self, route: Route) -> Self {
+        self.map(|node| node.on_route(route))
+    }
+
+    /// See [`Ottla::objects_only`].
+    pub fn objects_only(self, reason: &'static str) -> Self {
+        self.map(|node| node.objects_only(reason))
     }
 
     fn map(self, change: impl Fn(Ottla) -> Ottla) -> Self {

@@ -31,6 +31,7 @@ pub mod kafka;
 pub mod node_network;
 pub mod ottla;
 pub mod remote_store;
+mod route;
 pub mod s3_server;
 pub mod security;
 pub mod server;
@@ -63,6 +64,7 @@ pub mod load;
 pub mod paced;
 pub mod torture;
 
+pub use route::Route;
 pub use scratch::Scratch;
 pub use tools::tool;
 

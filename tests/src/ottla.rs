@@ -17,7 +17,7 @@ use crate::process::{self, Process};
 use crate::scrape::Scrape;
 use crate::versitygw::{ACCESS_KEY, BUCKET, SECRET_KEY, Versitygw};
 use crate::wait::{SOON, Wait};
-use crate::{Scratch, http, ports, root};
+use crate::{Route, Scratch, http, ports, root};
 
 /// Time of a start, at most.
 const READY_WITHIN: Duration = Duration::from_secs(60);
@@ -57,8 +57,7 @@ pub struct Ottla {
     open_files_max: Option<u32>,
     writes_no_file: bool,
     inherits_variables: bool,
-    /// Most tests are about objects, so a new cluster has the inline route only on request.
-    has_inline_route: bool,
+    route: Route,
     process: Option<Process>,
 }
 
@@ -79,29 +78,27 @@ impl Ottla {
             open_files_max: None,
             writes_no_file: false,
             inherits_variables: true,
-            has_inline_route: false,
+            route: Route::Inline,
             process: None,
         })
     }
 
-    /// A server with default settings that writes only objects, ready.
+    /// A server with default settings, ready.
     pub async fn start_new(scratch: &Scratch) -> Result<Self> {
         let mut server = Self::new(scratch, "ottla")?;
         server.start().await?;
         Ok(server)
     }
 
-    /// The same with the inline route.
-    pub async fn start_default(scratch: &Scratch) -> Result<Self> {
-        let mut server = Self::new(scratch, "ottla")?.with_inline_route();
-        server.start().await?;
-        Ok(server)
+    /// Chooses the route of small batches, in a test of [`crate::on_both_routes`].
+    pub fn on_route(mut self, route: Route) -> Self {
+        self.route = route;
+        self
     }
 
-    /// Keeps the product's default for a new cluster: small batches take the inline route.
-    pub fn with_inline_route(mut self) -> Self {
-        self.has_inline_route = true;
-        self
+    /// Switches the inline route of a new cluster off. The reason tells the reader why the test differs from the defaults.
+    pub fn objects_only(self, _reason: &'static str) -> Self {
+        self.on_route(Route::Object)
     }
 
     /// Sets a flag.
@@ -234,9 +231,8 @@ impl Ottla {
         }
         // A test that forgets its keys must not find the role of the machine.
         command.env("AWS_EC2_METADATA_DISABLED", "true");
-        // Earlier releases refuse the setting, and lack the route.
-        if name == "server" && !self.has_inline_route && self.binary.is_none() {
-            command.env("OTTLA__CONTROLLER__INLINE_IN_NEW_CLUSTER", "false");
+        if name == "server" {
+            command.envs(self.route.settings().iter().copied());
         }
         command.envs(self.environment.iter().map(|(name, value)| (name, value)));
         Ok(command)

@@ -27,7 +27,7 @@ impl Server {
         if is_against_kafka() {
             Ok(Self::Kafka(Box::new(Kafka::start_new(scratch).await?)))
         } else {
-            Ok(Self::Ottla(Box::new(Ottla::start_default(scratch).await?)))
+            Ok(Self::Ottla(Box::new(Ottla::start_new(scratch).await?)))
         }
     }
 

@@ -31,7 +31,7 @@ pub async fn run(bench: &mut Bench) -> Result<()> {
         for (is_transactional, measures) in [false, true].into_iter().zip(TRANSACTION_STATE) {
             println!("transaction-state, run {run} of {}", bench.runs);
             let scratch = Scratch::new("bench-transaction-state")?;
-            let node = Ottla::new(&scratch, "ottla")?.with_inline_route();
+            let node = Ottla::new(&scratch, "ottla")?;
             let mut node = node.env("OTTLA__MERGE__INTERVAL", "1s").env("OTTLA__MERGE__AGE", "2s");
             node.start().await?;
             topic::create(&node.bootstrap(), "ledger", PARTITIONS as i32).await?;

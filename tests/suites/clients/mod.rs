@@ -131,9 +131,8 @@ async fn every_client_reads_what_another_wrote_to_a_cluster() -> Result<()> {
     ottla_tests::isolate!(Heavy, "kcat", "python", "java", "go");
     let scratch = Scratch::new("clients-cluster")?;
     // A producer would create its topic again by itself, with another retention.
-    let mut cluster = Cluster::new(&scratch, 3, &ZONES, None)?
-        .with_inline_route()
-        .env("OTTLA__KAFKA__AUTO_CREATE_TOPICS", "false");
+    let mut cluster =
+        Cluster::new(&scratch, 3, &ZONES, None)?.env("OTTLA__KAFKA__AUTO_CREATE_TOPICS", "false");
     cluster.start().await?;
     let bootstrap = cluster.bootstrap();
     let recreated = changes::write_to_recreated_topics(&bootstrap);

@@ -36,7 +36,7 @@ async fn further_libraries_keep_running_through_a_kill_of_their_broker() -> Resu
 
 async fn run_through_kill(client: Client) -> Result<()> {
     let scratch = Scratch::new(&format!("clients-restart-{}", client.name()))?;
-    let mut server = Ottla::start_default(&scratch).await?;
+    let mut server = Ottla::start_new(&scratch).await?;
     let bootstrap = &server.bootstrap();
     for name in [WRITTEN, READ] {
         topic::create(bootstrap, name, PARTITIONS as i32).await?;

@@ -88,7 +88,7 @@ async fn produce_small(node: &Ottla, name: &str) -> Result<()> {
 async fn a_new_cluster_writes_inline_from_its_first_record_on() -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("cluster-new-inline")?;
-    let mut cluster = Cluster::new(&scratch, 3, &ZONES, None)?.with_inline_route();
+    let mut cluster = Cluster::new(&scratch, 3, &ZONES, None)?;
     cluster.start().await?;
     topic::create(&cluster.brokers[0].bootstrap(), "small", 1).await?;
     produce_small(&cluster.brokers[0], "small").await?;
@@ -103,7 +103,7 @@ async fn a_single_node_on_a_directory_writes_inline_from_feature_level_11_on() -
     ottla_tests::isolate!(Light, "kcat");
     const LEVEL_MAX: &str = "OTTLA__NODE__FEATURE_LEVEL_MAX";
     let scratch = Scratch::new("node-inline")?;
-    let mut node = Ottla::new(&scratch, "node")?.with_inline_route().env(LEVEL_MAX, "10");
+    let mut node = Ottla::new(&scratch, "node")?.env(LEVEL_MAX, "10");
     node.start().await?;
     let refused = topic::set_config(&node.bootstrap(), None, ENABLE, "true").await;
     let refused = format!("{refused:?}");

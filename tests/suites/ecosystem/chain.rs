@@ -142,7 +142,6 @@ async fn records_pass_a_chain_of_groups_that_rebalance_together() -> Result<()> 
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("ecosystem-chain")?;
     let mut server = Ottla::new(&scratch, "ottla")?
-        .with_inline_route()
         .env("OTTLA__KAFKA__GROUP_INITIAL_REBALANCE_DELAY", "0ms")
         .env("OTTLA__CONSUMER_GROUPS__HEARTBEAT_INTERVAL", "300ms");
     server.start().await?;

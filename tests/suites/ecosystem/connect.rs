@@ -95,7 +95,7 @@ async fn connect_copies_every_line() -> Result<()> {
 async fn one_broker_is_enough_for_connect() -> Result<()> {
     ottla_tests::isolate!(Heavy, "java", "kafka");
     let scratch = Scratch::new("ecosystem-connect-one-broker")?;
-    let server = Ottla::start_default(&scratch).await?;
+    let server = Ottla::start_new(&scratch).await?;
     let (workers, mut files) = copy_first_lines(&scratch, &server.bootstrap()).await?;
 
     // One worker continues for both.

@@ -70,7 +70,7 @@ impl Stock {
 async fn every_change_of_a_database_arrives_once_and_in_order() -> Result<()> {
     ottla_tests::isolate!(Heavy, "java", "kafka", "postgres");
     let scratch = Scratch::new("ecosystem-debezium")?;
-    let mut server = Ottla::start_default(&scratch).await?;
+    let mut server = Ottla::start_new(&scratch).await?;
     let bootstrap = server.bootstrap();
     topic::create(&bootstrap, TOPIC, 1).await?;
     let mut stock = Stock::create(&scratch).await?;

@@ -69,7 +69,7 @@ fn end_with(records: &[String], offsets: [i64; 2]) -> bool {
 async fn tools_find_committed_offsets_in_their_topic() -> Result<()> {
     ottla_tests::isolate!(Heavy, "kcat", "java", "kafka");
     let scratch = Scratch::new("ecosystem-offsets")?;
-    let server = Ottla::start_default(&scratch).await?;
+    let server = Ottla::start_new(&scratch).await?;
     let bootstrap = server.bootstrap();
     topic::create(&bootstrap, "orders", 2).await?;
     let write = Write {

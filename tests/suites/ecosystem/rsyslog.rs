@@ -102,7 +102,7 @@ ruleset(name="consume") {{
 async fn every_line_of_a_log_arrives_once_and_in_order() -> Result<()> {
     ottla_tests::isolate!(Light, "rsyslog");
     let scratch = Scratch::new("ecosystem-rsyslog")?;
-    let mut server = Ottla::start_default(&scratch).await?;
+    let mut server = Ottla::start_new(&scratch).await?;
     let bootstrap = server.bootstrap();
     topic::create(&bootstrap, TOPIC, 1).await?;
     let mut shipper = Shipper::start(&scratch, &bootstrap)?;

@@ -71,7 +71,7 @@ async fn check_rest(mut server: Ottla) -> Result<()> {
 async fn the_command_returns_when_objects_and_archive_have_no_deleted_record() -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("objects-purge-now")?;
-    let mut server = hasty(&scratch)?.with_inline_route();
+    let mut server = hasty(&scratch)?;
     server.start().await?;
     delete_secrets(&server).await?;
     run(&server, "sweep pause").await?;
@@ -104,7 +104,7 @@ async fn the_command_returns_when_objects_and_archive_have_no_deleted_record() -
 async fn deleted_records_leave_the_bucket_without_a_command() -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("objects-purge-deadline")?;
-    let mut server = hasty(&scratch)?.with_inline_route();
+    let mut server = hasty(&scratch)?;
     server.start().await?;
     delete_secrets(&server).await?;
     topic::set_config(&server.bootstrap(), Some("compacted"), "max.compaction.lag.ms", "1").await?;

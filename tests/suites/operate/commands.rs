@@ -94,7 +94,7 @@ async fn one_node_reaches_the_clients_logs_and_settings_of_all() -> Result<()> {
 async fn benchmarks_read_all_that_they_write_and_leave_no_topic_on_ottla_and_kafka() -> Result<()> {
     ottla_tests::isolate!(Heavy, "kafka");
     let scratch = Scratch::new("operate-bench")?;
-    let (ottla, kafka) = (Ottla::start_default(&scratch).await?, Kafka::start_new(&scratch).await?);
+    let (ottla, kafka) = (Ottla::start_new(&scratch).await?, Kafka::start_new(&scratch).await?);
     for bootstrap in [ottla.bootstrap(), kafka.bootstrap()] {
         let ask = async |words: &str| {
             run(shell(0, &format!("unset OTTLA_ADMIN; ottla {words} -b {bootstrap}"))?, SOON).await

@@ -109,7 +109,7 @@ async fn pages_have_each_committed_record_once_and_no_other() -> Result<()> {
     // Later than the transaction markers, which a lookup by time finds too.
     let base = (UNIX_EPOCH.elapsed()? + 10 * SOON).as_millis() as i64;
     let scratch = Scratch::new("console-records")?;
-    let node = Ottla::start_default(&scratch).await?;
+    let node = Ottla::start_new(&scratch).await?;
     node.ask("topic create t --partitions 20").await?;
     let producer: BaseProducer = client_config(&node.bootstrap(), "")
         .set("transactional.id", "t")

@@ -51,7 +51,7 @@ impl Site {
         let cluster = Cluster::with_nodes(scratch, 3, &["a", "a", "b"], |_, node| {
             Ok(node.on_s3_at(&proxy.endpoint()))
         })?;
-        let cluster = cluster.with_inline_route().env("OTTLA__MONITORING__CANARY_INTERVAL", "1s");
+        let cluster = cluster.env("OTTLA__MONITORING__CANARY_INTERVAL", "1s");
         let cluster = cluster.env("OTTLA__KAFKA__GROUP_INITIAL_REBALANCE_DELAY", "0s");
         let mut cluster = prepare(
             short_or(&SHORT[..], &[])

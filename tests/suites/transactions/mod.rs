@@ -23,7 +23,7 @@ const PARTITIONS: i32 = 2;
 
 /// Three zones with the inline route, and merges within seconds.
 pub(crate) async fn start_cluster(scratch: &Scratch) -> Result<Cluster> {
-    let cluster = Cluster::new(scratch, 3, &["a", "b", "c"], None)?.with_inline_route();
+    let cluster = Cluster::new(scratch, 3, &["a", "b", "c"], None)?;
     let mut cluster = cluster
         .env("OTTLA__MERGE__INTERVAL", "1s")
         .env("OTTLA__MERGE__AGE", "2s")

@@ -38,7 +38,7 @@ fn commit(producer: &ThreadedProducer<DefaultProducerContext>) -> Result<()> {
 async fn an_open_transaction_is_shown_and_aborted_in_all_partitions() -> Result<()> {
     ottla_tests::isolate!(Heavy, "java", "kafka");
     let scratch = Scratch::new("transactions-operators")?;
-    let server = Ottla::start_default(&scratch).await?;
+    let server = Ottla::start_new(&scratch).await?;
     topic::create(&server.bootstrap(), TOPIC, PARTITIONS).await?;
     commit(&open(&server, "done", "first")?)?;
     let stuck = open(&server, "stuck", "aborted")?;
