@@ -120,8 +120,8 @@ mod tests {
 
     #[test]
     fn the_page_about_upgrades_names_the_newest_level() {
-        let page = include_str!("../../../docs/operations/cluster.md");
+        let page = include_str!("../../../docs/operations/upgrades.md");
         let setting = format!("`controller.raise_feature_level_to = {}`", NEWEST.0);
-        assert!(page.contains(&setting), "docs/operations/cluster.md lacks {setting}");
+        assert!(page.contains(&setting), "docs/operations/upgrades.md lacks {setting}");
     }
 }

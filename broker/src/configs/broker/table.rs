@@ -166,7 +166,7 @@ const OTHER_CONFIGS: &[BrokerConfig] = &[
         "group.coordinator.rebalance.protocols",
         LIST,
         |level| if level < CONSUMER_GROUPS_FROM { "classic" } else { "classic,consumer" },
-        "The supported group protocols; only `classic` below feature level 5.",
+        "The supported group protocols.",
     ),
     setting(
         "group.initial.rebalance.delay.ms",
@@ -222,7 +222,7 @@ const OTHER_CONFIGS: &[BrokerConfig] = &[
         "134217728",
         "Applies to Kafka's log cleaner.",
     ),
-    fixed("log.cleaner.enable", BOOLEAN, "true", "Key compaction runs from feature level 13 on."),
+    fixed("log.cleaner.enable", BOOLEAN, "true", "Compactors run key compaction."),
     accepted("log.cleaner.io.buffer.load.factor", DOUBLE, "0.9", "Applies to Kafka's log cleaner."),
     accepted("log.cleaner.io.buffer.size", INT, "524288", "Applies to Kafka's log cleaner."),
     accepted(
