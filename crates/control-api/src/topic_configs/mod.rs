@@ -98,7 +98,7 @@ pub struct TopicConfig {
 pub fn reference_page() -> String {
     let mut page = String::from(
         "# Topic configs\n\nOttla accepts, validates and stores every Kafka topic config. Configs \
-         marked *kept* have no effect (yet): tools can set them and read them back.\n\n| Config | \
+         marked *kept* have no effect: tools can set them and read them back.\n\n| Config | \
          Default | Effect | Meaning |\n| --- | --- | --- | --- |\n",
     );
     for config in TOPIC_CONFIGS {

@@ -149,7 +149,7 @@ pub const TOPIC_CONFIGS: &[TopicConfig] = &[
         "min.insync.replicas",
         int_from(1),
         "1",
-        "Every acknowledgement satisfies it: the object store replicates the data.",
+        "Every acknowledgement satisfies it: the object store or the Raft log replicates the data.",
     ),
     honoured(
         LINGER,
