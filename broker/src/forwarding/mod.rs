@@ -1,7 +1,7 @@
 //! Requests about groups that arrive through a load balancer.
 //!
 //! Such a client cannot choose its broker, and a group has one coordinator. So the broker that receives the request
-//! forwards it over the node port, with the client's identity. The coordinator checks the client's rights and runs the
+//! forwards it over the RPC port, with the client's identity. The coordinator checks the client's rights and runs the
 //! API's handler. Admission and quotas apply where the client is connected.
 //!
 //! # Contract
@@ -166,7 +166,7 @@ impl Forwarder<'_> {
         let Some(other) = coordinator.filter(|broker| broker.author.broker != own) else {
             return Box::pin(answer(self.service, envelope)).await;
         };
-        let peers = self.service.peers().ok_or_else(|| unsent("this broker has no node port"))?;
+        let peers = self.service.peers().ok_or_else(|| unsent("this broker has no RPC port"))?;
         let (peers, request) = (peers.expecting(other.author.broker), envelope.encode());
         drop(envelope);
         let until_given_up = async {

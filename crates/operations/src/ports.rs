@@ -88,7 +88,7 @@ impl PortKind {
     pub fn instead_of(self, expected: Self, address: &HostPort) -> String {
         let right = match expected {
             Self::Kafka => "pass the Kafka port (9092 by default) to --bootstrap",
-            Self::Node => "pass the node port (9093 by default) to --controllers",
+            Self::Node => "pass the RPC port (9093 by default) to --controllers",
             _ => "pass the admin port (9094 by default) to --admin",
         };
         let other = match self {

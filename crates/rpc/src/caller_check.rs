@@ -42,10 +42,10 @@ impl CallerCheck {
     fn log(&self, peer: SocketAddr, reason: &str) {
         let mut last = self.last_warning.lock().unwrap_or_else(PoisonError::into_inner);
         if last.is_some_and(|last| last.elapsed() < REFUSAL_LOGGED_EVERY) {
-            tracing::debug!(%peer, "refused a connection to the node port: {reason}");
+            tracing::debug!(%peer, "refused a connection to the RPC port: {reason}");
         } else {
             *last = Some(Instant::now());
-            tracing::warn!(%peer, "refused a connection to the node port: {reason}");
+            tracing::warn!(%peer, "refused a connection to the RPC port: {reason}");
         }
     }
 }

@@ -228,7 +228,7 @@ restore:
 settings: {}
 
 networkPolicy:
-  # Restrict the traffic to the pods. Only the release's own pods reach the node port.
+  # Restrict the traffic to the pods. Only the release's own pods reach the RPC port.
   enabled: false
   # Peers that reach the Kafka ports. The default is the release's namespace.
   # @schema {"$ref": "#/definitions/objects"}

@@ -49,7 +49,7 @@ pub struct AdminTls {
     pub accept: AcceptOptions,
     /// The principals of certificates.
     pub rules: PrincipalRules,
-    /// Whether the holder of this node's certificate is a super user. Only if it opens the node port too.
+    /// Whether the holder of this node's certificate is a super user. Only if it opens the RPC port too.
     pub trusts_own_certificate: bool,
 }
 
@@ -98,7 +98,7 @@ pub(super) struct AdminUser {
     pub principal: Principal,
     /// The login, if this request has brought a password or an issuer's token.
     pub login: Option<Login>,
-    /// It has this node's key, which opens the node port anyway.
+    /// It has this node's key, which opens the RPC port anyway.
     is_node: bool,
 }
 

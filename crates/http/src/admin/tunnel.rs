@@ -1,6 +1,6 @@
 //! Tunnels to the controllers, for the commands of super users.
 //!
-//! Commands such as `ottla fsck` call the control plane on the node port, which admits only nodes. With a tunnel, an
+//! Commands such as `ottla fsck` call the control plane on the RPC port, which admits only nodes. With a tunnel, an
 //! operator needs no node's key: this node connects to the controller with its own, and copies the bytes.
 
 use std::sync::Arc;

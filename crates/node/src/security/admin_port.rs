@@ -14,7 +14,7 @@ use crate::options_error::{OptionsError, require};
 #[derive(Clone, Debug)]
 pub(super) struct AdminOptions {
     pub needs_credential: bool,
-    /// False if settings make the node port stricter than the certificate for clients: a tunnel would bypass them.
+    /// False if settings make the RPC port stricter than the certificate for clients: a tunnel would bypass them.
     pub trusts_own_certificate: bool,
     pub hosts: AllowedHosts,
     pub monitoring_listen: Option<SocketAddr>,

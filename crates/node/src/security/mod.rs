@@ -7,7 +7,7 @@
 //! only super users pass. A broker opens its listeners after that.
 
 mod admin_port;
-mod node_port;
+mod rpc_port;
 mod sasl;
 #[cfg(test)]
 mod tests;
@@ -34,8 +34,8 @@ use ottla_telemetry::Metrics;
 use ottla_tls::Certificates;
 
 use self::admin_port::AdminOptions;
-use self::node_port::NodeTlsOptions;
-pub use self::node_port::node_transport;
+use self::rpc_port::NodeTlsOptions;
+pub use self::rpc_port::node_transport;
 use self::sasl::SaslSettings;
 use self::tls::TlsOptions;
 pub(crate) use self::warnings::lockouts;
@@ -64,7 +64,7 @@ impl SecurityOptions {
         listeners: &[ListenerOptions],
     ) -> Result<Self, OptionsError> {
         let security = &config.security;
-        // A CA file alone may be that of the node port, and secures no other.
+        // A CA file alone may be that of the RPC port, and secures no other.
         let tls = TlsOptions::of(config)?.filter(|tls| tls.files.certificate.is_some());
         let mechanisms: Vec<_> = listeners.iter().flat_map(|one| one.mechanisms.clone()).collect();
         let sasl = sasl::options(config, &mechanisms).map_err(OptionsError::Invalid)?;

@@ -31,7 +31,7 @@ fn with_config<T>(settings: &str, with: impl FnOnce(&Config) -> T) -> T {
 }
 
 #[test]
-fn any_security_closes_the_admin_port_and_three_files_close_the_node_port() {
+fn any_security_closes_the_admin_port_and_three_files_close_the_rpc_port() {
     for (settings, needs_credential, mode) in [
         ("", false, None),
         (USER, true, None),
@@ -98,7 +98,7 @@ fn a_certificate_gets_a_warning_two_weeks_ahead_or_in_the_last_fifth_of_a_short_
 }
 
 #[test]
-fn stricter_rules_of_the_node_port_end_the_rights_of_the_own_certificate_on_the_admin_port() {
+fn stricter_rules_of_the_rpc_port_end_the_rights_of_the_own_certificate_on_the_admin_port() {
     for stricter in [
         "",
         "RPC__ALLOWED_NAMES=n1.example",

@@ -178,7 +178,7 @@ impl NodeClient {
         }
     }
 
-    /// Opens a stream to the node port of a controller. `None`: this node has no tunnels.
+    /// Opens a stream to the RPC port of a controller. `None`: this node has no tunnels.
     ///
     /// # Errors
     /// One line that says why it is refused.

@@ -1,4 +1,4 @@
-//! The way to the node port for a command without a node's certificate: through an admin listener, as a super user.
+//! The way to the RPC port for a command without a node's certificate: through an admin listener, as a super user.
 
 use std::pin::Pin;
 use std::sync::OnceLock;

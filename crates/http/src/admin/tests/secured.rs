@@ -250,7 +250,7 @@ async fn a_password_from_another_machine_needs_https() {
 }
 
 #[tokio::test]
-async fn the_certificate_for_clients_opens_no_tunnel_to_a_stricter_node_port() {
+async fn the_certificate_for_clients_opens_no_tunnel_to_a_stricter_rpc_port() {
     let mut headers = axum::http::HeaderMap::new();
     headers.insert(COMMAND_HEADER, axum::http::HeaderValue::from_static("1"));
     for is_trusted in [true, false] {
