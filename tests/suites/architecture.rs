@@ -2,6 +2,7 @@
 //! the heavy dependencies, how long a file may be, how many fields a struct may have. Lengths of
 //! functions and numbers of arguments are kept by clippy (`clippy.toml`).
 
+mod decision_index;
 mod doc_links;
 mod reading_order;
 mod vocabulary;
