@@ -9,7 +9,8 @@ use ottla_tests::root;
 use super::walk;
 
 fn pages() -> Result<Vec<PathBuf>> {
-    let mut pages = ["README.md", "CONTRIBUTING.md", "CHANGELOG.md"].map(PathBuf::from).to_vec();
+    let mut pages =
+        ["README.md", "CONTRIBUTING.md", "CHANGELOG.md", "SECURITY.md"].map(PathBuf::from).to_vec();
     walk(&root().join("docs"), "md", &mut pages)?;
     ensure!(pages.len() > 30, "only {} pages found", pages.len());
     Ok(pages)
