@@ -27,6 +27,7 @@ func produce(context.Context) {
 	}
 	config.Producer.Partitioner = sarama.NewManualPartitioner
 	config.Producer.RequiredAcks = sarama.WaitForAll
+	config.Producer.Return.Successes = true
 	config.Producer.Flush.Frequency = 5 * time.Millisecond
 	config.Producer.Retry.Max = records.Retries(retries, config.Producer.Retry.Max)
 	config.Metadata.Retry.Max = records.Retries(retries, config.Metadata.Retry.Max)
@@ -38,12 +39,24 @@ func produce(context.Context) {
 	if err != nil {
 		log.Fatal(err)
 	}
+	var unacknowledged sync.WaitGroup
 	go func() {
-		records.Each(func(r records.Record) { producer.Input() <- message(r) })
-		producer.AsyncClose()
+		for range producer.Successes() {
+			unacknowledged.Done()
+		}
 	}()
-	// It is closed when all records are acknowledged.
-	for err := range producer.Errors() {
+	go func() {
+		for err := range producer.Errors() {
+			log.Fatal(err)
+		}
+	}()
+	records.Each(func(r records.Record) {
+		unacknowledged.Add(1)
+		producer.Input() <- message(r)
+	})
+	// Closing does not flush: a batch that needs a retry afterwards can fail with ErrShuttingDown.
+	unacknowledged.Wait()
+	if err := producer.Close(); err != nil {
 		log.Fatal(err)
 	}
 }
