@@ -1,4 +1,4 @@
-//! Sets `OTTLA_COMMIT` for `ottla version` and `ottla_build_info`, and chooses the arguments of the linker.
+//! Sets `OTTLA_COMMIT` for `ottla version` and `ottla_build_info`, and links the unwinder statically.
 //!
 //! The variable of the same name takes precedence, for builds from sources without `.git`.
 
@@ -6,19 +6,12 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::{env, fs};
 
-/// A linker that refuses one of them builds without it.
-const LINK_ARGUMENTS: [&str; 3] = [
-    // With GCC's unwinder in it, the binary needs only the C library.
-    "-Wl,--whole-archive,-lgcc_eh,--no-whole-archive",
-    // Equal functions are stored once, which saves two megabytes.
-    "-Wl,--icf=all",
-    // So are equal constants and exception tables, which saves two more.
-    "-Wl,--ignore-data-address-equality",
-];
+/// With GCC's unwinder in it, the binary needs only the C library. A linker that refuses this builds without it.
+const STATIC_UNWINDER: &str = "-Wl,--whole-archive,-lgcc_eh,--no-whole-archive";
 
 fn main() {
-    for argument in LINK_ARGUMENTS.into_iter().filter(|one| links_with(one) == Some(true)) {
-        println!("cargo::rustc-link-arg-bins={argument}");
+    if links_with(STATIC_UNWINDER) == Some(true) {
+        println!("cargo::rustc-link-arg-bins={STATIC_UNWINDER}");
     }
     println!("cargo::rerun-if-env-changed=OTTLA_COMMIT");
     let named = env::var("OTTLA_COMMIT").ok().filter(|commit| !commit.trim().is_empty());

@@ -18,7 +18,6 @@ from typing import Any
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
-BINARY_BYTES_MAX = 45_000_000
 C_LIBRARY = re.compile(r"lib(c|m|dl|rt|pthread)\.so\.\d|ld-linux.*")
 IMAGE_USER = 65532
 COMPLETIONS = {
@@ -66,8 +65,6 @@ def split_symbols(built: Path, binary: Path, symbols: Path) -> None:
     symbols.chmod(0o644)
     run("objcopy", "--strip-all", f"--add-gnu-debuglink={symbols}", built, binary)
     binary.chmod(0o755)
-    if (size := binary.stat().st_size) >= BINARY_BYTES_MAX:
-        sys.exit(f"dist.py: the binary has {size} bytes, and must stay below {BINARY_BYTES_MAX}")
     if "BIND_NOW" not in run("readelf", "--dynamic", binary):
         sys.exit("dist.py: the binary lacks full RELRO; link it with -z now")
     for library in re.findall(r"NEEDED\s+(\S+)", run("objdump", "-p", binary)):

@@ -78,8 +78,7 @@ impl<'a> RequestContext<'a> {
         }))
     }
 
-    /// Not generic, so that the binary has it once for all APIs.
-    #[inline(never)]
+    /// Not generic, so that it is compiled once for all APIs.
     fn respond_erased(self, handle: ErasedHandler<'a>) -> HandlerFuture<'a> {
         let Self { service, caller, mut request, memory, responses, .. } = self;
         Box::pin(async move {
@@ -99,7 +98,6 @@ impl<'a> RequestContext<'a> {
         })
     }
 
-    #[inline(never)]
     fn refuse_erased(self, error: ServiceError, refusal: ErasedRefusal) -> HandlerFuture<'a> {
         let Self { service, mut request, memory, responses, .. } = self;
         Box::pin(async move {

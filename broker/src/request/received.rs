@@ -122,7 +122,6 @@ impl ReceivedRequest {
     }
 
     /// Gives the body the layout of its struct, and returns that version.
-    #[inline(never)]
     fn convert_body(&mut self) -> Result<i16, CloseConnection> {
         let codec = MessageCodec::request(self.api.key, self.version);
         self.body = codec

@@ -189,7 +189,6 @@ impl ResponseEncoder {
     }
 
     /// Counts the errors of a response, or of a part of one, in the metrics.
-    #[inline(never)]
     pub fn count_errors(&self, context: &Context, response: &dyn ErrorCodes) {
         response.for_each_code(&mut |code| {
             if code != 0 {
