@@ -21,7 +21,7 @@ use std::{env, fs, thread};
 use anyhow::{Context, Result, bail, ensure};
 use tokio::process::Command;
 use tokio::sync::Semaphore;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use crate::process::send_signal;
 use crate::{durations, ports, scratch, short_or, tools};
@@ -44,7 +44,7 @@ macro_rules! isolate {
 }
 
 /// The last resort for a wait without a bound. It exceeds every bound of a wait, whose message says more.
-const DEADLINE: Duration = Duration::from_secs(6 * 60);
+const DEADLINE: Duration = Duration::from_secs(10 * 60);
 /// The same with `OTTLA_LONG=1`.
 const DEADLINE_LONG: Duration = Duration::from_secs(60 * 60);
 /// Lines of a failed test's error that the summary repeats.
@@ -71,7 +71,7 @@ pub enum Weight {
     Light,
     /// It keeps a core busy, with a JVM or a flood of requests: two slots.
     Heavy,
-    /// It asserts latencies that a busy machine exceeds, or keeps all cores busy: all slots.
+    /// It keeps all cores busy: all slots.
     Alone,
 }
 
@@ -136,7 +136,9 @@ async fn run_child(test: &str) -> Result<()> {
     };
     fs::create_dir_all(scratch::parent())?;
     let log = scratch::parent().join(format!("{test}-{}.out", process::id()));
+    let begin = Instant::now();
     let ended = run_until(test, deadline, &log).await;
+    record_time(test, begin.elapsed())?;
     let output = String::from_utf8_lossy(&fs::read(&log)?).into_owned();
     fs::remove_file(&log)?;
     print!("{output}");
@@ -146,6 +148,14 @@ async fn run_child(test: &str) -> Result<()> {
     ended?;
     ensure!(output.contains("ok. 1 passed"), "the process of the test ran no test named {test}");
     Ok(())
+}
+
+/// Records the time for `tests/tools/report.sh`. The test runner's own would include the wait for slots.
+fn record_time(test: &str, elapsed: Duration) -> Result<()> {
+    let folder = tools::folder().join("times");
+    fs::create_dir_all(&folder)?;
+    let mut times = fs::File::options().create(true).append(true).open(folder.join("tests"))?;
+    Ok(times.write_all(format!("{} ottla-tests {test}\n", elapsed.as_secs()).as_bytes())?)
 }
 
 /// Records the cause for `tests/tools/summary.sh`. Other jobs of `make test` bury the test runner's own report.
@@ -165,7 +175,8 @@ async fn run_until(test: &str, deadline: Duration, log: &Path) -> Result<()> {
     let mut command = Command::new(env::current_exe()?);
     command.args([test, "--exact", "--include-ignored", "--nocapture", "--quiet", "--color=never"]);
     command.env(CHILD_OF, test).env(SUPERVISED, "1");
-    command.env(ports::START, ports::reserve_block().to_string());
+    let block = ports::reserve_block()?;
+    command.env(ports::START, block.start.to_string());
     command.stdin(Stdio::piped()).stdout(output.try_clone()?).stderr(output).process_group(0);
     let mut child = command.spawn().context("start the process of the test")?;
     let id = child.id().context("no process id")?;

@@ -22,9 +22,23 @@ static NEXT: LazyLock<AtomicU32> = LazyLock::new(|| {
     AtomicU32::new(assigned.unwrap_or(std::process::id() % COUNT * 131))
 });
 
-/// Reserves consecutive ports for the process of a test.
-pub(crate) fn reserve_block() -> u32 {
-    NEXT.fetch_add(BLOCK, Ordering::Relaxed)
+/// Consecutive ports for the process of a test. No test of any run on this machine gets them until this is dropped.
+pub(crate) struct PortBlock {
+    /// The value of [`START`].
+    pub start: u32,
+    /// Listens on the first port, as a lock.
+    _claim: TcpListener,
+}
+
+/// Reserves the next block that no test has.
+pub(crate) fn reserve_block() -> Result<PortBlock> {
+    for _ in 0..COUNT / BLOCK {
+        let start = NEXT.fetch_add(BLOCK, Ordering::Relaxed) % COUNT / BLOCK * BLOCK;
+        if let Ok(claim) = TcpListener::bind(("127.0.0.1", (FIRST + start) as u16)) {
+            return Ok(PortBlock { start, _claim: claim });
+        }
+    }
+    Err(anyhow!("no free block of ports between {FIRST} and {}", FIRST + COUNT))
 }
 
 /// A port of the loopback interface on which nothing listens now.
@@ -36,4 +50,17 @@ pub fn free() -> Result<u16> {
         }
     }
     Err(anyhow!("no free port between {FIRST} and {}", FIRST + COUNT))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_test_keeps_its_block_while_all_others_are_reused() {
+        let held = reserve_block().unwrap();
+        for _ in 0..COUNT / BLOCK {
+            assert_ne!(reserve_block().unwrap().start % COUNT, held.start % COUNT);
+        }
+    }
 }
