@@ -125,15 +125,16 @@ async fn refuse_wrong(
     }
     checked.map_err(failed)?;
     let partitions = partitions.await?;
-    if partitions > 0 && !has_objects(store, cluster).await? {
+    if partitions > 0 && !was_used(store, cluster).await? {
         return Err(NodeStartError::WrongStore { url: url.to_owned(), cluster, partitions });
     }
     Ok(())
 }
 
-/// Whether the store has an object with records of the cluster.
-async fn has_objects(store: &dyn Store, cluster: ClusterId) -> Result<bool, NodeStartError> {
-    for folder in keys::object_folders(cluster) {
+/// Whether the store has a height or records of the cluster. A cluster whose records are all inline has only heights.
+async fn was_used(store: &dyn Store, cluster: ClusterId) -> Result<bool, NodeStartError> {
+    for folder in std::iter::once(keys::height_folder(cluster)).chain(keys::object_folders(cluster))
+    {
         if !store
             .list_part(&folder, None)
             .await
@@ -170,9 +171,21 @@ async fn partitions_with_records(
 
 #[cfg(test)]
 mod tests {
-    use ottla_model::TimestampMs;
+    use bytes::Bytes;
+    use ottla_model::{AppliedIndex, TimestampMs};
 
     use super::*;
+
+    #[tokio::test]
+    async fn a_store_without_its_marker_is_not_new_while_all_records_are_inline() {
+        let store = ottla_object_io::memory();
+        let cluster = ClusterId(1);
+        let check = || refuse_wrong((&*store, "s3://records"), cluster, async { Ok(1) });
+        assert!(matches!(check().await, Err(NodeStartError::WrongStore { .. })));
+        let height = keys::height(cluster, AppliedIndex(3));
+        store.put_if_absent(&height, Bytes::new()).await.unwrap();
+        check().await.unwrap();
+    }
 
     #[tokio::test]
     async fn no_server_begins_in_an_unfinished_copy() {
