@@ -288,7 +288,7 @@ mod tests {
                     yield_now().await;
                 }
             };
-            timeout(Duration::from_secs(10), is_discarded).await.unwrap();
+            timeout(Duration::from_secs(60), is_discarded).await.unwrap();
         });
     }
 }

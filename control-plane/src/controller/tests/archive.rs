@@ -16,11 +16,16 @@ use ottla_object_io::{Store, StoreOptions, keys, reliable};
 use ottla_telemetry::Metrics;
 use tokio::time::timeout;
 
-use super::harness::{TOPIC, commit_many, copy_tree, kill, options, register, restarted, start};
+use super::cluster::TestCluster;
+use super::harness::{
+    TOPIC, commit, commit_many, copy_tree, kill, options, register, restarted, start,
+};
 use crate::archive::{ArchiveError, ArchivedState, LineWriter, read_archive};
 use crate::controller::restored_files::EmptyDirectory;
 use crate::controller::{ArchiveOptions, CondemnedDelay, Controller, ControllerOptions};
-use crate::limits::{ARCHIVE_INDEXES_SKIPPED, ARCHIVE_TAIL_PIECES_MAX, HOUSEKEEPING_STEP};
+use crate::limits::{
+    ARCHIVE_INDEXES_SKIPPED, ARCHIVE_TAIL_PIECES_MAX, HOUSEKEEPING_STEP, TICK_INTERVAL,
+};
 use crate::raft_log::LogOptions;
 use crate::state::State;
 
@@ -116,6 +121,50 @@ async fn the_archive_makes_the_state_and_a_missing_piece_of_it_is_reported() {
         }
         other => panic!("{other}"),
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_archive_is_a_second_behind_at_most_and_costs_nothing_while_idle() {
+    const COMMITS_PER_SECOND: u32 = 10;
+    let cluster = TestCluster::new(1);
+    let _entered = cluster.network.enter();
+    let member = cluster.start(1).await.unwrap();
+    let controller = &member.controller;
+    let store = FaultStore::new(ottla_object_io::memory(), Random::seeded(1));
+    controller.archive_to(ArchiveOptions {
+        store: store.clone(),
+        // The default of `controller.archive_interval`.
+        interval: Duration::from_millis(750),
+        kept: Duration::ZERO,
+        tail_pieces_max: ARCHIVE_TAIL_PIECES_MAX,
+        random: Random::seeded(2),
+    });
+    commit_many(controller, 1, 1).await;
+    let api = controller.api();
+    let author = register(&api, 2).await.author;
+    let before = store.puts().len();
+    for second in 0..10 {
+        let applied = controller.state().applied();
+        for step in 0..COMMITS_PER_SECOND {
+            let seq = u64::from(second * COMMITS_PER_SECOND + step);
+            api.commit_objects(commit(author, seq, seq)).await.unwrap();
+            delay(Duration::from_secs(1) / COMMITS_PER_SECOND).await;
+        }
+        api.renew_session(author).await.unwrap();
+        let archived = read_archive(&*store, controller.cluster_id()).await.unwrap();
+        assert!(archived.next > applied.0, "second {second}");
+    }
+    let writes = store.puts().len() - before;
+    assert!(writes <= 15, "{writes} writes in 10 s");
+
+    // The broker's session ends meanwhile, which is the last change.
+    delay(2 * TICK_INTERVAL).await;
+    let idle = store.puts().len();
+    let applied = controller.state().applied();
+    delay(3 * TICK_INTERVAL).await;
+    assert!(controller.state().applied() > applied, "no tick was written");
+    assert_eq!(store.puts().len(), idle);
+    member.stop().await;
 }
 
 /// The archived state may need the object: a control plane that is rebuilt from it would lack the records.

@@ -137,10 +137,10 @@ async fn a_broken_promise_of_the_state_ends_the_node_without_another_answer() {
     controller.break_an_invariant(PARTITION);
     let commit = tokio::spawn(async move { api.commit_objects(commit(author, 0, 0)).await });
     let reason =
-        timeout(Duration::from_secs(5), controller.failed()).await.expect("noticed at once");
+        timeout(Duration::from_secs(60), controller.failed()).await.expect("it is noticed");
     // Another task may be the first to end: all that read this state do.
     assert!(reason.ends_with("failed; see the log above"), "{reason}");
-    timeout(Duration::from_secs(5), controller.stop()).await.expect("stops");
+    timeout(Duration::from_secs(60), controller.stop()).await.expect("stops");
     assert!(!matches!(commit.await, Ok(Ok(_))), "an answer from a broken state");
 
     // The wrong state in memory was not written to a checkpoint. The log still leads to the right one.

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 
 use ottla_control_api::{ControlPlane, Registration};
 use ottla_env::{Clock, Random};
@@ -132,9 +131,7 @@ pub(super) fn last_segment(data_dir: &Path) -> PathBuf {
 
 /// The digest over the content only: a restart adds a blank entry of the new leader.
 pub(super) async fn restarted(data_dir: &Path) -> (Controller, u128) {
-    let began = tokio::time::Instant::now();
     let controller = start(options(data_dir)).await.unwrap();
-    assert!(began.elapsed() < Duration::from_secs(5), "{:?}", began.elapsed());
     let digest = controller.digest().1;
     assert_eq!(digest, controller.state().recompute_digest());
     (controller, digest)

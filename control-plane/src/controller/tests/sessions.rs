@@ -9,14 +9,16 @@ use ottla_control_api::watch::WatchStart;
 use ottla_format::command::{CommitOffsets, CommittedOffset, Fenced, ObjectOutcome};
 use ottla_model::{BrokerId, GroupId, Offset};
 
-use super::harness::{PARTITION, commit, commit_many, last_segment, options, register, start};
+use super::cluster::TestCluster;
+use super::harness::{PARTITION, commit, commit_many, register};
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn a_silent_broker_is_fenced_and_a_renewing_one_is_not() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut options = options(folder.path());
-    options.session = Duration::from_millis(1_500);
-    let controller = start(options).await.unwrap();
+    let mut cluster = TestCluster::new(1);
+    cluster.options = |options| options.session = Duration::from_millis(1_500);
+    let _entered = cluster.network.enter();
+    let member = cluster.start(1).await.unwrap();
+    let controller = &member.controller;
     let api = controller.api();
     let registration = register(&api, 1).await;
     assert_eq!(registration.session_ms, 1_500);
@@ -40,16 +42,17 @@ async fn a_silent_broker_is_fenced_and_a_renewing_one_is_not() {
         api.commit_objects(commit(registration.author, 0, 0)).await.unwrap(),
         [ObjectOutcome::Fenced]
     );
-    controller.stop().await;
+    member.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn a_group_that_nobody_uses_is_forgotten_after_its_time() {
-    let folder = tempfile::tempdir().unwrap();
-    let mut options = options(folder.path());
-    options.offsets_retention = Duration::from_secs(2);
-    let controller = start(options).await.unwrap();
-    commit_many(&controller, 1, 1).await;
+    let mut cluster = TestCluster::new(1);
+    cluster.options = |options| options.offsets_retention = Duration::from_secs(2);
+    let _entered = cluster.network.enter();
+    let member = cluster.start(1).await.unwrap();
+    let controller = &member.controller;
+    commit_many(controller, 1, 1).await;
     let api = controller.api();
     let author = register(&api, 1).await.author;
     let group = GroupId::from("readers");
@@ -62,32 +65,36 @@ async fn a_group_that_nobody_uses_is_forgotten_after_its_time() {
     // Repeated use for longer than the retention of an unused group.
     for _ in 0..6 {
         commit().await;
+        cluster.clocks[&1].advance(500);
         ottla_env::delay(Duration::from_millis(500)).await;
         assert!(api.group(&group).await.unwrap().is_some());
     }
     while api.group(&group).await.unwrap().is_some() {
+        cluster.clocks[&1].advance(100);
         ottla_env::delay(Duration::from_millis(100)).await;
     }
     let applied = controller.digest().0;
     ottla_env::delay(Duration::from_millis(1_500)).await;
     assert_eq!(controller.digest().0, applied, "nobody asks again");
-    controller.stop().await;
+    member.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn an_idle_controller_writes_no_log() {
-    let folder = tempfile::tempdir().unwrap();
-    let controller = start(options(folder.path())).await.unwrap();
+    let cluster = TestCluster::new(1);
+    let _entered = cluster.network.enter();
+    let member = cluster.start(1).await.unwrap();
+    let controller = &member.controller;
     let author = register(&controller.api(), 1).await.author;
     // The marker of the last entry.
     ottla_env::delay(Duration::from_millis(300)).await;
-    let (segment, applied) = (last_segment(folder.path()), controller.digest().0);
-    let length = std::fs::metadata(&segment).unwrap().len();
+    let applied = controller.digest().0;
+    let operations = cluster.disks[&1].operations();
     for _ in 0..4 {
         controller.api().renew_session(author).await.unwrap();
         ottla_env::delay(Duration::from_millis(400)).await;
     }
-    assert_eq!(std::fs::metadata(&segment).unwrap().len(), length);
+    assert_eq!(cluster.disks[&1].operations(), operations);
     assert_eq!(controller.digest().0, applied);
-    controller.stop().await;
+    member.stop().await;
 }
