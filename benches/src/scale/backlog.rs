@@ -39,7 +39,9 @@ const RECORD_TIMEOUT: Duration = Duration::from_secs(20);
 pub async fn run() -> Result<()> {
     let gib = setting("OTTLA_SCALE_BACKLOG_GIB", 10)?;
     let scratch = Scratch::new("scale-backlog")?;
-    let mut server = Ottla::start_new(&scratch).await?;
+    let mut server = Ottla::new(&scratch, "ottla")?
+        .objects_only("the tail's uploads compete with the reads of the backlog");
+    server.start().await?;
     let bootstrap = server.bootstrap();
     let load = Load::of(BACKLOG, (gib << 30) / RECORD_BYTES as u64);
     topic::create(&bootstrap, BACKLOG, load.partitions).await?;

@@ -32,7 +32,9 @@ pub async fn run() -> Result<()> {
         "CPU (%)",
     ]);
     let scratch = Scratch::new("scale-connections")?;
-    let mut server = Ottla::new(&scratch, "ottla")?.env("OTTLA__KAFKA__CONNECTIONS_RATE", "0");
+    let mut server = Ottla::new(&scratch, "ottla")?
+        .objects_only("the table counts PUTs")
+        .env("OTTLA__KAFKA__CONNECTIONS_RATE", "0");
     server.start().await?;
     topic::create(&server.bootstrap(), TOPIC, PARTITIONS).await?;
     let load = Paced {

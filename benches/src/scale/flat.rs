@@ -75,7 +75,8 @@ pub async fn run() -> Result<()> {
     let interval = INTERVAL.min(during / SAMPLES_MIN);
     ensure!(interval >= Duration::from_secs(5), "the node needs more time than {during:?}");
     let scratch = Scratch::new("scale-flat")?;
-    let server = Ottla::new(&scratch, "ottla")?;
+    let server = Ottla::new(&scratch, "ottla")?
+        .objects_only("every record is to add an object and an extent");
     let mut server = SETTINGS.iter().fold(server, |server, (name, value)| server.env(name, value));
     server.start().await?;
     topic::create_with(&server.bootstrap(), TOPIC, PARTITIONS, &CONFIGS).await?;
@@ -139,7 +140,7 @@ async fn sample(server: &mut Ottla) -> Result<Sample> {
 }
 
 /// The number of files below a folder and their length. Files come and go meanwhile.
-fn usage(folder: &Path) -> Result<(u64, u64)> {
+pub fn usage(folder: &Path) -> Result<(u64, u64)> {
     let (mut files, mut bytes) = (0, 0);
     for entry in fs::read_dir(folder).with_context(|| folder.display().to_string())? {
         let entry = entry?;

@@ -4,7 +4,7 @@
 //! `cargo run --release -p ottla-benches --bin ottla-scale -- CASE...`, the first five when none is
 //! named. Each case starts servers of its own, puts a load on them, mostly raw producers of a fixed rate
 //! ([`ottla_tests::paced`]), and prints a table; each figure is a single run, unless its case says otherwise.
-//! No figure here has a target, but `flat` fails when something grows, and `memory` above its limit.
+//! No figure here has a target, but `flat` fails when something grows, and `memory` and `bucket` above their limits.
 //!
 //! | Case | Asks |
 //! | --- | --- |
@@ -22,6 +22,7 @@
 //! | `acls` | what 10,000 users and 100,000 ACLs cost a produce and a fetch |
 //! | `quotas` | whether byte rates hold, and whether a throttled tenant disturbs another one |
 //! | `retention` | what it costs to find and to trim expired records, without a server |
+//! | `bucket` | whether a short retention bounds the size of the bucket |
 //! | `flat` | whether anything grows while records come and expire (`FOR=10m`, an hour by default) |
 //! | `steady` | what grows during an hour of many small batches (`OTTLA_SCALE_SECONDS`) |
 //! | `cluster` | what 10,000 and 100,000 partitions cost six brokers and three controllers |
@@ -35,6 +36,7 @@
 mod acls;
 mod backlog;
 mod brokers;
+mod bucket;
 mod cluster;
 mod compactors;
 mod connections;
@@ -80,13 +82,14 @@ async fn main() -> Result<()> {
             "acls" => acls::run().await,
             "quotas" => quotas::run().await,
             "retention" => retention::run().await,
-            "flat" => flat::run().await,
+            "bucket" => bucket::run().await,
+"flat" => flat::run().await,
             "steady" => steady::run().await,
             "cluster" => cluster::run().await,
             "brokers" => brokers::run().await,
             "scan" => scan::run().await,
             other => bail!(
-                "there is no case {other}; there are {}, memory, merging, compactors, compaction, keys, growth, acls, quotas, retention, flat, steady, cluster, brokers and scan",
+                "there is no case {other}; there are {}, memory, merging, compactors, compaction, keys, growth, acls, quotas, retention, bucket, flat, steady, cluster, brokers and scan",
                 CASES.join(", ")
             ),
         }

@@ -61,7 +61,9 @@ pub async fn run() -> Result<()> {
     let scratch = Scratch::new("scale-merging")?;
     let s3 = Versitygw::start_new(&scratch).await?;
     let remote = remote_store::start(&s3, 1).await?;
-    let server = Ottla::new(&scratch, "ottla")?.on_s3_at(&remote.endpoint());
+    let server = Ottla::new(&scratch, "ottla")?
+        .objects_only("the case is about the objects that brokers write")
+        .on_s3_at(&remote.endpoint());
     let mut server = server.env("OTTLA__MERGE__AGE", "30d");
     server.start().await?;
     let bootstrap = server.bootstrap();

@@ -57,7 +57,9 @@ pub async fn run() -> Result<()> {
 
 async fn measure(partitions: i32, empty: &mut Option<u64>) -> Result<Vec<String>> {
     let scratch = Scratch::new("scale-partitions")?;
-    let mut server = Ottla::start_new(&scratch).await?;
+    let mut server = Ottla::new(&scratch, "ottla")?
+        .objects_only("the table shows that PUTs do not grow with the partitions");
+    server.start().await?;
     let before = server.process()?.resident_bytes()?;
     let base = *empty.get_or_insert(before);
     let per_topic = partitions.min(PER_TOPIC);

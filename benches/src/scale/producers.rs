@@ -36,7 +36,8 @@ pub async fn run() -> Result<()> {
     ]);
     for producers in PRODUCERS {
         let scratch = Scratch::new("scale-producers")?;
-        let mut server = Ottla::start_new(&scratch).await?;
+        let mut server = Ottla::new(&scratch, "ottla")?.objects_only("the table counts PUTs");
+        server.start().await?;
         let bootstrap = server.bootstrap();
         topic::create(&bootstrap, "paced", 1).await?;
         topic::create(&bootstrap, "full", 1).await?;

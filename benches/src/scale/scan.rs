@@ -53,7 +53,8 @@ pub async fn run() -> Result<()> {
     let scratch = Scratch::new("scale-scan")?;
     let s3 = Versitygw::start_new(&scratch).await?;
     let remote = remote_store::start(&s3, 1).await?;
-    let cluster = Cluster::new(&scratch, 3, &ZONES, Some(&s3))?;
+    let cluster = Cluster::new(&scratch, 3, &ZONES, Some(&s3))?
+        .objects_only("the tail's reads from the store compete with the scan");
     let cluster = cluster.env("OTTLA__OBJECT_STORE__ENDPOINT", &remote.endpoint());
     let mut cluster = cluster.env("OTTLA__MERGE__AGE", "30d");
     cluster.start().await?;

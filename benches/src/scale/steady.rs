@@ -57,7 +57,9 @@ pub async fn run() -> Result<()> {
     let rows = setting("OTTLA_SCALE_SECONDS", 3_600)? / ROW.as_secs();
     let batches_per_second = setting("OTTLA_SCALE_BATCHES", 2_000)? as f64;
     let scratch = Scratch::new("scale-steady")?;
-    let mut server = Ottla::start_new(&scratch).await?;
+    let mut server =
+        Ottla::new(&scratch, "ottla")?.objects_only("nearly every batch is to become an extent");
+    server.start().await?;
     topic::create(&server.bootstrap(), TOPIC, PARTITIONS).await?;
     let load = Paced {
         bootstrap: server.bootstrap(),
