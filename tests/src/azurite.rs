@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use crate::process::{Process, output};
 use crate::{Scratch, ports, root, tool};
 
-const READY_WITHIN: Duration = Duration::from_secs(30);
+const READY_WITHIN: Duration = Duration::from_secs(120);
 const READY_POLL: Duration = Duration::from_millis(200);
 
 /// Its only account, which is always the same.

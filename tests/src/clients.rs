@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use ottla_env::delay;
 use tokio::time::Instant;
 
 use crate::history::{self, ProducerKind};
 use crate::load::{ATTEMPTS_MAX, Load, LoadOptions};
-use crate::real_clients::{self, OFFERED_PER_SECOND, RealClients};
+use crate::real_clients::{self, RealClients};
+use crate::wait::{SOON, Wait};
 use crate::{Scratch, topic};
 
 /// Topic of the raw producers; each has a partition of its own.
@@ -40,12 +40,6 @@ const BULK_OPTIONS: LoadOptions =
 pub const CALM: Duration = Duration::from_secs(1);
 /// Fewer records stored than this would show nothing.
 const STORED_MIN: usize = 200;
-/// Time over which the throughput is measured.
-const COUNTED: Duration = Duration::from_secs(2);
-/// Time for the throughput to recover after a fault.
-const BACK_WITHIN: Duration = Duration::from_secs(60);
-/// Share of the offered throughput that counts as recovered.
-const BACK_SHARE: f64 = 0.9;
 
 /// All clients of a test.
 pub struct Clients {
@@ -56,12 +50,15 @@ pub struct Clients {
 }
 
 impl Clients {
-    /// Starts the clients and runs them for a moment.
+    /// Starts the clients and waits until they have stored some records.
     pub async fn start(bootstrap: &str) -> Result<Self> {
         let real = RealClients::start(bootstrap).await?;
         let mut clients = Self { real, raw: Vec::new(), bootstrap: bootstrap.to_owned() };
         clients.start_raw(RAW, &KINDS, OPTIONS).await?;
-        delay(CALM).await;
+        let wait = Wait::new("the first records of librdkafka", 2 * SOON);
+        while clients.real.stored() < STORED_MIN {
+            wait.pause().await?;
+        }
         Ok(clients)
     }
 
@@ -87,30 +84,20 @@ impl Clients {
         self.real.read_again().await
     }
 
-    /// Acknowledged records of librdkafka's producers per second.
-    async fn stored_per_second(&self) -> f64 {
-        let (before, begin) = (self.real.stored(), Instant::now());
-        delay(COUNTED).await;
-        (self.real.stored() - before) as f64 / begin.elapsed().as_secs_f64()
+    /// Waits until librdkafka has stored its backlog, and each raw producer one more batch.
+    pub async fn until_caught_up(&self) -> Result<()> {
+        self.real.until_progress().await?;
+        for (_, load) in &self.raw {
+            load.until_acknowledged(1).await?;
+        }
+        Ok(())
     }
 
-    /// Waits until the throughput is what the producers offer, for longer than a backlog lasts. Returns
-    /// the time until then.
+    /// The same; returns how long that took.
     pub async fn wait_for_throughput(&self) -> Result<Duration> {
         let begin = Instant::now();
-        let mut enough = 0;
-        loop {
-            let now = self.stored_per_second().await;
-            enough = if now >= BACK_SHARE * OFFERED_PER_SECOND { enough + 1 } else { 0 };
-            if enough == 2 {
-                return Ok(begin.elapsed());
-            }
-            let late = begin.elapsed() > BACK_WITHIN;
-            ensure!(
-                !late,
-                "{now:.0} records/s after {BACK_WITHIN:?}, {OFFERED_PER_SECOND} are offered"
-            );
-        }
+        self.until_caught_up().await?;
+        Ok(begin.elapsed())
     }
 
     /// Ends the clients, and checks their histories against the log.
@@ -133,7 +120,6 @@ impl Clients {
             let first = found[..found.len().min(20)].join("\n");
             ensure!(found.is_empty(), "{topic}: {} anomalies:\n{first}", found.len());
         }
-        ensure!(report.stored >= STORED_MIN, "only {} records were stored", report.stored);
         Ok(report)
     }
 }

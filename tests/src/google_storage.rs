@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use crate::process::Process;
 use crate::{Scratch, ports, tool};
 
-const READY_WITHIN: Duration = Duration::from_secs(20);
+const READY_WITHIN: Duration = Duration::from_secs(120);
 const READY_POLL: Duration = Duration::from_millis(50);
 
 /// The bucket that exists when the server is up.

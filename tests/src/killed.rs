@@ -4,24 +4,22 @@ use std::collections::BTreeMap;
 use std::fs::{self, OpenOptions};
 use std::io::{Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use ottla_env::delay;
 
+use crate::Route;
 use crate::history::ProducerKind;
-use crate::load::Load;
+use crate::load::{Load, LoadOptions};
 use crate::ottla::Ottla;
 use crate::topic::{self, PartitionContent};
+use crate::wait::{SOON, Wait};
 
 /// The topic under load.
 pub const TOPIC: &str = "restarted";
 /// Its partitions.
 pub const PARTITIONS: i32 = 3;
-/// Longer than the time after which the checkpoint is written behind (3 s).
-const CHECKPOINT_WRITTEN: Duration = Duration::from_secs(5);
-/// Longer than the time after which an idle log marks its synced length (100 ms).
-const LOG_MARKED: Duration = Duration::from_secs(1);
+/// The batches of each producer in one step of a test.
+pub const BATCHES: u64 = 30;
 
 /// A killed server, with the content of its topic.
 #[derive(Debug)]
@@ -46,29 +44,92 @@ pub async fn read_all(bootstrap: &str) -> Result<BTreeMap<i32, PartitionContent>
     topic::read_all(bootstrap, TOPIC, PARTITIONS).await
 }
 
-/// Runs load for this time.
-pub async fn load_for(time: Duration, bootstrap: &str, seed: u64) -> Result<()> {
-    let load =
-        Load::start(bootstrap, TOPIC, &[ProducerKind::Idempotent; PARTITIONS as usize], seed);
-    delay(time).await;
-    ensure!(!load.stop().await?.is_empty());
+/// Starts an idempotent producer of small batches for each partition.
+pub fn start_load(bootstrap: &str, seed: u64) -> Load {
+    let kinds = [ProducerKind::Idempotent; PARTITIONS as usize];
+    Load::start_with(bootstrap, TOPIC, &kinds, seed, LoadOptions::small())
+}
+
+/// Writes at least [`BATCHES`] to each partition.
+pub async fn write_batches(server: &Ottla, route: Route, seed: u64) -> Result<()> {
+    let load = start_load(&server.bootstrap(), seed);
+    until_route_is_used(server, route).await?;
+    load.until_acknowledged(BATCHES).await?;
+    load.stop().await.map(drop)
+}
+
+/// Waits until a broker under load has written on this route since its start.
+pub async fn until_route_is_used(broker: &Ottla, route: Route) -> Result<()> {
+    let label = match route {
+        Route::Inline => ("route", "inline"),
+        Route::Object => ("route", "object"),
+    };
+    let wait = Wait::new("a batch on the route of the test", SOON);
+    while broker.scrape().await?.sum("ottla_produce_route_bytes_total", &[label]) == 0.0 {
+        wait.pause().await?;
+    }
     Ok(())
+}
+
+/// Waits until a single node has moved all inline records into objects.
+pub async fn until_moved(server: &Ottla) -> Result<()> {
+    let wait = Wait::new("the move of the inline records", SOON);
+    while server.metric("ottla_inline_bytes").await? != Some(0.0) {
+        wait.pause().await?;
+    }
+    Ok(())
+}
+
+/// Waits until the archive of a single node has all changes up to now.
+pub async fn until_archived(server: &Ottla) -> Result<()> {
+    const WRITES: &str = "ottla_archive_lag_seconds_count";
+    let wait = Wait::new("a write to the archive", SOON);
+    // The first write may have been in flight already.
+    for _ in 0..2 {
+        let before = server.scrape().await?;
+        // Any command causes a write.
+        topic::keep_records(&server.bootstrap()).await?;
+        while server.scrape().await?.since(&before, WRITES, &[]) == 0.0 {
+            wait.pause().await?;
+        }
+    }
+    Ok(())
+}
+
+/// Waits until the checkpoint, which is written behind the log, has the topic.
+async fn until_checkpointed(server: &Ottla) -> Result<()> {
+    let has_topic = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).contains(TOPIC);
+    let wait = Wait::new("the topic in the checkpoint", SOON);
+    loop {
+        let mut files = Vec::new();
+        files_below(&server.data().join("controller/checkpoint"), &mut files)?;
+        if files.iter().any(|file| fs::read(file).is_ok_and(has_topic)) {
+            return Ok(());
+        }
+        wait.pause().await?;
+    }
+}
+
+/// The objects with records in a server's own directory.
+pub fn record_objects(server: &Ottla) -> Result<Vec<PathBuf>> {
+    let mut files = Vec::new();
+    files_below(&server.data().join("objects"), &mut files)?;
+    files.retain(|file| file.iter().any(|part| part == "wal" || part == "merged"));
+    Ok(files)
 }
 
 impl KilledServer {
     /// Runs a load, waits for a checkpoint, runs more load that only the log holds, and kills the
     /// server.
-    pub async fn after_load(server: Ottla) -> Result<Self> {
-        let mut server = server;
+    pub async fn after_load(server: Ottla, route: Route) -> Result<Self> {
+        let mut server = server.on_route(route);
         server.start().await?;
         let bootstrap = server.bootstrap();
         topic::create(&bootstrap, TOPIC, PARTITIONS).await?;
-        load_for(Duration::from_secs(1), &bootstrap, 1).await?;
-        delay(CHECKPOINT_WRITTEN).await;
-        load_for(Duration::from_secs(1), &bootstrap, 2).await?;
+        write_batches(&server, route, 1).await?;
+        until_checkpointed(&server).await?;
+        write_batches(&server, route, 2).await?;
         let log = read_all(&bootstrap).await?;
-        ensure!(log.values().all(|content| content.end > 100), "too little load to show anything");
-        delay(LOG_MARKED).await;
         server.kill().await?;
         Ok(Self { server, log })
     }

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
@@ -14,21 +14,22 @@ use tokio::time::{Instant, timeout};
 
 use crate::history::{Attempt, AttemptOutcome, ProducerKind};
 use crate::payload;
-use crate::raw::{RESPONSE_WITHIN, RawClient, next_broker, version};
+use crate::raw::{RawClient, next_broker, version};
 use crate::topic::{self, ProducerSequence};
+use crate::wait::{SOON, Wait};
 
 /// Back-off before the next attempt on a server that does not respond.
 const RETRY_PAUSE: Duration = Duration::from_millis(10);
 /// After [`Load::stop`], producers that retry have this long to be acknowledged.
-pub const FINISH_WITHIN: Duration = Duration::from_secs(30);
+pub const FINISH_WITHIN: Duration = SOON;
 /// Kafka's DUPLICATE_SEQUENCE_NUMBER: stored before.
 const STORED_BEFORE: i16 = 46;
 /// REQUEST_TIMED_OUT, NOT_CONTROLLER: there is no producer id at present.
 const NO_IDENTITY_YET: [i16; 2] = [7, 41];
 /// INVALID_PRODUCER_EPOCH, UNKNOWN_PRODUCER_ID: a resend cannot help.
 const FATAL: [i16; 2] = [47, 59];
-/// The default of [`LoadOptions::attempts_max`].
-pub const ATTEMPTS_MAX: u32 = 300;
+/// The default of [`LoadOptions::attempts_max`]: a minute of refusals, at least.
+pub const ATTEMPTS_MAX: u32 = (SOON.as_millis() / RETRY_PAUSE.as_millis()) as u32;
 /// Records of a batch, at most.
 const RECORDS_MAX: u64 = 12;
 /// The timestamp of every record.
@@ -55,10 +56,22 @@ impl Default for LoadOptions {
         Self {
             pace: Duration::ZERO,
             padding_max: 600,
-            response_timeout: RESPONSE_WITHIN,
+            response_timeout: SOON,
             finish_within: FINISH_WITHIN,
             attempts_max: ATTEMPTS_MAX,
         }
+    }
+}
+
+impl LoadOptions {
+    /// Small batches with short pauses. Six such producers stay within a broker's inline budget.
+    pub fn small() -> Self {
+        Self { pace: Duration::from_millis(5), padding_max: 60, ..Self::default() }
+    }
+
+    /// About a third of the batches are too large for the inline route.
+    pub fn mixed() -> Self {
+        Self { pace: Duration::from_millis(30), padding_max: 4_000, ..Self::default() }
     }
 }
 
@@ -67,6 +80,8 @@ impl Default for LoadOptions {
 pub struct Load {
     stop: Arc<AtomicBool>,
     tasks: Vec<JoinHandle<Result<Vec<Attempt>>>>,
+    /// The acknowledged batches of each producer.
+    acknowledged: Vec<Arc<AtomicU64>>,
     options: LoadOptions,
 }
 
@@ -85,6 +100,7 @@ impl Load {
         options: LoadOptions,
     ) -> Self {
         let stop = Arc::new(AtomicBool::new(false));
+        let acknowledged: Vec<Arc<AtomicU64>> = kinds.iter().map(|_| Arc::default()).collect();
         let tasks = kinds
             .iter()
             .enumerate()
@@ -97,6 +113,7 @@ impl Load {
                     options,
                     random: Random::seeded(seed.wrapping_add(number as u64)),
                     stop: stop.clone(),
+                    acknowledged: Arc::clone(&acknowledged[number]),
                     identity: None,
                     next_batch: 0,
                     next_sequence: 0,
@@ -106,7 +123,20 @@ impl Load {
                 tokio::spawn(producer.run())
             })
             .collect();
-        Self { stop, tasks, options }
+        Self { stop, tasks, acknowledged, options }
+    }
+
+    /// Waits until each producer has this many more acknowledged batches. [`Load::stop`] reports a producer that failed.
+    pub async fn until_acknowledged(&self, batches: u64) -> Result<()> {
+        let counts = || self.acknowledged.iter().map(|count| count.load(Ordering::Relaxed));
+        let before: Vec<u64> = counts().collect();
+        let wait = Wait::new("acknowledged batches of each producer", 2 * SOON);
+        while counts().zip(&before).any(|(now, before)| now < before + batches)
+            && !self.tasks.iter().any(JoinHandle::is_finished)
+        {
+            wait.pause().await?;
+        }
+        Ok(())
     }
 
     /// Waits until the producers have finished; returns their attempts.
@@ -139,6 +169,7 @@ struct Producer {
     options: LoadOptions,
     random: Random,
     stop: Arc<AtomicBool>,
+    acknowledged: Arc<AtomicU64>,
     identity: Option<(i64, i16)>,
     next_batch: u64,
     next_sequence: i32,
@@ -255,6 +286,7 @@ impl Producer {
         };
         self.record(position, outcome);
         if let AttemptOutcome::Acknowledged(_) = outcome {
+            self.acknowledged.fetch_add(1, Ordering::Relaxed);
             self.window.remove(position);
             return Ok(false);
         }

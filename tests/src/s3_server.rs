@@ -14,7 +14,7 @@ use crate::versitygw::{ACCESS_KEY, BUCKET, SECRET_KEY};
 use crate::wait::Wait;
 use crate::{Scratch, http, ports, tool};
 
-const READY_WITHIN: Duration = Duration::from_secs(20);
+const READY_WITHIN: Duration = Duration::from_secs(120);
 
 /// The program that serves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -31,20 +31,33 @@ use tokio::time::Instant;
 
 use crate::codecs;
 use crate::raw::{RawClient, topic_name, version};
+use crate::wait::SOON;
 
 /// Bytes asked for by one fetch.
 const FETCH_BYTES: i32 = 8 * 1024 * 1024;
 /// Kafka's NOT_LEADER_OR_FOLLOWER, after which clients look for another broker. This one stays where it is.
 const NOT_LEADER: i16 = 6;
 /// A broker sends clients away for two seconds, when another one has begun to serve their partitions.
-const SENT_AWAY_WITHIN: Duration = Duration::from_secs(5);
 const SENT_AWAY_PAUSE: Duration = Duration::from_millis(200);
 /// `timeout_ms` of produce requests.
 pub const PRODUCE_TIMEOUT_MS: i32 = 10_000;
+/// `timeout_ms` of requests that create or delete.
+const ADMIN_TIMEOUT_MS: i32 = SOON.as_millis() as i32;
 
 /// Creates a topic without retention: the records of tests have fixed timestamps, long ago.
 pub async fn create(bootstrap: &str, name: &str, partitions: i32) -> Result<()> {
     create_with(bootstrap, name, partitions, &[("retention.ms", "-1")]).await
+}
+
+/// The same with an `ottla.write.class`.
+pub async fn create_in_class(
+    bootstrap: &str,
+    name: &str,
+    partitions: i32,
+    class: &'static str,
+) -> Result<()> {
+    let configs = [("retention.ms", "-1"), ("ottla.write.class", class)];
+    create_with(bootstrap, name, partitions, &configs).await
 }
 
 /// Creates a topic with configs.
@@ -69,7 +82,7 @@ pub async fn create_with(
         .with_replication_factor(-1)
         .with_configs(configs);
     let request =
-        CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(PRODUCE_TIMEOUT_MS);
+        CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(ADMIN_TIMEOUT_MS);
     let mut client = RawClient::connect(bootstrap).await?;
     let response = client.call(version::CREATE_TOPICS, &request).await?;
     let result = response.topics.first().context("no topic in the response")?;
@@ -109,7 +122,7 @@ pub async fn set_config(
 pub async fn delete(bootstrap: &str, name: &str) -> Result<()> {
     let request = DeleteTopicsRequest::default()
         .with_topic_names(vec![topic_name(name)])
-        .with_timeout_ms(PRODUCE_TIMEOUT_MS);
+        .with_timeout_ms(ADMIN_TIMEOUT_MS);
     let mut client = RawClient::connect(bootstrap).await?;
     let response = client.call(version::DELETE_TOPICS, &request).await?;
     let result = response.responses.first().context("no topic in the response")?;
@@ -299,7 +312,8 @@ pub async fn delete_records(
     let partition = DeleteRecordsPartition::default().with_partition_index(0).with_offset(offset);
     let topic =
         DeleteRecordsTopic::default().with_name(topic_name(topic)).with_partitions(vec![partition]);
-    let request = DeleteRecordsRequest::default().with_topics(vec![topic]).with_timeout_ms(10_000);
+    let request =
+        DeleteRecordsRequest::default().with_topics(vec![topic]).with_timeout_ms(ADMIN_TIMEOUT_MS);
     let response = client.call(version::DELETE_RECORDS, &request).await?;
     let result = response.topics.first().and_then(|topic| topic.partitions.first());
     let result = result.context("no partition in the response")?;
@@ -358,7 +372,7 @@ pub async fn read_from(
             .first()
             .and_then(|topic| topic.partitions.first())
             .context("no partition in the response")?;
-        if part.error_code == NOT_LEADER && begin.elapsed() < SENT_AWAY_WITHIN {
+        if part.error_code == NOT_LEADER && begin.elapsed() < SOON {
             delay(SENT_AWAY_PAUSE).await;
             continue;
         }

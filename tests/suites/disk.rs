@@ -6,33 +6,43 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use ottla_env::{Random, delay};
+use ottla_env::Random;
 use ottla_tests::disk_faults::{DirectoryCall, DiskFault, DiskFaults};
 use ottla_tests::history::{ProducerKind, anomalies};
 use ottla_tests::killed::{
-    KilledServer, PARTITIONS, TOPIC, copy, files_below, flip, overwrite, read_all, segments,
-    snapshots,
+    BATCHES, KilledServer, PARTITIONS, TOPIC, copy, files_below, flip, overwrite, read_all,
+    segments, snapshots, start_load, until_route_is_used,
 };
-use ottla_tests::load::Load;
+use ottla_tests::load::{Load, LoadOptions};
 use ottla_tests::ottla::Ottla;
 use ottla_tests::wait::{SOON, Wait};
-use ottla_tests::{Scratch, topic};
+use ottla_tests::{Route, Scratch, short_or, topic};
+use tokio::time::timeout;
 
 /// Length of a frame of the log without a body, as of `docs/formats/raft-log.md`.
 const FRAME_HEADER: usize = 32;
+/// A log that commits nothing for this long counts as stalled.
+const STALLED: Duration = Duration::from_secs(1);
 
 /// Begins a disk fault under load, waits until the process ends by itself, and starts it after the
 /// fault. Every acknowledged record must be there.
-async fn fails_under_load(name: &str, fault: DiskFault, words: &[&str]) -> Result<()> {
+async fn fails_under_load(
+    name: &str,
+    route: Route,
+    fault: DiskFault,
+    words: &[&str],
+) -> Result<()> {
     let scratch = Scratch::new(name)?;
     let (disk, mut server) =
-        DiskFaults::below_controller(&scratch, Ottla::new(&scratch, "ottla")?).await?;
+        DiskFaults::below_controller(&scratch, Ottla::new(&scratch, "ottla")?.on_route(route))
+            .await?;
     server.start().await?;
     let bootstrap = server.bootstrap();
     topic::create(&bootstrap, TOPIC, PARTITIONS).await?;
     let kinds = [ProducerKind::Idempotent, ProducerKind::Once, ProducerKind::Retrying];
-    let load = Load::start(&bootstrap, TOPIC, &kinds, 24);
-    delay(Duration::from_secs(1)).await;
+    let load = Load::start_with(&bootstrap, TOPIC, &kinds, 24, LoadOptions::small());
+    until_route_is_used(&server, route).await?;
+    load.until_acknowledged(BATCHES).await?;
     disk.begin(fault)?;
     let status = server.wait_for_exit().await.context("it did not end by itself")?;
     ensure!(status.code() == Some(1), "it ended with {status}");
@@ -45,7 +55,7 @@ async fn fails_under_load(name: &str, fault: DiskFault, words: &[&str]) -> Resul
     ensure!(!output.contains("panicked"), "it panicked");
     disk.mend()?;
     server.start().await.context("on a disk that is well again")?;
-    delay(Duration::from_millis(500)).await;
+    load.until_acknowledged(BATCHES).await?;
     let history = load.stop().await?;
     let found = anomalies(&history, &read_all(&bootstrap).await?);
     ensure!(found.is_empty(), "{} anomalies, first: {:?}", found.len(), found.first());
@@ -53,29 +63,31 @@ async fn fails_under_load(name: &str, fault: DiskFault, words: &[&str]) -> Resul
     Ok(())
 }
 
-#[tokio::test]
-async fn f24_a_full_disk_ends_the_process_and_loses_nothing() -> Result<()> {
+async fn f24_a_full_disk_ends_the_process_and_loses_nothing(route: Route) -> Result<()> {
     ottla_tests::isolate!(Light);
-    fails_under_load("disk-full", DiskFault::Full, &["raft", "is full", "free space"]).await
+    fails_under_load("disk-full", route, DiskFault::Full, &["raft", "is full", "free space"]).await
 }
+ottla_tests::on_both_routes!(f24_a_full_disk_ends_the_process_and_loses_nothing);
 
-#[tokio::test]
-async fn f24_a_disk_that_turns_read_only_ends_the_process_and_loses_nothing() -> Result<()> {
+async fn f24_a_disk_that_turns_read_only_ends_the_process_and_loses_nothing(
+    route: Route,
+) -> Result<()> {
     ottla_tests::isolate!(Light);
-    fails_under_load("disk-readonly", DiskFault::ReadOnly, &["raft", "restart"]).await
+    fails_under_load("disk-readonly", route, DiskFault::ReadOnly, &["raft", "restart"]).await
 }
+ottla_tests::on_both_routes!(f24_a_disk_that_turns_read_only_ends_the_process_and_loses_nothing);
 
-#[tokio::test]
-async fn f24_one_failed_write_ends_the_process_and_loses_nothing() -> Result<()> {
+async fn f24_one_failed_write_ends_the_process_and_loses_nothing(route: Route) -> Result<()> {
     ottla_tests::isolate!(Light);
-    fails_under_load("disk-write", DiskFault::WriteOnce, &["raft", "restart"]).await
+    fails_under_load("disk-write", route, DiskFault::WriteOnce, &["raft", "restart"]).await
 }
+ottla_tests::on_both_routes!(f24_one_failed_write_ends_the_process_and_loses_nothing);
 
-#[tokio::test]
-async fn f25_one_failed_sync_ends_the_process_and_is_never_tried_again() -> Result<()> {
+async fn f25_one_failed_sync_ends_the_process_and_is_never_tried_again(route: Route) -> Result<()> {
     ottla_tests::isolate!(Light);
-    fails_under_load("disk-sync", DiskFault::SyncOnce, &["raft", "unknown", "restart"]).await
+    fails_under_load("disk-sync", route, DiskFault::SyncOnce, &["raft", "unknown", "restart"]).await
 }
+ottla_tests::on_both_routes!(f25_one_failed_sync_ends_the_process_and_is_never_tried_again);
 
 #[tokio::test]
 async fn f24_a_start_on_a_full_or_read_only_disk_is_refused_in_one_line() -> Result<()> {
@@ -100,22 +112,27 @@ async fn f24_a_start_on_a_full_or_read_only_disk_is_refused_in_one_line() -> Res
 }
 
 /// Without a free descriptor the log's writer waits for one, also when it begins a new file.
-#[tokio::test]
-async fn f62_a_log_that_can_open_no_file_waits_and_goes_on() -> Result<()> {
+async fn f62_a_log_that_can_open_no_file_waits_and_goes_on(route: Route) -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("disk-no-files")?;
-    let server = Ottla::new(&scratch, "ottla")?.env("OTTLA__CONTROLLER__LOG_FILE_SIZE", "64KiB");
+    let server = Ottla::new(&scratch, "ottla")?
+        .on_route(route)
+        .env("OTTLA__CONTROLLER__LOG_FILE_SIZE", "64KiB");
     let (disk, mut server) = DiskFaults::below_controller(&scratch, server).await?;
     server.start().await?;
     let bootstrap = server.bootstrap();
     topic::create(&bootstrap, TOPIC, PARTITIONS).await?;
-    let load = Load::start(&bootstrap, TOPIC, &[ProducerKind::Idempotent; PARTITIONS as usize], 62);
+    let load = start_load(&bootstrap, 62);
+    until_route_is_used(&server, route).await?;
     let newest =
         |server: &Ottla| segments(&server.data().join("controller")).map(|all| all.last().cloned());
-    for _ in 0..3 {
+    for _ in 0..short_or(1, 3) {
         disk.begin(DiskFault::NoFiles)?;
-        // Long enough to fill a file under this load, short enough for clients to wait.
-        delay(Duration::from_secs(2)).await;
+        // The writer stops at the end of its file.
+        let wait = Wait::new("a full file of the log", SOON);
+        while timeout(STALLED, load.until_acknowledged(1)).await.is_ok() {
+            wait.pause().await?;
+        }
         let before = newest(&server)?;
         disk.mend()?;
         let wait = Wait::new("a new file of the log", SOON);
@@ -131,6 +148,7 @@ async fn f62_a_log_that_can_open_no_file_waits_and_goes_on() -> Result<()> {
     scratch.done();
     Ok(())
 }
+ottla_tests::on_both_routes!(f62_a_log_that_can_open_no_file_waits_and_goes_on);
 
 /// The name of every folder is durable before clients can connect. This includes folders that the
 /// start found: an earlier start may have created them without a sync. The checkpoint does not
@@ -189,18 +207,28 @@ fn known_synced(segment: &Path) -> Result<u64> {
     Ok(field(marker + 24)? - start)
 }
 
-#[tokio::test]
-async fn f26_flipped_bits_anywhere_below_the_synced_position_are_refused() -> Result<()> {
+async fn f26_flipped_bits_anywhere_below_the_synced_position_are_refused(
+    route: Route,
+) -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("disk-flip")?;
-    let mut killed = KilledServer::after_load(Ottla::new(&scratch, "ottla")?).await?;
+    let mut killed = KilledServer::after_load(Ottla::new(&scratch, "ottla")?, route).await?;
     let segment = segments(&killed.controller())?.pop().context("no segment")?;
     let name = segment.file_name().unwrap_or_default().to_string_lossy().into_owned();
+    // Only an idle log ends with a marker.
+    let wait = Wait::new("a marker at the end of the log", SOON);
+    while known_synced(&segment).is_err() {
+        killed.server.start().await?;
+        while known_synced(&segment).is_err() {
+            wait.pause().await?;
+        }
+        killed.server.kill().await?;
+    }
     let whole = fs::read(&segment)?;
     let synced = known_synced(&segment)?;
     let random = Random::seeded(26);
     let mut places = vec![synced - 1, synced - 5, synced - FRAME_HEADER as u64, 0, 4, 8, 20, 40];
-    places.extend((0..30).map(|_| random.below(synced)));
+    places.extend((0..short_or(8, 30)).map(|_| random.below(synced)));
     for byte in places {
         flip(&segment, byte, random.below(8))?;
         killed.expect_refused_start(&[&name, "damaged at byte", "copy of this disk"]).await?;
@@ -210,12 +238,12 @@ async fn f26_flipped_bits_anywhere_below_the_synced_position_are_refused() -> Re
     scratch.done();
     Ok(())
 }
+ottla_tests::on_both_routes!(f26_flipped_bits_anywhere_below_the_synced_position_are_refused);
 
-#[tokio::test]
-async fn f26_a_piece_missing_in_the_middle_or_at_the_end_is_refused() -> Result<()> {
+async fn f26_a_piece_missing_in_the_middle_or_at_the_end_is_refused(route: Route) -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("disk-cut")?;
-    let mut killed = KilledServer::after_load(Ottla::new(&scratch, "ottla")?).await?;
+    let mut killed = KilledServer::after_load(Ottla::new(&scratch, "ottla")?, route).await?;
     // A clean stop leaves a checkpoint with the end of the log.
     killed.server.start().await?;
     killed.server.stop().await?;
@@ -223,7 +251,7 @@ async fn f26_a_piece_missing_in_the_middle_or_at_the_end_is_refused() -> Result<
     let name = segment.file_name().unwrap_or_default().to_string_lossy().into_owned();
     let whole = fs::read(&segment)?;
     let random = Random::seeded(27);
-    for round in 0..12 {
+    for round in 0..short_or(6, 12) {
         // The last few bytes hold only the committed position.
         let at = random.below(whole.len() as u64 - 100) as usize;
         let mut damaged = whole.clone();
@@ -253,20 +281,23 @@ async fn f26_a_piece_missing_in_the_middle_or_at_the_end_is_refused() -> Result<
     scratch.done();
     Ok(())
 }
+ottla_tests::on_both_routes!(f26_a_piece_missing_in_the_middle_or_at_the_end_is_refused);
 
-#[tokio::test]
-async fn f27_a_state_without_any_whole_snapshot_is_refused_and_leftovers_are_removed() -> Result<()>
-{
+async fn f27_a_state_without_any_whole_snapshot_is_refused_and_leftovers_are_removed(
+    route: Route,
+) -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("disk-snapshot")?;
-    let mut server =
-        Ottla::new(&scratch, "ottla")?.env("OTTLA__CONTROLLER__LOG_FILE_SIZE", "64KiB");
+    let mut server = Ottla::new(&scratch, "ottla")?
+        .on_route(route)
+        .env("OTTLA__CONTROLLER__LOG_FILE_SIZE", "64KiB");
     server.start().await?;
     let bootstrap = server.bootstrap();
     topic::create(&bootstrap, TOPIC, PARTITIONS).await?;
     let controller = server.data().join("controller");
     let first = controller.join("raft").join(format!("{:016x}.log", 0));
-    let load = Load::start(&bootstrap, TOPIC, &[ProducerKind::Idempotent; PARTITIONS as usize], 27);
+    let load = start_load(&bootstrap, 27);
+    until_route_is_used(&server, route).await?;
     let wait = Wait::new("the purge of the first file of the log", SOON);
     while first.exists() {
         wait.pause().await?;
@@ -300,17 +331,19 @@ async fn f27_a_state_without_any_whole_snapshot_is_refused_and_leftovers_are_rem
     scratch.done();
     Ok(())
 }
+ottla_tests::on_both_routes!(
+    f27_a_state_without_any_whole_snapshot_is_refused_and_leftovers_are_removed
+);
 
-#[tokio::test]
-async fn f29_a_checkpoint_corrupted_in_a_hundred_ways_changes_nothing() -> Result<()> {
+async fn f29_a_checkpoint_corrupted_in_many_ways_changes_nothing(route: Route) -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("disk-checkpoint")?;
-    let mut killed = KilledServer::after_load(Ottla::new(&scratch, "ottla")?).await?;
+    let mut killed = KilledServer::after_load(Ottla::new(&scratch, "ottla")?, route).await?;
     let kept = scratch.path().join("kept");
     copy(&killed.controller(), &kept)?;
     let right = killed.check().await?;
     let random = Random::seeded(29);
-    for round in 0..100 {
+    for round in 0..short_or(4, 100) {
         killed.restore_files(&kept)?;
         let mut files = Vec::new();
         files_below(&killed.controller().join("checkpoint"), &mut files)?;
@@ -335,12 +368,12 @@ async fn f29_a_checkpoint_corrupted_in_a_hundred_ways_changes_nothing() -> Resul
     scratch.done();
     Ok(())
 }
+ottla_tests::on_both_routes!(f29_a_checkpoint_corrupted_in_many_ways_changes_nothing);
 
-#[tokio::test]
-async fn strange_data_directories_are_refused_and_left_as_they_are() -> Result<()> {
+async fn strange_data_directories_are_refused_and_left_as_they_are(route: Route) -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("disk-strange")?;
-    let mut killed = KilledServer::after_load(Ottla::new(&scratch, "ottla")?).await?;
+    let mut killed = KilledServer::after_load(Ottla::new(&scratch, "ottla")?, route).await?;
     let mut other = Ottla::new(&scratch, "other")?;
     other.start().await?;
     other.kill().await?;
@@ -378,3 +411,4 @@ async fn strange_data_directories_are_refused_and_left_as_they_are() -> Result<(
     scratch.done();
     Ok(())
 }
+ottla_tests::on_both_routes!(strange_data_directories_are_refused_and_left_as_they_are);

@@ -4,14 +4,17 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{env, fs};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use ottla_tests::killed::files_below;
+use ottla_tests::ottla::Ottla;
 use ottla_tests::process::{output, run};
 use ottla_tests::wait::Wait;
 use ottla_tests::{Scratch, root, tool};
 use tokio::process::Command;
 
 const WITHIN: Duration = Duration::from_secs(60);
+/// With this variable, the test of the deadline starts a server and hangs.
+const HANGS: &str = "OTTLA_TEST_HANGS";
 /// A test whose only tool is promtool.
 const OF_PROMTOOL: &str = "metrics::promtool_finds_nothing_to_say";
 const NO_PROMTOOL: &str = "promtool is missing: promtool is not on the PATH, and neither apt nor \
@@ -106,20 +109,40 @@ async fn an_undeclared_tool_is_refused_by_name() -> Result<()> {
 #[tokio::test]
 async fn the_deadline_prints_the_servers_log_and_ends_the_server() -> Result<()> {
     ottla_tests::isolate!(Light);
-    // Its server is idle for 25 s.
-    let slow = "faults::clock::f18_log_append_time_does_not_lag_by_the_idle_time_before_a_crash";
+    if env::var_os(HANGS).is_some() {
+        let scratch = Scratch::new("harness-hanging")?;
+        let _server = Ottla::start_new(&scratch).await?;
+        return std::future::pending().await;
+    }
+    // On a busy machine, a short deadline passes before the server logs.
+    for deadline in ["2s", "10s", "40s"] {
+        let said = hang_until(deadline).await?;
+        if said.contains("ottla.log\n") && said.contains(" INFO ") {
+            return until_server_has_ended(&said).await;
+        }
+    }
+    bail!("the server's log is not printed")
+}
+
+/// Runs the test above so that it hangs, and checks the report of its failure. Returns its output.
+async fn hang_until(deadline: &str) -> Result<String> {
+    let test = "harness::the_deadline_prints_the_servers_log_and_ends_the_server";
     let system = BareSystem::new("harness-deadline", false).await?;
     let mut command = Command::new(env::current_exe()?);
-    command.args(["--exact", slow]).env("OTTLA_TEST_DEADLINE", "8s");
+    command.args(["--exact", test]).env("OTTLA_TEST_DEADLINE", deadline);
+    command.env(HANGS, "1").env_remove("OTTLA_TEST_ISOLATED");
     command.env("OTTLA_TOOLS", system.scratch.path().join("tools"));
     let (passed, said) = outcome(command).await?;
-    ensure!(!passed && said.contains("exceeded its deadline of 8s"), "{said}");
-    ensure!(said.contains("ottla.log\n") && said.contains(" INFO "), "no log: {said}");
+    let cause = format!("the test exceeded its deadline of {deadline}");
+    ensure!(!passed && said.contains(&cause), "{said}");
     let (_, summary) = system.script("summary.sh", &[]).await?;
-    let expected = format!("\nFailed: {slow}\n  the test exceeded its deadline of 8s\n");
-    ensure!(summary == expected, "{summary}");
+    ensure!(summary.ends_with(&format!("\nFailed: {test}\n  {cause}\n")), "{summary}");
     system.scratch.done();
+    Ok(said)
+}
 
+/// Waits until no process uses the folder that a failed test names, and removes it.
+async fn until_server_has_ended(said: &str) -> Result<()> {
     let folder = said.lines().find_map(|line| line.strip_prefix("files of the failed test: "));
     let folder = folder.with_context(|| format!("no folder: {said}"))?;
     let wait = Wait::new("the end of the server", WITHIN);
@@ -142,7 +165,14 @@ fn every_asynchronous_test_begins_with_its_isolation() -> Result<()> {
     files.retain(|file| file.extension().is_some_and(|extension| extension == "rs"));
     let mut tests = 0;
     for file in files {
-        for test in fs::read_to_string(&file)?.split("\n#[tokio::test").skip(1) {
+        let source = fs::read_to_string(&file)?;
+        let mut starts: Vec<&str> = source.split("\n#[tokio::test").skip(1).collect();
+        for call in source.split("\nottla_tests::on_both_routes!(").skip(1) {
+            let name = call.split([',', ')']).next().unwrap_or_default().trim();
+            let start = source.find(&format!("fn {name}(")).context(name.to_owned())?;
+            starts.push(&source[start..]);
+        }
+        for test in starts {
             let (head, body) = test.split_once("{\n").context("a test without a body")?;
             let is_isolated = body.trim_start().starts_with("ottla_tests::isolate!(");
             ensure!(is_isolated, "{}: no isolate! line in {head}", file.display());

@@ -11,26 +11,22 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use kafka_protocol::messages::{InitProducerIdRequest, ProducerId};
-use ottla_env::delay;
-use ottla_tests::history::ProducerKind;
 use ottla_tests::killed::{
-    KilledServer, PARTITIONS, TOPIC, copy, files_below, load_for, overwrite, read_all, segments,
-    snapshots,
+    BATCHES, KilledServer, PARTITIONS, TOPIC, copy, files_below, overwrite, read_all,
+    record_objects, segments, snapshots, start_load, until_moved, until_route_is_used,
 };
-use ottla_tests::load::Load;
 use ottla_tests::member::{Member, coordinator};
 use ottla_tests::ottla::Ottla;
 use ottla_tests::raw::{RawClient, version};
 use ottla_tests::topic::ProducerSequence;
 use ottla_tests::wait::{SOON, Wait};
-use ottla_tests::{Scratch, topic};
+use ottla_tests::{Route, Scratch, topic};
 use tokio::time::Instant;
 
-#[tokio::test]
-async fn every_way_to_the_state_gives_the_same_state() -> Result<()> {
+async fn every_way_to_the_state_gives_the_same_state(route: Route) -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("restart-ways")?;
-    let mut killed = KilledServer::after_load(Ottla::new(&scratch, "ottla")?).await?;
+    let mut killed = KilledServer::after_load(Ottla::new(&scratch, "ottla")?, route).await?;
     let kept = scratch.path().join("kept");
     copy(&killed.controller(), &kept)?;
     let checkpoint = killed.controller().join("checkpoint");
@@ -63,12 +59,14 @@ async fn every_way_to_the_state_gives_the_same_state() -> Result<()> {
     scratch.done();
     Ok(())
 }
+ottla_tests::on_both_routes!(every_way_to_the_state_gives_the_same_state);
 
-#[tokio::test]
-async fn bytes_of_an_unfinished_write_at_the_end_of_the_log_are_dropped() -> Result<()> {
+async fn bytes_of_an_unfinished_write_at_the_end_of_the_log_are_dropped(
+    route: Route,
+) -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("restart-torn")?;
-    let mut killed = KilledServer::after_load(Ottla::new(&scratch, "ottla")?).await?;
+    let mut killed = KilledServer::after_load(Ottla::new(&scratch, "ottla")?, route).await?;
     let segment = segments(&killed.controller())?.pop().context("no segment")?;
     for torn in [&[0x17_u8][..], &[0; 40], &[0xff; 300]] {
         OpenOptions::new().append(true).open(&segment)?.write_all(torn)?;
@@ -77,15 +75,14 @@ async fn bytes_of_an_unfinished_write_at_the_end_of_the_log_are_dropped() -> Res
     scratch.done();
     Ok(())
 }
+ottla_tests::on_both_routes!(bytes_of_an_unfinished_write_at_the_end_of_the_log_are_dropped);
 
 /// One history is recovered from different files. This works because the first snapshot does not
 /// purge the log yet.
-#[tokio::test]
-async fn log_alone_checkpoint_and_snapshot_make_the_same_state() -> Result<()> {
+async fn log_alone_checkpoint_and_snapshot_make_the_same_state(route: Route) -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("restart-snapshot")?;
-    let server = Ottla::new(&scratch, "ottla")?.env("OTTLA__CONTROLLER__LOG_FILE_SIZE", "64KiB");
-    let mut killed = with_snapshots(server, 1).await?;
+    let mut killed = with_snapshots(&scratch, route, 1).await?;
     let kept = scratch.path().join("kept");
     copy(&killed.controller(), &kept)?;
     ensure!(snapshots(&kept)?.len() == 1, "{:?}", snapshots(&kept)?);
@@ -109,15 +106,16 @@ async fn log_alone_checkpoint_and_snapshot_make_the_same_state() -> Result<()> {
     scratch.done();
     Ok(())
 }
+ottla_tests::on_both_routes!(log_alone_checkpoint_and_snapshot_make_the_same_state);
 
 /// After two snapshots the log begins behind the first entry; it still reaches back far enough
 /// after damage to the newest one.
-#[tokio::test]
-async fn a_purged_log_goes_on_from_the_newest_snapshot_or_the_one_before() -> Result<()> {
+async fn a_purged_log_goes_on_from_the_newest_snapshot_or_the_one_before(
+    route: Route,
+) -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("restart-purged")?;
-    let server = Ottla::new(&scratch, "ottla")?.env("OTTLA__CONTROLLER__LOG_FILE_SIZE", "64KiB");
-    let mut killed = with_snapshots(server, 3).await?;
+    let mut killed = with_snapshots(&scratch, route, 3).await?;
     let kept = scratch.path().join("kept");
     copy(&killed.controller(), &kept)?;
     let sizes = |folder: &str| -> Result<u64> {
@@ -151,41 +149,46 @@ async fn a_purged_log_goes_on_from_the_newest_snapshot_or_the_one_before() -> Re
     scratch.done();
     Ok(())
 }
+ottla_tests::on_both_routes!(a_purged_log_goes_on_from_the_newest_snapshot_or_the_one_before);
 
-/// Runs load until this many snapshots are written and the log is purged up to the last but one.
-/// Then runs some more, and kills the server.
-async fn with_snapshots(server: Ottla, count: usize) -> Result<KilledServer> {
-    let mut server = server;
+/// Fills this many files of the log, each of which causes a snapshot. Then kills the server.
+async fn with_snapshots(scratch: &Scratch, route: Route, count: u64) -> Result<KilledServer> {
+    let server = Ottla::new(scratch, "ottla")?.on_route(route);
+    let mut server = server.env("OTTLA__CONTROLLER__LOG_FILE_SIZE", "64KiB");
     server.start().await?;
     let bootstrap = server.bootstrap();
     topic::create(&bootstrap, TOPIC, PARTITIONS).await?;
     let controller = server.data().join("controller");
-    let mut seed = 1;
-    let written = |controller: &Path| -> Result<bool> {
-        let now = snapshots(controller)?;
-        let first_is_there = controller.join("raft").join(format!("{:016x}.log", 0)).exists();
-        Ok(match count {
-            1 => now.len() == 1,
-            _ => now.len() == 2 && !first_is_there,
-        })
-    };
-    let until = Instant::now() + Duration::from_secs(60);
-    while !written(&controller)? {
-        ensure!(Instant::now() < until, "no snapshot was written, or the log not let go");
-        // Short enough that one step never fills two files of the log: the second snapshot would come unseen.
-        load_for(Duration::from_millis(100), &bootstrap, seed).await?;
-        seed += 1;
+    let wait = Wait::new("the snapshots and the purge of the log", 3 * SOON);
+    for seed in 0..count {
+        let segment = segments(&controller)?.pop();
+        let snapshot = snapshots(&controller)?.pop();
+        // The load shares this thread, so it cannot fill a second file between two checks.
+        let load = start_load(&bootstrap, seed);
+        while segments(&controller)?.pop() == segment {
+            wait.pause().await?;
+        }
+        load.stop().await?;
+        while snapshots(&controller)?.pop() == snapshot {
+            wait.pause().await?;
+        }
+    }
+    let first_segment = controller.join("raft").join(format!("{:016x}.log", 0));
+    while count > 1 && (first_segment.exists() || snapshots(&controller)?.len() > 2) {
+        wait.pause().await?;
     }
     let log = read_all(&bootstrap).await?;
     server.kill().await?;
     Ok(KilledServer { server, log })
 }
 
-#[tokio::test]
-async fn a_retried_batch_is_answered_with_its_first_offset_after_a_restart() -> Result<()> {
+async fn a_retried_batch_is_answered_with_its_first_offset_after_a_restart(
+    route: Route,
+) -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("restart-idempotent")?;
-    let mut server = Ottla::start_new(&scratch).await?;
+    let mut server = Ottla::new(&scratch, "ottla")?.on_route(route);
+    server.start().await?;
     let bootstrap = server.bootstrap();
     topic::create(&bootstrap, TOPIC, PARTITIONS).await?;
     let mut client = RawClient::connect(&bootstrap).await?;
@@ -221,17 +224,19 @@ async fn a_retried_batch_is_answered_with_its_first_offset_after_a_restart() -> 
     scratch.done();
     Ok(())
 }
+ottla_tests::on_both_routes!(a_retried_batch_is_answered_with_its_first_offset_after_a_restart);
 
-#[tokio::test]
-async fn a_signal_drains_and_nothing_is_lost() -> Result<()> {
+async fn a_signal_drains_and_nothing_is_lost(route: Route) -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("restart-drain")?;
-    let mut server = Ottla::start_new(&scratch).await?;
+    let mut server = Ottla::new(&scratch, "ottla")?.on_route(route);
+    server.start().await?;
     let bootstrap = server.bootstrap();
     topic::create(&bootstrap, TOPIC, PARTITIONS).await?;
-    let load = Load::start(&bootstrap, TOPIC, &[ProducerKind::Idempotent; PARTITIONS as usize], 5);
+    let load = start_load(&bootstrap, 5);
     for _ in 0..3 {
-        delay(Duration::from_millis(500)).await;
+        until_route_is_used(&server, route).await?;
+        load.until_acknowledged(BATCHES).await?;
         server.stop().await?;
         server.start().await?;
     }
@@ -241,6 +246,7 @@ async fn a_signal_drains_and_nothing_is_lost() -> Result<()> {
     scratch.done();
     Ok(())
 }
+ottla_tests::on_both_routes!(a_signal_drains_and_nothing_is_lost);
 
 #[tokio::test]
 async fn a_second_process_on_one_data_folder_is_refused() -> Result<()> {
@@ -283,13 +289,6 @@ async fn produce_with_a_new_id(bootstrap: &str) -> Result<i64> {
     Ok(producer_id)
 }
 
-fn record_objects(server: &Ottla) -> Result<Vec<PathBuf>> {
-    let mut files = Vec::new();
-    files_below(&server.data().join("objects"), &mut files)?;
-    files.retain(|file| file.iter().any(|part| part == "wal"));
-    Ok(files)
-}
-
 /// Waits until the bucket has a height that covers everything up to now. It creates a topic for
 /// this, because ticks alone leave no height.
 async fn height_follows(server: &Ottla) -> Result<()> {
@@ -317,7 +316,12 @@ async fn height_follows(server: &Ottla) -> Result<()> {
 /// Restores the files at `kept` into the folder of a stopped server. The server refuses to start
 /// and names the setting that accepts the loss. With that setting it starts, deletes nothing and
 /// assigns no producer id twice.
-async fn an_older_copy(mut server: Ottla, kept: &Path, lost_ids: &[i64]) -> Result<()> {
+async fn an_older_copy(
+    mut server: Ottla,
+    route: Route,
+    kept: &Path,
+    lost_ids: &[i64],
+) -> Result<()> {
     let objects = record_objects(&server)?;
     copy(kept, &server.data().join("controller"))?;
     let mut killed = KilledServer { server, log: BTreeMap::new() };
@@ -334,8 +338,10 @@ async fn an_older_copy(mut server: Ottla, kept: &Path, lost_ids: &[i64]) -> Resu
     server.start().await?;
     let id = produce_with_a_new_id(&server.bootstrap()).await?;
     ensure!(lost_ids.iter().all(|lost| id > lost + 1_000_000), "{id} after {lost_ids:?}");
+    // One move can write all lost records.
+    let foreign = if route == Route::Inline { 1 } else { lost_ids.len() };
     let wait = Wait::new("the sweep to count the foreign objects", SOON);
-    while server.metric("ottla_sweep_foreign_objects").await? < Some(lost_ids.len() as f64) {
+    while server.metric("ottla_sweep_foreign_objects").await? < Some(foreign as f64) {
         wait.pause().await?;
     }
     // The setting may stay: it concerns that one copy.
@@ -368,27 +374,25 @@ async fn a_group_whose_members_died_with_the_server_is_forgotten() -> Result<()>
     let member = Member::join_for(&mut client, "dead", SESSION).await?;
     member.commit(&mut client, TOPIC, 7).await?;
     server.kill().await?;
+    let killed = Instant::now();
     server.start().await?;
     let groups = async || -> Result<f64> {
         Ok(server.scrape().await?.sum("ottla_state_entries", &[("kind", "group")]))
     };
-    ensure!(groups().await? == 1.0, "the group was lost");
-    let begin = Instant::now();
+    let wait = Wait::new("the expiry of the group", SOON);
     while groups().await? > 0.0 {
-        ensure!(begin.elapsed() < Duration::from_secs(60), "the group is still there");
-        delay(Duration::from_millis(100)).await;
+        wait.pause().await?;
     }
-    ensure!(begin.elapsed() > SESSION / 2, "its members had no session");
+    ensure!(killed.elapsed() > SESSION / 2, "the group was lost, or its members had no session");
     server.stop().await?;
     scratch.done();
     Ok(())
 }
 
-#[tokio::test]
-async fn f55_an_older_copy_is_refused_until_its_loss_is_accepted() -> Result<()> {
+async fn f55_an_older_copy_is_refused_until_its_loss_is_accepted(route: Route) -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("restart-older")?;
-    let mut server = eager_sweep(Ottla::new(&scratch, "ottla")?);
+    let mut server = eager_sweep(Ottla::new(&scratch, "ottla")?.on_route(route));
     server.start().await?;
     topic::create(&server.bootstrap(), TOPIC, PARTITIONS).await?;
     produce_with_a_new_id(&server.bootstrap()).await?;
@@ -398,18 +402,21 @@ async fn f55_an_older_copy_is_refused_until_its_loss_is_accepted() -> Result<()>
 
     server.start().await?;
     let lost = produce_with_a_new_id(&server.bootstrap()).await?;
+    until_moved(&server).await?;
     server.kill().await?;
-    an_older_copy(server, &kept, &[lost]).await?;
+    an_older_copy(server, route, &kept, &[lost]).await?;
     scratch.done();
     Ok(())
 }
+ottla_tests::on_both_routes!(f55_an_older_copy_is_refused_until_its_loss_is_accepted);
 
 /// A copy as a snapshot of the volume makes it: the broker epoch in it continued after the copy.
-#[tokio::test]
-async fn f55_a_copy_of_a_running_node_is_refused_until_its_loss_is_accepted() -> Result<()> {
+async fn f55_a_copy_of_a_running_node_is_refused_until_its_loss_is_accepted(
+    route: Route,
+) -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("restart-volume")?;
-    let mut server = eager_sweep(Ottla::new(&scratch, "ottla")?);
+    let mut server = eager_sweep(Ottla::new(&scratch, "ottla")?.on_route(route));
     server.start().await?;
     topic::create(&server.bootstrap(), TOPIC, PARTITIONS).await?;
     produce_with_a_new_id(&server.bootstrap()).await?;
@@ -424,8 +431,10 @@ async fn f55_a_copy_of_a_running_node_is_refused_until_its_loss_is_accepted() ->
         lost.push(produce_with_a_new_id(&server.bootstrap()).await?);
     }
     height_follows(&server).await?;
+    until_moved(&server).await?;
     server.kill().await?;
-    an_older_copy(server, &kept, &lost).await?;
+    an_older_copy(server, route, &kept, &lost).await?;
     scratch.done();
     Ok(())
 }
+ottla_tests::on_both_routes!(f55_a_copy_of_a_running_node_is_refused_until_its_loss_is_accepted);

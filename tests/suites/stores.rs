@@ -6,30 +6,30 @@ use ottla_object_io::testing::{MockRequest, MockResponse, MockS3};
 use ottla_tests::azurite::Azurite;
 use ottla_tests::google_storage::GoogleStorage;
 use ottla_tests::history::{ProducerKind, anomalies};
-use ottla_tests::load::Load;
+use ottla_tests::killed::{until_moved, until_route_is_used};
+use ottla_tests::load::{Load, LoadOptions};
 use ottla_tests::ottla::Ottla;
 use ottla_tests::s3_server::{S3Server, S3Software};
 use ottla_tests::versitygw::{BUCKET, Versitygw};
-use ottla_tests::{Scratch, topic};
+use ottla_tests::{Route, Scratch, short_or, topic};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
-use ottla_env::{Clock, delay};
+use ottla_env::Clock;
 
 const TOPIC: &str = "in-a-bucket";
 const PRODUCERS: [ProducerKind; 2] = [ProducerKind::Idempotent, ProducerKind::Retrying];
 
-#[tokio::test]
-async fn records_in_a_bucket_survive_kills_of_broker_and_store() -> Result<()> {
+async fn records_in_a_bucket_survive_kills_of_broker_and_store(route: Route) -> Result<()> {
     ottla_tests::isolate!(Light, "versitygw");
     let scratch = Scratch::new("s3")?;
     let mut s3 = Versitygw::start_new(&scratch).await?;
-    let server = Ottla::new(&scratch, "ottla")?.on_s3(&s3);
-    records_survive_kills(server, async || s3.restart().await).await?;
+    let server = Ottla::new(&scratch, "ottla")?.on_route(route).on_s3(&s3);
+    records_survive_kills(server, route, async || s3.restart().await).await?;
     scratch.done();
     Ok(())
 }
+ottla_tests::on_both_routes!(records_in_a_bucket_survive_kills_of_broker_and_store);
 
 #[tokio::test]
 async fn records_in_minio_survive_kills_of_broker_and_store() -> Result<()> {
@@ -39,7 +39,7 @@ async fn records_in_minio_survive_kills_of_broker_and_store() -> Result<()> {
     let server = Ottla::new(&scratch, "ottla")?.on_s3_at(&minio.endpoint());
     let (status, output, complaints) = server.run("object-store check --requests 5").await?;
     ensure!(status.success() && !output.contains("failed"), "{output}{complaints}");
-    records_survive_kills(server, async || minio.restart().await).await?;
+    records_survive_kills(server, Route::Inline, async || minio.restart().await).await?;
     scratch.done();
     Ok(())
 }
@@ -53,7 +53,7 @@ async fn records_in_azure_survive_kills_of_the_broker() -> Result<()> {
     let (status, output, complaints) = server.run("object-store check --requests 5").await?;
     ensure!(status.success() && !output.contains("failed"), "{output}{complaints}");
     // The emulator writes its index every few seconds only, so it must not be killed.
-    records_survive_kills(server, async || Ok(())).await?;
+    records_survive_kills(server, Route::Inline, async || Ok(())).await?;
     scratch.done();
     Ok(())
 }
@@ -66,28 +66,33 @@ async fn records_in_google_cloud_storage_survive_kills_of_broker_and_store() -> 
     let server = Ottla::new(&scratch, "ottla")?.on_google(&gcs);
     let (status, output, complaints) = server.run("object-store check --requests 5").await?;
     ensure!(status.success() && !output.contains("failed"), "{output}{complaints}");
-    records_survive_kills(server, async || gcs.restart().await).await?;
+    records_survive_kills(server, Route::Inline, async || gcs.restart().await).await?;
     scratch.done();
     Ok(())
 }
 
+/// Large batches go into objects on either route.
 async fn records_survive_kills(
     mut server: Ottla,
+    route: Route,
     mut restart_store: impl AsyncFnMut() -> Result<()>,
 ) -> Result<()> {
     server.start().await?;
     let bootstrap = server.bootstrap();
-    topic::create(&bootstrap, TOPIC, PRODUCERS.len() as i32).await?;
-    let load = Load::start(&bootstrap, TOPIC, &PRODUCERS, 11);
-    for _ in 0..3 {
-        delay(Duration::from_secs(1)).await;
+    // On a bucket, one node writes only this class inline.
+    topic::create_in_class(&bootstrap, TOPIC, PRODUCERS.len() as i32, "low-latency").await?;
+    let load = Load::start_with(&bootstrap, TOPIC, &PRODUCERS, 11, LoadOptions::mixed());
+    until_route_is_used(&server, route).await?;
+    for _ in 0..short_or(1, 3) {
+        load.until_acknowledged(6).await?;
         server.kill().await?;
         server.start().await?;
-        delay(Duration::from_secs(1)).await;
+        load.until_acknowledged(6).await?;
         restart_store().await?;
     }
-    delay(Duration::from_secs(1)).await;
+    load.until_acknowledged(6).await?;
     let history = load.stop().await?;
+    until_moved(&server).await?;
     server.kill().await?;
     server.start().await?;
     let mut log = BTreeMap::new();
@@ -223,6 +228,7 @@ async fn a_flawed_store_keeps_every_record_and_its_flaws_are_named() -> Result<(
     let mut server = Ottla::new(&scratch, "ottla")?
         .on_s3_at(&s3.endpoint())
         .flag("--object-store", &format!("s3://{}/ottla", MockS3::BUCKET))
+        // Each of forty records waits for an object of its own.
         .env("OTTLA__PRODUCE__LINGER", "5ms")
         .env("OTTLA__OBJECT_STORE__KMS_KEY_ID", "k");
 

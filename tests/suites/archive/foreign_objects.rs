@@ -2,15 +2,15 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use ottla_env::delay;
 use ottla_model::{AppliedIndex, Attempt, ClusterId, ObjectName};
 use ottla_object_io::keys;
-use ottla_tests::killed::{PARTITIONS, TOPIC, files_below, load_for, read_all};
+use ottla_tests::killed::{
+    PARTITIONS, TOPIC, files_below, read_all, until_archived, write_batches,
+};
 use ottla_tests::ottla::Ottla;
-use ottla_tests::{Scratch, topic};
+use ottla_tests::{Route, Scratch, topic};
 
 use super::{controller, restore};
 
@@ -41,16 +41,17 @@ async fn sweep(server: &Ottla, flag: &str) -> Result<(bool, String)> {
 async fn operators_delete_what_a_lost_control_plane_has_left() -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("archive-foreign")?;
-    let server = Ottla::new(&scratch, "ottla")?.env("OTTLA__SWEEP__ORPHAN_AGE", "0ms");
+    let server = Ottla::new(&scratch, "ottla")?
+        .objects_only("the leftover is the upload of a broker")
+        .env("OTTLA__SWEEP__ORPHAN_AGE", "0ms");
     // No pass of the node removes the height below.
     let mut server = server.env("OTTLA__SWEEP__INTERVAL", "1h");
     server.start().await?;
     let bootstrap = server.bootstrap();
     topic::create(&bootstrap, TOPIC, PARTITIONS).await?;
-    load_for(Duration::from_secs(1), &bootstrap, 1).await?;
+    write_batches(&server, Route::Object, 1).await?;
     let log = read_all(&bootstrap).await?;
-    // The archive is a second behind.
-    delay(Duration::from_secs(3)).await;
+    until_archived(&server).await?;
     server.kill().await?;
     let objects = server.data().join("objects");
     let (cluster, left) = leave_an_upload(&objects)?;

@@ -1,36 +1,41 @@
-//! A control plane whose disk is lost is rebuilt from the bucket: nothing that was acknowledged is missing,
-//! and whatever is left of the old one is refused.
+//! A control plane whose disk is lost is rebuilt from the bucket: only inline records that the archive lacks are
+//! missing, and whatever is left of the old one is refused.
 
 mod foreign_objects;
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::pin::pin;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use ottla_env::{Clock, Random, delay};
 use ottla_model::TimestampMs;
 use ottla_tests::cluster::Cluster;
-use ottla_tests::history::{ProducerKind, anomalies};
-use ottla_tests::killed::{KilledServer, PARTITIONS, TOPIC, copy, files_below, load_for, read_all};
+use ottla_tests::history::{Attempt, ProducerKind, anomalies};
+use ottla_tests::killed::{
+    BATCHES, KilledServer, PARTITIONS, TOPIC, copy, files_below, read_all, record_objects,
+    until_archived, until_moved, until_route_is_used, write_batches,
+};
 use ottla_tests::load::{Load, LoadOptions};
 use ottla_tests::ottla::Ottla;
+use ottla_tests::topic::PartitionContent;
 use ottla_tests::versitygw::{BUCKET, Versitygw};
-use ottla_tests::{Scratch, short_or, topic};
-use tokio::time::{Instant, timeout};
+use ottla_tests::wait::{SOON, Wait};
+use ottla_tests::{Route, Scratch, short_or, topic};
 
 /// Chooses the records, and the moments of the kills.
 const SEED: u64 = 71;
 /// The topic of the broker that freezes.
 const FROZEN: &str = "frozen";
 /// Longer than a broker is frozen while its cluster is rebuilt.
-const LONGER_THAN_A_REBUILD: Duration = Duration::from_secs(90);
+const LONGER_THAN_A_REBUILD: Duration = Duration::from_secs(240);
+/// Longer than a step of the clock by which a store dates its objects.
+const STORE_CLOCK_STEP: Duration = Duration::from_millis(1_100);
 
 /// Producers that outlast a rebuild, which waits for the bucket's lease.
 fn patient() -> LoadOptions {
-    LoadOptions { response_timeout: LONGER_THAN_A_REBUILD, ..LoadOptions::default() }
+    LoadOptions { response_timeout: LONGER_THAN_A_REBUILD, ..LoadOptions::small() }
 }
 
 /// Runs `ottla controller restore` with the settings of a server that does not run; returns what it prints.
@@ -48,57 +53,102 @@ fn value(found: &str, name: &str) -> Result<u64> {
     value.with_context(|| format!("no '{name}' in:\n{found}"))?.parse().context(found.to_owned())
 }
 
+/// Producers that continue after a restore. An idempotent one cannot follow the gap of a lost inline batch.
+fn producers(route: Route) -> [ProducerKind; PARTITIONS as usize] {
+    match route {
+        Route::Inline => [ProducerKind::Retrying, ProducerKind::Once, ProducerKind::Retrying],
+        Route::Object => {
+            [ProducerKind::Idempotent, ProducerKind::Retrying, ProducerKind::Idempotent]
+        }
+    }
+}
+
+/// Restores after a kill under load. A move that outran the archive makes the restore ask for consent.
+async fn restore_after_kill(server: &Ottla, route: Route) -> Result<String> {
+    restore(server, if route == Route::Inline { " --without-missing" } else { "" }).await
+}
+
+/// Checks that the records which the archive had are unchanged.
+async fn check_archived(bootstrap: &str, archived: &BTreeMap<i32, PartitionContent>) -> Result<()> {
+    for (partition, content) in read_all(bootstrap).await? {
+        let is_kept = content.bytes.starts_with(&archived[&partition].bytes);
+        ensure!(is_kept, "partition {partition} lacks archived records");
+    }
+    Ok(())
+}
+
+/// Checks a history against the topic. The last inline records may be lost, which shifts the offsets of later ones.
+async fn check_history(bootstrap: &str, history: &[Attempt], route: Route) -> Result<()> {
+    let mut found = anomalies(history, &read_all(bootstrap).await?);
+    if route == Route::Inline {
+        found.retain(|anomaly| {
+            !anomaly.starts_with("lost-write") && !anomaly.starts_with("inconsistent-offset")
+        });
+    }
+    ensure!(found.is_empty(), "{} anomalies, first: {:?}", found.len(), found.first());
+    Ok(())
+}
+
 /// Kills a server under load again and again, each time with the loss of the control plane's disk.
-#[expect(clippy::print_stdout, reason = "the figures are for people")]
-async fn lose_the_disk_under_load(mut server: Ottla) -> Result<()> {
+async fn lose_the_disk_under_load(server: Ottla, route: Route, rounds: u32) -> Result<()> {
     let random = Random::seeded(SEED);
+    let mut server = server.on_route(route);
     server.start().await?;
     let bootstrap = server.bootstrap();
-    topic::create(&bootstrap, TOPIC, PARTITIONS).await?;
-    // A topic without records is one of the changes that the last second can lose.
-    delay(Duration::from_secs(3)).await;
-    let kinds = [ProducerKind::Idempotent, ProducerKind::Retrying, ProducerKind::Idempotent];
-    let load = Load::start_with(&bootstrap, TOPIC, &kinds, random.u64(), patient());
-    let (mut objects, mut records) = (0, 0);
-    for round in 0..short_or(5, 40) {
-        delay(Duration::from_millis(random.u64() % 3_000)).await;
+    // On a bucket, one node writes only this class inline.
+    topic::create_in_class(&bootstrap, TOPIC, PARTITIONS, "low-latency").await?;
+    let load = Load::start_with(&bootstrap, TOPIC, &producers(route), random.u64(), patient());
+    let mut recommitted = 0;
+    for round in 1.. {
+        until_route_is_used(&server, route).await?;
+        load.until_acknowledged(BATCHES).await?;
+        let archived = read_all(&bootstrap).await?;
+        if route == Route::Inline {
+            until_archived(&server).await?;
+        }
+        delay(Duration::from_millis(random.below(short_or(750, 3_000)))).await;
         server.kill().await?;
         fs::remove_dir_all(server.data().join("controller"))?;
-        let found = restore(&server, "").await.with_context(|| format!("round {round}"))?;
+        let found =
+            restore_after_kill(&server, route).await.with_context(|| format!("round {round}"))?;
         ensure!(value(&found, "left out")? == 0, "round {round}: {found}");
-        objects += value(&found, "objects after it")?;
-        records += value(&found, "records in them")?;
+        recommitted += value(&found, "objects after it")?;
         server.start().await.with_context(|| format!("round {round}: {found}"))?;
+        check_archived(&bootstrap, &archived).await?;
+        if round >= rounds && (route == Route::Inline || recommitted > 0) {
+            break;
+        }
+        ensure!(round < rounds + 10, "the archive was complete at every kill");
     }
-    let history = load.stop().await?;
-    let found = anomalies(&history, &read_all(&bootstrap).await?);
-    ensure!(found.is_empty(), "{} anomalies, first: {:?}", found.len(), found.first());
-    println!("{} attempts; committed again: {objects} objects, {records} records", history.len());
-    ensure!(objects > 0, "every kill came at a moment when the archive was complete");
+    load.until_acknowledged(BATCHES).await?;
+    check_history(&bootstrap, &load.stop().await?, route).await?;
     server.stop().await?;
     let (status, _, complaints) = server.run("fsck").await?;
     ensure!(status.success(), "{complaints}");
     Ok(())
 }
 
-#[tokio::test]
-async fn every_acknowledged_record_is_there_after_the_control_planes_disk_was_lost() -> Result<()> {
+async fn records_in_the_bucket_survive_the_loss_of_the_control_planes_disk(
+    route: Route,
+) -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("archive-lost")?;
-    lose_the_disk_under_load(Ottla::new(&scratch, "ottla")?).await?;
+    lose_the_disk_under_load(Ottla::new(&scratch, "ottla")?, route, short_or(2, 40)).await?;
     scratch.done();
     Ok(())
 }
+ottla_tests::on_both_routes!(records_in_the_bucket_survive_the_loss_of_the_control_planes_disk);
 
-#[tokio::test]
-async fn the_same_holds_for_a_bucket() -> Result<()> {
+async fn the_same_holds_for_a_bucket(route: Route) -> Result<()> {
     ottla_tests::isolate!(Light, "versitygw");
     let scratch = Scratch::new("archive-lost-s3")?;
     let s3 = Versitygw::start_new(&scratch).await?;
-    lose_the_disk_under_load(Ottla::new(&scratch, "ottla")?.on_s3(&s3)).await?;
+    lose_the_disk_under_load(Ottla::new(&scratch, "ottla")?.on_s3(&s3), route, short_or(1, 40))
+        .await?;
     scratch.done();
     Ok(())
 }
+ottla_tests::on_both_routes!(the_same_holds_for_a_bucket);
 
 fn archived(server: &Ottla) -> Result<Vec<PathBuf>> {
     let (objects, mut files) = (server.data().join("objects"), Vec::new());
@@ -114,11 +164,17 @@ fn controller(server: &Ottla) -> PathBuf {
     server.data().join("controller")
 }
 
-#[tokio::test]
-async fn the_old_data_directory_is_refused_after_a_restore() -> Result<()> {
+async fn the_old_data_directory_is_refused_after_a_restore(route: Route) -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("archive-old")?;
-    let mut killed = KilledServer::after_load(Ottla::new(&scratch, "ottla")?).await?;
+    let mut server = Ottla::new(&scratch, "ottla")?.on_route(route);
+    server.start().await?;
+    topic::create(&server.bootstrap(), TOPIC, PARTITIONS).await?;
+    write_batches(&server, route, 1).await?;
+    let log = read_all(&server.bootstrap()).await?;
+    until_archived(&server).await?;
+    server.kill().await?;
+    let mut killed = KilledServer { server, log };
     let kept: &Path = &scratch.path().join("kept");
     copy(&controller(&killed.server), kept)?;
 
@@ -143,29 +199,12 @@ async fn the_old_data_directory_is_refused_after_a_restore() -> Result<()> {
     scratch.done();
     Ok(())
 }
+ottla_tests::on_both_routes!(the_old_data_directory_is_refused_after_a_restore);
 
-/// The seconds that the oldest entry of each write to the archive has waited, until `work` ends.
-async fn archive_lags(server: &Ottla, work: impl Future<Output = Result<()>>) -> Result<Vec<f64>> {
-    let mut work = pin!(work);
-    let (mut lags, mut last) = (Vec::new(), server.scrape().await?);
-    loop {
-        // A fraction of the time between two writes.
-        let ended = timeout(Duration::from_millis(200), work.as_mut()).await;
-        let now = server.scrape().await?;
-        let writes = now.since(&last, "ottla_archive_lag_seconds_count", &[]);
-        if writes > 0.0 {
-            lags.push(now.since(&last, "ottla_archive_lag_seconds_sum", &[]) / writes);
-        }
-        if let Ok(ended) = ended {
-            return ended.map(|()| lags);
-        }
-        last = now;
-    }
-}
-
-/// The figures of the archive, and its silence while nothing happens.
+/// The controller's tests bound the lag and the writes under load, in virtual time.
 #[tokio::test]
-async fn the_archive_is_a_second_behind_at_most_and_costs_nothing_while_idle() -> Result<()> {
+#[ignore = "make test-long"]
+async fn the_archive_costs_nothing_while_idle() -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("archive-lag")?;
     // The first pass of the sweep takes a lease, which is a command.
@@ -173,28 +212,23 @@ async fn the_archive_is_a_second_behind_at_most_and_costs_nothing_while_idle() -
     server.start().await?;
     let bootstrap = server.bootstrap();
     topic::create(&bootstrap, TOPIC, PARTITIONS).await?;
-    let requests = async |server: &Ottla| -> Result<f64> {
-        Ok(server.scrape().await?.sum("ottla_objectstore_requests_total", &[("cause", "archive")]))
-    };
-    let before = requests(&server).await?;
-    let lags = archive_lags(&server, load_for(Duration::from_secs(10), &bootstrap, 1)).await?;
-    let after = requests(&server).await?;
-    let mean = lags.iter().sum::<f64>() / lags.len() as f64;
-    let longest = lags.iter().copied().fold(0.0, f64::max);
-    println!(
-        "{} requests in 10 s of load; behind by {mean:.3} s on average, {longest:.3} s at most",
-        after - before
-    );
-    // Four writes in three seconds, and a few others.
-    ensure!(after - before <= 17.0, "{} requests in 10 s", after - before);
-    ensure!(mean <= 1.0, "it is behind by {lags:?} s");
-    // The last piece, and the broker's own.
-    delay(Duration::from_secs(3)).await;
-    let idle = requests(&server).await?;
-    // Longer than the time between two ticks.
-    delay(Duration::from_secs(22)).await;
-    let later = requests(&server).await?;
-    ensure!(later == idle, "{} requests of an idle node", later - idle);
+    write_batches(&server, Route::Inline, 1).await?;
+    let wait = Wait::new("two ticks without a request of the archive", 2 * SOON);
+    let mut at_last_request = server.scrape().await?;
+    loop {
+        let now = server.scrape().await?;
+        if now.since(&at_last_request, "ottla_objectstore_requests_total", &[("cause", "archive")])
+            > 0.0
+        {
+            at_last_request = now;
+        } else if now.since(&at_last_request, "ottla_raft_commands_total", &[("type", "tick")])
+            >= 2.0
+        {
+            break;
+        }
+        delay(Duration::from_millis(500)).await;
+        wait.pause().await?;
+    }
     server.stop().await?;
     scratch.done();
     Ok(())
@@ -205,7 +239,7 @@ async fn the_archive_is_a_second_behind_at_most_and_costs_nothing_while_idle() -
 async fn expect_end_of_old_broker(broker: &mut Ottla) -> Result<()> {
     broker.process()?.signal("CONT").await?;
     // It finds the new leader first. Then a stop takes up to fifteen seconds.
-    broker.process()?.wait(Duration::from_secs(40)).await.context("of the old cluster")?;
+    broker.process()?.wait(2 * SOON).await.context("of the old cluster")?;
     let status = broker.wait_for_exit().await?;
     let output = broker.output();
     let is_explained = output.contains("continues from an older copy of its state");
@@ -215,20 +249,23 @@ async fn expect_end_of_old_broker(broker: &mut Ottla) -> Result<()> {
 
 /// One broker freezes, all other nodes are killed, and all controllers lose their disks. One of them is rebuilt, and
 /// the others join it.
-#[tokio::test]
-async fn a_cluster_is_rebuilt_from_its_bucket() -> Result<()> {
+async fn a_cluster_is_rebuilt_from_its_bucket(route: Route) -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("archive-cluster")?;
-    let mut cluster = Cluster::start_new(&scratch, &["a", "b"]).await?;
+    let mut cluster = Cluster::new(&scratch, 3, &["a", "b"], None)?.on_route(route);
+    cluster.start().await?;
     let bootstrap = cluster.brokers[0].bootstrap();
     topic::create(&bootstrap, TOPIC, PARTITIONS).await?;
-    topic::create(&bootstrap, FROZEN, 1).await?;
-    delay(Duration::from_secs(3)).await;
-    let load = Load::start_with(&bootstrap, TOPIC, &[ProducerKind::Idempotent; 3], 7, patient());
+    let load = Load::start_with(&bootstrap, TOPIC, &producers(route), 7, patient());
+    until_route_is_used(&cluster.brokers[0], route).await?;
+    load.until_acknowledged(BATCHES).await?;
+    let archived = read_all(&bootstrap).await?;
+    // This class loses no acknowledged record. Its first one waits until the archive has everything up to here.
+    topic::create_in_class(&bootstrap, FROZEN, 1, "bulk").await?;
     let mut frozen = cluster.brokers.pop().context("a second broker")?;
     let both = format!("{},{bootstrap}", frozen.bootstrap());
     let waiting = Load::start_with(&both, FROZEN, &[ProducerKind::Idempotent], 8, patient());
-    delay(Duration::from_millis(1_500)).await;
+    waiting.until_acknowledged(BATCHES).await?;
     frozen.process()?.signal("STOP").await?;
     for node in cluster.nodes() {
         node.kill().await?;
@@ -236,30 +273,30 @@ async fn a_cluster_is_rebuilt_from_its_bucket() -> Result<()> {
     for controller in &cluster.controllers {
         fs::remove_dir_all(controller.data())?;
     }
-    let found = restore(&cluster.controllers[0], "").await?;
-    println!("{found}");
+    restore_after_kill(&cluster.controllers[0], route).await?;
     cluster.start().await?;
     expect_end_of_old_broker(&mut frozen).await?;
     cluster.brokers.push(frozen);
     cluster.start().await?;
     for node in 2..=3 {
         // It joins in its own time.
-        let begin = Instant::now();
+        let wait = Wait::new("the promotion of a controller", SOON);
         while let Err(error) = cluster.promote(node).await {
-            ensure!(begin.elapsed() < Duration::from_secs(20), "{error:#}");
-            delay(Duration::from_millis(200)).await;
+            wait.pause().await.context(error)?;
         }
     }
     cluster.kill_leader().await?;
     cluster.leader().await?;
     let (history, of_frozen) = (load.stop().await?, waiting.stop().await?);
-    let mut found = anomalies(&history, &read_all(&bootstrap).await?);
+    check_archived(&bootstrap, &archived).await?;
+    check_history(&bootstrap, &history, route).await?;
     let log = BTreeMap::from([(0, topic::read(&bootstrap, FROZEN, 0).await?)]);
-    found.extend(anomalies(&of_frozen, &log));
+    let found = anomalies(&of_frozen, &log);
     ensure!(found.is_empty(), "{} anomalies, first: {:?}", found.len(), found.first());
     scratch.done();
     Ok(())
 }
+ottla_tests::on_both_routes!(a_cluster_is_rebuilt_from_its_bucket);
 
 /// A server that makes a new cluster of an old one's state, with its store beside it.
 struct SecondCluster<'a> {
@@ -280,19 +317,19 @@ impl SecondCluster<'_> {
 }
 
 /// Deletes a topic and makes a new cluster of the state before that, while the old one runs. Both go on.
-async fn have_a_topic_back(mut old: Ottla, new: Ottla, from: &str) -> Result<String> {
+async fn have_a_topic_back(mut old: Ottla, new: Ottla, from: &str, route: Route) -> Result<String> {
     old.start().await?;
     let bootstrap = old.bootstrap();
     topic::create(&bootstrap, TOPIC, PARTITIONS).await?;
-    load_for(Duration::from_secs(2), &bootstrap, 1).await?;
+    write_batches(&old, route, 1).await?;
     let log = read_all(&bootstrap).await?;
-    // The archive is a second behind, and times in a listing may have seconds.
-    delay(Duration::from_secs(3)).await;
+    until_archived(&old).await?;
+    delay(STORE_CLOCK_STEP).await;
     let mut second = SecondCluster { server: new, from, moment: Clock::system().now() };
-    delay(Duration::from_secs(2)).await;
+    delay(STORE_CLOCK_STEP).await;
     topic::delete(&bootstrap, TOPIC).await?;
     topic::create(&bootstrap, "kept", 1).await?;
-    delay(Duration::from_secs(2)).await;
+    until_archived(&old).await?;
 
     let (is_found, found) = second.restore(" --dry-run").await?;
     ensure!(is_found && found.contains("Nothing was written"), "{found}");
@@ -302,7 +339,7 @@ async fn have_a_topic_back(mut old: Ottla, new: Ottla, from: &str) -> Result<Str
     let server = &mut second.server;
     server.start().await.with_context(|| found.clone())?;
     ensure!(read_all(&server.bootstrap()).await? == log, "other records than at that time");
-    load_for(Duration::from_secs(1), &server.bootstrap(), 2).await?;
+    write_batches(server, route, 2).await?;
     ensure!(topic::read(&bootstrap, "kept", 0).await?.end == 0, "the old cluster does not serve");
     for server in [&mut old, server] {
         server.stop().await?;
@@ -312,16 +349,16 @@ async fn have_a_topic_back(mut old: Ottla, new: Ottla, from: &str) -> Result<Str
     Ok(found)
 }
 
-#[tokio::test]
-async fn a_deleted_topic_is_had_back_in_a_new_cluster() -> Result<()> {
+async fn a_deleted_topic_is_had_back_in_a_new_cluster(route: Route) -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("archive-time")?;
-    let (old, new) = (Ottla::new(&scratch, "old")?, Ottla::new(&scratch, "new")?);
+    let (old, new) = (Ottla::new(&scratch, "old")?.on_route(route), Ottla::new(&scratch, "new")?);
     let from = format!("file://{}", old.data().join("objects").display());
-    have_a_topic_back(old, new, &from).await?;
+    have_a_topic_back(old, new, &from, route).await?;
     scratch.done();
     Ok(())
 }
+ottla_tests::on_both_routes!(a_deleted_topic_is_had_back_in_a_new_cluster);
 
 #[tokio::test]
 async fn a_bucket_copies_the_objects_of_a_new_cluster_by_itself() -> Result<()> {
@@ -331,7 +368,9 @@ async fn a_bucket_copies_the_objects_of_a_new_cluster_by_itself() -> Result<()> 
     let old = Ottla::new(&scratch, "old")?.on_s3(&s3);
     let url = format!("s3://{BUCKET}/copy");
     let new = Ottla::new(&scratch, "new")?.on_s3(&s3).flag("--object-store", &url);
-    let found = have_a_topic_back(old, new, &format!("s3://{BUCKET}/records")).await?;
+    // One node on a bucket writes only objects by default.
+    let found =
+        have_a_topic_back(old, new, &format!("s3://{BUCKET}/records"), Route::Object).await?;
     ensure!(value(&found, "copied by the store")? == value(&found, "objects")?, "{found}");
     scratch.done();
     Ok(())
@@ -339,28 +378,33 @@ async fn a_bucket_copies_the_objects_of_a_new_cluster_by_itself() -> Result<()> 
 
 /// The archive in the bucket is lost, and so are some records: a backup has the state, and the restore says what is
 /// gone.
-#[tokio::test]
-async fn a_backup_makes_a_new_cluster_and_lost_records_are_named() -> Result<()> {
+async fn a_backup_makes_a_new_cluster_and_lost_records_are_named(route: Route) -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("archive-backup")?;
-    let mut old = Ottla::new(&scratch, "old")?.env("OTTLA__SWEEP__CONDEMNED_DELAY", "0ms");
+    let mut old =
+        Ottla::new(&scratch, "old")?.on_route(route).env("OTTLA__SWEEP__CONDEMNED_DELAY", "0ms");
     old.start().await?;
     let bootstrap = old.bootstrap();
     topic::create(&bootstrap, TOPIC, PARTITIONS).await?;
-    load_for(Duration::from_secs(1), &bootstrap, 1).await?;
+    write_batches(&old, route, 1).await?;
     let log = read_all(&bootstrap).await?;
-    delay(Duration::from_secs(3)).await;
+    // The backup would keep inline records itself.
+    until_moved(&old).await?;
+    until_archived(&old).await?;
     let backups = scratch.path().join("backups");
     let command = format!("controller backup {}", backups.display());
-    for said in [" were written to ", " already has a backup of this state"] {
-        let (status, printed, complaints) = old.run_beside(&command).await?;
-        ensure!(status.success() && printed.contains(said), "{printed}{complaints}");
+    let printed = old.succeed(&command).await?;
+    ensure!(printed.contains(" were written to "), "{printed}");
+    // A background job can change the state between two backups.
+    let wait = Wait::new("a backup of an unchanged state", SOON);
+    while !old.succeed(&command).await?.contains(" already has a backup of this state") {
+        wait.pause().await?;
     }
+    delay(STORE_CLOCK_STEP).await;
     let moment = Clock::system().now();
     let from = format!("file://{}", old.data().join("objects").display());
     let server = Ottla::new(&scratch, "new")?;
     let mut second = SecondCluster { server, from: &from, moment };
-    delay(Duration::from_secs(1)).await;
     let from_backup = format!(" --backup {}", backups.display());
     archived(&old)?.iter().try_for_each(fs::remove_file)?;
     let (is_restored, found) = second.restore(&from_backup).await?;
@@ -369,15 +413,13 @@ async fn a_backup_makes_a_new_cluster_and_lost_records_are_named() -> Result<()>
     ensure!(read_all(&second.server.bootstrap()).await? == log, "other records than at that time");
     second.server.stop().await?;
 
+    let objects = record_objects(&old)?.len();
     topic::delete(&bootstrap, TOPIC).await?;
     // The delay of condemned objects counts from when the leader sees them.
-    let due = Instant::now() + Duration::from_secs(20);
-    loop {
-        let (status, swept, complaints) = old.run_beside("sweep run").await?;
-        ensure!(status.success() && Instant::now() < due, "{swept}{complaints}");
-        if !swept.starts_with("0 condemned") {
-            break;
-        }
+    let wait = Wait::new("the sweep of the deleted records", SOON);
+    while record_objects(&old)?.len() >= objects {
+        old.succeed("sweep run").await?;
+        wait.pause().await?;
         delay(Duration::from_millis(200)).await;
     }
     second.server = Ottla::new(&scratch, "third")?;
@@ -387,3 +429,4 @@ async fn a_backup_makes_a_new_cluster_and_lost_records_are_named() -> Result<()>
     scratch.done();
     Ok(())
 }
+ottla_tests::on_both_routes!(a_backup_makes_a_new_cluster_and_lost_records_are_named);

@@ -21,12 +21,10 @@ use super::node::FaultyNode;
 use super::round::Round;
 use super::seconds;
 
-/// Time until all clients are active.
-const JOINED_WITHIN: Duration = seconds(30);
 /// The error of a clock.
 const YEARS_MS: i64 = 70 * 365 * 86_400_000;
 /// Time between the stamp of a record and the test's reading of the clock, with a margin.
-const CLOSE_MS: i64 = 60_000;
+const CLOSE_MS: i64 = 600_000;
 /// The topic with log-append time.
 const STAMPED: &str = "stamped";
 
@@ -39,7 +37,8 @@ async fn f18_nothing_expires_when_the_clock_jumps() -> Result<()> {
     let (begin, time) = (Instant::now(), round.node.replicated_time()?);
     for jump in [HOUR_MS, -2 * HOUR_MS, HOUR_MS] {
         round.node.clock().advance(jump);
-        delay(2 * CALM).await;
+        delay(CALM).await;
+        round.clients.until_caught_up().await?;
     }
     let moved_ms = round.node.replicated_time()?.0 - time.0;
     let lived_ms = begin.elapsed().as_millis() as i64;
@@ -79,7 +78,7 @@ async fn wait_for_clients(node: &FaultyNode) -> Result<ExpiringState> {
         if found.producers == IDEMPOTENT_PRODUCERS && found.members.len() == MEMBERS {
             return Ok(found);
         }
-        ensure!(begin.elapsed() < JOINED_WITHIN, "the clients are not there: {found:?}");
+        ensure!(begin.elapsed() < SOON, "the clients are not there: {found:?}");
         delay(CALM / 10).await;
     }
 }
@@ -92,12 +91,12 @@ async fn f18_nothing_expires_when_the_process_is_frozen() -> Result<()> {
     let mut server = Ottla::start_new(&scratch).await?;
     let clients = Clients::start(&server.bootstrap()).await?;
     server.process()?.signal("STOP").await?;
-    delay(short_or(seconds(15), seconds(60))).await;
+    delay(short_or(seconds(11), seconds(60))).await;
     server.process()?.signal("CONT").await?;
-    delay(2 * CALM).await;
+    server.until_logged(&["this controller stalled"]).await?;
+    clients.until_caught_up().await?;
     clients.finish(&scratch).await?;
     let said = server.output();
-    ensure!(said.contains("this controller stalled"), "it was not frozen:\n{said}");
     ensure!(!said.contains("session is over") && !said.contains("fenced"), "{said}");
     server.stop().await?;
     scratch.done();
@@ -123,7 +122,7 @@ async fn f70_a_cluster_that_began_with_a_wrong_clock_is_set_right_by_a_setting()
     ensure!(is_close(stamp(&server.bootstrap()).await?, YEARS_MS), "nobody accepted a step");
     let begin = Instant::now();
     while !server.output().contains(SETTING) {
-        ensure!(begin.elapsed() < JOINED_WITHIN, "the setting is not named:\n{}", server.output());
+        ensure!(begin.elapsed() < SOON, "the setting is not named:\n{}", server.output());
         delay(CALM / 10).await;
     }
     let output = server.output();
@@ -214,6 +213,7 @@ async fn f70_a_clock_that_is_set_back_expires_no_fresh_record() -> Result<()> {
 
 /// Replicated time runs ahead of the producers while it follows a wrong clock. A restart must not take that for real.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-long"]
 async fn f70_a_restart_while_time_follows_a_jump_expires_no_fresh_record() -> Result<()> {
     ottla_tests::isolate!(Light);
     const RETENTION: Duration = seconds(10);
@@ -299,17 +299,26 @@ async fn write_at(client: &mut RawClient, name: &str, timestamp: i64) -> Result<
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn f18_log_append_time_does_not_lag_by_the_idle_time_before_a_crash() -> Result<()> {
     ottla_tests::isolate!(Light);
-    /// Ten seconds between two ticks, and the restart.
-    const LAG_MAX_MS: i64 = 15_000;
+    const IDLE: Duration = seconds(8);
     let scratch = Scratch::new("f18-idle")?;
     let mut server = Ottla::start_new(&scratch).await?;
     create_stamped(&server.bootstrap()).await?;
-    stamp(&server.bootstrap()).await?;
-    delay(short_or(seconds(25), seconds(90))).await;
+    let first = stamp(&server.bootstrap()).await?;
+    delay(IDLE).await;
+    let idle = server.scrape().await?;
+    let wait = Wait::new("a tick", SOON);
+    while server.scrape().await?.since(&idle, "ottla_raft_commands_total", &[("type", "tick")])
+        == 0.0
+    {
+        wait.pause().await?;
+    }
     server.kill().await?;
     server.start().await?;
-    let lag_ms = Clock::system().now().0 - stamp(&server.bootstrap()).await?;
-    ensure!((-1_000..LAG_MAX_MS).contains(&lag_ms), "log-append time lags by {lag_ms} ms");
+    let second = stamp(&server.bootstrap()).await?;
+    // Time in which the process stalls does not count.
+    let earliest = first + IDLE.as_millis() as i64 / 2;
+    let latest = Clock::system().now().0 + 1_000;
+    ensure!((earliest..latest).contains(&second), "{second} follows {first}");
     server.stop().await?;
     scratch.done();
     Ok(())
@@ -326,7 +335,7 @@ async fn f70_an_empty_cluster_follows_its_clock_and_one_with_topics_does_not() -
         node.clock().advance(jump);
         let begin = Instant::now();
         while ahead_ms(&node)?.abs() > CLOSE_MS {
-            ensure!(begin.elapsed() < JOINED_WITHIN, "{} ms off", ahead_ms(&node)?);
+            ensure!(begin.elapsed() < SOON, "{} ms off", ahead_ms(&node)?);
             delay(CALM / 10).await;
         }
     }

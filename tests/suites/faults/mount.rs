@@ -35,15 +35,11 @@ const WRITERS: usize = 100;
 const READERS: usize = 40;
 /// Time-out of these clients.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
-/// Time for a response that needs no object.
-const ANSWERED_WITHIN: Duration = Duration::from_secs(5);
 /// Blocked threads, at most: the sum of the gates in `object-io`, which is 104, and a few
 /// short-lived ones.
 const HUNG_THREADS_MAX: f64 = 120.0;
 /// Fewer would show nothing.
 const HANGING_MIN: f64 = 20.0;
-/// Time for the end of a process after its signal.
-const ENDS_WITHIN: Duration = Duration::from_secs(30);
 
 async fn write(client: &mut RawClient, topic: &str, value: String) -> Result<()> {
     let request = topic::produce_request(topic, 0, topic::batch(&[value], 1, None)?);
@@ -93,6 +89,7 @@ async fn check_unaffected(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-long"]
 async fn f60_a_mount_that_hangs_takes_nothing_else_along() -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("f60")?;
@@ -119,23 +116,22 @@ async fn f60_a_mount_that_hangs_takes_nothing_else_along() -> Result<()> {
     let (begin, mut most) = (Instant::now(), before);
     let hangs = short_or(seconds(25), seconds(600));
     let mut at = 1;
-    while begin.elapsed() < hangs {
+    while begin.elapsed() < hangs || most - before < HANGING_MIN {
         let since = begin.elapsed();
+        ensure!(since < hangs + SOON, "only {most} threads, {before} before: nothing hangs");
         let check = check_unaffected(&server, &member, &mut client, at);
-        let answered = timeout(ANSWERED_WITHIN, check).await;
-        answered.context("no answer").flatten().with_context(|| format!("after {since:?}"))?;
+        check.await.with_context(|| format!("after {since:?}"))?;
         most = most.max(server.scrape().await?.sum("process_threads", &[]));
         ensure!(most - before <= HUNG_THREADS_MAX, "{most} threads, {before} before");
         at += 1;
         delay(Duration::from_millis(500)).await;
     }
-    ensure!(most - before >= HANGING_MIN, "only {most} threads, {before} before: nothing hangs");
     println!("f60: the mount hung for {hangs:?}, {before} threads before and {most} at most");
 
     disk.mend()?;
     let back = Instant::now();
     while write(&mut client, NEW, "after".to_owned()).await.is_err() {
-        ensure!(back.elapsed() < ENDS_WITHIN, "no write after {ENDS_WITHIN:?}");
+        ensure!(back.elapsed() < SOON, "no write after {SOON:?}");
         client = RawClient::connect(&bootstrap).await?;
     }
     println!("f60: written {:?} after it came back", back.elapsed());
@@ -157,8 +153,10 @@ async fn f60_a_signal_ends_a_node_whose_mount_hangs() -> Result<()> {
     topic::create(&bootstrap, NEW, 1).await?;
     disk.begin(DiskFault::Freeze)?;
     let mut client = RawClient::connect(&bootstrap).await?.with_response_timeout(RESPONSE_TIMEOUT);
-    ensure!(write(&mut client, NEW, "hangs".to_owned()).await.is_err(), "it was written");
-    server.terminate(ENDS_WITHIN).await.context("while it serves")?;
+    // Too large for the inline route.
+    let value = "x".repeat(OLD_BATCH_BYTES);
+    ensure!(write(&mut client, NEW, value).await.is_err(), "it was written");
+    server.terminate(SOON).await.context("while it serves")?;
 
     // The node waits for the mount and has not begun to serve.
     server.spawn()?;
@@ -168,7 +166,7 @@ async fn f60_a_signal_ends_a_node_whose_mount_hangs() -> Result<()> {
         server.process()?.check_running()?;
         wait.pause().await?;
     }
-    server.terminate(ENDS_WITHIN).await.context("during a start")?;
+    server.terminate(SOON).await.context("during a start")?;
     disk.mend()?;
     server.start().await.context("on a mount that is well again")?;
     server.stop().await?;

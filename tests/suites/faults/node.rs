@@ -14,12 +14,12 @@ use anyhow::{Context, Result, ensure};
 use ottla::{Node, NodeEnvironment, NodeOptions};
 use ottla_config::Sources;
 use ottla_env::{Clock, Random, delay, spawn_blocking};
-use ottla_model::{ClusterId, TimestampMs};
+use ottla_model::{ClusterId, ObjectName, TimestampMs};
 use ottla_object_io::faults::{FaultRates, FaultStore};
 use ottla_object_io::{Store, keys};
 use ottla_test_kit::{CallFaults, FaultyControlPlane};
-use ottla_tests::wait::within;
-use ottla_tests::{Scratch, ports};
+use ottla_tests::wait::{SOON, Wait, within};
+use ottla_tests::{Route, Scratch, ports};
 use tokio::runtime::Runtime;
 use tokio::time::{Instant, timeout};
 
@@ -34,14 +34,18 @@ const REST_WITHIN: Duration = Duration::from_secs(60);
 /// Time between two polls.
 const LOOK: Duration = Duration::from_millis(100);
 
-/// The settings of every faulty node, which a test can override: objects only, and sweeps without delays.
-const SETTINGS: [(&str, &str); 5] = [
-    ("OTTLA__CONTROLLER__INLINE_IN_NEW_CLUSTER", "false"),
+/// The settings of every faulty node, which a test can override: sweeps and the first rebalance have short delays.
+const SETTINGS: [(&str, &str); 4] = [
     ("OTTLA__SWEEP__INTERVAL", "200ms"),
     ("OTTLA__SWEEP__CONDEMNED_DELAY", "1s"),
     ("OTTLA__SWEEP__ORPHAN_AGE", "2s"),
     ("OTTLA__KAFKA__GROUP_INITIAL_REBALANCE_DELAY", "100ms"),
 ];
+
+/// The setting that switches the inline route off. The reason tells the reader why the test differs from the defaults.
+pub fn objects_only(_reason: &'static str) -> (&'static str, &'static str) {
+    Route::Object.settings()[0]
+}
 
 /// A node with faults between its parts.
 pub struct FaultyNode {
@@ -235,17 +239,26 @@ impl FaultyNode {
         }
     }
 
-    /// The sum of a metric over those of its series whose labels contain `labels`.
+    /// The sum of a metric over those of its series whose labels contain each of the comma-separated `labels`.
     pub fn metric(&self, name: &str, labels: &str) -> Result<f64> {
         let mut sum = 0.0;
         for line in self.node()?.metrics().render().lines() {
             let Some((series, value)) = line.rsplit_once(' ') else { continue };
             let (found, found_labels) = series.split_once('{').unwrap_or((series, ""));
-            if found == name && found_labels.contains(labels) {
+            if found == name && labels.split(',').all(|label| found_labels.contains(label)) {
                 sum += value.parse::<f64>()?;
             }
         }
         Ok(sum)
+    }
+
+    /// Waits until [`FaultyNode::metric`] is at least `count`.
+    pub async fn until_counted(&self, name: &'static str, labels: &str, count: u32) -> Result<()> {
+        let wait = Wait::new(name, 2 * SOON);
+        while self.metric(name, labels)? < f64::from(count) {
+            wait.pause().await.with_context(|| format!("fewer than {count} with '{labels}'"))?;
+        }
+        Ok(())
     }
 
     /// The id of its cluster.
@@ -290,30 +303,34 @@ impl FaultyNode {
         if buffered != 0.0 {
             return Ok(format!("{buffered} bytes are buffered"));
         }
-        let state = self.node()?.controller().state();
+        let surplus = self.surplus_objects().await?;
+        Ok(surplus.first().map_or_else(String::new, |first| {
+            format!("{} objects have no records, among them {first:?}", surplus.len())
+        }))
+    }
+
+    /// The objects in the bucket that no extent refers to. Fails if a live one is missing.
+    pub async fn surplus_objects(&self) -> Result<Vec<ObjectName>> {
+        let cluster = self.cluster()?;
+        let live_before = self.live_objects()?;
         let mut there = BTreeSet::new();
-        for folder in keys::object_folders(state.cluster()) {
+        for folder in keys::object_folders(cluster) {
             for entry in self.store.list(&folder).await? {
-                let name = keys::object_name(state.cluster(), &entry.key);
+                let name = keys::object_name(cluster, &entry.key);
                 there.insert(name.with_context(|| format!("a strange key: {}", entry.key))?);
             }
         }
-        let wanted: BTreeSet<_> = state
-            .objects()
-            .iter()
-            .filter(|(_, object)| object.references > 0)
-            .map(|(_, object)| object.name)
-            .collect();
-        let missing: Vec<_> = wanted.difference(&there).collect();
+        let live = self.live_objects()?;
+        let missing: Vec<_> =
+            live.intersection(&live_before).filter(|name| !there.contains(name)).collect();
         ensure!(missing.is_empty(), "I-LIVE: objects with records are missing: {missing:?}");
-        let left: Vec<_> = there.difference(&wanted).take(3).collect();
-        if left.is_empty() {
-            return Ok(String::new());
-        }
-        Ok(format!(
-            "{} objects, {} with records; among the others {left:?}",
-            there.len(),
-            wanted.len()
-        ))
+        Ok(there.difference(&live).copied().collect())
+    }
+
+    fn live_objects(&self) -> Result<BTreeSet<ObjectName>> {
+        let state = self.node()?.controller().state();
+        let objects = state.objects();
+        let live = objects.iter().filter(|(_, object)| object.references > 0);
+        Ok(live.map(|(_, object)| object.name).collect())
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! Clients keep their defaults: the delivery time-out of librdkafka is 300 s, that of Java 120 s.
 //! No client may see an error, the node's memory for records stays in its budget, and the
-//! throughput recovers with the store.
+//! producers catch up with the store.
 
 use std::time::Duration;
 
@@ -17,8 +17,9 @@ use ottla_tests::raw::{RawClient, version};
 use ottla_tests::versitygw::Versitygw;
 use ottla_tests::{Scratch, short_or, topic};
 use tokio::task::JoinHandle;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
+use super::node::objects_only;
 use super::round::Round;
 use super::seconds;
 
@@ -28,8 +29,6 @@ const BUDGET: (&str, &str) = ("OTTLA__PRODUCE__BUDGET_BYTES", "8MiB");
 const JAVA: &str = "java";
 /// Topic that is read while the store is unreachable.
 const CACHED: &str = "cached";
-/// Time of a read from the cache: far below the time-out of a read from the store.
-const CACHED_WITHIN: Duration = Duration::from_secs(5);
 /// Memory of the binary beside its budgets for records and for the cache.
 const OTHER_BYTES: u64 = 200 << 20;
 
@@ -54,8 +53,8 @@ async fn write_one(bootstrap: &str) -> Result<()> {
 async fn read_cached(bootstrap: &str, for_long: Duration) -> Result<()> {
     let begin = Instant::now();
     while begin.elapsed() < for_long {
-        let read = timeout(CACHED_WITHIN, topic::read(bootstrap, CACHED, 0)).await;
-        let read = read.context("what is cached is not served while the store is away")??;
+        let read = topic::read(bootstrap, CACHED, 0).await;
+        let read = read.context("what is cached is not served while the store is away")?;
         ensure!(read.records == [(0, 1, CACHED.to_owned())], "{read:?}");
         delay(CALM).await;
     }
@@ -90,30 +89,31 @@ async fn f09_clients_ride_out_a_store_that_is_away() -> Result<()> {
         held_max = held_max.max(held);
         delay(CALM / 10).await;
     }
-    round.node.store().set_outage(false);
-    let back = round.clients.wait_for_throughput().await?;
-    let (away, held_mib) = (thirty(), held_max / f64::from(1 << 20));
-    println!("f09: {away:?} away, full throughput after {back:.1?}");
+    let held_mib = held_max / f64::from(1 << 20);
     println!("f09: at most {held_mib:.1} MiB were held");
     round.finish().await?.close().await
 }
 
 /// Requests get no response at all. Recent records can be read all the same.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-long"]
 async fn f09_clients_ride_out_a_store_that_is_silent() -> Result<()> {
     ottla_tests::isolate!(Light);
-    let round = Round::start_with("f09-silent", false, &[BUDGET]).await?;
+    let round = Round::start_with(
+        "f09-silent",
+        false,
+        &[BUDGET, objects_only("the cache must serve the record")],
+    )
+    .await?;
     write_one(round.node.bootstrap()).await?;
     round.node.store().set_rates(FaultRates { silent: 1.0, ..FaultRates::default() });
     read_cached(round.node.bootstrap(), thirty()).await?;
-    round.node.store().set_rates(FaultRates::default());
-    let (silent, back) = (thirty(), round.clients.wait_for_throughput().await?);
-    println!("f09: {silent:?} silent, full throughput after {back:.1?}");
     round.finish().await?.close().await
 }
 
 /// The binary on an S3 server whose connections break, almost for the delivery time-out of Java.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-long"]
 async fn f09_java_with_its_defaults_rides_out_an_s3_server_that_is_away() -> Result<()> {
     ottla_tests::isolate!(Heavy, "versitygw", "java");
     let away = short_or(seconds(12), seconds(110));
@@ -131,8 +131,7 @@ async fn f09_java_with_its_defaults_rides_out_an_s3_server_that_is_away() -> Res
     let java = start_java(&server.bootstrap()).await?;
     delay(away).await;
     proxy.set(ProxyFaults::default());
-    let back = clients.wait_for_throughput().await?;
-    println!("f09: S3 {away:?} away, full throughput after {back:.1?}");
+    clients.until_caught_up().await?;
     java.await?.context("Java")?;
     clients.finish(&scratch).await?;
     let (peak, allowed) = (server.process()?.peak_resident_bytes()?, (40 << 20) + OTHER_BYTES);

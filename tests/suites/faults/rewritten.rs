@@ -3,7 +3,6 @@
 //! into the checkpoint of a node that is stopped.
 
 use std::path::Path;
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
@@ -11,7 +10,6 @@ use ottla_control_plane::checkpoint::{Checkpoint, LoadedCheckpoint};
 use ottla_control_plane::state::State;
 use ottla_control_plane::state::load::StateLoader;
 use ottla_control_plane::state::records::RecordDigest;
-use ottla_env::delay;
 use ottla_format::object::{BatchSummary, ObjectEncoder, ObjectHeader};
 use ottla_format::state::{
     CHUNK_LENGTH, ExtentEntry, ExtentLocation, ObjectEntry, ObjectStatus, StateRecord,
@@ -22,11 +20,11 @@ use ottla_model::{
 };
 use ottla_object_io::{Payload, Store, keys};
 use ottla_tests::raw::{RawClient, version};
+use ottla_tests::wait::{SOON, Wait};
 use ottla_tests::{Scratch, topic};
 use ottla_wire::batch::walk;
-use tokio::time::Instant;
 
-use super::node::FaultyNode;
+use super::node::{FaultyNode, objects_only};
 
 const TOPIC: &str = "rewritten";
 /// Each becomes an object of its own. The first three are merged, the next one is kept by value.
@@ -37,7 +35,8 @@ const MERGED: usize = 3;
 async fn extents_of_every_kind_are_read_and_swept_like_those_that_were_written() -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("rewritten")?;
-    let mut node = FaultyNode::start(&scratch, false, &[]).await?;
+    let mut node =
+        FaultyNode::start(&scratch, false, &[objects_only("each batch needs an object")]).await?;
     topic::create(node.bootstrap(), TOPIC, 1).await?;
     produce(node.bootstrap()).await?;
     let written = topic::read(node.bootstrap(), TOPIC, 0).await?;
@@ -66,10 +65,9 @@ async fn extents_of_every_kind_are_read_and_swept_like_those_that_were_written()
 
 /// Waits until the node has this many objects, and the bucket no others.
 async fn wait_for_objects(node: &FaultyNode, objects: usize) -> Result<()> {
-    let begin = Instant::now();
+    let wait = Wait::new("the sweep", SOON);
     while node.objects()? != objects {
-        ensure!(begin.elapsed() < Duration::from_secs(30), "{} objects", node.objects()?);
-        delay(Duration::from_millis(50)).await;
+        wait.pause().await.context(node.objects()?)?;
     }
     node.wait_until_idle().await
 }

@@ -1,12 +1,10 @@
 //! A node under load, and the checks after the load.
 
 use anyhow::Result;
-use ottla_env::delay;
-use ottla_tests::Scratch;
-use ottla_tests::clients::{CALM, Clients};
-use ottla_tests::real_clients::DeliverySummary;
+use ottla_tests::clients::Clients;
+use ottla_tests::{Route, Scratch};
 
-use super::node::FaultyNode;
+use super::node::{FaultyNode, objects_only};
 
 /// A node in this process under load.
 pub struct Round {
@@ -18,7 +16,21 @@ pub struct Round {
 impl Round {
     /// Starts a round without settings of its own, on a store that does not charge.
     pub async fn start(name: &str) -> Result<Self> {
-        Self::start_with(name, false, &[]).await
+        Self::on_route(name, Route::Inline).await
+    }
+
+    /// The same on one route.
+    pub async fn on_route(name: &str, route: Route) -> Result<Self> {
+        let round = Self::start_with(name, false, route.settings()).await?;
+        if route == Route::Inline {
+            round.node.until_counted("ottla_produce_route_bytes_total", "inline", 1).await?;
+        }
+        Ok(round)
+    }
+
+    /// The same for a fault that concerns the uploads of brokers.
+    pub async fn of_uploads(name: &str) -> Result<Self> {
+        Self::start_with(name, false, &[objects_only("small batches must meet the fault")]).await
     }
 
     /// See [`FaultyNode::start`].
@@ -33,10 +45,10 @@ impl Round {
     pub async fn finish(self) -> Result<FinishedRound> {
         let Self { scratch, node, clients } = self;
         node.end_faults()?;
-        delay(CALM).await;
-        let report = clients.finish(&scratch).await?;
+        clients.until_caught_up().await?;
+        clients.finish(&scratch).await?;
         node.wait_until_idle().await?;
-        Ok(FinishedRound { scratch, node, report })
+        Ok(FinishedRound { scratch, node })
     }
 }
 
@@ -44,7 +56,6 @@ impl Round {
 pub struct FinishedRound {
     scratch: Scratch,
     pub node: FaultyNode,
-    pub report: DeliverySummary,
 }
 
 impl FinishedRound {

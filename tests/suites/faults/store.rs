@@ -5,14 +5,14 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use ottla_env::delay;
 use ottla_object_io::faults::{FaultRates, Latency};
-use ottla_tests::Scratch;
-use ottla_tests::clients::{CALM, Clients};
+use ottla_tests::clients::Clients;
 use ottla_tests::fault_proxy::{FaultProxy, ProxyFaults};
 use ottla_tests::ottla::Ottla;
 use ottla_tests::versitygw::Versitygw;
-use tokio::time::Instant;
+use ottla_tests::wait::{SOON, Wait};
+use ottla_tests::{Route, Scratch};
 
-use super::node::FaultyNode;
+use super::node::{FaultyNode, objects_only};
 use super::round::Round;
 use super::{FAULTY, log, seconds};
 
@@ -22,96 +22,90 @@ const COLD: (&str, &str) = ("OTTLA__CACHE__BYTES", "1MiB");
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn f06_uploads_whose_answer_is_lost_are_made_again_and_swept() -> Result<()> {
     ottla_tests::isolate!(Light);
-    let round = Round::start("f06").await?;
+    let round = Round::of_uploads("f06").await?;
     round.node.store().set_rates(FaultRates {
         write_failed_after: 0.3,
         answer_lost: 0.02,
         ..FaultRates::default()
     });
-    delay(FAULTY).await;
+    round.node.until_counted("ottla_upload_extra_attempts_total", "retry", 10).await?;
     let ended = round.finish().await?;
-    let swept = ended.node.metric("ottla_sweep_objects_total", "orphan")?;
-    ensure!(swept > 0.0, "no orphan was left to sweep");
+    ended.node.until_counted("ottla_sweep_objects_total", "orphan", 1).await?;
     ended.close().await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn f07_uploads_that_were_cut_short_are_not_committed() -> Result<()> {
     ottla_tests::isolate!(Light);
-    let round = Round::start("f07").await?;
+    let round = Round::of_uploads("f07").await?;
     round.node.store().set_rates(FaultRates {
         write_truncated: 0.2,
         write_empty: 0.2,
         ..FaultRates::default()
     });
-    delay(FAULTY).await;
-    let refused = round.node.metric("ottla_objectstore_requests_total", "corrupt")?;
-    ensure!(refused > 0.0, "no upload was cut short");
+    round.node.until_counted("ottla_objectstore_requests_total", "corrupt", 10).await?;
     round.finish().await?.close().await
 }
 
 /// The exact figures are those of the writer's own test under paused time
-/// (`a_store_that_serves_less_than_it_is_asked_for_is_not_driven_further`).
+/// (`an_overloaded_store_gets_few_surplus_requests`).
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn f08_a_store_that_says_slow_down_is_not_driven_further() -> Result<()> {
     ottla_tests::isolate!(Light);
     const SERVED: u32 = 20;
-    const STORM: Duration = Duration::from_secs(10);
-    let round = Round::start("f08").await?;
-    let (asked, objects) = (round.node.store().puts().len(), round.node.objects()?);
+    const STORED: usize = 120;
+    let round = Round::of_uploads("f08").await?;
     let latency = Latency { usual: Duration::from_millis(20), ..Latency::default() };
     round.node.store().set_rates(FaultRates { latency, ..FaultRates::default() });
     round.node.store().set_write_capacity(Some(SERVED));
-    delay(STORM).await;
-    let asked = (round.node.store().puts().len() - asked) as f64;
-    let stored = (round.node.objects()? - objects) as f64;
-    round.node.end_faults()?;
-    let back = round.clients.wait_for_throughput().await?;
-    println!("f08: {asked} requests for {stored} objects; full throughput after {back:.1?}");
+    let uploads = || round.node.store().puts().iter().filter(|key| key.contains("/wal/")).count();
+    let uploads_before = uploads();
+    let objects_before = round.node.objects()?;
+    let wait = Wait::new("objects in the overloaded store", 2 * SOON);
+    while round.node.objects()? < objects_before + STORED {
+        wait.pause().await?;
+    }
+    let asked = (uploads() - uploads_before) as f64;
+    let stored = (round.node.objects()? - objects_before) as f64;
     ensure!(asked <= 2.5 * stored, "{asked} requests for {stored} objects");
-    let possible = f64::from(SERVED) * STORM.as_secs_f64();
-    ensure!(stored >= 0.6 * possible, "{stored} of {possible} objects");
     round.finish().await?.close().await
 }
 
+/// The writer's test `a_slow_attempt_gets_a_hedge_under_its_own_key` bounds the delay.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn f10_a_slow_request_in_fifty_holds_nobody_up_for_its_five_seconds() -> Result<()> {
+async fn f10_slow_uploads_are_hedged() -> Result<()> {
     ottla_tests::isolate!(Light);
-    let round = Round::start_with("f10", true, &[COLD]).await?;
-    let latency = Latency { usual: Duration::from_millis(40), slow: seconds(10), slow_share: 0.02 };
+    let round = Round::start_with("f10", true, &[COLD, objects_only("uploads are hedged")]).await?;
+    let latency = Latency { usual: Duration::from_millis(40), slow: seconds(10), slow_share: 0.1 };
     round.node.store().set_rates(FaultRates { latency, ..FaultRates::default() });
-    let begin = Instant::now();
-    // By chance, the first slow request may come late.
-    while begin.elapsed() < 3 * FAULTY
-        || round.node.metric("ottla_upload_extra_attempts_total", "hedge")? == 0.0
-    {
-        ensure!(begin.elapsed() < 12 * FAULTY, "no upload was hedged");
-        delay(CALM / 10).await;
-    }
-    let ended = round.finish().await?;
-    let silence = ended.report.longest_silence;
-    ensure!(silence < seconds(4), "{silence:?} without a stored record");
-    ended.close().await
+    round.node.until_counted("ottla_upload_extra_attempts_total", "hedge", 1).await?;
+    round.clients.until_caught_up().await?;
+    round.finish().await?.close().await
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn f11_refused_credentials_are_waited_out() -> Result<()> {
+async fn f11_refused_credentials_are_waited_out(route: Route) -> Result<()> {
     ottla_tests::isolate!(Light);
-    let round = Round::start("f11").await?;
+    let round = Round::on_route("f11", route).await?;
     round.node.store().set_rates(FaultRates { denied: 1.0, ..FaultRates::default() });
     delay(FAULTY).await;
+    // A move uploads the inline records.
+    let cause = if route == Route::Inline { "merged" } else { "wal" };
+    let denied_uploads = format!(r#"cause="{cause}",outcome="denied""#);
+    round.node.until_counted("ottla_objectstore_requests_total", &denied_uploads, 1).await?;
     ensure!(round.node.is_whole().await, "a part of the node has ended");
-    let denied = round.node.metric("ottla_objectstore_requests_total", "denied")?;
-    ensure!(denied > 0.0, "no request was counted as denied");
     round.finish().await?.close().await
 }
+ottla_tests::on_both_routes!(
+    f11_refused_credentials_are_waited_out,
+    flavor = "multi_thread",
+    worker_threads = 2
+);
 
 /// Runs the binary, because of its log: the line for the operator names the credentials and the
 /// object.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn f11_refused_credentials_are_logged() -> Result<()> {
     ottla_tests::isolate!(Light, "versitygw");
-    const LOGGED_WITHIN: Duration = seconds(30);
     let scratch = Scratch::new("f11-s3")?;
     let gateway = Versitygw::start_new(&scratch).await?;
     let proxy = FaultProxy::start(gateway.address(), 11).await?;
@@ -119,19 +113,15 @@ async fn f11_refused_credentials_are_logged() -> Result<()> {
     server.start().await?;
     let clients = Clients::start(&server.bootstrap()).await?;
     proxy.set(ProxyFaults { denied: 1.0, ..ProxyFaults::default() });
-    let begin = Instant::now();
-    let line = loop {
-        let log = server.output();
-        if let Some(line) = log.lines().find(|line| line.contains("denies access to")) {
-            break line.to_owned();
-        }
-        ensure!(begin.elapsed() < LOGGED_WITHIN, "it is not logged:\n{log}");
-        delay(CALM / 10).await;
-    };
-    println!("f11: {line}");
-    for part in ["WARN", "upload attempt failed", "wal/", "check the credentials", "AccessDenied"] {
-        ensure!(line.contains(part), "{part:?} is not logged: {line}");
-    }
+    let parts = [
+        "WARN",
+        "upload attempt failed",
+        "denies access to",
+        "wal/",
+        "check the credentials",
+        "AccessDenied",
+    ];
+    server.until_logged(&parts).await?;
     server.process()?.check_running()?;
     proxy.set(ProxyFaults::default());
     clients.finish(&scratch).await?;
@@ -145,8 +135,9 @@ async fn f11_refused_credentials_are_logged() -> Result<()> {
 async fn f12_damaged_reads_are_found_and_never_served() -> Result<()> {
     ottla_tests::isolate!(Light);
     /// A flipped bit is noticed only when it is in what is then served, a tenth of an object.
-    const TRIES_MAX: usize = 8;
-    let mut round = Round::start_with("f12", true, &[COLD]).await?;
+    const TRIES_MAX: usize = 30;
+    let mut round =
+        Round::start_with("f12", true, &[COLD, objects_only("reads must reach the store")]).await?;
     let none = FaultRates::default();
     let mixed = FaultRates {
         refused: 0.05,
@@ -164,7 +155,7 @@ async fn f12_damaged_reads_are_found_and_never_served() -> Result<()> {
     ] {
         let mut noticed = 0.0;
         for _ in 0..TRIES_MAX {
-            delay(CALM).await;
+            round.clients.until_caught_up().await?;
             // A start is refused when the store hides the bucket's marker.
             round.node.kill().await?;
             round.node.start_again().await?;

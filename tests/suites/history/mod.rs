@@ -5,11 +5,11 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 use ottla_tests::cluster::Cluster;
-use ottla_tests::killed::{copy, files_below};
+use ottla_tests::killed::{copy, files_below, until_archived, until_moved};
 use ottla_tests::ottla::Ottla;
 use ottla_tests::raw::{RawClient, version};
 use ottla_tests::wait::{SOON, Wait};
-use ottla_tests::{Scratch, topic};
+use ottla_tests::{Route, Scratch, topic};
 
 const TOPIC: &str = "events";
 
@@ -30,7 +30,7 @@ fn files(node: &Ottla) -> PathBuf {
     node.data().join("controller")
 }
 
-/// Writes records, each in an object of its own. Fails when one is not acknowledged.
+/// Writes records, each in a batch of its own. Fails when one is not acknowledged.
 async fn write(node: &Ottla, records: usize) -> Result<()> {
     let mut client = RawClient::connect(&node.bootstrap()).await?;
     for _ in 0..records {
@@ -75,11 +75,10 @@ async fn restore(node: &Ottla) -> Result<()> {
     Ok(())
 }
 
-#[tokio::test]
-async fn a_clone_of_a_running_node_is_refused() -> Result<()> {
+async fn a_clone_of_a_running_node_is_refused(route: Route) -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("history-clone")?;
-    let mut original = start_with(node(&scratch, "original")?, 3).await?;
+    let mut original = start_with(node(&scratch, "original")?.on_route(route), 3).await?;
     let mut clone = node(&scratch, "clone")?;
     original.process()?.signal("STOP").await?;
     copy(&files(&original), &files(&clone))?;
@@ -99,14 +98,20 @@ async fn a_clone_of_a_running_node_is_refused() -> Result<()> {
     scratch.done();
     Ok(())
 }
+ottla_tests::on_both_routes!(a_clone_of_a_running_node_is_refused);
 
-#[tokio::test]
-async fn a_node_that_wakes_after_a_restore_acknowledges_nothing() -> Result<()> {
+async fn a_node_that_wakes_after_a_restore_acknowledges_nothing(route: Route) -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("history-wakes")?;
-    // Only the creation of the topic is archived: its records wait for that.
-    let old = node(&scratch, "old")?.env("OTTLA__CONTROLLER__ARCHIVE_INTERVAL", "1h");
+    let mut old = node(&scratch, "old")?.on_route(route);
+    if route == Route::Object {
+        // Only the creation of the topic is archived: its records wait for that.
+        old.set_env("OTTLA__CONTROLLER__ARCHIVE_INTERVAL", "1h");
+    }
     let mut old = start_with(old, 3).await?;
+    if route == Route::Inline {
+        until_archived(&old).await?;
+    }
     old.process()?.signal("STOP").await?;
     let mut new = node(&scratch, "new")?;
     restore(&new).await?;
@@ -119,17 +124,19 @@ async fn a_node_that_wakes_after_a_restore_acknowledges_nothing() -> Result<()> 
     scratch.done();
     Ok(())
 }
+ottla_tests::on_both_routes!(a_node_that_wakes_after_a_restore_acknowledges_nothing);
 
-#[tokio::test]
-async fn an_older_bucket_is_refused_and_restores_its_own_state() -> Result<()> {
+async fn an_older_bucket_is_refused_and_restores_its_own_state(route: Route) -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("history-bucket")?;
-    let mut server = start_with(node(&scratch, "ottla")?, 3).await?;
+    let mut server = start_with(node(&scratch, "ottla")?.on_route(route), 3).await?;
+    until_moved(&server).await?;
     server.stop().await?;
     let kept = scratch.path().join("kept");
     copy(&bucket(&scratch), &kept)?;
     server.start().await?;
     write(&server, 2).await?;
+    until_moved(&server).await?;
     server.stop().await?;
 
     copy(&kept, &bucket(&scratch))?;
@@ -142,12 +149,15 @@ async fn an_older_bucket_is_refused_and_restores_its_own_state() -> Result<()> {
     scratch.done();
     Ok(())
 }
+ottla_tests::on_both_routes!(an_older_bucket_is_refused_and_restores_its_own_state);
 
-#[tokio::test]
-async fn the_refusal_of_an_older_copy_counts_the_records_before_and_after_it() -> Result<()> {
+async fn the_refusal_of_an_older_copy_counts_the_records_before_and_after_it(
+    route: Route,
+) -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("history-cost")?;
-    let mut server = start_with(node(&scratch, "ottla")?, 3).await?;
+    let mut server = start_with(node(&scratch, "ottla")?.on_route(route), 3).await?;
+    until_moved(&server).await?;
     server.stop().await?;
     let (kept, mut objects) = (scratch.path().join("kept"), Vec::new());
     copy(&files(&server), &kept)?;
@@ -156,7 +166,7 @@ async fn the_refusal_of_an_older_copy_counts_the_records_before_and_after_it() -
     write(&server, 5).await?;
     server.stop().await?;
     // As a merge and the sweep do.
-    objects.retain(|file| file.iter().any(|part| part == "wal"));
+    objects.retain(|file| file.iter().any(|part| part == "wal" || part == "merged"));
     objects.iter().try_for_each(fs::remove_file)?;
 
     copy(&kept, &files(&server))?;
@@ -166,15 +176,15 @@ async fn the_refusal_of_an_older_copy_counts_the_records_before_and_after_it() -
     scratch.done();
     Ok(())
 }
+ottla_tests::on_both_routes!(the_refusal_of_an_older_copy_counts_the_records_before_and_after_it);
 
 /// The log that was given up is the longer one, and there is no archive to tell the two apart.
-#[tokio::test]
-async fn the_history_that_a_loss_gave_up_does_not_return() -> Result<()> {
+async fn the_history_that_a_loss_gave_up_does_not_return(route: Route) -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("history-loss")?;
     let unarchived =
         |name| anyhow::Ok(node(&scratch, name)?.env("OTTLA__CONTROLLER__ARCHIVE_INTERVAL", "0ms"));
-    let mut longer = start_with(unarchived("longer")?, 1).await?;
+    let mut longer = start_with(unarchived("longer")?.on_route(route), 1).await?;
     longer.stop().await?;
     let mut older = unarchived("older")?;
     copy(&files(&longer), &files(&older))?;
@@ -194,6 +204,7 @@ async fn the_history_that_a_loss_gave_up_does_not_return() -> Result<()> {
     scratch.done();
     Ok(())
 }
+ottla_tests::on_both_routes!(the_history_that_a_loss_gave_up_does_not_return);
 
 #[tokio::test]
 async fn a_broker_with_another_store_or_a_copy_does_not_join() -> Result<()> {
@@ -218,11 +229,10 @@ async fn a_broker_with_another_store_or_a_copy_does_not_join() -> Result<()> {
     Ok(())
 }
 
-#[tokio::test]
-async fn a_bucket_without_its_marker_stays_its_clusters() -> Result<()> {
+async fn a_bucket_without_its_marker_stays_its_clusters(route: Route) -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("history-marker")?;
-    let mut server = start_with(node(&scratch, "ottla")?, 3).await?;
+    let mut server = start_with(node(&scratch, "ottla")?.on_route(route), 3).await?;
     server.stop().await?;
     let marker = bucket(&scratch).join("ottla-cluster");
     let content = fs::read(&marker)?;
@@ -234,3 +244,4 @@ async fn a_bucket_without_its_marker_stays_its_clusters() -> Result<()> {
     scratch.done();
     Ok(())
 }
+ottla_tests::on_both_routes!(a_bucket_without_its_marker_stays_its_clusters);

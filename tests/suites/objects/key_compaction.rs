@@ -5,7 +5,6 @@ use ottla_test_kit::batch::changed;
 use ottla_test_kit::key_history::KeyHistory;
 use ottla_test_kit::keyed::{self, KeyedRecord};
 use ottla_tests::kafka::Kafka;
-use ottla_tests::wait::{SOON, Wait};
 use ottla_wire::batch::{BATCH_HEADER_BYTES, Compression, walk};
 use ottla_wire::compress::compress;
 use rdkafka::consumer::{BaseConsumer, Consumer};
@@ -154,6 +153,7 @@ async fn until_left(
 }
 
 #[tokio::test]
+#[ignore = "make test-long"]
 async fn kafka_and_ottla_keep_the_same_records_in_the_same_batches() -> Result<()> {
     ottla_tests::isolate!(Heavy, "java", "kafka");
     let scratch = Scratch::new("objects-compaction-kafka")?;

@@ -5,7 +5,6 @@ use ottla_env::Clock;
 use ottla_tests::cluster::Cluster;
 use ottla_tests::fault_proxy::{FaultProxy, ProxyFaults};
 use ottla_tests::versitygw::Versitygw;
-use ottla_tests::wait::{SOON, Wait};
 
 use super::*;
 
@@ -19,10 +18,13 @@ async fn write(
     timestamps: impl Iterator<Item = i64>,
 ) -> Result<()> {
     run(server, "merge pause").await?;
-    let mut client = RawClient::connect(&server.bootstrap()).await?;
+    // A request can wait for merges.
+    let patience = 4 * SOON;
+    let mut client = RawClient::connect(&server.bootstrap()).await?.with_response_timeout(patience);
     for (offset, timestamp) in timestamps.enumerate() {
         let batch = topic::batch(&[offset.to_string()], timestamp, None)?;
-        let mut request = topic::produce_request(TOPIC, 0, batch);
+        let mut request =
+            topic::produce_request(TOPIC, 0, batch).with_timeout_ms(patience.as_millis() as i32);
         let data = &mut request.topic_data[0].partition_data;
         *data = (0..partitions).map(|index| data[0].clone().with_index(index)).collect();
         let response = client.call(version::PRODUCE, &request).await?;
@@ -40,7 +42,7 @@ pub(super) async fn run(server: &Ottla, command: &str) -> Result<String> {
 /// Resumes the merge, and waits until this many extents are left at most.
 async fn merge_to(server: &Ottla, extents: i32) -> Result<()> {
     run(server, "merge resume").await?;
-    let wait = Wait::new("merged extents", SOON);
+    let wait = Wait::new("merged extents", 3 * SOON);
     loop {
         let metrics = server.scrape().await?;
         let left = metrics.sum("ottla_state_entries", &[("kind", "extent")]);
@@ -69,7 +71,7 @@ async fn many_partitions_are_merged_around_an_object_that_the_store_refuses() ->
     // The refused extent and one more for each partition. An output or a range can end within a partition.
     merge_to(&server, 2 * WIDE + 10).await?;
     ensure!(server.scrape().await?.sum("ottla_merge_skipped_objects", &[]) == 1.0);
-    ensure!(server.output().contains("merges skip an object"));
+    server.until_logged(&["merges skip an object"]).await?;
     proxy.deny_object(None);
     server.kill().await?;
     server.start().await?;
@@ -90,7 +92,7 @@ async fn many_partitions_are_merged_around_an_object_that_the_store_refuses() ->
 async fn merged_records_expire_without_those_of_later_segments() -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("objects-segments")?;
-    let mut server = hasty(&scratch)?;
+    let mut server = hasty(&scratch)?.objects_only("each request needs an object");
     server.start().await?;
     let bootstrap = server.bootstrap();
     topic::create_with(&bootstrap, TOPIC, 1, &[("segment.ms", "600000")]).await?;
@@ -144,7 +146,9 @@ async fn producers_wait_for_merges_before_the_state_outgrows_its_memory() -> Res
     ottla_tests::isolate!(Heavy);
     const WIDE: i32 = 8_000;
     let scratch = Scratch::new("objects-pressure")?;
-    let mut server = hasty(&scratch)?.env("OTTLA__NODE__MEMORY_LIMIT", "80MiB");
+    let mut server = hasty(&scratch)?
+        .objects_only("each request needs an object")
+        .env("OTTLA__NODE__MEMORY_LIMIT", "80MiB");
     server.start().await?;
     topic::create(&server.bootstrap(), TOPIC, WIDE).await?;
     let is_full = std::cell::Cell::new(false);
@@ -160,8 +164,10 @@ async fn producers_wait_for_merges_before_the_state_outgrows_its_memory() -> Res
         let before = extents().await?;
         delay(Duration::from_secs(4)).await;
         ensure!(extents().await? <= before + f64::from(WIDE), "more than the commit in flight");
-        ensure!(server.scrape().await?.sum("ottla_merge_backlog_bytes", &[]) > 0.0);
-        ensure!(server.output().contains("slowing producers"));
+        while server.scrape().await?.sum("ottla_merge_backlog_bytes", &[]) == 0.0 {
+            wait.pause().await?;
+        }
+        server.until_logged(&["slowing producers"]).await?;
         is_full.set(true);
         run(&server, "merge resume").await
     };

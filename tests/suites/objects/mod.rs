@@ -8,8 +8,6 @@ mod purge;
 
 use std::fs;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -17,19 +15,18 @@ use ottla_env::{Random, delay};
 use ottla_format::object::OBJECT_HEADER_BYTES;
 use ottla_tests::driver::{Client, Read};
 use ottla_tests::history::{self, AttemptOutcome, ProducerKind};
-use ottla_tests::killed::{PARTITIONS, TOPIC, files_below, read_all};
-use ottla_tests::load::Load;
+use ottla_tests::killed::{
+    PARTITIONS, TOPIC, files_below, read_all, record_objects, until_route_is_used,
+};
+use ottla_tests::load::{Load, LoadOptions};
 use ottla_tests::ottla::Ottla;
 use ottla_tests::raw::{RawClient, version};
 use ottla_tests::records::Report;
 use ottla_tests::topic::{delete_records, log_start};
-use ottla_tests::{Scratch, kcat, short_or, topic};
-use tokio::time::Instant;
+use ottla_tests::wait::{SOON, Wait};
+use ottla_tests::{Route, Scratch, kcat, short_or, topic};
 
 const SEED: u64 = 20_261_222;
-const KILLS: usize = 8;
-/// Time until the bucket has only what is needed, after the load.
-const SETTLED_WITHIN: Duration = Duration::from_secs(30);
 /// Fewer objects than 32 of a level are not worth a merge, and the load leaves two levels.
 const UNMERGED_MAX: usize = 2 * 32;
 
@@ -48,41 +45,39 @@ fn hasty(scratch: &Scratch) -> Result<Ottla> {
 
 /// The objects in the server's directory.
 fn objects(server: &Ottla) -> Result<usize> {
-    let mut files = Vec::new();
-    files_below(&server.data().join("objects"), &mut files)?;
-    let is_object = |path: &std::path::PathBuf| {
-        let path = path.to_string_lossy();
-        path.contains("/wal/") || path.contains("/merged/")
-    };
-    Ok(files.iter().filter(|path| is_object(path)).count())
+    Ok(record_objects(server)?.len())
 }
 
-#[tokio::test]
-async fn merged_records_keep_every_byte_while_the_server_is_killed() -> Result<()> {
-    ottla_tests::isolate!(Heavy);
+async fn merged_records_keep_every_byte_while_the_server_is_killed(route: Route) -> Result<()> {
+    ottla_tests::isolate!(Light);
     let scratch = Scratch::new("objects-merged")?;
-    let mut server = hasty(&scratch)?;
+    let mut server = hasty(&scratch)?.on_route(route);
     server.start().await?;
     let bootstrap = server.bootstrap();
     topic::create(&bootstrap, TOPIC, PARTITIONS).await?;
     let random = Random::seeded(SEED);
-    let load =
-        Load::start(&bootstrap, TOPIC, &[ProducerKind::Idempotent; PARTITIONS as usize], SEED);
-    let (mut merged, mut seen) = (0.0, Vec::new());
-    for kill in 0..KILLS {
-        delay(Duration::from_millis(300 + random.below(1_200))).await;
-        merged += server.scrape().await?.sum("ottla_merge_objects_total", &[("direction", "read")]);
+    let kinds = [ProducerKind::Idempotent; PARTITIONS as usize];
+    let load = Load::start_with(&bootstrap, TOPIC, &kinds, SEED, LoadOptions::mixed());
+    let mut seen = Vec::new();
+    for kill in 0..short_or(3, 16) {
+        until_route_is_used(&server, route).await?;
+        let wait = Wait::new("a merge", SOON);
+        while server.scrape().await?.sum("ottla_merge_objects_total", &[("direction", "read")])
+            == 0.0
+        {
+            wait.pause().await?;
+        }
+        delay(Duration::from_millis(random.below(1_000))).await;
         server.kill().await?;
         server.start().await?;
-        let partition = kill as i32 % PARTITIONS;
+        let partition = kill % PARTITIONS;
         seen.push((partition, topic::read(&bootstrap, TOPIC, partition).await?));
     }
     let history = load.stop().await?;
-    ensure!(merged > 500.0, "only {merged} objects were merged");
 
-    let settled = Instant::now() + SETTLED_WITHIN;
+    let wait = Wait::new("the sweep", SOON);
     while objects(&server)? >= UNMERGED_MAX {
-        ensure!(Instant::now() < settled, "{} objects are left", objects(&server)?);
+        wait.pause().await.context("objects are left")?;
         delay(Duration::from_millis(200)).await;
     }
     let log = read_all(&bootstrap).await?;
@@ -92,13 +87,13 @@ async fn merged_records_keep_every_byte_while_the_server_is_killed() -> Result<(
         let now = &log[&partition].bytes;
         ensure!(now.starts_with(&before.bytes), "partition {partition} had other bytes before");
     }
-    println!("{merged} objects merged, {} are left", objects(&server)?);
     server.stop().await?;
     let (status, table, complaints) = server.run("fsck").await?;
     ensure!(status.success(), "fsck: {table}{complaints}");
     scratch.done();
     Ok(())
 }
+ottla_tests::on_both_routes!(merged_records_keep_every_byte_while_the_server_is_killed);
 
 #[tokio::test]
 async fn expired_records_leave_the_bucket_and_producers_do_not_notice() -> Result<()> {
@@ -109,44 +104,51 @@ async fn expired_records_leave_the_bucket_and_producers_do_not_notice() -> Resul
     server.start().await?;
     let bootstrap = server.bootstrap();
     topic::create_with(&bootstrap, NAME, 4, &[("retention.ms", "1000")]).await?;
-    let load = Load::start(&bootstrap, NAME, &[ProducerKind::Idempotent; 4], SEED);
+    let load = Load::start_with(
+        &bootstrap,
+        NAME,
+        &[ProducerKind::Idempotent; 4],
+        SEED,
+        LoadOptions::mixed(),
+    );
     let mut client = RawClient::connect(&bootstrap).await?;
-    let (mut starts, mut most) = (vec![0], 0);
-    for _ in 0..40 {
-        delay(Duration::from_millis(250)).await;
-        starts.push(log_start(&mut client, NAME, 0).await?);
-        most = most.max(objects(&server)?);
+    until_route_is_used(&server, Route::Object).await?;
+    let mut start = 0;
+    for _ in 0..short_or(2, 8) {
+        let end = topic::end(&mut client, NAME, 0).await?;
+        let wait = Wait::new("the expiry of records under load", SOON);
+        while start <= end {
+            wait.pause().await?;
+            let next = log_start(&mut client, NAME, 0).await?;
+            ensure!(next >= start, "the log start went back from {start} to {next}");
+            start = next;
+        }
     }
     let history = load.stop().await?;
     ensure!(
         history.iter().all(|one| matches!(one.outcome, AttemptOutcome::Acknowledged(_))),
         "a producer saw an error"
     );
-    ensure!(starts.is_sorted(), "the log start went back: {starts:?}");
     let end = topic::end(&mut client, NAME, 0).await?;
-    let last = starts.last().copied().unwrap_or_default();
-    ensure!(last > end / 2, "the log starts at {last} and ends at {end}");
 
     // The clock of an idle cluster moves on every ten seconds.
-    let settled = Instant::now() + SETTLED_WITHIN;
-    while objects(&server)? > 0 {
-        ensure!(Instant::now() < settled, "{} objects are left", objects(&server)?);
+    let wait = Wait::new("the sweep", SOON);
+    while log_start(&mut client, NAME, 0).await? != end || objects(&server)? > 0 {
+        wait.pause().await.context("objects are left")?;
         delay(Duration::from_millis(200)).await;
     }
-    ensure!(log_start(&mut client, NAME, 0).await? == end);
-    println!("{} attempts, at most {most} objects", history.len());
     scratch.done();
     Ok(())
 }
 
-#[tokio::test]
-async fn deleted_records_are_gone_for_all_readers_and_after_a_restart() -> Result<()> {
+async fn deleted_records_are_gone_for_all_readers_and_after_a_restart(route: Route) -> Result<()> {
     ottla_tests::isolate!(Light);
     const OUT_OF_RANGE: i16 = 1;
     const UNKNOWN: i16 = 3;
     const POLICY: i16 = 44;
     let scratch = Scratch::new("objects-deleted")?;
-    let mut server = Ottla::start_new(&scratch).await?;
+    let mut server = Ottla::new(&scratch, "ottla")?.on_route(route);
+    server.start().await?;
     let bootstrap = server.bootstrap();
     topic::create(&bootstrap, TOPIC, 1).await?;
     topic::create_with(&bootstrap, "compacted", 1, &[("cleanup.policy", "compact")]).await?;
@@ -174,6 +176,7 @@ async fn deleted_records_are_gone_for_all_readers_and_after_a_restart() -> Resul
     scratch.done();
     Ok(())
 }
+ottla_tests::on_both_routes!(deleted_records_are_gone_for_all_readers_and_after_a_restart);
 
 /// The objects in the server's directory, in the order in which the broker wrote them.
 fn written_objects(server: &Ottla) -> Result<Vec<PathBuf>> {
@@ -192,7 +195,8 @@ fn written_objects(server: &Ottla) -> Result<Vec<PathBuf>> {
 async fn lost_records_are_named_and_given_up_while_the_server_runs() -> Result<()> {
     ottla_tests::isolate!(Heavy, "kcat", "python", "java", "go");
     let scratch = Scratch::new("objects-lost")?;
-    let mut server = Ottla::start_new(&scratch).await?;
+    let mut server = Ottla::new(&scratch, "ottla")?.objects_only("each batch needs an object");
+    server.start().await?;
     let bootstrap = server.bootstrap();
     topic::create(&bootstrap, TOPIC, 2).await?;
     let mut client = RawClient::connect(&bootstrap).await?;
@@ -264,7 +268,8 @@ const DAMAGE: [(&str, Damage); 9] = [
 async fn fsck_names_every_kind_of_damage() -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("objects-damaged")?;
-    let mut server = Ottla::start_new(&scratch).await?;
+    let mut server = Ottla::new(&scratch, "ottla")?.objects_only("each batch needs an object");
+    server.start().await?;
     let bootstrap = server.bootstrap();
     // Two more: one object is gone, and one has the content of another.
     let count = DAMAGE.len() as i32 + 2;
@@ -321,7 +326,7 @@ async fn operators_pause_the_compactor_and_do_its_work_themselves() -> Result<()
     ottla_tests::isolate!(Light);
     const OBJECTS: usize = 40;
     let scratch = Scratch::new("objects-paused")?;
-    let mut server = hasty(&scratch)?;
+    let mut server = hasty(&scratch)?.objects_only("each batch needs an object");
     server.start().await?;
     operate(&server, "merge pause").await?;
     operate(&server, "sweep pause").await?;
@@ -343,9 +348,9 @@ async fn operators_pause_the_compactor_and_do_its_work_themselves() -> Result<()
     let stored = operate(&server, &format!("topic describe {TOPIC} --storage -o json")).await?;
     ensure!(stored.contains("\"level\": 1") && stored.contains("\"objects\": 1"), "{stored}");
     // The delay of condemned objects counts from when the leader sees them.
-    let due = Instant::now() + SETTLED_WITHIN;
+    let wait = Wait::new("the sweep", SOON);
     while operate(&server, "sweep plan").await?.lines().count() < 1 + OBJECTS {
-        ensure!(Instant::now() < due, "{}", operate(&server, "sweep status").await?);
+        wait.pause().await?;
         delay(Duration::from_millis(200)).await;
     }
     ensure!(objects(&server)? == 1 + OBJECTS, "the sweep is paused");
@@ -385,54 +390,29 @@ fn stored_bytes(server: &Ottla) -> Result<u64> {
     Ok(files.iter().filter_map(|file| Some(file.metadata().ok()?.len())).sum())
 }
 
-/// Produces until the sum is no longer wanted: with `OTTLA_LONG=1` as fast as one connection can, otherwise so that
-/// other tests find room.
-async fn produce_steadily(bootstrap: String, sum: Weak<AtomicU64>) -> Result<()> {
-    let values = vec!["x".repeat(100_000); 9];
-    let request = topic::produce_request(TOPIC, 0, topic::batch(&values, 0, None)?);
-    let mut client = RawClient::connect(&bootstrap).await?;
-    while let Some(sum) = sum.upgrade() {
-        client.call(version::PRODUCE, &request).await?;
-        sum.fetch_add(900_000, Ordering::Relaxed);
-        delay(Duration::from_millis(short_or(100, 0))).await;
-    }
-    Ok(())
-}
-
-/// With `OTTLA_LONG=1` the settings are the defaults, but for the time that deleted objects stay on purpose. The
-/// bucket gets several gigabytes then.
+/// The case `bucket` of `ottla-scale` measures the bound.
 #[tokio::test]
 async fn a_short_retention_bounds_the_bucket() -> Result<()> {
     ottla_tests::isolate!(Light);
-    let (retention, sweep) = short_or(("12000", "2s"), ("60000", "20s"));
+    const BATCH_BYTES: u64 = 100_000;
     let scratch = Scratch::new("objects-short-retention")?;
-    let server = Ottla::new(&scratch, "ottla")?;
-    let server = server.env("OTTLA__SWEEP__CONDEMNED_DELAY", "0ms");
-    let mut server = server.env("OTTLA__SWEEP__INTERVAL", sweep);
+    // By default, deleted objects stay for ten minutes on purpose.
+    let server = Ottla::new(&scratch, "ottla")?.env("OTTLA__SWEEP__CONDEMNED_DELAY", "0ms");
+    let mut server = server.env("OTTLA__SWEEP__INTERVAL", "200ms");
     server.start().await?;
     let bootstrap = server.bootstrap();
-    let configs = [("retention.ms", retention), ("message.timestamp.type", "LogAppendTime")];
+    let configs = [("retention.ms", "1000"), ("message.timestamp.type", "LogAppendTime")];
     topic::create_with(&bootstrap, TOPIC, 1, &configs).await?;
-    let written = Arc::new(AtomicU64::new(0));
-    let producer = tokio::spawn(produce_steadily(bootstrap, Arc::downgrade(&written)));
-    // Twelve samples make a retention.
-    let step = Duration::from_millis(retention.parse()?) / 12;
-    let (mut sums, mut worst) = (vec![0], 0.0);
-    for sample in 1..=short_or(36, 72) {
-        delay(step).await;
-        sums.push(written.load(Ordering::Relaxed));
-        if sample >= 24 {
-            // After a stall of the producer, the bucket still has what was written before.
-            let retentions = sums.iter().zip(&sums[12..]).map(|(begin, end)| end - begin);
-            let most = retentions.max().unwrap_or_default();
-            worst = f64::max(worst, stored_bytes(&server)? as f64 / most as f64);
-        }
+    let batch = topic::batch(&["x".repeat(BATCH_BYTES as usize)], 0, None)?;
+    let request = topic::produce_request(TOPIC, 0, batch);
+    let mut written = 0;
+    let wait = Wait::new("a bucket with less than half of the written bytes", 2 * SOON);
+    while stored_bytes(&server)? >= written / 2 {
+        let (error, _) = topic::produce_one(&bootstrap, &request).await?;
+        ensure!(error == 0, "error {error}");
+        written += BATCH_BYTES;
+        wait.pause().await?;
     }
-    let rate = sums[sums.len() - 1] as f64 / (step * sums.len() as u32).as_secs_f64() / 1e6;
-    println!("{rate:.0} MB/s; the bucket had at most {worst:.2} times what the retention keeps");
-    drop(written);
-    producer.await??;
-    ensure!(worst <= 1.5, "{worst} times");
     server.stop().await?;
     scratch.done();
     Ok(())

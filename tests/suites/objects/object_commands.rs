@@ -24,7 +24,8 @@ async fn operators_see_the_objects_and_which_one_is_damaged() -> Result<()> {
     ottla_tests::isolate!(Light);
     const OBJECTS: usize = 3;
     let scratch = Scratch::new("objects-shown")?;
-    let server = Ottla::start_new(&scratch).await?;
+    let mut server = Ottla::new(&scratch, "ottla")?.objects_only("each batch needs an object");
+    server.start().await?;
     let bootstrap = server.bootstrap();
     topic::create(&bootstrap, TOPIC, 1).await?;
     let mut client = RawClient::connect(&bootstrap).await?;
@@ -49,7 +50,7 @@ async fn operators_see_the_objects_and_which_one_is_damaged() -> Result<()> {
     // A copy is inspected without a cluster.
     let copied = scratch.path().join("copied");
     fs::copy(&objects[0], &copied)?;
-    let nowhere = Ottla::new(&scratch, "nowhere")?;
+    let nowhere = Ottla::new(&scratch, "nowhere")?.objects_only("each batch needs an object");
     let shown = operate(&nowhere, &format!("object inspect {}", copied.display())).await?;
     ensure!(shown.contains("written by") && shown.contains("RECORDS"), "{shown}");
     let verified = operate(&server, "object verify --sample 2").await?;

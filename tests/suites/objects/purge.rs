@@ -2,7 +2,6 @@
 
 use ottla_env::Clock;
 use ottla_test_kit::keyed::{self, KeyedRecord};
-use ottla_tests::wait::{SOON, Wait};
 
 use super::merges::run;
 use super::*;

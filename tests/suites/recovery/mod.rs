@@ -13,7 +13,7 @@ use ottla_tests::ottla::Ottla;
 use ottla_tests::raw::{RawClient, version};
 use ottla_tests::topic;
 
-/// Writes one record, which gets an object of its own.
+/// Writes one record. On the object route, it gets an object of its own.
 async fn write(server: &Ottla, name: &str, value: &str) -> Result<()> {
     let mut client = RawClient::connect(&server.bootstrap()).await?;
     let now = ottla_env::Clock::system().now().0;

@@ -5,22 +5,24 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use ottla_tests::cluster::Cluster;
-use ottla_tests::{Scratch, topic};
+use ottla_tests::{Route, Scratch, topic};
 use tokio::time::timeout;
 
 use super::{run, succeed, write};
 
 const RESTORE: &str = "controller prepare --restore";
 
-#[tokio::test]
-async fn one_lost_disk_is_replaced_and_three_are_restored_on_request() -> Result<()> {
+async fn one_lost_disk_is_replaced_and_three_are_restored_on_request(route: Route) -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("recovery-prepare")?;
-    let mut cluster = Cluster::new(&scratch, 3, &["a"], None)?;
+    let mut cluster = Cluster::new(&scratch, 3, &["a"], None)?.on_route(route);
     ensure!(succeed(&cluster.controllers[0], RESTORE).await?.contains("no cluster yet"));
     cluster.start().await?;
     topic::create(&cluster.bootstrap(), "orders", 1).await?;
     write(&cluster.brokers[0], "orders", "kept").await?;
+    // The first record of a topic waits for the archive, which then has the earlier record too.
+    topic::create(&cluster.bootstrap(), "later", 1).await?;
+    write(&cluster.brokers[0], "later", "any").await?;
 
     for node in cluster.nodes() {
         node.kill().await?;
@@ -56,3 +58,4 @@ async fn one_lost_disk_is_replaced_and_three_are_restored_on_request() -> Result
     scratch.done();
     Ok(())
 }
+ottla_tests::on_both_routes!(one_lost_disk_is_replaced_and_three_are_restored_on_request);

@@ -6,7 +6,7 @@ use anyhow::{Context, Result, ensure};
 use ottla_tests::killed::flip;
 use ottla_tests::ottla::Ottla;
 use ottla_tests::wait::{SOON, Wait};
-use ottla_tests::{Scratch, topic};
+use ottla_tests::{Route, Scratch, topic};
 
 use super::{file_with, position_of, run, succeed, sweep_at_once, write};
 
@@ -17,7 +17,9 @@ const RECORDS: i64 = 40;
 async fn a_repair_loses_only_the_damaged_batch_and_keeps_the_object() -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("recovery-salvage")?;
-    let mut server = Ottla::new(&scratch, "ottla")?.env("OTTLA__MERGE__AGE", "1h");
+    let mut server = Ottla::new(&scratch, "ottla")?
+        .objects_only("a merge needs many objects")
+        .env("OTTLA__MERGE__AGE", "1h");
     server.start().await?;
     topic::create(&server.bootstrap(), "orders", 1).await?;
     let value = |offset: i64| format!("order-{offset:03}");
@@ -51,11 +53,11 @@ async fn a_repair_loses_only_the_damaged_batch_and_keeps_the_object() -> Result<
     Ok(())
 }
 
-#[tokio::test]
-async fn a_repair_and_a_restore_write_the_marker_again() -> Result<()> {
+async fn a_repair_and_a_restore_write_the_marker_again(route: Route) -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("recovery-marker")?;
-    let mut server = Ottla::start_new(&scratch).await?;
+    let mut server = Ottla::new(&scratch, "ottla")?.on_route(route);
+    server.start().await?;
     topic::create(&server.bootstrap(), "orders", 1).await?;
     write(&server, "orders", "kept").await?;
     server.stop().await?;
@@ -77,6 +79,7 @@ async fn a_repair_and_a_restore_write_the_marker_again() -> Result<()> {
     scratch.done();
     Ok(())
 }
+ottla_tests::on_both_routes!(a_repair_and_a_restore_write_the_marker_again);
 
 /// Waits until the server reports missing objects, or stops to.
 async fn until_fault_is(server: &Ottla, line: &str) -> Result<()> {
@@ -92,7 +95,9 @@ async fn until_fault_is(server: &Ottla, line: &str) -> Result<()> {
 async fn an_orphan_stays_while_a_live_object_is_missing() -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("recovery-orphans")?;
-    let mut server = Ottla::start_new(&scratch).await?;
+    let mut server =
+        Ottla::new(&scratch, "ottla")?.objects_only("the orphan is another attempt of an upload");
+    server.start().await?;
     topic::create(&server.bootstrap(), "orders", 1).await?;
     write(&server, "orders", "only-copy").await?;
     server.stop().await?;

@@ -3,20 +3,29 @@
 use std::fs;
 
 use anyhow::{Result, ensure};
+use ottla_tests::killed::until_moved;
 use ottla_tests::ottla::Ottla;
 use ottla_tests::wait::{SOON, Wait};
-use ottla_tests::{Scratch, topic};
+use ottla_tests::{Route, Scratch, topic};
 
 use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::{ClientConfig, Message};
 
 use super::{file_with, files_with, run, succeed, sweep_at_once, write};
 
-#[tokio::test]
-async fn a_restore_refuses_an_idle_cluster_and_a_second_store() -> Result<()> {
+/// Deletes the objects that have a record, whether a broker or a move wrote them.
+fn remove_objects_with(server: &Ottla, value: &str) -> Result<()> {
+    for folder in ["wal", "merged"] {
+        files_with(server, folder, value)?.iter().try_for_each(fs::remove_file)?;
+    }
+    Ok(())
+}
+
+async fn a_restore_refuses_an_idle_cluster_and_a_second_store(route: Route) -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("recovery-running")?;
-    let mut production = Ottla::new(&scratch, "production")?.env("OTTLA__SWEEP__INTERVAL", "1h");
+    let mut production =
+        Ottla::new(&scratch, "production")?.on_route(route).env("OTTLA__SWEEP__INTERVAL", "1h");
     production.start().await?;
     topic::create(&production.bootstrap(), "orders", 1).await?;
     write(&production, "orders", "before").await?;
@@ -42,19 +51,21 @@ async fn a_restore_refuses_an_idle_cluster_and_a_second_store() -> Result<()> {
     scratch.done();
     Ok(())
 }
+ottla_tests::on_both_routes!(a_restore_refuses_an_idle_cluster_and_a_second_store);
 
-#[tokio::test]
-async fn a_restore_names_missing_records_and_continues_only_on_request() -> Result<()> {
+async fn a_restore_names_missing_records_and_continues_only_on_request(route: Route) -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("recovery-missing")?;
-    let mut server = Ottla::start_new(&scratch).await?;
+    let mut server = Ottla::new(&scratch, "ottla")?.on_route(route);
+    server.start().await?;
     topic::create(&server.bootstrap(), "orders", 1).await?;
     for value in ["first-order", "second-order"] {
         write(&server, "orders", value).await?;
+        until_moved(&server).await?;
     }
     server.stop().await?;
     fs::remove_dir_all(server.data().join("controller"))?;
-    fs::remove_file(file_with(&server, "wal", "first-order")?)?;
+    remove_objects_with(&server, "first-order")?;
 
     let lost = "records 0 to 0 of orders-0";
     let (code, said) = run(&server, "controller restore").await?;
@@ -67,13 +78,16 @@ async fn a_restore_names_missing_records_and_continues_only_on_request() -> Resu
     scratch.done();
     Ok(())
 }
+ottla_tests::on_both_routes!(a_restore_names_missing_records_and_continues_only_on_request);
 
 #[tokio::test]
 async fn records_of_a_topic_that_the_archive_lacks_stay_until_an_operator_deletes_them()
 -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("recovery-unplaced")?;
-    let mut server = Ottla::start_new(&scratch).await?;
+    let mut server = Ottla::new(&scratch, "ottla")?
+        .objects_only("only objects outlive the disk without an archive");
+    server.start().await?;
     server.stop().await?;
     server.set_env("OTTLA__CONTROLLER__ARCHIVE_INTERVAL", "0ms");
     server.start().await?;
@@ -100,13 +114,13 @@ async fn records_of_a_topic_that_the_archive_lacks_stay_until_an_operator_delete
 }
 
 /// A restore can give an offset that the consumer has passed to another record.
-#[tokio::test]
-async fn a_running_group_consumer_skips_no_record_after_a_restore() -> Result<()> {
+async fn a_running_group_consumer_skips_no_record_after_a_restore(route: Route) -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("recovery-consumer")?;
-    let mut server = Ottla::start_new(&scratch).await?;
+    let mut server = Ottla::new(&scratch, "ottla")?.on_route(route);
+    server.start().await?;
     topic::create(&server.bootstrap(), "orders", 1).await?;
-    let consumers = ["classic", "consumer"].map(|protocol| {
+    let subscribe = |protocol: &str| {
         let mut config = ClientConfig::new();
         config
             .set("bootstrap.servers", server.bootstrap())
@@ -116,10 +130,11 @@ async fn a_running_group_consumer_skips_no_record_after_a_restore() -> Result<()
             .set("auto.offset.reset", "earliest")
             .set("enable.auto.commit", "false")
             .set("reconnect.backoff.max.ms", "200");
-        let consumer: BaseConsumer = config.create().unwrap();
-        consumer.subscribe(&["orders"]).unwrap();
-        consumer
-    });
+        let consumer: BaseConsumer = config.create()?;
+        consumer.subscribe(&["orders"])?;
+        anyhow::Ok(consumer)
+    };
+    let consumers = [subscribe("classic")?, subscribe("consumer")?];
     let until_read = async |value: &str| {
         let (wait, mut waiting) = (Wait::new("a record", 2 * SOON), Vec::from_iter(&consumers));
         while !waiting.is_empty() {
@@ -142,7 +157,7 @@ async fn a_running_group_consumer_skips_no_record_after_a_restore() -> Result<()
     consumers.iter().try_for_each(|consumer| consumer.pause(&consumer.assignment()?))?;
     server.kill().await?;
     fs::remove_dir_all(server.data().join("controller"))?;
-    fs::remove_file(file_with(&server, "wal", "lost-order")?)?;
+    remove_objects_with(&server, "lost-order")?;
 
     server.set_env("OTTLA__CONTROLLER__ARCHIVE_INTERVAL", "100ms");
     succeed(&server, "controller restore --yes --without-missing").await?;
@@ -154,3 +169,4 @@ async fn a_running_group_consumer_skips_no_record_after_a_restore() -> Result<()
     scratch.done();
     Ok(())
 }
+ottla_tests::on_both_routes!(a_running_group_consumer_skips_no_record_after_a_restore);

@@ -9,7 +9,7 @@ use ottla_tests::cluster::Cluster;
 use ottla_tests::ottla::binary;
 use ottla_tests::process::{self, Process};
 use ottla_tests::wait::{SOON, Wait};
-use ottla_tests::{Scratch, http, ports, root};
+use ottla_tests::{Route, Scratch, http, ports, root};
 use tokio::process::Command;
 
 use super::{RUN_WITHIN, Shell};
@@ -51,8 +51,9 @@ async fn serve(directory: &Path, block: &str, (kafka, admin): (u16, u16)) -> Res
 }
 
 /// A cluster whose first controller does not lead. `old.toml` has its broker's settings.
-async fn old_cluster(scratch: &Scratch) -> Result<Cluster> {
-    let cluster = Cluster::start_new(scratch, &["a"]).await?;
+async fn old_cluster(scratch: &Scratch, route: Route) -> Result<Cluster> {
+    let mut cluster = Cluster::new(scratch, 3, &["a"], None)?.on_route(route);
+    cluster.start().await?;
     cluster.lead_with(2).await?;
     let listed = (1..).zip(&cluster.controllers);
     let listed: Vec<String> =
@@ -89,14 +90,13 @@ async fn until_archived(shell: Shell<'_>) -> Result<String> {
     }
 }
 
-#[tokio::test]
-async fn the_steps_of_the_page_bring_a_deleted_topic_back() -> Result<()> {
+async fn the_steps_of_the_page_bring_a_deleted_topic_back(route: Route) -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("targets-backup-page")?;
     let (here, shell) = (scratch.path(), Shell::new(scratch.path()));
     std::fs::create_dir(here.join("bin"))?;
     std::os::unix::fs::symlink(binary()?.canonicalize()?, here.join("bin/ottla"))?;
-    let cluster = old_cluster(&scratch).await?;
+    let cluster = old_cluster(&scratch, route).await?;
     shell.change("topic create orders --config old.toml").await?;
     shell.run("topic produce orders --config old.toml", ORDERS, 0).await?;
     let before = until_archived(shell).await?;
@@ -142,3 +142,4 @@ async fn the_steps_of_the_page_bring_a_deleted_topic_back() -> Result<()> {
     scratch.done();
     Ok(())
 }
+ottla_tests::on_both_routes!(the_steps_of_the_page_bring_a_deleted_topic_back);

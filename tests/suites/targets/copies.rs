@@ -9,7 +9,7 @@ use ottla_tests::wait::{SOON, Wait};
 
 use super::{Shell, admin_of, copy_directory, data_dir_of};
 
-/// Creates the topic `lines`, with one object for each record.
+/// Creates the topic `lines`, with one batch for each record.
 async fn write_lines(shell: Shell<'_>, target: &str) -> Result<()> {
     shell.change(&format!("topic create lines {target}")).await?;
     for line in ["one\n", "two\n", "three\n"] {
@@ -23,7 +23,9 @@ async fn a_command_for_a_copy_never_reaches_the_running_node() -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("targets-copy")?;
     let shell = Shell::new(scratch.path());
-    let mut node = Ottla::new(&scratch, "node")?.env("OTTLA__MERGE__AGE", "1d");
+    let mut node = Ottla::new(&scratch, "node")?
+        .objects_only("a move would change the list of objects")
+        .env("OTTLA__MERGE__AGE", "1d");
     node.start().await?;
     let (address, rpc) = (admin_of(&node), format!("--rpc-listen {}", node.rpc_address()));
     let (admin, own) = (format!("--admin {address}"), data_dir_of(&node));
@@ -168,6 +170,7 @@ async fn a_stopped_node_has_the_delays_of_its_server() -> Result<()> {
     let scratch = Scratch::new("targets-stopped")?;
     let shell = Shell::new(scratch.path());
     let mut node = Ottla::new(&scratch, "node")?
+        .objects_only("the test counts an object for each record")
         .flag("--node-id", "7")
         .env("OTTLA__SWEEP__CONDEMNED_DELAY", "0ms")
         .env("OTTLA__MERGE__AGE", "1d");
