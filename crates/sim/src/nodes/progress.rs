@@ -31,6 +31,8 @@ pub struct Progress {
     producers: BTreeMap<u64, u64>,
     /// The group's highest committed offset in each partition, and the time of that commit.
     commits: BTreeMap<PartitionIndex, (Offset, u64)>,
+    /// The longest wait for a response, by the producer's zone.
+    pub latency_ms_max: BTreeMap<usize, u64>,
     /// The time of the last send whose outcome stayed unknown.
     pub last_unknown_ms: u64,
     /// The last fault or repair, or the last moment without a healthy broker and a quorum.
@@ -60,6 +62,8 @@ impl Progress {
                 }
                 ClientEvent::Responded(send, outcome) => {
                     let Some((producer, sent_ms)) = self.in_flight.remove(send) else { continue };
+                    let longest = self.latency_ms_max.entry(producer as usize / 10).or_default();
+                    *longest = (now_ms - sent_ms).max(*longest);
                     if matches!(outcome, Ok(BatchOutcome::Appended { .. })) {
                         self.producers.entry(producer).and_modify(|ms| *ms = sent_ms);
                     } else if matches!(outcome, Err(AppendError::OutcomeUnknown)) {

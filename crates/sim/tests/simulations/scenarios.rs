@@ -66,3 +66,8 @@ fn the_series_of_a_cluster_come_from_one_controller() {
 fn a_share_group_finishes_each_record_once() {
     assert_rules_hold(Subject::Share);
 }
+
+#[test]
+fn a_failed_follower_delays_no_producer_and_a_dead_broker_is_replaced_early() {
+    assert_rules_hold(Subject::Outages);
+}

@@ -1,7 +1,9 @@
 //! Names lead to the wrong node, two processes have one id, settings differ, or the clocks are stepped.
 
+use ottla_control_api::Absence;
 use ottla_format::command::{CommandBody, PartitionTrim};
 
+use super::outages::steady;
 use super::steps::{HARM_MS, lone_node, small_cluster};
 use super::{RuleDefect, Scenario};
 use crate::nodes::client_zone::MEMBERS;
@@ -19,6 +21,8 @@ const RIGHT_NAMES_MS_MAX: u64 = 25_000;
 const GROUP_PAUSE_MS: u64 = 30_000;
 /// The cluster forgets an automatic id ten seconds after its broker has left.
 const FORGOTTEN_MS: u64 = 15_000;
+/// A broker with an automatic id renews within this time of a new broker, which is sooner than its next periodic renewal.
+const RENEWED_MS: u64 = 500;
 /// A step of the clocks: longer than the default retention.
 const STEP_MS: i64 = 30 * 86_400_000;
 
@@ -40,6 +44,12 @@ pub(super) const SCENARIOS: &[Scenario] = &[
         layout: automatic_ids,
         run: World::start_with_automatic_ids,
         defect: Some((RuleDefect::AutomaticIdFixed, "L5")),
+    },
+    Scenario {
+        name: "death_after_a_join",
+        layout: || steady(automatic_ids()),
+        run: World::kill_after_join,
+        defect: None,
     },
     Scenario {
         name: "forgotten_id",
@@ -133,6 +143,27 @@ impl World {
             now => Err(format!(
                 "L5: two brokers run, the first one as {ids:?}, and {now:?} are registered"
             )),
+        }
+    }
+
+    /// L5: a broker that has joined just before another one dies is not its replacement.
+    fn kill_after_join(&mut self) -> Result<(), Violation> {
+        let first = self.layout.first_broker();
+        let second = self.layout.last_broker();
+        self.servers[second].is_wanted = false;
+        self.start_all();
+        self.until_nodes_run()?;
+        self.start_again(second);
+        self.until_nodes_run()?;
+        self.pass(RENEWED_MS)?;
+        self.servers[first].is_wanted = false;
+        self.servers[first].kill(false);
+        let absent = self.until_found("the end of a session", |world| {
+            world.leaders_state()?.absent_brokers().pop()
+        })?;
+        match absent.reason {
+            Absence::Vanished => Ok(()),
+            other => Err(format!("L5: a killed broker counts as {other:?}")),
         }
     }
 

@@ -19,6 +19,7 @@ mod identities;
 mod inline;
 mod merges;
 mod observer;
+mod outages;
 mod restores;
 mod rights;
 mod rule_defect;
@@ -73,6 +74,8 @@ pub enum Subject {
     Observer,
     /// Share groups.
     Share,
+    /// The time that a failed follower, zone or broker costs clients.
+    Outages,
 }
 
 struct Scenario {
@@ -84,7 +87,7 @@ struct Scenario {
 }
 
 impl Subject {
-    const ALL: [Self; 13] = [
+    const ALL: [Self; 14] = [
         Self::Copies,
         Self::Restores,
         Self::HalfBroken,
@@ -98,6 +101,7 @@ impl Subject {
         Self::Merges,
         Self::Observer,
         Self::Share,
+        Self::Outages,
     ];
 
     fn scenarios(self) -> &'static [Scenario] {
@@ -115,6 +119,7 @@ impl Subject {
             Self::Merges => merges::SCENARIOS,
             Self::Observer => observer::SCENARIOS,
             Self::Share => share::SCENARIOS,
+            Self::Outages => outages::SCENARIOS,
         }
     }
 }
