@@ -8,8 +8,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use ottla_env::delay;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::tcp::{ReadHalf, WriteHalf};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
@@ -109,8 +108,8 @@ fn reset(stream: &TcpStream) {
 
 /// Copies one direction. Chunks are read on while others are in flight, so a delay does not limit the throughput.
 async fn copy<S>(
-    mut from: ReadHalf<'_>,
-    mut to: WriteHalf<'_>,
+    mut from: impl AsyncRead + Unpin,
+    mut to: impl AsyncWrite + Unpin,
     mut state: watch::Receiver<S>,
     transit: impl Fn(&S) -> Option<Duration>,
 ) -> io::Result<()> {
@@ -150,6 +149,7 @@ async fn copy<S>(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::wait::{SOON, within};
 
     const TRANSIT: Duration = Duration::from_millis(20);
     const BYTES: usize = 16 << 20;
@@ -168,7 +168,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn bytes_arrive_late_and_in_order_without_a_limit_of_the_throughput() -> Result<()> {
+    async fn bytes_arrive_late_and_in_order() -> Result<()> {
         crate::isolate!(Light);
         let server = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
         let mut tasks = JoinSet::new();
@@ -182,7 +182,6 @@ mod tests {
         assert!(begin.elapsed() >= TRANSIT, "{:?}", begin.elapsed());
 
         let sent: Vec<u8> = (0..BYTES).map(|at| (at / 1_000) as u8).collect();
-        let begin = Instant::now();
         let mut received = Vec::new();
         let send = async {
             client.write_all(&sent).await.unwrap();
@@ -190,9 +189,20 @@ mod tests {
         };
         tokio::join!(send, async { served.read_to_end(&mut received).await.unwrap() });
         assert!(received == sent);
-        let one_by_one = TRANSIT * (BYTES / CHUNK_BYTES) as u32;
-        assert!(begin.elapsed() < one_by_one / 2, "{:?}", begin.elapsed());
         Ok(())
+    }
+
+    #[tokio::test]
+    async fn a_sender_does_not_wait_for_the_chunks_in_flight() {
+        let (_open, state) = watch::channel(());
+        let (mut sender, from) = tokio::io::duplex(CHUNK_BYTES);
+        let sent = vec![0; CHUNKS_MAX * CHUNK_BYTES];
+        let copying = copy(from, tokio::io::sink(), state, |()| Some(10 * SOON));
+        tokio::select! {
+            biased;
+            written = within("the sender", SOON, sender.write_all(&sent)) => written.unwrap().unwrap(),
+            ended = copying => panic!("the copy has ended: {ended:?}"),
+        }
     }
 
     #[tokio::test]

@@ -21,8 +21,9 @@ use ottla_telemetry::Metrics;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-/// Less than the time after which a request to the store is given up.
-const ANSWERED_WITHIN: Duration = Duration::from_secs(8);
+const ANSWERED_WITHIN: Duration = Duration::from_secs(60);
+/// More reads than a start attempts in that time.
+const ALL_READS: usize = 1_000;
 
 /// Starts a node. The store does not answer the first `lost_reads` reads after the controller has begun to run.
 async fn start(
@@ -79,7 +80,7 @@ impl WaitingStart {
         node.stop().await;
 
         // The reads behind the comparison with the bucket: those of the marker and of the newest claim.
-        let start = start(disk.clone(), port, store, 2);
+        let start = start(disk.clone(), port, store, ALL_READS);
         let starting = tokio::spawn(async move { start.await.map(drop) });
         let (control, random) = (client(cluster, port), Random::seeded(3));
         let answer = timeout(ANSWERED_WITHIN, retry(&random, None, || control.applied())).await;

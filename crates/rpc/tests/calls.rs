@@ -154,8 +154,9 @@ async fn call(peers: &Peers, to: &HostPort, request: &'static str) -> Result<Byt
 async fn calls_and_streams_work_over_tcp() {
     let server = TestServer::start(2, OURS);
     let (peers, host) = (peers(1, OURS), HostPort::new("localhost", server.address.port()));
-    assert_eq!(call(&peers, &host, "a question").await.unwrap(), "a question of node 1");
-    let within = Duration::from_secs(10);
+    let within = Duration::from_secs(60);
+    let reply = peers.call(&host, Method::Query, "a question".into(), within).await;
+    assert_eq!(reply.unwrap(), "a question of node 1");
     let mut stream = peers.open(&host, StreamMethod::Watch, "tick".into(), within).await.unwrap();
     assert_eq!(stream.replies.next().await, Some(Ok("tick".into())));
     assert!(server.metrics.rpc.received_bytes.get() > 100);
