@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
-use ottla_env::delay;
+use anyhow::{Context, Result};
 use serde_json::Value;
 use tokio::time::Instant;
 
@@ -15,10 +14,6 @@ use crate::{Route, Scratch};
 /// The bound of the wait for all nodes. On a busy machine, starting their processes alone can take ten seconds.
 const READY_WITHIN: Duration = Duration::from_secs(60);
 const EXIT_NOTICED_WITHIN: Duration = Duration::from_secs(1);
-/// Time until there is a leader, at most.
-const LED_WITHIN: Duration = Duration::from_secs(10);
-/// Time between two looks at the controllers.
-const POLL: Duration = Duration::from_millis(10);
 /// The node id of the first broker.
 pub const FIRST_BROKER: usize = 11;
 /// The node id of the first node that only is a compactor.
@@ -229,7 +224,7 @@ impl Cluster {
 
     /// Waits for a leader among the running controllers; returns its place in the list.
     pub async fn leader(&self) -> Result<usize> {
-        let begin = Instant::now();
+        let wait = Wait::new("a leading controller", SOON);
         loop {
             for (place, node) in self.controllers.iter().enumerate() {
                 let leads = node.is_running()
@@ -238,8 +233,7 @@ impl Cluster {
                     return Ok(place);
                 }
             }
-            ensure!(begin.elapsed() < LED_WITHIN, "no controller leads after {LED_WITHIN:?}");
-            delay(POLL).await;
+            wait.pause().await?;
         }
     }
 

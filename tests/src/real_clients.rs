@@ -23,6 +23,7 @@ use rdkafka::topic_partition_list::{Offset, TopicPartitionList};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
+use crate::short_or;
 use crate::topic::{self, PartitionContent};
 use crate::wait::{SOON, Wait, within};
 
@@ -114,6 +115,7 @@ impl Drop for StopOnDrop {
 /// Running clients. They end when they are dropped.
 pub struct RealClients {
     bootstrap: String,
+    began: Instant,
     producing: StopOnDrop,
     producers: Vec<(&'static str, Deliveries, JoinHandle<Result<()>>)>,
     consuming: StopOnDrop,
@@ -133,7 +135,7 @@ pub struct DeliverySummary {
 }
 
 impl RealClients {
-    /// Creates the topics and starts the clients, with librdkafka's defaults except [`IDEMPOTENT_LINGER`].
+    /// Creates the topics and starts the clients, with librdkafka's defaults except `linger.ms`.
     pub async fn start(bootstrap: &str) -> Result<Self> {
         Self::start_with(bootstrap, &client(bootstrap)).await
     }
@@ -146,6 +148,7 @@ impl RealClients {
     }
 
     async fn start_with(bootstrap: &str, common: &ClientConfig) -> Result<Self> {
+        let began = Instant::now();
         let producing = StopOnDrop::default();
         let mut producers = Vec::new();
         for (topic, idempotent) in [(IDEMPOTENT, true), (PLAIN, false)] {
@@ -155,6 +158,9 @@ impl RealClients {
             if idempotent {
                 let linger_ms = IDEMPOTENT_LINGER.as_millis().to_string();
                 config.set("enable.idempotence", "true").set("linger.ms", linger_ms);
+            } else {
+                // With the default of 5 ms each record is a commit, which keeps a core busy.
+                config.set("linger.ms", short_or("100", "5"));
             }
             let producer: ThreadedProducer<Deliveries> =
                 config.create_with_context(deliveries.clone())?;
@@ -175,12 +181,28 @@ impl RealClients {
             consumers.push(thread::spawn(move || consume(&consumer, &stop, &seen)));
         }
         let bootstrap = bootstrap.to_owned();
-        Ok(Self { bootstrap, producing, producers, consuming, seen, consumers })
+        Ok(Self { bootstrap, began, producing, producers, consuming, seen, consumers })
     }
 
     /// Records acknowledged so far.
     pub fn stored(&self) -> usize {
         self.producers.iter().map(|(_, deliveries, _)| deliveries.lock().stored.len()).sum()
+    }
+
+    /// Waits until each producer has an acknowledgement for a record that it sent after this call.
+    pub async fn until_progress(&self) -> Result<()> {
+        // No record is sent before it is due.
+        let sent_max = self.began.elapsed().div_duration_f64(PACE) as usize + 1;
+        // librdkafka waits a minute for a broker that does not answer.
+        let wait = Wait::new("a newly acknowledged record", 2 * SOON);
+        for (topic, deliveries, _) in &self.producers {
+            while deliveries.lock().stored.len() <= sent_max {
+                let failure = deliveries.lock().failed.first().cloned();
+                ensure!(failure.is_none(), "a record of {topic} failed: {failure:?}");
+                wait.pause().await.context(*topic)?;
+            }
+        }
+        Ok(())
     }
 
     /// Reads all records acknowledged so far from the beginning, and compares them with those that

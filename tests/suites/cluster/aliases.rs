@@ -56,15 +56,22 @@ impl Numbered {
 }
 
 /// Reads so many records. Each partition must have its numbers in order.
-fn read_in_order(consumer: &BaseConsumer, count: i32) -> Result<()> {
+async fn read_in_order(consumer: &BaseConsumer, count: i32) -> Result<()> {
     let mut assignment = TopicPartitionList::new();
     for partition in 0..PARTITIONS {
         assignment.add_partition_offset(TOPIC, partition, Offset::Beginning)?;
     }
     consumer.assign(&assignment)?;
     let mut next = BTreeMap::new();
-    for _ in 0..count {
-        let record = consumer.poll(SOON).context("a record is missing")??;
+    for read in 0..count {
+        // A blocking poll would end early at each automatic commit.
+        let wait = Wait::new("the next record", SOON);
+        let record = loop {
+            match consumer.poll(Duration::ZERO) {
+                Some(record) => break record?,
+                None => wait.pause().await.with_context(|| format!("after {read} of {count}"))?,
+            }
+        };
         let number = i32::from_be_bytes(record.payload().unwrap_or_default().try_into()?);
         let expected = next.entry(record.partition()).or_insert(record.partition());
         ensure!(number == *expected, "record {number} in place of {expected}");
@@ -82,7 +89,9 @@ async fn a_blocked_producer_gets_aliases_that_other_clients_do_not_see() -> Resu
     let mut cluster = Cluster::new(&scratch, 3, &ZONES, Some(&s3))?
         .env("OTTLA__OBJECT_STORE__ENDPOINT", &store.endpoint());
     cluster.start().await?;
-    topic::create(&cluster.bootstrap(), TOPIC, PARTITIONS).await?;
+    // Only the wait for an upload blocks a producer.
+    topic::create_with(&cluster.bootstrap(), TOPIC, PARTITIONS, &[("ottla.write.class", "bulk")])
+        .await?;
     let mut config = ClientConfig::new();
     config.set("bootstrap.servers", cluster.bootstrap());
     let producer = config.clone().set("enable.idempotence", "true").create()?;
@@ -102,7 +111,7 @@ async fn a_blocked_producer_gets_aliases_that_other_clients_do_not_see() -> Resu
     block_in_place(|| numbered.producer.flush(SOON))?;
     let running = cluster.brokers[1].bootstrap();
     let consumer: BaseConsumer = config.set("bootstrap.servers", running).create()?;
-    block_in_place(|| read_in_order(&consumer, numbered.sent))?;
+    read_in_order(&consumer, numbered.sent).await?;
     scratch.done();
     Ok(())
 }

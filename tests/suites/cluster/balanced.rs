@@ -16,7 +16,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
 use super::drain::wait_for_clients;
-use super::every_library::{PARTITIONS, Workload, until_all_write};
+use super::every_library::{PARTITIONS, Workload, main_libraries, until_all_write};
 use super::{ClusterStore, UNDISTURBED};
 
 /// Gives each connection to the next broker that accepts it.
@@ -67,6 +67,13 @@ async fn shown_brokers(bootstrap: &str) -> Result<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn main_libraries_keep_their_brokers_and_their_groups_while_a_zone_scales() -> Result<()> {
+    ottla_tests::isolate!(Heavy, "kcat", "python", "old-confluent", "java", "go");
+    scale_a_zone(main_libraries()).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-long"]
 async fn every_library_keeps_its_brokers_and_its_group_while_a_zone_scales() -> Result<()> {
     ottla_tests::isolate!(
         Alone,
@@ -79,6 +86,10 @@ async fn every_library_keeps_its_brokers_and_its_group_while_a_zone_scales() -> 
         "node-native",
         "rskafka"
     );
+    scale_a_zone(Client::every()).await
+}
+
+async fn scale_a_zone(libraries: impl Iterator<Item = Client>) -> Result<()> {
     let scratch = Scratch::new("cluster-balanced")?;
     let (store, mut balancers) = (ClusterStore::start(&scratch).await?, JoinSet::new());
     let (mut cluster, addresses) = balanced_cluster(&scratch, &store, &mut balancers).await?;
@@ -86,7 +97,7 @@ async fn every_library_keeps_its_brokers_and_its_group_while_a_zone_scales() -> 
     cluster.start().await?;
     let (first, end) = (cluster.brokers[0].bootstrap(), scratch.path().join("end"));
     let (shown, mut topics, mut clients) = (shown_brokers(&first).await?, vec![], JoinSet::new());
-    for client in Client::every() {
+    for client in libraries {
         let name = format!("read-{}", client.name());
         topic::create(&first, &name, PARTITIONS as i32).await?;
         topics.push(name.clone());

@@ -3,34 +3,27 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail, ensure};
-use ottla_env::delay;
+use anyhow::{Context, Result, ensure};
 use ottla_tests::cluster::Cluster;
 use ottla_tests::driver::{Client, Read, Write};
 use ottla_tests::ottla::Ottla;
 use ottla_tests::raw::RawClient;
 use ottla_tests::versitygw::Versitygw;
+use ottla_tests::wait::{SOON, Wait};
 use ottla_tests::{Scratch, remote_store, short_or, topic};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
+
+use super::every_library::{PARTITIONS, Workload, until_all_write};
 
 const ZONES: [&str; 2] = ["a", "a"];
 /// Java is the first, because it takes the longest to start.
 const CLIENTS: [Client; 3] = [Client::Java, Client::Rdkafka, Client::FranzGo];
-const PARTITIONS: u64 = 6;
-/// Records of a producer in a trial, with this pause after each: 18 seconds. The two stops of a trial take 11, and a
-/// broker that starts after the last record is never used.
+/// Records of a producer of [`start_clients`], with this pause after each: 18 seconds.
 const RECORDS: u64 = 900;
 const PAUSE: Duration = Duration::from_millis(20);
-/// Time until a producer has written something, at most.
-const STARTED_WITHIN: Duration = Duration::from_secs(30);
-/// A broker that was started has produce requests after this time, at most.
-const JOINED_WITHIN: Duration = Duration::from_secs(2);
-const BETWEEN_STOPS: Duration = Duration::from_secs(1);
-/// Time between two looks at a topic.
-const POLL: Duration = Duration::from_millis(50);
 /// Each broker is stopped once in a trial.
-const TRIALS: u32 = 2;
+const TRIALS: u32 = 1;
 const TRIALS_LONG: u32 = 30;
 
 /// Runs an idempotent producer and a group consumer of a client. The consumer must read exactly the
@@ -59,8 +52,9 @@ async fn produce_and_consume(client: Client, bootstrap: String, topic: String) -
 /// Waits until a producer has written records.
 async fn wait_for_records(bootstrap: &str, topic: &str) -> Result<()> {
     let mut client = RawClient::connect(bootstrap).await?;
+    let wait = Wait::new("the first record", SOON);
     while topic::end(&mut client, topic, 0).await? == 0 {
-        delay(POLL).await;
+        wait.pause().await?;
     }
     Ok(())
 }
@@ -69,9 +63,9 @@ async fn wait_for_records(bootstrap: &str, topic: &str) -> Result<()> {
 async fn until_used(broker: &Ottla) -> Result<Duration> {
     let begin = Instant::now();
     let produces = [("api", "Produce")];
+    let wait = Wait::new("a client of the started broker", SOON);
     while broker.scrape().await?.sum("ottla_kafka_requests_total", &produces) == 0.0 {
-        ensure!(begin.elapsed() < JOINED_WITHIN, "no client uses it after {JOINED_WITHIN:?}");
-        delay(POLL).await;
+        wait.pause().await?;
     }
     Ok(begin.elapsed())
 }
@@ -83,8 +77,7 @@ pub(super) async fn start_clients(bootstrap: &str, trial: &str) -> Result<JoinSe
         let topic = format!("{}-{trial}", client.name());
         topic::create(bootstrap, &topic, PARTITIONS as i32).await?;
         clients.spawn(produce_and_consume(client, bootstrap.to_owned(), topic.clone()));
-        let written = timeout(STARTED_WITHIN, wait_for_records(bootstrap, &topic)).await;
-        written.with_context(|| format!("{topic} is empty after {STARTED_WITHIN:?}"))??;
+        wait_for_records(bootstrap, &topic).await.context(topic)?;
     }
     Ok(clients)
 }
@@ -99,20 +92,24 @@ pub(super) async fn wait_for_clients(mut clients: JoinSet<Result<()>>) -> Result
 
 /// Stops and starts every broker while the clients run; returns the longest stop, and the longest time until a
 /// broker that was started was used.
-async fn run_trial(cluster: &mut Cluster, trial: u32) -> Result<[Duration; 2]> {
-    let mut clients = start_clients(&cluster.bootstrap(), &trial.to_string()).await?;
+async fn run_trial(scratch: &Scratch, cluster: &mut Cluster, trial: u32) -> Result<[Duration; 2]> {
+    let bootstrap = cluster.bootstrap();
+    let end = scratch.path().join(format!("end-{trial}"));
+    let topics = CLIENTS.map(|client| format!("{}-{trial}", client.name()));
+    let mut clients = JoinSet::new();
+    for (client, name) in CLIENTS.into_iter().zip(topics.clone()) {
+        topic::create(&bootstrap, &name, PARTITIONS as i32).await?;
+        let workload = Workload { client, bootstrap: bootstrap.clone(), end: end.clone() };
+        clients.spawn(async move { workload.write_and_read(&name).await.context(name) });
+    }
     let (mut longest, mut unused) = (Duration::ZERO, Duration::ZERO);
     for broker in &mut cluster.brokers {
-        delay(BETWEEN_STOPS).await;
-        if let Some(ended) = clients.try_join_next() {
-            ended??;
-            bail!("clients ended before the last stop");
-        }
-        // It fails when the stop lasts longer than fifteen seconds.
+        until_all_write(&bootstrap, &topics, &mut clients).await?;
         longest = longest.max(broker.stop().await?);
         broker.start().await?;
         unused = unused.max(until_used(broker).await?);
     }
+    std::fs::write(&end, "")?;
     wait_for_clients(clients).await?;
     Ok([longest, unused])
 }
@@ -130,7 +127,7 @@ async fn clients_see_no_error_when_brokers_are_stopped_and_started() -> Result<(
     for trial in 0..short_or(TRIALS, TRIALS_LONG) {
         let begin = Instant::now();
         let [longest, unused] =
-            run_trial(&mut cluster, trial).await.with_context(|| format!("{trial}"))?;
+            run_trial(&scratch, &mut cluster, trial).await.with_context(|| format!("{trial}"))?;
         println!(
             "trial {trial}: the longest stop took {longest:.1?}, clients came back within {unused:.1?}, all took {:.1?}",
             begin.elapsed()

@@ -22,9 +22,14 @@ use super::{ClusterStore, UNDISTURBED};
 /// The partitions of every client have leaders at all of these brokers.
 const ZONES: [&str; 3] = ["a"; 3];
 pub(super) const PARTITIONS: u64 = 6;
-/// With their pauses, the records last for three minutes.
-const RECORDS: u64 = 3_600;
-const PAUSE: Duration = Duration::from_millis(50);
+/// The time for which the records of a producer last, with their pauses.
+const RECORDS_LAST_MS: u64 = 240_000;
+
+/// The libraries for Java, Python and Go, and librdkafka.
+pub(super) fn main_libraries() -> impl Iterator<Item = Client> {
+    let further = [Client::Aiokafka, Client::OldConfluent, Client::Sarama, Client::KafkaGo];
+    Client::ALL.into_iter().chain(further)
+}
 
 /// The work of one library.
 #[derive(Clone)]
@@ -41,15 +46,16 @@ impl Workload {
     }
 
     fn write<'a>(&'a self, topic: &'a str, idempotent: bool) -> Write<'a> {
+        let pause_ms = short_or(200, 50);
         Write {
             bootstrap: &self.bootstrap,
             topic,
             partitions: PARTITIONS,
-            count: RECORDS,
+            count: RECORDS_LAST_MS / pause_ms,
             seed: 1,
             codec: "none",
             idempotent,
-            pause: PAUSE,
+            pause: Duration::from_millis(pause_ms),
         }
     }
 
@@ -79,7 +85,7 @@ impl Workload {
         let log = topic::read_all(&self.bootstrap, topic, PARTITIONS as i32).await?;
         let records = log.into_values().flat_map(|partition| partition.records);
         let mut stored: Vec<_> = records.map(|(_, _, value)| value).collect();
-        let values = (0..RECORDS).map(|index| TestRecord::new(write.seed, index).value);
+        let values = (0..write.count).map(|index| TestRecord::new(write.seed, index).value);
         // kcat has no line for a record without a value.
         let sent = values.filter(|value| value.is_some() || self.client != Client::Kcat);
         let mut sent: Vec<_> = sent.map(Option::unwrap_or_default).collect();
@@ -94,7 +100,7 @@ impl Workload {
         let writer = if can_write { self.client } else { Client::FranzGo };
         let write = self.write(topic, true);
         let read =
-            Read { bootstrap: write.bootstrap, topic, partitions: PARTITIONS, count: RECORDS };
+            Read { bootstrap: write.bootstrap, topic, partitions: PARTITIONS, count: write.count };
         let consume = async {
             let options = [["--group", topic], Self::retries()].concat();
             let report = match self.client {
@@ -128,7 +134,8 @@ pub(super) async fn until_all_write(
     for topic in topics {
         ends.push(topic::end(&mut client, topic, 0).await?);
     }
-    let wait = Wait::new("more records", SOON);
+    // The first wait includes the start of all clients.
+    let wait = Wait::new("more records", 2 * SOON);
     for (topic, before) in topics.iter().zip(ends) {
         while topic::end(&mut client, topic, 0).await? == before {
             check_running(clients)?;
@@ -139,6 +146,13 @@ pub(super) async fn until_all_write(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_main_library_loses_a_record_when_brokers_join_restart_drain_and_leave() -> Result<()> {
+    ottla_tests::isolate!(Heavy, "kcat", "python", "old-confluent", "java", "go");
+    change_brokers(main_libraries()).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-long"]
 async fn no_library_loses_a_record_when_brokers_join_restart_drain_and_leave() -> Result<()> {
     ottla_tests::isolate!(
         Alone,
@@ -151,6 +165,10 @@ async fn no_library_loses_a_record_when_brokers_join_restart_drain_and_leave() -
         "node-native",
         "rskafka"
     );
+    change_brokers(Client::every()).await
+}
+
+async fn change_brokers(libraries: impl Iterator<Item = Client>) -> Result<()> {
     let scratch = Scratch::new("cluster-every-library")?;
     let store = ClusterStore::start(&scratch).await?;
     // At the rate of a bucket, most producers have a request in flight at any time.
@@ -161,7 +179,7 @@ async fn no_library_loses_a_record_when_brokers_join_restart_drain_and_leave() -
     // The first broker stays to the end.
     let (first, end) = (cluster.brokers[0].bootstrap(), scratch.path().join("end"));
     let workload = |client| Workload { client, bootstrap: cluster.bootstrap(), end: end.clone() };
-    let workloads: Vec<_> = Client::every().map(workload).collect();
+    let workloads: Vec<_> = libraries.map(workload).collect();
     let topics: Vec<_> = workloads.iter().flat_map(Workload::topics).collect();
     for name in &topics {
         topic::create(&first, name, PARTITIONS as i32).await?;

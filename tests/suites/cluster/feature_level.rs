@@ -1,24 +1,18 @@
 //! An upgrade under load: nodes that know the newest feature level replace nodes that know one less.
 
-use std::time::Duration;
-
-use anyhow::{Result, ensure};
-use ottla_env::delay;
+use anyhow::{Context, Result, ensure};
 use ottla_format::feature_level::{FeatureLevel, NEWEST};
 use ottla_tests::Scratch;
 use ottla_tests::cluster::Cluster;
 use ottla_tests::ottla::Ottla;
 use ottla_tests::real_clients::RealClients;
-use tokio::time::Instant;
+use ottla_tests::wait::{SOON, Wait};
 
-use super::{UNDISTURBED, ZONES, new_cluster};
+use super::{ZONES, new_cluster};
 
 const OLDER: FeatureLevel = FeatureLevel(NEWEST.0 - 1);
 /// From this level on, brokers say which one they know.
 const BROKERS_SAY_LEVEL: FeatureLevel = FeatureLevel(2);
-/// A new leader has decided about the level after this time, at most.
-const DECIDED_WITHIN: Duration = Duration::from_secs(10);
-const POLL: Duration = Duration::from_millis(50);
 
 /// Restarts a node with a version that knows the newest level.
 async fn upgrade(node: &mut Ottla) -> Result<()> {
@@ -40,14 +34,13 @@ async fn raise_level(cluster: &mut Cluster) -> Result<String> {
     cluster.controllers[0].stop().await?;
     cluster.controllers[0].start().await?;
     let_first_controller_lead(cluster).await?;
-    let begin = Instant::now();
+    let wait = Wait::new("a decision about the level", SOON);
     loop {
         let output = cluster.controllers[0].output().split_off(before);
         if let Some(decision) = output.lines().find(|line| line.contains(" feature level")) {
             return Ok(decision.to_owned());
         }
-        ensure!(begin.elapsed() < DECIDED_WITHIN, "it did not decide: {output}");
-        delay(POLL).await;
+        wait.pause().await.context(output)?;
     }
 }
 
@@ -62,7 +55,7 @@ async fn a_feature_level_is_raised_under_load_once_all_nodes_know_it() -> Result
 
     upgrade(&mut cluster.controllers[0]).await?;
     upgrade(&mut cluster.brokers[0]).await?;
-    delay(UNDISTURBED).await;
+    clients.until_progress().await?;
     let decision = raise_level(&mut cluster).await?;
     ensure!(decision.contains("the feature level stays"), "old controllers run: {decision}");
 
@@ -76,7 +69,7 @@ async fn a_feature_level_is_raised_under_load_once_all_nodes_know_it() -> Result
     upgrade(&mut cluster.brokers[1]).await?;
     let decision = raise_level(&mut cluster).await?;
     ensure!(decision.contains("the cluster has a new feature level"), "{decision}");
-    delay(UNDISTURBED).await;
+    clients.until_progress().await?;
     for node in cluster.nodes() {
         ensure!(node.is_running() && node.process()?.check_running().is_ok(), "a node ended");
     }

@@ -5,22 +5,17 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use ottla_env::delay;
 use ottla_tests::real_clients::RealClients;
+use ottla_tests::wait::{SOON, Wait};
 use ottla_tests::{Scratch, http, short_or};
 use serde_json::Value;
-use tokio::time::Instant;
 
-use super::{UNDISTURBED, ZONES, start_cluster};
+use super::{ZONES, start_cluster};
 
 /// Time of a freeze.
 const FROZEN: Duration = Duration::from_secs(9);
 const FROZEN_LONG: Duration = Duration::from_secs(60);
-/// Time without an acknowledged record, at most. Brokers wait three seconds for a reply, and five for the answer to a
-/// ping. The others have elected a leader by then.
-const WRITES_RESUME_WITHIN: Duration = FROZEN;
 /// Time in which a question is on its way to a frozen process.
 const SENT_WITHIN: Duration = Duration::from_millis(100);
-/// Time until a node has found the leader, at most.
-const ANSWERED_WITHIN: Duration = Duration::from_secs(10);
 
 /// Waits while a controller is frozen, for longer than the others keep their connections to it.
 pub(super) async fn stay_frozen() {
@@ -29,15 +24,14 @@ pub(super) async fn stay_frozen() {
 
 /// The Raft term, as a node has it from the leader: a linearizable read.
 async fn term(admin_port: u16) -> Result<u64> {
-    let begin = Instant::now();
+    let wait = Wait::new("a report from the leader", SOON);
     loop {
         let (status, answer) = http::get(admin_port, "/cluster").await?;
         if status == 200 {
             let report: Value = serde_json::from_str(&answer)?;
             return report["term"].as_u64().context("a report without a term");
         }
-        ensure!(begin.elapsed() < ANSWERED_WITHIN, "{status}: {answer}");
-        delay(SENT_WITHIN).await;
+        wait.pause().await.with_context(|| format!("{status}: {answer}"))?;
     }
 }
 
@@ -49,7 +43,7 @@ async fn writes_resume_beside_a_frozen_leader_that_answers_nothing_stale_later()
     let scratch = Scratch::new("cluster-frozen-leader")?;
     let (_store, mut cluster) = start_cluster(&scratch, &ZONES).await?;
     let clients = RealClients::start(&cluster.bootstrap()).await?;
-    delay(UNDISTURBED / 2).await;
+    clients.until_progress().await?;
     let leader = cluster.leader().await?;
     let frozen = cluster.controllers[leader].admin_port();
     let broker = cluster.brokers[0].admin_port();
@@ -57,6 +51,7 @@ async fn writes_resume_beside_a_frozen_leader_that_answers_nothing_stale_later()
 
     cluster.controllers[leader].process()?.signal("STOP").await?;
     stay_frozen().await;
+    clients.until_progress().await?;
     let present = term(broker).await?;
     ensure!(present > before, "no other controller leads in term {present}");
     // The question is there before the frozen leader can hear of the other one.
@@ -66,10 +61,9 @@ async fn writes_resume_beside_a_frozen_leader_that_answers_nothing_stale_later()
     let answered = question.await??;
     ensure!(answered >= present, "it answered for term {answered} in term {present}");
 
-    delay(UNDISTURBED / 2).await;
+    clients.until_progress().await?;
     let summary = clients.stop().await?;
     println!("a frozen leader: {summary:?}");
-    ensure!(summary.longest_silence < WRITES_RESUME_WITHIN, "{summary:?}");
     scratch.done();
     Ok(())
 }

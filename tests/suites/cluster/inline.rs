@@ -5,24 +5,28 @@ use ottla_tests::cluster::Cluster;
 use ottla_tests::ottla::Ottla;
 use ottla_tests::real_clients::{IDEMPOTENT, RealClients};
 use ottla_tests::wait::{SOON, Wait};
-use ottla_tests::{Scratch, topic};
+use ottla_tests::{Route, Scratch, topic};
 
-use super::{ZONES, start_cluster, write_and_read};
+use super::{ZONES, new_cluster, write_and_read};
 
 const ENABLE: &str = "ottla.inline.enable";
 const CLASS: &str = "ottla.write.class";
 
 /// The bytes that brokers have written by a route since their start.
-async fn routed(brokers: &[Ottla], route: &str) -> Result<f64> {
+async fn routed(brokers: &[Ottla], route: Route) -> Result<f64> {
+    let label = match route {
+        Route::Inline => "inline",
+        Route::Object => "object",
+    };
     let mut bytes = 0.0;
     for broker in brokers {
-        bytes += broker.scrape().await?.sum("ottla_produce_route_bytes_total", &[("route", route)]);
+        bytes += broker.scrape().await?.sum("ottla_produce_route_bytes_total", &[("route", label)]);
     }
     Ok(bytes)
 }
 
 /// Waits until brokers have written some more batches by a route.
-async fn until_routed(brokers: &[Ottla], route: &str) -> Result<()> {
+pub(super) async fn until_routed(brokers: &[Ottla], route: Route) -> Result<()> {
     let (before, wait) = (routed(brokers, route).await?, Wait::new("batches on the route", SOON));
     while routed(brokers, route).await? < before + 5_000.0 {
         wait.pause().await?;
@@ -42,27 +46,29 @@ async fn until_moved(controller: &Ottla) -> Result<()> {
 async fn nothing_is_lost_or_doubled_while_routes_change_and_nodes_are_killed() -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("cluster-inline")?;
-    let (_store, mut cluster) = start_cluster(&scratch, &ZONES).await?;
+    let (_store, cluster) = new_cluster(&scratch, &ZONES).await?;
+    let mut cluster = cluster.objects_only("the test turns the route on under load");
+    cluster.start().await?;
     let bootstrap = cluster.bootstrap();
     let clients = RealClients::start(&bootstrap).await?;
-    until_routed(&cluster.brokers, "object").await?;
+    until_routed(&cluster.brokers, Route::Object).await?;
     ensure!(
-        routed(&cluster.brokers, "inline").await? == 0.0,
+        routed(&cluster.brokers, Route::Inline).await? == 0.0,
         "the route is off until it is turned on"
     );
 
     topic::set_config(&bootstrap, None, ENABLE, "true").await?;
-    until_routed(&cluster.brokers, "inline").await?;
+    until_routed(&cluster.brokers, Route::Inline).await?;
     topic::set_config(&bootstrap, Some(IDEMPOTENT), CLASS, "bulk").await?;
-    until_routed(&cluster.brokers, "object").await?;
+    until_routed(&cluster.brokers, Route::Object).await?;
     topic::set_config(&bootstrap, Some(IDEMPOTENT), CLASS, "low-latency").await?;
     cluster.kill_leader().await?;
-    until_routed(&cluster.brokers, "inline").await?;
+    until_routed(&cluster.brokers, Route::Inline).await?;
     for node in cluster.nodes().filter(|node| node.is_running()) {
         node.kill().await?;
     }
     cluster.start().await?;
-    until_routed(&cluster.brokers, "inline").await?;
+    until_routed(&cluster.brokers, Route::Inline).await?;
     println!("{:?}", clients.stop().await?);
 
     until_moved(&cluster.controllers[cluster.leader().await?]).await?;
@@ -92,7 +98,8 @@ async fn a_new_cluster_writes_inline_from_its_first_record_on() -> Result<()> {
     cluster.start().await?;
     topic::create(&cluster.brokers[0].bootstrap(), "small", 1).await?;
     produce_small(&cluster.brokers[0], "small").await?;
-    let [inline, objects] = ["inline", "object"].map(|route| routed(&cluster.brokers, route));
+    let [inline, objects] =
+        [Route::Inline, Route::Object].map(|route| routed(&cluster.brokers, route));
     ensure!(inline.await? > 0.0 && objects.await? == 0.0);
     scratch.done();
     Ok(())
@@ -115,7 +122,7 @@ async fn a_single_node_on_a_directory_writes_inline_from_feature_level_11_on() -
     node.until_logged(&["the cluster has a new feature level"]).await?;
     topic::create(&node.bootstrap(), "before", 1).await?;
     produce_small(&node, "before").await?;
-    let inline = routed(std::slice::from_ref(&node), "inline").await?;
+    let inline = routed(std::slice::from_ref(&node), Route::Inline).await?;
     ensure!(inline == 0.0, "an upgrade has turned the route on");
     node.stop().await?;
     node.start().await?;
@@ -124,7 +131,9 @@ async fn a_single_node_on_a_directory_writes_inline_from_feature_level_11_on() -
     topic::create(&node.bootstrap(), "small", 1).await?;
     produce_small(&node, "small").await?;
     let alone = std::slice::from_ref(&node);
-    ensure!(routed(alone, "inline").await? > 0.0 && routed(alone, "object").await? == 0.0);
+    ensure!(
+        routed(alone, Route::Inline).await? > 0.0 && routed(alone, Route::Object).await? == 0.0
+    );
     let inline = topic::read(&node.bootstrap(), "small", 0).await?;
     write_and_read(&node, &node, "libraries").await?;
     until_moved(&node).await?;

@@ -1,5 +1,5 @@
 //! Three controllers and stateless brokers as processes: clients do not notice when one of them is
-//! killed or stopped.
+//! killed or stopped. The simulator bounds the time that each fault may cost them.
 
 mod aliases;
 pub(crate) mod balanced;
@@ -27,9 +27,9 @@ use ottla_tests::fault_proxy::{FaultProxy, ProxyFaults};
 use ottla_tests::ottla::Ottla;
 use ottla_tests::real_clients::{GROUP, MEMBERS, RealClients};
 use ottla_tests::versitygw::Versitygw;
-use ottla_tests::{Scratch, remote_store, short_or, topic};
+use ottla_tests::wait::{SOON, Wait};
+use ottla_tests::{Route, Scratch, http, remote_store, short_or, topic};
 use serde_json::Value;
-use tokio::time::Instant;
 
 const ZONES: [&str; 2] = ["a", "b"];
 const PARTITIONS: u64 = 3;
@@ -38,12 +38,6 @@ const RECORDS: u64 = 300;
 const UNDISTURBED: Duration = Duration::from_secs(2);
 /// A session lasts nine seconds.
 const LONGER_THAN_A_SESSION: Duration = Duration::from_secs(12);
-/// Time without an acknowledged record when a controller is gone, at most.
-const WRITES_RESUME_WITHIN: Duration = Duration::from_secs(3);
-/// The same for a broker.
-const CLIENTS_RESUME_WITHIN: Duration = Duration::from_secs(10);
-/// Time of a start of all nodes after all were killed, at most.
-const RESTART_WITHIN: Duration = Duration::from_secs(10);
 
 /// The requests of a store without a fault. In the long form they take as long as those of a remote one.
 fn sound_store() -> ProxyFaults {
@@ -90,6 +84,33 @@ async fn start_cluster(scratch: &Scratch, zones: &[&str]) -> Result<(ClusterStor
     Ok((store, cluster))
 }
 
+/// The same with a route for small batches.
+async fn start_on_route(
+    scratch: &Scratch,
+    zones: &[&str],
+    route: Route,
+) -> Result<(ClusterStore, Cluster)> {
+    let (store, cluster) = new_cluster(scratch, zones).await?;
+    let mut cluster = cluster.on_route(route);
+    cluster.start().await?;
+    Ok((store, cluster))
+}
+
+/// Waits until so many brokers have a session.
+async fn until_sessions(asked: &Ottla, count: usize) -> Result<()> {
+    let wait = Wait::new("the end of a session", SOON);
+    loop {
+        let (status, report) = http::get(asked.admin_port(), "/cluster").await?;
+        if status == 200
+            && serde_json::from_str::<Value>(&report)?["brokers"].as_array().map(Vec::len)
+                == Some(count)
+        {
+            return Ok(());
+        }
+        wait.pause().await?;
+    }
+}
+
 /// Writes records through one broker and reads them through another, with different clients.
 async fn write_and_read(writer: &Ottla, reader: &Ottla, name: &str) -> Result<()> {
     topic::create(&writer.bootstrap(), name, PARTITIONS as i32).await?;
@@ -133,30 +154,23 @@ async fn records_written_through_one_broker_are_read_through_another() -> Result
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn writes_resume_when_the_leader_or_a_broker_is_killed() -> Result<()> {
-    ottla_tests::isolate!(Alone);
+ottla_tests::on_both_routes!(
+    writes_resume_when_the_leader_or_a_broker_is_killed,
+    flavor = "multi_thread",
+    worker_threads = 2
+);
+async fn writes_resume_when_the_leader_or_a_broker_is_killed(route: Route) -> Result<()> {
+    ottla_tests::isolate!(Light);
     let scratch = Scratch::new("cluster-kill")?;
-    let (_store, mut cluster) = start_cluster(&scratch, &ZONES).await?;
-    for (name, within) in
-        [("the leader", WRITES_RESUME_WITHIN), ("a broker", CLIENTS_RESUME_WITHIN)]
-    {
-        let clients = RealClients::start(&cluster.bootstrap()).await?;
-        delay(UNDISTURBED).await;
-        if name == "the leader" {
-            cluster.kill_leader().await?;
-        } else {
-            cluster.brokers[0].kill().await?;
-        }
-        delay(within).await;
-        let summary = clients.stop().await.context(name)?;
-        println!("{name}: {summary:?}");
-        ensure!(summary.longest_silence < within, "{name}: {summary:?}");
-        cluster.start().await?;
-        for topic in [ottla_tests::real_clients::IDEMPOTENT, ottla_tests::real_clients::PLAIN] {
-            topic::delete(&cluster.bootstrap(), topic).await?;
-        }
-    }
+    let (_store, mut cluster) = start_on_route(&scratch, &ZONES, route).await?;
+    let clients = RealClients::start(&cluster.bootstrap()).await?;
+    inline::until_routed(&cluster.brokers, route).await?;
+    cluster.kill_leader().await?;
+    clients.until_progress().await.context("without the leader")?;
+    cluster.start().await?;
+    cluster.brokers[0].kill().await?;
+    clients.until_progress().await.context("without a broker")?;
+    println!("{:?}", clients.stop().await?);
     scratch.done();
     Ok(())
 }
@@ -169,7 +183,7 @@ async fn clients_do_not_notice_that_each_node_is_stopped_and_started() -> Result
     let clients = RealClients::start(&cluster.bootstrap()).await?;
     for _ in 0..short_or(1, 3) {
         for node in cluster.nodes() {
-            delay(UNDISTURBED / 4).await;
+            clients.until_progress().await?;
             let (stopped, started) = (node.stop().await?, node.start().await?);
             println!("stopped in {stopped:?}, ready in {started:?}");
         }
@@ -180,52 +194,66 @@ async fn clients_do_not_notice_that_each_node_is_stopped_and_started() -> Result
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn everything_acknowledged_is_there_after_all_nodes_were_killed() -> Result<()> {
+ottla_tests::on_both_routes!(
+    everything_acknowledged_is_there_after_all_nodes_were_killed,
+    flavor = "multi_thread",
+    worker_threads = 2
+);
+async fn everything_acknowledged_is_there_after_all_nodes_were_killed(route: Route) -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("cluster-power")?;
-    let (_store, mut cluster) = start_cluster(&scratch, &ZONES).await?;
+    let (_store, mut cluster) = start_on_route(&scratch, &ZONES, route).await?;
     let clients = RealClients::start(&cluster.bootstrap()).await?;
-    delay(UNDISTURBED).await;
+    inline::until_routed(&cluster.brokers, route).await?;
+    clients.until_progress().await?;
     for node in cluster.nodes() {
         node.kill().await?;
     }
     let ready = cluster.start().await?;
-    ensure!(ready < RESTART_WITHIN, "ready after {ready:?}");
-    delay(UNDISTURBED).await;
+    clients.until_progress().await?;
     let summary = clients.stop().await?;
     println!("ready in {ready:?}, {summary:?}");
     scratch.done();
     Ok(())
 }
 
+ottla_tests::on_both_routes!(
+    nothing_is_lost_or_doubled_when_a_broker_freezes,
+    flavor = "multi_thread",
+    worker_threads = 2
+);
 /// A broker that does not run for longer than its session lasts is refused when it goes on, and registers
 /// again.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nothing_is_lost_or_doubled_when_a_broker_freezes() -> Result<()> {
+async fn nothing_is_lost_or_doubled_when_a_broker_freezes(route: Route) -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("cluster-freeze")?;
-    let (_store, mut cluster) = start_cluster(&scratch, &ZONES).await?;
+    let (_store, mut cluster) = start_on_route(&scratch, &ZONES, route).await?;
     let clients = RealClients::start(&cluster.bootstrap()).await?;
-    delay(UNDISTURBED).await;
+    inline::until_routed(&cluster.brokers, route).await?;
+    clients.until_progress().await?;
     cluster.brokers[0].process()?.signal("STOP").await?;
-    delay(short_or(LONGER_THAN_A_SESSION, Duration::from_secs(60))).await;
+    until_sessions(&cluster.brokers[1], 1).await?;
+    delay(short_or(Duration::ZERO, Duration::from_secs(60))).await;
     cluster.brokers[0].process()?.signal("CONT").await?;
-    delay(UNDISTURBED).await;
+    cluster.brokers[0].until_logged(&["registering again"]).await?;
+    clients.until_progress().await?;
     let summary = clients.stop().await?;
     println!("{summary:?}");
-    let output = cluster.brokers[0].output();
-    ensure!(output.contains("registering again"), "it was not fenced: {output}");
     scratch.done();
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn clients_do_not_notice_that_the_controllers_change() -> Result<()> {
+ottla_tests::on_both_routes!(
+    clients_do_not_notice_that_the_controllers_change,
+    flavor = "multi_thread",
+    worker_threads = 2
+);
+async fn clients_do_not_notice_that_the_controllers_change(route: Route) -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("cluster-members")?;
-    let (store, mut cluster) = start_cluster(&scratch, &ZONES).await?;
+    let (store, mut cluster) = start_on_route(&scratch, &ZONES, route).await?;
     let clients = RealClients::start(&cluster.bootstrap()).await?;
+    inline::until_routed(&cluster.brokers, route).await?;
 
     // The disk of one is lost. To promote the old one instead of the new one changes nothing.
     cluster.controllers[1].kill().await?;
@@ -253,6 +281,7 @@ async fn clients_do_not_notice_that_the_controllers_change() -> Result<()> {
     cluster.promote(6).await?;
     cluster.remove_controller(3).await?;
     delay(LONGER_THAN_A_SESSION).await;
+    clients.until_progress().await?;
     let summary = clients.stop().await?;
     println!("{summary:?}");
     scratch.done();
@@ -267,28 +296,28 @@ async fn operators_see_groups_with_their_members_and_lag() -> Result<()> {
     let clients = RealClients::start(&cluster.bootstrap()).await?;
     // Any broker answers, whether it coordinates the group or not.
     for broker in &cluster.brokers {
-        let begin = Instant::now();
-        loop {
-            let groups = items(&broker.ask_as_client("group list -o json").await?)?;
-            if let [group] = groups.as_slice()
-                && (&group["group"], &group["state"]) == (&GROUP.into(), &"Stable".into())
-            {
-                break;
-            }
-            ensure!(begin.elapsed() < CLIENTS_RESUME_WITHIN, "{groups:?}");
-            delay(UNDISTURBED / 10).await;
+        let wait = Wait::new("a stable group with all its members", SOON);
+        while let Err(error) = check_group(broker).await {
+            wait.pause().await.context(error)?;
         }
-        let members =
-            items(&broker.ask_as_client(&format!("group describe {GROUP} -o json")).await?)?;
-        ensure!(members.len() == MEMBERS, "{members:?}");
-        let partitions = members.iter().filter_map(|member| member["partitions"].as_object());
-        ensure!(partitions.map(|topics| topics.len()).sum::<usize>() == 2, "{members:?}");
     }
     clients.stop().await?;
     let lags =
         items(&cluster.brokers[0].ask_as_client(&format!("group lag {GROUP} -o json")).await?)?;
     ensure!(lags.len() == 2 && lags.iter().all(|one| one["lag"] == 0), "{lags:?}");
     scratch.done();
+    Ok(())
+}
+
+/// Checks that a broker shows the group of [`RealClients`] as stable, with all members and partitions.
+async fn check_group(broker: &Ottla) -> Result<()> {
+    let groups = items(&broker.ask_as_client("group list -o json").await?)?;
+    let is_stable = |group: &Value| group["group"] == GROUP && group["state"] == "Stable";
+    ensure!(groups.len() == 1 && is_stable(&groups[0]), "{groups:?}");
+    let members = items(&broker.ask_as_client(&format!("group describe {GROUP} -o json")).await?)?;
+    ensure!(members.len() == MEMBERS, "{members:?}");
+    let partitions = members.iter().filter_map(|member| member["partitions"].as_object());
+    ensure!(partitions.map(|topics| topics.len()).sum::<usize>() == 2, "{members:?}");
     Ok(())
 }
 

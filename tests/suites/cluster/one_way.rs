@@ -1,22 +1,14 @@
 //! The network carries bytes in one direction only.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
-use anyhow::{Result, ensure};
-use ottla_env::delay;
+use anyhow::Result;
 use ottla_tests::Scratch;
 use ottla_tests::cluster::Cluster;
 use ottla_tests::node_network::{Cut, NodeNetwork};
 use ottla_tests::real_clients::RealClients;
 
-use super::{ClusterStore, UNDISTURBED, ZONES};
-
-/// Time of the cut.
-const CUT: Duration = Duration::from_secs(12);
-/// Time without an acknowledged record, at most: the silence by which the leader knows that it is cut off, and an
-/// election.
-const WRITES_RESUME_WITHIN: Duration = Duration::from_secs(10);
+use super::{ClusterStore, ZONES};
 
 /// What the leader sends still arrives, so the others would follow it for ever.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -31,7 +23,7 @@ async fn writes_resume_when_the_leader_hears_no_other_node() -> Result<()> {
     })?;
     cluster.start().await?;
     let clients = RealClients::start(&cluster.bootstrap()).await?;
-    delay(UNDISTURBED).await;
+    clients.until_progress().await?;
     let leader = cluster.leader().await?;
     let mut others = BTreeSet::new();
     for node in cluster.nodes() {
@@ -40,11 +32,10 @@ async fn writes_resume_when_the_leader_hears_no_other_node() -> Result<()> {
     let leader = BTreeSet::from([cluster.controllers[leader].process()?.id()?]);
     others.retain(|other| !leader.contains(other));
     network.set(vec![Cut { from: others, to: leader }]);
-    delay(CUT).await;
+    clients.until_progress().await?;
     network.set(Vec::new());
     let summary = clients.stop().await?;
     println!("{summary:?}");
-    ensure!(summary.longest_silence < WRITES_RESUME_WITHIN, "{summary:?}");
     scratch.done();
     Ok(())
 }

@@ -3,30 +3,21 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use ottla_env::delay;
 use ottla_tests::cluster::{Cluster, FIRST_BROKER};
 use ottla_tests::ottla::{Ottla, binary};
 use ottla_tests::raw::RawClient;
 use ottla_tests::real_clients::{IDEMPOTENT, RealClients};
+use ottla_tests::wait::{SOON, Wait};
 use ottla_tests::{Scratch, process, topic};
 use serde_json::Value;
 use tokio::process::Command;
-use tokio::time::Instant;
 
-use super::{CLIENTS_RESUME_WITHIN, UNDISTURBED, items, start_cluster};
+use super::{items, start_cluster};
 
 /// The clients are in the first zone, and have two brokers there.
 const ZONES: [&str; 3] = ["a", "a", "b"];
 /// Time of a command, at most.
 const RUN_WITHIN: Duration = Duration::from_secs(60);
-/// Time until clients have left a drained broker, or are back, at most.
-const MOVED_WITHIN: Duration = Duration::from_secs(10);
-/// A producer sends several requests in this time.
-const UNUSED_FOR: Duration = Duration::from_secs(1);
-/// Time until the leader misses a controller, at most.
-const MISSED_WITHIN: Duration = Duration::from_secs(10);
-/// Time between two looks at the cluster.
-const POLL: Duration = Duration::from_millis(100);
 /// The exit code of `ottla cluster health` when something is wrong.
 const UNHEALTHY: i32 = 10;
 
@@ -85,24 +76,23 @@ async fn produced(broker: &Ottla) -> Result<f64> {
 
 /// Waits until a broker has got more than these Produce requests.
 async fn until_used(broker: &Ottla, before: f64) -> Result<()> {
-    let begin = Instant::now();
+    let wait = Wait::new("a producer at the broker", SOON);
     while produced(broker).await? <= before {
-        ensure!(begin.elapsed() < MOVED_WITHIN, "no producer uses it after {MOVED_WITHIN:?}");
-        delay(POLL).await;
+        wait.pause().await?;
     }
     Ok(())
 }
 
 /// Waits until a broker gets no more Produce requests; returns how many it has got.
-async fn until_unused(broker: &Ottla) -> Result<f64> {
-    let begin = Instant::now();
+async fn until_unused(broker: &Ottla, clients: &RealClients) -> Result<f64> {
+    let wait = Wait::new("the producers to leave the broker", SOON);
     loop {
         let before = produced(broker).await?;
-        delay(UNUSED_FOR).await;
+        clients.until_progress().await?;
         if produced(broker).await? <= before {
             return Ok(before);
         }
-        ensure!(begin.elapsed() < MOVED_WITHIN, "producers use it after {MOVED_WITHIN:?}");
+        wait.pause().await?;
     }
 }
 
@@ -131,7 +121,7 @@ async fn clients_see_no_error_when_a_broker_is_drained_undrained_and_forgotten()
     operator.expect(&format!("node drain {id} --wait"), &["done"]).await?;
     operator.expect("cluster nodes", &[&format!("{id} draining a")]).await?;
     operator.expect("cluster zones", &[&format!("a {other} {id}"), &format!("b {far} -")]).await?;
-    let before = until_unused(&cluster.brokers[used]).await?;
+    let before = until_unused(&cluster.brokers[used], &clients).await?;
 
     operator.expect(&format!("node undrain {id}"), &["done"]).await?;
     operator.expect("cluster nodes", &[&format!("{id} serving a")]).await?;
@@ -141,24 +131,22 @@ async fn clients_see_no_error_when_a_broker_is_drained_undrained_and_forgotten()
     cluster.brokers[used].kill().await?;
     operator.expect(&format!("node forget {id} --yes"), &["done"]).await?;
     operator.expect("cluster zones", &[&format!("a {other} -"), &format!("b {far} -")]).await?;
-    delay(UNDISTURBED).await;
+    clients.until_progress().await?;
     let summary = clients.stop().await?;
     println!("drained, undrained, killed and forgotten: {summary:?}");
-    ensure!(summary.longest_silence < CLIENTS_RESUME_WITHIN, "{summary:?}");
     scratch.done();
     Ok(())
 }
 
 /// Waits until `ottla cluster health` ends with the code for a problem, and names this one.
 async fn until_unhealthy(operator: &Operator, problem: &str) -> Result<()> {
-    let begin = Instant::now();
+    let wait = Wait::new("a problem of the cluster", SOON);
     loop {
         let (code, printed) = operator.run("cluster health", "").await?;
         if code == Some(UNHEALTHY) && printed.contains(problem) {
             return Ok(());
         }
-        ensure!(begin.elapsed() < MISSED_WITHIN, "no {problem:?}, but {code:?}: {printed}");
-        delay(POLL).await;
+        wait.pause().await.with_context(|| format!("no {problem:?}, but {code:?}: {printed}"))?;
     }
 }
 

@@ -10,7 +10,7 @@ use ottla_tests::ottla::Ottla;
 use ottla_tests::raw::{RawClient, version};
 use ottla_tests::versitygw::Versitygw;
 use ottla_tests::wait::SOON;
-use ottla_tests::{Scratch, topic};
+use ottla_tests::{Route, Scratch, topic};
 
 use super::{readiness, run, until_found, until_healthy};
 
@@ -75,9 +75,11 @@ async fn an_outage_of_the_store_delays_the_archive_and_leaves_all_nodes_ready() 
 async fn a_missing_object_is_reported_until_it_is_back() -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("health-missing")?;
+    // The sweep notices that the object is back.
     let mut node = Ottla::new(&scratch, "ottla")?.env("OTTLA__SWEEP__INTERVAL", "200ms");
     node.start().await?;
-    topic::create(&node.bootstrap(), "t", 1).await?;
+    // The record must be in an object when the node stops.
+    topic::create_with(&node.bootstrap(), "t", 1, &[("ottla.write.class", "bulk")]).await?;
     let request = topic::produce_request("t", 0, topic::batch(&["one".to_owned()], 1, None)?);
     let mut client = RawClient::connect(&node.bootstrap()).await?;
     client.call(version::PRODUCE, &request).await?;
@@ -100,13 +102,20 @@ async fn a_missing_object_is_reported_until_it_is_back() -> Result<()> {
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_whose_bucket_another_history_has_taken_reports_that_and_exits() -> Result<()> {
+ottla_tests::on_both_routes!(
+    a_node_whose_bucket_another_history_has_taken_reports_that_and_exits,
+    flavor = "multi_thread",
+    worker_threads = 2
+);
+async fn a_node_whose_bucket_another_history_has_taken_reports_that_and_exits(
+    route: Route,
+) -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("health-diverged")?;
     let store = format!("file://{}", scratch.path().join("objects").display());
     let node = |name| anyhow::Ok(Ottla::new(&scratch, name)?.flag("--object-store", &store));
-    let (mut old, restored) = (node("old")?, node("restored")?);
+    let mut old = node("old")?.on_route(route);
+    let restored = node("restored")?;
     old.start_within(SOON).await?;
     topic::create(&old.bootstrap(), "t", 1).await?;
     // An acknowledged record shows that the archive has begun.

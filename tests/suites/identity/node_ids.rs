@@ -91,18 +91,17 @@ async fn automatic_ids_are_unique_survive_a_restart_and_are_forgotten() -> Resul
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_broker_that_started_earlier_is_no_replacement_of_one_that_dies() -> Result<()> {
     ottla_tests::isolate!(Light);
-    /// Time for the renewal that follows, and less than that between two ordinary ones.
-    const RENEWED_WITHIN: Duration = Duration::from_secs(1);
+    /// A broker that still writes after this time has renewed its session.
+    const SESSION: Duration = Duration::from_secs(9);
     let scratch = Scratch::new("auto-vanished")?;
     let mut cluster = deployment(&scratch, 2, "auto")?;
     cluster.controllers[0].start().await?;
     for broker in &mut cluster.brokers {
         broker.start().await?;
     }
-    // The first broker has seen the second one when it has served this.
+    delay(SESSION).await;
     topic::create(&cluster.brokers[0].bootstrap(), TOPIC, 1).await?;
     until_written(&cluster.brokers[0].bootstrap()).await?;
-    delay(RENEWED_WITHIN).await;
     cluster.brokers[0].kill().await?;
     let wait = Wait::new("the finding of a vanished broker", SOON);
     let admin = cluster.controllers[0].admin_port();
