@@ -6,9 +6,6 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use ottla_env::delay;
-use ottla_tests::history::ProducerKind;
-use ottla_tests::load::Load;
 use ottla_tests::ottla::Ottla;
 use ottla_tests::torture::plan::{Plan, StoreKind};
 use ottla_tests::torture::report::Counts;
@@ -21,6 +18,8 @@ const SEED: u64 = 20_261_121;
 const LOAD: Duration = Duration::from_secs(12);
 /// Fewer acknowledged records than this would show nothing.
 const ACKNOWLEDGED_MIN: u64 = 1_000;
+/// One round is enough unless the machine is busy.
+const ROUNDS_MAX: u64 = 5;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_round_on_a_failing_s3_server_has_no_anomalies() -> Result<()> {
@@ -28,14 +27,17 @@ async fn a_round_on_a_failing_s3_server_has_no_anomalies() -> Result<()> {
     let plan = Plan::new(SEED, StoreKind::S3, LOAD);
     let mut world = World::new("torture", StoreKind::S3, SEED).await?;
     let mut counts = Counts::default();
-    let finished = round::run(&mut world, 0, &plan, Logs::new(), &mut counts).await?;
-    println!("{counts}");
-    if !finished.anomalies.is_empty() {
-        finished.history.write(&world.scratch.path().join("history.jsonl"))?;
+    let mut left = Logs::new();
+    while counts.kills == 0 || counts.store_faults == 0 || counts.acknowledged < ACKNOWLEDGED_MIN {
+        ensure!(counts.rounds < ROUNDS_MAX, "too little happened to show anything: {counts}");
+        let finished = round::run(&mut world, counts.rounds, &plan, left, &mut counts).await?;
+        println!("{counts}");
+        if !finished.anomalies.is_empty() {
+            finished.history.write(&world.scratch.path().join("history.jsonl"))?;
+        }
+        ensure!(finished.anomalies.is_empty(), "{plan:#?}\n{}", finished.anomalies.join("\n"));
+        left = finished.left;
     }
-    ensure!(finished.anomalies.is_empty(), "{plan:#?}\n{}", finished.anomalies.join("\n"));
-    ensure!(counts.kills > 0 && counts.store_faults > 0, "nothing happened: {counts}");
-    ensure!(counts.acknowledged > ACKNOWLEDGED_MIN, "too little to show anything: {counts}");
     world.scratch.done();
     Ok(())
 }
@@ -45,10 +47,12 @@ async fn fsck_names_an_object_that_is_missing_and_counts_one_that_nobody_knows()
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("fsck")?;
     let mut server = Ottla::start_new(&scratch).await?;
-    topic::create(&server.bootstrap(), "checked", 1).await?;
-    let load = Load::start(&server.bootstrap(), "checked", &[ProducerKind::Retrying], 1);
-    delay(Duration::from_millis(300)).await;
-    load.stop().await?;
+    // Each batch must be in an object when the server is killed.
+    topic::create_with(&server.bootstrap(), "checked", 1, &[("ottla.write.class", "bulk")]).await?;
+    let request = topic::produce_request("checked", 0, topic::batch(&["v".to_owned()], -1, None)?);
+    for offset in 0..3 {
+        ensure!(topic::produce_one(&server.bootstrap(), &request).await? == (0, offset));
+    }
     server.kill().await?;
 
     let (status, table, complaints) = server.run("fsck").await?;

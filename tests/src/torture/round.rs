@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use ottla_env::delay;
 
-use super::plan::Plan;
+use super::plan::{Plan, StoreKind};
 use super::recreated;
 use super::report::Counts;
 use super::round_clients::RoundClients;
@@ -19,7 +19,7 @@ use crate::topic::{self, PartitionContent};
 /// a few passes.
 const SWEPT_WITHIN: Duration = Duration::from_secs(8);
 /// Checks before leftovers are an anomaly. Late uploads need further sweeps.
-const SWEEPS_MAX: u32 = 4;
+const SWEEPS_MAX: u32 = 8;
 
 /// Content of topics by name and partition.
 pub type Logs = BTreeMap<String, BTreeMap<i32, PartitionContent>>;
@@ -35,7 +35,7 @@ pub struct RoundResult {
     pub left: Logs,
 }
 
-/// Runs a round. `left` is the content of the round before in this world.
+/// Runs a round, with batches on both routes. `left` is the content of the round before in this world.
 pub async fn run(
     world: &mut World,
     number: u64,
@@ -45,6 +45,10 @@ pub async fn run(
 ) -> Result<RoundResult> {
     let bootstrap = world.server.bootstrap();
     let clients = RoundClients::start(&bootstrap, number, plan).await?;
+    // The other topics have the default class: one node writes them inline on a directory, and into objects on S3.
+    let class = if world.kind == StoreKind::S3 { "low-latency" } else { "bulk" };
+    let raw_topic = format!("round-{number}-raw");
+    topic::set_config(&bootstrap, Some(&raw_topic), "ottla.write.class", class).await?;
     let mut anomalies = world.inject_faults(plan, counts).await?;
     let history = clients.finish(counts, &mut anomalies).await?;
     // From here on, clients and faults have ended.

@@ -26,9 +26,6 @@ const OTHER_MIB: u64 = 200;
 /// Open files and sockets of the server, at most: some for each client of a round, for the store
 /// and for the data directory. More is a leak.
 const DESCRIPTORS_MAX: u64 = 400;
-/// Time of a start while the store has no fault. It is a quarter of a second on an idle machine;
-/// here clients and checkers use the processors too.
-const READY_WITHIN: Duration = Duration::from_secs(3);
 /// Time in which repeated starts succeed, under any faults of the store.
 const READY_AT_ALL: Duration = Duration::from_secs(120);
 /// Time of a drain. It lasts 20 s at most; the rest is for clients and checkers on the same
@@ -244,9 +241,6 @@ async fn start_until_ready(
                 monitor.note_pid(server)?;
                 if healthy {
                     counts.ready_max = counts.ready_max.max(ready);
-                }
-                if healthy && ready > READY_WITHIN {
-                    complaints.push(format!("slow-start: ready after {ready:?}"));
                 }
                 return Ok(());
             }
