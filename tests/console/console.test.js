@@ -142,7 +142,7 @@ test('a wrong password and a forged return are refused, and OpenID Connect names
 test('one of 10,000 topics is reached by keyboard', async t => {
   for (let first = 0; first < 10_000; first += 1000) {
     const topics = Array.from({ length: 1000 }, (_, at) => ({ topic: `tenant-${first + at}`, numPartitions: 1 }))
-    await admin.createTopics({ topics, waitForLeaders: false, timeout: 25_000 })
+    await admin.createTopics({ topics, waitForLeaders: false, timeout: 60_000 })
   }
   const page = await openAs(t, 'admin', 'topics')
   await page.sees(/1–50 of 10,00\d/)

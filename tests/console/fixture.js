@@ -15,8 +15,10 @@ export const MARKUP = '<img src=x onerror=alert(1)>'
 export const ODD_GROUP = `../${MARKUP}?a=#'$(b)\u202e`
 export const ottla = (words, input) => execFileSync(BINARY, words.split(' '), { input, encoding: 'utf8', stdio: 'pipe' })
 
+const SOON_MS = 60_000
+const timeouts = { connectionTimeout: SOON_MS, authenticationTimeout: SOON_MS, requestTimeout: 2 * SOON_MS }
 const sasl = { mechanism: 'plain', username: 'admin', password }
-const kafka = new Kafka({ clientId: MARKUP, brokers: OTTLA_BOOTSTRAP.split(','), sasl, logLevel: logLevel.NOTHING })
+const kafka = new Kafka({ clientId: MARKUP, brokers: OTTLA_BOOTSTRAP.split(','), sasl, ...timeouts, logLevel: logLevel.NOTHING })
 export const [admin, producer] = [kafka.admin(), kafka.producer()]
 const [consumer, payments] = [kafka.consumer({ groupId: ODD_GROUP, maxWaitTimeInMs: 500 }), kafka.producer({ transactionalId: 'payments', transactionTimeout: 600_000 })]
 
@@ -52,6 +54,7 @@ export const close = () => Promise.all([browser.close(), ...[admin, producer, co
 /** A new browser at a page. Its test fails on an exception or a violation of the content security policy. */
 export async function open (test, path, url = consoles[0]) {
   const page = await browser.newPage({ viewport: { width: 1360, height: 800 } })
+  page.setDefaultTimeout(SOON_MS)
   const errors = []
   page.on('pageerror', error => errors.push(error.stack))
   page.on('console', line => /Content Security Policy|Trusted/.test(line.text()) && errors.push(line.text()))

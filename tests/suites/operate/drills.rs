@@ -95,6 +95,7 @@ async fn delete_object(site: &mut Site, scratch: &Scratch) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-long"]
 async fn faults_of_controllers_and_certificates_are_cured() -> Result<()> {
     ottla_tests::isolate!(Light, "versitygw", "prometheus");
     const PRIVATE_MOUNTS: &str = "unshare --mount $([ $(id -u) = 0 ] || echo --map-root-user)";
@@ -163,6 +164,7 @@ async fn faults_of_controllers_and_certificates_are_cured() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-long"]
 async fn faults_of_clients_zones_and_merges_are_cured() -> Result<()> {
     ottla_tests::isolate!(Light, "versitygw", "prometheus");
     let scratch = Scratch::new("drills-clients")?;

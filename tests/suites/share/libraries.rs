@@ -1,8 +1,6 @@
 //! The share consumers of Java, confluent-kafka and franz-go.
 
-use std::time::Duration;
-
-use ottla_tests::wait::Wait;
+use ottla_tests::wait::{SOON, Wait};
 
 use super::*;
 use crate::cluster::ClusterStore;
@@ -64,8 +62,8 @@ async fn each_library_gives_every_verdict_in_the_zone_of_its_rack() -> Result<()
             cluster.brokers[0].scrape().await?.sum("ottla_share_acquired_records_total", &[]),
         )
     };
-    let (before, wait) =
-        (acquired().await?, Wait::new("the consumer's return", Duration::from_secs(30)));
+    let before = acquired().await?;
+    let wait = Wait::new("the consumer's return", SOON);
     while acquired().await? == before {
         write(bootstrap, 0..3, &["accept"]).await?;
         wait.pause().await?;

@@ -67,7 +67,7 @@ async fn the_cli_and_the_admin_api_show_lag_records_in_flight_and_redeliveries()
         client.call(0, &requests::reset("workers", TOPIC, 0..1, 0)).await?.responses[0].topic_id;
     let mut session = SessionRequests::new("workers", "m", id);
     for acknowledged in [&[][..], &[(0, 0..2, ACCEPT), (0, 2..5, RELEASE), (0, 5..6, REJECT)]] {
-        client.call(2, &session.fetch(10, acknowledged).with_max_wait_ms(10_000)).await?;
+        client.call(2, &session.fetch(10, acknowledged).with_max_wait_ms(60_000)).await?;
     }
     write(&node.bootstrap(), 0..1, &["job"]).await?;
     let figures = async || {

@@ -9,6 +9,7 @@ use ottla_tests::torture::queue::{QueueDefect, TorturedQueue};
 
 use super::*;
 
+/// A node that merges and compacts within seconds.
 async fn start_node(scratch: &Scratch) -> Result<Ottla> {
     let mut node = Ottla::new(scratch, "ottla")?
         .env("OTTLA__MERGE__INTERVAL", "1s")
@@ -110,6 +111,7 @@ async fn every_library_passes_compacted_gaps_that_exceed_the_bound_in_flight() -
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-long"]
 async fn the_torture_finds_each_planted_defect_and_nothing_without_one() -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("share-defects")?;

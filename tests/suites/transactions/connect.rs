@@ -14,6 +14,7 @@ use super::{Fault, start_cluster, until};
 const TOPIC: &str = "lines";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-long"]
 async fn a_zombie_worker_doubles_no_line() -> Result<()> {
     ottla_tests::isolate!(Heavy, "java", "kafka");
     let scratch = Scratch::new("transactions-connect")?;

@@ -21,7 +21,7 @@ const WITHIN: Duration = Duration::from_secs(120);
 const POLL: Duration = Duration::from_millis(50);
 const PARTITIONS: i32 = 2;
 
-/// Three zones with the inline route, and merges within seconds.
+/// Three zones. Merges follow within seconds, so that readers meet merged objects, and groups form without a long wait.
 pub(crate) async fn start_cluster(scratch: &Scratch) -> Result<Cluster> {
     let cluster = Cluster::new(scratch, 3, &["a", "b", "c"], None)?;
     let mut cluster = cluster

@@ -7,7 +7,7 @@ use ottla_tests::committed::{self, client_config};
 use ottla_tests::kafka_tools::KafkaTools;
 use ottla_tests::ottla::Ottla;
 use ottla_tests::wait::SOON;
-use ottla_tests::{Scratch, topic};
+use ottla_tests::{Route, Scratch, topic};
 use rdkafka::producer::{BaseRecord, DefaultProducerContext, Producer, ThreadedProducer};
 use tokio::task::block_in_place;
 
@@ -17,8 +17,11 @@ const TOPIC: &str = "orders";
 
 /// Begins a transaction with a value in each partition.
 fn open(server: &Ottla, id: &str, value: &str) -> Result<ThreadedProducer<DefaultProducerContext>> {
-    let producer: ThreadedProducer<_> =
-        client_config(&server.bootstrap()).set("transactional.id", id).create()?;
+    // No transaction expires while a test runs.
+    let producer: ThreadedProducer<_> = client_config(&server.bootstrap())
+        .set("transactional.id", id)
+        .set("transaction.timeout.ms", "900000")
+        .create()?;
     block_in_place(|| {
         producer.init_transactions(SOON)?;
         producer.begin_transaction()?;
@@ -77,11 +80,18 @@ async fn an_open_transaction_is_shown_and_aborted_in_all_partitions() -> Result<
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_restore_keeps_commits_and_aborts_and_ends_an_open_transaction() -> Result<()> {
+ottla_tests::on_both_routes!(
+    a_restore_keeps_commits_and_aborts_and_ends_an_open_transaction,
+    flavor = "multi_thread",
+    worker_threads = 2
+);
+async fn a_restore_keeps_commits_and_aborts_and_ends_an_open_transaction(
+    route: Route,
+) -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("transactions-restore")?;
-    let mut server = Ottla::start_new(&scratch).await?;
+    let mut server = Ottla::new(&scratch, "ottla")?.on_route(route);
+    server.start().await?;
     topic::create(&server.bootstrap(), TOPIC, PARTITIONS).await?;
     drop(open(&server, "one", "aborted")?);
     commit(&open(&server, "one", "first")?)?;
