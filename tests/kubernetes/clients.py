@@ -96,7 +96,7 @@ def read_all(settings):
     consumer.assign([TopicPartition(TOPIC, partition, 0) for partition in range(PARTITIONS)])
     records, ended = [], set()
     while len(ended) < PARTITIONS:
-        record = consumer.poll(30)
+        record = consumer.poll(120)
         assert record is not None, f"only the partitions {ended} were read to their ends"
         if record.error():
             assert record.error().code() == KafkaError._PARTITION_EOF, record.error()

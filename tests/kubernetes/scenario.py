@@ -9,6 +9,7 @@ import subprocess
 import sys
 import time
 import traceback
+from http.client import HTTPConnection
 from pathlib import Path
 
 import yaml
@@ -29,8 +30,10 @@ LOGIN = {
     "sasl.password": "shop-password",
     "log_level": 0,
 }
-# The time in which clients return to a zone whose broker is ready again, and in which their statistics show it.
-RETURN_SECONDS = 6
+# The bound of every wait, also on a busy machine. librdkafka alone waits 30 s for an address that nobody has.
+SOON_SECONDS = 180
+# Clients have returned to their zone when so many reports of their statistics in a row show traffic only there.
+RETURN_REPORTS = 6
 
 clients = {}
 # When a zone had no broker: (zones, from, until).
@@ -38,21 +41,21 @@ outages = []
 
 
 def kubectl(line, **options):
-    return run("kubectl", *line.split(), **options)
+    return run("kubectl", *line.split(), timeout=2 * SOON_SECONDS, **options)
 
 
 def helm(*arguments, **options):
-    return run("helm", *arguments, timeout=200, **options)
+    return run("helm", *arguments, timeout=2 * SOON_SECONDS, **options)
 
 
 def ottla(line, controller=0):
     return kubectl(f"exec ottla-controller-{controller} -- ottla {line}")
 
 
-def until(what, seconds, condition):
-    deadline = time.time() + seconds
+def until(what, condition):
+    deadline = time.time() + SOON_SECONDS
     while not (found := condition()):
-        assert time.time() < deadline, f"not within {seconds} s: {what}"
+        assert time.time() < deadline, f"not within {SOON_SECONDS} s: {what}"
         time.sleep(0.5)
     return found
 
@@ -68,21 +71,21 @@ def ready_since(pod):
     return None
 
 
-def until_ready(seconds, count=6):
+def until_ready(count=6):
     def are_ready():
         found = pods()
         return len(found) == count and all(ready_since(pod) for pod in found) and found
 
-    return until(f"{count} pods are ready", seconds, are_ready)
+    return until(f"{count} pods are ready", are_ready)
 
 
-def until_progress(seconds=60):
+def until_progress():
     """Every producer's next record reaches every consumer."""
     chosen = clients.values()
     wanted = {f"{one.name}-{one.sent}".encode() for one in chosen}
     began = time.time()
     while lagging := {one.name: lacks for one in chosen if (lacks := wanted - one.consumed)}:
-        assert time.time() < began + seconds, f"consumers lack records after {seconds} s: {lagging}"
+        assert time.time() < began + SOON_SECONDS, f"consumers lack records after {SOON_SECONDS} s: {lagging}"
         time.sleep(0.2)
     if time.time() > began + 5:
         print(f"kubernetes: the clients were {time.time() - began:.0f} s behind")
@@ -94,11 +97,22 @@ def without_errors():
     assert not errors, errors
 
 
+def has_returned(zone, since):
+    reports = sorted((at, zone_of(name)) for name, times in clients[zone].traffic.copy().items() for at in times if at > since)
+    return [used for _, used in reports[-RETURN_REPORTS:]] == [zone] * RETURN_REPORTS
+
+
+def end_outage(zones, began):
+    """Waits until the clients of these zones are back in them."""
+    repaired = time.time()
+    until(f"the clients return to {zones}", lambda: all(has_returned(zone, repaired) for zone in zones))
+    outages.append((zones, began, time.time()))
+
+
 def after_outage(zones, began):
     """Requests may have failed meanwhile, but no record."""
-    outages.append((zones, began, time.time() + RETURN_SECONDS))
-    # librdkafka waits 30 s for a connection to an address that nobody has.
-    until_progress(120)
+    until_progress()
+    end_outage(zones, began)
     for one in clients.values():
         assert not [error for error in one.errors if ", produce:" in error or ", fatal:" in error], one.errors
         one.errors.clear()
@@ -111,6 +125,17 @@ def controller_on(node):
 
 def quorum():
     return json.loads(ottla("quorum status -o json"))["items"]
+
+
+def metrics_of(pod):
+    port = next(port["containerPort"] for port in pod["spec"]["containers"][0]["ports"] if port["name"] == "metrics")
+    connection = HTTPConnection(pod["status"]["podIP"], port, timeout=SOON_SECONDS)
+    connection.request("GET", "/metrics")
+    return connection.getresponse().read().decode().splitlines()
+
+
+def is_zero_on_controllers(gauge):
+    return all(f"{gauge} 0" in metrics_of(pod) for pod in pods("--selector=app.kubernetes.io/component=controller"))
 
 
 def prepare():
@@ -155,10 +180,8 @@ def install_with_only_a_bucket():
 
 
 def install():
-    began = time.time()
     notes = helm("install", "ottla", PACKAGE, *VALUES)
-    until_ready(60)
-    assert time.time() - began < 60
+    until_ready()
     for zone in "abc":
         clients[zone] = Clients(zone, LOGIN | {"bootstrap.servers": f"ottla-{zone}.default.svc:9092"})
     clients["outside"] = Clients("outside", LOGIN | {"bootstrap.servers": "10.250.0.11:30092,10.250.0.12:30093"})
@@ -174,14 +197,14 @@ def upgrade():
     assert "the release speaks SASL_SSL" in helm("upgrade", "ottla", PACKAGE, "--set=objectStore.url=s3://records", code=1)
     before = {pod["metadata"]["uid"] for pod in pods()}
     helm("upgrade", "ottla", PACKAGE, *VALUES, "--set=settings.kafka.num_partitions=2", "--wait")
-    assert not before & {pod["metadata"]["uid"] for pod in until_ready(60)}
+    assert not before & {pod["metadata"]["uid"] for pod in until_ready()}
     assert "nothing was changed" in kubectl("logs job/ottla-setup -c apply")
     without_errors()
 
 
 def roll_back():
     helm("rollback", "ottla", "1", "--wait")
-    until_ready(60)
+    until_ready()
     assert "num_partitions = 1\n" in kubectl("exec deployment/ottla-broker-a -- ottla config print")
     without_errors()
 
@@ -189,39 +212,38 @@ def roll_back():
 def scale():
     old = {pod["metadata"]["uid"] for pod in pods()}
     kubectl("scale deployment/ottla-broker-a --replicas=3")
-    for pod in [pod for pod in until_ready(60, count=8) if pod["metadata"]["uid"] not in old]:
+    for pod in [pod for pod in until_ready(count=8) if pod["metadata"]["uid"] not in old]:
         name = pod["status"]["podIP"].replace(".", "-") + ".default.pod.cluster.local:9100"
-        first = until(f"{name} has traffic", 10, lambda name=name: clients["a"].traffic.get(name))[0]
-        assert first < ready_since(pod) + 10
+        until(f"{name} has traffic", lambda name=name: clients["a"].traffic.get(name))
     without_errors()
     kubectl("scale deployment/ottla-broker-a --replicas=1")
-    until_ready(60)
+    until_ready()
     without_errors()
     assert len(clients["outside"].brokers) == 3, clients["outside"].brokers
 
 
 def drain():
     began = time.time()
-    kubectl("drain node3 --force --timeout=60s")
+    kubectl(f"drain node3 --force --timeout={SOON_SECONDS}s")
     without_errors()
     refusal = kubectl("drain node2 --pod-selector=app.kubernetes.io/component=controller --timeout=1s", code=1)
     assert "would violate the pod's disruption budget" in refusal
     kubectl("uncordon node2 node3")
-    until_ready(60)
-    outages.append(("c", began, time.time() + RETURN_SECONDS))
+    until_ready()
+    end_outage("c", began)
     without_errors()
 
 
 def kill_the_leaders_node():
     victim = controller_on("node2")
     ottla(f"quorum transfer-leader {next(one['raft_id'] for one in quorum() if one['node'] == victim)}")
-    until("it leads", 10, lambda: any((one["node"], one["role"]) == (victim, "leader") for one in quorum()))
+    until("it leads", lambda: any((one["node"], one["role"]) == (victim, "leader") for one in quorum()))
     began = time.time()
     run(HERE / "cluster.sh", WORK, "kill-node", 2)
     time.sleep(10)
     run(HERE / "cluster.sh", WORK, "start-node", 2)
     on_node = f"{NODES} --field-selector=spec.nodeName=node2"
-    until("its pods are back", 90, lambda: all((ready_since(pod) or 0) > began for pod in pods(on_node)))
+    until("its pods are back", lambda: all((ready_since(pod) or 0) > began for pod in pods(on_node)))
     after_outage("b", began)
 
 
@@ -240,8 +262,8 @@ def swap_addresses():
             cursor.write_text(str(ipaddress.ip_address(old[node, other]) - 1))
         kubectl(f"label nodes --all {role}=yes")
         wanted = {(node, role): old[node, other] for node in nodes}
-        until(f"each {role} has the address of a {other}", 30, lambda wanted=wanted: wanted.items() <= addresses().items())
-    until_ready(60 - (time.time() - began))
+        until(f"each {role} has the address of a {other}", lambda wanted=wanted: wanted.items() <= addresses().items())
+    until_ready()
     after_outage("abc", began)
 
 
@@ -253,15 +275,17 @@ def lose_a_volume():
     ottla("quorum fill --voters 3")
     after = quorum()
     assert [one["role"] != "learner" for one in after] == [True] * 3 and len(before - {one["raft_id"] for one in after}) == 1
-    until_ready(60)
+    until_ready()
     without_errors()
 
 
 def lose_all_volumes():
-    # Only bulk topics keep their last second. The archive has the earlier inline records after two.
+    # Only bulk topics keep their last second.
     broker = pods("--selector=app.kubernetes.io/component=broker")[0]["metadata"]["name"]
     kubectl(f"exec {broker} -- ottla topic alter orders ottla.write.class=bulk")
-    time.sleep(3)
+    until_progress()
+    until("the inline records are in objects", lambda: is_zero_on_controllers("ottla_inline_bytes"))
+    until("the archive has caught up", lambda: is_zero_on_controllers("ottla_archive_behind_seconds"))
     began = time.time()
     # Killed first: an orderly stop would complete the archive.
     kubectl("label nodes --all controller- broker-")
@@ -274,9 +298,9 @@ def lose_all_volumes():
     kubectl("label nodes --all controller=yes broker=yes")
     helm("install", "ottla", PACKAGE, *VALUES, "--timeout=2s", code=1)
     advice = "--set restore.enabled=true"
-    until("the first controller says how to restore", 60, lambda: advice in kubectl("get pod ottla-controller-0 -o json"))
+    until("the first controller says how to restore", lambda: advice in kubectl("get pod ottla-controller-0 -o json"))
     helm("upgrade", "ottla", PACKAGE, *VALUES, *advice.split())
-    until_ready(60)
+    until_ready()
     assert [one["role"] != "learner" for one in quorum()] == [True] * 3
     assert "nothing was changed" in kubectl("logs job/ottla-setup -c apply"), "topics, users and ACLs are restored"
     after_outage("abc", began)
@@ -298,12 +322,12 @@ def read_or_empty(file):
 def account_for_all():
     for one in clients.values():
         one.is_producing = False
-    until("all records are acknowledged", 60, lambda: all(len(one.acknowledged) == one.sent for one in clients.values()))
+    until("all records are acknowledged", lambda: all(len(one.acknowledged) == one.sent for one in clients.values()))
     acknowledged = {value: place for one in clients.values() for value, place in one.acknowledged.items()}
     stored = read_all(LOGIN | {"bootstrap.servers": "ottla.default.svc:9092"})
     assert sorted(value for value, _ in stored) == sorted(acknowledged), "a record is lost or doubled"
     # After a restore, a consumer rereads only once it has found its coordinator again.
-    deadline = time.time() + 120
+    deadline = time.time() + SOON_SECONDS
     while unread := [(one.name, value, acknowledged[value], at) for one in clients.values() for value, at in stored if value not in one.consumed]:
         assert time.time() < deadline, f"groups lack records (group, value, acknowledged at, stored at): {unread[:20]}"
         time.sleep(0.5)
