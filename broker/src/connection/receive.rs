@@ -215,6 +215,7 @@ mod tests {
 
     use ottla_env::net::{Socket, connect, listen};
     use ottla_telemetry::Metrics;
+    use ottla_test_kit::TestNetwork;
     use tokio::io::AsyncWriteExt;
     use tokio::time::Instant;
 
@@ -249,8 +250,9 @@ mod tests {
         (sender, async move { received.await.unwrap() })
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn a_stalled_frame_ends_soon_when_others_wait_for_its_memory() {
+        let _network = TestNetwork::default().enter();
         // Together, unfinished frames may hold as much as one of them has.
         let edge = EdgeOptions { responses_bytes: 2 * FRAME_BYTES, ..EdgeOptions::default() };
         let budget = Budgets::new(&edge, &Metrics::new()).responses;

@@ -328,7 +328,7 @@ mod tests {
         assert!(took >= Duration::from_millis(7_900) && took <= Duration::from_millis(8_200));
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn refused_connections_of_one_address_do_not_delay_another() {
         let change = |options: &mut BrokerOptions| {
             options.edge.connections_per_address_max = 1;

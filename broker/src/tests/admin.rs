@@ -208,7 +208,7 @@ async fn a_manual_assignment_names_brokers_that_exist() {
             .with_num_partitions(-1)
             .with_replication_factor(-1)
             .with_assignments(assignments.collect());
-        CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(5_000)
+        CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(60_000)
     };
     let cases: [(&[Assigned], &str); 4] = [
         (&[(0, &[1]), (1, &[9])], "no such broker is registered"),

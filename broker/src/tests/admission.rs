@@ -8,6 +8,7 @@ use std::time::Duration;
 use kafka_protocol::ResponseError as Kafka;
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::Request;
+use ottla_test_kit::TestNetwork;
 use ottla_wire::apis::{APIS, Api};
 use tokio::time::{Instant, timeout};
 
@@ -279,8 +280,9 @@ async fn a_refused_request_has_no_effect_and_keeps_its_connection() {
     assert_eq!(*policy.seen.lock().unwrap(), seen);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_refused_produce_without_a_response_closes_its_connection() {
+    let _network = TestNetwork::default().enter();
     let (world, _) = world(refusal(Duration::ZERO)).await;
     let mut client = world.client().await;
     client.send(9, &produce("t", 0, &[(0, batch(&["v"]))])).await;
@@ -304,8 +306,9 @@ async fn a_throttled_request_is_served_and_delays_the_next_one() {
     assert!(began.elapsed() >= 2 * pause);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_pause_is_bounded_and_delays_neither_its_response_nor_others_nor_a_drain() {
+    let _network = TestNetwork::default().enter();
     let (world, policy) = world(Verdict::Throttle(Duration::MAX)).await;
     let (mut throttled, mut other) = (world.client().await, world.client().await);
     let all = async {

@@ -1,7 +1,5 @@
 //! Requests that name one thing very often. They cost the broker little more than their clients.
 
-use std::time::Duration;
-
 use kafka_protocol::messages::alter_partition_reassignments_request::{
     ReassignablePartition, ReassignableTopic,
 };
@@ -11,7 +9,6 @@ use kafka_protocol::messages::{
     AlterPartitionReassignmentsRequest, DescribeLogDirsRequest, ElectLeadersRequest,
 };
 use kafka_protocol::protocol::Request;
-use tokio::time::Instant;
 
 use super::*;
 use crate::testing::World;
@@ -52,21 +49,16 @@ async fn the_sizes_of_a_topic_are_read_once_however_often_a_request_names_it() {
     assert_eq!(world.control.sized_topics().len(), 1);
 }
 
-/// While it is checked, the thread serves nobody else.
+/// While it is checked, the thread serves nobody else. The benchmark `edge` has the time.
 #[tokio::test]
-async fn a_produce_that_repeats_very_many_partitions_is_answered_soon() {
+async fn a_produce_that_repeats_very_many_partitions_is_refused() {
     const INVALID_REQUEST: i16 = 42;
-    // Without optimisation, a comparison of each with each takes a minute.
-    const SOON: Duration = Duration::from_secs(15);
     let world = World::start().await;
     let mut client = world.client().await;
     let twice = (0..50_000).chain(0..50_000).map(|index| (index, Bytes::new()));
     let request = produce("t", -1, &twice.collect::<Vec<_>>());
-    let begin = Instant::now();
     let response = client.call(9, &request).await;
-    let took = begin.elapsed();
     let partitions = &response.responses[0].partition_responses;
     assert_eq!(partitions.len(), 100_000);
     assert!(partitions.iter().all(|partition| partition.error_code == INVALID_REQUEST));
-    assert!(took < SOON, "{took:?}");
 }

@@ -267,7 +267,7 @@ async fn without_room_every_fetch_is_a_full_one() {
 
 async fn delete(client: &mut Client, topic: &str) {
     let state = DeleteTopicState::default().with_name(Some(name(topic)));
-    let request = DeleteTopicsRequest::default().with_topics(vec![state]).with_timeout_ms(5_000);
+    let request = DeleteTopicsRequest::default().with_topics(vec![state]).with_timeout_ms(60_000);
     assert_eq!(client.call(6, &request).await.responses[0].error_code, 0);
 }
 
@@ -343,7 +343,7 @@ impl Comparison {
                     .with_name(name(TOPICS[topic]))
                     .with_partitions(vec![partition]);
                 let request = DeleteRecordsRequest::default().with_topics(vec![topic]);
-                self.full.call(2, &request.with_timeout_ms(5_000)).await;
+                self.full.call(2, &request.with_timeout_ms(60_000)).await;
             }
             Step::Recreate(topic) => {
                 delete(&mut self.full, TOPICS[topic]).await;

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use kafka_protocol::messages::join_group_request::JoinGroupRequestProtocol;
 use kafka_protocol::messages::{GroupId, JoinGroupRequest, OffsetFetchRequest};
 use kafka_protocol::protocol::Request;
+use ottla_test_kit::TestNetwork;
 use tokio::time::{Instant, timeout};
 
 use super::*;
@@ -63,8 +64,9 @@ async fn requests_before_an_invalid_one_are_answered() {
     assert!(client.sees_the_end().await);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_long_poll_of_a_client_that_left_is_answered_soon() {
+    let _network = TestNetwork::default().enter();
     let world = World::start().await;
     let mut client = world.client().await;
     create(&mut client, "t").await;
@@ -74,9 +76,11 @@ async fn a_long_poll_of_a_client_that_left_is_answered_soon() {
     let answer = client.receive::<FetchRequest>(12, waits).await;
     assert_eq!(answer.responses[0].partitions[0].error_code, 0);
     assert!(began.elapsed() >= HALF_CLOSED_WAIT_MAX / 2, "a client may still wait");
+    assert!(began.elapsed() < 2 * HALF_CLOSED_WAIT_MAX, "{:?}", began.elapsed());
     assert!(client.sees_the_end().await);
 }
 
+/// Only a real socket reports its end without a read.
 #[tokio::test]
 async fn a_join_of_a_client_that_left_is_cancelled() {
     // Without the cancellation, the generation would begin after minutes.
@@ -94,6 +98,6 @@ async fn a_join_of_a_client_that_left_is_cancelled() {
         .with_protocols(vec![protocol]);
     client.send(2, &join).await;
     client.close_sending().await;
-    let ended = timeout(3 * HALF_CLOSED_WAIT_MAX, client.receive_raw()).await;
+    let ended = timeout(wait / 4, client.receive_raw()).await;
     assert_eq!(ended, Ok(None));
 }

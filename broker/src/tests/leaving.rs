@@ -10,6 +10,7 @@ use ottla_control_api::view::Change;
 use ottla_control_api::{BrokerInfo, BrokerSessions as _};
 use ottla_env::delay;
 use ottla_telemetry::FaultKind;
+use ottla_test_kit::TestNetwork;
 use ottla_test_kit::values::broker;
 use tokio::time::{Instant, timeout};
 
@@ -21,6 +22,8 @@ use crate::testing::{NOW, World, batch, batch_with};
 const PARTITIONS: i32 = 16;
 const MOVED: i16 = 6;
 const SOON: Duration = Duration::from_secs(60);
+/// A change of the brokers affects only older connections, and paused time does not pass by itself.
+const BEFORE_CHANGE: Duration = Duration::from_millis(1);
 /// The versions of Produce that KafkaJS and kafka-go send.
 const KAFKAJS: i16 = 7;
 const KAFKA_GO: i16 = 8;
@@ -63,12 +66,14 @@ fn of_kafkajs() -> Bytes {
 }
 
 async fn publish(world: &World, change: Change) {
+    delay(BEFORE_CHANGE).await;
     let applied = world.control.publish_changes(vec![change]);
     world.broker.context().view.reached(applied).await.unwrap();
 }
 
 /// Drains a broker as an operator does, and waits until it knows.
 async fn drain(world: &World) {
+    delay(BEFORE_CHANGE).await;
     let author = *world.broker.author().borrow();
     world.control.drain_broker(author).await.unwrap();
     world.broker.context().reader.reach_leader().await.unwrap();
@@ -78,8 +83,9 @@ async fn end_of_first_partition(world: &World) -> i64 {
     fetched(&mut world.client().await, "t", 0).await.high_watermark
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_drained_broker_stores_for_producers_that_do_not_follow_and_names_the_leader_to_others() {
+    let _network = TestNetwork::default().enter();
     let world = with_topic(World::start().await).await;
     let other = world.join(2).await;
     let before = create(&mut world.client().await, "t").await.topics[0].partitions[0].leader_epoch;
@@ -115,8 +121,9 @@ async fn a_drained_broker_stores_for_producers_that_do_not_follow_and_names_the_
     assert_eq!(codes(&client.call(KAFKAJS, &to_all(-1, &records)).await), [MOVED; 16]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_part_of_a_request_is_refused_only_to_a_library_that_resends_that_part() {
+    let _network = TestNetwork::default().enter();
     let world = with_topic(World::start().await).await;
     let (mut java, mut unknown) =
         (library(&world, "apache-kafka-java").await, library(&world, "unknown").await);
@@ -132,8 +139,9 @@ async fn a_part_of_a_request_is_refused_only_to_a_library_that_resends_that_part
     assert_eq!(codes(&unknown.receive::<ProduceRequest>(11, sent.1).await), [0; 16]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_stopping_broker_stores_what_its_producers_will_not_repeat() {
+    let _network = TestNetwork::default().enter();
     let world = with_topic(World::start().await).await;
     let other = world.join(2).await;
     let (address, context) = (world.broker.local_address(), Arc::clone(world.broker.context()));
@@ -174,7 +182,7 @@ async fn a_stopping_broker_stores_what_its_producers_will_not_repeat() {
         async move {
             assert_eq!(client.receive_raw().await, None);
             client.send(version, &request).await;
-            assert!(tokio::net::TcpStream::connect(address).await.is_err(), "it could return");
+            assert!(ottla_env::net::connect(address).await.is_err(), "it could return");
             assert!(version == KAFKAJS || stop.has_reached(StopPhase::Parting), "too early");
         }
     });
@@ -201,8 +209,9 @@ async fn without_a_rising_epoch_responses_are_held_after_the_hand_over() {
     assert!(!context.may_another_say_farewell());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_broker_holds_its_response_to_kafkajs_when_another_one_leaves() {
+    let _network = TestNetwork::default().enter();
     let world = with_topic(World::start().await).await;
     let mut client = world.client().await;
     let context = world.broker.context();
@@ -217,8 +226,9 @@ async fn a_broker_holds_its_response_to_kafkajs_when_another_one_leaves() {
     assert!(!context.may_another_say_farewell());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_clients_of_a_cut_off_broker_leave_and_return_by_rising_epochs() {
+    let _network = TestNetwork::default().enter();
     let world = with_topic(World::start().await).await;
     let _other = world.join(2).await;
     let mut client = world.client().await;
@@ -240,8 +250,9 @@ async fn the_clients_of_a_cut_off_broker_leave_and_return_by_rising_epochs() {
     timeout(SOON, risen).await.unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_consumer_that_ignores_a_broker_outside_the_replicas_gets_it_as_the_leader() {
+    let _network = TestNetwork::default().enter();
     for factor in [1, 2] {
         let world = World::with(|options| options.az.0 = "a".to_owned()).await;
         let world = with_replicas(world, factor).await;
@@ -266,8 +277,9 @@ async fn a_consumer_that_ignores_a_broker_outside_the_replicas_gets_it_as_the_le
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_drained_broker_serves_a_consumer_that_does_not_follow_and_keeps_its_fetches_short() {
+    let _network = TestNetwork::default().enter();
     let world = with_topic(World::start().await).await;
     let _other = world.join(2).await;
     let mut client = world.client().await;
@@ -285,8 +297,9 @@ async fn a_drained_broker_serves_a_consumer_that_does_not_follow_and_keeps_its_f
     assert_eq!(refused.responses[0].partitions[0].error_code, MOVED);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_drained_broker_stays_listed_for_a_consumer_that_needs_its_previous_coordinator() {
+    let _network = TestNetwork::default().enter();
     let world = with_topic(World::start().await).await;
     let _other = world.join(2).await;
     drain(&world).await;
@@ -298,8 +311,9 @@ async fn a_drained_broker_stays_listed_for_a_consumer_that_needs_its_previous_co
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_client_without_a_zone_is_not_refused_when_another_broker_leaves() {
+    let _network = TestNetwork::default().enter();
     let world = with_topic(World::start().await).await;
     let (_staying, leaving) = (world.join(2).await, world.join(3).await);
     world.broker.context().reader.reach_leader().await.unwrap();
@@ -310,8 +324,9 @@ async fn a_client_without_a_zone_is_not_refused_when_another_broker_leaves() {
     assert_eq!(codes(&client.call(11, &to_all(-1, &records)).await), [0; 16]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_unnamed_producer_that_returns_after_a_refusal_is_served() {
+    let _network = TestNetwork::default().enter();
     let world = with_topic(World::start().await).await;
     let _other = world.join(2).await;
     let (mut unnamed, mut named) = (world.client().await, library(&world, "kgo").await);

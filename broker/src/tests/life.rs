@@ -11,7 +11,7 @@ use ottla_model::ClusterId;
 use ottla_storage::cache::Cache;
 use ottla_storage::write::WriteOptions;
 use ottla_telemetry::Metrics;
-use ottla_test_kit::{Fault, MemoryControl};
+use ottla_test_kit::{Fault, MemoryControl, TestNetwork};
 use tokio::time::timeout;
 
 use super::*;
@@ -19,8 +19,9 @@ use crate::registration::RegisterError;
 use crate::testing::{World, batch};
 use crate::{Broker, BrokerEnd, BrokerOptions, BrokerParts, BrokerStartError, ListenerOptions};
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_fenced_broker_registers_again_and_continues() {
+    let _network = TestNetwork::default().enter();
     let world = World::start().await;
     let mut client = world.client().await;
     create(&mut client, "t").await;
@@ -30,14 +31,16 @@ async fn a_fenced_broker_registers_again_and_continues() {
     while stored.error_code != 0 {
         // The batch is not stored, or its outcome is unknown; both errors are retriable.
         assert!(matches!(stored.error_code, 6 | 7 | 19), "{stored:?}");
+        delay(Duration::from_millis(1)).await;
         stored = produced(&mut client, "t", batch(&["v"])).await;
     }
     assert_eq!(stored.base_offset, 1);
 }
 
 /// The session lasts for its shortest time, six seconds.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn after_an_overdue_session_writes_are_refused_until_a_commit_passes() {
+    let _network = TestNetwork::default().enter();
     let world = World::start().await;
     let mut client = world.client().await;
     create(&mut client, "t").await;
@@ -66,8 +69,9 @@ async fn after_an_overdue_session_writes_are_refused_until_a_commit_passes() {
     assert_eq!(timeout(Duration::from_secs(60), stored).await, Ok(0));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_broker_replaced_by_another_process_ends() {
+    let _network = TestNetwork::default().enter();
     let world = World::start().await;
     world.control.replace_broker();
     let end = timeout(Duration::from_secs(5), world.broker.ended()).await.unwrap();
@@ -76,8 +80,9 @@ async fn a_broker_replaced_by_another_process_ends() {
 }
 
 /// It may know topics, offsets and groups that do not exist any more.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_broker_ends_when_a_loss_was_accepted_while_it_ran() {
+    let _network = TestNetwork::default().enter();
     let world = World::start().await;
     world.control.accept_loss();
     let end = timeout(Duration::from_secs(5), world.broker.ended()).await.unwrap();
@@ -85,20 +90,22 @@ async fn a_broker_ends_when_a_loss_was_accepted_while_it_ran() {
     world.broker.drain().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_renewal_that_hangs_is_followed_by_the_next() {
+    let _network = TestNetwork::default().enter();
     let world = World::start().await;
     world.control.hang_next_renewal();
     while !world.control.renewal_hangs() {
-        tokio::task::yield_now().await;
+        delay(Duration::from_millis(1)).await;
     }
     world.control.replace_broker();
     let end = timeout(Duration::from_secs(5), world.broker.ended()).await.unwrap();
     assert_eq!(end, BrokerEnd::Register(RegisterError::ReplacedByNewer(1)));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_broker_whose_writer_died_ends() {
+    let _network = TestNetwork::default().enter();
     let world = World::start().await;
     let mut client = world.client().await;
     create(&mut client, "t").await;
@@ -109,8 +116,9 @@ async fn a_broker_whose_writer_died_ends() {
     world.broker.drain().await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn draining_answers_what_is_in_flight_and_ends_in_seconds() {
+    let _network = TestNetwork::default().enter();
     let world = World::start().await;
     let address = world.broker.local_address();
     let mut client = world.client().await;
@@ -120,18 +128,19 @@ async fn draining_answers_what_is_in_flight_and_ends_in_seconds() {
     let sent = client.send(9, &produce("t", -1, &[(0, batch(&["v"]))])).await;
     // Waits until the request was read: only requests that were read are sure of a response.
     while world.metrics.produce.batches.with(["stored"]).get() == 0 {
-        tokio::task::yield_now().await;
+        delay(Duration::from_millis(1)).await;
     }
     timeout(Duration::from_secs(5), world.broker.drain()).await.unwrap();
     let response = client.receive::<ProduceRequest>(9, sent).await;
     assert_eq!(response.responses[0].partition_responses[0].error_code, 0);
     waiting.receive::<FetchRequest>(12, waits).await;
     assert!(waiting.sees_the_end().await);
-    assert!(tokio::net::TcpStream::connect(address).await.is_err());
+    assert!(ottla_env::net::connect(address).await.is_err());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_connection_is_idle_only_when_nothing_is_being_answered() {
+    let _network = TestNetwork::default().enter();
     let idle = Duration::from_secs(1);
     let world = World::with(|options| options.edge.idle_max = idle).await;
     let mut client = world.client().await;
@@ -143,6 +152,7 @@ async fn a_connection_is_idle_only_when_nothing_is_being_answered() {
     assert_eq!(world.metrics.kafka.connections_closed.with(["idle"]).get(), 1);
 }
 
+/// Only a real socket accepts a write after its peer has left.
 #[tokio::test]
 async fn a_commit_behind_a_read_is_stored_although_the_client_left() {
     let world = World::start().await;
@@ -154,10 +164,10 @@ async fn a_commit_behind_a_read_is_stored_although_the_client_left() {
     client.send(7, &fetch).await;
     let begun = async {
         while world.control.offset_reads() == reads {
-            tokio::task::yield_now().await;
+            delay(Duration::from_millis(1)).await;
         }
     };
-    timeout(Duration::from_secs(20), begun).await.unwrap();
+    timeout(Duration::from_secs(60), begun).await.unwrap();
     let partition = OffsetCommitRequestPartition::default().with_committed_offset(5);
     let topic =
         OffsetCommitRequestTopic::default().with_name(name("t")).with_partitions(vec![partition]);
@@ -181,7 +191,7 @@ async fn a_commit_behind_a_read_is_stored_although_the_client_left() {
             delay(Duration::from_millis(10)).await;
         }
     };
-    timeout(Duration::from_secs(20), committed).await.unwrap();
+    timeout(Duration::from_secs(60), committed).await.unwrap();
 }
 
 #[tokio::test]

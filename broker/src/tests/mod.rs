@@ -1,4 +1,6 @@
-//! A whole broker over real sockets, against a control plane and a store in memory.
+//! A whole broker against a control plane and a store in memory.
+//!
+//! A test that depends on time runs in paused time, on connections in memory. The others use real sockets.
 
 mod acls;
 mod admin;
@@ -6,6 +8,7 @@ mod admission;
 mod authorization;
 mod client_metrics;
 mod credentials;
+mod crowds;
 mod dear_requests;
 mod edges;
 mod fetch_sessions;
@@ -67,7 +70,7 @@ pub fn produce(topic: &str, acks: i16, partitions: &[(i32, Bytes)]) -> ProduceRe
     let data = partitions.iter().map(|(index, records)| {
         PartitionProduceData::default().with_index(*index).with_records(Some(records.clone()))
     });
-    ProduceRequest::default().with_acks(acks).with_timeout_ms(5_000).with_topic_data(vec![
+    ProduceRequest::default().with_acks(acks).with_timeout_ms(60_000).with_topic_data(vec![
         TopicProduceData::default().with_name(name(topic)).with_partition_data(data.collect()),
     ])
 }

@@ -24,6 +24,7 @@ use kafka_protocol::protocol::Request;
 use ottla_control_api::BrokerInfo;
 use ottla_control_api::view::Change;
 use ottla_env::delay;
+use ottla_test_kit::TestNetwork;
 use ottla_test_kit::values::broker;
 use ottla_wire::apis::Api;
 use ottla_wire::codec::TOPIC_ID;
@@ -63,8 +64,9 @@ async fn fetched_behind(behind: &World, offset: i64) -> PartitionData {
     response.responses[0].partitions[0].clone()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn offsets_do_not_go_back_for_a_consumer_that_moves() {
+    let _network = TestNetwork::default().enter();
     let (behind, ahead) = behind_and_ahead().await;
     let mut client = ahead.client().await;
     produced(&mut client, "t", batch(&["2"])).await;
@@ -78,8 +80,9 @@ async fn offsets_do_not_go_back_for_a_consumer_that_moves() {
     assert_eq!((moved.error_code, moved.high_watermark, moved.last_stable_offset), (0, 3, 3));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_consumer_finds_the_records_that_another_broker_acknowledged() {
+    let _network = TestNetwork::default().enter();
     let (behind, ahead) = behind_and_ahead().await;
     let stored = produced(&mut ahead.client().await, "t", batch(&["mine"])).await;
     let found = fetched_behind(&behind, stored.base_offset).await;
@@ -87,8 +90,9 @@ async fn a_consumer_finds_the_records_that_another_broker_acknowledged() {
 }
 
 /// The other broker learns of the deletion after the fetch has arrived.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn records_that_are_deleted_at_one_broker_are_gone_at_the_others() {
+    let _network = TestNetwork::default().enter();
     let (behind, ahead) = behind_and_ahead().await;
     let partition = DeleteRecordsPartition::default().with_offset(1);
     let topic = DeleteRecordsTopic::default().with_name(name("t")).with_partitions(vec![partition]);
@@ -105,8 +109,9 @@ async fn records_that_are_deleted_at_one_broker_are_gone_at_the_others() {
 }
 
 /// It need not wait for its time-out: the broker can commit nothing.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_producer_leaves_a_broker_that_is_cut_off() {
+    let _network = TestNetwork::default().enter();
     let world = World::start().await;
     let mut client = world.client().await;
     create(&mut client, "t").await;
@@ -127,8 +132,9 @@ async fn a_producer_leaves_a_broker_that_is_cut_off() {
     world.control.release_commits();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_consumer_that_stays_costs_no_query_to_the_leader() {
+    let _network = TestNetwork::default().enter();
     let world = World::start().await;
     let (mut producer, mut consumer) = (world.client().await, world.client().await);
     create(&mut producer, "t").await;
@@ -145,8 +151,9 @@ async fn a_consumer_that_stays_costs_no_query_to_the_leader() {
     assert_eq!(world.control.applied_queries(), queries + 1, "it may have been elsewhere");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_topic_that_another_broker_created_is_found() {
+    let _network = TestNetwork::default().enter();
     let (behind, ahead) = behind_and_ahead().await;
     create(&mut ahead.client().await, "new").await;
     let mut client = behind.client().await;
@@ -168,16 +175,18 @@ async fn asked_behind<Q: Request>(behind: &World, version: i16, request: &Q) -> 
 }
 
 /// Some clients only ever ask for all topics, and fail a write to one that is not among them.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_list_of_all_topics_has_one_that_another_broker_created() {
+    let _network = TestNetwork::default().enter();
     let (behind, ahead) = behind_and_ahead().await;
     create(&mut ahead.client().await, "new").await;
     let all = asked_behind(&behind, 12, &MetadataRequest::default().with_topics(None)).await;
     assert!(all.topics.iter().any(|topic| topic.name == Some(name("new"))));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_topic_is_described_as_another_broker_has_grown_and_configured_it() {
+    let _network = TestNetwork::default().enter();
     let (behind, ahead) = behind_and_ahead().await;
     let grown = CreatePartitionsTopic::default().with_name(name("t")).with_count(9);
     let grow = CreatePartitionsRequest::default()
@@ -203,8 +212,9 @@ async fn a_topic_is_described_as_another_broker_has_grown_and_configured_it() {
     assert_eq!(described.results[0].configs[0].value, Some(text("77")));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_broker_that_stays_behind_lists_the_topics_that_it_knows() {
+    let _network = TestNetwork::default().enter();
     let (behind, ahead) = behind_and_ahead().await;
     create(&mut ahead.client().await, "new").await;
     let request = MetadataRequest::default().with_topics(None);
@@ -214,8 +224,9 @@ async fn a_broker_that_stays_behind_lists_the_topics_that_it_knows() {
 }
 
 /// It need not wait for the next refresh of its metadata.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_client_moves_to_a_broker_that_joins_in_its_zone() {
+    let _network = TestNetwork::default().enter();
     let world = World::with(|options| {
         options.az.0 = "a".to_owned();
         options.client_zones = "127.0.0.0/8=b".parse().unwrap();
@@ -225,6 +236,8 @@ async fn a_client_moves_to_a_broker_that_joins_in_its_zone() {
     create(&mut client, "t").await;
     assert_eq!(produced(&mut client, "t", batch(&["0"])).await.error_code, 0);
 
+    // Only connections that are older than the join are sent away.
+    delay(Duration::from_millis(1)).await;
     let joined = world.control.publish_changes(vec![Change::Broker(broker(2, "b"))]);
     world.broker.context().view.reached(joined).await.unwrap();
     let moved = Kafka::NotLeaderOrFollower.code();
@@ -277,8 +290,9 @@ async fn asked_too_early_in<Q: Request<Response: ErrorCodes>>(
 }
 
 /// Tools create a topic and change it at once, each time at another broker.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_topic_that_another_broker_created_is_configured_grown_and_deleted() {
+    let _network = TestNetwork::default().enter();
     let behind = World::start().await;
     let ahead = behind.join(2).await;
     let worlds = (&behind, &ahead);
@@ -317,8 +331,9 @@ async fn a_topic_that_another_broker_created_is_configured_grown_and_deleted() {
 }
 
 /// Clients fail for good after "unknown topic" to any of these.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_offsets_of_a_topic_that_another_broker_created_are_found_and_committed() {
+    let _network = TestNetwork::default().enter();
     let behind = World::start().await;
     let ahead = behind.join(2).await;
     let worlds = (&behind, &ahead);
@@ -359,8 +374,9 @@ async fn the_offsets_of_a_topic_that_another_broker_created_are_found_and_commit
 }
 
 /// Each of two brokers changes one word of a list. The second one does not know of the first change yet.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn two_changes_of_a_list_at_different_brokers_both_count() {
+    let _network = TestNetwork::default().enter();
     const APPEND: i8 = 2;
     const SUBTRACT: i8 = 3;
     let (behind, ahead) = behind_and_ahead().await;

@@ -6,13 +6,15 @@ use kafka_protocol::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
 use kafka_protocol::messages::{GroupId, ListOffsetsRequest, OffsetCommitRequest};
+use ottla_test_kit::TestNetwork;
 use tokio::time::timeout;
 
 use super::*;
 use crate::testing::{World, batch};
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn pipelined_produces_share_the_buffer_and_are_answered_in_order() {
+    let _network = TestNetwork::default().enter();
     let world = World::start().await;
     let mut client = world.client().await;
     create(&mut client, "t").await;
@@ -79,8 +81,9 @@ async fn a_thousand_pipelined_offset_commits_end_at_the_last_one() {
     assert_eq!(stored.iter().map(|committed| committed.offset.0).collect::<Vec<_>>(), [999]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_waiting_fetch_does_not_delay_the_produce_that_wakes_it() {
+    let _network = TestNetwork::default().enter();
     let world = World::start().await;
     let mut client = world.client().await;
     create(&mut client, "t").await;

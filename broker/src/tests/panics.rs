@@ -21,7 +21,7 @@ async fn a_handler_that_panics_ends_its_connection_and_no_other() {
         .with_name(name("u"))
         .with_num_partitions(1)
         .with_replication_factor(1);
-    let request = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(5_000);
+    let request = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(60_000);
     unlucky.send(7, &request).await;
     assert!(unlucky.sees_the_end().await, "closed without an answer");
 

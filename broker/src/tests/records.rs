@@ -194,3 +194,29 @@ async fn acknowledged_records_are_found_at_once_however_late_the_view_is() {
         assert_eq!(header.base_offset, base);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_stages_of_a_produce_add_up_to_its_latency() {
+    let _network = ottla_test_kit::TestNetwork::default().enter();
+    let world = World::start().await;
+    let mut client = world.client().await;
+    create(&mut client, "t").await;
+    world.control.hold_commits();
+    let began = tokio::time::Instant::now();
+    let sent = client.send(9, &produce("t", -1, &[(0, batch(&[&"v".repeat(20_000)]))])).await;
+    ottla_env::delay(std::time::Duration::from_millis(700)).await;
+    world.control.release_commits();
+    client.receive::<ProduceRequest>(9, sent).await;
+    let latency = began.elapsed().as_secs_f64();
+
+    let metrics = &world.metrics.produce;
+    let stage = |name: &str| metrics.stage_seconds.with([name]).sum();
+    let overhead = stage("order") + stage("commit") + stage("answer");
+    for (measured, expected) in [
+        (stage("buffer") + stage("upload") + overhead, latency),
+        (metrics.ack_seconds.sum(), latency),
+        (metrics.overhead_seconds.sum(), overhead),
+    ] {
+        assert!((measured - expected).abs() < 0.002, "{measured} s instead of {expected} s");
+    }
+}

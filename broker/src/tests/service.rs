@@ -39,7 +39,7 @@ async fn produce(
         transactional_id: None,
         acks: -1,
         follows: FollowedRefusals::Partitions,
-        timeout: Duration::from_secs(5),
+        timeout: Duration::from_secs(60),
         arrival: Instant::now(),
         allows_zstd: true,
         buffer_bytes: batch.len(),

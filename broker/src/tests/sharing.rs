@@ -13,7 +13,9 @@ use kafka_protocol::messages::{
     CreateTopicsRequest, GroupId, JoinGroupRequest, ListOffsetsRequest, OffsetCommitRequest,
     OffsetFetchRequest, create_topics_request::CreatableTopic,
 };
+use ottla_env::delay;
 use ottla_model::ClientKey;
+use ottla_test_kit::TestNetwork;
 use ottla_wire::response::Frame;
 use tokio::time::{Instant, timeout};
 
@@ -50,14 +52,15 @@ fn fetch_large(max_wait_ms: i32) -> FetchRequest {
 async fn until(mut done: impl FnMut() -> bool) {
     let wait = async {
         while !done() {
-            tokio::task::yield_now().await;
+            delay(Duration::from_millis(1)).await;
         }
     };
     timeout(SOON, wait).await.expect("in time");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_waiting_fetch_holds_its_plan_and_nothing_of_its_request() {
+    let _network = TestNetwork::default().enter();
     let world = World::start().await;
     let context = world.broker.context();
     let mut client = world.client().await;
@@ -71,15 +74,16 @@ async fn a_waiting_fetch_holds_its_plan_and_nothing_of_its_request() {
     drop(client);
     timeout(4 * limits::HALF_CLOSED_WAIT_MAX, async {
         while context.budgets.fetch_plans.used() > 0 {
-            tokio::task::yield_now().await;
+            delay(Duration::from_millis(1)).await;
         }
     })
     .await
     .unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_request_behind_a_long_poll_holds_no_memory_before_its_turn() {
+    let _network = TestNetwork::default().enter();
     let world = World::start().await;
     let context = world.broker.context();
     let mut client = world.client().await;
@@ -91,8 +95,9 @@ async fn a_request_behind_a_long_poll_holds_no_memory_before_its_turn() {
     assert_eq!(context.budgets.requests.used(), 0);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_fetch_without_room_to_wait_is_answered_at_once_and_asked_to_pause() {
+    let _network = TestNetwork::default().enter();
     let world = World::start().await;
     let context = world.broker.context();
     let mut client = world.client().await;
@@ -126,8 +131,9 @@ async fn a_fetch_without_room_to_wait_is_answered_at_once_and_asked_to_pause() {
     assert_eq!(answer.throttle_time_ms, 0);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_waiting_join_holds_nothing_of_its_request() {
+    let _network = TestNetwork::default().enter();
     let wait = Duration::from_secs(300);
     let world = World::with(|options| options.groups.initial_rebalance_delay = wait).await;
     let context = world.broker.context();
@@ -150,8 +156,9 @@ async fn a_waiting_join_holds_nothing_of_its_request() {
     assert_eq!(context.budgets.requests.used(), 0);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_look_up_that_hangs_is_answered_when_its_time_is_over() {
+    let _network = TestNetwork::default().enter();
     let world = World::start().await;
     let mut client = world.client().await;
     create(&mut client, "t").await;
@@ -181,8 +188,9 @@ fn echo() -> ListOffsetsRequest {
     ListOffsetsRequest::default().with_topics(topics.collect())
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_response_is_not_encoded_before_there_is_memory_for_it() {
+    let _network = TestNetwork::default().enter();
     let world = World::start().await;
     let context = world.broker.context();
     let mut client = world.client().await;
@@ -200,8 +208,9 @@ async fn a_response_is_not_encoded_before_there_is_memory_for_it() {
     until(|| context.budgets.responses.used() == 0).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_response_that_needs_memory_ends_the_long_poll_before_it_and_no_later_one() {
+    let _network = TestNetwork::default().enter();
     let world = World::start().await;
     let mut client = world.client().await;
     create(&mut client, "t").await;
@@ -215,8 +224,9 @@ async fn a_response_that_needs_memory_ends_the_long_poll_before_it_and_no_later_
     assert!(timeout(A_MOMENT, client.receive_raw()).await.is_err(), "it waits");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_small_response_does_not_end_the_long_poll_before_it() {
+    let _network = TestNetwork::default().enter();
     let world = World::start().await;
     let mut client = world.client().await;
     create(&mut client, "t").await;
@@ -225,8 +235,9 @@ async fn a_small_response_does_not_end_the_long_poll_before_it() {
     assert!(timeout(A_MOMENT, client.receive_raw()).await.is_err(), "it waits");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_fetch_stops_waiting_for_memory_when_a_response_behind_it_needs_some() {
+    let _network = TestNetwork::default().enter();
     let world = World::start().await;
     let context = world.broker.context();
     let mut client = world.client().await;
@@ -246,8 +257,9 @@ async fn a_fetch_stops_waiting_for_memory_when_a_response_behind_it_needs_some()
     timeout(SOON, client.receive::<ListOffsetsRequest>(1, behind)).await.unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_names_in_the_response_to_a_fetch_hold_memory() {
+    let _network = TestNetwork::default().enter();
     let world = World::start().await;
     let context = world.broker.context();
     let mut client = world.client().await;
@@ -265,8 +277,9 @@ async fn the_names_in_the_response_to_a_fetch_hold_memory() {
     assert_eq!(answer.responses.len(), 20);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn metadata_that_waits_for_a_creation_holds_no_memory_of_responses() {
+    let _network = TestNetwork::default().enter();
     let world = World::start().await;
     let context = world.broker.context();
     let mut client = world.client().await;
@@ -276,8 +289,9 @@ async fn metadata_that_waits_for_a_creation_holds_no_memory_of_responses() {
     assert_eq!(context.budgets.responses.used(), 0);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_small_frame_of_very_many_elements_holds_memory_while_its_response_waits() {
+    let _network = TestNetwork::default().enter();
     let world = World::start().await;
     let context = world.broker.context();
     let mut client = world.client().await;
@@ -294,8 +308,9 @@ async fn a_small_frame_of_very_many_elements_holds_memory_while_its_response_wai
     until(|| decoded() == 0).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_large_request_is_decoded_when_there_is_memory_for_what_it_decodes_to() {
+    let _network = TestNetwork::default().enter();
     let world = World::start().await;
     let context = world.broker.context();
     let mut client = world.client().await;
@@ -340,8 +355,9 @@ async fn a_response_to_metadata_is_no_longer_than_its_reservation() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_names_in_the_response_to_a_produce_hold_memory_until_it_is_encoded() {
+    let _network = TestNetwork::default().enter();
     let world = World::start().await;
     let context = world.broker.context();
     let mut client = world.client().await;

@@ -16,7 +16,7 @@ fn topic(text: &str) -> CreatableTopic {
 }
 
 async fn create_one(client: &mut Client, topic: CreatableTopic) -> CreatableTopicResult {
-    let request = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(5_000);
+    let request = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(60_000);
     client.call(7, &request).await.topics.remove(0)
 }
 

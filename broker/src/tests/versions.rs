@@ -41,7 +41,7 @@ async fn produce_and_fetch_name_topics_as_the_request_did() {
         let topic = if by_id { topic.with_topic_id(id) } else { topic.with_name(name("t")) };
         let request = ProduceRequest::default()
             .with_acks(1)
-            .with_timeout_ms(5_000)
+            .with_timeout_ms(60_000)
             .with_topic_data(vec![topic]);
         let response = client.call(version, &request).await;
         let topic = &response.responses[0];
@@ -119,7 +119,7 @@ async fn topics_are_created_grown_and_deleted_in_every_version() {
             .with_num_partitions(2)
             .with_replication_factor(3);
         let request =
-            CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(5_000);
+            CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(60_000);
         let response = client.call(version, &request).await;
         assert_eq!(response.topics[0].error_code, 0, "v{version}");
         if version >= 5 {
@@ -141,7 +141,7 @@ async fn topics_are_created_grown_and_deleted_in_every_version() {
     assert_eq!(response.topics[0].partitions.len(), 6);
     for version in versions(ApiKey::DeleteTopics) {
         create(&mut client, "gone").await;
-        let request = DeleteTopicsRequest::default().with_timeout_ms(5_000);
+        let request = DeleteTopicsRequest::default().with_timeout_ms(60_000);
         let request = if version >= 6 {
             request.with_topics(vec![DeleteTopicState::default().with_name(Some(name("gone")))])
         } else {
@@ -222,7 +222,7 @@ async fn altered_configs_replace_all_others_in_every_version() {
         .with_num_partitions(1)
         .with_replication_factor(1)
         .with_configs(vec![config]);
-    let request = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(5_000);
+    let request = CreateTopicsRequest::default().with_topics(vec![topic]).with_timeout_ms(60_000);
     assert_eq!(client.call(7, &request).await.topics[0].error_code, 0);
     for version in versions(ApiKey::AlterConfigs) {
         let config = alter_configs_request::AlterableConfig::default()

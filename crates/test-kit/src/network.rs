@@ -11,7 +11,7 @@ use std::task::{Context, Poll, Waker};
 
 use ottla_env::net::{ConnectFuture, SimulatedListener, SimulatedReader, Socket};
 use ottla_env::simulation::{self, Machine};
-use tokio::io::{AsyncRead, DuplexStream, ReadBuf, ReadHalf, duplex, split};
+use tokio::io::{AsyncRead, AsyncWrite, DuplexStream, ReadBuf, ReadHalf, WriteHalf, duplex, split};
 
 /// Bytes in flight in one direction of a connection.
 const WINDOW_BYTES: usize = 64 << 10;
@@ -67,7 +67,7 @@ impl TestNetwork {
         let socket = |end: DuplexStream| {
             let (reader, writer) = split(end);
             let reader = TestReader { reader, is_hung: backlog.is_hung.clone() };
-            Socket::simulated(Box::new(reader), Box::new(writer))
+            Socket::simulated(Box::new(reader), Box::new(TestWriter(writer)))
         };
         let mut waiting = backlog.lock();
         waiting.0.push_back((socket(far), SocketAddr::new(client, 0)));
@@ -161,5 +161,46 @@ impl SimulatedReader for TestReader {
 
     fn has_unread(&self) -> bool {
         false
+    }
+}
+
+/// Ends its direction when it is dropped, as the writing half of a TCP socket does.
+#[derive(Debug)]
+struct TestWriter(WriteHalf<DuplexStream>);
+
+impl AsyncWrite for TestWriter {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.0).poll_write(context, bytes)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        slices: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.0).poll_write_vectored(context, slices)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.0.is_write_vectored()
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_flush(context)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_shutdown(context)
+    }
+}
+
+impl Drop for TestWriter {
+    fn drop(&mut self) {
+        // A stream in memory shuts down at once, and without an error.
+        let _ = Pin::new(&mut self.0).poll_shutdown(&mut Context::from_waker(Waker::noop()));
     }
 }

@@ -6,6 +6,7 @@ use kafka_protocol::ResponseError as Kafka;
 use kafka_protocol::messages::*;
 use ottla_model::AclOperation::{ClusterAction, Read, Write};
 use ottla_model::ResourceType;
+use ottla_test_kit::TestNetwork;
 use tokio::time::timeout;
 
 use super::{
@@ -74,8 +75,9 @@ async fn a_fetch_session_follows_the_acls() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_fetch_that_has_begun_ends_with_a_denial_and_without_records() {
+    let _network = TestNetwork::default().enter();
     let mut guarded = GuardedWorld::start().await;
     for name in ["lost", "kept"] {
         guarded.topic(name).await;
