@@ -146,6 +146,11 @@ impl Client {
         }
     }
 
+    /// Whether its installation compiles for minutes, so that `make test` does without it.
+    pub fn is_slow_to_install(self) -> bool {
+        matches!(self, Self::ConfluentJavascript | Self::Rskafka)
+    }
+
     /// Whether it has an idempotent producer.
     pub fn has_idempotence(self) -> bool {
         ![Self::KafkaGo, Self::Rskafka].contains(&self)
@@ -215,6 +220,22 @@ impl Client {
             self.name()
         );
         Ok(())
+    }
+
+    /// Writes records with their pauses while `event` runs, and the rest without pauses. The file `end` is created in
+    /// between. Not kcat.
+    pub async fn produce_during(
+        self,
+        write: &Write<'_>,
+        end: &Path,
+        event: impl Future<Output = Result<()>>,
+    ) -> Result<()> {
+        let options = ["--pause-until", &end.to_string_lossy()];
+        let end_pauses = async {
+            event.await?;
+            Ok(std::fs::write(end, "")?)
+        };
+        tokio::try_join!(self.produce_with(write, &options), end_pauses).map(drop)
     }
 
     /// Starts a producer that writes records of 1 KiB to a topic with one partition until the process ends: one for

@@ -14,12 +14,12 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::timeout;
 
-use crate::wait::within;
+use crate::wait::{SOON, within};
 
 /// A server without memory stops reading. This exceeds the longest outage of a store in the tests.
 const WRITE_WITHIN: Duration = Duration::from_secs(180);
 /// Time for a response, unless a test sets another one.
-pub const RESPONSE_WITHIN: Duration = Duration::from_secs(20);
+pub const RESPONSE_WITHIN: Duration = SOON;
 /// The client id of clients without a zone.
 const CLIENT_ID: &str = "ottla-tests";
 

@@ -4,16 +4,17 @@
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use kafka_protocol::messages::{FetchRequest, ProduceRequest};
 use ottla_tests::driver::{Client, Write};
+use ottla_tests::edge::OBJECT_VALUE_BYTES;
 use ottla_tests::kafka_tools::KafkaTools;
 use ottla_tests::ottla::Ottla;
 use ottla_tests::paced::Paced;
 use ottla_tests::raw::{RawClient, version};
 use ottla_tests::scrape::Scrape;
 use ottla_tests::wait::{SOON, Wait};
-use ottla_tests::{Scratch, process, tool, topic};
+use ottla_tests::{Scratch, process, short_or, tool, topic};
 use tokio::process::Command;
 use tokio::time::Instant;
 
@@ -53,17 +54,22 @@ async fn clients_push_the_metrics_that_an_operator_subscribes_to() -> Result<()>
     let subscribe = "--alter --name all --metrics * --interval 500";
     KafkaTools::start(&bootstrap)?.expect("client-metrics", subscribe, &[]).await?;
     for client in [Client::Java, Client::Rdkafka] {
+        let before = server.scrape().await?;
         let write = Write {
             bootstrap: &bootstrap,
             topic: TOPIC,
             partitions: PARTITIONS as u64,
-            count: 200,
+            count: 1_200,
             seed: 1,
             codec: "none",
             idempotent: true,
-            pause: Duration::from_millis(10),
+            pause: Duration::from_millis(50),
         };
-        client.produce(&write).await?;
+        let has_pushed = |now: &Scrape| {
+            now.since(&before, "ottla_kafka_requests_total", &[("api", "PushTelemetry")]) >= 2.0
+        };
+        let pushed = async { scrape_when(&server, has_pushed).await.map(drop) };
+        client.produce_during(&write, &scratch.path().join(client.name()), pushed).await?;
     }
     let now = server.scrape().await?;
     let answered = |api| now.sum("ottla_kafka_requests_total", &[("api", api)]);
@@ -90,33 +96,28 @@ async fn scrape_when(server: &Ottla, is_counted: impl Fn(&Scrape) -> bool) -> Re
     }
 }
 
-/// A server that has answered some requests, how many, and its metrics after them. On a busy machine an upload may be
-/// slow and get a second attempt, whose object stays as well: then another server is tried.
+/// A server that has answered some requests, how many, and its metrics after them.
 async fn loaded_server(scratch: &Scratch) -> Result<(Ottla, u64, Scrape)> {
-    for name in ["one", "two", "three", "four"] {
-        let mut server = Ottla::new(scratch, name)?;
-        server.start().await?;
-        let bootstrap = server.bootstrap();
-        topic::create(&bootstrap, TOPIC, PARTITIONS).await?;
-        let load = Paced {
-            bootstrap,
-            topics: vec![TOPIC.to_owned()],
-            partitions: PARTITIONS,
-            connections: 4,
-            requests_per_second: 100.0,
-            batches: 3,
-            record_bytes: 5_000,
-        };
-        let requests = load.run(Duration::from_secs(3)).await?.count() as u64;
-        let now = scrape_when(&server, |now| {
-            now.sum("ottla_kafka_requests_total", &[("api", "Produce")]) >= requests as f64
-        })
-        .await?;
-        if now.sum("ottla_upload_extra_attempts_total", &[]) == 0.0 {
-            return Ok((server, requests, now));
-        }
-    }
-    bail!("uploads are too slow")
+    let server = Ottla::start_new(scratch).await?;
+    // A merge would replace the objects that are counted.
+    server.ask("merge pause").await?;
+    let bootstrap = server.bootstrap();
+    topic::create(&bootstrap, TOPIC, PARTITIONS).await?;
+    let load = Paced {
+        bootstrap,
+        topics: vec![TOPIC.to_owned()],
+        partitions: PARTITIONS,
+        connections: 4,
+        requests_per_second: 100.0,
+        batches: 3,
+        record_bytes: OBJECT_VALUE_BYTES,
+    };
+    let requests = load.run(Duration::from_secs(short_or(1, 3))).await?.count() as u64;
+    let now = scrape_when(&server, |now| {
+        now.sum("ottla_kafka_requests_total", &[("api", "Produce")]) >= requests as f64
+    })
+    .await?;
+    Ok((server, requests, now))
 }
 
 #[tokio::test]
@@ -126,7 +127,7 @@ async fn requests_batches_and_bytes_are_those_that_were_sent_and_stored() -> Res
     let (server, requests, now) = loaded_server(&scratch).await?;
     let bootstrap = server.bootstrap();
     let batches = requests * 3;
-    let batch = topic::batch(&["x".repeat(5_000)], TIMESTAMP, None)?.len() as u64;
+    let batch = topic::batch(&["x".repeat(OBJECT_VALUE_BYTES)], TIMESTAMP, None)?.len() as u64;
 
     let sum = |name: &str| now.sum(name, &[]);
     same(
@@ -141,13 +142,8 @@ async fn requests_batches_and_bytes_are_those_that_were_sent_and_stored() -> Res
     same("record bytes", sum("ottla_produce_bytes_total"), batches * batch)?;
     ensure!(sum("ottla_kafka_received_bytes_total") > (batches * batch) as f64);
 
-    let (number, bytes) = objects(&server.data().join("objects"))?;
-    let puts = [("op", "put"), ("cause", "wal")];
-    same("PUTs", now.sum("ottla_objectstore_requests_total", &puts), number)?;
-    let out = [("dir", "out"), ("cause", "wal")];
-    same("bytes written", now.sum("ottla_objectstore_bytes_total", &out), bytes)?;
-    same("objects", sum("ottla_object_bytes_count"), number)?;
-    same("bytes of objects", sum("ottla_object_bytes_sum"), bytes)?;
+    let number = sum("ottla_object_bytes_count") as u64;
+    check_uploads(&server, &now)?;
     same("batches in objects", sum("ottla_object_batches_sum"), batches)?;
     same("seals", sum("ottla_flush_total"), number)?;
     same("objects of the state", now.sum("ottla_state_entries", &[("kind", "object")]), number)?;
@@ -169,8 +165,46 @@ async fn requests_batches_and_bytes_are_those_that_were_sent_and_stored() -> Res
     .await?;
     let sent = after.since(&now, "ottla_fetch_response_bytes_sum", &[]);
     same("bytes of fetch answers", sent, read)?;
+    check_routes(&server, batches * batch).await?;
     scratch.done();
     Ok(())
+}
+
+/// The store has the objects that were counted. A slow upload gets another attempt, whose object may stay as well.
+fn check_uploads(server: &Ottla, now: &Scrape) -> Result<()> {
+    let (files, file_bytes) = objects(&server.data().join("objects"))?;
+    let extra = now.sum("ottla_upload_extra_attempts_total", &[]);
+    let number = now.sum("ottla_object_bytes_count", &[]);
+    let puts = now.sum("ottla_objectstore_requests_total", &[("op", "put"), ("cause", "wal")]);
+    for (what, found) in [("files", files as f64), ("PUTs", puts)] {
+        ensure!((number..=number + extra).contains(&found), "{found} {what} of {number} objects");
+    }
+    let bytes = now.sum("ottla_object_bytes_sum", &[]);
+    let written = now.sum("ottla_objectstore_bytes_total", &[("dir", "out"), ("cause", "wal")]);
+    for (what, found) in [("stored", file_bytes as f64), ("written", written)] {
+        ensure!(
+            (bytes..=bytes * (1.0 + extra)).contains(&found),
+            "{found} of {bytes} bytes {what}"
+        );
+    }
+    Ok(())
+}
+
+/// Writes small batches until one is inline. Both routes together then have all bytes.
+async fn check_routes(server: &Ottla, mut produced_bytes: u64) -> Result<()> {
+    const ROUTES: &str = "ottla_produce_route_bytes_total";
+    let batch = topic::batch(&["small".to_owned()], TIMESTAMP, None)?;
+    let request = topic::produce_request(TOPIC, 0, batch.clone());
+    let wait = Wait::new("an inline batch", SOON);
+    loop {
+        topic::produce_one(&server.bootstrap(), &request).await?;
+        produced_bytes += batch.len() as u64;
+        let now = scrape_when(server, |now| now.sum(ROUTES, &[]) >= produced_bytes as f64).await?;
+        if now.sum(ROUTES, &[("route", "inline")]) > 0.0 {
+            return same("bytes of both routes", now.sum(ROUTES, &[]), produced_bytes);
+        }
+        wait.pause().await?;
+    }
 }
 
 /// Reads all partitions; returns the record bytes received.
@@ -187,7 +221,7 @@ async fn read_all(bootstrap: &str) -> Result<u64> {
             let records = part.and_then(|part| part.records.clone()).context("no records")?;
             bytes += records.len() as u64;
             // All batches have one record and one length.
-            let batch = topic::batch(&["x".repeat(5_000)], TIMESTAMP, None)?.len();
+            let batch = topic::batch(&["x".repeat(OBJECT_VALUE_BYTES)], TIMESTAMP, None)?.len();
             ensure!(records.len().is_multiple_of(batch) && !records.is_empty(), "a batch was cut");
             offset += (records.len() / batch) as i64;
         }
@@ -196,19 +230,17 @@ async fn read_all(bootstrap: &str) -> Result<u64> {
 }
 
 /// One request at a time, so that each has an object of its own and every stage of the object is a
-/// stage of the request.
+/// stage of the request. The tests of the broker check in paused time that the stages leave no gap.
 #[tokio::test]
-async fn the_stages_of_a_request_add_up_to_its_latency() -> Result<()> {
-    ottla_tests::isolate!(Alone);
-    const REQUESTS: u32 = 200;
-    /// Time of a request outside of the stages: reading, checking and responding.
-    const REST: Duration = Duration::from_millis(2);
+async fn the_stages_of_a_request_lie_within_its_latency() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    const REQUESTS: u32 = 50;
     let scratch = Scratch::new("metrics-stages")?;
     let server = Ottla::start_new(&scratch).await?;
     let bootstrap = server.bootstrap();
     topic::create(&bootstrap, TOPIC, PARTITIONS).await?;
     let mut client = RawClient::connect(&bootstrap).await?;
-    let batch = topic::batch(&["x".repeat(20_000)], TIMESTAMP, None)?;
+    let batch = topic::batch(&["x".repeat(OBJECT_VALUE_BYTES)], TIMESTAMP, None)?;
     let begin = Instant::now();
     for _ in 0..REQUESTS {
         let request = topic::produce_request(TOPIC, 0, batch.clone());
@@ -216,37 +248,27 @@ async fn the_stages_of_a_request_add_up_to_its_latency() -> Result<()> {
     }
     let seen = begin.elapsed().as_secs_f64();
 
+    let ended = |now: &Scrape| now.sum("ottla_produce_stage_seconds_count", &[("stage", "answer")]);
     let timed = |now: &Scrape| now.sum("ottla_kafka_request_seconds_count", &[("api", "Produce")]);
-    let now = scrape_when(&server, |now| timed(now) >= f64::from(REQUESTS)).await?;
+    let now = scrape_when(&server, |now| timed(now).min(ended(now)) >= f64::from(REQUESTS)).await?;
     let sum = |name: &str| now.sum(name, &[]);
     same("objects", sum("ottla_object_bytes_count"), u64::from(REQUESTS))?;
-    let stages = sum("ottla_produce_stage_seconds_sum");
     let answered = sum("ottla_produce_ack_seconds_sum");
     let requests = now.sum("ottla_kafka_request_seconds_sum", &[("api", "Produce")]);
     for stage in ["buffer", "upload", "order", "commit", "answer"] {
         let counted = now.sum("ottla_produce_stage_seconds_count", &[("stage", stage)]);
         same(stage, counted, u64::from(REQUESTS))?;
     }
-    let rest = f64::from(REQUESTS) * REST.as_secs_f64();
-    let all = format!(
-        "stages {stages:.3} s, until the answer {answered:.3} s, requests {requests:.3} s, as the \
-         client saw it {seen:.3} s"
-    );
-    // The last stage ends when responses are handed to connections, a moment after they are known.
-    ensure!((stages - answered).abs() <= rest, "{all}");
-    ensure!(answered <= requests && requests <= seen, "{all}");
-    ensure!(seen - stages <= rest + 0.25 * seen, "{all}");
     let stage = |name: &str| now.sum("ottla_produce_stage_seconds_sum", &[("stage", name)]);
-    let behind_upload = stage("order") + stage("commit") + stage("answer");
-    let overhead = sum("ottla_produce_overhead_seconds_sum");
+    // The last stage ends after the response is handed to its connection, and may outlast the request.
+    let stages = stage("buffer") + stage("upload") + stage("order") + stage("commit");
+    ensure!(0.0 < stages && stages <= seen, "stages {stages} s, at the client {seen} s");
     ensure!(
-        (overhead - behind_upload).abs() <= rest,
-        "behind the upload {overhead:.3} s, its stages {behind_upload:.3} s"
+        answered <= requests.min(seen),
+        "answers {answered} s, requests {requests} s of {seen} s"
     );
-    // The store and the log are the larger part of their stages.
-    let put = now.sum("ottla_objectstore_request_seconds_sum", &[("op", "put")]);
-    let upload = stage("upload");
-    ensure!(put <= upload + 0.1 && put >= upload / 2.0, "PUTs {put:.3} s of uploads {upload:.3} s");
+    let puts = now.sum("ottla_objectstore_request_seconds_sum", &[("op", "put")]);
+    ensure!(puts > 0.0 && stage("upload") > 0.0, "uploads are not timed");
     scratch.done();
     Ok(())
 }

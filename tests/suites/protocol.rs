@@ -13,10 +13,11 @@ use kafka_protocol::messages::{
     OffsetCommitRequest, OffsetFetchRequest, ProduceRequest,
 };
 use kafka_protocol::protocol::{Decodable, StrBytes};
+use ottla_tests::edge::OBJECT_VALUE_BYTES;
 use ottla_tests::member::{Member, coordinator, group_id};
 use ottla_tests::raw::{RawClient, topic_name, version};
 use ottla_tests::server::Server;
-use ottla_tests::{Scratch, topic};
+use ottla_tests::{Scratch, short_or, topic};
 
 const TOPIC: &str = "edge";
 
@@ -27,6 +28,11 @@ async fn start(test: &str) -> Result<(Scratch, Server, String)> {
     let bootstrap = server.bootstrap();
     topic::create(&bootstrap, TOPIC, 2).await?;
     Ok((scratch, server, bootstrap))
+}
+
+/// A value for the inline route, or for every odd number one that goes into an object.
+fn value_of_either_route(number: i64) -> String {
+    "v".repeat(if number % 2 == 0 { 1 } else { OBJECT_VALUE_BYTES })
 }
 
 /// Checks that the server runs and serves.
@@ -227,7 +233,7 @@ async fn answers_keep_the_order_of_requests() -> Result<()> {
     let (scratch, _server, bootstrap) = start("answer-order").await?;
     let mut client = RawClient::connect(&bootstrap).await?;
     for number in 0..50 {
-        let batch = topic::batch(&[number.to_string()], 0, None)?;
+        let batch = topic::batch(&[value_of_either_route(number)], 0, None)?;
         client.send(version::PRODUCE, &topic::produce_request(TOPIC, 0, batch)).await?;
         let metadata = MetadataRequest::default().with_topics(Some(Vec::new()));
         client.send(version::METADATA, &metadata).await?;
@@ -267,13 +273,13 @@ async fn without_acknowledgement_there_is_no_answer_and_an_error_closes() -> Res
 #[tokio::test]
 async fn a_fetch_behind_an_acknowledgement_finds_the_record_without_waiting() -> Result<()> {
     ottla_tests::isolate!(Light);
-    const ROUNDS: i64 = 1_000;
+    let rounds: i64 = short_or(300, 1_000);
     let (scratch, mut server, bootstrap) = start("read-your-writes").await?;
     let mut producer = RawClient::connect(&bootstrap).await?;
     let mut consumer = RawClient::connect(&bootstrap).await?;
     let mut missed = 0;
-    for offset in 0..ROUNDS {
-        let batch = topic::batch(&["v".to_owned()], 0, None)?;
+    for offset in 0..rounds {
+        let batch = topic::batch(&[value_of_either_route(offset)], 0, None)?;
         let request = topic::produce_request(TOPIC, 0, batch);
         let response = producer.call(version::PRODUCE, &request).await?;
         let written = &response.responses[0].partition_responses[0];
@@ -284,7 +290,7 @@ async fn a_fetch_behind_an_acknowledgement_finds_the_record_without_waiting() ->
         ensure!(read.error_code == 0, "{read:?}");
         missed += usize::from(read.records.as_ref().is_none_or(|records| records.is_empty()));
     }
-    ensure!(missed == 0, "{missed} of {ROUNDS} fetches missed a record that was acknowledged");
+    ensure!(missed == 0, "{missed} of {rounds} fetches missed a record that was acknowledged");
     check_alive(&mut server).await?;
     scratch.done();
     Ok(())

@@ -10,16 +10,14 @@ use kafka_protocol::protocol::StrBytes;
 use ottla_env::delay;
 use ottla_tests::edge::{Edge, HONEST, TOPIC};
 use ottla_tests::raw::{RawClient, topic_name, version};
-use ottla_tests::topic;
+use ottla_tests::wait::{SOON, Wait};
+use ottla_tests::{short_or, topic};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 const ECHO_BYTES: usize = 490 * 32_000;
 const LIST_OFFSETS: i16 = 1;
 const FIND_COORDINATORS: i16 = 4;
-
-/// The limit of "at once" on a machine that also runs other tests.
-const AT_ONCE: Duration = Duration::from_secs(5);
 
 /// A request whose response repeats all of its 16 MB.
 fn echo() -> ListOffsetsRequest {
@@ -78,20 +76,21 @@ async fn held(edge: &Edge) -> Result<f64> {
 }
 
 async fn until_held(edge: &Edge, bytes: usize) -> Result<()> {
-    let deadline = Instant::now() + Duration::from_secs(30);
+    let wait = Wait::new("unread responses", SOON);
     loop {
         let held = held(edge).await?;
         if held >= bytes as f64 {
             return Ok(());
         }
-        ensure!(Instant::now() < deadline, "{held} bytes of answers are held");
-        delay(Duration::from_millis(20)).await;
+        wait.pause().await.with_context(|| format!("{held} bytes of answers are held"))?;
     }
 }
 
-async fn others_are_served_at_once(edge: &mut Edge) -> Result<()> {
-    for _ in 0..3 {
-        timeout(AT_ONCE, edge.serves_others()).await.context("others wait")??;
+/// Checks the service repeatedly, while further requests arrive or wait for memory.
+async fn others_are_served(edge: &mut Edge) -> Result<()> {
+    for _ in 0..short_or(3, 12) {
+        delay(Duration::from_millis(250)).await;
+        edge.serves_others().await?;
     }
     Ok(())
 }
@@ -108,9 +107,7 @@ async fn echoes_behind_long_polls(
         [honest.frame(version::FETCH, &long_poll())?, honest.frame(LIST_OFFSETS, &echo())?];
     let silent = send_without_reading(&edge, CONNECTIONS, from, &frames.concat()).await?;
     until_held(&edge, held).await?;
-    // The other requests are received by now, or wait for memory.
-    delay(Duration::from_secs(3)).await;
-    others_are_served_at_once(&mut edge).await?;
+    others_are_served(&mut edge).await?;
     drop(silent);
     edge.survived(600 << 20).await
 }
@@ -147,14 +144,14 @@ async fn unread(test: &str, frame: &[u8], connections: usize, grown_max: u64) ->
     let mut edge = Edge::start(test, &[("OTTLA__KAFKA__ANSWER_BYTES", "64MiB")]).await?;
     let silent = send_without_reading(&edge, connections, own_address, frame).await?;
     until_held(&edge, 40 << 20).await?;
-    let until = Instant::now() + Duration::from_secs(3);
+    let until = Instant::now() + Duration::from_secs(short_or(1, 3));
     while Instant::now() < until {
         let held = held(&edge).await?;
         ensure!(held <= f64::from(64 << 20), "{held} bytes of answers are held");
         delay(Duration::from_millis(50)).await;
     }
     edge.record_peak_memory()?;
-    others_are_served_at_once(&mut edge).await?;
+    others_are_served(&mut edge).await?;
     drop(silent);
     edge.survived(grown_max).await
 }

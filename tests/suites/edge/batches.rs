@@ -6,11 +6,10 @@ use std::io::Write;
 use anyhow::{Result, ensure};
 use bytes::Bytes;
 use kafka_protocol::messages::produce_request::PartitionProduceData;
+use ottla_tests::edge::bombs::sealed;
 use ottla_tests::edge::{Edge, TOPIC};
 use ottla_tests::raw::{RawClient, version};
 use ottla_tests::topic;
-
-use super::claims::sealed;
 
 const CORRUPT_MESSAGE: i16 = 2;
 const INVALID_TIMESTAMP: i16 = 32;

@@ -1,17 +1,11 @@
-//! F41: requests and batches of few bytes that claim very many.
-
-use std::io::Write;
-use std::time::Duration;
+//! F41: requests and batches of few bytes that claim very many. The benchmark `edge` has their times.
 
 use anyhow::{Context, Result, ensure};
-use bytes::{BufMut, Bytes, BytesMut};
-use flate2::{Compress, FlushCompress};
-use lz4_flex::frame::{BlockMode, BlockSize, FrameEncoder, FrameInfo};
+use ottla_tests::edge::bombs::{Bomb, bombs, header_bomb};
 use ottla_tests::edge::{Edge, TOPIC};
 use ottla_tests::raw::{RawClient, request_frame, version};
-use ottla_tests::topic;
+use ottla_tests::{short_or, topic};
 use ottla_wire::apis::Api;
-use tokio::time::Instant;
 
 /// 2³² − 1 as an unsigned varint: a compact list of 2³² − 2 elements.
 const MOST: [u8; 5] = [0xff, 0xff, 0xff, 0xff, 0x0f];
@@ -97,42 +91,6 @@ async fn f41_very_many_small_elements_are_refused() -> Result<()> {
     edge.survived(160 << 20).await
 }
 
-pub fn varint(out: &mut BytesMut, value: i64) {
-    let mut rest = ((value << 1) ^ (value >> 63)) as u64;
-    while rest >= 0x80 {
-        out.put_u8(rest as u8 | 0x80);
-        rest >>= 7;
-    }
-    out.put_u8(rest as u8);
-}
-
-/// A batch around `records`, checksum and length true.
-pub fn sealed(records: &[u8], change: impl FnOnce(&mut [u8])) -> Bytes {
-    let mut batch = vec![0; 61];
-    batch[16] = 2;
-    batch[43..57].fill(0xff);
-    batch[57..61].copy_from_slice(&1i32.to_be_bytes());
-    batch.extend(records);
-    change(&mut batch);
-    let length = batch.len() as u32 - 12;
-    batch[8..12].copy_from_slice(&length.to_be_bytes());
-    let crc = crc32c::crc32c(&batch[21..]);
-    batch[17..21].copy_from_slice(&crc.to_be_bytes());
-    batch.into()
-}
-
-/// A record that claims 10⁹ headers: the decoder of `kafka-protocol` needs seven seconds and two
-/// gigabytes for it.
-fn header_bomb() -> Bytes {
-    let mut record = BytesMut::new();
-    record.put_slice(&[0, 0, 0, 1, 1]); // attributes, deltas, no key, no value
-    varint(&mut record, 1_000_000_000);
-    let mut records = BytesMut::new();
-    varint(&mut records, record.len() as i64);
-    records.put(record);
-    sealed(&records, |_| {})
-}
-
 #[tokio::test]
 async fn f41_a_batch_of_72_bytes_with_a_billion_headers_costs_nothing() -> Result<()> {
     ottla_tests::isolate!(Light);
@@ -142,117 +100,41 @@ async fn f41_a_batch_of_72_bytes_with_a_billion_headers_costs_nothing() -> Resul
     assert_eq!(header_bomb().len(), 72);
     let mut client = RawClient::connect(&edge.bootstrap).await?;
     for name in [TOPIC, compacted] {
-        let begin = Instant::now();
         for _ in 0..20 {
             let request = topic::produce_request(name, 0, header_bomb());
-            client.call(version::PRODUCE, &request).await?;
+            let response = client.call(version::PRODUCE, &request).await?;
+            let partition = &response.responses[0].partition_responses[0];
+            ensure!(partition.error_code != 0, "{name}: {partition:?}");
         }
-        let took = begin.elapsed();
-        ensure!(took.as_secs() < 15, "20 requests to {name} took {took:?}");
     }
     edge.survived(64 << 20).await
 }
 
-/// A codec whose few bytes unpack to very many.
-struct Bomb {
-    codec: &'static str,
-    /// Its number in a batch's attributes.
-    number: u8,
-    packed: Vec<u8>,
-}
-
-/// Unpacked length of every bomb. The content is one well-formed record with an empty key and a
-/// value of zeros, so that only its size is wrong.
-const PLAIN_BYTES: usize = 512 << 20;
-/// Unpacked length of the pieces of a bomb.
-const PIECE_BYTES: usize = 4 << 20;
 /// Limits of the unpacked length. A batch of any length may unpack to the first one, a longer one
 /// to a multiple of its length, and none to more than the third.
 const ANY_RATIO_BYTES: usize = 100 << 20;
 const RATIO_MAX: usize = 1_000;
 const UNPACKED_BYTES_MAX: usize = 400 << 20;
-/// Time to refuse a bomb. An idle machine unpacks 400 MiB of zeros in a tenth of a second.
-const BOMB_WITHIN: Duration = Duration::from_secs(15);
-
-/// The first piece, which begins with the record's head, and all others.
-fn pieces() -> (Vec<u8>, Vec<u8>) {
-    // Both lengths have five bytes as varints.
-    let length = PLAIN_BYTES - 5;
-    let mut first = BytesMut::new();
-    varint(&mut first, length as i64);
-    first.put_slice(&[0, 0, 0, 0]); // attributes, deltas, an empty key
-    varint(&mut first, (length - 4 - 5 - 1) as i64);
-    let mut first = first.to_vec();
-    assert_eq!(first.len(), 14);
-    first.resize(PIECE_BYTES, 0);
-    (first, vec![0; PIECE_BYTES])
-}
-
-/// A piece of a gzip stream that ends at a byte and refers to nothing before it.
-fn deflated(plain: &[u8]) -> Result<Vec<u8>> {
-    let mut out = Vec::with_capacity(plain.len());
-    let mut deflate = Compress::new(flate2::Compression::best(), false);
-    deflate.compress_vec(plain, &mut out, FlushCompress::Full)?;
-    Ok(out)
-}
-
-/// A frame of one block.
-fn lz4(plain: &[u8]) -> Result<Vec<u8>> {
-    let info = FrameInfo::new().block_size(BlockSize::Max4MB).block_mode(BlockMode::Independent);
-    let mut encoder = FrameEncoder::with_frame_info(info, Vec::new());
-    encoder.write_all(plain)?;
-    Ok(encoder.finish()?)
-}
-
-fn bombs() -> Result<Vec<Bomb>> {
-    /// Of a frame without sizes and checksums.
-    const LZ4_HEAD_BYTES: usize = 7;
-    const LZ4_END: [u8; 4] = [0; 4];
-    let (first, other) = pieces();
-    let others = PLAIN_BYTES / PIECE_BYTES - 1;
-    // One stream: its header, its pieces, an empty last block. No decoder reaches its checksum.
-    let gzip_head = [0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 255];
-    let gzip_tail = [3, 0, 0, 0, 0, 0, 0, 0, 0, 0];
-    let (gzip_first, gzip_other) = (deflated(&first)?, deflated(&other)?);
-    let gzip = [&gzip_head[..], &gzip_first, &gzip_other.repeat(others), &gzip_tail].concat();
-    let zstd = [zstd::encode_all(&first[..], 3)?, zstd::encode_all(&other[..], 3)?.repeat(others)];
-    let (lz4_first, lz4_other) = (lz4(&first)?, lz4(&other)?);
-    let block = &lz4_other[LZ4_HEAD_BYTES..lz4_other.len() - LZ4_END.len()];
-    let lz4 = [&lz4_first[..lz4_first.len() - LZ4_END.len()], &block.repeat(others), &LZ4_END];
-    // A block unpacks to twenty times its length at best: the server must not trust the claimed
-    // length.
-    let mut snappy = vec![0x80, 0x80, 0x80, 0x80, 0x02];
-    snappy.resize(1_000, 0);
-    Ok(vec![
-        Bomb { codec: "gzip", number: 1, packed: gzip },
-        Bomb { codec: "snappy", number: 2, packed: snappy },
-        Bomb { codec: "lz4", number: 3, packed: lz4.concat() },
-        Bomb { codec: "zstd", number: 4, packed: zstd.concat() },
-    ])
-}
 
 /// Batches of a topic whose rule needs to see the keys. The largest is of 2 MB.
 #[tokio::test]
 async fn f41_a_decompression_bomb_is_refused_within_its_cap() -> Result<()> {
     ottla_tests::isolate!(Heavy);
     const INVALID_RECORD: i16 = 87;
-    const ROUNDS: usize = 4;
+    let rounds = short_or(2, 4);
     let bombs = bombs()?;
     let mut edge = Edge::start("decompression-bomb", &[]).await?;
     let name = "compacted";
     let configs = [("cleanup.policy", "compact"), ("max.message.bytes", "4194304")];
     topic::create_with(&edge.bootstrap, name, 1, &configs).await?;
     let mut client = RawClient::connect(&edge.bootstrap).await?;
-    for Bomb { codec, number, packed } in &bombs {
+    for bomb in &bombs {
+        let Bomb { codec, packed, .. } = bomb;
         let cap = UNPACKED_BYTES_MAX.min(RATIO_MAX * packed.len()).max(ANY_RATIO_BYTES);
         let reason = format!("the records decompress to more than {cap} bytes");
-        let mut slowest = Duration::ZERO;
-        for _ in 0..ROUNDS {
-            let bomb = sealed(packed, |batch| batch[22] = *number);
-            let begin = Instant::now();
-            let request = topic::produce_request(name, 0, bomb);
+        for _ in 0..rounds {
+            let request = topic::produce_request(name, 0, bomb.batch());
             let response = client.call(version::PRODUCE, &request).await?;
-            slowest = slowest.max(begin.elapsed());
             let partition = &response.responses[0].partition_responses[0];
             ensure!(partition.error_code == INVALID_RECORD, "{codec}: {partition:?}");
             let said = partition.error_message.as_deref().unwrap_or_default();
@@ -260,12 +142,9 @@ async fn f41_a_decompression_bomb_is_refused_within_its_cap() -> Result<()> {
         }
         edge.record_peak_memory()?;
         let (bytes, grown) = (packed.len(), edge.grown() >> 20);
-        println!(
-            "f41: {bytes} bytes of {codec}: {slowest:.1?} at most, memory grew by {grown} MiB"
-        );
-        ensure!(slowest < BOMB_WITHIN, "{codec}: a batch took {slowest:?}");
+        println!("f41: {bytes} bytes of {codec}: memory grew by {grown} MiB");
     }
     let counted = edge.server.metric("ottla_produce_rejected_total").await?;
-    ensure!(counted == Some((bombs.len() * ROUNDS) as f64), "counted as rejected: {counted:?}");
+    ensure!(counted == Some((bombs.len() * rounds) as f64), "counted as rejected: {counted:?}");
     edge.survived(64 << 20).await
 }

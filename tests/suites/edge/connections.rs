@@ -3,14 +3,17 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use ottla_env::delay;
 use ottla_tests::edge::Edge;
 use ottla_tests::raw::{RawClient, request_frame};
+use ottla_tests::short_or;
+use ottla_tests::wait::{SOON, Wait};
 use ottla_wire::apis::Api;
 use tokio::time::Instant;
 
-/// Time in which a server notices that clients have closed.
-const GONE_WITHIN: Duration = Duration::from_secs(30);
+/// The idle time of connections in tests that wait for its end.
+fn idle_max() -> &'static str {
+    short_or("5s", "15s")
+}
 
 #[tokio::test]
 async fn f42_what_is_not_a_frame_closes_before_anything_is_allocated() -> Result<()> {
@@ -61,7 +64,7 @@ async fn f42_the_line_about_a_bad_request_says_who_and_what() -> Result<()> {
 async fn f43_half_sent_frames_hold_nothing_and_end() -> Result<()> {
     ottla_tests::isolate!(Light);
     let mut edge =
-        Edge::start("half-frames", &[("OTTLA__KAFKA__CONNECTIONS_MAX_IDLE", "10s")]).await?;
+        Edge::start("half-frames", &[("OTTLA__KAFKA__CONNECTIONS_MAX_IDLE", idle_max())]).await?;
     let whole = request_frame(Api::find(18).context("no ApiVersions")?, 0, &[]);
     let mut halves = Vec::new();
     for _ in 0..50 {
@@ -79,22 +82,33 @@ async fn f43_half_sent_frames_hold_nothing_and_end() -> Result<()> {
     edge.survived(64 << 20).await
 }
 
+/// Opens 2,000 connections. Every twentieth has had a request.
+async fn idle_connections(edge: &Edge) -> Result<Vec<RawClient>> {
+    let mut idle = Vec::new();
+    for number in 0..2_000 {
+        let mut client = RawClient::connect(&edge.bootstrap).await?;
+        if number % 20 == 0 {
+            client.brokers().await?;
+        }
+        idle.push(client);
+    }
+    Ok(idle)
+}
+
 #[tokio::test]
 async fn f45_two_thousand_idle_connections_cost_little_and_end_when_idle() -> Result<()> {
     ottla_tests::isolate!(Light);
-    let mut edge = Edge::start("idle", &[("OTTLA__KAFKA__CONNECTIONS_MAX_IDLE", "15s")]).await?;
-    let mut idle = Vec::new();
-    for _ in 0..2_000 {
-        idle.push(RawClient::connect(&edge.bootstrap).await?);
-    }
-    for client in idle.iter_mut().step_by(20) {
-        client.brokers().await?;
-    }
+    let mut edge = Edge::start("idle", &[]).await?;
+    let idle = idle_connections(&edge).await?;
     edge.serves_others().await?;
     let open = edge.server.metric("ottla_kafka_connections").await?;
     ensure!(open.is_some_and(|open| open >= 1_900.0), "{open:?} are open");
-    // Not longer than `RESPONSE_WITHIN` behind the last of them.
-    for client in &mut idle {
+    drop(idle);
+    edge.survived(96 << 20).await?;
+
+    let edge =
+        Edge::start("idle-end", &[("OTTLA__KAFKA__CONNECTIONS_MAX_IDLE", idle_max())]).await?;
+    for mut client in idle_connections(&edge).await? {
         client.expect_close().await.context("an idle connection")?;
     }
     edge.survived(96 << 20).await
@@ -120,10 +134,9 @@ async fn f45_connections_beyond_the_bound_are_closed() -> Result<()> {
     ensure!(closed as usize + served == open.len(), "{closed} closed, {served} served");
     drop(open);
     // Other connections are accepted after the server notices the closed ones.
-    let deadline = Instant::now() + GONE_WITHIN;
+    let wait = Wait::new("the end of all connections", SOON);
     while edge.server.metric("ottla_kafka_connections").await?.is_none_or(|open| open > 0.0) {
-        ensure!(Instant::now() < deadline, "closed connections still count as open");
-        delay(Duration::from_millis(50)).await;
+        wait.pause().await.context("closed connections still count as open")?;
     }
     edge.survived(32 << 20).await
 }

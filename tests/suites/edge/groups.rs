@@ -79,7 +79,7 @@ async fn f63_heartbeats_of_unknown_groups_leave_nothing() -> Result<()> {
     let mut edge = Edge::start("unknown-groups", &[]).await?;
     let mut honest = RawClient::connect_from(HONEST, &edge.bootstrap).await?;
     member::coordinator(&mut honest, GROUP).await?;
-    let member = Member::join(&mut honest, GROUP).await?;
+    let member = Member::join_for(&mut honest, GROUP, LONG_SESSION).await?;
     let before = groups_bytes(&edge).await?;
     let mut flood = JoinSet::new();
     for first in 0..CONNECTIONS {

@@ -9,13 +9,8 @@ use ottla_env::delay;
 use ottla_tests::edge::{Edge, TOPIC};
 use ottla_tests::member::{Member, coordinator};
 use ottla_tests::raw::{RawClient, request_frame, version};
-use ottla_tests::topic;
+use ottla_tests::{short_or, topic};
 use ottla_wire::apis::Api;
-use tokio::time::Instant;
-
-/// Time for which the fetch of a client that closed its side still waits, doubled for a busy
-/// machine.
-const LEFT_WITHIN: Duration = Duration::from_secs(15);
 
 /// Sends a request and closes the sending side at once.
 async fn send_and_close<R: Request>(edge: &Edge, version: i16, request: &R) -> Result<R::Response> {
@@ -50,12 +45,11 @@ async fn f67_what_was_received_before_the_end_is_answered() -> Result<()> {
     member.committed(&mut committing).await.context("OffsetCommit")?;
     committing.expect_close().await?;
 
-    let began = Instant::now();
-    let fetch = topic::fetch_request(TOPIC, 0, 1).with_max_wait_ms(120_000).with_min_bytes(1);
+    // This wait exceeds the time that the client has for a response.
+    let fetch = topic::fetch_request(TOPIC, 0, 1).with_max_wait_ms(300_000).with_min_bytes(1);
     let response = send_and_close(&edge, version::FETCH, &fetch).await.context("Fetch")?;
     let partition = &response.responses[0].partitions[0];
     ensure!((partition.error_code, partition.high_watermark) == (0, 1), "{partition:?}");
-    ensure!(began.elapsed() < LEFT_WITHIN, "it took {:?}", began.elapsed());
     edge.survived(32 << 20).await
 }
 
@@ -84,7 +78,7 @@ async fn f67_requests_in_a_row_and_the_end_are_all_answered() -> Result<()> {
 async fn f67_a_pause_inside_a_request_is_waited_for() -> Result<()> {
     ottla_tests::isolate!(Light);
     let edge = Edge::start("pause", &[]).await?;
-    let pauses = [5, 12].map(Duration::from_secs);
+    let pauses = short_or([1, 4], [5, 12]).map(Duration::from_secs);
     let mut small = Vec::new();
     // A frame that fits the read-ahead, and one that needs memory of its own.
     let metadata = Api::find(3).context("no Metadata")?;

@@ -1,21 +1,18 @@
 //! F66: very many look-ups by timestamp of one client, and the service for others meanwhile.
+//!
+//! `storage/src/read/tests/timestamps.rs` checks the latency of the others in paused time.
 
 use std::io::Write;
-use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use bytes::{BufMut, Bytes, BytesMut};
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{BrokerId, ListOffsetsRequest};
-use ottla_tests::edge::{Edge, HONEST, TOPIC};
+use ottla_tests::edge::bombs::{sealed, varint};
+use ottla_tests::edge::{Edge, HONEST, OBJECT_VALUE_BYTES, TOPIC};
 use ottla_tests::raw::{RawClient, topic_name, version};
 use ottla_tests::topic;
-use tokio::time::Instant;
 
-use super::claims::{sealed, varint};
-
-/// "At once" on a machine that also runs other tests.
-const AT_ONCE: Duration = Duration::from_secs(5);
 const LOOK_UPS: usize = 600;
 const RECORDS: i32 = 200_000;
 const LAST: i64 = RECORDS as i64 - 1;
@@ -69,7 +66,7 @@ async fn f66_very_many_look_ups_of_one_client_hold_up_no_other() -> Result<()> {
     ottla_tests::isolate!(Heavy);
     let mut edge = Edge::start("many-look-ups", &[]).await?;
     produce(&edge, 0, long_batch()?).await?;
-    produce(&edge, 1, topic::batch(&["old".to_owned()], 0, None)?).await?;
+    produce(&edge, 1, topic::batch(&["o".repeat(OBJECT_VALUE_BYTES)], 0, None)?).await?;
     // From now on, what was written is old data.
     edge.server.stop().await?;
     edge.server.start().await?;
@@ -84,19 +81,12 @@ async fn f66_very_many_look_ups_of_one_client_hold_up_no_other() -> Result<()> {
     many.first_mut().context("no client")?.receive::<ListOffsetsRequest>().await?;
 
     let mut honest = RawClient::connect_from(HONEST, &edge.bootstrap).await?;
-    let began = Instant::now();
     let response = honest.call(version::FETCH, &topic::fetch_request(TOPIC, 1, 0)).await?;
     let read = &response.responses[0].partitions[0];
     ensure!(read.records.as_ref().is_some_and(|records| !records.is_empty()), "{read:?}");
-    let fetch = began.elapsed();
-    let began = Instant::now();
     let response = honest.call(version::LIST_OFFSETS, &look_up()).await?;
     let found = &response.topics[0].partitions[0];
     ensure!((found.error_code, found.offset) == (0, LAST), "{found:?}");
-    let look_up = began.elapsed();
-    println!("f66: a fetch of old data took {fetch:?}, a look-up {look_up:?}");
-    ensure!(fetch < AT_ONCE, "a fetch of old data took {fetch:?}");
-    ensure!(look_up < AT_ONCE, "a look-up took {look_up:?}");
     many.into_iter().try_for_each(RawClient::reset)?;
     edge.survived(400 << 20).await
 }

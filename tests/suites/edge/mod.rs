@@ -4,6 +4,8 @@
 //! Names begin with the id of the failure in `docs/failures.md`. Every test ends with
 //! [`ottla_tests::edge::Edge::survived`]: no panic in the log, memory within a stated bound, others
 //! served, all descriptors released.
+//!
+//! The latency of the others is checked in paused time (`broker/src/tests/crowds.rs`), and by the benchmark `edge`.
 
 mod answers;
 mod batches;

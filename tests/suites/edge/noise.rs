@@ -7,11 +7,9 @@ use anyhow::{Result, ensure};
 use ottla_env::Random;
 use ottla_tests::edge::Edge;
 use ottla_tests::raw::{RawClient, request_frame};
+use ottla_tests::short_or;
 use ottla_wire::apis::{APIS, Api};
 use tokio::task::JoinSet;
-
-/// Requests in all; `OTTLA_NOISE_REQUESTS` for another number.
-const REQUESTS: u64 = 200_000;
 
 /// `OTTLA_NOISE_SEED` for another one.
 const SEED: u64 = 20_261_121;
@@ -55,7 +53,8 @@ fn body(random: &Random, api: &Api, version: i16) -> Vec<u8> {
     body
 }
 
-/// Sends its part of the requests; returns how many were answered.
+/// Sends its part of the requests; returns how many were answered. A slow server gets more, until the responses
+/// are a tenth of that part: without any, the test would test nothing.
 async fn sender(bootstrap: Arc<str>, seed: u64, requests: u64) -> Result<u64> {
     let random = Random::seeded(seed);
     let versions: Vec<(&Api, i16)> = APIS
@@ -64,7 +63,10 @@ async fn sender(bootstrap: Arc<str>, seed: u64, requests: u64) -> Result<u64> {
         .collect();
     let mut answered = 0;
     let mut open: Option<RawClient> = None;
-    for _ in 0..requests {
+    let mut sent = 0;
+    while sent < requests || answered <= requests / 10 {
+        ensure!(sent < 20 * requests, "{answered} of {sent} were answered");
+        sent += 1;
         let (api, version) = versions[random.below(versions.len() as u64) as usize];
         let frame = request_frame(api, version, &body(&random, api, version));
         let mut client = match open.take() {
@@ -88,8 +90,8 @@ async fn sender(bootstrap: Arc<str>, seed: u64, requests: u64) -> Result<u64> {
 #[allow(clippy::print_stdout, reason = "a failing run is repeated by its seed")]
 async fn no_request_of_any_version_harms_the_server() -> Result<()> {
     ottla_tests::isolate!(Heavy);
-    let (seed, requests) =
-        (setting("OTTLA_NOISE_SEED", SEED), setting("OTTLA_NOISE_REQUESTS", REQUESTS));
+    let seed = setting("OTTLA_NOISE_SEED", SEED);
+    let requests = setting("OTTLA_NOISE_REQUESTS", short_or(24_000, 200_000));
     println!("seed {seed}, {requests} requests");
     let mut edge = Edge::start("noise", &[]).await?;
     let bootstrap: Arc<str> = edge.bootstrap.as_str().into();
@@ -103,7 +105,5 @@ async fn no_request_of_any_version_harms_the_server() -> Result<()> {
         edge.serves_others().await?;
     }
     println!("{answered} answered");
-    // Bodies that are right are answered, or the test would test nothing.
-    ensure!(answered > requests / 10, "{answered} of {requests} were answered");
     edge.survived(128 << 20).await
 }

@@ -7,11 +7,11 @@ use anyhow::{Context, Result, ensure};
 use kafka_protocol::messages::MetadataRequest;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use ottla_env::delay;
-use ottla_tests::edge::Edge;
-use ottla_tests::edge::TOPIC;
+use ottla_tests::edge::{Edge, OBJECT_VALUE_BYTES, TOPIC};
 use ottla_tests::member::{self, Member};
 use ottla_tests::ottla::Ottla;
 use ottla_tests::raw::{RawClient, topic_name, version};
+use ottla_tests::wait::{SOON, Wait};
 use ottla_tests::{Scratch, http, topic};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
@@ -19,18 +19,14 @@ use tokio::time::{Instant, timeout};
 /// More connections than [`OPEN_FILES`].
 const IDLE: usize = 700;
 const OPEN_FILES: u32 = 600;
-/// Time for a response of a node that does not wait for its log.
-const ANSWERED_WITHIN: Duration = Duration::from_secs(20);
-/// Time in which the lines fill the log.
-const FULL_WITHIN: Duration = Duration::from_secs(60);
-const ENDS_WITHIN: Duration = Duration::from_secs(20);
 /// Members that join, each a group of its own.
 const JOINS: usize = 60;
 /// Lines of one place in the code in ten seconds, at most.
 const LINES_MAX: usize = 10;
 
 async fn produce(client: &mut RawClient) -> Result<()> {
-    let request = topic::produce_request(TOPIC, 0, topic::batch(&["a".to_owned()], 1, None)?);
+    let request =
+        topic::produce_request(TOPIC, 0, topic::batch(&["a".repeat(OBJECT_VALUE_BYTES)], 1, None)?);
     let response = client.call(version::PRODUCE, &request).await?;
     ensure!(response.responses[0].partition_responses[0].error_code == 0, "{response:?}");
     Ok(())
@@ -40,9 +36,7 @@ async fn produce(client: &mut RawClient) -> Result<()> {
 async fn f61_a_log_that_nobody_reads_holds_up_nothing() -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("log-unread")?;
-    let mut server = Ottla::new(&scratch, "ottla")?
-        .env("OTTLA__KAFKA__CONNECTIONS_RATE", "0")
-        .env("OTTLA__LOG__FILTER", "debug");
+    let mut server = Ottla::new(&scratch, "ottla")?.env("OTTLA__LOG__FILTER", "debug");
     let unread = server.start_unread().await?;
     let bootstrap = server.bootstrap();
     topic::create(&bootstrap, TOPIC, 1).await?;
@@ -50,7 +44,7 @@ async fn f61_a_log_that_nobody_reads_holds_up_nothing() -> Result<()> {
     // Every request writes lines at the debug level, until the pipe and the queue are full.
     while server.metric("ottla_log_lines_dropped_total").await?.is_none_or(|dropped| dropped == 0.0)
     {
-        ensure!(begin.elapsed() < FULL_WITHIN, "no line was dropped");
+        ensure!(begin.elapsed() < 3 * SOON, "no line was dropped");
         let serves = async {
             let mut client = RawClient::connect(&bootstrap).await?;
             for _ in 0..50 {
@@ -58,11 +52,11 @@ async fn f61_a_log_that_nobody_reads_holds_up_nothing() -> Result<()> {
             }
             anyhow::Ok(())
         };
-        timeout(ANSWERED_WITHIN, serves).await.context("the node is frozen")??;
+        timeout(SOON, serves).await.context("the node is frozen")??;
     }
-    let alive = timeout(ANSWERED_WITHIN, http::get(server.admin_port(), "/livez")).await;
+    let alive = timeout(SOON, http::get(server.admin_port(), "/livez")).await;
     ensure!(alive.context("/livez is frozen")??.0 == 200, "not alive");
-    let status = server.terminate(ENDS_WITHIN).await.context("it does not end")?;
+    let status = server.terminate(SOON).await.context("it does not end")?;
     ensure!(status.success(), "{status}");
     drop(unread);
     scratch.done();
@@ -72,6 +66,7 @@ async fn f61_a_log_that_nobody_reads_holds_up_nothing() -> Result<()> {
 #[tokio::test]
 async fn f61_each_place_in_the_code_has_a_number_of_lines() -> Result<()> {
     ottla_tests::isolate!(Light);
+    // With the default delay, the joins would stay below the limit of lines.
     let edge =
         Edge::start("log-rate", &[("OTTLA__KAFKA__GROUP_INITIAL_REBALANCE_DELAY", "0s")]).await?;
     let mut client = RawClient::connect(&edge.bootstrap).await?;
@@ -81,10 +76,14 @@ async fn f61_each_place_in_the_code_has_a_number_of_lines() -> Result<()> {
         member::coordinator(&mut client, group).await?;
         Member::join(&mut client, group).await?;
     }
+    let logged = || edge.server.output().matches("a member joins").count();
+    let wait = Wait::new("the lines of the first joins", SOON);
+    while logged() < LINES_MAX {
+        wait.pause().await?;
+    }
     let periods = begin.elapsed().as_secs() as usize / 10 + 2;
-    let log = edge.server.output();
-    let lines = log.matches("a member joins").count();
-    ensure!(lines >= LINES_MAX && lines <= LINES_MAX * periods, "{JOINS} joins made {lines} lines");
+    let lines = logged();
+    ensure!(lines <= LINES_MAX * periods, "{JOINS} joins made {lines} lines");
     edge.survived(64 << 20).await
 }
 
@@ -104,7 +103,7 @@ async fn f62_idle_connections_for_http_take_no_file_from_the_store() -> Result<(
     }
     for _ in 0..10 {
         produce(&mut client).await?;
-        let alive = timeout(ANSWERED_WITHIN, http::get(server.admin_port(), "/livez")).await;
+        let alive = timeout(SOON, http::get(server.admin_port(), "/livez")).await;
         ensure!(alive.context("/livez does not answer")??.0 == 200, "not alive");
         delay(Duration::from_millis(100)).await;
     }

@@ -6,9 +6,10 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use ottla_env::delay;
-use ottla_tests::edge::{Edge, TOPIC};
+use ottla_tests::edge::{Edge, OBJECT_VALUE_BYTES, TOPIC};
 use ottla_tests::raw::{RawClient, version};
-use ottla_tests::topic;
+use ottla_tests::wait::SOON;
+use ottla_tests::{short_or, topic};
 use rdkafka::ClientConfig;
 use rdkafka::producer::DefaultProducerContext;
 use rdkafka::producer::{BaseRecord, Producer, ThreadedProducer};
@@ -30,8 +31,8 @@ async fn f57_a_short_time_out_is_answered_with_the_truth() -> Result<()> {
     let mut stored = 0;
     for acks in [1, -1] {
         for timeout_ms in [i32::MIN, -1, 0, 1, 50, 100] {
-            for _ in 0..10 {
-                let batch = topic::batch(&["record".to_owned()], 0, None)?;
+            for _ in 0..short_or(4, 10) {
+                let batch = topic::batch(&["r".repeat(OBJECT_VALUE_BYTES)], 0, None)?;
                 let request = topic::produce_request(TOPIC, 0, batch)
                     .with_acks(acks)
                     .with_timeout_ms(timeout_ms);
@@ -52,6 +53,7 @@ async fn f57_a_short_time_out_is_answered_with_the_truth() -> Result<()> {
 async fn f57_librdkafka_with_a_short_time_out_stores_each_record_once() -> Result<()> {
     ottla_tests::isolate!(Light);
     let edge = Edge::start("short-timeouts-librdkafka", &CHARGED).await?;
+    let value = "r".repeat(OBJECT_VALUE_BYTES);
     for (timeout_ms, acks) in [("1", "1"), ("10", "1"), ("50", "1"), ("100", "1"), ("100", "all")] {
         let name = format!("{timeout_ms}-{acks}");
         topic::create(&edge.bootstrap, &name, 1).await?;
@@ -63,11 +65,11 @@ async fn f57_librdkafka_with_a_short_time_out_stores_each_record_once() -> Resul
             .set("retry.backoff.ms", "50")
             .create()?;
         for _ in 0..RECORDS {
-            let record = BaseRecord::<(), str>::to(&name).partition(0).payload("record");
+            let record = BaseRecord::<(), str>::to(&name).partition(0).payload(&value);
             producer.send(record).map_err(|(error, _)| error)?;
             delay(PAUSE).await;
         }
-        ottla_env::spawn_blocking(move || producer.flush(Duration::from_secs(30))).await??;
+        ottla_env::spawn_blocking(move || producer.flush(SOON)).await??;
         let mut client = RawClient::connect(&edge.bootstrap).await?;
         let stored = topic::end(&mut client, &name, 0).await?;
         ensure!(stored == RECORDS, "{name}: {RECORDS} sent, {stored} stored");

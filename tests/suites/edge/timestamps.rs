@@ -7,11 +7,10 @@ use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{BrokerId, ListOffsetsRequest};
+use ottla_tests::edge::bombs::sealed;
 use ottla_tests::edge::{Edge, TOPIC};
 use ottla_tests::raw::{RawClient, topic_name, version};
-use ottla_tests::topic;
-
-use super::claims::sealed;
+use ottla_tests::{Route, topic};
 
 /// Timestamp of the first record.
 const BEGIN: i64 = 1_700_000_000_000;
@@ -53,10 +52,10 @@ async fn at(client: &mut RawClient, partition: i32, time: i64) -> Result<(i64, i
     Ok((found.offset, found.timestamp))
 }
 
-#[tokio::test]
-async fn f40_look_ups_by_time_do_not_believe_headers() -> Result<()> {
+ottla_tests::on_both_routes!(f40_look_ups_by_time_do_not_believe_headers);
+async fn f40_look_ups_by_time_do_not_believe_headers(route: Route) -> Result<()> {
     ottla_tests::isolate!(Light);
-    let edge = Edge::start("maximum-timestamps", &[]).await?;
+    let edge = Edge::start("maximum-timestamps", route.settings()).await?;
     let mut client = RawClient::connect(&edge.bootstrap).await?;
     for gzip in [false, true] {
         let partition = i32::from(gzip);
@@ -64,7 +63,7 @@ async fn f40_look_ups_by_time_do_not_believe_headers() -> Result<()> {
         let claims = [-1, -1, BEGIN + 1_000, BEGIN + 3_050, BEGIN + 100 * HOUR];
         for (second, max) in (0..).zip(claims) {
             let sent = batch(BEGIN + second * 1_000, max, gzip)?;
-            // Requests that arrive together share one object.
+            // Requests that arrive together share one flush.
             client.send(version::PRODUCE, &topic::produce_request(TOPIC, partition, sent)).await?;
         }
         for base in [0, 2, 4, 6, 8] {

@@ -1,28 +1,25 @@
 //! A server under attack, and the checks after the attack: no panic, bounded memory, others served,
 //! all descriptors released.
 
-use std::net::Ipv4Addr;
-use std::time::Duration;
+pub mod bombs;
 
-use anyhow::{Result, ensure};
-use ottla_env::delay;
-use tokio::time::Instant;
+use std::net::Ipv4Addr;
+
+use anyhow::{Context, Result, ensure};
 
 use crate::ottla::Ottla;
 use crate::raw::RawClient;
+use crate::wait::{SOON, Wait};
 use crate::{Scratch, topic};
 
 /// The topic that every server here has, with two partitions.
 pub const TOPIC: &str = "edge";
 
+/// The length of a value whose batch is too long for the inline route.
+pub const OBJECT_VALUE_BYTES: usize = 20_000;
+
 /// Address of the honest client of a test.
 pub const HONEST: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 99);
-
-/// Time in which a server notices that connections are closed.
-const DESCRIPTORS_BACK_WITHIN: Duration = Duration::from_secs(30);
-
-/// Time in which a server writes a line to its log.
-const LINE_WITHIN: Duration = Duration::from_secs(30);
 
 /// Descriptors that may be open more than before the attack: segments, a scrape.
 const DESCRIPTORS_SLACK: usize = 16;
@@ -44,7 +41,7 @@ pub struct Edge {
 }
 
 impl Edge {
-    /// A server without a bound on the rate of connections, and with these flags.
+    /// A server with these flags. Tests open thousands of connections, so their rate has no bound.
     pub async fn start(test: &str, flags: &[(&str, &str)]) -> Result<Self> {
         let scratch = Scratch::new(test)?;
         let mut server = Ottla::new(&scratch, "ottla")?.env("OTTLA__KAFKA__CONNECTIONS_RATE", "0");
@@ -71,7 +68,7 @@ impl Edge {
         // The fetch waits as consumers do: the view of a busy broker may be a moment behind the
         // acknowledgement.
         let request = topic::fetch_request(TOPIC, 1, written.base_offset)
-            .with_max_wait_ms(5_000)
+            .with_max_wait_ms(50_000)
             .with_min_bytes(1);
         let response = client.call(crate::raw::version::FETCH, &request).await?;
         let read = &response.responses[0].partitions[0];
@@ -83,14 +80,13 @@ impl Edge {
     /// Waits for the first line of the log that contains `text`. A connection may be closed before
     /// its line is written.
     pub async fn wait_for_log_line(&self, text: &str) -> Result<String> {
-        let deadline = Instant::now() + LINE_WITHIN;
+        let wait = Wait::new("a line in the log", SOON);
         loop {
             let log = self.server.output();
             if let Some(line) = log.lines().find(|line| line.contains(text)) {
                 return Ok(line.to_owned());
             }
-            ensure!(Instant::now() < deadline, "no line in the log says {text:?}");
-            delay(Duration::from_millis(50)).await;
+            wait.pause().await.with_context(|| format!("no line in the log says {text:?}"))?;
         }
     }
 
@@ -112,15 +108,16 @@ impl Edge {
         self.serves_others().await?;
         let grown = self.grown() >> 20;
         ensure!(grown <= grown_max >> 20, "memory grew by {grown} MiB");
-        let deadline = Instant::now() + DESCRIPTORS_BACK_WITHIN;
+        let wait = Wait::new("the release of descriptors", SOON);
         loop {
             let open = descriptors(&mut self.server)?;
             if open <= self.descriptors + DESCRIPTORS_SLACK {
                 break;
             }
             let before = self.descriptors;
-            ensure!(Instant::now() < deadline, "{open} descriptors are open, {before} before");
-            delay(Duration::from_millis(50)).await;
+            wait.pause()
+                .await
+                .with_context(|| format!("{open} descriptors are open, {before} before"))?;
         }
         let log = self.server.output();
         for sign in SIGNS_OF_DEFECTS {
