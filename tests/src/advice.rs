@@ -1,6 +1,17 @@
 //! The settings that `docs/clients.md` recommends, as the drivers take them.
 
+use std::time::Duration;
+
+use anyhow::Result;
+
 use crate::driver::Client;
+use crate::raw::{RawClient, version};
+use crate::topic;
+
+/// The median latency of the store that the page assumes.
+pub const STORE_LATENCY: Duration = Duration::from_millis(100);
+/// The low rate: 200 records a second.
+pub const LOW_RATE_PAUSE: Duration = Duration::from_millis(5);
 
 /// A recommendation for the producer of a library.
 #[derive(Clone, Copy, Debug)]
@@ -69,3 +80,13 @@ pub const PRODUCERS: [Advice; 11] = [
 /// The settings of the page's table for consumers, by the names of Java.
 pub const CONSUMER: &str =
     "fetch.min.bytes=100000 max.partition.fetch.bytes=4194304 group.protocol=consumer";
+
+/// The records in the last batch of a topic's first partition. 0 if a fetch that does not wait returns no batch.
+pub async fn last_batch_records(client: &mut RawClient, name: &str) -> Result<i64> {
+    let end = topic::end(client, name, 0).await?;
+    let request = topic::fetch_request(name, 0, (end - 1).max(0)).with_max_bytes(1);
+    let response = client.call(version::FETCH, &request).await?;
+    let mut partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
+    let base = partitions.find_map(|found| found.records.as_ref()?.first_chunk());
+    Ok(base.map_or(0, |base| end - i64::from_be_bytes(*base)))
+}

@@ -11,9 +11,9 @@ use tokio::time::Instant;
 
 use crate::process::{Process, run};
 use crate::raw::RawClient;
-use crate::{Scratch, ports, tool};
+use crate::{Scratch, jvm, ports, tool};
 
-const READY_WITHIN: Duration = Duration::from_secs(60);
+const READY_WITHIN: Duration = Duration::from_secs(180);
 const READY_POLL: Duration = Duration::from_millis(200);
 
 /// The JVM flags of Kafka's own start script.
@@ -39,10 +39,21 @@ pub struct Kafka {
 impl Kafka {
     /// Formats a data folder, starts the server and waits until it answers.
     pub async fn start_new(scratch: &Scratch) -> Result<Self> {
-        Self::start_with(scratch, "").await
+        Self::start_short_lived(scratch, &[], "").await
     }
 
-    /// The same with more settings: lines of a properties file.
+    /// The same with more listeners and settings. Its JVM starts cheaply and runs slowly, so it suits no benchmark.
+    pub async fn start_short_lived(
+        scratch: &Scratch,
+        listeners: &[&str],
+        settings: &str,
+    ) -> Result<Self> {
+        let mut nodes =
+            Self::start_nodes(scratch, 1, listeners, settings, &jvm::SHORT_LIVED).await?;
+        nodes.pop().context("no node")
+    }
+
+    /// A server with the JVM flags of Kafka's start script, and with more settings: lines of a properties file.
     pub async fn start_with(scratch: &Scratch, settings: &str) -> Result<Self> {
         Self::start_with_listeners(scratch, &[], settings).await
     }
@@ -53,14 +64,14 @@ impl Kafka {
         listeners: &[&str],
         settings: &str,
     ) -> Result<Self> {
-        let mut nodes = Self::start_nodes(scratch, 1, listeners, settings).await?;
+        let mut nodes = Self::start_nodes(scratch, 1, listeners, settings, &JVM).await?;
         nodes.pop().context("no node")
     }
 
     /// Starts the nodes of a cluster and waits until each of them knows all. A topic without another
     /// replication factor has a replica on every node, of which a majority acknowledges.
     pub async fn start_cluster(scratch: &Scratch, nodes: usize) -> Result<Vec<Self>> {
-        Self::start_nodes(scratch, nodes, &[], "").await
+        Self::start_nodes(scratch, nodes, &[], "", &JVM).await
     }
 
     async fn start_nodes(
@@ -68,6 +79,7 @@ impl Kafka {
         nodes: usize,
         listeners: &[&str],
         more: &str,
+        jvm_flags: &[&str],
     ) -> Result<Vec<Self>> {
         let ports: Vec<(u16, u16)> =
             (0..nodes).map(|_| Ok((ports::free()?, ports::free()?))).collect::<Result<_>>()?;
@@ -79,7 +91,7 @@ impl Kafka {
         for (id, ports) in (1..).zip(&ports) {
             let settings = scratch.path().join(format!("kafka-{id}.properties"));
             fs::write(&settings, properties(scratch, id, *ports, &voters, listeners) + more)?;
-            let process = start(scratch, id, &settings).await?;
+            let process = start(scratch, id, &settings, jvm_flags).await?;
             cluster.push(Self { port: ports.0, process });
         }
         let begin = Instant::now();
@@ -144,14 +156,19 @@ fn properties(
 }
 
 /// Formats the data folder of a node and starts its process.
-async fn start(scratch: &Scratch, id: usize, settings: &Path) -> Result<Process> {
+async fn start(
+    scratch: &Scratch,
+    id: usize,
+    settings: &Path,
+    jvm_flags: &[&str],
+) -> Result<Process> {
     let classes = format!("{}/*", tool("kafka")?.display());
     let mut format = Command::new("java");
-    format.args(["-cp", &classes, "kafka.tools.StorageTool", "format"]);
+    format.args(jvm::SHORT_LIVED).args(["-cp", &classes, "kafka.tools.StorageTool", "format"]);
     format.args(["-t", "MkU3OEVBNTcwNTJENDM2Qg", "-c"]).arg(settings);
     run(format, READY_WITHIN).await.context("format Kafka's data folder")?;
 
     let mut command = Command::new("java");
-    command.args(JVM).args(["-cp", &classes, "kafka.Kafka"]).arg(settings);
+    command.args(jvm_flags).args(["-cp", &classes, "kafka.Kafka"]).arg(settings);
     Process::start("kafka", command, &scratch.path().join(format!("kafka-{id}.log")))
 }

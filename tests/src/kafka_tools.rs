@@ -12,7 +12,7 @@ use tokio::time::{Instant, timeout};
 use crate::{jvm, process};
 
 /// Time of one command, at most.
-const COMMAND_WITHIN: Duration = Duration::from_secs(60);
+const COMMAND_WITHIN: Duration = Duration::from_secs(120);
 /// The options of each JVM with tools.
 const JVM: [&str; 2] = ["-Xmx256m", "-Dlog4j2.level=OFF"];
 

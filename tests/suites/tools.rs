@@ -26,10 +26,6 @@ use tokio::time::Instant;
 
 const PARTITIONS: u64 = 2;
 const RECORDS: u64 = 100;
-/// Time in which a broker of Apache Kafka shows a change.
-const KAFKA_SHOWS_WITHIN: Duration = Duration::from_secs(10);
-/// Time for a member to get its partitions.
-const JOIN_WITHIN: Duration = Duration::from_secs(20);
 
 /// Runs a check on a new server.
 async fn on_new_server(
@@ -73,7 +69,7 @@ async fn join(bootstrap: &str, protocol: &str) -> Result<BaseConsumer> {
         let begin = Instant::now();
         let mut seen = 0;
         while seen < RECORDS {
-            ensure!(begin.elapsed() < JOIN_WITHIN, "{seen} records in {JOIN_WITHIN:?}");
+            ensure!(begin.elapsed() < SOON, "{seen} records in {SOON:?}");
             if let Some(message) = member.poll(Duration::from_millis(100)) {
                 message?;
                 seen += 1;
@@ -82,7 +78,7 @@ async fn join(bootstrap: &str, protocol: &str) -> Result<BaseConsumer> {
         member.commit_consumer_state(CommitMode::Sync)?;
         Ok(member)
     });
-    within("the first commit of a member", SOON, joined).await??
+    within("the first commit of a member", 2 * SOON, joined).await??
 }
 
 /// Closes a consumer, which waits for its coordinator.
@@ -144,7 +140,8 @@ async fn write_and_read(scratch: &Scratch, tools: &mut KafkaTools) -> Result<()>
 
     let produce = "--topic filled --num-records 1000 --record-size 100 --throughput -1";
     tools.expect("producer-perf-test", produce, &["1000 records sent"]).await?;
-    tools.expect("consumer-perf-test", "--topic filled --num-records 1000", &[", 1000, "]).await
+    let consume = "--topic filled --num-records 1000 --timeout 60000";
+    tools.expect("consumer-perf-test", consume, &[", 1000, "]).await
 }
 
 /// The tool names each acknowledged record, and sums up when its process ends.
@@ -288,7 +285,7 @@ async fn check_group_configs(tools: &mut KafkaTools) -> Result<()> {
     tools.expect("configs", &alter, &["Completed updating config for group readers."]).await?;
     let begin = Instant::now();
     while heartbeat_interval(tools.bootstrap()).await? != 6_000 {
-        ensure!(begin.elapsed() < JOIN_WITHIN, "members do not learn the interval");
+        ensure!(begin.elapsed() < SOON, "members do not learn the interval");
         delay(Duration::from_millis(100)).await;
     }
     let shown = ["consumer.session.timeout.ms=50000", "consumer.heartbeat.interval.ms=6000"];
@@ -343,12 +340,13 @@ async fn check_configs(scratch: &Scratch, tools: &mut KafkaTools) -> Result<()> 
 }
 
 #[tokio::test]
+#[ignore = "make test-long"]
 async fn apache_kafka_passes_the_same_checks() -> Result<()> {
     ottla_tests::isolate!(Heavy, "java", "kafka");
     let scratch = Scratch::new("tools-kafka")?;
     let kafka = Kafka::start_new(&scratch).await?;
     let mut tools = prepare(&kafka.bootstrap()).await?;
-    tools.patience = KAFKA_SHOWS_WITHIN;
+    tools.patience = SOON;
     check_cluster(&mut tools).await?;
     check_classic_group(&mut tools).await?;
     check_consumer_group(&mut tools).await?;

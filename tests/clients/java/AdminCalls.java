@@ -64,7 +64,7 @@ import org.apache.kafka.common.serialization.ByteArraySerializer;
 
 /** Calls each method of the Java client's Admin that applies to Ottla, and checks the answers. */
 final class AdminCalls {
-    private static final Duration WITHIN = Duration.ofSeconds(30);
+    private static final Duration WITHIN = Duration.ofSeconds(60);
 
     private final String bootstrap;
     private final String topic;

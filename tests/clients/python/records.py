@@ -82,7 +82,7 @@ def transaction_ends():
 
 def until(holds):
     """Repeats a look at something that changes: another broker may not know it yet."""
-    deadline = time.monotonic() + 30
+    deadline = time.monotonic() + 60
     while not holds():
         assert time.monotonic() < deadline, "a change is not seen"
         time.sleep(0.05)

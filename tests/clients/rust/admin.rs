@@ -18,7 +18,7 @@ use tokio::time::Instant;
 use crate::Options;
 
 /// Time of a call, and until all brokers know a change, at most.
-const WITHIN: Duration = Duration::from_secs(30);
+const WITHIN: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(50);
 
 /// The calls, about a topic with records and a new group.

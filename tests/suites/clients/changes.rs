@@ -1,6 +1,7 @@
 //! Topics that lose records, or all of them, while applications use them.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
@@ -8,8 +9,8 @@ use ottla_env::delay;
 use ottla_tests::driver::{Client, Read, Write};
 use ottla_tests::raw::RawClient;
 use ottla_tests::records::TestRecord;
-use ottla_tests::topic;
 use ottla_tests::wait::{SOON, Wait};
+use ottla_tests::{Scratch, topic};
 use tokio::task::JoinSet;
 
 /// The libraries that most applications have.
@@ -50,7 +51,7 @@ pub async fn consume_deleted_records(bootstrap: &str) -> Result<()> {
 async fn follow_resets(bootstrap: &str, topic: &str, client: Client) -> Result<()> {
     const RECORDS: u64 = 100;
     /// At least: the consumer needs a moment to begin at the end.
-    const FURTHER: u64 = 10_000;
+    const FURTHER: u64 = 5_000;
     topic::create(bootstrap, topic, 1).await?;
     Client::Rdkafka.produce(&write(bootstrap, topic, RECORDS)).await?;
     let read = |count| Read { bootstrap, topic, partitions: 1, count };
@@ -63,7 +64,7 @@ async fn follow_resets(bootstrap: &str, topic: &str, client: Client) -> Result<(
 
     topic::delete_records(&mut raw, topic, 95).await?;
     let next = read(10);
-    let more = Write { pause: Duration::from_millis(5), ..write(bootstrap, topic, FURTHER) };
+    let more = Write { pause: Duration::from_millis(40), ..write(bootstrap, topic, FURTHER) };
     let latest = tokio::select! {
         biased;
         latest = client.group_or_end(&next, topic) => latest?,
@@ -76,13 +77,14 @@ async fn follow_resets(bootstrap: &str, topic: &str, client: Client) -> Result<(
 
 /// An idempotent producer continues when its topic is deleted and created again: all further records are in the new
 /// topic, once and in order. franz-go refuses a new topic until the application purges the old one (see its README).
-pub async fn write_to_recreated_topics(bootstrap: &str) -> Result<()> {
+pub async fn write_to_recreated_topics(scratch: &Scratch, bootstrap: &str) -> Result<()> {
     let mut clients = JoinSet::new();
     for client in CLIENTS {
         let bootstrap = bootstrap.to_owned();
+        let end = scratch.path().join(format!("recreated-for-{}", client.name()));
         clients.spawn(async move {
             let topic = format!("recreated-for-{}", client.name());
-            write_across_recreation(&bootstrap, &topic, client).await.context(topic)
+            write_across_recreation(&bootstrap, &topic, client, &end).await.context(topic)
         });
     }
     while let Some(client) = clients.join_next().await {
@@ -91,9 +93,15 @@ pub async fn write_to_recreated_topics(bootstrap: &str) -> Result<()> {
     Ok(())
 }
 
-async fn write_across_recreation(bootstrap: &str, topic: &str, client: Client) -> Result<()> {
-    const RECORDS: u64 = 500;
-    const PAUSE: Duration = Duration::from_millis(10);
+/// The producer pauses after each record until the new topic exists, and with it the file `end`.
+async fn write_across_recreation(
+    bootstrap: &str,
+    topic: &str,
+    client: Client,
+    end: &Path,
+) -> Result<()> {
+    const RECORDS: u64 = 3_000;
+    const PAUSE: Duration = Duration::from_millis(20);
     topic::create(bootstrap, topic, 1).await?;
     let write = Write { pause: PAUSE, ..write(bootstrap, topic, RECORDS) };
     let recreate = async {
@@ -104,9 +112,11 @@ async fn write_across_recreation(bootstrap: &str, topic: &str, client: Client) -
         }
         topic::delete(bootstrap, topic).await?;
         delay(WITHOUT_TOPIC).await;
-        topic::create(bootstrap, topic, 1).await
+        topic::create(bootstrap, topic, 1).await?;
+        anyhow::Ok(std::fs::write(end, "")?)
     };
-    let (produced, recreated) = tokio::join!(client.produce(&write), recreate);
+    let options = ["--pause-until", &end.to_string_lossy()];
+    let (produced, recreated) = tokio::join!(client.produce_with(&write, &options), recreate);
     recreated?;
     let content = topic::read(bootstrap, topic, 0).await?;
     // A record's timestamp says which one of its producer's it is.

@@ -9,7 +9,7 @@ use ottla_tests::driver::{Client, Read, Write};
 use ottla_tests::java_members::JavaMembers;
 use ottla_tests::ottla::Ottla;
 use ottla_tests::raw::RawClient;
-use ottla_tests::{Scratch, member, topic};
+use ottla_tests::{Route, Scratch, member, topic};
 
 use super::{PARTITIONS, ZONES};
 
@@ -20,15 +20,21 @@ const GROUP: &str = "consumers";
 const MEMBERS: usize = 2;
 /// Members learn of another assignment with a heartbeat. The default of 5 seconds would take most of a test's time.
 const HEARTBEAT: (&str, &str) = ("OTTLA__CONSUMER_GROUPS__HEARTBEAT_INTERVAL", "300ms");
-/// The records of the paced writer, and its pause after each: six seconds.
+/// The records of the paced writer, and its pause after each until the fault: they last for a minute.
 const RECORDS: u64 = 1_200;
-const PAUSE: Duration = Duration::from_millis(5);
+const PAUSE: Duration = Duration::from_millis(50);
 
 #[tokio::test]
+#[ignore = "make test-long"]
 async fn java_consumers_continue_when_their_broker_is_killed_and_starts_again() -> Result<()> {
     ottla_tests::isolate!(Heavy, "java");
-    let scratch = Scratch::new("consumer-groups")?;
-    let mut server = Ottla::new(&scratch, "ottla")?.env(HEARTBEAT.0, HEARTBEAT.1);
+    share_across_restart(Route::Inline).await?;
+    share_across_restart(Route::Object).await
+}
+
+async fn share_across_restart(route: Route) -> Result<()> {
+    let scratch = Scratch::new(&format!("consumer-groups-{route:?}"))?;
+    let mut server = Ottla::new(&scratch, "ottla")?.on_route(route).env(HEARTBEAT.0, HEARTBEAT.1);
     server.start().await?;
     let bootstrap = server.bootstrap();
     let restart = async {
@@ -89,7 +95,9 @@ async fn share_across(
         ensure!(reads.records.len() < all, "everything was read before the fault");
         fault.await
     };
-    tokio::try_join!(Client::Rdkafka.produce(&write), fault_while_reading)?;
+    Client::Rdkafka
+        .produce_during(&write, &scratch.path().join("fault"), fault_while_reading)
+        .await?;
     let reads = members.until(|reads| reads.records.len() == all && reads.is_settled()).await?;
     reads.check_repeats()?;
     members.stop_all().await?;

@@ -9,6 +9,8 @@ mod changes;
 mod consumer_protocol;
 mod own_tests;
 mod restarts;
+mod sarama_driver;
+mod smoke;
 mod static_members;
 mod without_groups;
 
@@ -21,15 +23,17 @@ use ottla_tests::driver::{Client, Read, Write};
 use ottla_tests::kafka::Kafka;
 use ottla_tests::records::{Lines, Report, TestRecord};
 use ottla_tests::server::{Server, is_against_kafka};
-use ottla_tests::{Scratch, kcat, topic};
+use ottla_tests::{Route, Scratch, kcat, short_or, topic};
 use tokio::task::JoinSet;
 
 const PARTITIONS: u64 = 4;
-/// Records of each client, half of them by an idempotent producer.
-const RECORDS: u64 = 10_000;
-const HALF: u64 = RECORDS / 2;
 const CODECS: [&str; 5] = ["none", "gzip", "snappy", "lz4", "zstd"];
 const ZONES: [&str; 3] = ["a", "b", "c"];
+
+/// Records of each client, half of them by an idempotent producer.
+fn records() -> u64 {
+    short_or(2_000, 10_000)
+}
 
 /// The records that a client writes, by seed: each of the two runs has its own.
 fn seeds(client: usize) -> [u64; 2] {
@@ -38,7 +42,7 @@ fn seeds(client: usize) -> [u64; 2] {
 
 /// The expected content of the topic after both runs of a client.
 fn expected(client: usize, make: impl Fn(u64, u64) -> TestRecord) -> Lines {
-    content(seeds(client), HALF, make)
+    content(seeds(client), records() / 2, make)
 }
 
 /// The content of a topic after a run with `count` records for each seed.
@@ -69,7 +73,7 @@ async fn write_all(bootstrap: &str) -> Result<Vec<String>> {
                 bootstrap,
                 topic: &name,
                 partitions: PARTITIONS,
-                count: HALF,
+                count: records() / 2,
                 seed,
                 codec: CODECS[(2 * number + run) % CODECS.len()],
                 idempotent: run == 0,
@@ -101,7 +105,7 @@ async fn read_by_others(bootstrap: &str, readers: usize) -> Result<()> {
     let topics = write_all(bootstrap).await?;
     for (number, writer) in Client::ALL.into_iter().enumerate() {
         let topic = topics[number].as_str();
-        let read = Read { bootstrap, topic, partitions: PARTITIONS, count: RECORDS };
+        let read = Read { bootstrap, topic, partitions: PARTITIONS, count: records() };
         let expected = if writer == Client::Kcat {
             expected_of_kcat(&read).await?
         } else {
@@ -117,6 +121,7 @@ async fn read_by_others(bootstrap: &str, readers: usize) -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "make test-long"]
 async fn every_client_reads_what_every_other_wrote() -> Result<()> {
     ottla_tests::isolate!(Heavy, "kcat", "python", "java", "go");
     let scratch = Scratch::new("clients")?;
@@ -135,7 +140,7 @@ async fn every_client_reads_what_another_wrote_to_a_cluster() -> Result<()> {
         Cluster::new(&scratch, 3, &ZONES, None)?.env("OTTLA__KAFKA__AUTO_CREATE_TOPICS", "false");
     cluster.start().await?;
     let bootstrap = cluster.bootstrap();
-    let recreated = changes::write_to_recreated_topics(&bootstrap);
+    let recreated = changes::write_to_recreated_topics(&scratch, &bootstrap);
     tokio::try_join!(read_by_others(&bootstrap, 1), recreated)?;
     scratch.done();
     Ok(())
@@ -150,27 +155,31 @@ async fn read_in_halves(bootstrap: &str) -> Result<()> {
         bootstrap,
         topic: name,
         partitions: PARTITIONS,
-        count: RECORDS,
+        count: records(),
         seed: 7,
         codec: "lz4",
         idempotent: true,
         pause: Duration::ZERO,
     };
     Client::Rdkafka.produce(&write).await?;
-    let written = Arc::new(content([7], RECORDS, TestRecord::new));
+    let written = Arc::new(content([7], records(), TestRecord::new));
     let mut groups = JoinSet::new();
     for client in Client::ALL {
         let (bootstrap, written) = (bootstrap.to_owned(), Arc::clone(&written));
         groups.spawn(async move {
-            let read =
-                Read { bootstrap: &bootstrap, topic: name, partitions: PARTITIONS, count: HALF };
+            let read = Read {
+                bootstrap: &bootstrap,
+                topic: name,
+                partitions: PARTITIONS,
+                count: records() / 2,
+            };
             let group = format!("group-of-{}", client.name());
             let first = client.group(&read, &group).await.context(group.clone())?;
             let second = client.group(&read, &group).await.context(group.clone())?;
             check_halves(&first, &second, &written).context(group)
         });
     }
-    let read = Read { bootstrap, topic: name, partitions: PARTITIONS, count: HALF };
+    let read = Read { bootstrap, topic: name, partitions: PARTITIONS, count: records() / 2 };
     let group = "group-of-java-by-the-consumer-protocol";
     let first = Client::Java.consumer_group(&read, group).await?;
     let second = Client::Java.consumer_group(&read, group).await?;
@@ -182,13 +191,22 @@ async fn read_in_halves(bootstrap: &str) -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "make test-long"]
 async fn every_client_goes_on_where_its_group_was() -> Result<()> {
     ottla_tests::isolate!(Heavy, "kcat", "python", "java", "go");
     let scratch = Scratch::new("groups")?;
     let server = Server::start(&scratch).await?;
-    let bootstrap = server.bootstrap();
-    let trimmed = changes::consume_deleted_records(&bootstrap);
-    tokio::try_join!(read_in_halves(&bootstrap), trimmed)?;
+    read_in_halves(&server.bootstrap()).await?;
+    scratch.done();
+    Ok(())
+}
+
+#[tokio::test]
+async fn groups_continue_behind_deleted_records() -> Result<()> {
+    ottla_tests::isolate!(Heavy, "java", "go");
+    let scratch = Scratch::new("groups-trimmed")?;
+    let server = Server::start(&scratch).await?;
+    changes::consume_deleted_records(&server.bootstrap()).await?;
     scratch.done();
     Ok(())
 }
@@ -289,14 +307,27 @@ impl HalfRead {
 
 #[tokio::test]
 async fn further_libraries_go_on_where_their_groups_were_before_a_kill() -> Result<()> {
+    ottla_tests::isolate!(Heavy, "python", "go", "node");
+    read_halves_around_kill(Route::Inline, |client| !client.is_slow_to_install()).await
+}
+
+#[tokio::test]
+#[ignore = "make test-long"]
+async fn all_further_libraries_go_on_after_a_kill_on_both_routes() -> Result<()> {
     ottla_tests::isolate!(Heavy, "python", "go", "node", "node-native", "rskafka");
-    let scratch = Scratch::new("clients-further")?;
+    read_halves_around_kill(Route::Inline, |_| true).await?;
+    read_halves_around_kill(Route::Object, |_| true).await
+}
+
+async fn read_halves_around_kill(route: Route, takes_part: fn(Client) -> bool) -> Result<()> {
+    let scratch = Scratch::new(&format!("clients-further-{route:?}"))?;
     if is_against_kafka() {
         // It only shows what is right without a kill.
         let kafka = Kafka::start_new(&scratch).await?;
-        read_halves_around(&kafka.bootstrap(), async { anyhow::Ok(()) }).await?;
+        read_halves_around(&kafka.bootstrap(), takes_part, async { anyhow::Ok(()) }).await?;
     } else {
-        let mut cluster = Cluster::start_new(&scratch, &ZONES).await?;
+        let mut cluster = Cluster::new(&scratch, 3, &ZONES, None)?.on_route(route);
+        cluster.start().await?;
         let bootstrap = cluster.bootstrap();
         let restart = async {
             for node in cluster.nodes() {
@@ -304,26 +335,31 @@ async fn further_libraries_go_on_where_their_groups_were_before_a_kill() -> Resu
             }
             cluster.start().await.map(drop)
         };
-        read_halves_around(&bootstrap, restart).await?;
+        read_halves_around(&bootstrap, takes_part, restart).await?;
     }
     scratch.done();
     Ok(())
 }
 
-/// All further libraries write and read at the same time. Their groups read one half before `fault`, and the other one
+/// The further libraries write and read at the same time. Their groups read one half before `fault`, and the other one
 /// after it.
 async fn read_halves_around(
     bootstrap: &str,
+    takes_part: fn(Client) -> bool,
     fault: impl Future<Output = Result<()>>,
 ) -> Result<()> {
     let mut halves = JoinSet::new();
-    for client in Client::FURTHER {
+    for client in Client::FURTHER.into_iter().filter(|client| takes_part(*client)) {
         let bootstrap = bootstrap.to_owned();
         halves.spawn(async move {
             HalfRead::begin(&bootstrap, client).await.with_context(|| client.name())
         });
     }
-    let exchanged = without_groups::exchange(bootstrap).await?;
+    let exchanged = if takes_part(Client::Rskafka) {
+        Some(without_groups::exchange(bootstrap).await?)
+    } else {
+        None
+    };
     let mut half_read = Vec::new();
     while let Some(half) = halves.join_next().await {
         half_read.push(half??);
@@ -337,7 +373,9 @@ async fn read_halves_around(
             half.finish(&bootstrap).await.context(name)
         });
     }
-    without_groups::read(bootstrap, &exchanged).await?;
+    if let Some(exchanged) = exchanged {
+        without_groups::read(bootstrap, &exchanged).await?;
+    }
     while let Some(group) = groups.join_next().await {
         group??;
     }

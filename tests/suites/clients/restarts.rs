@@ -9,7 +9,7 @@ use ottla_tests::ottla::Ottla;
 use ottla_tests::raw::RawClient;
 use ottla_tests::records::{Report, TestRecord};
 use ottla_tests::wait::{SOON, Wait};
-use ottla_tests::{Scratch, topic};
+use ottla_tests::{Route, Scratch, topic};
 use tokio::task::JoinSet;
 
 use super::{PARTITIONS, content};
@@ -21,12 +21,13 @@ const READ: &str = "read";
 const RECORDS: u64 = 200;
 const PAUSE: Duration = Duration::from_millis(20);
 
-#[tokio::test]
-async fn further_libraries_keep_running_through_a_kill_of_their_broker() -> Result<()> {
-    ottla_tests::isolate!(Heavy, "python", "go", "node", "node-native");
+ottla_tests::on_both_routes!(further_libraries_keep_running_through_a_kill_of_their_broker);
+async fn further_libraries_keep_running_through_a_kill_of_their_broker(route: Route) -> Result<()> {
+    ottla_tests::isolate!(Heavy, "python", "go", "node");
     let mut libraries = JoinSet::new();
-    for client in Client::FURTHER {
-        libraries.spawn(async move { run_through_kill(client).await.context(client.name()) });
+    for client in Client::FURTHER.into_iter().filter(|client| !client.is_slow_to_install()) {
+        libraries
+            .spawn(async move { run_through_kill(client, route).await.context(client.name()) });
     }
     while let Some(library) = libraries.join_next().await {
         library??;
@@ -34,9 +35,18 @@ async fn further_libraries_keep_running_through_a_kill_of_their_broker() -> Resu
     Ok(())
 }
 
-async fn run_through_kill(client: Client) -> Result<()> {
-    let scratch = Scratch::new(&format!("clients-restart-{}", client.name()))?;
-    let mut server = Ottla::start_new(&scratch).await?;
+#[tokio::test]
+#[ignore = "make test-long"]
+async fn confluent_javascript_keeps_running_through_a_kill_of_its_broker() -> Result<()> {
+    ottla_tests::isolate!(Light, "node", "node-native");
+    run_through_kill(Client::ConfluentJavascript, Route::Inline).await?;
+    run_through_kill(Client::ConfluentJavascript, Route::Object).await
+}
+
+async fn run_through_kill(client: Client, route: Route) -> Result<()> {
+    let scratch = Scratch::new(&format!("clients-restart-{}-{route:?}", client.name()))?;
+    let mut server = Ottla::new(&scratch, "ottla")?.on_route(route);
+    server.start().await?;
     let bootstrap = &server.bootstrap();
     for name in [WRITTEN, READ] {
         topic::create(bootstrap, name, PARTITIONS as i32).await?;

@@ -18,6 +18,7 @@ async fn a_static_member_is_restarted_without_a_rebalance() -> Result<()> {
     for protocol in ["classic", "consumer"] {
         let scratch = Scratch::new(&format!("static-members-{protocol}"))?;
         let server = Ottla::new(&scratch, "ottla")?;
+        // Members learn of an assignment with a heartbeat, by default after five seconds.
         let mut server = server.env("OTTLA__CONSUMER_GROUPS__HEARTBEAT_INTERVAL", "300ms");
         server.start().await?;
         restart_one(&scratch, &server.bootstrap(), protocol).await.context(protocol)?;

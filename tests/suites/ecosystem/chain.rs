@@ -141,6 +141,7 @@ async fn arrived(bootstrap: &str) -> Result<BTreeSet<u64>> {
 async fn records_pass_a_chain_of_groups_that_rebalance_together() -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("ecosystem-chain")?;
+    // With the default times, the test would mostly wait for rebalances.
     let mut server = Ottla::new(&scratch, "ottla")?
         .env("OTTLA__KAFKA__GROUP_INITIAL_REBALANCE_DELAY", "0ms")
         .env("OTTLA__CONSUMER_GROUPS__HEARTBEAT_INTERVAL", "300ms");

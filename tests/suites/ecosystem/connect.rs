@@ -62,6 +62,7 @@ impl Files {
 }
 
 #[tokio::test]
+#[ignore = "make test-long"]
 async fn connect_copies_every_line() -> Result<()> {
     ottla_tests::isolate!(Heavy, "java", "kafka");
     let scratch = Scratch::new("ecosystem-connect")?;
@@ -153,7 +154,8 @@ async fn crash_while_copying(cluster: &mut Cluster, files: &mut Files) -> Result
     files.append(10 * LINES)?;
     files.until_copied(before + 1).await?;
     cluster.brokers[leader].kill().await?;
-    ensure!(files.copied()?.len() < files.written.len(), "everything was copied before the crash");
+    // Some lines follow the crash, however late it comes.
+    files.append(LINES)?;
     let wanted: BTreeSet<&String> = files.written.iter().collect();
     let all = |copied: &Vec<String>| copied.iter().collect::<BTreeSet<_>>() == wanted;
     until(async || files.copied(), all).await?;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use ottla_tests::connect::ConnectWorker;
 use ottla_tests::ottla::Ottla;
-use ottla_tests::{Scratch, topic};
+use ottla_tests::{Route, Scratch, topic};
 use serde_json::{Value, json};
 
 use super::postgres::Postgres;
@@ -67,10 +67,17 @@ impl Stock {
 }
 
 #[tokio::test]
+#[ignore = "make test-long"]
 async fn every_change_of_a_database_arrives_once_and_in_order() -> Result<()> {
     ottla_tests::isolate!(Heavy, "java", "kafka", "postgres");
-    let scratch = Scratch::new("ecosystem-debezium")?;
-    let mut server = Ottla::start_new(&scratch).await?;
+    copy_changes(Route::Inline).await?;
+    copy_changes(Route::Object).await
+}
+
+async fn copy_changes(route: Route) -> Result<()> {
+    let scratch = Scratch::new(&format!("ecosystem-debezium-{route:?}"))?;
+    let mut server = Ottla::new(&scratch, "ottla")?.on_route(route);
+    server.start().await?;
     let bootstrap = server.bootstrap();
     topic::create(&bootstrap, TOPIC, 1).await?;
     let mut stock = Stock::create(&scratch).await?;

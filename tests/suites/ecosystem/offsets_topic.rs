@@ -13,7 +13,8 @@ use ottla_tests::{Scratch, kcat, topic};
 use rdkafka::ClientConfig;
 use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer};
 use rdkafka::topic_partition_list::{Offset, TopicPartitionList};
-use tokio::time::Instant;
+
+use super::until;
 
 const RECORDS: u64 = 100;
 const TOPIC: &str = "--topic __consumer_offsets";
@@ -85,15 +86,8 @@ async fn tools_find_committed_offsets_in_their_topic() -> Result<()> {
     Client::Rdkafka.produce(&write).await?;
     for offsets in [[30, 40], [50, 45]] {
         commit(&bootstrap, offsets).await?;
-        // A broker shows new commits within a second.
-        let committed = Instant::now();
-        loop {
-            let records = read_with_kcat(&bootstrap).await?;
-            if end_with(&records, offsets) {
-                break;
-            }
-            ensure!(committed.elapsed() < Duration::from_secs(5), "{records:?}");
-        }
+        until(async || read_with_kcat(&bootstrap).await, |records| end_with(records, offsets))
+            .await?;
     }
 
     let mut tools = KafkaTools::start(&bootstrap)?;
@@ -103,9 +97,11 @@ async fn tools_find_committed_offsets_in_their_topic() -> Result<()> {
     let shown = [r#""group":"readers","topic":"orders","partition":0"#, r#""offset":50"#];
     tools.expect("console-consumer", decoded, &shown).await?;
     // A subscription by pattern leaves internal topics out.
-    let all = "--include .* --group patterns --from-beginning --timeout-ms 5000";
+    let all = "--include .* --group patterns --from-beginning --max-messages 100";
     let consumed = tools.run("console-consumer", all).await?.text;
     ensure!(consumed.contains("Processed a total of 100 messages"), "{consumed}");
+    let assigned = tools.output("consumer-groups", "--describe --group patterns").await?;
+    ensure!(assigned.contains("orders") && !assigned.contains("__consumer_offsets"), "{assigned}");
     follow_as_a_group(&mut tools).await?;
     see_a_deletion(&mut tools).await?;
     administer(&mut tools, &scratch).await?;

@@ -8,10 +8,9 @@ use ottla_tests::driver::{Client, Write};
 use ottla_tests::java_members::JavaMembers;
 use ottla_tests::kafka_tools::KafkaTools;
 use ottla_tests::server::Server;
-use ottla_tests::{Scratch, topic};
+use ottla_tests::{Scratch, short_or, topic};
 
 const PARTITIONS: u64 = 6;
-const MEMBERS: usize = 3;
 /// Records of one round.
 const RECORDS: u64 = 600;
 const GROUP: &str = "movers";
@@ -53,10 +52,11 @@ async fn a_running_application_changes_its_protocol_and_back() -> Result<()> {
     let mut tools = KafkaTools::start(&bootstrap)?;
     let members = JavaMembers::new(&scratch, &bootstrap, "moves", GROUP);
     let mut application = Application { bootstrap, members, written: 0 };
-    (0..MEMBERS).try_for_each(|_| application.members.start("classic"))?;
+    let member_count = short_or(2, 3);
+    (0..member_count).try_for_each(|_| application.members.start("classic"))?;
     application.use_it().await?;
     for (protocol, kind) in [("consumer", "Consumer"), ("classic", "Classic")] {
-        for _ in 0..MEMBERS {
+        for _ in 0..member_count {
             application.members.start(protocol)?;
             application.members.stop().await?;
             application.use_it().await?;

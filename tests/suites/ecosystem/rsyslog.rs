@@ -12,7 +12,7 @@ use anyhow::{Result, ensure};
 use ottla_env::delay;
 use ottla_tests::ottla::Ottla;
 use ottla_tests::process::Process;
-use ottla_tests::{Scratch, tool, topic};
+use ottla_tests::{Route, Scratch, tool, topic};
 use tokio::process::Command;
 
 use super::until;
@@ -98,11 +98,12 @@ ruleset(name="consume") {{
     }
 }
 
-#[tokio::test]
-async fn every_line_of_a_log_arrives_once_and_in_order() -> Result<()> {
+ottla_tests::on_both_routes!(every_line_of_a_log_arrives_once_and_in_order);
+async fn every_line_of_a_log_arrives_once_and_in_order(route: Route) -> Result<()> {
     ottla_tests::isolate!(Light, "rsyslog");
     let scratch = Scratch::new("ecosystem-rsyslog")?;
-    let mut server = Ottla::start_new(&scratch).await?;
+    let mut server = Ottla::new(&scratch, "ottla")?.on_route(route);
+    server.start().await?;
     let bootstrap = server.bootstrap();
     topic::create(&bootstrap, TOPIC, 1).await?;
     let mut shipper = Shipper::start(&scratch, &bootstrap)?;
@@ -123,6 +124,7 @@ async fn every_line_of_a_log_arrives_once_and_in_order() -> Result<()> {
         Ok(())
     };
     tokio::try_join!(kill, write)?;
+    shipper.write()?;
     shipper.until_shipped(&bootstrap).await?;
     scratch.done();
     Ok(())

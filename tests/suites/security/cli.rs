@@ -72,7 +72,6 @@ fn write_files(scratch: &Scratch, ssl: u16, plain: u16) -> Result<()> {
         "kafka.security_protocol = 'SASL_SSL'
         kafka.listeners = 'SSL://127.0.0.1:{ssl},SASL_PLAINTEXT://127.0.0.1:{plain}'
         kafka.listener_client_auth = 'SSL:required'
-        produce.linger = '5ms'
         tls = {{ certificate_file = '{at}/node.crt', key_file = '{at}/node.key', ca_file = '{at}/node-ca.crt' }}
         [security]
         authorization = true
@@ -116,7 +115,7 @@ async fn commands_log_in_on_every_port_and_manage_users_acls_and_quotas() -> Res
     a_profile_stays_with_its_cluster(&desk).await?;
 
     node.stop().await?;
-    node.set_env("OTTLA__SECURITY__REAUTHENTICATION_INTERVAL", "1s");
+    node.set_env("OTTLA__SECURITY__REAUTHENTICATION_INTERVAL", "3s");
     node.start().await?;
     a_long_command_logs_in_again(&desk, &node).await?;
     scratch.done();
@@ -127,7 +126,7 @@ async fn every_port_takes_the_credentials(desk: &Desk, ssl: u16, plain: u16) -> 
     let carol = "--tls-ca node-ca.crt --tls-cert carol.crt --tls-key carol.key";
     for line in [
         "topic create orders --profile root",
-        // The admin listener is found through the broker, and the node port through the admin listener.
+        // The admin listener is found through the broker, and the RPC port through the admin listener.
         "cluster nodes --profile root",
         "merge status --profile root",
         "topic list --profile root --sasl-mechanism plain",

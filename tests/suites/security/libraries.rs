@@ -33,6 +33,7 @@ impl Secured {
         let (files, provider) =
             (SecurityFiles::new(scratch)?, OidcProvider::start(scratch, token_lifetime).await?);
         let server = provider.configure(files.secure(Ottla::new(scratch, "ottla")?));
+        // Each group has one member, which need not wait for others.
         let mut server = server.env("OTTLA__KAFKA__GROUP_INITIAL_REBALANCE_DELAY", "0ms");
         server.start().await?;
         files.create_user(&server, USER).await?;
@@ -118,21 +119,22 @@ async fn with_kcat(bootstrap: &str, topic: &str, files: &[String]) -> Result<()>
 
 #[tokio::test]
 async fn every_library_works_with_each_mechanism_that_it_has() -> Result<()> {
-    ottla_tests::isolate!(
-        Heavy,
-        "kcat",
-        "python",
-        "old-confluent",
-        "java",
-        "go",
-        "node",
-        "node-native",
-        "rskafka"
-    );
+    ottla_tests::isolate!(Heavy, "kcat", "python", "old-confluent", "java", "go", "node");
+    use_each_mechanism(Client::every().filter(|client| !client.is_slow_to_install())).await
+}
+
+#[tokio::test]
+#[ignore = "make test-long"]
+async fn rskafka_and_confluent_javascript_work_with_each_mechanism() -> Result<()> {
+    ottla_tests::isolate!(Light, "node", "node-native", "rskafka");
+    use_each_mechanism(Client::every().filter(|client| client.is_slow_to_install())).await
+}
+
+async fn use_each_mechanism(libraries: impl Iterator<Item = Client>) -> Result<()> {
     let scratch = Scratch::new("security-libraries")?;
     let secured = Secured::start(&scratch, HOUR).await?;
     let mut clients = JoinSet::new();
-    for (turn, client) in Client::every().enumerate() {
+    for (turn, client) in libraries.enumerate() {
         let (bootstrap, topic) =
             (secured.server.bootstrap(), secured.create_topic(client.name()).await?);
         let mut logins: Vec<_> =
@@ -238,14 +240,30 @@ async fn a_producer_outlives_several_of_its_tokens_on_one_connection() -> Result
     let scratch = Scratch::new("security-reauthentication")?;
     let secured = Secured::start(&scratch, Duration::from_secs(5)).await?;
     let (bootstrap, topic) = (secured.server.bootstrap(), secured.create_topic("slow").await?);
-    let write =
-        Write { pause: Duration::from_millis(600), ..write(Client::Rdkafka, &bootstrap, &topic) };
-    Client::Rdkafka
-        .produce_with(&write, &["--login", &secured.logins[3].file(Client::Rdkafka)?])
-        .await?;
-    let succeeded = [("mechanism", "OAUTHBEARER"), ("outcome", "ok")];
-    let logins = secured.server.scrape().await?.sum("ottla_authentications_total", &succeeded);
-    ensure!(logins >= 3.0, "{logins} logins in the lifetimes of three tokens");
+    let write = Write {
+        count: 600,
+        pause: Duration::from_millis(200),
+        ..write(Client::Rdkafka, &bootstrap, &topic)
+    };
+    let end = scratch.path().join("end");
+    let options = [
+        "--login",
+        &secured.logins[3].file(Client::Rdkafka)?,
+        "--pause-until",
+        &end.to_string_lossy(),
+    ];
+    let renewed = async {
+        let wait = Wait::new("two further logins on a connection", 2 * SOON);
+        loop {
+            let now = secured.server.scrape().await?;
+            let logins = now.sum("ottla_authentications_total", &[("outcome", "ok")]);
+            if logins >= now.sum("ottla_tls_handshakes_total", &[("port", "kafka")]) + 2.0 {
+                return Ok(std::fs::write(&end, "")?);
+            }
+            wait.pause().await?;
+        }
+    };
+    tokio::try_join!(Client::Rdkafka.produce_with(&write, &options), renewed)?;
     scratch.done();
     Ok(())
 }

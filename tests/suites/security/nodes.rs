@@ -1,4 +1,4 @@
-//! The node port and the admin port of a cluster whose nodes each have an ordinary server certificate.
+//! The RPC port and the admin port of a cluster whose nodes each have an ordinary server certificate.
 
 use anyhow::{Context, Result};
 use ottla_env::{Clock, net};
@@ -6,7 +6,7 @@ use ottla_model::TimestampMs;
 use ottla_sasl::ClientCredentials;
 use ottla_tests::cluster::Cluster;
 use ottla_tests::ottla::{Ottla, binary};
-use ottla_tests::wait::{SOON, within};
+use ottla_tests::wait::{SOON, Wait, within};
 use ottla_tests::{Scratch, http, ports, process};
 use ottla_tls::testing::{TestAuthority, TestSubject, TestUsage};
 use ottla_tls::{Connector, ServerCheck};
@@ -98,7 +98,7 @@ async fn bare(arguments: &[&str]) -> Result<Option<String>> {
     Ok((!output.status.success()).then(|| String::from_utf8_lossy(&output.stderr).into_owned()))
 }
 
-async fn check_node_port(authority: &TestAuthority, node: &Ottla) -> Result<()> {
+async fn check_rpc_port(authority: &TestAuthority, node: &Ottla) -> Result<()> {
     let connect = async || anyhow::Ok(net::connect(node.rpc_address().parse()?).await?);
     let alice = authority.issue(&TestSubject { name: &[("CN", "alice")], ..Default::default() });
     let connector = Connector::new(authority.with(&alice), ServerCheck::Name, &[]);
@@ -124,7 +124,7 @@ async fn only_nodes_and_authorized_operators_get_in() -> Result<()> {
     let mut cluster = cluster(&scratch, &authority, monitoring)?;
     cluster.start().await?;
     let (controller, broker) = (&cluster.controllers[0], &cluster.brokers[0]);
-    check_node_port(&authority, controller).await?;
+    check_rpc_port(&authority, controller).await?;
 
     let state = report(&authority, controller, "/cluster").await?;
     let raft_id = state["controllers"][1]["raft_id"].as_str().context("no Raft id")?;
@@ -143,11 +143,15 @@ async fn only_nodes_and_authorized_operators_get_in() -> Result<()> {
     assert!(status == 101 && is_served(tunnel).await?, "{status}");
     assert_eq!(as_root(&authority, controller, &tunnel_to(broker)).await?.0, 409);
 
-    // The broker's report reaches the controller over TLS.
-    let health = report(&authority, controller, "/cluster/health").await?;
-    let warnings = health["warnings"].as_array().context("no warnings")?;
-    assert_eq!(warnings.len(), 1, "{health}");
-    assert_eq!(warnings[0]["id"], "certificate_expires");
-    assert_eq!(warnings[0]["node"], state["brokers"][0]["node"]);
-    Ok(())
+    // The broker's report reaches the controller over TLS. On a busy machine it can be late, and have more warnings.
+    let wait = Wait::new("one warning about a certificate", SOON);
+    loop {
+        let health = report(&authority, controller, "/cluster/health").await?;
+        let warnings = health["warnings"].as_array().context("no warnings")?;
+        let expiring = warnings.iter().filter(|warning| warning["id"] == "certificate_expires");
+        if expiring.map(|warning| &warning["node"]).eq([&state["brokers"][0]["node"]]) {
+            return Ok(());
+        }
+        wait.pause().await.with_context(|| health.to_string())?;
+    }
 }

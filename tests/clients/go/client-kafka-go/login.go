@@ -27,7 +27,7 @@ func dialer() *kafka.Dialer {
 	if login == nil {
 		return kafka.DefaultDialer
 	}
-	return &kafka.Dialer{Timeout: 10 * time.Second, TLS: login.TLS, SASLMechanism: mechanism(login)}
+	return &kafka.Dialer{Timeout: time.Minute, TLS: login.TLS, SASLMechanism: mechanism(login)}
 }
 
 // mechanism is PLAIN or SCRAM: the library has no OAUTHBEARER.

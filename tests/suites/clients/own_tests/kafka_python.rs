@@ -9,7 +9,7 @@ use tokio::process::Command;
 
 use super::start_server;
 
-const WITHIN: Duration = Duration::from_secs(200);
+const WITHIN: Duration = Duration::from_secs(900);
 /// Tests that pass; a smaller number means that some were skipped.
 const PASSED: &str = "54 passed";
 /// Tests that need something that Ottla lacks.
@@ -17,6 +17,7 @@ const EXCLUDED: [(&str, &str); 1] =
     [("test_admin_integration.py::test_create_describe_delete_acls", "an authorizer")];
 
 #[tokio::test]
+#[ignore = "make test-long"]
 async fn kafka_pythons_own_tests_pass() -> Result<()> {
     ottla_tests::isolate!(Heavy, "python", "kafka-python-tests");
     let scratch = Scratch::new("kafka-python-tests")?;

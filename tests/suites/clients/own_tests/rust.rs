@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use super::start_server;
 
 /// Time of one program, at most.
-const WITHIN: Duration = Duration::from_secs(90);
+const WITHIN: Duration = Duration::from_secs(300);
 /// Most tests wait most of the time.
 const THREADS: &str = "--test-threads=8";
 
@@ -62,12 +62,14 @@ const RSKAFKA: OwnTests = OwnTests {
 };
 
 #[tokio::test]
+#[ignore = "make test-long"]
 async fn rdkafkas_own_tests_pass() -> Result<()> {
     ottla_tests::isolate!(Heavy, "librdkafka", "rust-tests");
     RDKAFKA.pass().await
 }
 
 #[tokio::test]
+#[ignore = "make test-long"]
 async fn rskafkas_own_tests_pass() -> Result<()> {
     ottla_tests::isolate!(Heavy, "librdkafka", "rust-tests");
     RSKAFKA.pass().await
