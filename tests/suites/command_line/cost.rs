@@ -2,6 +2,7 @@
 
 use anyhow::{Context, Result, ensure};
 use ottla_tests::cluster::Cluster;
+use ottla_tests::edge::OBJECT_VALUE_BYTES;
 use ottla_tests::ottla::Ottla;
 use ottla_tests::wait::{SOON, Wait};
 use ottla_tests::{Scratch, process, topic};
@@ -31,7 +32,8 @@ async fn one_address_covers_all_nodes_and_a_dead_one_is_named() -> Result<()> {
     let bootstrap = cluster.brokers[0].bootstrap();
     topic::create(&bootstrap, "paid", 1).await?;
     let produce = super::ottla(&format!("topic produce paid -b {bootstrap}"))?;
-    let produced = process::output(produce, b"one\n", SOON).await?;
+    let line = "x".repeat(OBJECT_VALUE_BYTES) + "\n";
+    let produced = process::output(produce, line.as_bytes(), SOON).await?;
     ensure!(produced.status.success(), "{produced:?}");
 
     let asked = &cluster.controllers[0];

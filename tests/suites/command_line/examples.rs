@@ -14,14 +14,13 @@ use serde_json::Value;
 use super::machine::Machine;
 use super::run;
 
-/// The `ottla.toml` of the examples.
+/// The `ottla.toml` of the examples. An example that waits for a sweep has no time for the default delays.
 const SETTINGS: &str = r#"
 node.controllers = "1@10.0.0.1:9093"
 kafka.listen = "0.0.0.0:9092"
 kafka.advertise = "10.0.0.1:9092"
 admin.listen = "0.0.0.0:9094"
 object_store.url = "s3://records/ottla"
-produce.linger = "5ms"
 sweep.interval = "1s"
 sweep.condemned_delay = "1s"
 "#;
@@ -247,6 +246,8 @@ async fn prepare(machine: &mut Machine, noun: &str) -> Result<Option<Process>> {
         }
         "object" => {
             machine.run(ORDERS).await?;
+            // This record is too long for the inline route.
+            machine.run("seq -s , 5000 | ottla topic produce orders").await?;
             let objects = items(machine, "ottla object ls -o json").await?;
             let name =
                 objects.last().and_then(|one| one["object"].as_str()).context("no object")?;

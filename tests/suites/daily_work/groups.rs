@@ -13,7 +13,7 @@ use ottla_tests::{Scratch, topic};
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 
-use super::{FIRST_MS, Operator, SHORT_LINGER, column, write_minutes};
+use super::{FIRST_MS, Operator, column, write_minutes};
 
 /// A group id that would clear a terminal and forge a line.
 const HOSTILE: &str = "x\u{1b}[2J\nforged";
@@ -22,9 +22,7 @@ const HOSTILE: &str = "x\u{1b}[2J\nforged";
 async fn groups_are_measured_reset_and_deleted_on_any_broker() -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("daily-groups")?;
-    let mut cluster = Cluster::new(&scratch, 1, &["a", "a"], None)?
-        .env(SHORT_LINGER.0, SHORT_LINGER.1)
-        .env("OTTLA__KAFKA__GROUP_INITIAL_REBALANCE_DELAY", "0s");
+    let mut cluster = Cluster::new(&scratch, 1, &["a", "a"], None)?;
     cluster.start().await?;
     let operator = Operator { bootstrap: cluster.brokers[0].bootstrap() };
     let mut client = RawClient::connect(&operator.bootstrap).await?;

@@ -89,6 +89,3 @@ async fn write_minutes(bootstrap: &str, topic: &str, partitions: &[i32]) -> Resu
     }
     Ok(())
 }
-
-/// The setting that keeps the many single writes of these tests short.
-const SHORT_LINGER: (&str, &str) = ("OTTLA__PRODUCE__LINGER", "10ms");

@@ -9,7 +9,7 @@ use rdkafka::message::{Header, OwnedHeaders};
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
 use serde_json::{Value, json};
 
-use super::{FIRST_MS, Operator, RUN_WITHIN, SHORT_LINGER, write_minutes};
+use super::{FIRST_MS, Operator, RUN_WITHIN, write_minutes};
 
 const CODECS: [&str; 5] = ["none", "gzip", "snappy", "lz4", "zstd"];
 
@@ -17,8 +17,7 @@ const CODECS: [&str; 5] = ["none", "gzip", "snappy", "lz4", "zstd"];
 async fn records_keep_their_bytes_and_are_found_by_time_and_from_the_end() -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("daily-records")?;
-    let mut server = Ottla::new(&scratch, "ottla")?.env(SHORT_LINGER.0, SHORT_LINGER.1);
-    server.start().await?;
+    let server = Ottla::start_new(&scratch).await?;
     let operator = Operator { bootstrap: server.bootstrap() };
     produces_lines(&operator).await?;
     consumes_from_positions(&operator).await?;

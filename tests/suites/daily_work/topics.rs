@@ -5,14 +5,13 @@ use ottla_tests::Scratch;
 use ottla_tests::ottla::Ottla;
 use serde_json::{Value, json};
 
-use super::{Operator, SHORT_LINGER, column, write_minutes};
+use super::{Operator, column, write_minutes};
 
 #[tokio::test]
 async fn topics_are_altered_grown_and_trimmed_only_as_meant() -> Result<()> {
     ottla_tests::isolate!(Light);
     let scratch = Scratch::new("daily-topics")?;
-    let mut server = Ottla::new(&scratch, "ottla")?.env(SHORT_LINGER.0, SHORT_LINGER.1);
-    server.start().await?;
+    let server = Ottla::start_new(&scratch).await?;
     let operator = Operator { bootstrap: server.bootstrap() };
     let create = "topic create --topic t --partitions 2 --replication-factor 3 -c retention.ms=-1";
     operator.change(create, true).await?;

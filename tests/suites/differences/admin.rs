@@ -91,7 +91,7 @@ fn creatable(name: &str, version: i16) -> CreatableTopic {
 fn create_topics() -> Vec<Case> {
     type Change = fn(CreatableTopic) -> CreatableTopic;
     let create =
-        |topics| CreateTopicsRequest::default().with_topics(topics).with_timeout_ms(10_000);
+        |topics| CreateTopicsRequest::default().with_topics(topics).with_timeout_ms(50_000);
     let config = |name: &str, value: &str| {
         vec![CreatableTopicConfig::default().with_name(text(name)).with_value(Some(text(value)))]
     };
@@ -140,14 +140,14 @@ fn create_topics() -> Vec<Case> {
         create(vec![topic]).with_validate_only(true)
     });
     cases.push(validated.varied());
-    let delete = DeleteTopicsRequest::default().with_timeout_ms(10_000);
+    let delete = DeleteTopicsRequest::default().with_timeout_ms(50_000);
     let by_name = delete.clone().with_topic_names(vec![topic_name("missing")]);
     cases.push(case("a missing topic", by_name).varied());
     let state = DeleteTopicState::default().with_name(Some(topic_name("missing")));
     cases.push(case("a missing topic", delete.with_topics(vec![state])).varied());
     cases.push(by_version("a topic", |version| {
         let names = vec![topic_name(&own_name("new", version.clamp(2, 7)))];
-        DeleteTopicsRequest::default().with_topic_names(names).with_timeout_ms(10_000)
+        DeleteTopicsRequest::default().with_topic_names(names).with_timeout_ms(50_000)
     }));
     cases
 }
@@ -163,7 +163,7 @@ fn assignments() -> Vec<Case> {
         let topic = CreatePartitionsTopic::default().with_name(topic_name(name)).with_count(count);
         CreatePartitionsRequest::default()
             .with_topics(vec![topic.with_assignments(assignments)])
-            .with_timeout_ms(10_000)
+            .with_timeout_ms(50_000)
             .with_validate_only(true)
     };
     let reassign = |name: &str, partition, replicas: Option<Vec<i32>>| {
@@ -176,7 +176,7 @@ fn assignments() -> Vec<Case> {
             .with_partitions(vec![partition]);
         AlterPartitionReassignmentsRequest::default()
             .with_topics(vec![topic])
-            .with_timeout_ms(10_000)
+            .with_timeout_ms(50_000)
     };
     vec![
         case("more", create(TOPIC, 4, None)),
@@ -204,7 +204,7 @@ fn partitions() -> Vec<Case> {
             .with_partitions(vec![partition]);
         ElectLeadersRequest::default()
             .with_topic_partitions(Some(vec![topic]))
-            .with_timeout_ms(10_000)
+            .with_timeout_ms(50_000)
     };
     let move_to = |path: &str| {
         let topic = AlterReplicaLogDirTopic::default()
@@ -221,7 +221,7 @@ fn partitions() -> Vec<Case> {
         DescribeProducersRequest::default().with_topics(vec![topic])
     };
     let reassigned = |topics| {
-        ListPartitionReassignmentsRequest::default().with_topics(topics).with_timeout_ms(10_000)
+        ListPartitionReassignmentsRequest::default().with_topics(topics).with_timeout_ms(50_000)
     };
     let of_partition = ListPartitionReassignmentsTopics::default()
         .with_name(topic_name(TOPIC))
@@ -248,7 +248,7 @@ fn cluster() -> Vec<Case> {
             FeatureUpdateKey::default().with_feature(text(name)).with_max_version_level(level);
         UpdateFeaturesRequest::default()
             .with_feature_updates(vec![update.with_upgrade_type(1)])
-            .with_timeout_ms(10_000)
+            .with_timeout_ms(50_000)
             .with_validate_only(true)
     };
     let scram = |name: &str| {

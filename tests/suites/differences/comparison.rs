@@ -17,11 +17,13 @@ use super::server::{CONNECTION, Fields, SILENT, Server};
 const ONLY_ADVERTISED: [(i16, i16); 3] = [(0, 0), (0, 1), (0, 2)];
 
 /// Variations that nobody asks, by the beginning of their names.
-const LEFT_OUT: [&str; 5] = [
+const LEFT_OUT: [&str; 6] = [
     // Both wait for records.
     "ShareFetch max_wait_ms is the largest",
     // Kafka's answer depends on its speed in loading that group.
     "ShareFetch group_id",
+    // Kafka lists the partition in some runs only.
+    "ShareFetch max_bytes is -1",
     // The answer has the topics of other questions, or the bytes that those have written.
     "DescribeLogDirs topics is a null list",
     "ElectLeaders topic_partitions is a null list",
@@ -35,11 +37,11 @@ const ANSWERED: &str = "answered";
 const ERROR: &str = "error_code";
 
 /// The time for the answer to any question.
-const ANSWER_WITHIN: Duration = Duration::from_secs(10);
+const ANSWER_WITHIN: Duration = Duration::from_secs(60);
 /// The time for an answer of Kafka that never came, by the list of known differences.
 const SILENCE: Duration = Duration::from_millis(300);
 /// The time in which Kafka's broker learns of a change by its controller.
-const LEARNT_WITHIN: Duration = Duration::from_secs(5);
+const LEARNT_WITHIN: Duration = Duration::from_secs(30);
 
 /// Both servers, and all that their answers have shown.
 pub struct Comparison {

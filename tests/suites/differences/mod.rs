@@ -51,7 +51,7 @@ async fn ottla_answers_as_kafka_does() -> Result<()> {
     // The first member of a group does not wait for others. Kafka's own topics leave room for others in a page of partitions.
     let settings = "group.initial.rebalance.delay.ms=0\ntransaction.state.log.num.partitions=1\n\
         share.coordinator.state.topic.num.partitions=1\n";
-    let kafka = Kafka::start_with(&scratch, settings).await?;
+    let kafka = Kafka::start_short_lived(&scratch, &[], settings).await?;
     let ottla = Ottla::new(&scratch, "ottla")?;
     let mut ottla = ottla.env("OTTLA__KAFKA__GROUP_INITIAL_REBALANCE_DELAY", "0ms");
     ottla.start().await?;

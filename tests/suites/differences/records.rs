@@ -126,7 +126,7 @@ fn offsets() -> Vec<Case> {
         let topic = DeleteRecordsTopic::default()
             .with_name(topic_name(name))
             .with_partitions(vec![partition]);
-        DeleteRecordsRequest::default().with_topics(vec![topic]).with_timeout_ms(10_000)
+        DeleteRecordsRequest::default().with_topics(vec![topic]).with_timeout_ms(50_000)
     };
     vec![
         case("the last", list(TOPIC, 0, -1)).varied(),

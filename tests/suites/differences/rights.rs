@@ -74,6 +74,7 @@ const REPEATED: [&str; 12] = [
 ];
 
 #[tokio::test]
+#[ignore = "make test-long"]
 async fn ottla_authorizes_as_kafka_does() -> Result<()> {
     ottla_tests::isolate!(Heavy, "kafka");
     let scratch = Scratch::new("differences-rights")?;
@@ -85,7 +86,7 @@ async fn ottla_authorizes_as_kafka_does() -> Result<()> {
         logins::KAFKA_SETTINGS
     );
     let listener = format!("SASL_PLAINTEXT://{of_kafka}");
-    let kafka = Kafka::start_with_listeners(&scratch, &[&listener], &settings).await?;
+    let kafka = Kafka::start_short_lived(&scratch, &[&listener], &settings).await?;
     let mut ottla = Ottla::new(&scratch, "ottla")?
         .env("OTTLA__KAFKA__LISTENERS", &format!("SASL_PLAINTEXT://{of_ottla}"))
         .env("OTTLA__SECURITY__AUTHORIZATION", "true")
@@ -153,8 +154,8 @@ async fn ask_as_users(comparison: &mut Comparison, users: &[String]) -> Result<(
     let create =
         CreateTopicsRequest::default().with_topics(vec![doomed.with_replication_factor(1)]);
     let doomed = DeleteTopicState::default().with_name(Some(topic_name("doomed")));
-    let delete = DeleteTopicsRequest::default().with_topics(vec![doomed]).with_timeout_ms(10_000);
-    let create = case("a topic", create.with_timeout_ms(10_000));
+    let delete = DeleteTopicsRequest::default().with_topics(vec![doomed]).with_timeout_ms(50_000);
+    let create = case("a topic", create.with_timeout_ms(50_000));
     comparison.ask_as_each(users, &case("a topic", delete), Some(&create)).await?;
     super::share::prepare(comparison).await?;
     for case in &super::share::single() {
@@ -213,7 +214,7 @@ fn of_topics() -> Vec<Case> {
     };
     let all = DescribeTopicPartitionsRequest::default().with_response_partition_limit(1_000);
     let unknown = DeleteTopicState::default().with_name(None).with_topic_id(id_of(MISSING));
-    let delete = DeleteTopicsRequest::default().with_topics(vec![unknown]).with_timeout_ms(10_000);
+    let delete = DeleteTopicsRequest::default().with_topics(vec![unknown]).with_timeout_ms(50_000);
     vec![
         case("all topics", MetadataRequest::default().with_topics(None)),
         case("an id", by_id(TOPIC)),

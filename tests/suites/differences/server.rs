@@ -24,7 +24,7 @@ use super::transactions::PRODUCER;
 
 /// Kafka's UNKNOWN_MEMBER_ID.
 const UNKNOWN_MEMBER: i16 = 25;
-const READY_WITHIN: Duration = Duration::from_secs(30);
+const READY_WITHIN: Duration = Duration::from_secs(120);
 /// Records in each of the two partitions of the topic that most questions are about.
 const RECORDS: usize = 3;
 

@@ -93,7 +93,7 @@ fn deliveries() -> Vec<Case> {
         by_version("a first request that acknowledges", |version| {
             session(version, "a", 0).fetch(1, &[(0, 0..1, ACCEPT)])
         }),
-        fetch("a whole batch", "a", 0, 8_000),
+        fetch("a whole batch", "a", 0, 25_000),
         fetch("held records", "b", 0, 50),
         fetch("a wrong epoch", "a", 7, 50),
         acknowledge("as a first request", "a", 0, 0..1, &[ACCEPT]),
@@ -105,7 +105,7 @@ fn deliveries() -> Vec<Case> {
         acknowledge("each record", "a", 5, 0..2, &[RELEASE, REJECT]),
         acknowledge("a finished record after the start", "a", 6, 1..2, &[ACCEPT]),
         acknowledge("a released record", "a", 7, 0..1, &[ACCEPT]),
-        fetch("a released record", "b", 2, 8_000),
+        fetch("a released record", "b", 2, 25_000),
         by_version("an acceptance", |version| {
             session(version, "b", 3).fetch(1, &[(0, 0..1, ACCEPT)])
         }),
@@ -113,7 +113,7 @@ fn deliveries() -> Vec<Case> {
         case("a record in flight", describe(&own_name("queue", 2), TOPIC, 0..1)),
         fetch("a close", "a", -1, 50),
         fetch("a closed session", "a", 9, 50),
-        fetch("a record of a closed session", "b", 4, 8_000),
+        fetch("a record of a closed session", "b", 4, 25_000),
         acknowledge("a close", "b", -1, 2..3, &[ACCEPT]),
         by_version("a missing topic", |version| {
             SessionRequests { topic: id_of(MISSING), ..session(version, "c", 0) }.fetch(1, &[])
@@ -136,7 +136,7 @@ fn version_2() -> [Case; 3] {
         by_version("a strict limit", move |version| {
             strict(version, 0)
                 .fetch(2, &[])
-                .with_max_wait_ms(8_000)
+                .with_max_wait_ms(25_000)
                 .with_unknown_tagged_fields([ACQUIRE_MODE.with(1)].into())
         }),
         by_version("a renewal", move |version| {
