@@ -118,6 +118,23 @@ pub const DELAYED_FIVE: Measure = measure(
     WALL,
     AtLeast(0.8 * 5.0 * 1.0 / 0.1),
 );
+/// The library that is furthest behind after eight seconds.
+pub const ADVICE_BACKLOG: Measure =
+    measure("Backlog with the recommended settings, 200 records/s", "s", AtMost(2.0));
+/// The library with the smallest batches. The target is half of the 1 MB that the settings aim at.
+pub const ADVICE_BATCH: Measure =
+    measure("Largest batch with the recommended settings", "records of 1 KiB", AtLeast(500.0));
+/// A batch of 72 bytes.
+pub const EDGE_HEADERS: Measure =
+    measure("Refusal of a record that claims a billion headers", "s", AtMost(0.75));
+/// The slowest of the four codecs.
+pub const EDGE_DECOMPRESSION: Measure =
+    measure("Refusal of a batch that decompresses to 512 MiB", "s", AtMost(5.0));
+/// A comparison of each partition with each other one misses the target.
+pub const EDGE_REPEATED: Measure =
+    measure("Refusal of a produce that names 50,000 partitions twice", "s", AtMost(0.5));
+/// Each fetch names 1,000 partitions.
+pub const EDGE_BESIDE_POLLS: Measure = measure("Fetch beside 1,000 long polls", "s", AtMost(5.0));
 /// The latency without flush wait and upload, with clients that compete for the server's processors.
 pub const OVERHEAD: Measure =
     measure("Produce p99 without flush wait and upload, half load", "ms", AtMost(10.0));

@@ -1,12 +1,14 @@
 //! The cases, one file each.
 
 pub mod admin;
+pub mod advice;
 pub mod apply;
 pub mod classes;
 pub mod clients;
 pub mod cluster;
 pub mod codecs;
 pub mod delayed;
+pub mod edge;
 pub mod groups;
 pub mod latency;
 pub mod memory;
