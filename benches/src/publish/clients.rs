@@ -48,7 +48,7 @@ fn origin(result: &CaseResult) -> String {
     let provenance = &result.provenance;
     let build =
         if provenance.is_debug_build { ", with a debug build of the benchmark" } else { "" };
-    format!("`{}` on {}{build}.", provenance.command(&[&result.case]), provenance.date)
+    format!("`{}`{build}.", provenance.command(&[&result.case]))
 }
 
 fn row<'a>(result: &'a CaseResult, name: &str) -> Option<&'a Row> {
