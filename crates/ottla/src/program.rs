@@ -1,4 +1,4 @@
-//! This executable: its allocator and the commit that it was built from.
+//! This executable: its allocator, its profile and the commit that it was built from.
 
 use ottla_telemetry::Program;
 use tikv_jemalloc_ctl::{epoch, stats};
@@ -14,6 +14,16 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 /// This build. `build.rs` sets the commit.
 pub const THIS: Program = Program { commit: env!("OTTLA_COMMIT"), allocator_bytes };
+
+/// The warning of a build whose speed says nothing about a release. `None` in a release build.
+pub const DEVELOPMENT_BUILD_WARNING: Option<&str> = if cfg!(debug_assertions) {
+    Some(
+        "This is a development build, which is slow. For production and benchmarks, \
+         `make build` writes target/release/ottla.",
+    )
+} else {
+    None
+};
 
 fn allocator_bytes() -> Vec<(&'static str, usize)> {
     // This takes a consistent copy of the allocator's values.

@@ -6,6 +6,8 @@ use std::path::Path;
 use ottla_config::Roles;
 use ottla_model::{BrokerId, ClusterId, HostPort, SecurityProtocol};
 
+use crate::program::DEVELOPMENT_BUILD_WARNING;
+
 /// The values in the banner.
 pub struct Banner<'a> {
     /// The address for clients, of a broker.
@@ -66,6 +68,9 @@ impl Banner<'_> {
         }
         line("Object store", (*object_store).to_owned());
         line("Cluster", format!("{cluster}, node {node} ({roles})"));
+        if let Some(warning) = DEVELOPMENT_BUILD_WARNING {
+            text.push_str(&format!("\n{warning}\n"));
+        }
         if let Some(kafka) = self.kafka.as_ref().filter(|_| is_open) {
             text.push_str(&format!(
                 "\nTry it:\n\n  echo hello | kcat -P -b {kafka} -t greetings\n  \

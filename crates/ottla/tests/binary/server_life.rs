@@ -30,6 +30,7 @@ struct Server {
     child: Child,
     kafka: String,
     admin: String,
+    banner: String,
     _stdout: BufReader<ChildStdout>,
     stderr: ChildStderr,
     deadline: Option<Deadline>,
@@ -54,7 +55,8 @@ impl Server {
             rest.unwrap().split_whitespace().next().unwrap().to_owned()
         };
         let admin = after("Admin").replace("http://", "");
-        Self { kafka: after("Kafka clients"), admin, child, _stdout: stdout, stderr, deadline }
+        let kafka = after("Kafka clients");
+        Self { kafka, admin, banner, child, _stdout: stdout, stderr, deadline }
     }
 
     fn get(&self, path: &str) -> String {
@@ -126,6 +128,19 @@ fn a_server_with_a_banner_is_ready_and_stops_with_0() {
         let (status, logs) = server.wait();
         assert_eq!(status.code(), Some(0), "{logs}");
         assert!(dir.path().join(DATA_DIR).join("objects").is_dir());
+    }
+}
+
+#[test]
+fn the_banner_and_the_benchmark_warn_of_a_development_build() {
+    let dir = TempDir::new().unwrap();
+    let server = Server::start(&mut command(dir.path()));
+    let mut bench = Command::new(env!("CARGO_BIN_EXE_ottla"));
+    bench.args("bench produce --rate 100 --producers 1 --duration 1s -o json".split(' '));
+    let output = bench.env_clear().env("OTTLA_BOOTSTRAP", &server.kafka).finish();
+    serde_json::from_slice::<serde_json::Value>(&output.stdout).unwrap();
+    for printed in [&server.banner, &String::from_utf8(output.stderr).unwrap()] {
+        assert_eq!(printed.contains("development build"), cfg!(debug_assertions), "{printed}");
     }
 }
 

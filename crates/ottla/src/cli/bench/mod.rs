@@ -19,6 +19,7 @@ use crate::client::cluster::ClusterClient;
 use crate::client::topic_changes::{WantedTopic, create_topic, delete_topic};
 use crate::exit::Failure;
 use crate::output::print_error;
+use crate::program::DEVELOPMENT_BUILD_WARNING;
 use crate::run::signals::Signals;
 use crate::runtime::block_on;
 
@@ -107,6 +108,9 @@ pub fn run_bench(command: &BenchCommand) -> Result<(), Failure> {
     }
     block_on(async {
         let mut client = ClusterClient::open(args.node.address.announced_broker().await?).await?;
+        if let Some(warning) = DEVELOPMENT_BUILD_WARNING {
+            print_error(warning);
+        }
         if let BenchCommand::Consume { topic: Some(topic), .. } = command {
             let result = BenchTopic::new(&client, topic, args).consume_stored().await?;
             return print_results(&[result], args.node.output);
