@@ -8,7 +8,7 @@ use bytes::{Buf, Bytes};
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::{
     DescribeConfigsRequest, DescribeGroupsRequest, GroupId, InitProducerIdRequest, MetadataRequest,
-    OffsetFetchRequest,
+    OffsetFetchRequest, OffsetFetchResponse,
 };
 use kafka_protocol::protocol::StrBytes;
 use ottla_tests::ottla::Ottla;
@@ -28,6 +28,19 @@ pub async fn produce(server: &Ottla, topic: &str, batch: Bytes) -> Result<(i16, 
     topic::produce_one(&server.bootstrap(), &topic::produce_request(topic, 0, batch)).await
 }
 
+/// A server that has the archive of this name as its data directory, and is not started.
+pub async fn unpack_archive(scratch: &Scratch, name: &str) -> Result<Ottla> {
+    // Its groups must not expire, however old it is.
+    let server = Ottla::new(scratch, "ottla")?.env("OTTLA__KAFKA__OFFSETS_RETENTION", "3650d");
+    fs::create_dir_all(server.data())?;
+    let packed = root().join(format!("tests/fixtures/releases/{name}.tar.gz"));
+    let mut tar = Command::new("tar");
+    // The files get the present time: the age of an object is that of its file.
+    tar.arg("-xzmf").arg(packed).arg("-C").arg(server.data());
+    process::run(tar, SOON).await?;
+    Ok(server)
+}
+
 fn entries(value: &Value) -> impl Iterator<Item = (&String, &Value)> {
     value.as_object().into_iter().flatten()
 }
@@ -39,14 +52,7 @@ fn items(value: &Value) -> impl Iterator<Item = &Value> {
 impl DataSet {
     /// Returns it with a server that has it as its data directory, and is not started.
     pub async fn unpack(scratch: &Scratch, release: &str, ending: &str) -> Result<(Self, Ottla)> {
-        // Its groups must not expire, however old it is.
-        let server = Ottla::new(scratch, "ottla")?.env("OTTLA__KAFKA__OFFSETS_RETENTION", "3650d");
-        fs::create_dir_all(server.data())?;
-        let packed = root().join(format!("tests/fixtures/releases/{release}-{ending}.tar.gz"));
-        let mut tar = Command::new("tar");
-        // The files get the present time: the age of an object is that of its file.
-        tar.arg("-xzmf").arg(packed).arg("-C").arg(server.data());
-        process::run(tar, SOON).await?;
+        let server = unpack_archive(scratch, &format!("{release}-{ending}")).await?;
         let expected = fs::read(server.data().join("expected.json"))?;
         Ok((Self(serde_json::from_slice(&expected)?), server))
     }
@@ -157,6 +163,18 @@ async fn check_configs(client: &mut RawClient, topic: &str, expected: &Value) ->
     Ok(())
 }
 
+/// All committed offsets of a group.
+pub async fn fetch_offsets(client: &mut RawClient, id: &GroupId) -> Result<OffsetFetchResponse> {
+    let request = OffsetFetchRequest::default().with_group_id(id.clone()).with_topics(None);
+    let wait = Wait::new("the coordinator to load a group", SOON);
+    loop {
+        match client.call(version::OFFSET_FETCH, &request).await? {
+            fetched if fetched.error_code == 0 => return Ok(fetched),
+            _ => wait.pause().await?,
+        }
+    }
+}
+
 async fn check_group(
     client: &mut RawClient,
     group: &str,
@@ -165,14 +183,7 @@ async fn check_group(
 ) -> Result<()> {
     const DESCRIBE_GROUPS: i16 = 5;
     let id = GroupId(StrBytes::from_string(group.to_owned()));
-    let request = OffsetFetchRequest::default().with_group_id(id.clone()).with_topics(None);
-    let wait = Wait::new("the coordinator to load a group", SOON);
-    let fetched = loop {
-        match client.call(version::OFFSET_FETCH, &request).await? {
-            fetched if fetched.error_code == 0 => break fetched,
-            _ => wait.pause().await?,
-        }
-    };
+    let fetched = fetch_offsets(client, &id).await?;
     let mut found = json!({});
     for topic in &fetched.topics {
         let (offset, text) = (topic.partitions[0].committed_offset, &topic.partitions[0].metadata);

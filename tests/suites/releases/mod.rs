@@ -1,6 +1,7 @@
 //! Whatever a release has stored opens whole, and the settings that it accepted work.
 
 mod data_set;
+mod features;
 mod migration;
 
 use anyhow::{Result, ensure};
