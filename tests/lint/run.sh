@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Lints the files that are not Rust, except those of unchecked.txt: ruff, shellcheck, ESLint, Checkstyle and go vet
-# on all of them, and mypy on Python outside of tests/.
+# on all of them, mypy on Python outside of tests/, and tsc on the console.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 
@@ -31,6 +31,7 @@ if [ ${#python_source[@]} -gt 0 ]; then
   mypy --strict --cache-dir=/dev/null "${python_source[@]}" || status=1
 fi
 eslint --config .tools/linters/eslint.config.mjs "${javascript[@]}" || status=1
+tests/lint/types.sh || status=1
 java -cp ".tools/linters/checkstyle/*" com.puppycrawl.tools.checkstyle.Main -c tests/lint/checkstyle.xml "${java[@]}" || status=1
 # go vet takes whole packages.
 for file in ${go[@]+"${go[@]}"}; do go vet -C "$(dirname "$file")" . || status=1; done

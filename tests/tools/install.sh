@@ -1,7 +1,9 @@
 #!/usr/bin/env bash
 # Installs the tools of the tests and benchmarks into .tools/ of the checkout, and nothing into the system.
 #
-#   install.sh            every tool except `linters`, `kubernetes` and `flink`
+#   install.sh            the tools of all suites and benchmarks, without `flink` and `last-release`
+#   install.sh --test     those of `make test`
+#   install.sh --release  those of `make test-release`
 #   install.sh NAME...    these tools and their prerequisites
 #
 # OTTLA_TOOL_JOBS limits the installations that run at a time (default 3). OTTLA_TOOLS names another folder.
@@ -24,12 +26,17 @@ tools=$(cd "$tools" && pwd -P)
 # librdkafka precedes all lanes, because two of them link it.
 LANES=(
   "versitygw go"
-  "rskafka rust-tests"
+  "last-release rskafka rust-tests"
   "node-native node azurite console"
   "java kafka flink kubernetes"
   "python kafka-python-tests old-confluent deploy-tests monitoring"
   "minio helm vault kcat promtool prometheus chromium rsyslog postgres linters"
 )
+
+CLIENTS="librdkafka go java kcat node old-confluent python"
+OF_TEST="$CLIENTS azurite chromium console kafka minio monitoring prometheus promtool rsyslog vault versitygw"
+OF_RELEASE="$CLIENTS node-native rskafka deploy-tests helm last-release promtool"
+OF_SUITES="$OF_TEST node-native rskafka deploy-tests helm kafka-python-tests postgres rust-tests"
 
 say() { printf 'tools: %s\n' "$*"; }
 has() { command -v "$1" >/dev/null 2>&1; }
@@ -40,6 +47,7 @@ version_of() {
   case $1 in
     librdkafka) echo "$LIBRDKAFKA_VERSION" ;;
     versitygw) echo "$VERSITYGW_VERSION" ;;
+    last-release) echo "$LAST_RELEASE" ;;
     go) checksum tests/clients/go ;;
     rskafka) checksum tests/clients/rskafka tests/src/records.rs ;;
     rust-tests) echo "$LIBRDKAFKA_VERSION $(checksum tests/clients/rust-tests)" ;;
@@ -64,7 +72,7 @@ version_of() {
     postgres) system_postgres || echo "$POSTGRES_VERSION" ;;
     linters)
       echo "$RUFF_VERSION $MYPY_VERSION $SHELLCHECK_VERSION $ESLINT_VERSION $ESLINT_JS_VERSION" \
-        "$ESLINT_GLOBALS_VERSION $(checksum tests/lint)"
+        "$ESLINT_GLOBALS_VERSION $TYPESCRIPT_VERSION $(checksum tests/lint)"
       ;;
     *) return 1 ;;
   esac
@@ -190,6 +198,25 @@ install_go() {
   need_go
   cd tests/clients/go
   go_cheaply install ./...
+  go_cheaply test -c -vet=off -o "$tools/bin/client-sarama-tests" ./client-sarama
+}
+
+# The binary from which the upgrade test starts, without optimisation. All checkouts of a machine share one build.
+install_last_release() {
+  local to=$tools/last-release cached=${XDG_CACHE_HOME:-$HOME/.cache}/ottla-ci/release-$LAST_RELEASE
+  rm -rf "$to"
+  mkdir -p "$to/source" "$(dirname "$cached")"
+  if ! "$cached" version; then
+    need_cargo
+    git archive "$LAST_RELEASE" | tar -x -C "$to/source" ||
+      give_up "this checkout lacks commit $LAST_RELEASE" "run git fetch --unshallow"
+    OTTLA_COMMIT=${LAST_RELEASE:0:7} CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=0 CARGO_PROFILE_DEV_DEBUG_ASSERTIONS=false \
+      cargo build --locked -p ottla --manifest-path "$to/source/Cargo.toml" --target-dir "$to/source/target"
+    cp "$to/source/target/debug/ottla" "$cached.$$"
+    mv "$cached.$$" "$cached"
+  fi
+  cp "$cached" "$to/ottla"
+  rm -rf "$to/source"
 }
 
 install_rskafka() {
@@ -437,7 +464,7 @@ install_postgres() {
   "$tools/postgres/bin/psql" --version
 }
 
-# ruff, mypy, ESLint and shellcheck, for `make verify`.
+# ruff, mypy, ESLint, tsc, Checkstyle and shellcheck, for `make verify`.
 install_linters() {
   local to=$tools/shellcheck
   need_python
@@ -447,9 +474,10 @@ install_linters() {
   link mypy "$tools/linters/bin/mypy"
   need_npm
   npm install --no-audit --no-fund --prefix "$tools/linters" \
-    "eslint@$ESLINT_VERSION" "@eslint/js@$ESLINT_JS_VERSION" "globals@$ESLINT_GLOBALS_VERSION"
+    "eslint@$ESLINT_VERSION" "@eslint/js@$ESLINT_JS_VERSION" "globals@$ESLINT_GLOBALS_VERSION" "typescript@$TYPESCRIPT_VERSION"
   cp tests/lint/eslint.config.mjs "$tools/linters/"
   link eslint "$tools/linters/node_modules/.bin/eslint"
+  link tsc "$tools/linters/node_modules/.bin/tsc"
   need_maven
   copy_jars tests/lint/pom.xml "$tools/linters/checkstyle"
   { from_conda "$to" "shellcheck=$SHELLCHECK_VERSION" && link shellcheck "$to/bin/shellcheck"; } ||
@@ -493,9 +521,11 @@ if [ "${1:-}" = --lane ]; then
 else
   wanted=" "
   all="librdkafka ${LANES[*]}"
-  usual=${all/ linters/}
-  usual=${usual/ flink/}
-  names=${*:-${usual/ kubernetes/}}
+  case ${1:-} in
+    --test) names=$OF_TEST ;;
+    --release) names=$OF_RELEASE ;;
+    *) names=${*:-$OF_SUITES} ;;
+  esac
   for name in $names; do
     version_of "$name" >/dev/null || { say "unknown tool $name; expected one of: $all" >&2 && exit 2; }
     wanted+="$name $(prerequisite_of "$name") "

@@ -1,4 +1,4 @@
-//! An upgrade under load from an earlier version of Ottla, whose binary `OTTLA_OLD_BIN` names.
+//! An upgrade under load from the last release, or from the binary that `OTTLA_OLD_BIN` names.
 //!
 //! Nodes of two versions speak to each other here. A changed encoding between nodes fails this test, and not that of
 //! `feature_level`, whose nodes all run one binary.
@@ -10,7 +10,7 @@ use ottla_env::delay;
 use ottla_format::feature_level::NEWEST;
 use ottla_tests::cluster::Cluster;
 use ottla_tests::real_clients::RealClients;
-use ottla_tests::{Scratch, isolation};
+use ottla_tests::{Scratch, tool};
 
 use super::{UNDISTURBED, drain, feature_level, new_cluster};
 
@@ -29,12 +29,12 @@ async fn restart_pair(cluster: &mut Cluster, pair: usize, trial: &str) -> Result
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-release"]
 async fn clients_see_no_error_when_an_earlier_version_is_replaced() -> Result<()> {
-    ottla_tests::isolate!(Heavy, "java", "go");
-    let Some(old) = std::env::var_os("OTTLA_OLD_BIN").map(PathBuf::from) else {
-        return isolation::skip(
-            "OTTLA_OLD_BIN is not set. Set it to the binary of an earlier release.",
-        );
+    ottla_tests::isolate!(Heavy, "java", "go", "last-release");
+    let old = match std::env::var_os("OTTLA_OLD_BIN") {
+        Some(chosen) => PathBuf::from(chosen),
+        None => tool("last-release/ottla")?,
     };
     ensure!(old.exists(), "OTTLA_OLD_BIN: {} is missing", old.display());
     let scratch = Scratch::new("cluster-upgrade")?;
