@@ -1,76 +1,123 @@
 # Everything a person types. `make` lists the targets.
 
 CARGO ?= cargo
-BINARY := target/release/ottla
-# Cargo compiles a dependency again for each set of features, so all tests of the debug profile select the
-# same packages.
-TEST := $(CARGO) test --locked --workspace --exclude ottla-sim
+RELEASE_BINARY := target/release/ottla
+# Cargo compiles a dependency again for each set of features. With --workspace, the server and all tests have the same set.
+# OPTIMISED=1 gives a target the build of `make test`, which is quicker to run and slower to compile.
+WORKSPACE = --locked --workspace $(if $(OPTIMISED),--config .cargo/optimised.toml)
+BUILD = $(CARGO) build $(WORKSPACE)
+TEST = $(CARGO) test $(WORKSPACE)
+TIMED_TEST = $(TEST) --no-fail-fast --config 'target."cfg(unix)".runner="tests/tools/runner.sh"'
 # `--all-targets` and `--tests` leave these out.
 SUITES := --test suites --test architecture
-# The simulations are slow without optimisation. They need features that the binary must not have.
-SIMULATE := $(CARGO) test --release --locked -p ottla-sim --test simulations --
+SIMULATIONS := --test simulations
+SIMULATE = $(TIMED_TEST) $(SIMULATIONS) --
+CORES := $(shell getconf _NPROCESSORS_ONLN)
+# Prefixes of commands: the first times one as a phase, the second ends a run with its times and failures.
+PHASE = tests/tools/phase.sh $@
+REPORT := tests/tools/report.sh
+MAKEFLAGS += --no-print-directory
+ifneq ($(wildcard /sys/kernel/mm/transparent_hugepage),)
+# Huge pages for the compiler's allocator. Ottla's own reads another variable.
+export MALLOC_CONF ?= thp:always,metadata_thp:always
+endif
 
 .DEFAULT_GOAL := help
-.PHONY: help run build check unit test programs test-programs librdkafka tools simulations sim fuzz e2e suites faults torture \
-	fix verify deny bench scale dist test-deploy deploy-suites test-kubernetes test-flink
+.PHONY: help run dev build dist check unit test test-phases test-release release-phases release-suites test-long long-phases \
+	programs test-programs librdkafka tools test-tools release-tools simulations sim fuzz e2e suites faults torture fix verify \
+	deny bench scale test-deploy deploy-suites test-kubernetes test-flink
+
+test test-release test-long programs simulations sim faults torture: export OPTIMISED ?= 1
+# These describe the binary that users get.
+release-suites test-long faults torture: export OTTLA_BIN ?= $(CURDIR)/$(RELEASE_BINARY)
 
 help: ## Lists the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z0-9-]+):.*## (.*)/  make \1\t\2/' | expand -t 24
 
-run: build ## Runs the server: Kafka on 127.0.0.1:9092, data in ./ottla-data
-	$(BINARY) server
+run: dev ## Runs a development build of the server: Kafka on 127.0.0.1:9092, data in ./ottla-data
+	target/debug/ottla server
+
+dev: ## Builds the development binary, target/debug/ottla
+	$(BUILD) --bin ottla
 
 build: ## Builds the release binary, target/release/ottla
-	$(CARGO) build --release --locked -p ottla
+	$(PHASE) $(CARGO) build --release --locked -p ottla
 
 dist: build ## Writes the packages, the image and the chart to dist/
-	deploy/package/dist.py $(BINARY) dist
+	deploy/package/dist.py $(RELEASE_BINARY) dist
+
+test: ## Runs the unit tests, the simulations and the end-to-end suites; installs their tools into .tools/
+	@$(REPORT) $(MAKE) test-phases
+
+# Two things at a time, as installations and end-to-end tests often wait.
+test-phases:
+	$(MAKE) --jobs=2 test-tools test-programs
+	$(MAKE) --jobs=2 --keep-going suites unit simulations
+
+test-release: ## Tests the release binary: packages, Kubernetes, an upgrade from the last release, each client library
+	@$(REPORT) $(MAKE) release-phases
+
+release-phases:
+	$(MAKE) --jobs=2 release-tools build
+	$(MAKE) --keep-going deploy-suites release-suites test-kubernetes
+
+release-suites:
+	$(PHASE) $(TEST) --test suites -- --ignored cluster::upgrade clients::smoke
+
+test-long: ## Runs the checks outside CI: all suites at full length against the release binary, ten simulated hours, `deny`
+	@$(REPORT) $(MAKE) long-phases
+
+long-phases: build tools release-tools
+	tests/tools/install.sh flink
+	OTTLA_LONG=1 $(MAKE) suites ONLY=--include-ignored
+	$(MAKE) --keep-going simulations deny HOURS=10
+
+check: ## Runs the unit tests of all crates (ONLY=name for some)
+	@$(REPORT) $(MAKE) unit
 
 # Two tests per core: those of a controller mostly wait.
-check: librdkafka ## Runs the unit tests of all crates
-	RUST_TEST_THREADS=$$((2 * $$(getconf _NPROCESSORS_ONLN))) $(MAKE) unit
-
 unit: librdkafka
-	$(TEST) --tests --no-fail-fast
-
-# Two things at a time, as tests and installations often wait: first the compiler works while the tools are installed,
-# then the simulations are compiled and run beside everything else.
-test: librdkafka ## Installs what the tests need into .tools/ and runs all of them
-	$(MAKE) --jobs=2 tools programs
-	@$(MAKE) --jobs=2 --keep-going simulations unit deploy-suites suites; status=$$?; tests/tools/summary.sh; exit $$status
+	$(PHASE) $(TIMED_TEST) --tests -- --test-threads=$$((2 * $(CORES))) $(ONLY)
 
 test-deploy: build ## Tests the packages, and the chart without a cluster
 	$(MAKE) deploy-suites
 
 deploy-suites:
-	tests/deploy/run.sh
+	$(PHASE) tests/deploy/run.sh
 
 test-kubernetes: build ## Tests the chart on a real Kubernetes; needs root (STEPS="scale drain" for some steps, KEEP=1)
-	tests/kubernetes/run.sh $(STEPS)
+	$(PHASE) tests/kubernetes/run.sh $(STEPS)
 
-test-flink: build librdkafka ## Tests Flink's exactly-once sink
+test-flink: dev librdkafka ## Tests Flink's exactly-once sink
 	tests/tools/install.sh flink
 	$(MAKE) suites ONLY="--ignored transactions::flink"
 
 programs: build
 	$(MAKE) test-programs
 
-test-programs:
-	$(TEST) --tests --no-run
-	$(TEST) $(SUITES) --no-run
+# The development binary is among them.
+test-programs: librdkafka
+	$(PHASE) sh -c '$(TEST) --no-run --tests && $(TEST) --no-run $(SUITES) $(SIMULATIONS)'
 
 # Before any build of tests/ or benches/, which would otherwise compile it.
 librdkafka:
-	tests/tools/install.sh librdkafka
+	@tests/tools/install.sh librdkafka
 
-tools: ## Installs what the end-to-end tests need into .tools/
-	tests/tools/install.sh
+tools: ## Installs the tools of all suites and benchmarks into .tools/
+	$(PHASE) tests/tools/install.sh
 
-# At the lowest priority: they take what the end-to-end suites leave, which wait for half of their time.
-simulations: ## Runs the tests of crates/sim, with ten hours of clusters from the same seeds every time
-	nice -n 19 $(SIMULATE) --skip for_long
-	OTTLA_SIM_FOR=10 OTTLA_SIM_SEED=1 nice -n 19 $(SIMULATE) for_long --nocapture
+test-tools: librdkafka
+	$(PHASE) tests/tools/install.sh --test
 
+release-tools: librdkafka
+	$(PHASE) tests/tools/install.sh --release
+
+HOURS := 2
+simulations: librdkafka ## Runs the tests of crates/sim, with two hours of clusters from the same seeds every time (HOURS=n)
+	$(PHASE) $(SIMULATE) --skip for_long
+	OTTLA_SIM_FOR=$(HOURS) OTTLA_SIM_SEED=1 tests/tools/phase.sh simulated-hours $(SIMULATE) for_long --nocapture
+
+sim: librdkafka
 ifdef FOR
 sim: ## Simulates clusters on all cores: FOR=300 hours of them, or FOR=10m of time (SEED=n); without FOR, 100,000 schedules of the commit protocol, 60 whole nodes, 30 clusters (SEEDS=n NODES=n CLUSTERS=n) and new cases of the property tests
 	OTTLA_SIM_FOR=$(FOR) $(if $(SEED),OTTLA_SIM_SEED=$(SEED)) $(SIMULATE) for_long --nocapture
@@ -82,20 +129,22 @@ sim:
 endif
 
 fuzz: ## Gives damaged bytes to everything that reads bytes from outside (FOR=10m SEED=n TARGET=name)
-	$(CARGO) run --locked -p ottla-fuzz -- --for $(or $(FOR),10m) $(if $(SEED),--seed $(SEED)) $(if $(TARGET),--target $(TARGET))
+	$(BUILD) --bin ottla-fuzz
+	target/debug/ottla-fuzz --for $(or $(FOR),10m) $(if $(SEED),--seed $(SEED)) $(if $(TARGET),--target $(TARGET))
 
-e2e: build tools ## Runs the end-to-end suites against the release binary (ONLY=kill:: for some)
-	@$(MAKE) suites; status=$$?; tests/tools/summary.sh; exit $$status
+e2e: dev test-tools ## Runs the end-to-end suites of `make test` (ONLY=kill:: for some)
+	@$(REPORT) $(MAKE) suites
 
-# Without a build of the binary, which would wait for that of the simulations.
+# The threads only supervise: tests/src/isolation.rs limits the tests that run at a time.
 suites:
-	$(TEST) $(SUITES) --no-fail-fast -- --test-threads=4 $(ONLY)
+	$(PHASE) $(TEST) $(SUITES) --no-fail-fast -- --test-threads=$$((4 * $(CORES))) $(ONLY)
 
 faults: build tools ## Runs the fault and the cluster suite with outages as long as docs/failures.md says (20 minutes)
-	OTTLA_LONG=1 $(TEST) --test suites -- faults:: cluster:: --test-threads=2 --nocapture
+	OTTLA_LONG=1 $(TEST) --test suites -- faults:: cluster:: --include-ignored --skip cluster::upgrade --test-threads=2 --nocapture
 
 torture: build tools ## Kills, freezes and restarts a server on a failing store, or a cluster that is cut apart, too (FOR=10m SEED=n CLUSTER=1)
-	$(CARGO) run --release --locked -p ottla-tests --bin torture -- --for $(or $(FOR),10m) $(if $(SEED),--seed $(SEED)) $(if $(CLUSTER),--cluster)
+	$(BUILD) --bin torture --bin client-rdkafka
+	target/debug/torture --for $(or $(FOR),10m) $(if $(SEED),--seed $(SEED)) $(if $(CLUSTER),--cluster)
 
 fix: librdkafka ## Formats and applies the fixes that the lints offer
 	$(CARGO) fmt --all
@@ -107,12 +156,12 @@ verify: librdkafka ## Checks format, lints and the links of rustdoc; changes no 
 	$(CARGO) fmt --all -- --check
 	tests/lint/run.sh
 	$(CARGO) clippy --locked --workspace --all-targets -- -D warnings
-	$(CARGO) clippy --locked --workspace $(SUITES) -- -D warnings
+	$(CARGO) clippy --locked --workspace $(SUITES) $(SIMULATIONS) -- -D warnings
 	RUSTDOCFLAGS="-D warnings" $(CARGO) doc --locked --workspace --no-deps --lib --examples \
 		--bin torture --bin client-rdkafka --bin ottla-scale
 
 deny: ## Checks all dependencies with cargo-deny (cargo install cargo-deny --locked)
-	$(CARGO) deny --locked check
+	$(PHASE) $(CARGO) deny --locked check
 
 bench: build tools ## Measures Ottla beside Apache Kafka on this machine (CLUSTER=1 for three nodes, CASES="throughput start" for some cases)
 	$(CARGO) build --release --locked -p ottla-benches --bin ottla-benches --example apply_speed

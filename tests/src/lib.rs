@@ -8,7 +8,7 @@
 //! In reading order: processes and their folder, the servers, the clients, the checker of histories.
 //!
 //! `tests/tools/install.sh` installs the tools of the suites. The binary under test is
-//! `target/release/ottla` unless `OTTLA_BIN` names another. With `OTTLA_TESTS_AGAINST=kafka` the
+//! `target/debug/ottla` unless `OTTLA_BIN` names another. With `OTTLA_TESTS_AGAINST=kafka` the
 //! `clients` suite runs against Apache Kafka: a test that fails there is wrong itself.
 
 pub mod durations;

@@ -24,17 +24,18 @@ const READY_WITHIN: Duration = Duration::from_secs(60);
 /// Time between two requests of `/readyz`.
 const READY_POLL: Duration = Duration::from_millis(5);
 /// Time of a clean stop, at most.
-const STOP_WITHIN: Duration = Duration::from_secs(15);
+const STOP_WITHIN: Duration = Duration::from_secs(60);
 /// Time of a command, at most.
 const RUN_WITHIN: Duration = Duration::from_secs(60);
 
-/// The binary under test.
+/// The binary under test: that of `OTTLA_BIN`, or else the one of this program's profile.
 pub fn binary() -> Result<PathBuf> {
     let binary = match std::env::var_os("OTTLA_BIN") {
         Some(path) => PathBuf::from(path),
+        None if cfg!(debug_assertions) => root().join("target/debug/ottla"),
         None => root().join("target/release/ottla"),
     };
-    ensure!(binary.exists(), "{} is missing: run make build", binary.display());
+    ensure!(binary.exists(), "{} is missing: run make dev, or make build", binary.display());
     Ok(binary)
 }
 
