@@ -4,7 +4,7 @@ CARGO ?= cargo
 RELEASE_BINARY := target/release/ottla
 # Cargo compiles a dependency again for each set of features. With --workspace, the server and all tests have the same set.
 # OPTIMISED=1 gives a target the build of `make test`, which is quicker to run and slower to compile.
-WORKSPACE = --locked --workspace $(if $(OPTIMISED),--config .cargo/optimised.toml)
+WORKSPACE = --locked --workspace $(if $(filter 1,$(OPTIMISED)),--config .cargo/optimised.toml)
 BUILD = $(CARGO) build $(WORKSPACE)
 TEST = $(CARGO) test $(WORKSPACE)
 TIMED_TEST = $(TEST) --no-fail-fast --config 'target."cfg(unix)".runner="tests/tools/runner.sh"'
@@ -27,7 +27,7 @@ endif
 	programs test-programs librdkafka tools test-tools release-tools simulations sim fuzz e2e suites faults torture fix verify \
 	deny bench scale test-deploy deploy-suites test-kubernetes test-flink
 
-test test-release test-long programs simulations sim faults torture: export OPTIMISED ?= 1
+test test-release test-long simulations sim faults torture: export OPTIMISED ?= 1
 # These describe the binary that users get.
 release-suites test-long faults torture: export OTTLA_BIN ?= $(CURDIR)/$(RELEASE_BINARY)
 
@@ -69,8 +69,7 @@ test-long: ## Runs the checks outside CI: all suites at full length against the 
 
 long-phases: build tools release-tools
 	tests/tools/install.sh flink
-	OTTLA_LONG=1 $(MAKE) suites ONLY=--include-ignored
-	$(MAKE) --keep-going simulations deny HOURS=10
+	OTTLA_LONG=1 $(MAKE) --keep-going suites simulations deny ONLY=--include-ignored HOURS=10
 
 check: ## Runs the unit tests of all crates (ONLY=name for some)
 	@$(REPORT) $(MAKE) unit
@@ -132,7 +131,7 @@ fuzz: ## Gives damaged bytes to everything that reads bytes from outside (FOR=10
 	$(BUILD) --bin ottla-fuzz
 	target/debug/ottla-fuzz --for $(or $(FOR),10m) $(if $(SEED),--seed $(SEED)) $(if $(TARGET),--target $(TARGET))
 
-e2e: dev test-tools ## Runs the end-to-end suites of `make test` (ONLY=kill:: for some)
+e2e: dev test-tools ## Runs the end-to-end suites of `make test` (ONLY=kill:: for some; ONLY="--ignored NAME" for a long one, after `make tools`)
 	@$(REPORT) $(MAKE) suites
 
 # The threads only supervise: tests/src/isolation.rs limits the tests that run at a time.

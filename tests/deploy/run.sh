@@ -3,7 +3,11 @@
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 tools=${OTTLA_TOOLS:-.tools}
-skip() { echo "Skipped: the tests of the packages and the chart, because $1 is missing" && exit 0; }
+skip() {
+  mkdir -p "$tools/skipped"
+  echo "Skipped: the tests of the packages and the chart, because $1 is missing" | tee "$tools/skipped/deploy"
+  exit 0
+}
 
 [ "${CI:-}" = true ] || command -v dpkg-deb >/dev/null || skip dpkg-deb
 tests/tools/install.sh helm promtool deploy-tests

@@ -5,7 +5,11 @@ set -euo pipefail
 cd "$(dirname "$0")/../.."
 tools=$(realpath -m "${OTTLA_TOOLS:-.tools}") work=$PWD/target/kubernetes
 cluster() { tests/kubernetes/cluster.sh "$work" "$@"; }
-skip() { echo "Skipped: the tests on Kubernetes, because ${1#cluster.sh: }" && exit 0; }
+skip() {
+  mkdir -p "$tools/skipped"
+  echo "Skipped: the tests on Kubernetes, because ${1#cluster.sh: }" | tee "$tools/skipped/kubernetes"
+  exit 0
+}
 
 reason=$(cluster check 2>&1) || skip "$reason"
 needed=(kubernetes helm deploy-tests versitygw go)

@@ -4,7 +4,7 @@ set -euo pipefail
 record() {
   cd "$(dirname "$0")/../.."
   mkdir -p "${OTTLA_TOOLS:-.tools}/times"
-  while IFS= read -r line; do
+  while IFS= read -r line || [ -n "$line" ]; do
     printf '%s\n' "$line"
     if [[ $line =~ ^test\ ([^ ]+).*\<([0-9]+)\.[0-9]+s\>$ ]]; then
       echo "${BASH_REMATCH[2]} $1 ${BASH_REMATCH[1]}" >&3
