@@ -30,6 +30,7 @@
 //! | `transaction-state` | a controller's state after a million transactions |
 //! | `share` | 20 share consumers on 4 partitions, with implicit and explicit acknowledgements: three nodes on a slow store |
 //! | `advice` | the recommended settings of each library on a slow store: backlog at a low rate, batches at full speed |
+//! | `recovery` | the time of a start after a kill, of a drain, and of the backlog after an outage of the store |
 //! | `edge` | the refusal of forged batches, and a fetch beside 1,000 long polls |
 //! | `cluster` | three nodes of each, Ottla's on an S3 server: throughput, traffic between nodes, latency |
 //! | `remote` | latency and objects of such a cluster on a store as slow as a remote one |
@@ -170,12 +171,13 @@ async fn run_case(bench: &mut Bench, case: &str) -> Result<()> {
         "transaction-state" => cases::transaction_state::run(bench).await,
         "share" => cases::share::run(bench).await,
         "advice" => cases::advice::run(bench).await,
+        "recovery" => cases::recovery::run(bench).await,
         "edge" => cases::edge::run(bench).await,
         "cluster" => cases::cluster::run(bench).await,
         "remote" => cases::remote::run(bench).await,
         _ => bail!(
             "there is no case {case}; there are {}, clients, classes, untuned, transactions, \
-             transaction-state, share, advice, edge, cluster and remote",
+             transaction-state, share, advice, edge, recovery, cluster and remote",
             DEFAULT_CASES.join(", ")
         ),
     }

@@ -124,6 +124,19 @@ pub const ADVICE_BACKLOG: Measure =
 /// The library with the smallest batches. The target is half of the 1 MB that the settings aim at.
 pub const ADVICE_BATCH: Measure =
     measure("Largest batch with the recommended settings", "records of 1 KiB", AtLeast(500.0));
+/// The node does not wait for its own dead session.
+pub const RECOVERY_READY: Measure = measure("Ready after kill -9 under load", "s", AtMost(1.0));
+/// From its kill.
+pub const RECOVERY_MISSED: Measure =
+    measure("The health report misses a controller", "s", AtMost(10.0));
+/// From the start of `ottla node drain`.
+pub const RECOVERY_DRAIN: Measure = measure("Producers leave a drained broker", "s", AtMost(10.0));
+/// Far below the time-out of a request to the store.
+pub const RECOVERY_METADATA: Measure =
+    measure("Metadata while the store is away", "s", AtMost(5.0));
+/// From the store's return, while producers keep their rate.
+pub const RECOVERY_BACKLOG: Measure =
+    measure("Backlog stored after an outage of the store", "s", AtMost(60.0));
 /// A batch of 72 bytes.
 pub const EDGE_HEADERS: Measure =
     measure("Refusal of a record that claims a billion headers", "s", AtMost(0.75));

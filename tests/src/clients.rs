@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use tokio::time::Instant;
 
 use crate::history::{self, ProducerKind};
 use crate::load::{ATTEMPTS_MAX, Load, LoadOptions};
@@ -91,13 +90,6 @@ impl Clients {
             load.until_acknowledged(1).await?;
         }
         Ok(())
-    }
-
-    /// The same; returns how long that took.
-    pub async fn wait_for_throughput(&self) -> Result<Duration> {
-        let begin = Instant::now();
-        self.until_caught_up().await?;
-        Ok(begin.elapsed())
     }
 
     /// Ends the clients, and checks their histories against the log.

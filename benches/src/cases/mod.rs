@@ -15,6 +15,7 @@ pub mod memory;
 pub mod merged;
 pub mod one;
 pub mod overhead;
+pub mod recovery;
 pub mod remote;
 pub mod share;
 pub mod start;

@@ -62,8 +62,7 @@ async fn clients_see_no_error_when_the_store_is_away() -> Result<()> {
         let java = start_java(&cluster.bootstrap(), format!("java-{seconds}")).await?;
         delay(Duration::from_secs(*seconds)).await;
         proxy.set(sound_store());
-        let back = clients.wait_for_throughput().await?;
-        println!("{seconds} s away, full throughput after {back:.1?}");
+        clients.until_caught_up().await?;
         java.await?.context("Java")?;
     }
     clients.finish(&scratch).await?;
