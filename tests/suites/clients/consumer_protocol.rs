@@ -43,7 +43,7 @@ async fn share_across_restart(route: Route) -> Result<()> {
         server.kill().await?;
         server.start().await.map(drop)
     };
-    share_across(&scratch, &bootstrap, restart).await?;
+    Box::pin(share_across(&scratch, &bootstrap, restart)).await?;
     scratch.done();
     Ok(())
 }
