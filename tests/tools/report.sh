@@ -7,8 +7,9 @@
 set -uo pipefail
 if [ -n "${OTTLA_TEST_REPORTED:-}" ]; then exec "$@"; fi
 cd "$(dirname "$0")/../.." || exit
-records=${OTTLA_TOOLS:-.tools}/times
-rm -rf "$records"
+tools=${OTTLA_TOOLS:-.tools}
+records=$tools/times
+rm -rf "$records" "$tools/failed" "$tools/skipped"
 OTTLA_TEST_REPORTED=1 tests/tools/phase.sh total "$@"
 status=$?
 
