@@ -87,18 +87,24 @@ async fn until_health(cluster: &Cluster, is_healthy: bool) -> Result<()> {
     Ok(())
 }
 
-/// The time until producers progress without the drained broker.
+/// Drains the busier broker until producers progress without it.
 async fn seconds_to_drain(cluster: &Cluster, clients: &RealClients) -> Result<f64> {
-    let produced = async || cluster.brokers[0].metric("ottla_produce_route_bytes_total").await;
+    let produced =
+        async |at: usize| cluster.brokers[at].metric("ottla_produce_route_bytes_total").await;
+    let busier = usize::from(produced(1).await? > produced(0).await?);
+    let id = FIRST_BROKER + busier;
     let begin = Instant::now();
-    cluster.ask(&format!("node drain {FIRST_BROKER}")).await?;
+    cluster.ask(&format!("node drain {id}")).await?;
     let wait = Wait::new("the producers to leave the broker", SOON);
     loop {
-        let before = produced().await?;
+        let before = produced(busier).await?;
         clients.until_progress().await?;
-        if produced().await? == before {
-            return Ok(begin.elapsed().as_secs_f64());
+        if produced(busier).await? == before {
+            break;
         }
         wait.pause().await?;
     }
+    let seconds = begin.elapsed().as_secs_f64();
+    cluster.ask(&format!("node undrain {id}")).await?;
+    Ok(seconds)
 }
