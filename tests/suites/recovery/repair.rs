@@ -82,10 +82,10 @@ async fn a_repair_and_a_restore_write_the_marker_again(route: Route) -> Result<(
 ottla_tests::on_both_routes!(a_repair_and_a_restore_write_the_marker_again);
 
 /// Waits until the server reports missing objects, or stops to.
-async fn until_fault_is(server: &Ottla, line: &str) -> Result<()> {
+async fn until_fault_is(server: &Ottla, log_start: usize, line: &str) -> Result<()> {
     let wait = Wait::new("a line about missing objects", SOON);
     let is_wanted = |found: &str| found.contains(line) && found.contains("missing_objects");
-    while !server.output().lines().any(is_wanted) {
+    while !server.output()[log_start..].lines().any(is_wanted) {
         wait.pause().await?;
     }
     Ok(())
@@ -113,12 +113,16 @@ async fn an_orphan_stays_while_a_live_object_is_missing() -> Result<()> {
     let (code, said) = run(&server, "sweep run --force --yes").await?;
     ensure!(orphan.exists(), "the only copy was deleted: {said}");
     ensure!(code == Some(1) && said.contains("1 live objects are missing"), "{said}");
-    until_fault_is(&server, "fault began").await?;
+    // The command has taken the lease, so the node's earlier report may be withdrawn.
+    server.stop().await?;
+    let log_start = server.output().len();
+    server.start().await?;
+    until_fault_is(&server, log_start, "fault began").await?;
 
     let whole = scratch.path().join("whole");
     fs::copy(&orphan, &whole)?;
     fs::rename(&whole, &live)?;
-    until_fault_is(&server, "fault ended").await?;
+    until_fault_is(&server, log_start, "fault ended").await?;
     let wait = Wait::new("the sweep of the orphan", SOON);
     while orphan.exists() {
         wait.pause().await?;
