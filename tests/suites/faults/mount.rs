@@ -12,7 +12,7 @@ use ottla_tests::member::{self, Member};
 use ottla_tests::ottla::Ottla;
 use ottla_tests::raw::{RawClient, version};
 use ottla_tests::wait::{SOON, Wait};
-use ottla_tests::{Scratch, http, short_or, topic};
+use ottla_tests::{Route, Scratch, http, short_or, topic};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
@@ -58,7 +58,9 @@ fn load_mount(bootstrap: &str, ended: &Arc<AtomicBool>) -> JoinSet<()> {
                 let once = async {
                     let mut client = RawClient::connect(&bootstrap).await?;
                     if number < WRITERS {
-                        return write(&mut client, NEW, "new".to_owned()).await;
+                        // Every other batch is too large for the inline route, so uploads hang on both.
+                        let repeats = if number.is_multiple_of(2) { 1 } else { 6_000 };
+                        return write(&mut client, NEW, "new".repeat(repeats)).await;
                     }
                     let offset = (number * 7 % OLD_BATCHES) as i64;
                     client.call(version::FETCH, &topic::fetch_request(OLD, 0, offset)).await?;
@@ -92,8 +94,17 @@ async fn check_unaffected(
 #[ignore = "make test-long"]
 async fn f60_a_mount_that_hangs_takes_nothing_else_along() -> Result<()> {
     ottla_tests::isolate!(Light);
+    hang_mount(Route::Inline).await?;
+    hang_mount(Route::Object).await
+}
+
+#[expect(clippy::print_stdout, reason = "the figures are for people")]
+async fn hang_mount(route: Route) -> Result<()> {
     let scratch = Scratch::new("f60")?;
-    let server = Ottla::new(&scratch, "ottla")?.env(CACHE.0, CACHE.1).env(UPLOADS.0, UPLOADS.1);
+    let server = Ottla::new(&scratch, "ottla")?
+        .on_route(route)
+        .env(CACHE.0, CACHE.1)
+        .env(UPLOADS.0, UPLOADS.1);
     let (disk, mut server) = DiskFaults::below_objects(&scratch, server).await?;
     server.start().await?;
     let bootstrap = server.bootstrap();
@@ -119,8 +130,13 @@ async fn f60_a_mount_that_hangs_takes_nothing_else_along() -> Result<()> {
     while begin.elapsed() < hangs || most - before < HANGING_MIN {
         let since = begin.elapsed();
         ensure!(since < hangs + SOON, "only {most} threads, {before} before: nothing hangs");
-        let check = check_unaffected(&server, &member, &mut client, at);
-        check.await.with_context(|| format!("after {since:?}"))?;
+        let wait = Wait::new("the member's coordinator", SOON);
+        while let Err(error) = check_unaffected(&server, &member, &mut client, at).await {
+            // A broker abandons its expired inline batches by a new epoch, and then loads its groups again.
+            ensure!(route == Route::Inline, "after {since:?}: {error:#}");
+            server.until_logged(&["registering again"]).await.context(format!("{error:#}"))?;
+            wait.pause().await.context(error)?;
+        }
         most = most.max(server.scrape().await?.sum("process_threads", &[]));
         ensure!(most - before <= HUNG_THREADS_MAX, "{most} threads, {before} before");
         at += 1;
