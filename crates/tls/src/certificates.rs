@@ -1,6 +1,6 @@
 //! The certificates in use, and their renewal.
 //!
-//! The files are read every second and compared by content. That notices every way to replace them: a write in
+//! The files are read twice a second and compared by content. That notices every way to replace them: a write in
 //! place, a rename, and Kubernetes' swap of a linked folder.
 //!
 //! The own certificate and the trusted authorities are renewed apart, so that a wrong key does not delay a
@@ -42,6 +42,9 @@ pub enum Invalidity {
     /// A revocation list names it, or an authority above it.
     #[error("the peer's certificate is revoked")]
     Revoked,
+    /// The CA file does not list it, or its authority, any more.
+    #[error("the peer's certificate, or its authority, was removed from the CA file")]
+    Removed,
 }
 
 impl Certificates {
@@ -92,21 +95,33 @@ impl Certificates {
         trusted.verify(&own.certificate, &own.intermediates, PeerUsage::Server, now).is_err()
     }
 
-    /// Waits until a peer's certificate has expired or is revoked. The removal of its authority is neither: a
-    /// rotation leaves connections open.
+    /// Waits until another node's certificate has expired or is revoked. The removal of its authority is neither:
+    /// nodes get a new one at different times, and their open connections bridge that.
     pub async fn until_invalid(&self, peer: &PeerCertificate) -> Invalidity {
+        self.until(peer, |reason| reason != Invalidity::Removed).await
+    }
+
+    /// Waits until a client's certificate has any [`Invalidity`].
+    pub async fn until_untrusted(&self, peer: &PeerCertificate) -> Invalidity {
+        self.until(peer, |_| true).await
+    }
+
+    async fn until(&self, peer: &PeerCertificate, counts: fn(Invalidity) -> bool) -> Invalidity {
         let mut trusted = self.trusted.subscribe();
         loop {
-            if trusted.borrow_and_update().as_ref().is_some_and(|trusted| trusted.is_revoked(peer))
-            {
-                return Invalidity::Revoked;
-            }
-            let Ok(remaining @ 1..) = u64::try_from(peer.remaining_ms(self.clock.now())) else {
-                return Invalidity::Expired;
+            let remaining_ms = peer.remaining_ms(self.clock.now());
+            let reason = match trusted.borrow_and_update().as_deref() {
+                Some(trusted) if trusted.is_revoked(peer) => Some(Invalidity::Revoked),
+                _ if remaining_ms <= 0 => Some(Invalidity::Expired),
+                Some(trusted) if trusted.has_removed(peer) => Some(Invalidity::Removed),
+                _ => None,
             };
-            let wait = Duration::from_millis(remaining).min(limits::EXPIRY_CHECK_INTERVAL);
+            if let Some(reason) = reason.filter(|reason| counts(*reason)) {
+                return reason;
+            }
+            let wait = Duration::from_millis(remaining_ms.unsigned_abs());
             // Both outcomes lead to another check. `self` holds the sender.
-            let _ = timeout(wait, trusted.changed()).await;
+            let _ = timeout(wait.min(limits::EXPIRY_CHECK_INTERVAL), trusted.changed()).await;
         }
     }
 

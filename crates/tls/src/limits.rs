@@ -15,8 +15,8 @@ pub(crate) const READ_IN_PLACE_BYTES_MIN: usize = 4 << 10;
 /// The size of a PEM file. A list of 100,000 revoked certificates has 5 MiB.
 pub(crate) const FILE_BYTES_MAX: u64 = 16 << 20;
 
-/// The time between two readings of the files.
-pub(crate) const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
+/// The time between two readings of the files. With [`RELOAD_SETTLE`], a revocation takes less than a second.
+pub(crate) const RELOAD_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The time for which changed files must stay the same. A chain that is cut between two certificates looks valid.
 pub(crate) const RELOAD_SETTLE: Duration = Duration::from_millis(250);

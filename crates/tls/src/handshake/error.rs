@@ -101,6 +101,7 @@ fn flaw(error: &CertificateError, peer: &PeerCertificate) -> String {
             expected.to_str()
         ),
         CertificateError::BadSignature => "is not trusted: a signature does not match".to_owned(),
+        CertificateError::Other(reason) => reason.to_string(),
         error => format!("is invalid: {error}"),
     }
 }

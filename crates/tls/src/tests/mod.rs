@@ -1,5 +1,6 @@
 //! Both ends of connections on loopback.
 
+mod chains;
 mod files;
 mod handshakes;
 mod renewal;

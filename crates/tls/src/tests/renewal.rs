@@ -87,6 +87,10 @@ async fn a_swap_of_a_linked_folder_renews_the_certificate_and_the_authorities() 
     let [certificate, key, authorities] =
         ["a.crt", "a.key", "a-ca.crt"].map(|name| Some(folder.path().join("data").join(name)));
     let node = Following::start(TlsFiles { certificate, key, authorities, revocations: None });
+    let now = node.certificates.time().current_time().unwrap();
+    let before = node.certificates.trusted().unwrap();
+    before.verify(&old_client, &[], crate::PeerUsage::Client, now).unwrap();
+    assert!(node.certificates.until_untrusted(&old_client).now_or_never().is_none());
     let new_client = publish("new");
     assert_eq!(node.settled().await, ("CN=new".into(), [2, 0]));
     let (trusted, now) =
@@ -95,8 +99,10 @@ async fn a_swap_of_a_linked_folder_renews_the_certificate_and_the_authorities() 
     assert!(is_trusted(&new_client) && !is_trusted(&old_client));
     assert!(
         node.certificates.until_invalid(&old_client).now_or_never().is_none(),
-        "its connection stays"
+        "a node's connection stays"
     );
+    let of_client = node.certificates.until_untrusted(&old_client).now_or_never();
+    assert_eq!(of_client, Some(Invalidity::Removed));
 }
 
 #[tokio::test(start_paused = true)]

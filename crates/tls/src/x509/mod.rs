@@ -1,11 +1,15 @@
 //! Certificates: their fields, and the decision to trust one.
 
+mod constraints;
 mod name;
+mod reduced;
+mod refusal;
 mod revoked;
 mod signature;
 mod trust;
 
 use std::net::IpAddr;
+use std::sync::OnceLock;
 
 use ottla_model::TimestampMs;
 use rustls::pki_types::{CertificateDer, ServerName};
@@ -17,6 +21,7 @@ pub(crate) use signature::{algorithms, verify_tls12_signature, verify_tls13_sign
 pub use trust::PeerUsage;
 pub(crate) use trust::TrustedPeers;
 
+use reduced::ReducedCertificate;
 use revoked::IssuedSerial;
 
 /// The certificate of one end of a connection.
@@ -33,8 +38,10 @@ pub struct PeerCertificate {
     uris: Vec<String>,
     may_serve: bool,
     may_be_client: bool,
-    /// The flag of its basic constraints, if it has them.
-    is_authority: Option<bool>,
+    /// Whether it may sign certificates.
+    is_authority: bool,
+    /// The key of the CA file's entry that has vouched for it.
+    trusted_key: OnceLock<Vec<u8>>,
     not_before: TimestampMs,
     not_after: TimestampMs,
 }
@@ -54,9 +61,14 @@ impl PeerCertificate {
             dns_names: Vec::new(),
             ip_addresses: Vec::new(),
             uris: Vec::new(),
-            may_serve: usage.as_ref().is_none_or(|usage| usage.value.server_auth),
-            may_be_client: usage.as_ref().is_none_or(|usage| usage.value.client_auth),
-            is_authority: x509.basic_constraints().ok()?.map(|constraints| constraints.value.ca),
+            may_serve: usage
+                .as_ref()
+                .is_none_or(|usage| usage.value.server_auth || usage.value.any),
+            may_be_client: usage
+                .as_ref()
+                .is_none_or(|usage| usage.value.client_auth || usage.value.any),
+            is_authority: constraints::is_authority(&x509),
+            trusted_key: OnceLock::new(),
             not_before: time(x509.validity().not_before),
             not_after: time(x509.validity().not_after),
         };
@@ -117,19 +129,18 @@ impl PeerCertificate {
 
     /// Whether a subject alternative name covers this host name or address. The common name does not count.
     pub fn is_valid_for(&self, host: &str) -> bool {
-        let (Some(name), Ok(parsed)) = (server_name(host), ParsedCertificate::try_from(&self.der))
-        else {
-            return false;
-        };
-        rustls::client::verify_server_name(&parsed, &name).is_ok()
+        let Some(name) = server_name(host) else { return false };
+        let Some(copy) = ReducedCertificate::new(&self.der, 0) else { return false };
+        ParsedCertificate::try_from(&copy.der)
+            .is_ok_and(|parsed| rustls::client::verify_server_name(&parsed, &name).is_ok())
     }
 
-    /// Whether its extended key usage is absent or has `serverAuth`.
+    /// Whether its extended key usage allows `serverAuth`.
     pub fn may_serve(&self) -> bool {
         self.may_serve
     }
 
-    /// Whether its extended key usage is absent or has `clientAuth`.
+    /// Whether its extended key usage allows `clientAuth`.
     pub fn may_be_client(&self) -> bool {
         self.may_be_client
     }

@@ -5,6 +5,8 @@
 //!
 //! Source: `sun.security.x509.AVA.toRFC2253String`.
 
+use std::collections::BTreeSet;
+
 use x509_parser::asn1_rs::{Any, Class, Tag, ToDer};
 use x509_parser::x509::{AttributeTypeAndValue, X509Name};
 
@@ -28,6 +30,16 @@ pub(super) fn rfc_2253(name: &X509Name<'_>) -> Option<String> {
     }
     parts.reverse();
     Some(parts.join(","))
+}
+
+/// The parts of a name from its root on, without differences in case and spacing (RFC 5280, 7.1).
+pub(super) fn comparable_parts(name: &X509Name<'_>) -> Option<Vec<BTreeSet<(String, String)>>> {
+    let comparable = |one: &AttributeTypeAndValue<'_>| {
+        let value = text(one.attr_value()).or_else(|| attribute(one))?.to_lowercase();
+        let words: Vec<&str> = value.split_whitespace().collect();
+        Some((one.attr_type().to_id_string(), words.join(" ")))
+    };
+    name.iter().map(|part| part.iter().map(comparable).collect()).collect()
 }
 
 fn attribute(attribute: &AttributeTypeAndValue<'_>) -> Option<String> {

@@ -7,7 +7,7 @@ use rustls::crypto::{WebPkiSupportedAlgorithms, aws_lc_rs, verify_tls13_signatur
 use rustls::pki_types::SignatureVerificationAlgorithm;
 use rustls::{CertificateError, DigitallySignedStruct, Error};
 use x509_parser::asn1_rs::Any;
-use x509_parser::prelude::{FromDer, SubjectPublicKeyInfo, X509Certificate};
+use x509_parser::prelude::{FromDer, SubjectPublicKeyInfo};
 
 use super::PeerCertificate;
 
@@ -42,15 +42,6 @@ pub(crate) fn verify_tls13_signature(
     verify_tls13_signature_with_raw_key(message, &signer.public_key().into(), signed, algorithms())
 }
 
-/// Whether the key of `issuer` has signed the certificate.
-pub(super) fn is_signed_by(certificate: &X509Certificate<'_>, issuer: &PeerCertificate) -> bool {
-    let Some(named) = field(certificate.as_raw(), 1) else { return false };
-    let (message, signature) =
-        (certificate.tbs_certificate.as_ref(), &certificate.signature_value.data);
-    let mut candidates = algorithms().all.iter().filter(|one| *one.signature_alg_id() == *named);
-    candidates.any(|algorithm| verifies(*algorithm, issuer, message, signature))
-}
-
 fn verifies(
     algorithm: &dyn SignatureVerificationAlgorithm,
     signer: &PeerCertificate,
@@ -58,15 +49,12 @@ fn verifies(
     signature: &[u8],
 ) -> bool {
     let Ok((_, key)) = SubjectPublicKeyInfo::from_der(signer.public_key()) else { return false };
-    field(key.raw, 0) == Some(&*algorithm.public_key_alg_id())
+    first_field(key.raw) == Some(&*algorithm.public_key_alg_id())
         && algorithm.verify_signature(&key.subject_public_key.data, message, signature).is_ok()
 }
 
-/// The content of a field of a DER sequence.
-fn field(sequence: &[u8], index: usize) -> Option<&[u8]> {
-    let mut rest = Any::from_der(sequence).ok()?.1.data;
-    for _ in 0..index {
-        rest = Any::from_der(rest).ok()?.0;
-    }
-    Some(Any::from_der(rest).ok()?.1.data)
+/// The content of the first field of a DER sequence.
+fn first_field(sequence: &[u8]) -> Option<&[u8]> {
+    let fields = Any::from_der(sequence).ok()?.1.data;
+    Some(Any::from_der(fields).ok()?.1.data)
 }

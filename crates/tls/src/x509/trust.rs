@@ -1,22 +1,21 @@
-//! The decision to trust a peer's certificate.
+//! The decision to trust a peer's certificate (RFC 5280, section 6).
 //!
-//! webpki, through rustls, verifies chains. It refuses two kinds of certificates that `openssl` makes by default and
-//! Kafka accepts: those of version 1, and those marked as an authority. Such a certificate is trusted if an
-//! authority of the CA file signed it directly. Any certificate is trusted if it stands in that file itself.
+//! The CA file lists authorities and single certificates. Only an authority signs: any other certificate vouches for
+//! itself alone. webpki builds and validates each path, from copies that it can read (`reduced`). `constraints` has the
+//! rules that it lacks.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use ottla_model::TimestampMs;
-use rustls::client::verify_server_cert_signed_by_trust_anchor;
-use rustls::crypto::aws_lc_rs;
-use rustls::pki_types::{CertificateDer, UnixTime};
-use rustls::server::danger::ClientCertVerifier;
-use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
-use rustls::{CertificateError, DistinguishedName, Error, RootCertStore};
-use x509_parser::prelude::{FromDer, ParsedExtension, X509Certificate, X509Version};
+use rustls::pki_types::{CertificateDer, SignatureVerificationAlgorithm, TrustAnchor, UnixTime};
+use rustls::{CertificateError, DistinguishedName};
+use webpki::{EndEntityCert, KeyUsage, VerifiedPath};
+use x509_parser::prelude::{FromDer, X509Certificate};
 
-use super::signature::{algorithms, is_signed_by};
+use super::constraints::check_path;
+use super::reduced::{OriginalSignatures, ReducedCertificate};
+use super::refusal::{PathRefusal, refusal_of};
+use super::signature::algorithms;
 use super::{PeerCertificate, RevokedSerials, date};
 
 /// The purpose for which a certificate is verified.
@@ -35,9 +34,10 @@ pub enum PeerUsage {
 pub(crate) struct TrustedPeers {
     /// The certificates of the file that are not revoked.
     listed: Vec<PeerCertificate>,
-    roots: Arc<RootCertStore>,
-    /// `None` without roots.
-    of_clients: Option<Arc<dyn ClientCertVerifier>>,
+    /// The authorities among them.
+    anchors: Vec<TrustAnchor<'static>>,
+    /// The position of each anchor in `listed`.
+    anchor_positions: Vec<usize>,
     /// The names from which a client chooses its certificate.
     pub hints: Vec<DistinguishedName>,
     revoked: RevokedSerials,
@@ -74,21 +74,14 @@ impl TrustedPeers {
         let mut revoked_issuers: BTreeSet<_> =
             withdrawn.into_iter().map(|one| one.subject).collect();
         revoked_issuers.retain(|subject| listed.iter().all(|one| one.subject != *subject));
-        let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(
-            listed.iter().filter(|one| may_sign(one)).map(|one| one.der.clone()),
-        );
-        let roots = Arc::new(roots);
-        let provider = Arc::new(aws_lc_rs::default_provider());
-        let of_clients =
-            WebPkiClientVerifier::builder_with_provider(roots.clone(), provider).build().ok();
+        let anchors = listed.iter().enumerate().filter_map(|(at, one)| Some((anchor_of(one)?, at)));
+        let (anchors, anchor_positions) = anchors.unzip();
         let hints = listed.iter().filter_map(|one| {
             let (_, x509) = X509Certificate::from_der(&one.der).ok()?;
-            Some(
-                if may_sign(one) { x509.subject() } else { x509.issuer() }.as_raw().to_vec().into(),
-            )
+            let name = if one.is_authority { x509.subject() } else { x509.issuer() };
+            Some(name.as_raw().to_vec().into())
         });
-        Self { hints: hints.collect(), listed, roots, of_clients, revoked, revoked_issuers }
+        Self { hints: hints.collect(), listed, anchors, anchor_positions, revoked, revoked_issuers }
     }
 
     /// The earliest expiry in the file.
@@ -102,6 +95,15 @@ impl TrustedPeers {
         serials.any(|one| self.revoked.contains(one) || self.revoked_issuers.contains(&one.issuer))
     }
 
+    /// Whether the file lacks the entry by which a certificate was trusted. A renewed authority keeps its key.
+    pub fn has_removed(&self, peer: &PeerCertificate) -> bool {
+        let Some(key) = peer.trusted_key.get() else { return false };
+        let vouches = |one: &PeerCertificate| {
+            one.der == peer.der || (one.is_authority && one.public_key == *key)
+        };
+        !self.listed.iter().any(vouches)
+    }
+
     /// Verifies everything but the peer's name.
     pub fn verify(
         &self,
@@ -109,85 +111,98 @@ impl TrustedPeers {
         intermediates: &[CertificateDer<'_>],
         usage: PeerUsage,
         now: UnixTime,
-    ) -> Result<(), Error> {
-        let now_ms =
-            TimestampMs(i64::try_from(now.as_secs().saturating_mul(1000)).unwrap_or(i64::MAX));
+    ) -> Result<(), CertificateError> {
         let as_server =
             usage == PeerUsage::Server || (usage == PeerUsage::Either && !peer.may_be_client);
         let has_purpose = if as_server { peer.may_serve } else { peer.may_be_client };
-        if peer.is_expired(now_ms) {
-            return Err(CertificateError::Expired.into());
-        } else if now_ms < peer.not_before {
-            return Err(CertificateError::NotValidYet.into());
+        if peer.is_expired(timestamp(now)) {
+            return Err(CertificateError::Expired);
+        } else if timestamp(now) < peer.not_before {
+            return Err(CertificateError::NotValidYet);
         } else if !has_purpose {
-            return Err(CertificateError::InvalidPurpose.into());
+            return Err(CertificateError::InvalidPurpose);
         } else if self.is_revoked(peer) {
-            return Err(CertificateError::Revoked.into());
-        } else if self.listed.iter().any(|one| one.der == peer.der) {
-            return Ok(());
+            return Err(CertificateError::Revoked);
         }
-        let (_, x509) =
-            X509Certificate::from_der(&peer.der).map_err(|_| CertificateError::BadEncoding)?;
-        if x509.version() == X509Version::V1 || peer.is_authority == Some(true) {
-            return self.verify_directly(peer, &x509);
-        }
-        match (as_server, &self.of_clients) {
-            (_, None) => Err(CertificateError::UnknownIssuer.into()),
-            (false, Some(verifier)) => {
-                verifier.verify_client_cert(&peer.der, intermediates, now).map(drop)
+        let purpose = if as_server { KeyUsage::server_auth() } else { KeyUsage::client_auth() };
+        let entry = match self.listed.iter().find(|one| one.der == peer.der) {
+            Some(own) => own,
+            None => {
+                let chain: Vec<&[u8]> =
+                    [&peer.der].into_iter().chain(intermediates).map(|der| &der[..]).collect();
+                let found = self.find_authority(&chain, purpose, now);
+                found.map_err(|error| self.explained(peer, error))?
             }
-            (true, Some(_)) => {
-                let (parsed, all) = (ParsedCertificate::try_from(&peer.der)?, algorithms().all);
-                verify_server_cert_signed_by_trust_anchor(
-                    &parsed,
-                    &self.roots,
-                    intermediates,
-                    now,
-                    all,
-                )
-            }
-        }
-    }
-
-    /// Verifies a certificate that webpki does not read. Constraints that it cannot check refuse the certificate.
-    fn verify_directly(
-        &self,
-        peer: &PeerCertificate,
-        x509: &X509Certificate<'_>,
-    ) -> Result<(), Error> {
-        let mut critical = x509.extensions().iter().filter(|extension| extension.critical);
-        let is_understood = critical.all(|extension| {
-            matches!(
-                extension.parsed_extension(),
-                ParsedExtension::BasicConstraints(_)
-                    | ParsedExtension::KeyUsage(_)
-                    | ParsedExtension::ExtendedKeyUsage(_)
-                    | ParsedExtension::SubjectAlternativeName(_)
-            )
-        });
-        if !is_understood {
-            return Err(CertificateError::UnhandledCriticalExtension.into());
-        }
-        let is_issuer = |one: &PeerCertificate| {
-            one.subject == peer.issuer()
-                && may_sign(one)
-                && is_unconstrained(one)
-                && is_signed_by(x509, one)
         };
-        if self.listed.iter().any(is_issuer) {
-            Ok(())
-        } else {
-            Err(CertificateError::UnknownIssuer.into())
+        peer.trusted_key.get_or_init(|| entry.public_key.clone());
+        Ok(())
+    }
+
+    /// The listed authority at the end of a valid path. The peer's own certificate stands first in `chain`.
+    fn find_authority(
+        &self,
+        chain: &[&[u8]],
+        purpose: KeyUsage,
+        now: UnixTime,
+    ) -> Result<&PeerCertificate, webpki::Error> {
+        let copies = chain.iter().enumerate().map(|(at, der)| ReducedCertificate::new(der, at));
+        let copies: Vec<_> = copies.collect::<Option<_>>().ok_or(webpki::Error::BadDer)?;
+        let ders: Vec<CertificateDer<'_>> = copies.iter().map(|copy| copy.der[..].into()).collect();
+        let on_originals = |&algorithm| OriginalSignatures { algorithm, chain: &copies };
+        let signatures: Vec<_> = algorithms().all.iter().map(on_originals).collect();
+        let signatures: Vec<&dyn SignatureVerificationAlgorithm> =
+            signatures.iter().map(|one| one as _).collect();
+        let check = |path: &VerifiedPath<'_>| {
+            let authority = self.authority_of(path)?;
+            if authority.is_expired(timestamp(now)) {
+                return Err(webpki::Error::InvalidCertValidity);
+            }
+            let mut originals = vec![chain[0]];
+            for copy in path.intermediate_certificates() {
+                let position = ders.iter().position(|der| *der == copy.der());
+                originals.push(chain[position.ok_or(webpki::Error::UnknownIssuer)?]);
+            }
+            originals.push(&authority.der);
+            check_path(&originals)
+        };
+        let own = EndEntityCert::try_from(&ders[0])?;
+        let anchors = &self.anchors;
+        let path = own.verify_for_usage(
+            &signatures,
+            anchors,
+            &ders[1..],
+            now,
+            purpose,
+            None,
+            Some(&check),
+        );
+        self.authority_of(&path?)
+    }
+
+    fn authority_of(&self, path: &VerifiedPath<'_>) -> Result<&PeerCertificate, webpki::Error> {
+        let found = self.anchors.iter().position(|anchor| std::ptr::eq(anchor, path.anchor()));
+        Ok(&self.listed[self.anchor_positions[found.ok_or(webpki::Error::UnknownIssuer)?]])
+    }
+
+    fn explained(&self, peer: &PeerCertificate, error: webpki::Error) -> CertificateError {
+        let is_issuer = |one: &&PeerCertificate| {
+            peer.chain.iter().chain([&peer.serial]).any(|below| below.issuer == one.subject)
+        };
+        match self.listed.iter().filter(is_issuer).find(|one| !one.is_authority) {
+            Some(listed) if error == webpki::Error::UnknownIssuer => {
+                PathRefusal::ListedWithoutAuthority(listed.subject.clone()).into()
+            }
+            _ => refusal_of(error),
         }
     }
 }
 
-/// A certificate that denies being an authority vouches only for itself.
-fn may_sign(listed: &PeerCertificate) -> bool {
-    listed.is_authority != Some(false)
+/// `None` for a certificate that is no authority, or whose constraints cannot be read.
+fn anchor_of(listed: &PeerCertificate) -> Option<TrustAnchor<'static>> {
+    let copy = ReducedCertificate::new(&listed.der, 1).filter(|_| listed.is_authority)?;
+    webpki::anchor_from_trusted_cert(&copy.der).ok().map(|anchor| anchor.to_owned())
 }
 
-fn is_unconstrained(authority: &PeerCertificate) -> bool {
-    X509Certificate::from_der(&authority.der)
-        .is_ok_and(|(_, x509)| matches!(x509.name_constraints(), Ok(None)))
+fn timestamp(time: UnixTime) -> TimestampMs {
+    TimestampMs(i64::try_from(time.as_secs().saturating_mul(1000)).unwrap_or(i64::MAX))
 }
