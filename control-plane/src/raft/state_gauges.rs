@@ -7,7 +7,7 @@ use crate::state::State;
 use crate::state::size::{StateSize, TransactionsSize};
 
 /// The kinds, in the order of their gauges.
-const KINDS: [&str; 16] = [
+const KINDS: [&str; 18] = [
     "topic",
     "partition",
     "extent",
@@ -19,6 +19,8 @@ const KINDS: [&str; 16] = [
     "acl",
     "quota",
     "delegation_token",
+    "revocation",
+    "group_config",
     "transactional_id",
     "open_transaction",
     "aborted_range",

@@ -34,6 +34,7 @@
 //! replies. A broker pipelines its commits in seal order that way.
 
 mod archived;
+mod bounded_table;
 pub mod codec;
 mod error;
 mod extents;
@@ -63,6 +64,7 @@ pub mod view;
 pub mod watch;
 
 pub use archived::{CONFIRMATION_WAIT_MAX, NotArchived, confirm_archived};
+pub use bounded_table::{BoundedTable, CrowdedTable};
 pub use error::{CallError, CallErrorKind, OpError};
 pub use extents::{ExtentPage, ExtentQueries, FindExtents, PartitionBounds, TimestampQuery};
 pub use groups::{GroupState, GroupStore, GroupSummary, OFFSET_PAGE, OldOffsets};

@@ -15,11 +15,11 @@ use ottla_model::{
 };
 
 use crate::{
-    AbsentBroker, AssignMerge, BrokerInfo, BucketHour, CondemnedPage, DueLetters, ExtentPage,
-    FindExtents, GroupState, GroupSummary, HeldLease, InlinePage, KnownObject, MergeAssignment,
-    MergeCursors, MergeOverview, MergePlan, MergeStep, ObjectStanding, OffsetsTopicPage,
-    OffsetsTopicRead, OldOffsets, OpenRange, PartitionBounds, PartitionCleanup, PlanMerge,
-    ProducerStatus, PurgeBacklog, PurgeProgress, QuorumStatus, Session, ShareCursors,
+    AbsentBroker, AssignMerge, BrokerInfo, BucketHour, CondemnedPage, CrowdedTable, DueLetters,
+    ExtentPage, FindExtents, GroupState, GroupSummary, HeldLease, InlinePage, KnownObject,
+    MergeAssignment, MergeCursors, MergeOverview, MergePlan, MergeStep, ObjectStanding,
+    OffsetsTopicPage, OffsetsTopicRead, OldOffsets, OpenRange, PartitionBounds, PartitionCleanup,
+    PlanMerge, ProducerStatus, PurgeBacklog, PurgeProgress, QuorumStatus, Session, ShareCursors,
     ShareProgress, SurveyedGroup, SurveyedObjects, SurveyedTopic, TimestampQuery, TopicStorage,
     TransactionDescription, TransactionSummary,
 };
@@ -286,6 +286,9 @@ queries! {
 
     /// The ages of the oldest deletions that are not purged.
     56 PurgeBacklog -> PurgeBacklog;
+
+    /// [`Surveys::crowded_tables`](crate::Surveys::crowded_tables).
+    57 CrowdedTables -> CrowdedTables;
 }
 
 wire_messages! {
@@ -388,4 +391,6 @@ wire_messages! {
     47 TopicCleanup(partitions: Vec<PartitionCleanup>);
     /// To [`Query::PurgeBacklog`].
     48 PurgeBacklog(backlog: PurgeBacklog);
+    /// To [`Query::CrowdedTables`].
+    49 CrowdedTables(tables: Vec<CrowdedTable>);
 }

@@ -4,7 +4,7 @@ use async_trait::async_trait;
 use ottla_format::wire_value::wire_struct;
 use ottla_model::{GroupId, Offset, PartitionId, TopicId, TopicName};
 
-use crate::{CallError, ControlPlane, PartitionBounds, Query, QueryResult};
+use crate::{CallError, ControlPlane, CrowdedTable, PartitionBounds, Query, QueryResult};
 
 /// The partitions or offsets that end a page. A topic or group is never divided.
 pub const SURVEY_PAGE: usize = 20_000;
@@ -111,6 +111,9 @@ pub trait Surveys: Send + Sync + 'static {
 
     /// The totals of all objects.
     async fn survey_objects(&self) -> Result<SurveyedObjects, CallError>;
+
+    /// The tables of the state that are near their bounds.
+    async fn crowded_tables(&self) -> Result<Vec<CrowdedTable>, CallError>;
 }
 
 #[async_trait]
@@ -140,6 +143,13 @@ impl<C: ControlPlane> Surveys for C {
     async fn survey_objects(&self) -> Result<SurveyedObjects, CallError> {
         match self.query(Query::SurveyObjects).await? {
             QueryResult::SurveyedObjects(objects) => Ok(objects),
+            other => Err(CallError::unexpected(&other)),
+        }
+    }
+
+    async fn crowded_tables(&self) -> Result<Vec<CrowdedTable>, CallError> {
+        match self.query(Query::CrowdedTables).await? {
+            QueryResult::CrowdedTables(tables) => Ok(tables),
             other => Err(CallError::unexpected(&other)),
         }
     }

@@ -39,7 +39,7 @@
 //! | 12 | clusters with transactions |
 //! | 13 | clusters with parallel merges, long extents, key compaction and purges; groups lose their members in a restore |
 //! | 14 | clusters with share groups |
-//! | 15 | clusters that refuse late requests, skip refused sequences, count downtime, and keep transactional ids in a restore |
+//! | 15 | clusters that refuse late requests, skip refused sequences, count downtime, keep transactional ids in a restore, and have tables of revocations and group configs |
 //!
 //! # Additions
 //!
@@ -96,6 +96,12 @@ pub const SKIPPED_SEQUENCES_FROM: FeatureLevel = FeatureLevel(15);
 
 /// From this level on, confirmed downtime counts for retention.
 pub const COUNTED_DOWNTIME_FROM: FeatureLevel = FeatureLevel(15);
+
+/// From this level on, the configs of groups are a security table, and not among those of brokers.
+pub const GROUP_CONFIG_TABLE_FROM: FeatureLevel = FeatureLevel(15);
+
+/// From this level on, an operator can end all logins of a user.
+pub const REVOCATIONS_FROM: FeatureLevel = FeatureLevel(15);
 
 /// The level that a version needs, from the `levels` of its kind; `None` when this version of Ottla
 /// does not know it.

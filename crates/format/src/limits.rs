@@ -28,6 +28,10 @@ pub const CONFIG_VALUE_BYTES_MAX: usize = 4_096;
 /// The names and values of all configs of one topic below feature level 9. All configs of Kafka take a quarter.
 pub const CONFIGS_BYTES_MAX: usize = 8_192;
 
+/// The most partitions of all topics. An idle partition costs a controller about 1 KiB. The design
+/// is measured at 100,000, and twice that number still fits its memory.
+pub const PARTITIONS_MAX: usize = 200_000;
+
 /// The most replicas in the assignments of all topics: five for each partition of the largest cluster.
 pub const ASSIGNED_REPLICAS_MAX: usize = 1_000_000;
 
@@ -79,7 +83,16 @@ pub const TOKENS_MAX: usize = 100_000;
 /// The most delegation tokens of one owner. Any user may create them, and one must not fill the table.
 pub const TOKENS_PER_OWNER_MAX: usize = 5_000;
 
-/// The texts of all credentials, and likewise those of all ACLs, quotas or delegation tokens.
+/// The most users with a revocation. A further one replaces the oldest.
+pub const REVOCATIONS_MAX: usize = 100_000;
+
+/// The most groups with configs of their own. One user gets less than half of a table, and may need 100,000.
+pub const CONFIGURED_GROUPS_MAX: usize = 250_000;
+
+/// The names of the editor and of the owner of a group's configs, with the groups of the largest bearer token.
+pub const OWNER_BYTES_MAX: usize = 24 * 1024;
+
+/// The texts of each security table.
 pub const SECURITY_TABLE_BYTES_MAX: usize = 64 << 20;
 
 const _: () = assert!(2 * TOKENS_PER_OWNER_MAX * TOKEN_BYTES_MAX < SECURITY_TABLE_BYTES_MAX);

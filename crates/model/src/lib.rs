@@ -44,10 +44,10 @@ pub use partition::{PartitionId, PartitionIndex, TopicId};
 pub use producer::{BatchProducer, ProducerEpoch, ProducerId, Sequence};
 pub use rendezvous::RendezvousKey;
 pub use security::{
-    AclBinding, AclOperation, AclPermission, AclResource, ClientAuth, PatternType, Principal,
-    ResourceType, SaslMechanism, ScramMechanism, SecurityProtocol,
+    AclBinding, AclOperation, AclPermission, AclResource, ClientAuth, CredentialSerials,
+    PatternType, Principal, ResourceType, SaslMechanism, ScramMechanism, SecurityProtocol,
 };
-pub use terminal::{acts_on_terminal, human_bytes, printable, quoted};
+pub use terminal::{acts_on_terminal, human_bytes, outside_reason, printable, quoted, shell_word};
 pub use text::{NotText, decode_text};
 pub use time::{TimestampMs, TimestampType};
 pub use transaction::{AbortedRange, ProducerIdAndEpoch, TransactionState, TransactionalId};

@@ -12,23 +12,36 @@ pub fn printable(text: &str) -> String {
     printed
 }
 
+/// The beginning of another service's reason for a refusal, fit for a log. Some services repeat the request in it, so
+/// the request's `secrets` are masked.
+pub fn outside_reason(text: &str, secrets: &[impl AsRef<str>]) -> String {
+    const CHARS_MAX: usize = 500;
+    let secrets = secrets.iter().map(AsRef::as_ref).filter(|secret| !secret.is_empty());
+    let masked = secrets.fold(text.to_owned(), |text, secret| text.replace(secret, "***"));
+    printable(&masked.trim().chars().take(CHARS_MAX).collect::<String>())
+}
+
 /// Whether a character controls a terminal, breaks a line, or changes the direction of text.
 pub fn acts_on_terminal(char: char) -> bool {
     char.is_control()
         || matches!(char, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
-/// A value as one word of a shell.
-pub fn quoted(value: &str) -> String {
+/// A value as one word that sh, dash, bash, zsh and fish all read back unchanged. `None` for one with a character that
+/// acts on a terminal: no escape for those works in all of them.
+pub fn shell_word(value: &str) -> Option<String> {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "/:.,@_-".contains(c);
     if !value.is_empty() && value.chars().all(is_plain) {
-        return value.to_owned();
+        return Some(value.to_owned());
     }
-    if value.chars().any(acts_on_terminal) {
-        // Between plain quotes, the escapes of `printable` would be another text.
-        return format!("$'{}'", value.as_bytes().escape_ascii());
-    }
-    format!("'{}'", value.replace('\'', r"'\''"))
+    // Between single quotes, fish reads a backslash as an escape. Outside them, all shells do.
+    let escaped = value.split('\\').map(|part| part.replace('\'', r"'\''")).collect::<Vec<_>>();
+    (!value.chars().any(acts_on_terminal)).then(|| format!("'{}'", escaped.join(r"'\\'")))
+}
+
+/// A value as one word of a shell, in which nothing runs. Characters that act on a terminal become visible escapes.
+pub fn quoted(value: &str) -> String {
+    shell_word(&printable(value)).expect("a printable text is a word")
 }
 
 /// A size for people: `1.5 GiB`.
@@ -43,4 +56,20 @@ pub fn human_bytes(bytes: u64) -> String {
         (size, unit) = (size / 1024.0, larger);
     }
     if unit == "B" { format!("{bytes} B") } else { format!("{size:.1} {unit}") }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_word_has_no_backslash_or_quote_between_its_quotes() {
+        for (value, word) in
+            [("a-b", "a-b"), ("", "''"), ("it's $x", r"'it'\''s $x'"), (r"a\';b", r"'a'\\''\'';b'")]
+        {
+            assert_eq!(shell_word(value).as_deref(), Some(word));
+        }
+        assert_eq!(shell_word("a\t';b"), None);
+        assert_eq!(quoted("a\tb"), r"'a'\\'tb'");
+    }
 }

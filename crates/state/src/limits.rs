@@ -72,3 +72,9 @@ pub const LETTER_PARTITIONS: usize = 64;
 
 /// The ranges of each of them.
 pub const LETTER_RANGES: usize = 2_000;
+
+/// The part of a table's bound, in percent, from which operators are warned.
+pub const CROWDED_PERCENT: u64 = 80;
+
+/// The names that the search for a table's main user keeps in memory.
+pub const USERS_COUNTED_MAX: usize = 1_024;

@@ -65,6 +65,7 @@ pub fn is_scan(query: &Query) -> bool {
             | Query::Transactions { .. }
             | Query::SurveyTopics(..)
             | Query::SurveyGroups(..)
+            | Query::CrowdedTables
             | Query::ShareProgress(..)
     )
 }
@@ -139,6 +140,7 @@ impl State {
             }
             Query::TopicCleanup(topic) => QueryResult::TopicCleanup(self.topic_cleanup(*topic)),
             Query::PurgeBacklog => QueryResult::PurgeBacklog(self.purge_backlog()),
+            Query::CrowdedTables => QueryResult::CrowdedTables(self.crowded_tables()),
             Query::SurveyObjects => QueryResult::SurveyedObjects(self.survey_objects()),
             Query::ShareCursors(group, partitions) => {
                 QueryResult::ShareCursors(self.share_cursors(group, partitions))

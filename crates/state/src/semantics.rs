@@ -22,17 +22,18 @@
 //! configs of the offsets topic are in `ottla-control-api`.
 
 pub use ottla_format::feature_level::{
-    DEPARTURES_FROM, HISTORIES_FROM, LOADS_ARE_USES_FROM, LOSS_EMPTIES_GROUPS_FROM,
-    OLD_DUPLICATES_FROM, REAL_AGES_FROM, REWRITES_FROM, SECURITY_TABLES_FROM,
+    DEPARTURES_FROM, GROUP_CONFIG_TABLE_FROM, HISTORIES_FROM, LOADS_ARE_USES_FROM,
+    LOSS_EMPTIES_GROUPS_FROM, OLD_DUPLICATES_FROM, REAL_AGES_FROM, REWRITES_FROM,
+    SECURITY_TABLES_FROM,
 };
 pub use ottla_format::limits::{
     ACL_TEXT_BYTES_MAX, ACLS_MAX, ASSIGNED_REPLICAS_MAX, AZ_BYTES_MAX, CONFIG_VALUE_BYTES_MAX,
-    CONFIGS_BYTES_MAX, CREDENTIALS_MAX, ENDPOINTS_BYTES_MAX, ENTITY_CONFIGS_BYTES_MAX,
-    ENTITY_TEXT_BYTES_MAX, GROUP_ID_BYTES_MAX, GROUP_TEXT_BYTES_MAX, HOST_BYTES_MAX,
-    OFFSET_METADATA_BYTES_MAX, QUOTAS_MAX, SALT_BYTES_MAX, SCRAM_KEY_BYTES_MAX,
-    SECURITY_TABLE_BYTES_MAX, SOFTWARE_BYTES_MAX, TOKEN_BYTES_MAX, TOKENS_MAX,
-    TOKENS_PER_OWNER_MAX, TOPIC_CONFIG_VALUE_BYTES_MAX, TOPIC_CONFIGS_BYTES_MAX,
-    TRANSACTIONAL_ID_BYTES_MAX,
+    CONFIGS_BYTES_MAX, CONFIGURED_GROUPS_MAX, CREDENTIALS_MAX, ENDPOINTS_BYTES_MAX,
+    ENTITY_CONFIGS_BYTES_MAX, ENTITY_TEXT_BYTES_MAX, GROUP_ID_BYTES_MAX, GROUP_TEXT_BYTES_MAX,
+    HOST_BYTES_MAX, OFFSET_METADATA_BYTES_MAX, OWNER_BYTES_MAX, PARTITIONS_MAX, QUOTAS_MAX,
+    REVOCATIONS_MAX, SALT_BYTES_MAX, SCRAM_KEY_BYTES_MAX, SECURITY_TABLE_BYTES_MAX,
+    SOFTWARE_BYTES_MAX, TOKEN_BYTES_MAX, TOKENS_MAX, TOKENS_PER_OWNER_MAX,
+    TOPIC_CONFIG_VALUE_BYTES_MAX, TOPIC_CONFIGS_BYTES_MAX, TRANSACTIONAL_ID_BYTES_MAX,
 };
 pub use ottla_format::state::{
     EXTENT_INLINE_BYTES_MAX, EXTENT_INLINE_OVERHEAD_BYTES, RECENT_BATCHES,
@@ -45,10 +46,6 @@ pub const COMMIT_TIMES_FROM: FeatureLevel = FeatureLevel(6);
 /// The most bytes of all inline extents, each with its overhead: ten seconds at the cluster's default rate. Beyond it
 /// flushes are declined.
 pub const INLINE_BYTES_MAX: u64 = 64 << 20;
-
-/// The most partitions of all topics. An idle partition costs a controller about 1 KiB. The design
-/// is measured at 100,000, and twice that number still fits its memory.
-pub const PARTITIONS_MAX: usize = 200_000;
 
 /// The number of deleted topics that are remembered, so that a repeated create command does not
 /// bring one back. A repetition follows within a request's time-out, in which no cluster deletes so
@@ -317,6 +314,12 @@ mod tests {
         for (at, (value, at_level_10)) in numbers.into_iter().enumerate() {
             assert_eq!(value, at_level_10, "number {at} of the list");
         }
+    }
+
+    #[test]
+    fn the_bounds_of_revocations_and_group_configs_are_those_of_level_15() {
+        let numbers = [REVOCATIONS_MAX, CONFIGURED_GROUPS_MAX, OWNER_BYTES_MAX];
+        assert_eq!(numbers, [100_000, 250_000, 24_576]);
     }
 
     #[test]

@@ -114,6 +114,8 @@ struct KnownBrokers {
 struct TopicMap {
     /// Another one after each change.
     revision: u64,
+    /// The partitions of all topics.
+    partitions: usize,
     by_id: BTreeMap<TopicId, Arc<TopicInfo>>,
     by_name: BTreeMap<TopicName, TopicId>,
     /// The offsets topic, once an operator has changed it.
@@ -186,6 +188,11 @@ impl View {
     pub fn topics(&self) -> Vec<Arc<TopicInfo>> {
         let topics = self.read_topics();
         topics.by_name.values().filter_map(|id| topics.by_id.get(id)).cloned().collect()
+    }
+
+    /// The number of partitions of all topics.
+    pub fn partition_count(&self) -> usize {
+        self.read_topics().partitions
     }
 
     /// The revision of the topics: another one after each change of any.

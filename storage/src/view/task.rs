@@ -197,7 +197,9 @@ impl TopicMap {
             return;
         }
         self.by_name.insert(topic.name.clone(), topic.id);
-        self.by_id.insert(topic.id, Arc::clone(topic));
+        let before = self.by_id.insert(topic.id, Arc::clone(topic));
+        self.partitions += topic.partitions as usize;
+        self.partitions -= before.map_or(0, |before| before.partitions as usize);
     }
 
     pub(super) fn has(&self, partition: PartitionId) -> bool {
@@ -207,6 +209,7 @@ impl TopicMap {
 
     fn remove(&mut self, id: TopicId) {
         let Some(topic) = self.by_id.remove(&id) else { return };
+        self.partitions -= topic.partitions as usize;
         self.revision += 1;
         // The name may already belong to a newer topic.
         if self.by_name.get(&topic.name) == Some(&id) {

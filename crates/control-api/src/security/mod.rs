@@ -1,4 +1,4 @@
-//! Users, ACLs, quotas and delegation tokens, as every node sees and changes them.
+//! Users, ACLs, quotas, delegation tokens, revocations and the configs of groups, as every node sees and changes them.
 //!
 //! A node has one [`SecurityStore`]. It publishes an immutable [`SecuritySnapshot`] after each change, and proposes
 //! changes. Requests read the snapshot and never wait for the control plane.
@@ -20,10 +20,13 @@ mod follower;
 mod limits;
 mod snapshot;
 mod store;
+mod table_shares;
+mod users;
 
 pub use ottla_format::command::{
-    DelegationToken, QuotaEntity, QuotaKind, QuotaName, ScramCredential, SecurityChange,
-    SecurityEntry, SecurityKey, SecurityRefusal, SecurityTable, TextTooLong,
+    DelegationToken, GroupConfigEdit, GroupConfigEntry, QuotaEntity, QuotaKind, QuotaName,
+    ScramCredential, SecurityChange, SecurityEntry, SecurityKey, SecurityRefusal, SecurityTable,
+    TextTooLong, WorkOwner,
 };
 pub use snapshot::{Quotas, SecurityRevisions, SecuritySnapshot};
 pub use store::{SecurityError, SecurityStore, SecurityWatch};

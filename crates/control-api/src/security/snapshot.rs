@@ -6,31 +6,37 @@ use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
 use ottla_model::{
-    AclBinding, AclOperation, AclPermission, AclResource, PatternType, Principal, ResourceType,
-    ScramMechanism,
+    AclBinding, AclOperation, AclPermission, AclResource, CredentialSerials, GroupId, PatternType,
+    Principal, ResourceType, ScramMechanism, TimestampMs,
 };
 
+use super::table_shares::TableShares;
+use super::users::StoredUsers;
 use super::{
-    DelegationToken, QuotaEntity, QuotaKind, ScramCredential, SecurityChange, SecurityEntry,
-    SecurityKey,
+    DelegationToken, GroupConfigEntry, QuotaEntity, QuotaKind, ScramCredential, SecurityChange,
+    SecurityEntry, SecurityKey,
 };
-
-/// The credentials of a user, by mechanism. At least one is there.
-type UserCredentials = [Option<Arc<ScramCredential>>; ScramMechanism::ALL.len()];
+use crate::ShareConfigs;
 
 /// The sorted ACLs of each name. No list is empty.
 type AclsByName = OrdMap<Arc<str>, Arc<Vec<AclBinding>>>;
 
-/// All users, ACLs, quotas and delegation tokens.
+/// All users, ACLs, quotas, delegation tokens, revocations and configs of groups.
 ///
 /// Clones share their maps. A change copies one path of each map, and the ACLs of the resource that it is about.
 #[derive(Clone, Default)]
 pub struct SecuritySnapshot {
-    credentials: OrdMap<Arc<str>, UserCredentials>,
+    users: StoredUsers,
     acls: [[AclsByName; PatternType::ALL.len()]; ResourceType::ALL.len()],
     acls_by_principal: OrdSet<(Principal, AclBinding)>,
     quotas: OrdMap<QuotaEntity, Quotas>,
     tokens: OrdMap<Arc<str>, Arc<DelegationToken>>,
+    token_shares: TableShares,
+    revocations: OrdMap<Principal, TimestampMs>,
+    groups: OrdMap<GroupId, Arc<GroupConfigEntry>>,
+    group_shares: TableShares,
+    /// The groups with a dead-letter topic.
+    letter_groups: OrdSet<GroupId>,
     revisions: SecurityRevisions,
 }
 
@@ -70,7 +76,12 @@ impl SecuritySnapshot {
         user: &str,
         mechanism: ScramMechanism,
     ) -> Option<&Arc<ScramCredential>> {
-        self.credentials.get(user)?[mechanism as usize].as_ref()
+        self.users.get(user, mechanism).map(|(credential, _)| credential)
+    }
+
+    /// The serials of that credential. Only those of one store can be compared.
+    pub fn serials(&self, user: &str, mechanism: ScramMechanism) -> Option<CredentialSerials> {
+        self.users.get(user, mechanism).map(|(_, serials)| *serials)
     }
 
     /// The credentials of a user.
@@ -78,13 +89,15 @@ impl SecuritySnapshot {
         &'a self,
         user: &str,
     ) -> impl Iterator<Item = (ScramMechanism, &'a Arc<ScramCredential>)> + use<'a> {
-        let all = ScramMechanism::ALL.iter().zip(self.credentials.get(user).into_iter().flatten());
-        all.filter_map(|(mechanism, credential)| Some((*mechanism, credential.as_ref()?)))
+        let all = [ScramMechanism::Sha256, ScramMechanism::Sha512];
+        all.map(|mechanism| Some((mechanism, self.credential(user, mechanism)?)))
+            .into_iter()
+            .flatten()
     }
 
     /// The users with a credential, sorted.
     pub fn users(&self) -> impl Iterator<Item = &Arc<str>> {
-        self.credentials.keys()
+        self.users.names()
     }
 
     /// The ACLs with exactly this resource pattern, sorted by principal. The wildcard is a literal name.
@@ -170,6 +183,50 @@ impl SecuritySnapshot {
         self.tokens.values()
     }
 
+    /// The changes that remove some delegation tokens.
+    pub fn token_removals(
+        &self,
+        is_ended: impl Fn(&DelegationToken) -> bool,
+    ) -> Vec<SecurityChange> {
+        let ended = self.tokens().filter(|token| is_ended(token));
+        ended
+            .map(|token| SecurityChange::Remove(SecurityKey::Token(Arc::clone(&token.id))))
+            .collect()
+    }
+
+    /// The time of a user's last revocation.
+    pub fn revoked(&self, principal: &Principal) -> Option<TimestampMs> {
+        self.revocations.get(principal).copied()
+    }
+
+    /// The configs of a group, from feature level 15 on.
+    pub fn group_configs(&self, group: &GroupId) -> Option<&Arc<GroupConfigEntry>> {
+        self.groups.get(group)
+    }
+
+    /// The groups with such configs, sorted.
+    pub fn configured_groups(&self) -> impl Iterator<Item = &GroupId> {
+        self.groups.keys()
+    }
+
+    /// Those of them with a dead-letter topic.
+    pub fn letter_groups(&self) -> impl Iterator<Item = &GroupId> {
+        self.letter_groups.iter()
+    }
+
+    /// Whether a new token, or the new configs of a group, fit into their holder's share of the table.
+    pub fn is_within_share(&self, entry: &SecurityEntry) -> bool {
+        match entry {
+            SecurityEntry::Token(_) => self.token_shares.has_room(None, entry),
+            SecurityEntry::GroupConfigs(after) => {
+                let before =
+                    self.groups.get(&after.group).cloned().map(SecurityEntry::GroupConfigs);
+                self.group_shares.has_room(before.as_ref(), entry)
+            }
+            _ => true,
+        }
+    }
+
     /// The revisions of its tables.
     pub fn revisions(&self) -> SecurityRevisions {
         self.revisions
@@ -180,6 +237,10 @@ impl SecuritySnapshot {
         match change.clone() {
             SecurityChange::Put(entry) => self.put(entry),
             SecurityChange::Remove(key) => self.remove(key),
+            SecurityChange::ConfigureGroup(edit) => {
+                let entry = edit.applied_to(self.group_configs(&edit.group).map(Arc::as_ref));
+                self.set_group(edit.group.clone(), entry.map(Arc::new));
+            }
             SecurityChange::RenewToken { id, expires } => {
                 if let Some(token) = self.token(&id) {
                     self.put(SecurityEntry::Token(token.renewed(expires).into()));
@@ -190,6 +251,7 @@ impl SecuritySnapshot {
 
     /// Raises its revisions above those of the snapshot that it replaces.
     pub(super) fn succeed(&mut self, earlier: &Self) {
+        self.users.succeed(&earlier.users);
         let SecurityRevisions { credentials, acls, quotas, tokens } = earlier.revisions;
         self.revisions = SecurityRevisions {
             credentials: credentials + 1,
@@ -208,10 +270,11 @@ impl SecuritySnapshot {
             SecurityEntry::Quota { entity, kind, value } => {
                 self.set_quota(entity, kind, Some(value))
             }
-            SecurityEntry::Token(token) => {
-                self.revisions.tokens += 1;
-                self.tokens.insert(Arc::clone(&token.id), token);
+            SecurityEntry::Token(token) => self.set_token(Arc::clone(&token.id), Some(token)),
+            SecurityEntry::Revocation { principal, at } => {
+                _ = self.revocations.insert(principal, at)
             }
+            SecurityEntry::GroupConfigs(entry) => self.set_group(entry.group.clone(), Some(entry)),
         }
     }
 
@@ -222,10 +285,9 @@ impl SecuritySnapshot {
             }
             SecurityKey::Acl(acl) => self.remove_acl(acl),
             SecurityKey::Quota { entity, kind } => self.set_quota(entity, kind, None),
-            SecurityKey::Token(id) => {
-                self.revisions.tokens += 1;
-                self.tokens.remove(&id);
-            }
+            SecurityKey::Token(id) => self.set_token(id, None),
+            SecurityKey::Revocation(principal) => _ = self.revocations.remove(&principal),
+            SecurityKey::GroupConfigs(group) => self.set_group(group, None),
         }
     }
 
@@ -236,13 +298,31 @@ impl SecuritySnapshot {
         credential: Option<Arc<ScramCredential>>,
     ) {
         self.revisions.credentials += 1;
-        let mut of_user = self.credentials.get(&user).cloned().unwrap_or_default();
-        of_user[mechanism as usize] = credential;
-        if of_user.iter().any(Option::is_some) {
-            self.credentials.insert(user, of_user);
-        } else {
-            self.credentials.remove(&user);
-        }
+        self.users.set(user, mechanism, credential);
+    }
+
+    fn set_token(&mut self, id: Arc<str>, token: Option<Arc<DelegationToken>>) {
+        self.revisions.tokens += 1;
+        let before = match token.clone() {
+            Some(token) => self.tokens.insert(id, token),
+            None => self.tokens.remove(&id),
+        };
+        let [before, after] = [before, token].map(|token| token.map(SecurityEntry::Token));
+        self.token_shares.replace(before.as_ref(), after.as_ref());
+    }
+
+    fn set_group(&mut self, group: GroupId, entry: Option<Arc<GroupConfigEntry>>) {
+        let configs = ShareConfigs::default().with_entry(entry.as_deref());
+        match configs.text(ShareConfigs::LETTER_TOPIC) {
+            Some(_) => self.letter_groups.insert(group.clone()),
+            None => self.letter_groups.remove(&group),
+        };
+        let before = match entry.clone() {
+            Some(entry) => self.groups.insert(group, entry),
+            None => self.groups.remove(&group),
+        };
+        let [before, after] = [before, entry].map(|entry| entry.map(SecurityEntry::GroupConfigs));
+        self.group_shares.replace(before.as_ref(), after.as_ref());
     }
 
     fn set_quota(&mut self, entity: QuotaEntity, kind: QuotaKind, value: Option<f64>) {
@@ -301,17 +381,19 @@ impl FromIterator<SecurityEntry> for SecuritySnapshot {
 /// Compares the entries, and not the revisions.
 impl PartialEq for SecuritySnapshot {
     fn eq(&self, other: &Self) -> bool {
-        self.credentials.iter().eq(&other.credentials)
+        self.users.all().eq(other.users.all())
             && self.acls().eq(other.acls())
             && self.quotas().eq(other.quotas())
             && self.tokens().eq(other.tokens())
+            && self.revocations.iter().eq(&other.revocations)
+            && self.groups.iter().eq(&other.groups)
     }
 }
 
 impl fmt::Debug for SecuritySnapshot {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("SecuritySnapshot")
-            .field("users", &self.credentials.len())
+            .field("users", &self.users().count())
             .field("acls", &self.acl_count())
             .field("quota_entities", &self.quotas.len())
             .field("tokens", &self.tokens.len())

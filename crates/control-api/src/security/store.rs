@@ -14,7 +14,7 @@ use tokio::time::{Instant, timeout};
 
 use super::follower::{SecurityFeed, leader_level};
 use super::limits::{CATCH_UP_MAX, CHANGES_PER_COMMAND_MAX, COMMAND_RETRIES_MAX};
-use super::{SecurityChange, SecurityRefusal, SecuritySnapshot, TextTooLong};
+use super::{DelegationToken, SecurityChange, SecurityRefusal, SecuritySnapshot, TextTooLong};
 use crate::{AppliedCommand, CallError, ControlPlane, retry};
 
 /// The snapshots of a node; `None` until the first one is loaded.
@@ -112,6 +112,21 @@ impl SecurityStore {
     ) -> Vec<Result<bool, SecurityError>> {
         let plane = self.plane().map(|own| FollowedPlane { control, random: own.random.clone() });
         self.change_by(plane.as_ref().map_err(CallError::clone), changes).await
+    }
+
+    /// Removes these delegation tokens, as far as the present snapshot has them.
+    ///
+    /// # Errors
+    /// The first failure.
+    pub async fn remove_tokens(
+        &self,
+        is_ended: impl Fn(&DelegationToken) -> bool,
+    ) -> Result<(), SecurityError> {
+        let removals = self.snapshot().map(|tables| tables.token_removals(is_ended));
+        self.change(removals.unwrap_or_default())
+            .await
+            .into_iter()
+            .try_for_each(|one| one.map(drop))
     }
 
     async fn change_by(

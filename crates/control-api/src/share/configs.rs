@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use ottla_format::command::{EntityConfigs, EntityKind};
+use ottla_format::command::{EntityConfigs, EntityKind, GroupConfigEntry};
 
 /// A numeric config of share groups.
 #[derive(Clone, Copy, Debug)]
@@ -78,12 +78,18 @@ impl<'a> ShareConfigs<'a> {
     /// The topic config that admits dead letters.
     pub const TOPIC_TAKES_LETTERS: &'static str = "errors.deadletterqueue.group.enable";
 
-    /// Those of a group, which need not exist.
+    /// Those of a group, which need not exist. `all` has its own ones only below feature level 15.
     pub fn new(all: &'a EntityConfigs, group: &str) -> Self {
         Self {
             own: all.get(&[(EntityKind::Group, Some(group.to_owned()))].into()),
             of_brokers: all.get(&[(EntityKind::Broker, None)].into()),
         }
+    }
+
+    /// The same with the group's entry in the table of group configs, if it has one.
+    #[must_use]
+    pub fn with_entry(self, entry: Option<&'a GroupConfigEntry>) -> Self {
+        Self { own: entry.map(|entry| &entry.configs).or(self.own), ..self }
     }
 
     /// The group's own value, unless it is empty.

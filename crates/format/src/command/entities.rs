@@ -1,5 +1,5 @@
-//! Configs of things that have no record of their own: brokers and groups; below feature level 10 also the clients of a
-//! quota or a credential.
+//! Configs of things that have no record of their own: brokers; below feature level 15 also groups, and below level 10
+//! the clients of a quota or a credential.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -173,8 +173,8 @@ records! {
     /// A deletion in a partition of the offsets topic, numbered in order.
     25 Tombstone(partition: PartitionIndex, number: u64) => TombstoneEntry, "a tombstone", levels [9];
 
-    /// A SCRAM credential, an ACL, a quota or a delegation token. Its number has no meaning outside the state.
-    26 Security(number: u64) => SecurityEntry, "a credential, ACL, quota or token", levels [10];
+    /// An entry of a [`SecurityTable`](crate::command::SecurityTable). Its number has no meaning outside the state.
+    26 Security(number: u64) => SecurityEntry, "a credential, ACL, quota or token", levels [10, 15];
 
     /// The last inline flush of a broker id's newest epoch, unless that is fenced.
     27 InlineFlush(broker: BrokerId) => InlineFlushEntry, "the last inline flush", levels [11, 12];

@@ -5,7 +5,7 @@ mod principal;
 mod protocol;
 
 pub use acl::{AclBinding, AclOperation, AclPermission, AclResource, PatternType, ResourceType};
-pub use principal::Principal;
+pub use principal::{CredentialSerials, Principal};
 pub use protocol::{ClientAuth, SaslMechanism, ScramMechanism, SecurityProtocol};
 
 /// Defines an enum whose variants have Kafka's names, and optionally its numbers.

@@ -15,6 +15,11 @@ impl Principal {
         Self(format!("{USER}{name}").into())
     }
 
+    /// The members of a group that the issuer of tokens manages.
+    pub fn group(name: &str) -> Self {
+        Self(format!("Group:{name}").into())
+    }
+
     /// The principal of a client that has not authenticated.
     pub fn anonymous() -> Self {
         Self::user("ANONYMOUS")
@@ -50,6 +55,15 @@ impl fmt::Display for Principal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(&self.0)
     }
+}
+
+/// The identity of a stored credential at one node. A snapshot may skip changes, and its serials still show them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct CredentialSerials {
+    /// The same from its creation to its deletion.
+    pub created: u64,
+    /// Another one after each new password.
+    pub changed: u64,
 }
 
 #[cfg(test)]

@@ -50,8 +50,9 @@ use ottla_model::{ProducerId, TimestampMs};
 
 use crate::State;
 use crate::semantics::{
-    FULL_OFFSETS_TOPIC_FROM, HISTORIES_FROM, LEADER_EPOCHS_FROM, LOSS_EMPTIES_GROUPS_FROM,
-    LOSS_FENCES_PRODUCERS_FROM, PRODUCER_IDS_SKIPPED, REAL_AGES_FROM, SECURITY_TABLES_FROM,
+    FULL_OFFSETS_TOPIC_FROM, GROUP_CONFIG_TABLE_FROM, HISTORIES_FROM, LEADER_EPOCHS_FROM,
+    LOSS_EMPTIES_GROUPS_FROM, LOSS_FENCES_PRODUCERS_FROM, PRODUCER_IDS_SKIPPED, REAL_AGES_FROM,
+    SECURITY_TABLES_FROM,
 };
 use crate::view_changes::ViewChanges;
 
@@ -159,7 +160,12 @@ impl State {
             self.groups.last_writes = self.groups.scan_last_writes();
         }
         if reaches(SECURITY_TABLES_FROM) {
-            self.move_security_from_configs(changes);
+            let taken = self.entity_configs.take_security(&mut self.tracker);
+            self.move_from_configs(taken, changes);
+        }
+        if reaches(GROUP_CONFIG_TABLE_FROM) {
+            let taken = self.entity_configs.take_groups(&mut self.tracker);
+            self.move_from_configs(taken, changes);
         }
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! Changes of SCRAM credentials, ACLs, quotas and delegation tokens.
+//! Changes of SCRAM credentials, ACLs, quotas, delegation tokens, revocations and the configs of groups.
 //!
 //! Watchers get each change that had an effect, as the put or the removal of an entry.
 //!
@@ -7,17 +7,19 @@
 //! Below feature level 10 they are configs of their clients. The command that raises the level moves them into the
 //! tables, so each is in exactly one place at every index. A node that has not seen the raise yet still proposes changes
 //! of configs: the state applies those to the tables. A config that is no readable credential or quota stays a config.
+//! The configs of groups move in the same way at level 15.
 
 use std::sync::Arc;
 
 use ottla_control_api::view::Change;
 use ottla_format::command::{
-    ChangeEntityConfigs, SecurityChange, SecurityEntry, SecurityKey, SecurityRefusal, TextTooLong,
+    ChangeEntityConfigs, GroupConfigEdit, SecurityChange, SecurityEntry, SecurityKey,
+    SecurityRefusal, TextTooLong,
 };
 
 use crate::State;
 use crate::assertions::assert_invariant;
-use crate::semantics::{SECURITY_TABLE_BYTES_MAX, TOKENS_EXPIRED_MAX};
+use crate::semantics::{GROUP_CONFIG_TABLE_FROM, SECURITY_TABLE_BYTES_MAX, TOKENS_EXPIRED_MAX};
 use crate::view_changes::ViewChanges;
 
 impl State {
@@ -39,11 +41,15 @@ impl State {
         }
     }
 
-    /// Moves credentials and quotas from the configs into the empty tables.
-    pub(super) fn move_security_from_configs(&mut self, changes: &mut ViewChanges) {
-        for entry in self.entity_configs.take_security(&mut self.tracker) {
+    /// Moves entries that were taken from the configs into their empty tables.
+    pub(super) fn move_from_configs(
+        &mut self,
+        taken: Vec<SecurityEntry>,
+        changes: &mut ViewChanges,
+    ) {
+        for entry in taken {
             let moved = self.put_entry(entry, changes);
-            assert_invariant("The move of credentials and quotas", moved == Ok(true), || {
+            assert_invariant("The move of configs into tables", moved == Ok(true), || {
                 format!("an entry was answered with {moved:?}")
             });
         }
@@ -55,6 +61,14 @@ impl State {
         change: &ChangeEntityConfigs,
         changes: &mut ViewChanges,
     ) -> Result<(), TextTooLong> {
+        // The only refusal that the reply to this command can express.
+        let max = SECURITY_TABLE_BYTES_MAX;
+        let full = TextTooLong { what: "the table of credentials or quotas", bytes: max + 1, max };
+        if self.feature_level() >= GROUP_CONFIG_TABLE_FROM
+            && let Some(edit) = GroupConfigEdit::of_entity(change)
+        {
+            return self.configure_group(&edit, changes).map(drop).map_err(|_| full);
+        }
         let (mut of_configs, mut of_tables) = (change.clone(), Vec::new());
         for (name, value) in &mut of_configs.changes {
             if let Some(moved) = SecurityChange::of_config(&change.entity, name, value.as_deref()) {
@@ -63,9 +77,6 @@ impl State {
             }
         }
         self.entity_configs.change(&of_configs, &mut self.tracker)?;
-        // The only refusal that the reply to this command can express.
-        let max = SECURITY_TABLE_BYTES_MAX;
-        let full = TextTooLong { what: "the table of credentials or quotas", bytes: max + 1, max };
         of_tables
             .iter()
             .try_for_each(|moved| self.change_entry(moved, changes).map(drop).map_err(|_| full))
@@ -82,6 +93,13 @@ impl State {
             {
                 Ok(false)
             }
+            SecurityChange::Put(entry @ SecurityEntry::Revocation { .. }) => {
+                while let Some(oldest) = self.security.displaced_by(entry) {
+                    self.remove_entry(oldest, changes);
+                }
+                self.put_entry(entry.clone(), changes)
+            }
+            SecurityChange::ConfigureGroup(edit) => self.configure_group(edit, changes),
             SecurityChange::Put(entry) => self.put_entry(entry.clone(), changes),
             SecurityChange::Remove(key) => Ok(self.remove_entry(key.clone(), changes)),
             SecurityChange::RenewToken { id, expires } => {
@@ -95,6 +113,17 @@ impl State {
                     _ => Err(SecurityRefusal::UnknownToken),
                 }
             }
+        }
+    }
+
+    fn configure_group(
+        &mut self,
+        edit: &GroupConfigEdit,
+        changes: &mut ViewChanges,
+    ) -> Result<bool, SecurityRefusal> {
+        match edit.applied_to(self.security.group_configs(&edit.group)) {
+            Some(entry) => self.put_entry(SecurityEntry::GroupConfigs(entry.into()), changes),
+            None => Ok(self.remove_entry(SecurityKey::GroupConfigs(edit.group.clone()), changes)),
         }
     }
 

@@ -24,8 +24,10 @@ impl State {
     }
 
     fn share_configs(&self, group: GroupNumber) -> ShareConfigs<'_> {
-        let id = self.groups.by_number[&group].entry.id.as_str();
-        self.entity_configs.entry().map(|all| ShareConfigs::new(all, id)).unwrap_or_default()
+        let id = &self.groups.by_number[&group].entry.id;
+        let of_entities =
+            self.entity_configs.entry().map(|all| ShareConfigs::new(all, id.as_str()));
+        of_entities.unwrap_or_default().with_entry(self.security.group_configs(id))
     }
 
     pub(super) fn delivery_limit(&self, group: GroupNumber) -> u16 {

@@ -4,8 +4,9 @@ use std::fmt;
 use std::sync::Arc;
 
 use ottla_format::command::{
-    ChangeEntityConfigs, ConfigEntity, EntityConfigs, EntityKind, SecurityEntry, ShownConfigs,
-    TextTooLong, check_entity_configs, entity_configs_bytes, security_in_configs,
+    ChangeEntityConfigs, ConfigEntity, EntityConfigs, EntityKind, GroupConfigEntry, SecurityEntry,
+    ShownConfigs, TextTooLong, check_entity_configs, configured_group, entity_configs_bytes,
+    security_in_configs,
 };
 use ottla_format::state::{StateKey, StateKeyKind, StateRecord};
 
@@ -66,6 +67,22 @@ impl ConfiguredEntities {
             }
             taken.push(entry);
         }
+        self.replace(rest, tracker);
+        taken
+    }
+
+    /// Removes the configs of groups, and returns them.
+    pub(crate) fn take_groups(&mut self, tracker: &mut ChangeTracker) -> Vec<SecurityEntry> {
+        let mut rest = EntityConfigs::clone(&self.0);
+        let mut taken = Vec::new();
+        rest.retain(|entity, configs| {
+            let Some(group) = configured_group(entity) else { return true };
+            let configs = std::mem::take(configs);
+            let entry =
+                GroupConfigEntry { group: group.into(), configs, editor: None, letter_owner: None };
+            taken.push(SecurityEntry::GroupConfigs(entry.into()));
+            false
+        });
         self.replace(rest, tracker);
         taken
     }

@@ -1,4 +1,4 @@
-//! SCRAM credentials, ACLs, quotas and delegation tokens: one record for each.
+//! SCRAM credentials, ACLs, quotas, delegation tokens, revocations and the configs of groups: one record for each.
 //!
 //! Keys of records hold no texts, so an entry has a number: the one above the highest at its creation.
 
@@ -7,9 +7,11 @@ use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
 use ottla_control_api::view::SecurityPiece;
-use ottla_format::command::{SecurityEntry, SecurityKey, SecurityRefusal, SecurityTable};
+use ottla_format::command::{
+    GroupConfigEntry, SecurityEntry, SecurityKey, SecurityRefusal, SecurityTable,
+};
 use ottla_format::state::{StateKey, StateKeyKind, StateRecord};
-use ottla_model::{AppliedIndex, Principal, TimestampMs};
+use ottla_model::{AppliedIndex, GroupId, Principal, TimestampMs};
 
 use super::table::{
     Contradiction, FOREIGN_RECORD, RecordBytes, RecordChange, Table, put_or_remove, record,
@@ -33,6 +35,8 @@ struct SecurityIndex {
     expiries: OrdSet<(TimestampMs, Arc<str>)>,
     /// The number of tokens of each owner that has any.
     owners: OrdMap<Principal, usize>,
+    /// The revoked users, the oldest revocation first.
+    revocations: OrdSet<(TimestampMs, Principal)>,
     usage: [TableUsage; SecurityTable::ALL.len()],
 }
 
@@ -46,6 +50,31 @@ impl SecurityTables {
     /// The entry with this key.
     pub fn get(&self, key: &SecurityKey) -> Option<&SecurityEntry> {
         self.entries.get(self.index.numbers.get(key)?).map(|entry| &**entry)
+    }
+
+    /// The configs of a group.
+    pub(crate) fn group_configs(&self, group: &GroupId) -> Option<&GroupConfigEntry> {
+        match self.get(&SecurityKey::GroupConfigs(group.clone()))? {
+            SecurityEntry::GroupConfigs(entry) => Some(entry),
+            other => unreachable!("{other:?} has the key of a group"),
+        }
+    }
+
+    /// The entries of a table.
+    pub(crate) fn entries_of(&self, table: SecurityTable) -> impl Iterator<Item = &SecurityEntry> {
+        self.entries.values().map(|entry| &**entry).filter(move |entry| entry.table() == table)
+    }
+
+    /// The bytes of a table's texts.
+    pub(crate) fn bytes_of(&self, table: SecurityTable) -> usize {
+        self.index.usage[table as usize].text_bytes
+    }
+
+    /// The oldest revocation, if the table has no room for this one.
+    pub(crate) fn displaced_by(&self, revocation: &SecurityEntry) -> Option<SecurityKey> {
+        let is_full = self.index.check_room(revocation, self.get(&revocation.key())).is_err();
+        let (_, oldest) = self.index.revocations.get_min().filter(|_| is_full)?;
+        Some(SecurityKey::Revocation(oldest.clone()))
     }
 
     /// The number of entries of each table, in the order of [`SecurityTable::ALL`].
@@ -136,6 +165,9 @@ impl SecurityIndex {
             self.expiries.insert((token.expires, Arc::clone(&token.id)));
             *self.owners.entry(token.owner.clone()).or_default() += 1;
         }
+        if let SecurityEntry::Revocation { principal, at } = entry {
+            self.revocations.insert((*at, principal.clone()));
+        }
     }
 
     fn remove(&mut self, entry: &SecurityEntry) {
@@ -148,6 +180,9 @@ impl SecurityIndex {
             if let Some(owned @ 2..) = self.owners.remove(&token.owner) {
                 self.owners.insert(token.owner.clone(), owned - 1);
             }
+        }
+        if let SecurityEntry::Revocation { principal, at } = entry {
+            self.revocations.remove(&(*at, principal.clone()));
         }
     }
 }

@@ -1,5 +1,6 @@
 //! The security tables: their rules, their bounds, and the move from the configs. Also their random changes.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use ottla_control_api::security::SecuritySnapshot;
@@ -11,7 +12,9 @@ use proptest::prelude::*;
 use super::fixture::CLUSTER;
 use crate::State;
 use crate::limits::SECURITY_PIECE_ENTRIES_MAX;
-use crate::semantics::{SECURITY_TABLE_BYTES_MAX, TOKENS_EXPIRED_MAX, TOKENS_PER_OWNER_MAX};
+use crate::semantics::{
+    REVOCATIONS_MAX, SECURITY_TABLE_BYTES_MAX, TOKENS_EXPIRED_MAX, TOKENS_PER_OWNER_MAX,
+};
 
 /// A random change of one of a few entries.
 #[derive(Clone, Copy, Debug)]
@@ -194,7 +197,7 @@ fn the_tables_outlast_a_reload_an_accepted_loss_and_a_new_cluster() {
         State::from_records(state.identity(), state.records()).unwrap().in_cluster(ClusterId(2));
     apply(&mut restored, 0, CommandBody::AcceptLoss);
     assert_eq!(entries_of(&restored), entries);
-    assert_eq!(restored.size().security, [1; 4]);
+    assert_eq!(restored.size().security, [1, 1, 1, 1, 0, 0]);
     restored.check().unwrap();
 }
 
@@ -248,4 +251,64 @@ fn a_table_that_is_full_of_text_refuses_only_its_own_growth() {
     let results =
         put(&mut state, [user(count, 0), user(0, salt + 1), acl("a"), user(0, 0), user(count, 0)]);
     assert_eq!(results, [full, full, Ok(true), Ok(true), Ok(true)]);
+}
+
+fn configure_group(state: &mut State, group: &str, value: Option<&str>) {
+    let entity = [(EntityKind::Group, Some(group.to_owned()))].into();
+    let changes = [("share.isolation.level".to_owned(), value.map(str::to_owned))].into();
+    let body = CommandBody::ChangeEntityConfigs(ChangeEntityConfigs { entity, changes });
+    assert_eq!(apply(state, 0, body), CommandReply::Done);
+}
+
+#[test]
+fn the_raise_to_level_15_moves_the_configs_of_groups_out_of_the_shared_record() {
+    let mut state = at_level(14);
+    configure(&mut state, "alice", "unknown", Some("kept"));
+    let others = state.entity_configs();
+    for group in ["kept", "gone"] {
+        configure_group(&mut state, group, Some("read_committed"));
+    }
+    assert_eq!(entries_of(&state), []);
+
+    raise(&mut state, 15);
+    // From a node that has not seen the raise. These are more than the shared record holds.
+    configure_group(&mut state, "gone", None);
+    for number in 0..600 {
+        configure_group(&mut state, &format!("{number:500}"), Some("read_committed"));
+    }
+    let restored = State::from_records(state.identity(), state.records()).unwrap();
+    let kept = restored.security.group_configs(&"kept".into()).unwrap();
+    assert_eq!(kept.configs["share.isolation.level"], "read_committed");
+    assert_eq!((entries_of(&restored).len(), restored.entity_configs()), (601, others));
+    restored.check().unwrap();
+}
+
+#[test]
+fn a_full_table_refuses_no_revocation() {
+    let mut state = at_level(15);
+    let revocation = |number: usize| SecurityEntry::Revocation {
+        principal: Principal::user(&number.to_string()),
+        at: TimestampMs(number as i64),
+    };
+    for first in (0..REVOCATIONS_MAX + 1_000).step_by(1_000) {
+        assert_eq!(put(&mut state, (first..first + 1_000).map(revocation)), [Ok(true); 1_000]);
+    }
+    let is_kept = |number| state.security.get(&revocation(number).key()).is_some();
+    assert_eq!([999, 1_000, REVOCATIONS_MAX + 999].map(is_kept), [false, true, true]);
+}
+
+#[test]
+fn a_table_is_reported_with_its_main_user_from_80_percent() {
+    let mut state = at_level(15);
+    let mut add = |team: &str, thousands: Range<usize>| {
+        for first in thousands.map(|thousand| thousand * 1_000) {
+            let names = (first..first + 1_000).map(|number| format!("{team}{number}"));
+            put(&mut state, names.map(|name| credential(&name, Vec::new())));
+        }
+        state.crowded_tables()
+    };
+    add("ads.", 0..120);
+    assert_eq!(add("pay-", 0..39), []);
+    let [table] = add("pay-", 39..40).try_into().unwrap();
+    assert_eq!((table.percent, table.main_user), (80, Some(("ads.".to_owned(), 75))));
 }

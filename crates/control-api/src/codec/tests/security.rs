@@ -10,9 +10,8 @@ use crate::view::SecurityPiece;
 use crate::watch::WatchScope;
 
 pub(super) fn reply() -> CommandReply {
-    let full = SecurityTable::ALL.map(|table| SecurityRefusal::Full { table });
-    let refusals =
-        full.into_iter().chain([SecurityRefusal::TooManyTokens, SecurityRefusal::UnknownToken]);
+    let full = SecurityTable::ALL[..4].iter().map(|&table| SecurityRefusal::Full { table });
+    let refusals = full.chain([SecurityRefusal::TooManyTokens, SecurityRefusal::UnknownToken]);
     CommandReply::SecurityChanged(refusals.map(Err).chain([Ok(true), Ok(false)]).collect())
 }
 

@@ -3,15 +3,16 @@
 use super::*;
 use crate::{ObjectTotals, SurveyedGroup, SurveyedObjects, SurveyedOffset, SurveyedTopic};
 
-pub(super) fn queries() -> [Query; 3] {
+pub(super) fn queries() -> [Query; 4] {
     [
         Query::SurveyTopics(PARTITION.topic, 300),
         Query::SurveyGroups("readers".into(), 1),
         Query::SurveyObjects,
+        Query::CrowdedTables,
     ]
 }
 
-pub(super) fn results() -> [QueryResult; 3] {
+pub(super) fn results() -> [QueryResult; 4] {
     let bounds = PartitionBounds {
         log_start: Offset(3),
         high_watermark: Offset(300),
@@ -34,6 +35,15 @@ pub(super) fn results() -> [QueryResult; 3] {
             idle_ms: 300,
             offsets,
         }]),
+        QueryResult::CrowdedTables(
+            crate::BoundedTable::ALL
+                .map(|table| crate::CrowdedTable {
+                    table,
+                    percent: 81,
+                    main_user: Some(("a-".to_owned(), 50)),
+                })
+                .into(),
+        ),
         QueryResult::SurveyedObjects(SurveyedObjects {
             levels: vec![totals],
             condemned: totals,

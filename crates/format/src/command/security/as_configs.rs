@@ -30,12 +30,12 @@ impl SecurityChange {
                 let value = text.parse().ok().filter(|value: &f64| value.is_finite())?;
                 Self::Put(SecurityEntry::Quota { entity, kind, value })
             }
-            (SecurityKey::Acl(_) | SecurityKey::Token(_), Some(_)) => return None,
+            (_, Some(_)) => return None,
         };
         change.check().is_ok().then_some(change)
     }
 
-    /// The same change as one of a config; `None` for ACLs and tokens, which are never configs.
+    /// The same change as one of a config; `None` unless it is about a credential or a quota.
     pub fn to_config(&self) -> Option<ChangeEntityConfigs> {
         let (key, value) = match self {
             Self::Put(entry @ SecurityEntry::Credential { credential, .. }) => {
@@ -45,14 +45,14 @@ impl SecurityChange {
                 (entry.key(), Some(value.to_string()))
             }
             Self::Remove(key) => (key.clone(), None),
-            Self::Put(_) | Self::RenewToken { .. } => return None,
+            Self::Put(_) | Self::RenewToken { .. } | Self::ConfigureGroup(_) => return None,
         };
         let (entity, name) = match key {
             SecurityKey::Credential { user, mechanism } => {
                 (QuotaEntity::User(Some(user)), mechanism.name())
             }
             SecurityKey::Quota { entity, kind } => (entity, kind.name()),
-            SecurityKey::Acl(_) | SecurityKey::Token(_) => return None,
+            _ => return None,
         };
         let changes = [(name.to_owned(), value)].into();
         Some(ChangeEntityConfigs { entity: config_entity(entity), changes })
@@ -67,7 +67,7 @@ pub fn security_in_configs(
         of_entity.iter().filter_map(move |(name, value)| {
             match SecurityChange::of_config(entity, name, Some(value))? {
                 SecurityChange::Put(entry) => Some((entity, name.as_str(), entry)),
-                SecurityChange::Remove(_) | SecurityChange::RenewToken { .. } => None,
+                _ => None,
             }
         })
     })

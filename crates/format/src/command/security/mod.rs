@@ -1,48 +1,55 @@
-//! SCRAM credentials, ACLs, quotas and delegation tokens: their entries, keys and changes.
+//! The tables that every node follows: SCRAM credentials, ACLs, quotas, delegation tokens, revocations and the configs
+//! of groups. Their entries, keys and changes.
 //!
 //! An entry has the same bytes in a command, in a record of the state and in a watch.
 //!
 //! ```text
 //! change      1 Put entry           2 Remove key           3 RenewToken id text · expires zigzag
+//!             4 ConfigureGroup group text · list of (name text · option of value text) · owners
 //! entry       1 user text · mechanism u8 · credential      2 acl      3 entity · kind u8 · value f64 as u64
-//!             4 token
+//!             4 token      5 principal text · time zigzag      6 group text · list of (name text · value text) · owners
 //! key         1 user text · mechanism u8                   2 acl      3 entity · kind u8
-//!             4 id text
+//!             4 id text    5 principal text                    6 group text
 //! credential  iterations varint · salt bytes · stored key bytes · server key bytes
 //! acl         resource type u8 · pattern type u8 · name text · principal text · host text
 //!             · operation u8 · permission u8
 //! entity      1 user      2 client id      3 user · client id      4 address        each an option of text
 //! token       id text · owner text · requester text · list of (renewer text)
 //!             · issued zigzag · expires zigzag · latest expiry zigzag
+//! owners      option of editor text · option of (principal text · list of (group text) · host text
+//!             · is a stored user u8 · option of revocation zigzag)
 //! ```
 //!
+//! Version 2 of the command and of the record has revocations or the configs of groups, and is the same otherwise.
 //! Mechanisms and the parts of an ACL have the numbers of Kafka's protocol.
 
 mod as_configs;
+mod group_configs;
+mod table;
 #[cfg(test)]
 mod tests;
 mod values;
 
-use std::fmt;
 use std::sync::Arc;
 
-use ottla_model::{AclBinding, ScramMechanism, TimestampMs};
-use thiserror::Error;
+use ottla_model::{AclBinding, GroupId, Principal, ScramMechanism, TimestampMs};
 
 pub use as_configs::{ShownConfigs, security_in_configs};
+pub use group_configs::{GroupConfigEdit, GroupConfigEntry, WorkOwner, configured_group};
+pub use table::{SecurityRefusal, SecurityTable};
 #[cfg(test)]
-pub(crate) use tests::{sample_changes, sample_entries};
+pub(crate) use tests::{
+    sample_changes, sample_entries, sample_owned_changes, sample_owned_entries,
+};
 pub use values::{DelegationToken, QuotaEntity, QuotaKind, QuotaName, ScramCredential};
 
 use super::field::{CommandField, ListedField};
 use super::texts::{TextCheck, TextTooLong, check_text};
 use crate::codec::{ByteReader, Result};
 use crate::limits::{
-    ACL_TEXT_BYTES_MAX, ACLS_MAX, CREDENTIALS_MAX, ENTITY_TEXT_BYTES_MAX, QUOTAS_MAX,
-    SALT_BYTES_MAX, SCRAM_KEY_BYTES_MAX, SECURITY_TABLE_BYTES_MAX, TOKEN_BYTES_MAX, TOKENS_MAX,
-    TOKENS_PER_OWNER_MAX,
+    ACL_TEXT_BYTES_MAX, ENTITY_TEXT_BYTES_MAX, SALT_BYTES_MAX, SCRAM_KEY_BYTES_MAX, TOKEN_BYTES_MAX,
 };
-use crate::stored_value::StoredValue;
+use crate::stored_value::{StoredValue, check_lowest};
 use crate::wire_value::{WireValue, wire_enum};
 
 /// One entry of a [`SecurityTable`].
@@ -70,6 +77,15 @@ pub enum SecurityEntry {
     },
     /// A delegation token.
     Token(Arc<DelegationToken>),
+    /// The end of all logins that a user had at some time.
+    Revocation {
+        /// The user.
+        principal: Principal,
+        /// By the wall clock. Each revocation of a user has another one.
+        at: TimestampMs,
+    },
+    /// The configs of a group.
+    GroupConfigs(Arc<GroupConfigEntry>),
 }
 
 wire_enum!(SecurityEntry, "security entry", {
@@ -77,6 +93,8 @@ wire_enum!(SecurityEntry, "security entry", {
     2 Acl(acl),
     3 Quota { entity, kind, value },
     4 Token(token),
+    5 Revocation { principal, at },
+    6 GroupConfigs(entry),
 });
 
 /// The identity of a [`SecurityEntry`].
@@ -100,6 +118,10 @@ pub enum SecurityKey {
     },
     /// Of a delegation token: its id.
     Token(Arc<str>),
+    /// Of a revocation: its user.
+    Revocation(Principal),
+    /// Of the configs of a group.
+    GroupConfigs(GroupId),
 }
 
 wire_enum!(SecurityKey, "security key", {
@@ -107,6 +129,8 @@ wire_enum!(SecurityKey, "security key", {
     2 Acl(acl),
     3 Quota { entity, kind },
     4 Token(id),
+    5 Revocation(principal),
+    6 GroupConfigs(group),
 });
 
 /// A change of one entry. Its repetition changes nothing.
@@ -123,86 +147,16 @@ pub enum SecurityChange {
         /// By the wall clock.
         expires: TimestampMs,
     },
+    /// Sets and removes configs of a group.
+    ConfigureGroup(Arc<GroupConfigEdit>),
 }
 
 wire_enum!(SecurityChange, "security change", {
     1 Put(entry),
     2 Remove(key),
     3 RenewToken { id, expires },
+    4 ConfigureGroup(edit),
 });
-
-/// The kind of a [`SecurityEntry`]. Each has its own bounds.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SecurityTable {
-    /// SCRAM credentials.
-    Credentials,
-    /// ACLs.
-    Acls,
-    /// Quotas.
-    Quotas,
-    /// Delegation tokens.
-    Tokens,
-}
-
-wire_enum!(SecurityTable, "security table", {
-    1 Credentials,
-    2 Acls,
-    3 Quotas,
-    4 Tokens,
-});
-
-/// Why a [`SecurityChange`] was not made. The other changes of its command are.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
-pub enum SecurityRefusal {
-    /// The table has reached one of its bounds.
-    #[error(
-        "a cluster holds at most {} {table}, with {} MiB of text in all: delete some first",
-        table.entries_max(),
-        SECURITY_TABLE_BYTES_MAX >> 20
-    )]
-    Full {
-        /// The table.
-        table: SecurityTable,
-    },
-    /// The token's owner has too many.
-    #[error("a user owns at most {TOKENS_PER_OWNER_MAX} delegation tokens: expire some first")]
-    TooManyTokens,
-    /// The token to renew does not exist.
-    #[error("the delegation token does not exist, or has expired")]
-    UnknownToken,
-}
-
-wire_enum!(SecurityRefusal, "security refusal", {
-    1 Full { table },
-    2 TooManyTokens,
-    3 UnknownToken,
-});
-
-impl SecurityTable {
-    /// All of them, in the order of their declaration.
-    pub const ALL: [Self; 4] = [Self::Credentials, Self::Acls, Self::Quotas, Self::Tokens];
-
-    /// The most entries that it holds.
-    pub const fn entries_max(self) -> usize {
-        match self {
-            Self::Credentials => CREDENTIALS_MAX,
-            Self::Acls => ACLS_MAX,
-            Self::Quotas => QUOTAS_MAX,
-            Self::Tokens => TOKENS_MAX,
-        }
-    }
-}
-
-impl fmt::Display for SecurityTable {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(match self {
-            Self::Credentials => "SCRAM credentials",
-            Self::Acls => "ACLs",
-            Self::Quotas => "quotas",
-            Self::Tokens => "delegation tokens",
-        })
-    }
-}
 
 impl SecurityEntry {
     /// Its identity.
@@ -212,6 +166,8 @@ impl SecurityEntry {
             Self::Acl(acl) => SecurityKey::Acl(acl),
             Self::Quota { entity, kind, .. } => SecurityKey::Quota { entity, kind },
             Self::Token(token) => SecurityKey::Token(Arc::clone(&token.id)),
+            Self::Revocation { principal, .. } => SecurityKey::Revocation(principal),
+            Self::GroupConfigs(entry) => SecurityKey::GroupConfigs(entry.group.clone()),
         }
     }
 
@@ -222,6 +178,17 @@ impl SecurityEntry {
             Self::Acl(_) => SecurityTable::Acls,
             Self::Quota { .. } => SecurityTable::Quotas,
             Self::Token(_) => SecurityTable::Tokens,
+            Self::Revocation { .. } => SecurityTable::Revocations,
+            Self::GroupConfigs(_) => SecurityTable::GroupConfigs,
+        }
+    }
+
+    /// The user against whose share of the table it counts. Only entries that any user can make have one.
+    pub fn holder(&self) -> Option<&Principal> {
+        match self {
+            Self::Token(token) => Some(&token.owner),
+            Self::GroupConfigs(entry) => entry.editor.as_ref(),
+            _ => None,
         }
     }
 
@@ -232,7 +199,8 @@ impl SecurityEntry {
                 let ScramCredential { salt, stored_key, server_key, .. } = &**credential;
                 user.len() + salt.len() + stored_key.len() + server_key.len()
             }
-            Self::Acl(_) | Self::Quota { .. } => self.key().text_bytes(),
+            Self::Acl(_) | Self::Quota { .. } | Self::Revocation { .. } => self.key().text_bytes(),
+            Self::GroupConfigs(entry) => entry.text_bytes(),
             Self::Token(token) => {
                 let principals =
                     [&token.owner, &token.requester].into_iter().chain(&token.renewers);
@@ -254,7 +222,8 @@ impl SecurityEntry {
                 self.text_bytes(),
                 TOKEN_BYTES_MAX,
             ),
-            Self::Acl(_) | Self::Quota { .. } => Ok(()),
+            Self::GroupConfigs(entry) => entry.check(),
+            Self::Acl(_) | Self::Quota { .. } | Self::Revocation { .. } => Ok(()),
         }
     }
 }
@@ -271,6 +240,8 @@ impl PartialEq for SecurityEntry {
                 a.to_bits() == b.to_bits()
             }
             (Self::Token(a), Self::Token(b)) => a == b,
+            (Self::Revocation { at: a, .. }, Self::Revocation { at: b, .. }) => a == b,
+            (Self::GroupConfigs(a), Self::GroupConfigs(b)) => a == b,
             _ => false,
         };
         has_same_value && self.key() == other.key()
@@ -280,16 +251,27 @@ impl PartialEq for SecurityEntry {
 impl Eq for SecurityEntry {}
 
 impl StoredValue for SecurityEntry {
+    fn version(&self) -> u8 {
+        self.key().version()
+    }
+
     fn put_body(&self, _version: u8, out: &mut Vec<u8>) {
         self.put(out);
     }
 
-    fn read_body(_version: u8, r: &mut ByteReader<'_>) -> Result<Self> {
-        Self::read(r, "security entry")
+    fn read_body(version: u8, r: &mut ByteReader<'_>) -> Result<Self> {
+        let entry = Self::read(r, "security entry")?;
+        check_lowest(version, entry.version())?;
+        Ok(entry)
     }
 }
 
 impl SecurityKey {
+    /// The lowest version of commands and records that can have it.
+    fn version(&self) -> u8 {
+        if matches!(self, Self::Revocation(_) | Self::GroupConfigs(_)) { 2 } else { 1 }
+    }
+
     fn text_bytes(&self) -> usize {
         match self {
             Self::Credential { user: text, .. } | Self::Token(text) => text.len(),
@@ -297,6 +279,8 @@ impl SecurityKey {
                 acl.resource.name.len() + acl.principal.as_str().len() + acl.host.len()
             }
             Self::Quota { entity, .. } => entity.names().map(str::len).sum(),
+            Self::Revocation(principal) => principal.as_str().len(),
+            Self::GroupConfigs(group) => group.as_str().len(),
         }
     }
 
@@ -324,6 +308,10 @@ impl SecurityKey {
             Self::Token(id) => {
                 check_text("the id of a delegation token", id.len(), TOKEN_BYTES_MAX)
             }
+            Self::Revocation(principal) => {
+                check_text("the user name", principal.as_str().len(), TOKEN_BYTES_MAX)
+            }
+            Self::GroupConfigs(group) => group_configs::check_group(group),
         }
     }
 }
@@ -338,6 +326,7 @@ impl SecurityChange {
             Self::Put(entry) => entry.check(),
             Self::Remove(key) => key.check(),
             Self::RenewToken { id, .. } => SecurityKey::Token(Arc::clone(id)).check(),
+            Self::ConfigureGroup(edit) => edit.check(),
         }
     }
 
@@ -347,11 +336,21 @@ impl SecurityChange {
             Self::Put(entry) => entry.text_bytes(),
             Self::Remove(key) => key.text_bytes(),
             Self::RenewToken { id, .. } => id.len(),
+            Self::ConfigureGroup(edit) => edit.text_bytes(),
         }
     }
 }
 
 impl CommandField for SecurityChange {
+    fn version(&self) -> u8 {
+        match self {
+            Self::Put(entry) => entry.version(),
+            Self::Remove(key) => key.version(),
+            Self::RenewToken { .. } => 1,
+            Self::ConfigureGroup(_) => 2,
+        }
+    }
+
     fn encode(&self, out: &mut Vec<u8>) {
         self.put(out);
     }

@@ -70,6 +70,38 @@ pub(crate) fn sample_changes() -> Vec<SecurityChange> {
     sample_entries().into_iter().flat_map(both).chain([renew]).collect()
 }
 
+fn group_edit() -> GroupConfigEdit {
+    let owner = WorkOwner {
+        principal: Principal::user("alice"),
+        groups: [Principal::group("ops")].into(),
+        host: "10.0.0.1".into(),
+        is_stored_user: true,
+        revoked: Some(TimestampMs(7)),
+    };
+    GroupConfigEdit {
+        group: "workers".into(),
+        changes: [("a".to_owned(), Some("1".to_owned())), ("b".to_owned(), None)].into(),
+        editor: Some(Principal::user("bob")),
+        letter_owner: Some(owner),
+    }
+}
+
+/// The entries of version 2.
+pub(crate) fn sample_owned_entries() -> Vec<SecurityEntry> {
+    vec![
+        SecurityEntry::Revocation { principal: Principal::user("alice"), at: TimestampMs(300) },
+        SecurityEntry::GroupConfigs(group_edit().applied_to(None).unwrap().into()),
+    ]
+}
+
+/// The changes of version 2.
+pub(crate) fn sample_owned_changes() -> Vec<SecurityChange> {
+    let both =
+        |entry: SecurityEntry| [SecurityChange::Remove(entry.key()), SecurityChange::Put(entry)];
+    let edit = SecurityChange::ConfigureGroup(group_edit().into());
+    sample_owned_entries().into_iter().flat_map(both).chain([edit]).collect()
+}
+
 #[test]
 fn every_text_of_an_entry_is_accepted_up_to_its_limit_and_refused_above() {
     type EntryWithText = fn(&str) -> SecurityEntry;

@@ -140,6 +140,11 @@ pub struct DelegationToken {
 wire_struct!(DelegationToken { id, owner, requester, renewers, issued, expires, expires_max });
 
 impl DelegationToken {
+    /// Whether it ends with the credential of this user: its owner or its requester.
+    pub fn rests_on(&self, user: &Principal) -> bool {
+        self.owner == *user || self.requester == *user
+    }
+
     /// The same token with another expiry, which is not after the latest one.
     pub fn renewed(&self, expires: TimestampMs) -> Self {
         Self { expires: expires.min(self.expires_max), ..self.clone() }

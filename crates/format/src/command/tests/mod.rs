@@ -88,6 +88,7 @@ fn samples() -> Vec<Command> {
         share::samples(),
         from_broker::samples(),
         catch_up::samples(),
+        timed(vec![CommandBody::ChangeSecurity(sample_owned_changes())]),
     ]
     .concat()
 }

@@ -53,6 +53,7 @@ impl Model {
                 (token.key(), Some(find(token.key()).unwrap_or(token).clone()))
             }
             SecurityChange::Put(entry) => (entry.key(), Some(entry.clone())),
+            SecurityChange::ConfigureGroup(_) => unreachable!("`security` has these tests"),
             SecurityChange::Remove(key) => (key.clone(), None),
             SecurityChange::RenewToken { id, expires } => {
                 match find(SecurityKey::Token(id.clone())) {
