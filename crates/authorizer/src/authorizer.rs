@@ -124,9 +124,9 @@ impl Authorizer {
         operation: AclOperation,
         kind: ResourceType,
     ) -> bool {
-        let (seen, Requester { principal, host, .. }) = (self.seen(), requester);
-        let (decision, acl) = self.decide(&seen, principal, |index| {
-            index.decide_any(&self.options, principal, host, operation, kind)
+        let seen = self.seen();
+        let (decision, acl) = self.decide(&seen, requester.principal, |index| {
+            index.decide_any(&self.options, query(requester, operation, kind, ""))
         });
         self.audit(AccessRecord { requester, operation, kind, name: None, decision, acl })
     }
@@ -134,13 +134,13 @@ impl Authorizer {
     /// [`Self::authorize_any`] without auditing.
     pub fn allows_any(
         &self,
-        Requester { principal, host, .. }: Requester<'_>,
+        requester: Requester<'_>,
         operation: AclOperation,
         kind: ResourceType,
     ) -> bool {
         let seen = self.seen();
-        let (decision, _) = self.decide(&seen, principal, |index| {
-            index.decide_any(&self.options, principal, host, operation, kind)
+        let (decision, _) = self.decide(&seen, requester.principal, |index| {
+            index.decide_any(&self.options, query(requester, operation, kind, ""))
         });
         decision.is_allowed()
     }
@@ -256,5 +256,6 @@ fn query<'a>(
     kind: ResourceType,
     name: &'a str,
 ) -> AccessQuery<'a> {
-    AccessQuery { principal: requester.principal, host: requester.host, operation, kind, name }
+    let Requester { principal, groups, host, .. } = requester;
+    AccessQuery { principal, groups, host, operation, kind, name }
 }

@@ -10,6 +10,8 @@ use ottla_model::{AclBinding, AclOperation, Principal, ResourceType};
 pub struct AccessQuery<'a> {
     /// The client's identity.
     pub principal: &'a Principal,
+    /// The client's groups, whose ACLs apply to it.
+    pub groups: &'a [Principal],
     /// The client's address.
     pub host: IpAddr,
     /// The operation.

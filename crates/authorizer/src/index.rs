@@ -1,14 +1,13 @@
 //! Decisions over a set of ACLs.
 //!
-//! A decision looks up the patterns that cover its resource, and finds the ACLs of its principal and of `User:*` in
-//! each by binary search. It reads no ACL of another principal or resource.
+//! A decision looks up the patterns that cover its resource, and finds the ACLs of its principal, of its groups and
+//! of `User:*` in each by binary search. It reads no ACL of another principal or resource.
 
-use std::net::IpAddr;
 use std::sync::{Arc, LazyLock};
 
 use ottla_control_api::security::{SecurityEntry, SecuritySnapshot};
 use ottla_model::AclPermission::{Allow, Deny};
-use ottla_model::{AclBinding, AclOperation, AclResource, PatternType, Principal, ResourceType};
+use ottla_model::{AclBinding, AclResource, PatternType, Principal, ResourceType};
 
 use crate::decision::{AccessDecision, AccessExplanation, AccessQuery};
 use crate::options::AuthorizerOptions;
@@ -41,7 +40,7 @@ impl AclIndex {
         query: AccessQuery<'_>,
     ) -> AccessExplanation {
         let (mut denying, mut allowing, mut other_hosts) = (Vec::new(), Vec::new(), Vec::new());
-        let acls = self.covering(query.kind, query.name).flat_map(|it| of(it, query.principal));
+        let acls = self.covering(query.kind, query.name).flat_map(|it| of(it, query));
         for acl in acls.filter(|acl| operations::applies(acl, query.operation)) {
             let list = match acl.permission {
                 _ if !host::matches(acl, query.host) => &mut other_hosts,
@@ -68,7 +67,7 @@ impl AclIndex {
         let (mut allowing, mut is_covered) = (None, false);
         for pattern in self.covering(query.kind, query.name) {
             is_covered = true;
-            for acl in of(pattern, query.principal) {
+            for acl in of(pattern, query) {
                 if operations::applies(acl, query.operation) && host::matches(acl, query.host) {
                     match acl.permission {
                         Deny => return (AccessDecision::DeniedByAcl, Some(acl)),
@@ -88,18 +87,16 @@ impl AclIndex {
     }
 
     /// Decides whether a principal that is no super user may perform an operation on at least one resource of a
-    /// type, existing or not.
+    /// type, existing or not. The name in the query is ignored.
     ///
     /// Source: Kafka's `Authorizer.authorizeByResourceType`, which ignores implied operations.
     pub(crate) fn decide_any<'a>(
         &'a self,
         options: &AuthorizerOptions,
-        principal: &'a Principal,
-        host: IpAddr,
-        operation: AclOperation,
-        kind: ResourceType,
+        query: AccessQuery<'a>,
     ) -> DecisionWithAcl<'a> {
-        let probe = AccessQuery { principal, host, operation, kind, name: PROBED_NAME };
+        let AccessQuery { host, operation, kind, .. } = query;
+        let probe = AccessQuery { name: PROBED_NAME, ..query };
         let probed = self.decide(options, probe);
         if probed.0.is_allowed() {
             return probed;
@@ -109,12 +106,12 @@ impl AclIndex {
                 && operations::names(acl, operation)
                 && host::matches(acl, host)
         };
-        let own = principals(principal).flat_map(|who| self.0.acls_of_principal(who, kind));
+        let own = principals(query).flat_map(|who| self.0.acls_of_principal(who, kind));
         let mut refusal = (AccessDecision::NoMatchingAcl, None);
         for allow in own.filter(|acl| is_relevant(acl, Allow)) {
             let overriding = self
                 .covering(kind, &allow.resource.name)
-                .flat_map(|pattern| of(pattern, principal))
+                .flat_map(|pattern| of(pattern, query))
                 .find(|acl| is_relevant(acl, Deny) && includes(&acl.resource, &allow.resource));
             match overriding {
                 None => return (AccessDecision::AllowedByAcl, Some(allow)),
@@ -142,14 +139,14 @@ impl AclIndex {
 }
 
 /// The principals whose ACLs apply to a client.
-fn principals(client: &Principal) -> impl Iterator<Item = &Principal> {
-    let everybody = &*EVERYBODY;
-    std::iter::once(client).chain((client != everybody).then_some(everybody))
+fn principals(query: AccessQuery<'_>) -> impl Iterator<Item = &Principal> {
+    let everybody = Some(&*EVERYBODY).filter(|everybody| *everybody != query.principal);
+    std::iter::once(query.principal).chain(query.groups).chain(everybody)
 }
 
-/// The ACLs of one pattern that apply to a client's principal.
-fn of<'a>(acls: &'a [AclBinding], client: &'a Principal) -> impl Iterator<Item = &'a AclBinding> {
-    principals(client).flat_map(move |principal| {
+/// The ACLs of one pattern that apply to a client.
+fn of<'a>(acls: &'a [AclBinding], query: AccessQuery<'a>) -> impl Iterator<Item = &'a AclBinding> {
+    principals(query).flat_map(move |principal| {
         let start = acls.partition_point(|acl| acl.principal < *principal);
         acls[start..].iter().take_while(move |acl| acl.principal == *principal)
     })

@@ -8,6 +8,8 @@
 //! 4. Without a matching ACL the operation is denied. `allow.everyone.if.no.acl.found` allows it if no ACL at all
 //!    covers the resource.
 //!
+//! The ACLs of `Group:NAME` also apply to a client whose token names that group.
+//!
 //! One rule differs: hosts are compared as addresses, where Kafka compares them with Java's spelling.
 //!
 //! [`AclIndex`] decides and explains, as a plain value. [`Authorizer`] decides by the newest ACLs of the

@@ -34,17 +34,18 @@ impl RecentlyAllowed {
     }
 
     pub fn insert(&self, query: AccessQuery<'_>) {
-        let AccessQuery { principal, host, operation, kind, name } = query;
+        let AccessQuery { principal, host, operation, kind, name, .. } = query;
         if let Some(Ok(mut slot)) = self.slot(query).map(Mutex::try_lock) {
             let (principal, name) = (principal.clone(), name.into());
             *slot = Some(AllowedQuery { principal, host, operation, kind, name });
         }
     }
 
-    /// `None` for long names.
+    /// `None` for long names, and for a client with groups.
     fn slot(&self, query: AccessQuery<'_>) -> Option<&Mutex<Option<AllowedQuery>>> {
         let AccessQuery { principal, host, operation, name, .. } = query;
-        if principal.as_str().len() + name.len() > RECENT_NAME_BYTES_MAX {
+        if principal.as_str().len() + name.len() > RECENT_NAME_BYTES_MAX || !query.groups.is_empty()
+        {
             return None;
         }
         let mut hasher = DefaultHasher::new();
@@ -64,6 +65,7 @@ mod tests {
         let (recent, alice) = (RecentlyAllowed::default(), Principal::user("alice"));
         let (operation, kind) = (AclOperation::Read, ResourceType::Topic);
         let query = AccessQuery {
+            groups: &[],
             principal: &alice,
             host: [10, 0, 0, 1].into(),
             operation,

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use aws_lc_rs::digest::{SHA256, digest};
 use ottla_env::Clock;
-use ottla_model::{SaslMechanism, ScramMechanism};
+use ottla_model::{Principal, SaslMechanism, ScramMechanism};
 use ottla_telemetry::Metrics;
 use ottla_telemetry::metrics::CounterVec;
 
@@ -55,6 +55,8 @@ impl Default for TokenLifetimes {
 pub struct BootstrapUser {
     name: Arc<str>,
     password: Arc<str>,
+    /// The number of earlier passwords in this process.
+    generation: u64,
     token_secret: TokenSecret,
     /// The last keys that SCRAM needed.
     verifiers: Arc<Mutex<BTreeMap<ScramMechanism, ScramVerifier>>>,
@@ -67,9 +69,14 @@ impl BootstrapUser {
         Self {
             name: name.into(),
             password: password.into(),
+            generation: 0,
             token_secret,
             verifiers: Arc::default(),
         }
+    }
+
+    pub(crate) fn source(&self) -> LoginSource {
+        LoginSource::Bootstrap { generation: self.generation }
     }
 
     /// Compares hashes, so that the time does not show the length.
@@ -97,7 +104,9 @@ impl BootstrapUser {
     ) -> ScramKeys {
         let keys = ScramKeys::of_password(mechanism, &self.password, &salt, iterations);
         let mut verifiers = self.verifiers.lock().unwrap_or_else(PoisonError::into_inner);
-        verifiers.insert(mechanism, ScramVerifier { salt, iterations, keys: keys.clone() });
+        let serials = Default::default();
+        verifiers
+            .insert(mechanism, ScramVerifier { salt, iterations, keys: keys.clone(), serials });
         keys
     }
 }
@@ -155,11 +164,23 @@ impl Authenticator {
         }
     }
 
-    /// Replaces the password of the bootstrap user. Returns whether it is another one.
-    pub fn change_bootstrap_password(&self, password: &str) -> bool {
+    /// Replaces the password of the bootstrap user. Returns the user if it is another one.
+    pub fn change_bootstrap_password(&self, password: &str) -> Option<Principal> {
         let mut bootstrap = self.bootstrap.lock().unwrap_or_else(PoisonError::into_inner);
-        let outdated = bootstrap.as_mut().filter(|user| !user.has_password(password));
-        outdated.map(|user| *user = BootstrapUser::new(&user.name, password)).is_some()
+        let user = bootstrap.as_mut().filter(|user| !user.has_password(password))?;
+        let generation = user.generation + 1;
+        *user = BootstrapUser { generation, ..BootstrapUser::new(&user.name, password) };
+        Some(Principal::user(&user.name))
+    }
+
+    pub(crate) fn bootstrap_generation(&self) -> Option<u64> {
+        let bootstrap = self.bootstrap.lock().unwrap_or_else(PoisonError::into_inner);
+        bootstrap.as_ref().map(|user| user.generation)
+    }
+
+    /// The generation of the bootstrap password, if the HMACs of delegation tokens follow from it.
+    pub(crate) fn token_generation(&self) -> Option<u64> {
+        self.bootstrap_generation().filter(|_| self.token_secret.is_none())
     }
 
     /// Whether this is the name of the bootstrap user.
@@ -232,17 +253,6 @@ impl Authenticator {
         left.into_iter().chain(self.session_max).min()
     }
 
-    /// Whether the user of a login is deleted, or its delegation token has ended. A new password revokes nothing.
-    pub fn is_revoked(&self, login: &Login) -> bool {
-        match &login.source {
-            LoginSource::Bootstrap | LoginSource::Bearer => false,
-            LoginSource::User => !self.store.has_user(login.principal.name()),
-            LoginSource::DelegationToken(id) => {
-                self.store.token(id).is_none_or(|token| token.expires <= self.clock.now())
-            }
-        }
-    }
-
     pub(crate) async fn verify_password(
         &self,
         user: &str,
@@ -254,18 +264,17 @@ impl Authenticator {
         let refusal = self.wrong_password(is_known.then_some(user));
         let (user, password) = (user.to_owned(), password.to_owned());
         let check = move || {
-            if bootstrap.as_ref().is_some_and(|bootstrap| bootstrap.has_password(&password)) {
-                return Ok(Login::by_password(&user, LoginSource::Bootstrap));
-            }
-            let stored =
-                |mechanism| store.verifier(&user, mechanism).filter(|_| bootstrap.is_none());
-            let fits = |&mechanism| fits(mechanism, stored(mechanism), &password);
-            match ScramMechanism::ALL.iter().any(fits) {
-                true => Ok(Login::by_password(&user, LoginSource::User)),
-                false => Err(refusal),
-            }
+            let stored_source = |&mechanism| {
+                let stored = store.verifier(&user, mechanism).filter(|_| bootstrap.is_none());
+                let serials = fitting(mechanism, stored, &password)?.serials;
+                Some(LoginSource::User { mechanism, serials })
+            };
+            let of_bootstrap = bootstrap.as_ref().filter(|one| one.has_password(&password));
+            let source = of_bootstrap.map(BootstrapUser::source);
+            let source = source.or_else(|| ScramMechanism::ALL.iter().find_map(stored_source));
+            Ok(Login::new(Principal::user(&user), source.ok_or(refusal)?))
         };
-        self.attempts.hashed(client, check).await
+        self.admit(self.attempts.hashed(client, check).await?)
     }
 
     pub(crate) async fn verify_bearer(
@@ -287,7 +296,7 @@ impl Authenticator {
         if self.is_bootstrap_user(login.principal.name()) {
             return Err(LoginError::refused("the token names security.bootstrap_user"));
         }
-        Ok(login)
+        self.admit(login)
     }
 
     /// The key of decoy salts. The bootstrap password is never part of it: strangers could guess at it offline.
@@ -338,10 +347,14 @@ impl fmt::Debug for Authenticator {
     }
 }
 
-/// Whether a password fits a credential. A missing credential costs a hash, too.
-fn fits(mechanism: ScramMechanism, stored: Option<ScramVerifier>, password: &str) -> bool {
+/// The credential, if the password fits it. A missing credential costs a hash, too.
+fn fitting(
+    mechanism: ScramMechanism,
+    stored: Option<ScramVerifier>,
+    password: &str,
+) -> Option<ScramVerifier> {
     let decoy = (&b"decoy"[..], limits::ITERATIONS_MIN);
     let (salt, iterations) = stored.as_ref().map_or(decoy, |one| (&one.salt, one.iterations));
     let keys = std::hint::black_box(ScramKeys::of_password(mechanism, password, salt, iterations));
-    stored.is_some_and(|stored| are_equal(&stored.keys.stored_key, &keys.stored_key))
+    stored.filter(|stored| are_equal(&stored.keys.stored_key, &keys.stored_key))
 }

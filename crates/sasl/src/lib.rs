@@ -4,6 +4,8 @@
 //! bearer tokens against the keys of their issuer. A [`ServerExchange`] is one login on a Kafka connection, and a
 //! [`ClientExchange`] is its other side. Neither knows sockets or Kafka's frames.
 //!
+//! A [`Login`] belongs to the credential that opened it, and ends with it (`standing`).
+//!
 //! # What a stranger learns
 //!
 //! An unknown user gets the same responses as a known one with a wrong password. SCRAM shows a decoy salt for it,
@@ -29,6 +31,7 @@ mod oauth;
 mod plain;
 mod scram;
 mod secrets;
+mod standing;
 mod store;
 mod token_key;
 
@@ -38,9 +41,10 @@ mod tests;
 pub use authenticator::{Authenticator, AuthenticatorOptions, BootstrapUser, TokenLifetimes};
 pub use client::{ClientCredentials, ClientExchange, ExchangeError};
 pub use exchange::{ServerExchange, ServerStep};
-pub use login::{Login, LoginError, LoginSource};
+pub use login::{Login, LoginError, LoginSource, LoginStanding};
 pub use oauth::{
-    AuthorizationCode, BearerMessage, Jwt, OauthOptions, OauthSetupError, OidcClient, SigningKeys,
+    AuthorizationCode, BearerMessage, Jwt, OauthOptions, OauthSetupError, OidcClient, OidcLogin,
+    SigningKeys,
 };
 pub use plain::PlainMessage;
 pub use scram::{

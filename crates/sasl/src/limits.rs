@@ -42,6 +42,15 @@ pub const BEARER_BYTES_MAX: usize = 16 << 10;
 /// The length of the name in a bearer token. It is kept with each connection, and is in every audit line.
 pub const PRINCIPAL_BYTES_MAX: usize = 1_024;
 
+/// The groups in a bearer token. Each decision reads the ACLs of all of them. Entra ID sends at most 200.
+pub const GROUPS_MAX: usize = 500;
+
+/// The characters of the issuer's reason for a refusal that a log line shows.
+pub const REASON_CHARS_MAX: usize = 400;
+
+/// The length of a refresh token, which a session of the console keeps.
+pub const REFRESH_TOKEN_BYTES_MAX: usize = BEARER_BYTES_MAX;
+
 /// The time by which the issuer's clock may be ahead, for the claim `nbf`. The expiry has no leeway: it ends the
 /// session.
 pub const CLOCK_SKEW_MAX: Duration = Duration::from_secs(30);

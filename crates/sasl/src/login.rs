@@ -1,35 +1,71 @@
 //! The outcomes of an authentication.
 
-use ottla_model::{Principal, TimestampMs};
+use std::sync::Arc;
+
+use ottla_model::{CredentialSerials, Principal, ScramMechanism, TimestampMs};
 
 /// An authenticated identity.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Login {
     /// The identity.
     pub principal: Principal,
+    /// The groups that its token names. Their ACLs apply to it.
+    pub groups: Arc<[Principal]>,
     /// The time when its credential expires.
     pub expires: Option<TimestampMs>,
     /// The credential that proved it.
     pub source: LoginSource,
+    /// The last revocation of its principal before it. A later one ends it.
+    pub revoked: Option<TimestampMs>,
 }
 
 impl Login {
-    pub(crate) fn by_password(user: &str, source: LoginSource) -> Self {
-        Self { principal: Principal::user(user), expires: None, source }
+    /// A login without groups and expiry.
+    pub fn new(principal: Principal, source: LoginSource) -> Self {
+        Self { principal, groups: Arc::default(), expires: None, source, revoked: None }
     }
 }
 
-/// The kind of credential behind a login.
+/// The credential behind a login.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LoginSource {
     /// The password in the settings.
-    Bootstrap,
+    Bootstrap {
+        /// The number of its changes until the login.
+        generation: u64,
+    },
     /// A stored SCRAM credential.
-    User,
-    /// The delegation token with this id.
-    DelegationToken(String),
+    User {
+        /// Its mechanism.
+        mechanism: ScramMechanism,
+        /// Its serials at the login.
+        serials: CredentialSerials,
+    },
+    /// A delegation token.
+    DelegationToken {
+        /// Its id.
+        id: String,
+        /// The generation of the bootstrap password, if the token's HMAC follows from that.
+        generation: Option<u64>,
+    },
     /// A token of the issuer.
-    Bearer,
+    Bearer {
+        /// The time of its issue, if it has one.
+        issued: Option<TimestampMs>,
+    },
+    /// A client certificate.
+    Certificate,
+}
+
+/// The relation of a login to the present credentials.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LoginStanding {
+    /// Its credential is unchanged.
+    Valid,
+    /// Its password is replaced. As in Kafka, a connection lasts until it authenticates again. All else ends.
+    PasswordChanged,
+    /// It is over, for this reason.
+    Ended(&'static str),
 }
 
 /// Why a client is not logged in. No text has a secret.

@@ -1,6 +1,6 @@
 //! The stored credentials, as the mechanisms see them.
 
-use ottla_model::{Principal, ScramMechanism, TimestampMs};
+use ottla_model::{CredentialSerials, Principal, ScramMechanism, TimestampMs};
 
 use crate::ScramKeys;
 
@@ -17,6 +17,9 @@ pub trait CredentialStore: Send + Sync + 'static {
 
     /// The delegation token with this id, expired or not.
     fn token(&self, id: &str) -> Option<TokenGrant>;
+
+    /// The time of a user's last revocation.
+    fn revoked(&self, principal: &Principal) -> Option<TimestampMs>;
 }
 
 /// A stored SCRAM credential. It checks a password, and its reader cannot log in with it.
@@ -28,6 +31,8 @@ pub struct ScramVerifier {
     pub iterations: u32,
     /// The keys that follow from the hash.
     pub keys: ScramKeys,
+    /// Its identity.
+    pub serials: CredentialSerials,
 }
 
 /// The part of a delegation token that a login needs.

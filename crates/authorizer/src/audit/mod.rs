@@ -22,6 +22,8 @@ use self::json::AuditObject;
 pub struct Requester<'a> {
     /// Its identity.
     pub principal: &'a Principal,
+    /// The groups that its token names.
+    pub groups: &'a [Principal],
     /// Its address.
     pub host: IpAddr,
     /// Its client id; empty if it has none.

@@ -31,5 +31,12 @@ fn acl(text: &str) -> AclBinding {
 
 fn requester<'a>(principal: &'a Principal, host: &str) -> Requester<'a> {
     let host = host.parse().unwrap();
-    Requester { principal, host, client_id: "app", listener: "SASL_SSL", request: "Produce" }
+    Requester {
+        principal,
+        groups: &[],
+        host,
+        client_id: "app",
+        listener: "SASL_SSL",
+        request: "Produce",
+    }
 }

@@ -131,7 +131,7 @@ proptest! {
             for name in NAMES.iter().chain(&["", "abab", "c"]) {
                 for &operation in &[Read, Create, Describe, DescribeConfigs] {
                     let expected = model.allows(operation, name);
-                    let query = AccessQuery { principal, host: who.host, operation, kind: Topic, name };
+                    let query = AccessQuery { principal, groups: &[], host: who.host, operation, kind: Topic, name };
                     let decided = authorizer.allows(who, operation, Topic, name);
                     let explained = index.explain(&options, query).decision.is_allowed();
                     prop_assert_eq!((decided, explained), (expected, expected), "{:?}", query);

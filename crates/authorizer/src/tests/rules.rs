@@ -162,7 +162,14 @@ fn an_explanation_has_the_overridden_acls_and_those_of_other_hosts() {
     .map(acl);
     let index = AclIndex::from_iter([&allow, &deny, &elsewhere, &unrelated].map(Clone::clone));
     let (principal, host) = (&Principal::user("a"), "10.0.0.1".parse().unwrap());
-    let query = AccessQuery { principal, host, operation: Describe, kind: Topic, name: "orders" };
+    let query = AccessQuery {
+        principal,
+        groups: &[],
+        host,
+        operation: Describe,
+        kind: Topic,
+        name: "orders",
+    };
     let explained = index.explain(&AuthorizerOptions::default(), query);
     assert_eq!(explained.decision, AccessDecision::DeniedByAcl);
     let lists = [explained.allowing, explained.denying, explained.other_hosts];
@@ -195,4 +202,22 @@ fn filters_select_by_stored_values_and_match_by_coverage() {
     ] {
         assert!(selected(narrower.clone()).is_empty(), "{narrower:?}");
     }
+}
+
+#[test]
+fn the_acls_of_a_group_apply_to_its_members_alone() {
+    let acls = [
+        "ALLOW Group:staff * READ TOPIC LITERAL *",
+        "DENY Group:guests * READ TOPIC LITERAL wages",
+    ];
+    let metrics = ottla_telemetry::Metrics::new();
+    let authorizer = crate::Authorizer::fixed(Default::default(), acls.map(acl), &metrics);
+    let user = Principal::user("staff");
+    let may_read = |groups: &[&str], topic: &str| {
+        let groups: Vec<_> = groups.iter().map(|name| Principal::group(name)).collect();
+        let who = crate::Requester { groups: &groups, ..requester(&user, "10.0.0.1") };
+        authorizer.allows(who, ottla_model::AclOperation::Read, Topic, topic)
+    };
+    assert!(may_read(&["staff"], "wages") && may_read(&["guests", "staff"], "news"));
+    assert!(!may_read(&["guests", "staff"], "wages") && !may_read(&[], "wages"));
 }

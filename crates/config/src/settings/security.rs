@@ -29,7 +29,7 @@ section! {
         /// admin listener.
         bootstrap_user: Option<String> = "";
         /// Password of `bootstrap_user`. If it is read from a file, a change to that file takes
-        /// effect within 10 s.
+        /// effect within a second.
         bootstrap_password: Option<Secret> = "";
         /// Time after which a SASL session must authenticate again (`connections.max.reauth.ms`).
         /// 0: no limit. A session with a token also ends when the token expires.
@@ -52,15 +52,24 @@ section! {
     /// The issuer of bearer tokens (JWTs), for OAUTHBEARER and the admin listener.
     pub struct Oauth in "oauth" {
         /// URL of the issuer's signing keys (`sasl.oauthbearer.jwks.endpoint.url`): the `jwks_uri`
-        /// of its OpenID configuration. A node starts even if the URL is unreachable.
+        /// of its OpenID configuration, or `file:///PATH`. A node starts even if the URL is unreachable.
         jwks_url: Option<String> = "";
         /// Required value of the claim `iss` (`sasl.oauthbearer.expected.issuer`).
         issuer: Option<String> = "";
         /// Accepted values of the claim `aud`, comma-separated
-        /// (`sasl.oauthbearer.expected.audience`). At least one is required.
+        /// (`sasl.oauthbearer.expected.audience`). In a token without `aud`, its `client_id` counts.
+        /// This or `audience_scopes` is required.
         audience: Audiences = "";
+        /// Accept tokens without `aud`, such as Amazon Cognito's, if they have one of these scopes.
+        audience_scopes: Audiences = "";
         /// Claim with the name of the principal (`sasl.oauthbearer.sub.claim.name`).
         principal_claim: String = "sub";
+        /// Claim with the name of a person: in tokens of `console.oidc_client_id`, and in those without
+        /// `principal_claim`. Not set: `principal_claim`, or `sub` where that names the console.
+        person_claim: Option<String> = "";
+        /// Claim with the groups of a principal, such as `groups` or `realm_access.roles`. The ACLs of
+        /// `Group:NAME` apply to each member.
+        groups_claim: Option<String> = "";
         /// PEM file with the certificate authorities for `jwks_url`. Not set: those of the system.
         ca_file: Option<PathBuf> = "";
         /// Allow a `jwks_url` without TLS. A loopback address is always allowed.

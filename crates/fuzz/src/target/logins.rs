@@ -113,9 +113,9 @@ fn issuer() -> OauthOptions {
         issuer: "https://issuer.example".to_owned(),
         audiences: vec!["kafka".to_owned()],
         principal_claim: "sub".to_owned(),
-        authorities: None,
-        allow_http: false,
+        groups_claim: Some("access.roles".to_owned()),
         refresh_interval: Duration::MAX,
+        ..OauthOptions::default()
     }
 }
 

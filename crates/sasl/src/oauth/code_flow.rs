@@ -1,20 +1,21 @@
 //! Logins of people by OpenID Connect: the authorization code flow with PKCE (RFC 7636).
 //!
 //! The browser keeps the state and the verifier, and the node redeems the code, so no token reaches a page. An access
-//! token that a Kafka listener would accept names the principal. Otherwise the ID token does.
+//! token that a Kafka listener would accept names the principal. Otherwise the ID token does. The node also
+//! keeps the refresh token, and with it prolongs the login for as long as the issuer agrees.
 
 use std::net::IpAddr;
 
-use ottla_model::SaslMechanism;
+use ottla_model::{SaslMechanism, TimestampMs};
 use reqwest::header::CONTENT_TYPE;
 use serde_json::Value;
 use tokio::sync::OnceCell;
 use url::Url;
 use url::form_urlencoded::{Serializer, byte_serialize};
 
-use super::issuer::response_body;
+use super::issuer::{IssuerFailure, response_body};
 use super::{Jwt, OauthOptions, TokenIssuer};
-use crate::{Authenticator, Login, LoginError};
+use crate::{Authenticator, Login, LoginError, limits};
 
 /// A client of the issuer.
 pub struct OidcClient {
@@ -34,6 +35,15 @@ pub struct AuthorizationCode<'a> {
     pub verifier: &'a str,
     /// The request's `redirect_uri`.
     pub redirect_uri: &'a str,
+}
+
+/// A person's login, with the means to prolong it.
+#[derive(Clone)]
+pub struct OidcLogin {
+    /// The login, which expires with the issuer's present token.
+    pub login: Login,
+    /// The refresh token, if the issuer has sent one.
+    pub refresh_token: Option<String>,
 }
 
 impl OidcClient {
@@ -61,31 +71,70 @@ impl OidcClient {
         logins: &Authenticator,
         code: AuthorizationCode<'_>,
         client: IpAddr,
-    ) -> Result<Login, LoginError> {
-        let issuer = issuer_of(logins)?;
-        let tokens = self.tokens(issuer, code).await?;
-        let token = |name: &str| tokens[name].as_str().unwrap_or_default();
-        let access = Jwt::parse(token("access_token"));
-        let own = OauthOptions { audiences: vec![self.id.clone()], ..issuer.options.clone() };
-        let chosen = match access.and_then(|jwt| jwt.login(&issuer.options, logins.clock.now())) {
-            Ok(_) => (token("access_token"), None),
-            Err(_) => (token("id_token"), Some(&own)),
-        };
-        logins.counted(SaslMechanism::OauthBearer, logins.verify_jwt(chosen, client).await)
-    }
-
-    async fn tokens(
-        &self,
-        issuer: &TokenIssuer,
-        code: AuthorizationCode<'_>,
-    ) -> Result<Value, LoginError> {
-        let mut request = issuer.client.post(self.endpoints(issuer).await?.1.clone());
-        let mut form = vec![
+    ) -> Result<OidcLogin, LoginError> {
+        let form = vec![
             ("grant_type", "authorization_code"),
             ("code", code.code),
             ("code_verifier", code.verifier),
             ("redirect_uri", code.redirect_uri),
         ];
+        let tokens = self.tokens(issuer_of(logins)?, form).await?;
+        let login = self.verify(logins, &tokens, client).await?;
+        Ok(OidcLogin { login, refresh_token: refresh_token_in(&tokens) })
+    }
+
+    /// Prolongs a login with its refresh token. The person's groups follow the new token.
+    pub async fn refresh(
+        &self,
+        logins: &Authenticator,
+        before: OidcLogin,
+        client: IpAddr,
+    ) -> Result<OidcLogin, LoginError> {
+        let no_token = || LoginError::refused("the issuer has sent no refresh token");
+        let refresh_token = before.refresh_token.ok_or_else(no_token)?;
+        let form = vec![("grant_type", "refresh_token"), ("refresh_token", &refresh_token)];
+        let issuer = issuer_of(logins)?;
+        let tokens = self.tokens(issuer, form).await?;
+        let is_checkable = tokens["id_token"].is_string() || has_own_access_token(logins, &tokens);
+        let login = match tokens["expires_in"].as_i64().filter(|_| !is_checkable) {
+            // OpenID Connect lets the issuer omit the ID token here. Its answer over TLS is the proof then.
+            Some(seconds) => {
+                let expires = logins.clock.now().0.saturating_add(seconds.saturating_mul(1_000));
+                Login { expires: Some(TimestampMs(expires)), ..before.login.clone() }
+            }
+            None => self.verify(logins, &tokens, client).await?,
+        };
+        if login.principal != before.login.principal {
+            return Err(LoginError::refused("the refreshed token names another user"));
+        }
+        Ok(OidcLogin {
+            login: Login { revoked: before.login.revoked, ..login },
+            refresh_token: refresh_token_in(&tokens).or(Some(refresh_token)),
+        })
+    }
+
+    async fn verify(
+        &self,
+        logins: &Authenticator,
+        tokens: &Value,
+        client: IpAddr,
+    ) -> Result<Login, LoginError> {
+        let token = |name: &str| tokens[name].as_str().unwrap_or_default();
+        let options = issuer_of(logins)?.options.clone();
+        let own = OauthOptions { audiences: vec![self.id.clone()], ..options };
+        let chosen = match has_own_access_token(logins, tokens) {
+            true => (token("access_token"), None),
+            false => (token("id_token"), Some(&own)),
+        };
+        logins.counted(SaslMechanism::OauthBearer, logins.verify_jwt(chosen, client).await)
+    }
+
+    async fn tokens<'a>(
+        &'a self,
+        issuer: &TokenIssuer,
+        mut form: Vec<(&'a str, &'a str)>,
+    ) -> Result<Value, LoginError> {
+        let mut request = issuer.client.post(self.endpoints(issuer).await?.1.clone());
         let encoded = |text: &str| byte_serialize(text.as_bytes()).collect::<String>();
         match &self.secret {
             Some(secret) => request = request.basic_auth(encoded(&self.id), Some(encoded(secret))),
@@ -93,9 +142,15 @@ impl OidcClient {
         }
         let body = Serializer::new(String::new()).extend_pairs(form).finish();
         let request = request.header(CONTENT_TYPE, "application/x-www-form-urlencoded").body(body);
-        let refused =
-            |error| LoginError::Refused(format!("the issuer did not redeem the code: {error}"));
-        json_of(request).await.map_err(refused)
+        json_of(request).await.map_err(|IssuerFailure { reason, is_final }| {
+            if is_final {
+                return LoginError::Refused(format!(
+                    "the issuer has refused the token request: {reason}"
+                ));
+            }
+            tracing::warn!(%reason, "the token endpoint of oauth.issuer has failed");
+            LoginError::Unavailable("the token endpoint of oauth.issuer is not available")
+        })
     }
 
     async fn endpoints(&self, issuer: &TokenIssuer) -> Result<&(Url, Url), LoginError> {
@@ -104,6 +159,18 @@ impl OidcClient {
             LoginError::Unavailable("the OpenID configuration of oauth.issuer is not available")
         })
     }
+}
+
+/// Whether the claims of the access token are those of one for this cluster.
+fn has_own_access_token(logins: &Authenticator, tokens: &Value) -> bool {
+    let access = Jwt::parse(tokens["access_token"].as_str().unwrap_or_default());
+    let login = access.and_then(|jwt| jwt.login(&issuer_of(logins)?.options, logins.clock.now()));
+    login.is_ok()
+}
+
+fn refresh_token_in(tokens: &Value) -> Option<String> {
+    let token = tokens["refresh_token"].as_str()?;
+    (1..=limits::REFRESH_TOKEN_BYTES_MAX).contains(&token.len()).then(|| token.to_owned())
 }
 
 fn issuer_of(logins: &Authenticator) -> Result<&TokenIssuer, LoginError> {
@@ -117,7 +184,8 @@ async fn discover(TokenIssuer { options, client, .. }: &TokenIssuer) -> Result<(
     };
     let place =
         format!("{}/.well-known/openid-configuration", options.issuer.trim_end_matches('/'));
-    let found = json_of(client.get(url("the issuer", &place)?)).await?;
+    let found =
+        json_of(client.get(url("the issuer", &place)?)).await.map_err(|error| error.reason)?;
     if found["issuer"] != *options.issuer {
         return Err("it names another issuer".to_owned());
     }
@@ -125,6 +193,8 @@ async fn discover(TokenIssuer { options, client, .. }: &TokenIssuer) -> Result<(
     Ok((endpoint("authorization_endpoint")?, endpoint("token_endpoint")?))
 }
 
-async fn json_of(request: reqwest::RequestBuilder) -> Result<Value, String> {
-    serde_json::from_slice(&response_body(request).await?).map_err(|error| error.to_string())
+async fn json_of(request: reqwest::RequestBuilder) -> Result<Value, IssuerFailure> {
+    let body = response_body(request).await?;
+    serde_json::from_slice(&body)
+        .map_err(|error| IssuerFailure { reason: error.to_string(), is_final: false })
 }

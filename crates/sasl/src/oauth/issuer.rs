@@ -3,7 +3,10 @@
 //! A login never sends a request. It asks the task for one when its key is unknown, and waits for the outcome. The
 //! last keys stay in use while the issuer is unreachable.
 
+use std::fs::File;
+use std::io::Read as _;
 use std::net::IpAddr;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use ottla_model::TimestampMs;
@@ -11,9 +14,8 @@ use ottla_telemetry::Metrics;
 use ottla_telemetry::metrics::CounterVec;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout, timeout_at};
-use url::Url;
 
-use super::options::causes;
+use super::options::{KeySource, causes};
 use super::{Jwt, OauthOptions, OauthSetupError, SigningKeys};
 use crate::attempts::Attempts;
 use crate::{Login, LoginError, limits};
@@ -29,7 +31,7 @@ struct FetchedKeys {
 pub(crate) struct TokenIssuer {
     pub options: OauthOptions,
     pub client: reqwest::Client,
-    url: Url,
+    source: KeySource,
     fetched: watch::Sender<FetchedKeys>,
     /// A token names an unknown key.
     wanted: Notify,
@@ -38,10 +40,10 @@ pub(crate) struct TokenIssuer {
 
 impl TokenIssuer {
     pub fn new(options: OauthOptions, metrics: &Metrics) -> Result<Self, OauthSetupError> {
-        let (client, url) = options.client()?;
+        let (client, source) = options.client()?;
         let refreshes = metrics.security().key_refreshes.clone();
         let fetched = watch::Sender::new(FetchedKeys::default());
-        Ok(Self { options, client, url, fetched, wanted: Notify::new(), refreshes })
+        Ok(Self { options, client, source, fetched, wanted: Notify::new(), refreshes })
     }
 
     /// Checks the claims first: a token of another issuer causes no request. `rules` replace those of the settings.
@@ -123,24 +125,58 @@ impl TokenIssuer {
     }
 
     async fn fetch(&self) -> Result<SigningKeys, String> {
-        let body = response_body(self.client.get(self.url.clone())).await?;
-        let no_jwks = "the response is not a JWKS; use the jwks_uri of the issuer's configuration";
+        let body = match &self.source {
+            KeySource::Url(url) => {
+                response_body(self.client.get(url.clone())).await.map_err(|error| error.reason)?
+            }
+            KeySource::File(path) => file_content(path.clone()).await?,
+        };
+        let no_jwks = "the content is not a JWKS; use the jwks_uri of the issuer's configuration";
         SigningKeys::parse(&body).ok_or_else(|| no_jwks.to_owned())
     }
 }
 
+async fn file_content(path: PathBuf) -> Result<Vec<u8>, String> {
+    let read = move || {
+        let mut bytes = Vec::new();
+        let file = File::open(&path).map(|file| file.take(limits::JWKS_BYTES_MAX as u64));
+        let read = file.and_then(|mut file| file.read_to_end(&mut bytes));
+        read.map(|_| bytes).map_err(|error| format!("cannot read {path:?}: {error}"))
+    };
+    ottla_env::spawn_blocking(read).await.map_err(|error| error.to_string())?
+}
+
+/// A request to the issuer that has no result.
+pub(super) struct IssuerFailure {
+    /// The issuer's own words, if it has answered.
+    pub reason: String,
+    /// Whether the issuer has refused the request, so that a repetition is useless.
+    pub is_final: bool,
+}
+
 /// The body of the issuer's successful response.
-pub(super) async fn response_body(request: reqwest::RequestBuilder) -> Result<Vec<u8>, String> {
-    let mut response = request.send().await.map_err(causes)?;
-    if !response.status().is_success() {
-        return Err(format!("HTTP status {}", response.status()));
-    }
+pub(super) async fn response_body(
+    request: reqwest::RequestBuilder,
+) -> Result<Vec<u8>, IssuerFailure> {
+    let broken = |error| IssuerFailure { reason: causes(error), is_final: false };
+    let mut response = request.send().await.map_err(broken)?;
+    let status = response.status();
     let mut body = Vec::new();
-    while let Some(chunk) = response.chunk().await.map_err(causes)? {
+    while let Some(chunk) = response.chunk().await.map_err(broken)? {
         if body.len() + chunk.len() > limits::JWKS_BYTES_MAX {
-            return Err(format!("the response has more than {} bytes", limits::JWKS_BYTES_MAX));
+            let reason =
+                format!("HTTP status {status}, with more than {} bytes", limits::JWKS_BYTES_MAX);
+            return Err(IssuerFailure { reason, is_final: false });
         }
         body.extend_from_slice(&chunk);
     }
-    Ok(body)
+    if status.is_success() {
+        return Ok(body);
+    }
+    let text = String::from_utf8_lossy(&body);
+    let text: String = text.trim().chars().take(limits::REASON_CHARS_MAX).collect();
+    Err(IssuerFailure {
+        reason: format!("HTTP status {status}: {}", ottla_model::printable(&text)),
+        is_final: status.is_client_error() && !matches!(status.as_u16(), 408 | 429),
+    })
 }

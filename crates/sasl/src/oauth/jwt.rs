@@ -1,5 +1,8 @@
 //! A JWT, and the rules for its claims.
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use jsonwebtoken::{Algorithm, AlgorithmFamily};
 use ottla_model::{Principal, TimestampMs};
@@ -10,6 +13,9 @@ use crate::{Login, LoginError, LoginSource, limits};
 
 /// The characters of a claim that a log line shows.
 const SHOWN_CHARS_MAX: usize = 200;
+
+/// The claims in which issuers name the client of a token.
+const CLIENT_CLAIMS: [&str; 4] = ["azp", "client_id", "appid", "cid"];
 
 /// A token whose signature is not checked yet.
 pub struct Jwt {
@@ -51,11 +57,9 @@ impl Jwt {
         if claims["iss"].as_str() != Some(&options.issuer) {
             return Err(wrong(&claims, "iss", "that of oauth.issuer"));
         }
-        let audience = &claims["aud"];
-        let audiences = audience.as_array().map_or(std::slice::from_ref(audience), Vec::as_slice);
-        let is_ours = |name: &str| options.audiences.iter().any(|ours| ours == name);
-        if !audiences.iter().filter_map(Value::as_str).any(is_ours) {
-            return Err(wrong(&claims, "aud", "one of oauth.audience"));
+        if !is_for_us(&claims, options) {
+            let expected = "one of oauth.audience, or none and a scope of oauth.audience_scopes";
+            return Err(wrong(&claims, "aud", expected));
         }
         let time = |name: &str| claims[name].as_f64().map(|seconds| (seconds * 1e3) as i64);
         let Some(expires) = time("exp").filter(|expires| *expires > now.0) else {
@@ -65,17 +69,77 @@ impl Jwt {
         if !claims["nbf"].is_null() && time("nbf").is_none_or(|start| start > latest_start) {
             return Err(wrong(&claims, "nbf", "a time in the past"));
         }
-        let is_name = |name: &&str| {
-            (1..=limits::PRINCIPAL_BYTES_MAX).contains(&name.len())
-                && !name.contains(char::is_control)
-        };
-        let claim = options.principal_claim.as_str();
-        let Some(name) = claims[claim].as_str().filter(is_name) else {
-            return Err(wrong(&claims, claim, "a name; see oauth.principal_claim"));
-        };
-        let expires = Some(TimestampMs(expires));
-        Ok(Login { principal: Principal::user(name), expires, source: LoginSource::Bearer })
+        let source =
+            LoginSource::Bearer { issued: time("iat").or_else(|| time("nbf")).map(TimestampMs) };
+        Ok(Login {
+            groups: groups(&claims, options)?,
+            expires: Some(TimestampMs(expires)),
+            ..Login::new(principal(&claims, options)?, source)
+        })
     }
+}
+
+/// A token without `aud` says in other ways whom it is for: Amazon Cognito's have `scope` and `client_id`.
+fn is_for_us(claims: &Value, options: &OauthOptions) -> bool {
+    let is_ours = |name: &str| options.audiences.iter().any(|ours| ours == name);
+    if !claims["aud"].is_null() {
+        return texts(&claims["aud"]).any(is_ours);
+    }
+    let mut scopes =
+        texts(&claims["scope"]).chain(texts(&claims["scp"])).flat_map(|all| all.split(' '));
+    claims["client_id"].as_str().is_some_and(is_ours)
+        || scopes.any(|scope| options.audience_scopes.iter().any(|ours| ours == scope))
+}
+
+/// A claim that names the client is the same for all people of the console, so it never names one.
+fn principal(claims: &Value, options: &OauthOptions) -> Result<Principal, LoginError> {
+    let console = options.console_client.as_deref();
+    let is_console = |name: &str| console.is_some() && claim(claims, name).as_str() == console;
+    let usual = options.principal_claim.as_str();
+    let is_person =
+        CLIENT_CLAIMS.into_iter().chain(["aud"]).any(is_console) || claim(claims, usual).is_null();
+    let name = options.person_claim.as_deref().filter(|_| is_person).unwrap_or(usual);
+    let name = if is_console(name) { "sub" } else { name };
+    let expected = "a name; see oauth.principal_claim and oauth.person_claim";
+    let found = claim(claims, name).as_str().filter(|name| is_name(name));
+    found.map(Principal::user).ok_or_else(|| wrong(claims, name, expected))
+}
+
+/// A token whose groups are incomplete is refused: a missing one may have a DENY.
+fn groups(claims: &Value, options: &OauthOptions) -> Result<Arc<[Principal]>, LoginError> {
+    let Some(name) = options.groups_claim.as_deref() else { return Ok(Arc::default()) };
+    if !claims["_claim_names"][name].is_null() {
+        return Err(LoginError::Refused(format!(
+            "the issuer has left {name} out of the token, because there are too many; let it send \
+             only the groups of this application"
+        )));
+    }
+    let listed = claim(claims, name);
+    let names: BTreeSet<&str> = texts(listed).collect();
+    let is_list = listed.is_null() || as_list(listed).iter().all(Value::is_string);
+    if !is_list || names.len() > limits::GROUPS_MAX || !names.iter().all(|name| is_name(name)) {
+        let expected = format!("at most {} names; see oauth.groups_claim", limits::GROUPS_MAX);
+        return Err(wrong(claims, name, &expected));
+    }
+    Ok(names.into_iter().map(Principal::group).collect())
+}
+
+/// A claim by its name, or by a path with dots such as `realm_access.roles`. Null if it is missing.
+fn claim<'a>(claims: &'a Value, name: &str) -> &'a Value {
+    claims.get(name).unwrap_or_else(|| name.split('.').fold(claims, |value, part| &value[part]))
+}
+
+fn as_list(value: &Value) -> &[Value] {
+    value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice)
+}
+
+/// The texts of a claim that is one text, or a list of them.
+fn texts(value: &Value) -> impl Iterator<Item = &str> {
+    as_list(value).iter().filter_map(Value::as_str)
+}
+
+fn is_name(name: &str) -> bool {
+    (1..=limits::PRINCIPAL_BYTES_MAX).contains(&name.len()) && !name.contains(char::is_control)
 }
 
 fn no_jwt() -> LoginError {
@@ -88,6 +152,6 @@ fn object(part: &str) -> Result<Value, LoginError> {
 }
 
 fn wrong(object: &Value, name: &str, expected: &str) -> LoginError {
-    let shown: String = object[name].to_string().chars().take(SHOWN_CHARS_MAX).collect();
+    let shown: String = claim(object, name).to_string().chars().take(SHOWN_CHARS_MAX).collect();
     LoginError::Refused(format!("the token's {name} is {shown}; expected {expected}"))
 }

@@ -1,5 +1,6 @@
 //! The settings of the issuer, and the HTTP client that follows from them.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use reqwest::redirect::Policy;
@@ -9,7 +10,7 @@ use url::{Host, Url};
 use crate::limits;
 
 /// The issuer of bearer tokens, and the tokens that count.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct OauthOptions {
     /// The URL of the issuer's keys.
     pub jwks_url: String,
@@ -17,8 +18,16 @@ pub struct OauthOptions {
     pub issuer: String,
     /// The claim `aud` has one of these.
     pub audiences: Vec<String>,
+    /// A token without `aud` counts if it has one of these scopes.
+    pub audience_scopes: Vec<String>,
     /// The claim with the name of the principal.
     pub principal_claim: String,
+    /// The same for a token of the console's client, and for one without `principal_claim`.
+    pub person_claim: Option<String>,
+    /// The claim with the groups of the principal.
+    pub groups_claim: Option<String>,
+    /// The id of the console's client.
+    pub console_client: Option<String>,
     /// The authorities of the URL's certificate, in PEM; `None`: those of the system.
     pub authorities: Option<Vec<u8>>,
     /// Whether the URL may be `http://` beyond loopback.
@@ -31,7 +40,7 @@ pub struct OauthOptions {
 #[derive(Debug, thiserror::Error)]
 pub enum OauthSetupError {
     /// The URL is invalid, or of another scheme.
-    #[error("oauth.jwks_url: expected a URL that begins with https://, without a user or password")]
+    #[error("oauth.jwks_url: expected https://… without a user or password, or file:///PATH")]
     Url,
     /// The URL has no TLS.
     #[error(
@@ -45,6 +54,12 @@ pub enum OauthSetupError {
     /// The HTTP client cannot be made.
     #[error("cannot set up TLS for oauth.jwks_url: {0}; check oauth.ca_file")]
     Client(String),
+}
+
+/// The place of the issuer's keys.
+pub(super) enum KeySource {
+    Url(Url),
+    File(PathBuf),
 }
 
 impl OauthOptions {
@@ -74,9 +89,22 @@ impl OauthOptions {
         Ok((url, is_loopback))
     }
 
-    pub(super) fn client(&self) -> Result<(Client, Url), OauthSetupError> {
-        let (url, is_loopback) = self.checked_url(&self.jwks_url)?;
-        let has_tls = url.scheme() == "https";
+    /// The client for all requests to the issuer, and the place of its keys.
+    pub(super) fn client(&self) -> Result<(Client, KeySource), OauthSetupError> {
+        let (source, remote) = match Url::parse(&self.jwks_url) {
+            Ok(url) if url.scheme() == "file" => {
+                let path = url.to_file_path().map_err(|()| OauthSetupError::Url)?;
+                // Only the console calls the issuer then.
+                let issuer = self.console_client.as_ref().map(|_| self.checked_url(&self.issuer));
+                (KeySource::File(path), issuer.and_then(Result::ok))
+            }
+            _ => {
+                let (url, is_loopback) = self.checked_url(&self.jwks_url)?;
+                (KeySource::Url(url.clone()), Some((url, is_loopback)))
+            }
+        };
+        let has_tls = remote.as_ref().is_some_and(|(url, _)| url.scheme() == "https");
+        let is_loopback = remote.is_some_and(|(_, is_loopback)| is_loopback);
         let mut client = Client::builder()
             .redirect(Policy::none())
             .timeout(limits::JWKS_REQUEST_MAX)
@@ -93,7 +121,7 @@ impl OauthOptions {
             client = client.tls_certs_only([]);
         }
         let client = client.build().map_err(|error| OauthSetupError::Client(causes(error)))?;
-        Ok((client, url))
+        Ok((client, source))
     }
 }
 

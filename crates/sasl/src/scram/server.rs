@@ -3,11 +3,11 @@
 use std::net::IpAddr;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use ottla_model::ScramMechanism;
+use ottla_model::{Principal, ScramMechanism};
 
 use super::keys::decoy_salt;
 use super::{ScramClientFinal, ScramClientFirst, ScramKeys, new_nonce};
-use crate::{Authenticator, Login, LoginError, LoginSource, limits};
+use crate::{Authenticator, BootstrapUser, Login, LoginError, LoginSource, limits};
 
 /// The GS2 header without an authorization id.
 const HEADER_PLAIN: &[u8] = b"n,,";
@@ -74,10 +74,11 @@ impl ScramChallenge {
         }
         let signed = format!("{},{}", self.transcript, last.without_proof);
         let proof = ScramProof { mechanism: self.mechanism, signed, proof: last.proof };
-        match self.is_token {
-            true => self.finish_token(authenticator, client, cluster, proof).await,
-            false => self.finish_user(authenticator, client, proof).await,
-        }
+        let (response, login) = match self.is_token {
+            true => self.finish_token(authenticator, client, cluster, proof).await?,
+            false => self.finish_user(authenticator, client, proof).await?,
+        };
+        Ok((response, authenticator.admit(login)?))
     }
 
     /// Whether the final message belongs to this exchange (CVE-2024-56128). Older versions of librdkafka, and so of
@@ -94,7 +95,9 @@ impl ScramChallenge {
         proof: ScramProof,
     ) -> Result<(Vec<u8>, Login), LoginError> {
         let Self { mechanism, user, salt, iterations, .. } = self;
-        let bootstrap_keys = match authenticator.bootstrap_user(&user) {
+        let bootstrap = authenticator.bootstrap_user(&user);
+        let bootstrap_source = bootstrap.as_ref().map(BootstrapUser::source);
+        let bootstrap_keys = match bootstrap {
             Some(bootstrap) => Some(match bootstrap.known_keys(mechanism, &salt, iterations) {
                 Some(keys) => keys,
                 None => {
@@ -105,13 +108,14 @@ impl ScramChallenge {
             None => None,
         };
         let check = || {
-            let known = bootstrap_keys.map(|keys| (keys, LoginSource::Bootstrap)).or_else(|| {
-                Some((authenticator.store.verifier(&user, mechanism)?.keys, LoginSource::User))
+            let known = bootstrap_keys.zip(bootstrap_source).or_else(|| {
+                let stored = authenticator.store.verifier(&user, mechanism)?;
+                Some((stored.keys, LoginSource::User { mechanism, serials: stored.serials }))
             });
             let (keys, source) = known.ok_or_else(|| authenticator.wrong_password(None))?;
             let response = proof.response(&keys);
             let response = response.ok_or_else(|| authenticator.wrong_password(Some(&user)))?;
-            Ok((response, Login::by_password(&user, source)))
+            Ok((response, Login::new(Principal::user(&user), source)))
         };
         authenticator.attempts.quick(client, check).await
     }
@@ -126,6 +130,7 @@ impl ScramChallenge {
         authenticator.check_loaded()?;
         let no_key =
             || LoginError::refused("a delegation token, but security.token_secret is not set");
+        let generation = authenticator.token_generation();
         let key = authenticator.token_key(cluster).await.ok_or_else(no_key)?;
         let Self { mechanism, user: id, salt, iterations, .. } = self;
         let (token, now) = (authenticator.store.token(&id), authenticator.clock.now());
@@ -139,8 +144,11 @@ impl ScramChallenge {
             if token.expires <= now {
                 return Err(refused("expired"));
             }
-            let source = LoginSource::DelegationToken(id);
-            Ok((response, Login { principal: token.owner, expires: Some(token.expires), source }))
+            let source = LoginSource::DelegationToken { id, generation };
+            Ok((
+                response,
+                Login { expires: Some(token.expires), ..Login::new(token.owner, source) },
+            ))
         };
         authenticator.attempts.hashed(client, check).await
     }

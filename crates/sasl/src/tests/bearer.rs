@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair};
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD as BASE64, Engine};
-use ottla_model::Principal;
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpListener;
@@ -12,17 +11,16 @@ use tokio::task::JoinSet;
 
 use super::*;
 
-const NOW: TimestampMs = TimestampMs(1_000_000);
+pub(super) const NOW: TimestampMs = TimestampMs(1_000_000);
 
-fn options(jwks_url: &str) -> OauthOptions {
+pub(super) fn options(jwks_url: &str) -> OauthOptions {
     OauthOptions {
         jwks_url: jwks_url.to_owned(),
         issuer: "https://issuer.example".to_owned(),
         audiences: vec!["other".to_owned(), "kafka".to_owned()],
         principal_claim: "sub".to_owned(),
-        authorities: None,
-        allow_http: false,
         refresh_interval: Duration::from_secs(3_600),
+        ..OauthOptions::default()
     }
 }
 
@@ -30,17 +28,17 @@ fn key(seed: u8) -> Ed25519KeyPair {
     Ed25519KeyPair::from_seed_unchecked(&[seed; 32]).unwrap()
 }
 
-fn jwks(seed: u8) -> String {
+pub(super) fn jwks(seed: u8) -> String {
     let x = BASE64.encode(key(seed).public_key());
     let key = json!({"kty": "OKP", "crv": "Ed25519", "kid": seed.to_string(), "x": x});
     json!({"keys": [{"kty": "unheard of"}, {"kty": "oct", "k": "c2VjcmV0"}, key]}).to_string()
 }
 
-fn claims() -> Value {
+pub(super) fn claims() -> Value {
     json!({"iss": "https://issuer.example", "aud": ["x", "kafka"], "sub": "alice", "exp": 1_060.5})
 }
 
-fn signed(seed: u8, header: &Value, claims: &Value) -> String {
+pub(super) fn signed(seed: u8, header: &Value, claims: &Value) -> String {
     let signed = [header, claims].map(|part| BASE64.encode(part.to_string())).join(".");
     format!("{signed}.{}", BASE64.encode(key(seed).sign(signed.as_bytes())))
 }
@@ -158,10 +156,11 @@ fn tokens_of_another_library_are_verified() {
 
 #[test]
 fn keys_come_by_tls_or_from_loopback() {
-    for url in ["http://127.0.0.1:1/keys", "http://localhost/keys", "http://[::1]/"] {
+    for url in ["http://127.0.0.1:1/keys", "http://localhost/keys", "http://[::1]/", "file:///keys"]
+    {
         options(url).check().unwrap();
     }
-    for url in ["file:///etc/passwd", "issuer.example/keys", "https://a:b@issuer.example/"] {
+    for url in ["ftp://issuer.example/keys", "issuer.example/keys", "https://a:b@issuer.example/"] {
         assert!(matches!(options(url).check(), Err(OauthSetupError::Url)), "{url}");
     }
     let remote = options("http://issuer.example/keys");

@@ -1,6 +1,7 @@
 //! Clients and servers of this crate log in with each other.
 
 mod bearer;
+mod claims;
 mod passwords;
 
 use std::collections::BTreeMap;
@@ -8,7 +9,7 @@ use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 
 use ottla_env::Clock;
-use ottla_model::{SaslMechanism, ScramMechanism, TimestampMs};
+use ottla_model::{Principal, SaslMechanism, ScramMechanism, TimestampMs};
 use ottla_telemetry::Metrics;
 
 use crate::*;
@@ -20,6 +21,8 @@ struct Tables {
     is_unloaded: bool,
     users: BTreeMap<(String, ScramMechanism), ScramVerifier>,
     tokens: BTreeMap<String, TokenGrant>,
+    revoked: Option<TimestampMs>,
+    last_serial: u64,
 }
 
 impl CredentialStore for Mutex<Tables> {
@@ -37,6 +40,10 @@ impl CredentialStore for Mutex<Tables> {
 
     fn token(&self, id: &str) -> Option<TokenGrant> {
         self.lock().unwrap().tokens.get(id).cloned()
+    }
+
+    fn revoked(&self, _: &Principal) -> Option<TimestampMs> {
+        self.lock().unwrap().revoked
     }
 }
 

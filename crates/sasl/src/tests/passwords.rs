@@ -22,8 +22,13 @@ impl Server {
     fn store(&self, user: &str, mechanism: ScramMechanism, password: &str) {
         let (salt, iterations) = (new_salt(), 5_000);
         let keys = ScramKeys::of_password(mechanism, password, &salt, iterations);
-        let verifier = ScramVerifier { salt, iterations, keys };
-        self.tables.lock().unwrap().users.insert((user.to_owned(), mechanism), verifier);
+        let mut tables = self.tables.lock().unwrap();
+        let key = (user.to_owned(), mechanism);
+        tables.last_serial += 1;
+        let changed = tables.last_serial;
+        let created = tables.users.get(&key).map_or(changed, |before| before.serials.created);
+        let serials = ottla_model::CredentialSerials { created, changed };
+        tables.users.insert(key, ScramVerifier { salt, iterations, keys, serials });
     }
 
     async fn challenge(&self, first: &str) -> (ServerExchange, String) {
@@ -41,7 +46,8 @@ async fn the_bootstrap_user_logs_in_by_every_mechanism_before_the_tables_are_loa
     server.tables.lock().unwrap().is_unloaded = true;
     for mechanism in [Plain, ScramSha256, ScramSha512] {
         let login = server.log_in(mechanism, &password("root", "sesame")).await.unwrap();
-        assert_eq!(login, Login::by_password("root", LoginSource::Bootstrap));
+        assert_eq!(login.principal, Principal::user("root"));
+        assert_eq!(login.source, LoginSource::Bootstrap { generation: 0 });
         assert!(is_refused(server.log_in(mechanism, &password("root", "sesam")).await));
         let other = server.log_in(mechanism, &password("alice", "sesame")).await;
         assert!(matches!(other, Err(LoginError::Unavailable(_))));
@@ -57,14 +63,16 @@ async fn the_bootstrap_user_logs_in_by_every_mechanism_before_the_tables_are_loa
 async fn the_bootstrap_password_changes_and_a_stored_one_never_counts() {
     let server = server();
     server.store("root", ScramMechanism::Sha256, "stored");
-    server.log_in(ScramSha256, &password("root", "sesame")).await.unwrap();
-    assert!(!server.authenticator.change_bootstrap_password("sesame"));
-    assert!(server.authenticator.change_bootstrap_password("rotated"));
+    let before = server.log_in(ScramSha256, &password("root", "sesame")).await.unwrap();
+    assert!(server.authenticator.change_bootstrap_password("sesame").is_none());
+    assert_eq!(server.authenticator.standing(&before), LoginStanding::Valid);
+    assert!(server.authenticator.change_bootstrap_password("rotated").is_some());
+    assert_eq!(server.authenticator.standing(&before), LoginStanding::PasswordChanged);
     for mechanism in [Plain, ScramSha256] {
         assert!(is_refused(server.log_in(mechanism, &password("root", "sesame")).await));
         assert!(is_refused(server.log_in(mechanism, &password("root", "stored")).await));
         let login = server.log_in(mechanism, &password("root", "rotated")).await;
-        assert_eq!(login.unwrap().source, LoginSource::Bootstrap);
+        assert_eq!(login.unwrap().source, LoginSource::Bootstrap { generation: 1 });
     }
 }
 
@@ -83,9 +91,12 @@ async fn a_stored_user_logs_in_by_its_mechanism_and_by_plain_until_it_is_deleted
     }
     assert_eq!(server.authenticator.session_lifetime(&login), None);
     server.store(user, ScramMechanism::Sha512, "changed");
-    assert!(!server.authenticator.is_revoked(&login));
+    assert_eq!(server.authenticator.standing(&login), LoginStanding::PasswordChanged);
     server.tables.lock().unwrap().users.clear();
-    assert!(server.authenticator.is_revoked(&login));
+    let deleted = LoginStanding::Ended("its credential is deleted");
+    assert_eq!(server.authenticator.standing(&login), deleted);
+    server.store(user, ScramMechanism::Sha512, "pä:ss");
+    assert_eq!(server.authenticator.standing(&login), deleted);
 }
 
 #[tokio::test]
@@ -171,9 +182,9 @@ async fn a_delegation_token_logs_in_as_its_owner_until_it_expires() {
     for wrong in [token("id", &other), token("other", &other), as_user] {
         assert!(is_refused(server.log_in(ScramSha256, &wrong).await), "{wrong:?}");
     }
-    assert!(!server.authenticator.is_revoked(&login));
+    assert_eq!(server.authenticator.standing(&login), LoginStanding::Valid);
     server.clock.advance(5_000);
-    assert!(server.authenticator.is_revoked(&login));
+    assert!(matches!(server.authenticator.standing(&login), LoginStanding::Ended(_)));
     assert!(is_refused(server.log_in(ScramSha512, &token("id", &hmac)).await));
 }
 
