@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use ottla_env::net::PeerClose;
 use ottla_model::{BrokerAuthor, ClientKey, Principal};
+use ottla_sasl::{Login, LoginSource};
 use tokio::time::Instant;
 
 use crate::limits;
@@ -14,6 +15,10 @@ use crate::limits;
 pub struct Caller {
     /// The authenticated identity.
     pub principal: Principal,
+    /// The groups that its token names. Their ACLs apply to it.
+    pub groups: Arc<[Principal]>,
+    /// Its login at this node; `None` for an anonymous client, a forwarded request and background work.
+    pub login: Option<Arc<Login>>,
     /// Whether it has authenticated by a delegation token.
     pub has_delegation_token: bool,
     /// The client id of the last request, at most [`limits::CLIENT_ID_BYTES_MAX`] of it; empty when
@@ -35,6 +40,8 @@ pub struct Caller {
     /// Whether its last request changes topics in a version before KIP-599. Such a request waits for its quota, and is
     /// never refused.
     pub may_overdraw: bool,
+    /// Whether the service charges its records to its quotas. A connection does that itself, and the broker has none.
+    pub is_metered_by_service: bool,
     /// Its last request on a connection; `None` for code in the same process.
     pub request: Option<RequestOrigin>,
 }
@@ -68,6 +75,9 @@ impl Caller {
     pub fn new(listener: Arc<str>, address: SocketAddr) -> Self {
         Self {
             principal: Principal::anonymous(),
+            groups: Arc::default(),
+            login: None,
+            is_metered_by_service: true,
             has_delegation_token: false,
             client_id: "".into(),
             api: "",
@@ -79,6 +89,14 @@ impl Caller {
             may_overdraw: false,
             request: None,
         }
+    }
+
+    /// Continues as the user of a login.
+    pub fn log_in(&mut self, login: Arc<Login>) {
+        self.principal = login.principal.clone();
+        self.groups = Arc::clone(&login.groups);
+        self.has_delegation_token = matches!(login.source, LoginSource::DelegationToken { .. });
+        self.login = Some(login);
     }
 
     /// The key of the client's shares: of budgets, turns and groups' memory.

@@ -23,7 +23,6 @@
 use std::num::NonZero;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use ottla_env::spawn_blocking;
 use ottla_model::ClientKey;
 use ottla_storage::fair_semaphore::FairSemaphore;
 use ottla_wire::batch::Compression;
@@ -32,6 +31,7 @@ use ottla_wire::decompress::{OutputLimits, Scratch};
 use ottla_wire::verify::{ReceivedBatch, RecordRules, VerifiedBatch};
 use tokio::time::Instant;
 
+use crate::client_work::{RequestTime, off_the_serving_threads};
 use crate::limits;
 
 /// Checks batches; of compressed ones, a few at a time.
@@ -79,8 +79,13 @@ impl RecordCheck {
     }
 
     /// Checks the batches of a client's request; one result for each, in order. Waits only where
-    /// records are compressed.
-    pub async fn check(&self, client: ClientKey, batches: Vec<UncheckedBatch>) -> Vec<CheckResult> {
+    /// records are compressed. That work is charged to `time`.
+    pub async fn check(
+        &self,
+        client: ClientKey,
+        time: impl Fn() -> RequestTime,
+        batches: Vec<UncheckedBatch>,
+    ) -> Vec<CheckResult> {
         let with_stage = |batch: UncheckedBatch| {
             let stage = self.first_stage(&batch);
             (batch, stage)
@@ -89,10 +94,11 @@ impl RecordCheck {
         while checks.iter().any(|(_, stage)| matches!(stage, CheckStage::Small)) {
             let turn = self.small.acquire(client).await;
             let scratches = self.scratches.clone();
+            let time = time();
             checks = off_the_serving_threads(move || {
                 let _turn = turn;
                 let mut scratch = lock(&scratches).pop().unwrap_or_default();
-                let checks = check_small(checks, &mut scratch);
+                let checks = time.charge(|| check_small(checks, &mut scratch));
                 lock(&scratches).push(scratch);
                 checks
             })
@@ -101,9 +107,10 @@ impl RecordCheck {
         while let Some(at) = checks.iter().position(|(_, stage)| matches!(stage, CheckStage::Large))
         {
             let turn = self.large.acquire(client).await;
+            let time = time();
             checks = off_the_serving_threads(move || {
                 let _turn = turn;
-                check_large(checks, at)
+                time.charge(|| check_large(checks, at))
             })
             .await;
         }
@@ -171,20 +178,6 @@ fn lock(scratches: &Mutex<Vec<Scratch>>) -> MutexGuard<'_, Vec<Scratch>> {
     scratches.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Runs work on a thread that may block, and to its end, whether or not somebody waits for it.
-/// Never returns once the process ends.
-async fn off_the_serving_threads<T: Send + 'static>(
-    work: impl FnOnce() -> T + Send + 'static,
-) -> T {
-    match spawn_blocking(work).await {
-        Ok(done) => done,
-        Err(error) => match error.try_into_panic() {
-            Ok(panic) => std::panic::resume_unwind(panic),
-            Err(_) => std::future::pending().await,
-        },
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::net::{IpAddr, Ipv4Addr};
@@ -210,7 +203,7 @@ mod tests {
     }
 
     async fn check_all(check: &RecordCheck, batches: &[Bytes]) -> Vec<CheckResult> {
-        check.check(CLIENT, batches.iter().map(unchecked).collect()).await
+        check.check(CLIENT, RequestTime::default, batches.iter().map(unchecked).collect()).await
     }
 
     /// A gzip batch that decompresses to more than the small limits allow.
@@ -285,6 +278,6 @@ mod tests {
         assert!(check_all(&lenient, &[without_maximum]).await[0].is_err());
         let mut compacted = unchecked(&damaged);
         compacted.rules.keys_required = true;
-        assert!(lenient.check(CLIENT, vec![compacted]).await[0].is_err());
+        assert!(lenient.check(CLIENT, RequestTime::default, vec![compacted]).await[0].is_err());
     }
 }

@@ -92,6 +92,7 @@ const OWNERS: &[(&str, &[&str])] = &[
         ],
     ),
     ("rustls", &["ottla-tls"]),
+    ("rustls-webpki", &["ottla-tls"]),
     ("jsonwebtoken", &["ottla-sasl"]),
     ("prometheus", &["ottla-telemetry"]),
     ("prost", &["ottla-rpc", "ottla-monitor"]),

@@ -41,6 +41,8 @@ const READING_ORDER: &[(&str, &[&str])] = &[
             "producer_ids",
             "denied_sequences",
             "record_check",
+            "client_work",
+            "name_pattern",
             "registration",
             "session_status",
             "stop",

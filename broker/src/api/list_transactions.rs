@@ -18,10 +18,9 @@ use ottla_model::TransactionState::{self, CompleteAbort, CompleteCommit, Empty, 
 use ottla_storage::budget::Reservation;
 
 use super::Handler;
-use crate::group::consumer::compile_pattern;
 use crate::request::text::kafka_text;
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::service::{Caller, Service, ServiceError, ServiceErrorKind as Kind, TransactionFilter};
+use crate::service::{Caller, Service, ServiceError, TransactionFilter};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::ListTransactions,
@@ -39,10 +38,7 @@ async fn handle(
     version: i16,
     request: ListTransactionsRequest,
 ) -> (ListTransactionsResponse, Option<Reservation>) {
-    let listed = match filter(&request) {
-        Ok(filter) => service.list_transactions(caller, &filter).await,
-        Err(kind) => Err(kind),
-    };
+    let listed = service.list_transactions(caller, &filter(&request)).await;
     let (listed, memory) = match listed {
         Ok(listed) => listed,
         Err(kind) => return (ApiResponse::refusal(request, version, &kind.into()), None),
@@ -65,17 +61,17 @@ async fn handle(
     (response.with_transaction_states(states.collect()), Some(memory))
 }
 
-fn filter(request: &ListTransactionsRequest) -> Result<TransactionFilter, Kind> {
+fn filter(request: &ListTransactionsRequest) -> TransactionFilter {
     let (names, ids) = (&request.state_filters, &request.producer_id_filters);
     let is_named =
         |state: &TransactionState| names.iter().any(|name| name.as_str() == state.name());
     let pattern = request.transactional_id_pattern.as_deref().filter(|text| !text.is_empty());
-    Ok(TransactionFilter {
+    TransactionFilter {
         states: (!names.is_empty()).then(|| STATES.into_iter().filter(is_named).collect()),
         producers: (!ids.is_empty()).then(|| ids.iter().map(|id| ProducerId(id.0)).collect()),
         older_than_ms: Some(request.duration_filter).filter(|ms| *ms >= 0),
-        pattern: pattern.map(compile_pattern).transpose().map_err(Kind::Group)?,
-    })
+        pattern: pattern.map(str::to_owned),
+    }
 }
 
 impl ApiResponse for ListTransactionsResponse {

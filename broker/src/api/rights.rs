@@ -1,7 +1,7 @@
 //! The rights that each API needs: the source of `docs/reference/rights.md`.
 //!
 //! The operations of the service check these rights. `tests::authorization` sends every API with exactly the rights
-//! of its row, and without each of them.
+//! of its row, and without each of them. It also expects an entry in the audit log for every change.
 //!
 //! Sources: Kafka's `KafkaApis`, `ControllerApis`.
 
@@ -26,15 +26,28 @@ pub(crate) struct ApiRights {
     pub instead: Option<AclRight>,
     /// The rights of other forms of the request, and of parts of the response.
     pub notes: &'static str,
+    /// Whether the audit log has an entry for it, where its rights do not say so.
+    is_audited: Option<bool>,
 }
 
 const fn row(key: Key, needs: &'static [AclRight]) -> ApiRights {
-    ApiRights { key, needs, instead: None, notes: "" }
+    ApiRights { key, needs, instead: None, notes: "", is_audited: None }
 }
 
 impl ApiRights {
     const fn or(self, instead: AclRight) -> Self {
         Self { instead: Some(instead), ..self }
+    }
+
+    const fn audited(self, is_audited: bool) -> Self {
+        Self { is_audited: Some(is_audited), ..self }
+    }
+
+    /// Whether the API is an administrative change. One that needs a right to change something is, unless its row denies it.
+    pub fn is_audited(&self) -> bool {
+        let changes =
+            |(operation, _): &AclRight| matches!(operation, Alter | AlterConfigs | Create | Delete);
+        self.is_audited.unwrap_or_else(|| self.needs.iter().any(changes))
     }
 
     const fn note(self, notes: &'static str) -> Self {
@@ -43,6 +56,7 @@ impl ApiRights {
 }
 
 const OF_CONFIGS: &str = "For a group's configs, on the GROUP. For those of brokers, loggers and client metrics, on the CLUSTER.";
+const NO_EFFECT: &str = "It changes nothing.";
 const OF_TOKEN: &str = "Only the token's owner and renewers.";
 
 /// One row for each API, in the order of their keys.
@@ -54,7 +68,7 @@ pub(crate) const RIGHTS: &[ApiRights] = &[
     row(Key::Metadata, &[(Describe, Topic)]).note(
         "The list of all topics omits the others. Automatic creation needs the right of CreateTopics.",
     ),
-    row(Key::OffsetCommit, &[(Read, Group), (Read, Topic)]),
+    row(Key::OffsetCommit, &[(Read, Group), (Read, Topic)]).audited(true).note("Audited without membership, as in a reset."),
     row(Key::OffsetFetch, &[(Describe, Group), (Describe, Topic)])
         .note("The list of all offsets omits the other topics."),
     row(Key::FindCoordinator, &[(Describe, Group)]).note("For a transaction, on the TRANSACTIONAL_ID."),
@@ -74,7 +88,8 @@ pub(crate) const RIGHTS: &[ApiRights] = &[
     row(Key::DeleteRecords, &[(Delete, Topic)]),
     row(Key::InitProducerId, &[(IdempotentWrite, Cluster)])
         .or((Write, Topic))
-        .note("Any topic suffices. A transactional producer needs WRITE on its TRANSACTIONAL_ID instead."),
+        .note("Any topic suffices. A transactional producer needs WRITE on its TRANSACTIONAL_ID instead. Audited when it aborts a transaction.")
+        .audited(true),
     row(Key::OffsetForLeaderEpoch, &[(Describe, Topic)]).or((ClusterAction, Cluster)),
     row(Key::AddPartitionsToTxn, &[(Write, TransactionalId), (Write, Topic)])
         .note("From version 4 on, CLUSTER_ACTION on CLUSTER instead."),
@@ -87,20 +102,20 @@ pub(crate) const RIGHTS: &[ApiRights] = &[
     row(Key::DeleteAcls, &[(Alter, Cluster)]),
     row(Key::DescribeConfigs, &[(DescribeConfigs, Topic)]).note(OF_CONFIGS),
     row(Key::AlterConfigs, &[(AlterConfigs, Topic)]).note(OF_CONFIGS),
-    row(Key::AlterReplicaLogDirs, &[(Alter, Cluster)]),
+    row(Key::AlterReplicaLogDirs, &[(Alter, Cluster)]).audited(false).note(NO_EFFECT),
     row(Key::DescribeLogDirs, &[(Describe, Cluster)]),
     row(Key::SaslAuthenticate, &[]),
     row(Key::CreatePartitions, &[(Alter, Topic)]),
-    row(Key::CreateDelegationToken, &[])
+    row(Key::CreateDelegationToken, &[]).audited(true)
         .note("A token for another owner needs CREATE_TOKENS on that USER."),
-    row(Key::RenewDelegationToken, &[]).note(OF_TOKEN),
-    row(Key::ExpireDelegationToken, &[]).note(OF_TOKEN),
+    row(Key::RenewDelegationToken, &[]).audited(true).note(OF_TOKEN),
+    row(Key::ExpireDelegationToken, &[]).audited(true).note(OF_TOKEN),
     row(Key::DescribeDelegationToken, &[]).note(
         "Lists the tokens that the caller owns, requested or renews. Another needs DESCRIBE on the \
          DELEGATION_TOKEN, or DESCRIBE_TOKENS on its owner's USER.",
     ),
     row(Key::DeleteGroups, &[(Delete, Group)]),
-    row(Key::ElectLeaders, &[(Alter, Cluster)]),
+    row(Key::ElectLeaders, &[(Alter, Cluster)]).audited(false).note(NO_EFFECT),
     row(Key::IncrementalAlterConfigs, &[(AlterConfigs, Topic)]).note(OF_CONFIGS),
     row(Key::AlterPartitionReassignments, &[(Alter, Cluster)]),
     row(Key::ListPartitionReassignments, &[(Describe, Cluster)]),
@@ -126,13 +141,13 @@ pub(crate) const RIGHTS: &[ApiRights] = &[
     row(Key::ListConfigResources, &[(DescribeConfigs, Cluster)]),
     row(Key::DescribeTopicPartitions, &[(Describe, Topic)])
         .note("The list of all topics omits the others."),
-row(Key::ShareGroupHeartbeat, &[(Read, Group), (Describe, Topic)]),
-row(Key::ShareGroupDescribe, &[(Describe, Group)]).note("Also DESCRIBE on every TOPIC that is assigned to a member."),
-row(Key::ShareFetch, &[(Read, Group), (Read, Topic)]),
-row(Key::ShareAcknowledge, &[(Read, Group), (Read, Topic)]),
-row(Key::DescribeShareGroupOffsets, &[(Describe, Group), (Describe, Topic)]),
-row(Key::AlterShareGroupOffsets, &[(Read, Group), (Read, Topic)]),
-row(Key::DeleteShareGroupOffsets, &[(Delete, Group), (Read, Topic)]),
+    row(Key::ShareGroupHeartbeat, &[(Read, Group), (Describe, Topic)]),
+    row(Key::ShareGroupDescribe, &[(Describe, Group)]).note("Also DESCRIBE on every TOPIC that is assigned to a member."),
+    row(Key::ShareFetch, &[(Read, Group), (Read, Topic)]),
+    row(Key::ShareAcknowledge, &[(Read, Group), (Read, Topic)]),
+    row(Key::DescribeShareGroupOffsets, &[(Describe, Group), (Describe, Topic)]),
+    row(Key::AlterShareGroupOffsets, &[(Read, Group), (Read, Topic)]).audited(true),
+    row(Key::DeleteShareGroupOffsets, &[(Delete, Group), (Read, Topic)]),
 ];
 
 /// The page `docs/reference/rights.md`.
@@ -140,7 +155,7 @@ pub fn reference_page() -> String {
     let mut page = "# Rights of each API\n\n\
         With [authorization](../security/authorization.md), a request needs these rights on the resources that it \
         names.\n\n\
-        | Key | API | Needs | Notes |\n| ---: | --- | --- | --- |\n"
+        | Key | API | Needs | Audited | Notes |\n| ---: | --- | --- | --- | --- |\n"
         .to_owned();
     let text = |(operation, kind): &AclRight| format!("{operation} on {kind}");
     for api in APIS {
@@ -151,8 +166,11 @@ pub fn reference_page() -> String {
             needs => needs.iter().map(text).collect::<Vec<_>>().join(" and "),
         };
         let instead = row.instead.map(|right| format!(", or {}", text(&right))).unwrap_or_default();
-        page +=
-            &format!("| {} | {} | {needs}{instead} | {} |\n", api.key as i16, api.name, row.notes);
+        let audited = if row.is_audited() { "yes" } else { "" };
+        page += &format!(
+            "| {} | {} | {needs}{instead} | {audited} | {} |\n",
+            api.key as i16, api.name, row.notes
+        );
     }
     page
 }

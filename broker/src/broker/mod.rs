@@ -412,6 +412,7 @@ fn context(
         GroupMemory::new(options.edge.memory, &parts.metrics),
     )
     .within(placements.session.clone());
+    groups.configs().follow(parts.security.store.subscribe());
     let (control, random) = (parts.control.clone(), parts.random.clone());
     Context {
         cluster: ClusterSettings::new(

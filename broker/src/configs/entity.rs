@@ -1,12 +1,19 @@
-//! The stored configs of everything but topics: brokers, groups, users and clients.
+//! The stored configs of brokers and subscriptions; below feature level 15 also those of groups.
 
 use ottla_control_api::{ControlPlane, OpError, retry};
-use ottla_format::command::{ChangeEntityConfigs, EntityConfigs};
+use ottla_format::command::{ChangeEntityConfigs, EntityConfigs, EntityKind, entity_configs_bytes};
+use ottla_format::limits::ENTITY_CONFIGS_BYTES_MAX;
 use tokio::time::Instant;
 
 use crate::context::Context;
 use crate::limits;
 use crate::service_error::{ServiceError, ServiceErrorKind as Kind};
+
+/// The configs of brokers leave room for the pauses of jobs, which an operator's command stores directly.
+const BROKERS_BYTES_MAX: usize = ENTITY_CONFIGS_BYTES_MAX - 4 * 1024;
+
+/// All other configs leave room for those of brokers.
+const OTHERS_BYTES_MAX: usize = ENTITY_CONFIGS_BYTES_MAX / 4 * 3;
 
 /// The configs of all brokers and clients.
 pub(crate) async fn set_configs(context: &Context) -> Result<EntityConfigs, Kind> {
@@ -22,6 +29,7 @@ pub(crate) async fn change_entity(
     control: &dyn ControlPlane,
     command: ChangeEntityConfigs,
 ) -> Result<(), ServiceError> {
+    check_room(set_configs(context).await?, &command)?;
     let deadline = Instant::now() + limits::CHANGE_WAIT_MAX;
     let call = || control.change_entity_configs(command.clone());
     match retry(&context.random, Some(deadline), call).await {
@@ -31,4 +39,29 @@ pub(crate) async fn change_entity(
         }
         Err(OpError::Call(error)) => Err(error.into()),
     }
+}
+
+fn check_room(mut all: EntityConfigs, command: &ChangeEntityConfigs) -> Result<(), ServiceError> {
+    let before = entity_configs_bytes(&all);
+    let configs = all.entry(command.entity.clone()).or_default();
+    for (name, value) in &command.changes {
+        match value {
+            Some(value) => drop(configs.insert(name.clone(), value.clone())),
+            None => drop(configs.remove(name)),
+        }
+    }
+    let is_of_brokers = command.entity.keys().eq([&EntityKind::Broker]);
+    let max = if is_of_brokers { BROKERS_BYTES_MAX } else { OTHERS_BYTES_MAX };
+    if entity_configs_bytes(&all) <= max.max(before) {
+        return Ok(());
+    }
+    let remedy = match command.entity.contains_key(&EntityKind::Group) {
+        true => {
+            "delete some, or run `ottla cluster upgrade finalize` to give groups their own table"
+        }
+        false => "delete some first",
+    };
+    let message =
+        format!("the configs of all brokers and clients would exceed {max} bytes: {remedy}");
+    Err(ServiceError::new(Kind::PolicyViolation, message))
 }

@@ -8,11 +8,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use ottla_control_api::{ControlPlane, ShareConfigs};
-use ottla_format::command::{ChangeEntityConfigs, ConfigEntity, EntityConfigs, EntityKind};
+use ottla_control_api::ShareConfigs;
 use ottla_format::feature_level::SHARE_GROUPS_FROM;
 
-use super::entity::{change_entity, set_configs};
 use super::share;
 use super::topic::has_level;
 use super::values::{
@@ -68,27 +66,13 @@ fn group_configs(options: &ConsumerGroupOptions) -> [GroupConfig; 3] {
     ]
 }
 
-/// The key of a group's configs.
-pub(crate) fn entity(name: &str) -> Result<ConfigEntity, ServiceError> {
-    if name.is_empty() {
-        let message = "Default group resources are not allowed.";
-        return Err(ServiceError::new(Kind::InvalidRequest, message));
-    }
-    Ok([(EntityKind::Group, Some(name.to_owned()))].into())
-}
-
-/// The configs of a group, which need not exist. `set` has the configs that were set.
-pub(crate) fn describe(
-    context: &Context,
-    set: &EntityConfigs,
-    name: &str,
-) -> Result<Vec<DescribedConfig>, ServiceError> {
-    let own = set.get(&entity(name)?);
+/// All configs of a group, with those that were set.
+pub(crate) fn describe(context: &Context, set: ShareConfigs<'_>) -> Vec<DescribedConfig> {
     let configs = group_configs(&context.options.groups.consumers).into_iter().map(|config| {
         let source =
             if config.of_broker == config.of_kafka { SOURCE_DEFAULT } else { SOURCE_BROKER };
         let inherited = (config.of_broker.as_millis().to_string(), source);
-        let own = own.and_then(|own| own.get(config.name));
+        let own = set.own.and_then(|own| own.get(config.name));
         let (value, source) =
             own.map_or_else(|| inherited.clone(), |value| (value.clone(), SOURCE_GROUP));
         DescribedConfig {
@@ -101,27 +85,18 @@ pub(crate) fn describe(
             documentation: config.documentation,
         }
     });
-    let mut all: Vec<_> = configs.chain(share::describe(ShareConfigs::new(set, name))).collect();
+    let mut all: Vec<_> = configs.chain(share::describe(set)).collect();
     all.sort_by_key(|config| config.name);
-    Ok(all)
+    all
 }
 
-/// The groups with configs.
-pub(crate) fn names(set: &EntityConfigs) -> impl Iterator<Item = &str> {
-    set.keys().filter_map(|entity| entity.get(&EntityKind::Group)?.as_deref())
-}
-
-/// Changes configs of a group. This broker uses them at once, others within seconds.
-pub(crate) async fn change(
+/// The changes of a group's configs as they are stored, if they are valid.
+pub(crate) async fn checked(
     context: &Context,
-    control: &dyn ControlPlane,
-    name: &str,
+    set: ShareConfigs<'_>,
     mut changes: ConfigChanges,
-    validate_only: bool,
-) -> Result<(), ServiceError> {
-    let entity = entity(name)?;
-    let mut all = set_configs(context).await?;
-    let present = all.remove(&entity).unwrap_or_default();
+) -> Result<ConfigChanges, ServiceError> {
+    let present = set.own.cloned().unwrap_or_default();
     // Their readers parse values without spaces.
     changes.values_mut().flatten().for_each(|value| *value = value.trim().to_owned());
     // Tools remove configs that were never set: that changes nothing.
@@ -142,22 +117,11 @@ pub(crate) async fn change(
                 "{config} needs a higher feature level: run `ottla cluster upgrade finalize`"
             )));
         }
-        share::check(
-            ShareConfigs { own: Some(&after), ..ShareConfigs::new(&all, name) },
-            config,
-            value,
-        )
-        .map_err(invalid)?;
+        share::check(ShareConfigs { own: Some(&after), ..set }, config, value).map_err(invalid)?;
     }
     after.retain(|config, _| !share::is_known(config));
     check(&context.options.groups.consumers, &after).map_err(invalid)?;
-    if validate_only || changes.is_empty() {
-        return Ok(());
-    }
-    change_entity(context, control, ChangeEntityConfigs { entity, changes }).await?;
-    // Otherwise the next look has it.
-    let _ = context.read_cluster_settings().await;
-    Ok(())
+    Ok(changes)
 }
 
 /// Checks all configs of a group together.

@@ -19,7 +19,7 @@
 //! # Authentication
 //!
 //! On a listener with SASL, the client logs in before both halves start (`login`, `sasl`). Its shares are therefore
-//! those of its principal. Until then it waits in the `lobby`.
+//! those of its principal. Until then it waits in the `lobby`. Both halves end at once with the login (`login_end`).
 //!
 //! # Admission
 //!
@@ -120,6 +120,7 @@ mod farewell;
 mod lobby;
 mod log;
 mod login;
+mod login_end;
 mod login_limits;
 mod read;
 mod receive;
@@ -131,7 +132,7 @@ mod write;
 
 use std::sync::Arc;
 
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, OptionFuture};
 use ottla_env::net::Socket;
 use ottla_telemetry::Metrics;
 use ottla_telemetry::metrics::Gauge;
@@ -145,6 +146,7 @@ use crate::request::CloseConnection;
 use crate::security::quotas::ConnectionUsage;
 use crate::service::{Caller, LongPolls, Service};
 pub(crate) use lobby::{Lobby, LobbyTicket};
+use login_end::LoginWatch;
 use sasl::SaslSession;
 use unwritten::UnwrittenResponse;
 
@@ -181,7 +183,7 @@ enum ConnectionEnd {
     /// Another connection needs the place of this one, which has not logged in.
     #[error("too many connections have not logged in")]
     Evicted,
-    /// A request after the end of the SASL session.
+    /// The login has ended, or a request follows the end of its session.
     #[error("the session has ended: {0}")]
     SessionEnded(&'static str),
     /// A frame that is invalid or incomplete.
@@ -259,6 +261,8 @@ struct ConnectionInfo {
     last_request: Option<(i16, i16)>,
     /// `None` on a listener without SASL, and before the login.
     session: Option<SaslSession>,
+    /// `None` for an anonymous client, and before the login.
+    login: Option<Arc<LoginWatch>>,
 }
 
 /// Serves one connection until it ends. One of a listener with SASL brings its place in the lobby.
@@ -268,7 +272,8 @@ pub(crate) async fn serve(
     caller: Caller,
     ticket: Option<LobbyTicket>,
 ) {
-    let mut info = ConnectionInfo { caller, last_request: None, session: None };
+    let caller = Caller { is_metered_by_service: false, ..caller };
+    let mut info = ConnectionInfo { caller, last_request: None, session: None, login: None };
     let metrics = service.context().metrics.clone();
     let _open = OpenGuard::new(&metrics);
     let end = match socket.set_nodelay(true) {
@@ -317,6 +322,9 @@ async fn serve_halves(
     if let Err(end) = gate.await {
         return end;
     }
+    let login = info.caller.login.clone().map(|login| Arc::new(LoginWatch::new(login)));
+    info.login.clone_from(&login);
+    let login_end = login.as_ref().map(|login| Box::pin(login.until_ended(service)));
     let (outgoing, queue) = mpsc::channel(limits::IN_FLIGHT_MAX);
     let channel = service.open_channel(&info.caller);
     let _listed = service.list_connection(&channel);
@@ -327,24 +335,31 @@ async fn serve_halves(
     let write = write::write_responses(&service.context().metrics.kafka, output, queue);
     tokio::pin!(read, write);
     let (mut read, mut write) = (usage.timed(read), usage.timed(write));
-    tokio::select! {
-        // Both are polled whenever the task wakes. A request that is read now is in the writing
-        // half's queue when that is polled.
-        biased;
-        end = &mut read => match end {
-            // The client is gone: nobody reads a response.
-            ConnectionEnd::Io(_) => end,
-            // The writing half ends when it has written everything that the reading half passed to
-            // it.
-            end => match write_the_rest(write, &long_polls).await {
-                Err(failed) if matches!(end, ConnectionEnd::Closed | ConnectionEnd::Drained) => failed,
-                Ok(()) | Err(_) => end,
+    let halves = async {
+        tokio::select! {
+            // Both are polled whenever the task wakes. A request that is read now is in the writing
+            // half's queue when that is polled.
+            biased;
+            end = &mut read => match end {
+                // The client is gone: nobody reads a response.
+                ConnectionEnd::Io(_) => end,
+                // The writing half ends when it has written everything that the reading half passed to
+                // it.
+                end => match write_the_rest(write, &long_polls).await {
+                    Err(failed) if matches!(end, ConnectionEnd::Closed | ConnectionEnd::Drained) => failed,
+                    Ok(()) | Err(_) => end,
+                },
             },
-        },
-        end = &mut write => match end {
-            Ok(()) => read.await,
-            Err(end) => end,
-        },
+            end = &mut write => match end {
+                Ok(()) => read.await,
+                Err(end) => end,
+            },
+        }
+    };
+    tokio::select! {
+        biased;
+        end = halves => end,
+        Some(end) = OptionFuture::from(login_end) => end,
     }
 }
 

@@ -167,7 +167,7 @@ impl ReadingHalf<'_> {
         let arrival = Instant::now();
         let bytes = frame.len() + 4;
 
-        let ConnectionInfo { caller, last_request, .. } = &mut *self.info;
+        let ConnectionInfo { caller, last_request, login, .. } = &mut *self.info;
         let mut request = ReceivedRequest::parse(frame, arrival, caller, last_request)?;
         let locality = count_locality(self.context, caller, kind);
         self.context.metrics.kafka.received_bytes.with([locality]).add(bytes as u64);
@@ -183,6 +183,9 @@ impl ReadingHalf<'_> {
         (request.throttle, request.quotas) = (throttle, quotas);
         let stake = stakes::stake_of(request.api.key);
         let late = self.timing.check(self.service, self.frames.get_ref(), caller, stake)?;
+        let is_alone = self.in_flight.available_permits() + 1 == limits::IN_FLIGHT_MAX;
+        let grace =
+            login.as_ref().filter(|_| is_alone).and_then(|it| it.grace_for(request.api.key));
         let scope = RequestContext {
             service: self.service,
             caller,
@@ -198,7 +201,7 @@ impl ReadingHalf<'_> {
 
         let watched =
             (kind == ApiKind::Produce).then(|| WatchedProduce::new(&self.pending_produces_watch));
-        let until_ready = (fetch_permit, watched);
+        let until_ready = (fetch_permit, watched, grace);
         let unwritten = self.unwritten.clone();
         let outgoing = match pending {
             PendingResponse::Response(response) => Outgoing::Response(Box::pin(async move {
@@ -242,6 +245,9 @@ impl ReadingHalf<'_> {
             end.map_or(Ok(()), Err)?;
             if session.is_established() {
                 self.info.session = Some(session);
+                if let (Some(watch), Some(login)) = (&self.info.login, &self.info.caller.login) {
+                    watch.replace(Arc::clone(login));
+                }
                 return Ok(());
             }
         }

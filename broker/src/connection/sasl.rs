@@ -8,7 +8,7 @@
 //! gets no response: the connection closes, and the client connects again.
 //!
 //! A session is checked when a request arrives. Clients authenticate again only before they send, so an idle
-//! connection outlasts its session.
+//! connection outlasts its session, but not its credential (`login_end`).
 //!
 //! Source: Kafka's `SaslServerAuthenticator`.
 
@@ -26,7 +26,9 @@ use ottla_control_api::security::SecurityWatch;
 use ottla_env::net::SocketReader;
 use ottla_model::SaslMechanism;
 use ottla_sasl::limits::FAILURE_DELAY;
-use ottla_sasl::{Authenticator, Login, LoginError, LoginSource, ServerExchange, ServerStep};
+use ottla_sasl::{
+    Authenticator, Login, LoginError, LoginSource, LoginStanding, ServerExchange, ServerStep,
+};
 use ottla_wire::frame::FrameReader;
 use ottla_wire::request::RequestHead;
 use ottla_wire::response::Frame;
@@ -62,7 +64,7 @@ struct PendingLogin {
 }
 
 struct CurrentLogin {
-    login: Login,
+    login: Arc<Login>,
     since: Instant,
     lifetime: Option<Duration>,
 }
@@ -117,13 +119,13 @@ impl SaslSession {
         // A search among all users is too slow for every request. Unlike a token, a user ends only by a change.
         if self.tables.has_changed().unwrap_or(true) {
             self.tables.mark_unchanged();
-        } else if matches!(current.login.source, LoginSource::User) {
+        } else if !matches!(current.login.source, LoginSource::DelegationToken { .. }) {
             return Ok(());
         }
-        if self.authenticator.is_revoked(&current.login) {
-            return Err(ConnectionEnd::SessionEnded("its user or delegation token is deleted"));
+        match self.authenticator.standing(&current.login) {
+            LoginStanding::Ended(reason) => Err(ConnectionEnd::SessionEnded(reason)),
+            LoginStanding::Valid | LoginStanding::PasswordChanged => Ok(()),
         }
-        Ok(())
     }
 
     /// Reads and answers one frame of a login. A failure returns after Kafka's delay.
@@ -272,8 +274,8 @@ impl SaslSession {
             );
             return Err(LoginFailure { end: ConnectionEnd::LoginFailed(text.clone()), text });
         }
-        caller.principal = login.principal.clone();
-        caller.has_delegation_token = matches!(login.source, LoginSource::DelegationToken(_));
+        let login = Arc::new(login);
+        caller.log_in(Arc::clone(&login));
         let (client, principal) = (caller.address, caller.principal.as_str());
         tracing::debug!(%client, principal, %mechanism, "authenticated");
         let lifetime = self.authenticator.session_lifetime(&login);

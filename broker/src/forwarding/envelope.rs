@@ -1,7 +1,7 @@
 //! A forwarded request with its client.
 //!
 //! ```text
-//! u8      version: 1
+//! u8      version: 1, or 2 for a client with groups
 //! text    principal
 //! flag    it has logged in by a delegation token
 //! text    client id
@@ -10,12 +10,14 @@
 //! zigzag  API key
 //! zigzag  API version
 //! bytes   body of the request
+//! texts   groups of the principal, only in version 2
 //! ```
 //!
 //! The reply is the body of the response. Both outlive no process.
 
 use bytes::Bytes;
 use ottla_format::codec::{self, ByteReader, DecodeError};
+use ottla_format::wire_value::WireValue;
 use ottla_model::Principal;
 use ottla_rpc::RpcError;
 use ottla_wire::apis::Api;
@@ -23,7 +25,7 @@ use ottla_wire::apis::Api;
 use crate::caller::Caller;
 use crate::request::ReceivedRequest;
 
-const VERSION: u8 = 1;
+const VERSION: u8 = 2;
 
 /// See the module.
 pub(super) struct Envelope {
@@ -36,7 +38,7 @@ pub(super) struct Envelope {
 impl Envelope {
     pub fn encode(&self) -> Bytes {
         let Self { caller, api, version, body } = self;
-        let mut out = vec![VERSION];
+        let mut out = vec![if caller.groups.is_empty() { 1 } else { VERSION }];
         codec::put_text(&mut out, caller.principal.as_str());
         codec::put_flag(&mut out, caller.has_delegation_token);
         codec::put_text(&mut out, &caller.client_id);
@@ -45,13 +47,22 @@ impl Envelope {
         codec::put_zigzag(&mut out, (api.key as i16).into());
         codec::put_zigzag(&mut out, (*version).into());
         codec::put_bytes(&mut out, body);
+        if !caller.groups.is_empty() {
+            caller.groups.put(&mut out);
+        }
         out.into()
     }
 
     pub fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
         let mut reader = ByteReader::new(bytes);
         let invalid = |what, value: i16| DecodeError::Invalid { what, value: value.into() };
-        codec::check_version("a forwarded request", reader.u8("version")?.into(), VERSION.into())?;
+        let has_groups = match reader.u8("version")? {
+            1 => false,
+            other => {
+                codec::check_version("a forwarded request", other.into(), VERSION.into())?;
+                true
+            }
+        };
         let principal = Principal::parse(reader.text("principal")?);
         let principal = principal.ok_or_else(|| invalid("principal", 0))?;
         let has_delegation_token = reader.flag("delegation token")?;
@@ -65,6 +76,9 @@ impl Envelope {
             return Err(invalid("API version", version));
         }
         let body = bytes.slice_ref(reader.bytes("request")?);
+        if has_groups {
+            caller.groups = WireValue::read(&mut reader, "groups")?;
+        }
         reader.finish("a forwarded request")?;
         caller.note_client_id(client_id.as_bytes());
         let caller = Caller { principal, has_delegation_token, api: api.name, ..caller };
@@ -122,5 +136,12 @@ mod tests {
                 drop(envelope.open());
             }
         }
+    }
+
+    #[test]
+    fn the_groups_of_a_client_reach_the_coordinator() {
+        let mut sent = sample();
+        sent.caller.groups = [Principal::group("ops")].into();
+        assert_eq!(Envelope::decode(&sent.encode()).unwrap().caller.groups, sent.caller.groups);
     }
 }

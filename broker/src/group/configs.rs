@@ -1,14 +1,15 @@
 //! The configs that single groups have of their own (`kafka-configs --entity-type groups`).
 //!
-//! The control plane keeps them. A broker reads them again every few seconds, and after each change that it
-//! made itself. A group uses them with its next request.
+//! They are a table that every node follows. Below feature level 15 they are among the configs of brokers, which a
+//! broker reads every few seconds, and after each change that it made itself. A group uses them with its next request.
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::collections::BTreeSet;
+use std::sync::{Arc, OnceLock, PoisonError, RwLock};
 use std::time::Duration;
 
+use ottla_control_api::security::{GroupConfigEntry, SecuritySnapshot, SecurityWatch};
 use ottla_control_api::{ShareConfigs, ShareNumber};
-use ottla_format::command::{EntityConfigs, EntityKind};
+use ottla_format::command::{EntityConfigs, configured_group};
 use ottla_model::GroupId;
 
 use crate::options::ConsumerGroupOptions;
@@ -18,31 +19,82 @@ pub const SESSION_TIMEOUT: &str = "consumer.session.timeout.ms";
 /// The interval at which members send heartbeats.
 pub const HEARTBEAT_INTERVAL: &str = "consumer.heartbeat.interval.ms";
 
+/// The configs of everything but topics, at one time.
+#[derive(Clone, Debug, Default)]
+pub struct StoredConfigs {
+    /// Those of brokers and subscriptions; below feature level 15 also those of groups.
+    pub entities: Arc<EntityConfigs>,
+    /// Those of groups.
+    pub tables: Option<Arc<SecuritySnapshot>>,
+}
+
+impl StoredConfigs {
+    /// The configs of a group, which need not exist.
+    pub fn of_group(&self, group: &GroupId) -> ShareConfigs<'_> {
+        ShareConfigs::new(&self.entities, group.as_str()).with_entry(self.entry(group))
+    }
+
+    /// A group's entry in the table.
+    pub fn entry(&self, group: &GroupId) -> Option<&GroupConfigEntry> {
+        self.tables.as_ref()?.group_configs(group).map(Arc::as_ref)
+    }
+
+    /// The groups with configs.
+    pub fn groups(&self) -> BTreeSet<GroupId> {
+        let in_table = self.tables.iter().flat_map(|tables| tables.configured_groups().cloned());
+        in_table.chain(self.earlier_groups()).collect()
+    }
+
+    /// The groups with a dead-letter topic.
+    pub fn letter_groups(&self) -> impl Iterator<Item = GroupId> {
+        let has_topic = |id: &GroupId| {
+            self.entry(id).is_none() && self.of_group(id).text(ShareConfigs::LETTER_TOPIC).is_some()
+        };
+        let in_table = self.tables.iter().flat_map(|tables| tables.letter_groups().cloned());
+        in_table.chain(self.earlier_groups().filter(has_topic))
+    }
+
+    fn earlier_groups(&self) -> impl Iterator<Item = GroupId> {
+        self.entities.keys().filter_map(configured_group).map(GroupId::from)
+    }
+}
+
 /// See the module.
 #[derive(Debug)]
 pub struct GroupConfigs {
     /// The options of groups without configs.
     options: ConsumerGroupOptions,
-    own: RwLock<BTreeMap<GroupId, ConsumerGroupOptions>>,
-    all: RwLock<Arc<EntityConfigs>>,
+    entities: RwLock<Arc<EntityConfigs>>,
+    tables: OnceLock<SecurityWatch>,
 }
 
 impl GroupConfigs {
     /// No group has configs of its own.
     pub fn new(options: ConsumerGroupOptions) -> Self {
-        Self { options, own: RwLock::default(), all: RwLock::default() }
+        Self { options, entities: RwLock::default(), tables: OnceLock::new() }
+    }
+
+    /// Uses the table of these snapshots from now on.
+    pub fn follow(&self, tables: SecurityWatch) {
+        self.tables.get_or_init(|| tables);
     }
 
     /// The options of a group.
     pub fn of(&self, group: &GroupId) -> ConsumerGroupOptions {
-        let own = self.own.read().unwrap_or_else(PoisonError::into_inner);
-        own.get(group).copied().unwrap_or(self.options)
+        let stored = self.stored();
+        let configs = stored.of_group(group);
+        let time = |name| configs.text(name)?.parse().ok().map(Duration::from_millis);
+        ConsumerGroupOptions {
+            session_timeout: time(SESSION_TIMEOUT).unwrap_or(self.options.session_timeout),
+            heartbeat_interval: time(HEARTBEAT_INTERVAL).unwrap_or(self.options.heartbeat_interval),
+            ..self.options
+        }
     }
 
     /// The options of a share group.
     pub fn of_shared(&self, group: &GroupId) -> ConsumerGroupOptions {
-        let all = self.all();
-        let configs = ShareConfigs::new(&all, group.as_str());
+        let stored = self.stored();
+        let configs = stored.of_group(group);
         let time = |config| Duration::from_millis(configs.number(config).unsigned_abs().into());
         ConsumerGroupOptions {
             session_timeout: time(ShareNumber::SESSION_TIMEOUT),
@@ -51,26 +103,16 @@ impl GroupConfigs {
         }
     }
 
-    /// The configs of all entities.
-    pub fn all(&self) -> Arc<EntityConfigs> {
-        self.all.read().unwrap_or_else(PoisonError::into_inner).clone()
+    /// The configs as this broker knows them.
+    pub fn stored(&self) -> StoredConfigs {
+        StoredConfigs {
+            entities: self.entities.read().unwrap_or_else(PoisonError::into_inner).clone(),
+            tables: self.tables.get().and_then(|tables| tables.borrow().clone()),
+        }
     }
 
-    /// Replaces the configs of all groups.
+    /// Replaces the configs of all entities.
     pub fn replace(&self, configs: &EntityConfigs) {
-        let of_group = |(entity, configs): (&_, &BTreeMap<String, String>)| {
-            let name: &Option<String> = BTreeMap::get(entity, &EntityKind::Group)?;
-            let time = |name: &str| {
-                configs.get(name).and_then(|ms| ms.parse().ok()).map(Duration::from_millis)
-            };
-            let mut options = self.options;
-            options.session_timeout = time(SESSION_TIMEOUT).unwrap_or(options.session_timeout);
-            options.heartbeat_interval =
-                time(HEARTBEAT_INTERVAL).unwrap_or(options.heartbeat_interval);
-            Some((GroupId::from(name.as_deref()?), options))
-        };
-        let own = configs.iter().filter_map(of_group).collect();
-        *self.own.write().unwrap_or_else(PoisonError::into_inner) = own;
-        *self.all.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(configs.clone());
+        *self.entities.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(configs.clone());
     }
 }

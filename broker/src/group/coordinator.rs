@@ -27,6 +27,7 @@ use super::response::{
 };
 use super::topic_catalog::TopicCatalog;
 use super::{limits, sizes, validation};
+use crate::client_work::WorkAccount;
 use crate::options::GroupOptions;
 use crate::registration::AuthorSource;
 use crate::session_status::SessionStatus;
@@ -58,6 +59,10 @@ pub struct GroupCoordinator {
     /// Reads of groups that are not in memory ([`limits::LOOKUPS_AT_ONCE`]).
     pub(super) lookups: Arc<Semaphore>,
     pub(super) stop: Arc<watch::Sender<bool>>,
+    /// Pays for the steps of groups that no member has asked yet.
+    pub(super) own_work: WorkAccount,
+    /// Pays for the requests through this clone.
+    pub(super) member_work: Option<WorkAccount>,
 }
 
 impl GroupCoordinator {
@@ -87,7 +92,19 @@ impl GroupCoordinator {
             loaded_groups,
             lookups,
             stop,
+            own_work: WorkAccount::default(),
+            member_work: None,
         }
+    }
+
+    /// The same coordinator, for the requests of a member with this account.
+    pub(crate) fn paid_by(&self, work: WorkAccount) -> Self {
+        Self { member_work: Some(work), ..self.clone() }
+    }
+
+    /// The broker's own account, whose turns all others share.
+    pub(crate) fn work(&self) -> &WorkAccount {
+        &self.own_work
     }
 
     /// The same coordinator, which serves groups only while this session is not overdue.

@@ -145,12 +145,11 @@ pub const UNLOAD_AFTER: Duration = Duration::from_secs(60);
 /// name.
 pub const CONSUMER_TEXT_BYTES_MAX: usize = 249;
 
-/// Bytes of a regular expression for names of topics: a choice among some hundred names. Its parser needs up to
-/// 3 KiB for each byte.
-pub const REGEX_BYTES_MAX: usize = 8 * 1_024;
+/// Bytes of a regular expression for names of topics.
+pub const REGEX_BYTES_MAX: usize = crate::name_pattern::EXPRESSION_BYTES_MAX;
 
-/// Bytes of a compiled regular expression, which exists while it is matched. `\w` takes some 20 KiB.
-pub const REGEX_COMPILED_BYTES_MAX: usize = 1 << 20;
+/// Partitions from which a group computes its assignment off the serving threads. So many take some milliseconds.
+pub const LARGE_ASSIGNMENT_PARTITIONS: usize = 4_096;
 
 /// Different regular expressions in one group. Each is matched with the names of all topics after a
 /// change of any; members of one application have the same.

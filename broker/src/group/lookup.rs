@@ -71,7 +71,9 @@ impl GroupCoordinator {
         let memory = memory.ok_or(GroupError::NotAvailable)?;
         let (sender, response) = oneshot::channel();
         let in_flight = InFlightGuard::default();
-        let mut queued = Box::new(QueuedRequest { request, response: sender, memory, in_flight });
+        let work = self.member_work.clone();
+        let mut queued =
+            Box::new(QueuedRequest { request, response: sender, memory, in_flight, work });
         for _ in 0..limits::LOOKUPS_MAX {
             if self.is_coordinated_elsewhere(group, author) {
                 self.loaded_groups.release(group);
@@ -262,7 +264,16 @@ impl GroupCoordinator {
         debug!(group = %id, ?epoch, state = ?group.phase(), "group loaded");
         let writer = GroupWriter { control, random, author, epoch, group: id, budget };
         let (waiting, writes) = (WaitingRequests::default(), WriteQueue::default());
-        Some(Box::new(GroupTask { group, requests, stop, writer, loaded_groups, waiting, writes }))
+        Some(Box::new(GroupTask {
+            group: Some(Box::new(group)),
+            work: self.own_work.clone(),
+            requests,
+            stop,
+            writer,
+            loaded_groups,
+            waiting,
+            writes,
+        }))
     }
 
     /// Takes a group under a new epoch and reads it. There is no epoch while the cluster's feature

@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 use ottla_control_api::GroupState;
 use ottla_format::command::{GroupKind, GroupMetadata};
-use ottla_model::GroupId;
+use ottla_model::{GroupId, TopicName};
 use tokio::time::Instant;
 use tracing::info;
 
@@ -27,8 +27,9 @@ use super::classic::ClassicGroup;
 use super::configs::GroupConfigs;
 use super::consumer::ConsumerGroup;
 use super::error::GroupError;
+use super::limits::LARGE_ASSIGNMENT_PARTITIONS;
 use super::migration;
-use super::request::{GroupRequest, RequestId};
+use super::request::{ConsumerHeartbeat, GroupRequest, RequestId};
 use super::response::{GroupPhase, GroupResponse, JoinGroupError};
 use super::topic_catalog::TopicCatalog;
 use crate::options::GroupOptions;
@@ -156,6 +157,28 @@ impl GroupMachine {
         };
         self.count_classic_writes(&actions);
         actions
+    }
+
+    /// Whether a request, or else a timer, may match regular expressions or compute a large assignment.
+    pub fn is_costly(&self, request: Option<&GroupRequest>) -> bool {
+        use GroupRequest::{CheckConsumer, Describe, DescribeConsumers, OffsetCommit};
+        match request {
+            Some(OffsetCommit(_) | CheckConsumer(_) | Describe | DescribeConsumers) => false,
+            Some(GroupRequest::Share(inner)) => self.is_costly(Some(inner)),
+            Some(GroupRequest::ConsumerHeartbeat(heartbeat)) if self.is_wide(heartbeat) => true,
+            _ => matches!(&self.protocol, GroupProtocol::Consumer(group) if group.is_costly()),
+        }
+    }
+
+    /// Whether a member subscribes to an expression, or to very many partitions.
+    fn is_wide(&self, heartbeat: &ConsumerHeartbeat) -> bool {
+        let partitions_of = |name: &Arc<str>| {
+            let topic = TopicName::new(name).ok().and_then(|name| self.parts.catalog.topic(&name));
+            topic.map_or(1, |topic| topic.partitions as usize)
+        };
+        let named = heartbeat.topics.iter().flatten().take(LARGE_ASSIGNMENT_PARTITIONS);
+        heartbeat.regex.as_ref().is_some_and(|regex| !regex.is_empty())
+            || named.map(partitions_of).sum::<usize>() >= LARGE_ASSIGNMENT_PARTITIONS
     }
 
     /// The first member of a consumer group joins what was a classic group. Members that this had go on in the

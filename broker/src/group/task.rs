@@ -4,6 +4,8 @@
 //! to handle requests while a write is in flight: a heartbeat never waits for a commit, and a slow
 //! control plane costs no member its session.
 //!
+//! A step that may take long runs off the serving threads, at the expense of the member that has last sent a request.
+//!
 //! The task ends when the broker stops or the group moves to another one (after its writes), when a
 //! write is fenced, and when the group is unloaded. Requests that still wait then lose their response
 //! channel. Their callers answer "not the coordinator", so members look for the coordinator and
@@ -29,6 +31,7 @@ use super::machine::GroupMachine;
 use super::request::{GroupRequest, RequestId};
 use super::response::GroupResponse;
 use super::writes::{FinishedWrite, GroupWriter, WriteQueue};
+use crate::client_work::WorkAccount;
 
 /// A request in flight to a group's task.
 pub(super) struct QueuedRequest {
@@ -38,11 +41,15 @@ pub(super) struct QueuedRequest {
     pub memory: Reservation,
     /// Keeps the group loaded until the request is handled.
     pub in_flight: InFlightGuard,
+    /// The account of its member, if it is one of a member.
+    pub work: Option<WorkAccount>,
 }
 
 /// A loaded group and its environment.
 pub(super) struct GroupTask {
-    pub group: GroupMachine,
+    /// `None` during a step on another thread.
+    pub group: Option<Box<GroupMachine>>,
+    pub work: WorkAccount,
     pub requests: mpsc::Receiver<Box<QueuedRequest>>,
     pub stop: watch::Receiver<bool>,
     pub writer: GroupWriter,
@@ -89,10 +96,10 @@ impl GroupTask {
             if stopping && write.is_none() {
                 return TaskEnd::Released;
             }
-            let is_idle = self.group.can_unload() && write.is_none();
+            let is_idle = self.machine().can_unload() && write.is_none();
             let idle_since = is_idle.then_some(last_request_at);
-            let protocol_type = self.group.protocol_type();
-            let status = GroupStatus { phase: self.group.phase(), protocol_type, idle_since };
+            let protocol_type = self.machine().protocol_type();
+            let status = GroupStatus { phase: self.machine().phase(), protocol_type, idle_since };
             if status != reported {
                 let (group, author) = (&self.writer.group, self.writer.author);
                 self.loaded_groups.set_status(group, author, status.clone());
@@ -109,7 +116,7 @@ impl GroupTask {
             match event {
                 GroupEvent::Request(queued) => {
                     last_request_at = now;
-                    in_flight = Some(self.handle(now, *queued));
+                    in_flight = Some(Box::pin(self.handle(*queued)).await);
                 }
                 GroupEvent::Written(finished) => {
                     write = None;
@@ -124,8 +131,8 @@ impl GroupTask {
                     self.continue_after(now, finished);
                 }
                 GroupEvent::Timer => {
-                    let actions = self.group.expire_timers(now);
-                    self.perform(now, actions);
+                    let is_costly = self.machine().is_costly(None);
+                    Box::pin(self.step(is_costly, GroupMachine::expire_timers)).await;
                 }
                 GroupEvent::Idle => {
                     let (group, author) = (&self.writer.group, self.writer.author);
@@ -145,7 +152,7 @@ impl GroupTask {
         write: &mut Option<WriteInFlight>,
         unload_at: Option<Instant>,
     ) -> GroupEvent {
-        let timer_at = self.group.wake_at();
+        let timer_at = self.machine().wake_at();
         tokio::select! {
             // Requests may arrive without end, so all finite events come before them.
             biased;
@@ -162,35 +169,60 @@ impl GroupTask {
     }
 
     /// Handles a request and returns its guard.
-    fn handle(&mut self, now: Instant, queued: QueuedRequest) -> InFlightGuard {
-        let QueuedRequest { request, response, memory, in_flight } = queued;
+    async fn handle(&mut self, queued: QueuedRequest) -> InFlightGuard {
+        let QueuedRequest { request, response, memory, in_flight, work } = queued;
+        if let Some(work) = work {
+            self.work = work;
+        }
         // The group is charged for what it keeps of other requests. An offset commit keeps its own
         // memory, and so does a heartbeat whose response may wait for a write.
         let keeps_memory =
             matches!(request, GroupRequest::OffsetCommit(_) | GroupRequest::ConsumerHeartbeat(_));
         let memory = keeps_memory.then_some(memory);
         let id = self.waiting.add(response, memory);
-        let actions = self.group.handle(now, id, request);
-        self.perform(now, actions);
+        let is_costly = self.machine().is_costly(Some(&request));
+        self.step(is_costly, move |machine, now| machine.handle(now, id, request)).await;
         in_flight
+    }
+
+    /// Runs a step of the state machine, and performs its actions.
+    async fn step(
+        &mut self,
+        is_costly: bool,
+        step: impl FnOnce(&mut GroupMachine, Instant) -> Vec<GroupAction> + Send + 'static,
+    ) {
+        let actions = match self.group.take_if(|_| is_costly) {
+            Some(mut machine) => {
+                let work = move || (step(&mut machine, Instant::now()), machine);
+                let (actions, machine) = Box::pin(self.work.run(work)).await;
+                self.group = Some(machine);
+                actions
+            }
+            None => step(self.machine(), Instant::now()),
+        };
+        self.perform(Instant::now(), actions);
+    }
+
+    fn machine(&mut self) -> &mut GroupMachine {
+        self.group.as_mut().expect("the task waits for a step on another thread")
     }
 
     fn continue_after(&mut self, now: Instant, write: FinishedWrite) {
         match write {
             FinishedWrite::Metadata(reason, result) => {
-                let actions = self.group.metadata_stored(now, reason, result);
+                let actions = self.machine().metadata_stored(now, reason, result);
                 self.perform(now, actions);
             }
             FinishedWrite::Offsets { any_stored, results } => {
                 if any_stored {
-                    self.group.offsets_stored();
+                    self.machine().offsets_stored();
                 }
                 for (request, result) in results {
                     self.waiting.respond(request, GroupResponse::OffsetCommit(result));
                 }
             }
             FinishedWrite::Deletion(request, deletion, result) => {
-                let actions = self.group.deleted(now, request, deletion, result);
+                let actions = self.machine().deleted(now, request, deletion, result);
                 self.perform(now, actions);
             }
         }
@@ -218,7 +250,7 @@ impl GroupTask {
                     let queued = self.writes.push_metadata(now, &self.writer, reason, metadata);
                     if let Err(reason) = queued {
                         let refused = Err(GroupError::NotAvailable);
-                        actions.extend(self.group.metadata_stored(now, reason, refused));
+                        actions.extend(self.machine().metadata_stored(now, reason, refused));
                     }
                 }
                 GroupAction::StoreOffsets(request, offsets) => {

@@ -37,8 +37,16 @@ impl TopicCatalog for View {
     }
 }
 
-/// The principal and the address of a member, which decide its rights.
-pub type ViewingClient = (Principal, IpAddr);
+/// The facts about a member that decide its rights.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ViewingClient {
+    /// Its user.
+    pub principal: Principal,
+    /// The groups of its login.
+    pub groups: Arc<[Principal]>,
+    /// Its address.
+    pub host: IpAddr,
+}
 
 /// A member's right to see topics. The coordinator assigns it no others, so it learns neither their ids nor that they
 /// exist.
@@ -53,9 +61,10 @@ pub struct TopicViewer {
 impl TopicViewer {
     /// Whether the member may describe a topic.
     pub(super) fn sees(&self, topic: &str) -> bool {
-        let (principal, host) = (&self.client.0, self.client.1);
+        let ViewingClient { principal, groups, host } = &self.client;
         // Only the audit log reads the other fields.
-        let who = Requester { principal, host, client_id: "", listener: "", request: "" };
+        let who =
+            Requester { principal, groups, host: *host, client_id: "", listener: "", request: "" };
         self.authorizer.allows(who, AclOperation::Describe, ResourceType::Topic, topic)
     }
 }

@@ -69,11 +69,13 @@ pub(super) async fn open(
             None => Principal::anonymous(),
         };
     connection.certificate = secured.peer;
-    Some(Opened {
-        socket: secured.socket,
-        caller: Caller { principal, ..caller() },
-        tls: Some(connection),
-    })
+    let mut caller = Caller { principal: principal.clone(), ..caller() };
+    if let Some(logins) = &service.security().authenticator
+        && !principal.is_anonymous()
+    {
+        caller.log_in(Arc::new(logins.login_by_certificate(principal)));
+    }
+    Some(Opened { socket: secured.socket, caller, tls: Some(connection) })
 }
 
 /// The log limits the lines of each call site, so one reason does not silence the others.
@@ -106,14 +108,14 @@ fn refused(
     service.context().metrics.kafka.connections_closed.with(["tls"]).inc();
 }
 
-/// Waits until the client's certificate has expired or is revoked, and logs that. Pends for ever without one.
+/// Waits until the client's certificate is not trusted any more, and logs that. Pends for ever without one.
 pub(super) async fn until_invalid(service: &Service, connection: Option<&TlsConnection>) {
     let (Some(tls), Some(TlsConnection { client, certificate: Some(certificate), .. })) =
         (&service.security().tls, connection)
     else {
         return std::future::pending().await;
     };
-    let reason: Invalidity = tls.acceptor.certificates().until_invalid(certificate).await;
+    let reason: Invalidity = tls.acceptor.certificates().until_untrusted(certificate).await;
     tracing::warn!(%client, subject = certificate.subject(), %reason, "closing a connection");
     service.context().metrics.kafka.connections_closed.with(["certificate"]).inc();
 }

@@ -11,6 +11,7 @@ use regex::bytes::{Regex, RegexBuilder};
 use thiserror::Error;
 
 use crate::limits;
+use crate::name_pattern::is_affordable_as_ascii;
 
 /// The config with the beginnings of names, separated by commas.
 pub const METRICS: &str = "metrics";
@@ -180,7 +181,7 @@ fn compile(expression: &str) -> Option<Regex> {
         builder.dfa_size_limit(limits::MATCH_BYTES_MAX).build().ok()
     };
     // Compiled alone first: `a)(b` is malformed, and would not be between the parentheses.
-    compile(expression)?;
+    is_affordable_as_ascii(expression).then(|| compile(expression))??;
     compile(&format!("^(?:{expression})$"))
 }
 

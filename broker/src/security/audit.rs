@@ -10,6 +10,7 @@ impl Caller {
     pub fn requester(&self) -> Requester<'_> {
         Requester {
             principal: &self.principal,
+            groups: &self.groups,
             host: self.address.ip(),
             client_id: &self.client_id,
             listener: &self.listener,
@@ -19,12 +20,25 @@ impl Caller {
 }
 
 impl BrokerSecurity {
-    /// Begins the audit line of an administrative change. An open broker has no audit log: it neither authorizes nor
-    /// knows the caller.
+    /// Whether the caller's changes are logged. An open broker has no audit log: it neither authorizes nor knows the
+    /// caller.
+    pub fn is_audited(&self, caller: &Caller) -> bool {
+        self.authorizer.is_some() || !caller.principal.is_anonymous()
+    }
+
+    /// Begins the audit line of an administrative change.
     pub fn audit(&self, caller: &Caller, action: &str) -> AuditEntry {
-        if self.authorizer.is_none() && caller.principal.is_anonymous() {
+        if !self.is_audited(caller) {
             return AuditEntry::disabled();
         }
+        #[cfg(test)]
+        AUDITED.with_borrow_mut(|actions| actions.insert(action.to_owned()));
         AuditEntry::new(caller.requester(), action)
     }
+}
+
+#[cfg(test)]
+thread_local! {
+    /// The actions that were audited on the thread of a test.
+    pub(crate) static AUDITED: std::cell::RefCell<std::collections::BTreeSet<String>> = Default::default();
 }

@@ -1,7 +1,7 @@
 //! The stored users and delegation tokens, as a login sees them.
 
 use ottla_control_api::security::{SecuritySnapshot, SecurityWatch};
-use ottla_model::ScramMechanism;
+use ottla_model::{Principal, ScramMechanism, TimestampMs};
 use ottla_sasl::{CredentialStore, ScramKeys, ScramVerifier, TokenGrant};
 
 /// The users and delegation tokens of the replicated state, for an authenticator.
@@ -28,10 +28,21 @@ impl CredentialStore for StoredCredentials {
     }
 
     fn verifier(&self, user: &str, mechanism: ScramMechanism) -> Option<ScramVerifier> {
-        let stored = self.find(|tables| tables.credential(user, mechanism).cloned())?;
+        let (stored, serials) = self.find(|tables| {
+            tables.credential(user, mechanism).cloned().zip(tables.serials(user, mechanism))
+        })?;
         let (stored_key, server_key) = (stored.stored_key.to_vec(), stored.server_key.to_vec());
         let keys = ScramKeys { stored_key, server_key };
-        Some(ScramVerifier { salt: stored.salt.to_vec(), iterations: stored.iterations, keys })
+        Some(ScramVerifier {
+            salt: stored.salt.to_vec(),
+            iterations: stored.iterations,
+            keys,
+            serials,
+        })
+    }
+
+    fn revoked(&self, principal: &Principal) -> Option<TimestampMs> {
+        self.find(|tables| tables.revoked(principal))
     }
 
     fn token(&self, id: &str) -> Option<TokenGrant> {

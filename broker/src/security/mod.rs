@@ -1,6 +1,6 @@
 //! Credentials, quotas and rights of clients.
 
-mod audit;
+pub(crate) mod audit;
 pub(crate) mod authorized_operations;
 pub(crate) mod credentials;
 pub(crate) mod quotas;

@@ -6,15 +6,20 @@
 //! Source: Kafka's `AuthHelper`.
 
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use ottla_authorizer::{AuditEntry, Authorizer};
 use ottla_model::{AclOperation, AclResource, ResourceType};
 
 use super::{Caller, Service};
-use crate::group::{GroupError, TopicViewer};
+use crate::group::{GroupError, TopicViewer, ViewingClient};
 use crate::security::BrokerSecurity;
 use crate::security::authorized_operations::{NOT_ASKED, all_operations};
 use crate::service_error::ServiceErrorKind as Kind;
+
+/// The pause between two checks of a waiting request. Every change of the ACLs wakes all of them, and an operator may
+/// make thousands in a row.
+pub(super) const CHECK_PAUSE: Duration = Duration::from_millis(250);
 
 /// The checks of one caller.
 #[derive(Clone, Copy)]
@@ -35,6 +40,11 @@ impl Service {
     /// The checks of a caller.
     pub(crate) fn access<'a>(&'a self, caller: &'a Caller) -> Access<'a> {
         Access::new(self.security(), caller)
+    }
+
+    /// The version of the ACLs; `None` without an authorizer.
+    pub(super) fn acls_version(&self) -> Option<u64> {
+        self.security().authorizer.as_ref().map(|authorizer| authorizer.version())
     }
 }
 
@@ -90,6 +100,34 @@ impl<'a> Access<'a> {
         self.quiet().require(operation, kind, name).is_ok()
     }
 
+    /// Whether the caller may use the room that a table keeps for operators: it has ALTER on the cluster.
+    pub(super) fn is_operator(self) -> bool {
+        self.quiet().cluster(AclOperation::Alter).is_ok()
+    }
+
+    /// Waits until the caller, which has a right now, lacks it. Cancel safe.
+    pub(super) async fn until_denied(
+        self,
+        operation: AclOperation,
+        kind: ResourceType,
+        name: &str,
+    ) {
+        let Some(authorizer) = self.authorizer else { return std::future::pending().await };
+        loop {
+            let version = authorizer.version();
+            if self.require(operation, kind, name).is_err() {
+                return;
+            }
+            ottla_env::delay(CHECK_PAUSE).await;
+            authorizer.changed(version).await;
+        }
+    }
+
+    /// Whether the caller's changes are logged.
+    pub(super) fn is_audited(self) -> bool {
+        self.security.is_audited(self.caller)
+    }
+
     /// Whether the caller has a right on at least one name of a topic. A denial is not audited.
     pub(super) fn permits_any_topic(self, operation: AclOperation) -> bool {
         use AclOperation::{Alter, Delete, Describe, Read, Write};
@@ -136,9 +174,14 @@ impl<'a> Access<'a> {
 
     /// The caller as a member of a group, whose coordinator assigns it only topics that it may describe.
     pub fn viewer(self) -> Option<TopicViewer> {
-        let Caller { principal, address, .. } = self.caller;
+        let Caller { principal, groups, address, .. } = self.caller;
         let authorizer = Arc::clone(self.authorizer?);
-        Some(TopicViewer { authorizer, client: (principal.clone(), address.ip()) })
+        let client = ViewingClient {
+            principal: principal.clone(),
+            groups: groups.clone(),
+            host: address.ip(),
+        };
+        Some(TopicViewer { authorizer, client })
     }
 
     /// Begins the audit of a change. `action` is the name of Kafka's API.

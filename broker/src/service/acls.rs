@@ -7,11 +7,13 @@
 
 use std::collections::BTreeMap;
 
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+
 use ottla_authorizer::{AclFilter, AuditEntry, PatternFilter};
 use ottla_control_api::security::{
-    SecurityChange, SecurityEntry, SecurityError, SecurityKey, SecuritySnapshot,
+    DelegationToken, SecurityChange, SecurityEntry, SecurityError, SecurityKey, SecuritySnapshot,
 };
-use ottla_model::{AclBinding, AclOperation, AclResource, ResourceType};
+use ottla_model::{AclBinding, AclOperation, AclResource, PatternType, ResourceType};
 
 use super::change_turns::ChangeTurns;
 use super::{Caller, Service};
@@ -134,14 +136,41 @@ impl Service {
         change: fn(AclBinding) -> SecurityChange,
     ) -> Vec<Result<(), ServiceError>> {
         let entries: Vec<_> = acls.iter().map(|acl| self.audit_acl(caller, action, acl)).collect();
-        let changes = acls.into_iter().cloned().map(change).collect();
+        let changes = acls.iter().map(|acl| change(AclBinding::clone(acl))).collect();
         let results = self.change_security(caller, changes).await;
+        let of_users: Vec<_> =
+            acls.iter().filter(|acl| acl.resource.kind == ResourceType::User).collect();
+        let is_ended = |token: &DelegationToken| {
+            of_users.iter().any(|acl| self.has_lost_its_right(token, acl))
+        };
+        let removed =
+            if of_users.is_empty() { Ok(()) } else { self.remove_tokens(caller, is_ended).await };
         let finish = |(entry, result): (AuditEntry, Result<bool, SecurityError>)| {
             let result = result.map(drop).map_err(ServiceError::from);
             entry.finish(&result);
-            result
+            result.and(removed.clone())
         };
         entries.into_iter().zip(results).map(finish).collect()
+    }
+
+    /// Whether the change of an ACL has taken CREATE_TOKENS from the user that made a token for another one.
+    fn has_lost_its_right(&self, token: &DelegationToken, changed: &AclBinding) -> bool {
+        let is_about_it =
+            [token.requester.as_str(), "User:*"].contains(&changed.principal.as_str());
+        if token.requester == token.owner || !is_about_it {
+            return false;
+        }
+        // A token does not record the address of its requester.
+        let host = changed.host.parse().unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
+        let requester = self.local_caller(token.requester.clone(), SocketAddr::new(host, 0), "");
+        let AclResource { pattern, name, .. } = &changed.resource;
+        let owner = token.owner.as_str();
+        let is_covered = match pattern {
+            PatternType::Literal => [owner, AclBinding::WILDCARD].contains(&&**name),
+            PatternType::Prefixed => owner.starts_with(&**name),
+        };
+        is_covered
+            && !self.permits(&requester, AclOperation::CreateTokens, ResourceType::User, owner)
     }
 
     fn audit_acl(&self, caller: &Caller, action: &'static str, acl: &AclBinding) -> AuditEntry {

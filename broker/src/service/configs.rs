@@ -3,18 +3,18 @@
 //! Each resource of a request has its own result. `crate::configs` has the values and checks of each kind.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use ottla_authorizer::AuditEntry;
 use ottla_control_api::topic_configs::REPLICAS;
 use ottla_control_api::view::TopicInfo;
-use ottla_control_api::{
-    ConfigsRefusal, ControlPlane, OpError, ShareConfigs, TopicCommands as _, retry,
-};
-use ottla_format::command::{ChangeTopicConfigs, EntityConfigs};
-use ottla_model::{AclResource, GroupId, ResourceType, TopicName};
+use ottla_control_api::{ConfigsRefusal, ControlPlane, OpError, TopicCommands as _, retry};
+use ottla_format::command::ChangeTopicConfigs;
+use ottla_model::{AclResource, ResourceType, TopicName};
 use tokio::time::Instant;
 
 use super::change_turns::ChangeTurns;
+use super::group_configs::group_of;
 use super::repeated::repeated;
 use super::resolver::{AclOperation, Resolver, check_changeable};
 use super::topics::wait_for;
@@ -24,6 +24,7 @@ use crate::configs::topic::{self, ASSIGNMENTS_FROM, TopicChange};
 use crate::configs::values::{ConfigChanges, DescribedConfig};
 use crate::configs::{broker, client_metrics, entity, group};
 use crate::context::Context;
+use crate::group::configs::StoredConfigs;
 use crate::service_error::{ServiceError, ServiceErrorKind as Kind};
 use crate::{limits, pushed_metrics};
 
@@ -42,11 +43,6 @@ impl ResourceKind {
     pub const CLIENT_METRICS: Self = Self(16);
     /// A group.
     pub const GROUP: Self = Self(32);
-
-    /// Whether the configs of such a resource are among those of entities.
-    fn is_entity(self) -> bool {
-        matches!(self, Self::BROKER | Self::CLIENT_METRICS | Self::GROUP)
-    }
 }
 
 /// A resource that has configs, as a caller names it.
@@ -59,9 +55,9 @@ pub struct ConfigResource<'a> {
 }
 
 impl ConfigResource<'_> {
-    /// Changes with the same key follow each other. All resources but topics are one record of the state.
+    /// Changes with the same key follow each other. All resources but topics and groups are one record of the state.
     fn change_key(&self) -> Option<&str> {
-        (self.kind == ResourceKind::TOPIC).then_some(self.name)
+        matches!(self.kind, ResourceKind::TOPIC | ResourceKind::GROUP).then_some(self.name)
     }
 
     /// The resource whose ACLs decide about these configs.
@@ -90,7 +86,7 @@ pub struct ConfigReader<'a> {
     resolver: Resolver<'a>,
     protections: broker::NodeProtections<'a>,
     /// The configs that are set for everything but topics.
-    set: Result<EntityConfigs, Kind>,
+    set: Result<StoredConfigs, Kind>,
 }
 
 impl ConfigReader<'_> {
@@ -107,23 +103,24 @@ impl ConfigReader<'_> {
                 &*self.resolver.granted().legal_topic(operation, resource.name)?,
             ));
         }
-        let entity = NamedEntity::of(resource)?;
-        let set = self.set.as_ref().map_err(|kind| *kind)?;
-        match entity {
+        let set = || self.set.as_ref().map_err(|kind| *kind);
+        if resource.kind == ResourceKind::GROUP {
+            let id = group_of(resource.name)?;
+            return Ok(group::describe(self.context, set()?.of_group(&id)));
+        }
+        match NamedEntity::of(resource)? {
             NamedEntity::Broker(name) => {
-                broker::describe(self.context, self.protections, set, name)
+                broker::describe(self.context, self.protections, &set()?.entities, name)
             }
-            NamedEntity::ClientMetrics(name) => client_metrics::describe(set, name),
-            NamedEntity::Group(id) => group::describe(self.context, set, id.as_str()),
+            NamedEntity::ClientMetrics(name) => client_metrics::describe(&set()?.entities, name),
         }
     }
 }
 
-/// A resource other than a topic.
+/// A resource other than a topic or a group.
 enum NamedEntity<'a> {
     Broker(&'a str),
     ClientMetrics(&'a str),
-    Group(GroupId),
 }
 
 impl<'a> NamedEntity<'a> {
@@ -131,7 +128,6 @@ impl<'a> NamedEntity<'a> {
         match kind {
             ResourceKind::BROKER => Ok(Self::Broker(name)),
             ResourceKind::CLIENT_METRICS => Ok(Self::ClientMetrics(name)),
-            ResourceKind::GROUP => Ok(Self::Group(GroupId(name.into()))),
             ResourceKind(other) => Err(unknown_resource(other)),
         }
     }
@@ -141,7 +137,6 @@ impl<'a> NamedEntity<'a> {
         let entity = match self {
             Self::Broker(name) => broker::entity(name),
             Self::ClientMetrics(name) => pushed_metrics::entity(name),
-            Self::Group(id) => group::entity(id.as_str())?,
         };
         Ok(entity::set_configs(context).await?.remove(&entity).unwrap_or_default())
     }
@@ -152,7 +147,6 @@ impl<'a> NamedEntity<'a> {
             Self::Broker("") => of_cluster().with("broker", "all"),
             Self::Broker(name) => of_cluster().with("broker", name),
             Self::ClientMetrics(name) => of_cluster().with("client_metrics", name),
-            Self::Group(id) => access.audit(action, ResourceType::Group, id.as_str()),
         }
     }
 
@@ -170,9 +164,6 @@ impl<'a> NamedEntity<'a> {
             Self::ClientMetrics(name) => {
                 client_metrics::change(context, control, name, changes, validate_only).await
             }
-            Self::Group(id) => {
-                group::change(context, control, id.as_str(), changes, validate_only).await
-            }
         }
     }
 }
@@ -187,9 +178,14 @@ impl Service {
         let (context, resolver) = (&*self.context, self.resolver(caller));
         let (mut allowed, operation) = (resources, AclOperation::DescribeConfigs);
         allowed.retain(|resource| resource.authorize(resolver.access, operation).is_ok());
-        let set = match allowed.iter().any(|resource| resource.kind.is_entity()) {
-            true => entity::set_configs(context).await,
-            false => Ok(EntityConfigs::new()),
+        let has = |kind| allowed.iter().any(|resource| resource.kind == kind);
+        let set = if has(ResourceKind::GROUP) {
+            self.current_configs().await
+        } else if has(ResourceKind::BROKER) || has(ResourceKind::CLIENT_METRICS) {
+            let entities = entity::set_configs(context).await.map(Arc::new);
+            entities.map(|entities| StoredConfigs { entities, tables: None })
+        } else {
+            Ok(StoredConfigs::default())
         };
         let is_missing = allowed.iter().any(|one| lacks(resolver, operation, *one));
         if allowed.iter().any(|resource| resource.kind == ResourceKind::TOPIC) {
@@ -212,10 +208,11 @@ impl Service {
         let resolver = self.resolver(caller).for_cluster(AclOperation::DescribeConfigs)?;
         let mut resources = Vec::new();
         if kinds.contains(&ResourceKind::GROUP) || kinds.contains(&ResourceKind::CLIENT_METRICS) {
-            let set = entity::set_configs(&self.context).await?;
-            let groups = group::names(&set).map(|name| (ResourceKind::GROUP, name));
-            let subscriptions =
-                client_metrics::names(&set).map(|name| (ResourceKind::CLIENT_METRICS, name));
+            let set = self.current_configs().await?;
+            let groups = set.groups();
+            let groups = groups.iter().map(|id| (ResourceKind::GROUP, id.as_str()));
+            let subscriptions = client_metrics::names(&set.entities)
+                .map(|name| (ResourceKind::CLIENT_METRICS, name));
             let wanted = groups.chain(subscriptions).filter(|(kind, _)| kinds.contains(kind));
             resources.extend(wanted.map(|(kind, name)| (kind, name.to_owned())));
         }
@@ -330,18 +327,16 @@ impl Service {
         validate_only: bool,
         compute: impl FnOnce(Vec<String>) -> Result<ConfigChanges, ServiceError>,
     ) -> Result<(), ServiceError> {
+        if resource.kind == ResourceKind::GROUP {
+            let id = group_of(resource.name)?;
+            return self.alter_group(caller, action, id, validate_only, compute).await;
+        }
         let entity = NamedEntity::of(resource)?;
         let control = self.control_for(caller);
         let before = entity.set(&self.context).await?;
         let changes = compute(before.keys().cloned().collect())?;
         // A refused config may be a secret of Kafka's, so only a valid change reaches the audit log.
         entity.change(&self.context, &control, changes.clone(), true).await?;
-        let letters =
-            changes.get(ShareConfigs::LETTER_TOPIC).and_then(Option::as_deref).map(str::trim);
-        if let Some(name) = letters.filter(|name| !name.is_empty()) {
-            self.resolver(caller).refresh(true).await;
-            self.letter_topic(caller, name)?;
-        }
         if validate_only {
             return Ok(());
         }
@@ -425,7 +420,7 @@ fn lacks(resolver: Resolver<'_>, operation: AclOperation, resource: ConfigResour
 }
 
 /// Adds the changed configs to an audit entry, with their values before and after.
-fn with_changes(
+pub(super) fn with_changes(
     entry: AuditEntry,
     set: &BTreeMap<String, String>,
     changes: &ConfigChanges,

@@ -13,7 +13,7 @@
 //!   failure never fails another part.
 //! * A command without an author of its own goes through `Service::control_for`, which refuses it for a late request.
 //! * A change that is dangerous to undo succeeds only once the archive has it.
-//! * Memory and turns are charged to [`Caller::key`].
+//! * Memory and turns are charged to [`Caller::key`]. Records and time are charged to the caller's quotas on every path.
 //!
 //! # Modules
 //!
@@ -26,14 +26,16 @@
 //! | `produce`, `fetch` | records |
 //! | `offsets` | offsets of partitions; the deletion of records |
 //! | `topics` | creates, grows, deletes and describes topics |
-//! | `configs` | describes and alters configs |
+//! | `configs`, `group_configs` | describes and alters configs |
 //! | `cluster` | the quorum, brokers and features |
 //! | `quotas` | describes and alters quotas; charges connections and changes of topics |
+//! | `metering` | the quotas of callers without a connection; work whose cost a caller chooses |
 //! | `acls` | lists, creates and deletes ACLs |
 //! | `groups` | members of groups, and committed offsets |
 //! | `share` | share groups: records, start offsets and dead letters |
 //! | `transactions` | begins, ends, lists and describes transactions |
 //! | `users`, `tokens` | SCRAM credentials; delegation tokens |
+//! | `revocation`, `owners` | the end of all that rests on a user; the users of background work |
 //! | `overview` | groups, partitions and transactions of the whole cluster, from any broker |
 //! | `traffic`, `canary`, `own_records` | counters by connection and topic; a round trip of the broker's own |
 //! | `confirmation` | the wait for the archive after a change that is dangerous to undo |
@@ -49,14 +51,18 @@ mod cluster;
 mod configs;
 mod confirmation;
 mod fetch;
+mod group_configs;
 mod groups;
+mod metering;
 mod offsets;
 mod overview;
 mod own_records;
+mod owners;
 mod produce;
 mod quotas;
 pub(crate) mod repeated;
 mod resolver;
+mod revocation;
 mod share;
 mod tokens;
 mod topics;
@@ -78,7 +84,9 @@ pub use groups::{
     CommitAuthor, GroupOffsetsFailure, GroupOffsetsRequest, GroupOffsetsResult, GroupService,
     TopicOffsets,
 };
+pub use metering::QuotaUse;
 pub use offsets::{FoundOffset, OffsetTarget};
+pub use ottla_storage::fair_semaphore::FairSemaphore;
 pub use ottla_storage::read::{FetchedRecords, IsolationLevel};
 pub use overview::{GroupOverview, MemberOverview};
 pub use produce::{
@@ -89,6 +97,7 @@ pub use resolver::TopicKey;
 #[cfg(test)]
 pub(crate) use resolver::TopicLookup;
 pub(crate) use resolver::{AclOperation, is_internal, partition_of};
+pub use revocation::RevokedAccess;
 pub(crate) use share::{ShareFetchOptions, ShareReply, ShareRequest, ShareTopicProgress};
 pub(crate) use tokens::IssuedToken;
 pub(crate) use topics::random_id;
@@ -138,6 +147,7 @@ pub struct Service {
     /// The other nodes; `None` for a broker that reaches none.
     peers: Option<Peers>,
     fence: Arc<RequestFence>,
+    commits: Arc<groups::RecentCommits>,
 }
 
 impl Service {
@@ -160,6 +170,7 @@ impl Service {
             traffic: Arc::default(),
             peers,
             fence: Arc::new(fence),
+            commits: Arc::default(),
         }
     }
 

@@ -1,4 +1,4 @@
-//! Records that the broker writes itself. It is no user, and needs no ACL.
+//! Records that the broker writes itself. On its own behalf it is no user, and has no ACL and no quota.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -21,11 +21,9 @@ impl Service {
     }
 
     pub(super) fn own_caller(&self, client_id: &str) -> Caller {
-        self.local_caller(
-            Principal::anonymous(),
-            SocketAddr::from((Ipv4Addr::LOCALHOST, 0)),
-            client_id,
-        )
+        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
+        let caller = self.local_caller(Principal::anonymous(), address, client_id);
+        Caller { is_metered_by_service: false, ..caller }
     }
 
     /// Stores one batch, whatever the topic's `max.message.bytes`, and returns its offset.

@@ -8,10 +8,14 @@ use std::time::Duration;
 use ottla_control_api::security::{
     QuotaEntity, QuotaKind, SecurityChange, SecurityEntry, SecurityKey, SecuritySnapshot,
 };
+use ottla_format::limits::PARTITIONS_MAX;
 
 use super::{AclOperation, Caller, Service};
 use crate::security::quotas::{ConnectionUsage, QuotaMeter, entities};
 use crate::service_error::{ServiceError, ServiceErrorKind as Kind};
+
+/// The partitions that only operators can create, so that their tests and tools work in a full cluster.
+const OPERATOR_PARTITIONS: usize = 1_000;
 
 /// The checked changes of the quotas of one entity.
 pub(crate) struct QuotaAlteration {
@@ -62,6 +66,23 @@ impl Service {
     /// Charges a new connection to its address. Returns its wait; `None` when it must be closed (KIP-612).
     pub(crate) fn admit_connection(&self, address: IpAddr) -> Option<Duration> {
         self.quotas.admit_connection(address)
+    }
+
+    /// Admits new partitions by the caller's quota. The last ones of the cluster are for operators.
+    pub(super) fn admit_partitions(
+        &self,
+        caller: &Caller,
+        partitions: i32,
+    ) -> Result<(), ServiceError> {
+        let after = self.context.view.partition_count() + partitions.unsigned_abs() as usize;
+        if after > PARTITIONS_MAX - OPERATOR_PARTITIONS && !self.access(caller).is_operator() {
+            let message = format!(
+                "a cluster has at most {PARTITIONS_MAX} partitions, and the last {OPERATOR_PARTITIONS} need ALTER on \
+                 the cluster: delete some topics first"
+            );
+            return Err(ServiceError::new(Kind::PolicyViolation, message));
+        }
+        self.admit_mutation(caller, partitions)
     }
 
     /// Charges partitions that are about to be created or deleted (KIP-599).

@@ -1,7 +1,7 @@
 //! Delegation tokens (KIP-48, KIP-373): short-lived credentials that a user hands to its workers.
 //!
-//! Only a client that has authenticated, and not by a token, may use these operations. Times are those of this
-//! broker's wall clock.
+//! Only a client that has authenticated, and not by a token, may use these operations. Its password must be the present
+//! one. Times are those of this broker's wall clock.
 //!
 //! Sources: Kafka's `KafkaApis`, `DelegationTokenControlManager` and `DelegationTokenManager.filterToken`.
 
@@ -13,7 +13,7 @@ use ottla_control_api::security::{
     DelegationToken, SecurityChange, SecurityEntry, SecurityError, SecurityKey, SecurityRefusal,
 };
 use ottla_model::{AclOperation, Principal, ResourceType, TimestampMs};
-use ottla_sasl::{TokenKey, TokenLifetimes};
+use ottla_sasl::{LoginStanding, TokenKey, TokenLifetimes};
 
 use super::{Caller, Service};
 use crate::service_error::{ServiceErrorKind as Kind, TokenRefusal};
@@ -39,7 +39,11 @@ impl Service {
         renewers: Vec<Principal>,
         lifetime: Option<Duration>,
     ) -> Result<IssuedToken, Kind> {
-        check_session(caller)?;
+        self.check_session(caller)?;
+        // A token has no groups, so it would escape their DENY.
+        if !caller.groups.is_empty() {
+            return Err(Kind::Token(TokenRefusal::NotAllowed));
+        }
         let (access, requester) = (self.access(caller), caller.principal.clone());
         if owner != requester {
             access.require(AclOperation::CreateTokens, ResourceType::User, owner.as_str())?;
@@ -54,15 +58,22 @@ impl Service {
         let (id, issued): (Arc<str>, _) = (TokenKey::new_id().into(), self.context.clock.now());
         let expires_max = after(issued, at_most(lifetimes.total, lifetime));
         let expires = after(issued, lifetimes.renewal).min(expires_max);
-        let audit = access.audit("CreateDelegationToken", ResourceType::DelegationToken, &id);
-        let audit = audit.with("owner", &owner).with("expires", expires);
         let token =
             DelegationToken { id, owner, requester, renewers, issued, expires, expires_max };
         let token = Arc::new(token);
-        let stored = self
-            .change_token(caller, SecurityChange::Put(SecurityEntry::Token(token.clone())))
-            .await;
+        let entry = SecurityEntry::Token(token.clone());
+        self.check_share(caller, &entry).map_err(|error| error.kind)?;
+        let audit = access.audit("CreateDelegationToken", ResourceType::DelegationToken, &token.id);
+        let audit = audit.with("owner", &token.owner).with("expires", expires);
+        let stored = self.change_token(caller, SecurityChange::Put(entry)).await;
         audit.finish(&stored);
+        // The caller's credential may have ended meanwhile, and with it the tokens of that time.
+        if let Err(ended) = self.check_session(caller) {
+            self.remove_tokens(caller, |one| one.id == token.id)
+                .await
+                .map_err(|error| error.kind)?;
+            return Err(ended);
+        }
         self.confirmed(stored.map_err(kind_of)).await?;
         Ok(IssuedToken { hmac: key.hmac(&token.id), token })
     }
@@ -116,7 +127,7 @@ impl Service {
         caller: &Caller,
         users: Option<BTreeSet<Principal>>,
     ) -> Result<Vec<IssuedToken>, Kind> {
-        check_session(caller)?;
+        self.check_session(caller)?;
         let ((key, _), access) = (self.token_settings().await?, self.access(caller));
         let tables = self.security().store.current().await.map_err(|e| Kind::of_change(&e))?;
         let mut found = Vec::new();
@@ -144,6 +155,17 @@ impl Service {
         Ok(found)
     }
 
+    /// A token could otherwise prolong itself for ever, and a leaked password could outlive its change.
+    fn check_session(&self, caller: &Caller) -> Result<(), Kind> {
+        let checked = self.security().authenticator.as_ref().zip(caller.login.as_ref());
+        let is_stale =
+            checked.is_some_and(|(logins, login)| logins.standing(login) != LoginStanding::Valid);
+        match caller.principal.is_anonymous() || caller.has_delegation_token || is_stale {
+            true => Err(Kind::Token(TokenRefusal::NotAllowed)),
+            false => Ok(()),
+        }
+    }
+
     async fn token_settings(&self) -> Result<(TokenKey, TokenLifetimes), Kind> {
         let disabled = Kind::Token(TokenRefusal::Disabled);
         let authenticator = self.security().authenticator.as_ref().ok_or(disabled)?;
@@ -157,7 +179,7 @@ impl Service {
         caller: &Caller,
         hmac: &[u8],
     ) -> Result<(Arc<DelegationToken>, TokenLifetimes), Kind> {
-        check_session(caller)?;
+        self.check_session(caller)?;
         let (key, lifetimes) = self.token_settings().await?;
         let id = key.id_of(hmac).ok_or(Kind::Token(TokenRefusal::NotFound))?;
         let tables = self.security().store.current().await.map_err(|e| Kind::of_change(&e))?;
@@ -194,14 +216,6 @@ impl Service {
     ) -> Result<(), SecurityError> {
         let mut results = self.change_security(caller, vec![change]).await;
         results.pop().expect("one result for each change").map(drop)
-    }
-}
-
-/// A token could otherwise prolong itself for ever.
-fn check_session(caller: &Caller) -> Result<(), Kind> {
-    match caller.principal.is_anonymous() || caller.has_delegation_token {
-        true => Err(Kind::Token(TokenRefusal::NotAllowed)),
-        false => Ok(()),
     }
 }
 

@@ -1,11 +1,12 @@
 //! The SCRAM credentials of users (KIP-554).
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use ottla_control_api::security::{
-    ScramCredential, SecurityChange, SecurityEntry, SecurityKey, SecuritySnapshot,
+    DelegationToken, ScramCredential, SecurityChange, SecurityEntry, SecurityKey, SecuritySnapshot,
 };
-use ottla_model::{AclOperation, ResourceType, ScramMechanism};
+use ottla_model::{AclOperation, Principal, ResourceType, ScramMechanism};
 
 use super::{Caller, Service, ServiceError, ServiceErrorKind as Kind};
 
@@ -28,6 +29,8 @@ impl Service {
     }
 
     /// Stores and deletes credentials. A change that the caller has found invalid keeps its error.
+    ///
+    /// The delegation tokens of a user end before its credential is replaced or deleted, so a repeated request misses none.
     pub(crate) async fn alter_users(
         &self,
         caller: &Caller,
@@ -37,10 +40,17 @@ impl Service {
         access.cluster(AclOperation::Alter).map_err(ServiceError::explained)?;
         let tables = store.current().await?;
         let (mut results, mut accepted, mut audits) = (Vec::new(), Vec::new(), Vec::new());
+        let mut replaced = BTreeSet::new();
         for change in changes {
             let change = change.and_then(|change| deletes_nothing_missing(&tables, change));
             let change = change.and_then(|change| self.spares_bootstrap_user(change));
             results.push(change.map(|CredentialChange { user, mechanism, credential }| {
+                if tables
+                    .credential(&user, mechanism)
+                    .is_some_and(|old| Some(&**old) != credential.as_ref())
+                {
+                    replaced.insert(Principal::user(&user));
+                }
                 let audit = access.audit("AlterUserScramCredentials", ResourceType::User, &user);
                 let action = if credential.is_some() { "set" } else { "delete" };
                 audits.push(audit.with("mechanism", mechanism).with("credential", action));
@@ -54,6 +64,10 @@ impl Service {
                 });
             }));
         }
+        let is_ended = |token: &DelegationToken| {
+            replaced.contains(&token.owner) || replaced.contains(&token.requester)
+        };
+        self.remove_tokens(caller, is_ended).await?;
         let outcomes =
             self.change_security(access.caller(), accepted).await.into_iter().zip(audits);
         let places = results.iter_mut().filter(|result| result.is_ok());
@@ -61,6 +75,7 @@ impl Service {
             audit.finish(&outcome);
             *result = outcome.map(drop).map_err(ServiceError::from);
         }
+        self.remove_tokens(caller, is_ended).await?;
         self.confirm_deletions(results.iter_mut().collect(), None).await;
         Ok(results)
     }

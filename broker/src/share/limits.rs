@@ -73,3 +73,6 @@ pub const LETTER_ORIGIN_BYTES_MAX: usize = 1_024;
 
 /// The headers of a record that its dead letter keeps.
 pub const LETTER_HEADERS_MAX: usize = 10_000;
+
+/// The groups of one query for due dead letters. Their ids have a quarter of a megabyte at most.
+pub const LETTER_GROUPS_PER_QUERY: usize = 1_000;

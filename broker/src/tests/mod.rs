@@ -27,6 +27,7 @@ mod panics;
 mod quotas;
 mod records;
 mod replicas;
+mod revocation;
 mod service;
 mod share;
 mod sharing;

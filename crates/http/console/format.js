@@ -34,11 +34,11 @@ export const visible = text => text.replace(HIDDEN, one => `\\u{${one.codePointA
 
 const hexByte = byte => byte.toString(16).padStart(2, '0')
 
-/** A text as one word of a shell. */
+/** A text as one word of sh, bash, zsh and fish. No escape of a control character works in all, so such a text is left out. */
 export function quoted (text) {
   if (/^[\w/:.,@-]+$/.test(text)) return text
-  if (visible(text) === text && !/[\n\t]/.test(text)) return `'${text.replaceAll("'", "'\\''")}'`
-  return `$'${Array.from(new TextEncoder().encode(text), byte => `\\x${hexByte(byte)}`).join('')}'`
+  if (visible(text) !== text || /[\n\t]/.test(text)) return 'NAME'
+  return `'${text.replace(/['\\]/g, "'\\$&'")}'`
 }
 
 /** A name as the last argument of a command, where it cannot be a flag. */

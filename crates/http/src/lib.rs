@@ -13,5 +13,6 @@ pub mod limits;
 
 pub use admin::{
     Admin, AdminLogin, AdminSecurity, AdminTls, AllowedHosts, ApiList, COMMAND_HEADER, ClientList,
-    LogFilterChange, LogFilterOutcome, NodeList, Phase, TUNNEL_PROTOCOL, openapi, realm_of,
+    LogFilterChange, LogFilterOutcome, NodeList, Phase, Revocation, RevocationOutcome,
+    TUNNEL_PROTOCOL, openapi, realm_of,
 };

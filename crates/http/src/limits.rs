@@ -57,3 +57,9 @@ pub const USER_SESSIONS_MAX: usize = 32;
 
 /// The sessions of one node.
 pub const SESSIONS_MAX: usize = 10_000;
+
+/// The interval at which a tunnel or a running read compares its login with the present credentials.
+pub const CREDENTIAL_CHECK_INTERVAL: Duration = Duration::from_millis(250);
+
+/// The longest wait of a request for its user's quotas. One that would wait longer is refused with 429.
+pub const QUOTA_WAIT_MAX: Duration = Duration::from_secs(2);

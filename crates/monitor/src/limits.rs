@@ -56,5 +56,8 @@ pub const PUSH_TIME_MAX: Duration = Duration::from_secs(10);
 /// The series of one OTLP request. Collectors accept 4 MiB.
 pub const OTLP_SERIES_MAX: usize = 5_000;
 
+/// Bytes of a refusal that are read for its reason. A proxy's page of errors has a few thousand.
+pub const OTLP_REASON_BYTES_MAX: usize = 16 << 10;
+
 /// A StatsD datagram that an Ethernet frame holds.
 pub const DATAGRAM_BYTES_MAX: usize = 1_432;

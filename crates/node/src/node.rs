@@ -7,7 +7,6 @@ use std::sync::Arc;
 use ottla_broker::{Broker, BrokerParts, BrokerStartError, JobSession};
 use ottla_config::Role;
 use ottla_control_api::ControlPlane;
-use ottla_control_api::remote::ControlPlaneService;
 use ottla_control_plane::controller::{Controller, IncompleteArchive};
 use ottla_env::disk::{Disk, LocalDisk};
 use ottla_env::{Random, StoppableTask, net};
@@ -182,7 +181,9 @@ impl Node {
                 .await?;
             controller.own_bucket(bucket_options(context, &store));
             // It may lead already. The others must not wait for this node's object store then.
-            self.rpc.services.offer_control(Arc::new(ControlPlaneService(controller.api())));
+            self.rpc
+                .services
+                .offer_control(context.options.security.control_service(controller.api()));
         }
         let (url, cluster) = (&context.options.store_url, self.cluster_id());
         let local = controller.as_ref().map(|(controller, ..)| *controller);

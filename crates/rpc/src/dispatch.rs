@@ -1,6 +1,7 @@
 //! From a gRPC request to the service that answers it.
 
 use std::convert::Infallible;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -9,6 +10,7 @@ use futures_util::stream::BoxStream;
 use futures_util::{StreamExt as _, future};
 use hyper::body::Incoming;
 use hyper::{Request, Response};
+use ottla_model::Principal;
 use ottla_telemetry::Metrics;
 use tokio::sync::watch;
 use tonic::body::Body;
@@ -21,8 +23,9 @@ use crate::messages::{Message, NodeMessage};
 use crate::method::HELLO_PATH;
 use crate::node_tls::NodeProof;
 use crate::peers::outcome;
+use crate::relay::relayed_operator;
 use crate::services::{MessageStream, ReplyStream, Services};
-use crate::{LocalNode, Method, PeerNode, RpcError, StreamMethod};
+use crate::{COMMAND_NODE_ID, LocalNode, Method, Operator, PeerNode, RpcError, StreamMethod};
 
 /// An accepted connection.
 #[derive(Debug)]
@@ -30,6 +33,8 @@ pub(crate) struct AcceptedConnection {
     pub local: LocalNode,
     pub services: Services,
     pub metrics: Arc<Metrics>,
+    /// The address of the caller.
+    pub address: IpAddr,
     /// The certificate of a caller with TLS.
     pub proof: Option<NodeProof>,
     /// The caller, once it said who it is.
@@ -51,7 +56,8 @@ pub(crate) async fn answer(
     let path = request.uri().path();
     Ok(if path == HELLO_PATH {
         let mut grpc = Grpc::new(ProstCodec::<NodeMessage, NodeMessage>::default());
-        grpc.unary(HelloHandler(connection), request).await
+        let relayed = relayed_operator(request.headers());
+        grpc.unary(HelloHandler(connection, relayed), request).await
     } else if let Some(method) = Method::at(path) {
         grpc.unary(CallHandler(connection, method), request).await
     } else if let Some(method) = StreamMethod::at(path) {
@@ -61,14 +67,14 @@ pub(crate) async fn answer(
     })
 }
 
-struct HelloHandler(Arc<AcceptedConnection>);
+struct HelloHandler(Arc<AcceptedConnection>, Option<Operator>);
 
 impl UnaryService<NodeMessage> for HelloHandler {
     type Response = NodeMessage;
     type Future = Handled<NodeMessage>;
 
     fn call(&mut self, request: tonic::Request<NodeMessage>) -> Self::Future {
-        let result = self.0.hello(request.into_inner());
+        let result = self.0.hello(request.into_inner(), self.1.take());
         Box::pin(future::ready(result.map(tonic::Response::new).map_err(Status::from)))
     }
 }
@@ -115,8 +121,13 @@ impl StreamingService<Message> for StreamHandler {
 }
 
 impl AcceptedConnection {
-    fn hello(&self, node: NodeMessage) -> Result<NodeMessage, RpcError> {
-        let peer = PeerNode::from_message(node)?;
+    fn hello(&self, node: NodeMessage, relayed: Option<Operator>) -> Result<NodeMessage, RpcError> {
+        let mut peer = PeerNode::from_message(node)?;
+        let direct = (peer.id == COMMAND_NODE_ID).then(|| Operator {
+            principal: self.proof.as_ref().map_or_else(Principal::anonymous, NodeProof::principal),
+            address: self.address,
+        });
+        peer.operator = relayed.or(direct);
         if let Some(proof) = &self.proof {
             proof.check_id(peer.id).map_err(RpcError::Refused)?;
         }

@@ -1,10 +1,11 @@
 //! The two nodes of a connection.
 
 use std::fmt;
+use std::net::IpAddr;
 use std::sync::atomic::{AtomicI32, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use ottla_model::{BrokerId, ClusterId, FeatureLevel, SOFTWARE_VERSION};
+use ottla_model::{BrokerId, ClusterId, FeatureLevel, Principal, SOFTWARE_VERSION};
 
 use crate::limits::VERSION_BYTES_MAX;
 use crate::messages::NodeMessage;
@@ -116,6 +117,15 @@ impl LocalNode {
     }
 }
 
+/// The user of a command that calls a node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Operator {
+    /// The user of its tunnel, or else the subject of its certificate.
+    pub principal: Principal,
+    /// The address of the command.
+    pub address: IpAddr,
+}
+
 /// The node at the other end of a connection, as it says itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PeerNode {
@@ -127,6 +137,8 @@ pub struct PeerNode {
     pub version: String,
     /// The newest feature level that it knows. [`FeatureLevel::NONE`]: it did not say.
     pub feature_level: FeatureLevel,
+    /// Set if the caller is a command, and no node.
+    pub operator: Option<Operator>,
     /// A random number of its process; 0: it did not say.
     process: u64,
 }
@@ -143,7 +155,7 @@ impl PeerNode {
         };
         let version = software_version.chars().take(VERSION_BYTES_MAX / 4).collect();
         let feature_level = FeatureLevel(u16::try_from(feature_level).unwrap_or(u16::MAX));
-        Ok(Self { id: BrokerId(node_id), cluster, version, feature_level, process })
+        Ok(Self { id: BrokerId(node_id), cluster, version, feature_level, operator: None, process })
     }
 }
 

@@ -39,18 +39,20 @@ mod node_names;
 mod node_tls;
 mod peers;
 mod pending_callers;
+mod relay;
 mod server;
 mod services;
 mod transport;
 mod wrong_nodes;
 
 pub use error::RpcError;
-pub use identity::{COMMAND_NODE_ID, LocalNode, PeerNode};
+pub use identity::{COMMAND_NODE_ID, LocalNode, Operator, PeerNode};
 pub use limits::MESSAGE_BYTES_MAX;
 pub use method::{Method, StreamMethod};
 pub use node_names::{NodeNames, is_same_holder};
 pub use node_tls::{NodeTls, NodeTlsMode};
 pub use peers::{Peers, RpcStream};
+pub use relay::relay;
 pub use server::RpcServer;
 pub use services::{
     BlocksService, ControlService, GroupsService, HealthService, MessageStream, RaftService,

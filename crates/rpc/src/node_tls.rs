@@ -57,6 +57,11 @@ impl NodeProof {
         self.tls.names.check_id(&self.certificate, id)
     }
 
+    /// The holder of the certificate.
+    pub fn principal(&self) -> ottla_model::Principal {
+        ottla_model::Principal::user(self.certificate.subject())
+    }
+
     /// Waits until the certificate has expired or is revoked.
     pub async fn until_invalid(&self) {
         let reason = self.tls.certificates.until_invalid(&self.certificate).await;

@@ -91,8 +91,15 @@ impl RpcServer {
         let Self { local, services, metrics, tasks } = self;
         let _panics = tasks.guard("a connection of another node");
         let peer = watch::Sender::new(None);
-        let connection =
-            Arc::new(AcceptedConnection { local, services, metrics, proof, peer, is_draining });
+        let connection = Arc::new(AcceptedConnection {
+            local,
+            services,
+            metrics,
+            address: address.ip(),
+            proof,
+            peer,
+            is_draining,
+        });
         Self::serve_connection(socket, connection, tasks).await
     }
 

@@ -8,6 +8,7 @@ use super::group::ConsumerGroup;
 use super::members::ConsumerMember;
 use super::subscriptions::{SubscribedTopics, place_of};
 use crate::group::budget::NO_CLIENT;
+use crate::group::limits::LARGE_ASSIGNMENT_PARTITIONS;
 use crate::group::sizes;
 
 impl ConsumerGroup {
@@ -37,6 +38,7 @@ impl ConsumerGroup {
         }
         let charge = self.budget.charge(NO_CLIENT, sizes::consumer_partitions(partitions));
         self.assignment_charge = Some(charge);
+        self.assigned_partitions = partitions;
         if is_changed {
             self.epoch += 1;
             self.changes.add();
@@ -45,6 +47,11 @@ impl ConsumerGroup {
                 assignor = self.assignor.name(), "a consumer group has a new assignment"
             );
         }
+    }
+
+    /// Whether the next assignment may take long.
+    pub fn is_costly(&self) -> bool {
+        self.subscriptions.has_patterns() || self.assigned_partitions >= LARGE_ASSIGNMENT_PARTITIONS
     }
 
     /// The members as an assignor sees them, with their topics.

@@ -61,6 +61,8 @@ pub struct ConsumerGroup {
     pub(super) budget: GroupBudget,
     /// The memory of all assigned partitions.
     pub(super) assignment_charge: Option<Charge>,
+    /// Their number.
+    pub(super) assigned_partitions: usize,
     /// Not later than the first timer.
     pub(super) wake_at: Option<Instant>,
     /// Returned by the call that is running.
@@ -88,6 +90,7 @@ impl ConsumerGroup {
             state: (0, ConsumerGroupState::Empty),
             budget,
             assignment_charge: None,
+            assigned_partitions: 0,
             wake_at: None,
             actions: Vec::new(),
         }

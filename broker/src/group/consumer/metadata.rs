@@ -60,11 +60,10 @@ impl ConsumerGroup {
             (!protocols.is_empty()).then_some(ClassicMembership { session_timeout, protocols });
         let subscription = ConsumerSubscription::decode(&subscription)?;
         let assignment = ConsumerAssignment::decode(&stored.assignment)?;
-        if let Some(regex) = &subscription.regex
-            && let Err(error) = self.subscriptions.add_pattern(regex)
-        {
-            warn!(group = %self.id, %regex, %error, "a stored subscription regex is rejected");
+        if let Some(regex) = &subscription.regex {
+            self.subscriptions.add_stored_pattern(regex);
         }
+        self.assigned_partitions += assignment.assigned.len();
         let instance_id = stored.instance_id.as_deref().unwrap_or_default();
         let names = [&*stored.member_id, instance_id, &stored.client_id, &stored.client_host];
         // A present member stays, also without free memory.

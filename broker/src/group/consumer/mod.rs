@@ -74,4 +74,3 @@ pub(crate) mod tests;
 
 pub use assignor::Assignor;
 pub use group::{ConsumerGroup, ConsumerGroupState};
-pub(crate) use subscriptions::compile_pattern;

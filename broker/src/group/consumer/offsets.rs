@@ -77,6 +77,7 @@ impl ConsumerGroup {
                 (topics, Some(committed_until))
             }
         };
+        self.subscriptions.match_stored();
         let keeps_all = committed_until.is_some() && self.members.is_empty();
         let (kept, free): (Vec<_>, Vec<_>) =
             topics.into_iter().partition(|(topic, _)| keeps_all || self.is_subscribed(topic));

@@ -2,8 +2,8 @@
 //!
 //! A group looks at the topics of the cluster when a subscription changes, and otherwise with a
 //! heartbeat after a change of any topic, at most once per [`TOPICS_INTERVAL`]. An expression matches whole
-//! names. The time that a match takes grows with the length of the name, whatever the expression is. It is compiled
-//! for each look, and only the matching topics are kept: a compiled expression may take megabytes.
+//! names. It is compiled for each look, and only the matching topics are kept: a compiled expression may take
+//! megabytes. The group's task does all of that off the serving threads, so a load matches nothing yet.
 //!
 //! A member gets only topics that it may describe, and a change of the ACLs counts as one of the topics. Rights are not
 //! stored. After a load, a member is assumed to see its names and the assigned topics until its next request. It gets
@@ -17,16 +17,14 @@ use ottla_authorizer::Authorizer;
 use ottla_control_api::view::TopicInfo;
 use ottla_format::command::ConsumerSubscription;
 use ottla_model::{TopicId, TopicName};
-use regex::{Regex, RegexBuilder};
 use tokio::time::Instant;
 
 use super::members::Consumers;
 use super::pattern::{MatchedPattern, VisibleTopics};
 use crate::group::error::GroupError;
-use crate::group::limits::{
-    REGEX_BYTES_MAX, REGEX_COMPILED_BYTES_MAX, REGEXES_PER_GROUP_MAX, TOPICS_INTERVAL,
-};
+use crate::group::limits::{REGEXES_PER_GROUP_MAX, TOPICS_INTERVAL};
 use crate::group::topic_catalog::{TopicCatalog, TopicViewer};
+use crate::name_pattern::{Alphabet, InvalidPattern, NamePattern};
 
 /// See the module.
 pub(super) struct Subscriptions {
@@ -62,18 +60,6 @@ impl fmt::Debug for Subscriptions {
     }
 }
 
-/// Compiles an expression for whole names.
-pub(crate) fn compile_pattern(expression: &str) -> Result<Regex, GroupError> {
-    if expression.len() > REGEX_BYTES_MAX {
-        return Err(GroupError::InvalidRegex);
-    }
-    // Compiled alone first: `a)(b` is malformed, and would not be between the parentheses.
-    let compile =
-        |pattern: &str| RegexBuilder::new(pattern).size_limit(REGEX_COMPILED_BYTES_MAX).build();
-    let whole = compile(expression).and_then(|_| compile(&format!("^(?:{expression})$")));
-    whole.map_err(|_| GroupError::InvalidRegex)
-}
-
 impl Subscriptions {
     /// Without any expression.
     pub fn new(catalog: Arc<dyn TopicCatalog>) -> Self {
@@ -106,9 +92,43 @@ impl Subscriptions {
         if self.patterns.len() >= REGEXES_PER_GROUP_MAX {
             return Err(GroupError::InvalidRegex);
         }
-        let topics = matching(&compile_pattern(expression)?, &self.catalog.topics());
+        let topics =
+            matching(expression, &self.catalog.topics()).map_err(|_| GroupError::InvalidRegex)?;
         self.patterns.insert(expression.clone(), MatchedPattern::new(topics));
         Ok(())
+    }
+
+    /// Adds the expression of a stored member, without topics until the first look.
+    pub fn add_stored_pattern(&mut self, expression: &Arc<str>) {
+        self.patterns.insert(expression.clone(), MatchedPattern::new(Vec::new()));
+    }
+
+    /// Whether any member has an expression.
+    pub fn has_patterns(&self) -> bool {
+        !self.patterns.is_empty()
+    }
+
+    /// Finds the topics of stored expressions, unless a look has done so.
+    pub fn match_stored(&mut self) {
+        if self.seen.is_none() {
+            self.match_all();
+        }
+    }
+
+    /// An expression that has become too costly keeps its topics.
+    fn match_all(&mut self) {
+        if self.patterns.is_empty() {
+            return;
+        }
+        let topics = self.catalog.topics();
+        for (expression, matched) in &mut self.patterns {
+            let found = matching(expression, &topics).unwrap_or_else(|InvalidPattern| {
+                tracing::warn!(%expression, "a subscription's regular expression is too costly, and gets no new topics");
+                let exists = |topic: &Arc<TopicInfo>| self.catalog.topic(&topic.name);
+                matched.topics.iter().filter_map(exists).collect()
+            });
+            *matched = MatchedPattern::new(found);
+        }
     }
 
     /// Removes all expressions but these.
@@ -127,14 +147,8 @@ impl Subscriptions {
     /// Looks at the topics of the cluster.
     pub fn look(&mut self, now: Instant) {
         let revision = self.revision();
-        let is_changed = self.seen.is_none_or(|(seen, _)| seen != revision);
-        if is_changed && !self.patterns.is_empty() {
-            let topics = self.catalog.topics();
-            for (expression, matched) in &mut self.patterns {
-                if let Ok(regex) = compile_pattern(expression) {
-                    *matched = MatchedPattern::new(matching(&regex, &topics));
-                }
-            }
+        if self.seen.is_none_or(|(seen, _)| seen != revision) {
+            self.match_all();
         }
         self.seen = Some((revision, now));
     }
@@ -232,6 +246,16 @@ pub(super) fn place_of(places: &[&VisibleTopics], visible: &VisibleTopics) -> Op
     places.iter().position(|known| Arc::ptr_eq(known, visible))
 }
 
-fn matching(regex: &Regex, topics: &[Arc<TopicInfo>]) -> Vec<Arc<TopicInfo>> {
-    topics.iter().filter(|topic| regex.is_match(topic.name.as_str())).cloned().collect()
+fn matching(
+    expression: &str,
+    topics: &[Arc<TopicInfo>],
+) -> Result<Vec<Arc<TopicInfo>>, InvalidPattern> {
+    let mut pattern = NamePattern::new(expression, Alphabet::Ascii)?;
+    let mut found = Vec::new();
+    for topic in topics {
+        if pattern.matches(topic.name.as_str())? {
+            found.push(Arc::clone(topic));
+        }
+    }
+    Ok(found)
 }

@@ -17,6 +17,7 @@ use super::account::{QuotaAccount, QuotaLimit};
 use super::limits;
 use super::rules::{self, QuotaSharers};
 use crate::caller::Caller;
+use crate::client_work::RequestTime;
 
 /// The quotas of one broker. It enforces none before the tables are loaded, for which a broker's start waits.
 pub(crate) struct QuotaLedger {
@@ -59,6 +60,28 @@ impl QuotaLedger {
         };
         let debt_max = if caller.may_overdraw { Duration::MAX } else { Duration::ZERO };
         limit.try_charge(partitions.into(), debt_max).is_ok()
+    }
+
+    /// The time for which a client should not use a quota.
+    pub fn pause(&self, caller: &Caller, kind: QuotaKind) -> Duration {
+        self.limit_of(caller, kind).map_or(Duration::ZERO, |limit| limit.pause())
+    }
+
+    /// Charges bytes that were read for a client.
+    pub fn charge_read(&self, caller: &Caller, bytes: usize) {
+        if let Some(limit) = self.limit_of(caller, QuotaKind::ConsumerByteRate) {
+            limit.charge(bytes as f64, Instant::now());
+        }
+    }
+
+    /// The account of a client's work outside its connection's task.
+    pub fn request_time(&self, caller: &Caller) -> RequestTime {
+        let limit = self.limit_of(caller, QuotaKind::RequestPercentage);
+        limit.map_or_else(RequestTime::default, |limit| {
+            RequestTime::new(move |spent| {
+                limit.charge(100.0 * spent.as_secs_f64(), Instant::now());
+            })
+        })
     }
 
     /// The limit of a client; `None` without a quota of this kind.

@@ -1,7 +1,8 @@
 //! Quotas: the rates at which clients may use this broker (KIP-13, KIP-55, KIP-124, KIP-599, KIP-612).
 //!
 //! `rules` finds the quota of a client, and the clients that share it. Those have one `account`, which the `ledger`
-//! keeps. Each connection has a `meter`, which charges its requests. `entities` has the names and checks of the APIs.
+//! keeps. Each connection has a `meter`, which charges its requests; the service has one for every other caller.
+//! `entities` has the names and checks of the APIs.
 //!
 //! # Contract
 //!

@@ -40,6 +40,7 @@ use self::plan::ResponseTopics;
 use self::preferred_replica::PreferredReplicas;
 use self::read_rights::ReadRights;
 use self::record_reader::RecordReader;
+use super::metering::FetchMeter;
 use super::{
     AclOperation, Caller, ClientChannel, ResponseSizes, Service, ServiceErrorKind, TopicKey,
     WantedPartition,
@@ -48,6 +49,7 @@ use crate::context::Context;
 use crate::limits;
 use crate::routing::libraries::record_epoch;
 use crate::routing::route::{ClientRoute, LeaderEndpoint, LeaderHint};
+use crate::security::quotas::QuotaTicket;
 
 /// The terms of a fetch.
 #[derive(Clone, Copy, Debug, Default)]
@@ -79,7 +81,7 @@ pub struct FetchResult<P> {
     pub topics: Vec<TopicRecords<P>>,
     /// The endpoints of the leaders that its [`FetchOutcome::Moved`] name.
     pub leaders: Vec<LeaderEndpoint>,
-    /// The time that the caller should pause, because the fetch found nothing and had no memory to wait.
+    /// The time that the caller should pause, because the fetch had no memory to wait, or exceeds a quota.
     pub pause: Duration,
     /// The memory of a large result. The caller holds it as long as the records.
     pub memory: Option<Reservation>,
@@ -132,6 +134,7 @@ pub struct PendingFetch {
     positions: FetchPositions,
     topics: ResponseTopics,
     rights: ReadRights,
+    meter: Option<Box<FetchMeter>>,
     /// Bytes of the response besides its records.
     overhead_bytes: usize,
     read: FetchParams,
@@ -205,6 +208,7 @@ impl Service {
             overhead_bytes: topics.overhead_bytes(options) + endpoints_bytes,
             topics,
             rights,
+            meter: self.meter_fetch(caller),
             read,
             moved,
             preferred,
@@ -255,6 +259,19 @@ impl PendingFetch {
         self.overhead_bytes
     }
 
+    /// Waits for the quotas of a caller that the service meters, and shortens the read to them. An error leaves the
+    /// result without records and offsets.
+    async fn admit(&mut self) -> Result<Option<Box<QuotaTicket>>, ()> {
+        let Some(meter) = self.meter.take() else { return Ok(None) };
+        let admitted = Box::pin(meter.admit(self.read.max_wait)).await;
+        let ticket = admitted.map_err(|pause| self.pause = pause)?;
+        if let Some(allowed) = ticket.as_ref().and_then(QuotaTicket::fetch_bytes_max) {
+            self.read.max_bytes = self.read.max_bytes.min(allowed.max(1));
+            self.read.min_bytes = self.read.min_bytes.min(self.read.max_bytes);
+        }
+        Ok(ticket.map(Box::new))
+    }
+
     /// Waits for records, and reads them. `convert` makes the caller's form of each partition from its index and its
     /// outcome, so that no second list of partitions exists.
     pub async fn records<P>(
@@ -264,6 +281,7 @@ impl PendingFetch {
         if self.preferred.as_ref().is_some_and(|preferred| preferred.is_repeated) {
             ottla_env::delay(self.read.max_wait.min(limits::REDIRECT_PAUSE)).await;
         }
+        let admitted = self.admit().await;
         let requested = Arc::clone(&self.read.partitions);
         let reader = RecordReader {
             context: &self.context,
@@ -278,7 +296,7 @@ impl PendingFetch {
                 false => self.context.reader.reach_leader().await,
             };
         let (fetched, memory) = match is_current {
-            Ok(()) if self.preferred.is_some() => {
+            Ok(()) if self.preferred.is_some() || admitted.is_err() => {
                 (without_offsets(&requested, None), reader.reserve_overhead().await?)
             }
             Ok(()) => reader.read(self.read, self.rights.until_denied(&mut self.topics)).await?,
@@ -289,8 +307,9 @@ impl PendingFetch {
         self.rights.check(&mut self.topics);
         self.positions.advance(&requested, &fetched);
         let lengths = fetched.iter().map(|partition| partition.records.length);
+        admitted.iter().flatten().for_each(|ticket| ticket.charge_fetch(lengths.clone().sum()));
         self.traffic.note_fetched(requested.iter().map(|read| read.partition.topic).zip(lengths));
-        if self.preferred.is_some() {
+        if self.preferred.is_some() || admitted.is_err() {
             self.positions.clear();
         }
         let pause = if has_records_or_errors(&fetched) { Duration::ZERO } else { self.pause };

@@ -5,17 +5,13 @@
 
 use std::future::pending;
 use std::sync::Arc;
-use std::time::Duration;
 
 use ottla_authorizer::Authorizer;
 use ottla_model::{AclOperation, ResourceType};
 
 use super::plan::ResponseTopics;
+use crate::service::access::CHECK_PAUSE;
 use crate::service::{Caller, Service};
-
-/// The pause between two checks of a waiting fetch. Every change of the ACLs wakes all fetches, and an operator may
-/// make thousands in a row.
-const CHECK_PAUSE: Duration = Duration::from_millis(250);
 
 /// See the module. It has no content without an authorizer.
 pub(super) struct ReadRights(Option<Box<CheckedReader>>);

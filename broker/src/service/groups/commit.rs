@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use ottla_authorizer::AuditEntry;
 use ottla_format::command::{CommittedOffset, OffsetsTransaction};
 use ottla_model::{GroupId, PartitionId, ResourceType, TopicName};
 
@@ -67,6 +68,7 @@ impl GroupService<'_> {
         let missing = if offsets.is_empty() {
             Ok(Vec::new())
         } else {
+            let entry = self.audit_reset(&group, &author, &checked);
             let commit = OffsetCommit {
                 member_id: author.member_id,
                 instance_id: author.instance_id,
@@ -77,7 +79,9 @@ impl GroupService<'_> {
                 response_bytes,
                 client: self.caller().key(),
             };
-            self.coordinator.commit_offsets(&group, commit).await
+            let committed = self.coordinator.commit_offsets(&group, commit).await;
+            entry.finish(&committed);
+            committed
         };
         let missing = missing.map(BTreeSet::from_iter).map_err(Kind::Group);
         map_partitions(checked, |commit| match (commit?, &missing) {
@@ -85,6 +89,29 @@ impl GroupService<'_> {
             ((id, _), Ok(missing)) if missing.contains(&id) => Err(Kind::UnknownTopic),
             (_, Ok(_)) => Ok(()),
         })
+    }
+
+    /// Begins the audit of a commit that may be an operator's reset.
+    fn audit_reset(
+        self,
+        group: &GroupId,
+        author: &CommitAuthor,
+        checked: &[PartitionsOf<String, PartitionCommit>],
+    ) -> AuditEntry {
+        let is_candidate =
+            author.generation < 0 && author.transaction.is_none() && self.access().is_audited();
+        let service = self.service.filter(|_| is_candidate);
+        if !service.is_some_and(|service| service.commits.is_notable(self.caller(), group)) {
+            return AuditEntry::disabled();
+        }
+        let listed = checked.iter().map(|topic| {
+            let accepted = topic.partitions.iter().flat_map(|(_, commit)| commit);
+            let offsets: Vec<_> =
+                accepted.map(|(id, to)| format!("{}:{}", id.index.0, to.offset.0)).collect();
+            (&topic.topic, Some(offsets.join(",")))
+        });
+        let entry = self.access().audit("OffsetCommit", ResourceType::Group, group.as_str());
+        entry.with_configs("offsets", listed)
     }
 
     fn check_commit(

@@ -4,11 +4,13 @@
 
 mod commit;
 mod read_offsets;
+mod recent_commits;
 
 pub use commit::CommitAuthor;
 pub use read_offsets::{
     GroupOffsetsFailure, GroupOffsetsRequest, GroupOffsetsResult, TopicOffsets,
 };
+pub(super) use recent_commits::RecentCommits;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -141,7 +143,10 @@ impl<'a> GroupService<'a> {
         match self.resolver.group(AclOperation::Read, group) {
             Ok(group) => {
                 let viewer = self.access().viewer();
-                self.coordinator.join_group(&group, JoinGroup { viewer, ..join }).await
+                let coordinator = self.paid_coordinator();
+                let joined = coordinator.join_group(&group, JoinGroup { viewer, ..join });
+                let denied = |error| Err(JoinGroupError { error, member_id: "".into() });
+                self.while_allowed(&group, joined).await.unwrap_or_else(denied)
             }
             Err(error) => Err(JoinGroupError { error, member_id: "".into() }),
         }
@@ -154,7 +159,30 @@ impl<'a> GroupService<'a> {
         sync: SyncGroup,
     ) -> Result<MemberAssignment, GroupError> {
         let group = self.resolver.group(AclOperation::Read, group)?;
-        self.coordinator.sync_group(&group, sync).await
+        self.while_allowed(&group, self.coordinator.sync_group(&group, sync)).await?
+    }
+
+    /// Waits for other members as long as the caller may be one.
+    async fn while_allowed<T>(
+        self,
+        group: &GroupId,
+        wait: impl Future<Output = T>,
+    ) -> Result<T, GroupError> {
+        let denied =
+            self.access().until_denied(AclOperation::Read, ResourceType::Group, group.as_str());
+        tokio::select! {
+            biased;
+            result = wait => Ok(result),
+            () = Box::pin(denied) => Err(GroupError::Denied),
+        }
+    }
+
+    /// The coordinator, which charges long steps of the group to the caller.
+    fn paid_coordinator(self) -> GroupCoordinator {
+        match self.service {
+            Some(service) => self.coordinator.paid_by(service.work_account(self.caller())),
+            None => self.coordinator.clone(),
+        }
     }
 
     /// Renews the session of a member of a classic group.
@@ -198,7 +226,7 @@ impl<'a> GroupService<'a> {
         let names = heartbeat.topics.iter().flatten().map(|name| &**name);
         let group = self.authorize_consumer(group, names)?;
         let heartbeat = ConsumerHeartbeat { viewer: self.access().viewer(), ..heartbeat };
-        let progress = self.coordinator.consumer_heartbeat(&group, heartbeat).await?;
+        let progress = self.paid_coordinator().consumer_heartbeat(&group, heartbeat).await?;
         Ok((progress, self.coordinator.consumer_heartbeat_interval(&group)))
     }
 

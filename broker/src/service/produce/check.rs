@@ -145,7 +145,9 @@ pub(super) async fn check_batches(
     let client = caller.key();
     let are_compressed = unchecked.iter().any(|one| one.batch.codec() != Compression::None);
     let began = Instant::now();
-    let mut results = context.producers.record_check.check(client, unchecked).await.into_iter();
+    let time = || service.quotas.request_time(caller);
+    let mut results =
+        context.producers.record_check.check(client, time, unchecked).await.into_iter();
     if are_compressed {
         context.metrics.produce.stage_seconds.with(["check"]).time(began.elapsed());
     }

@@ -17,9 +17,12 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use super::offers::{OfferSource, PreparedOffers};
 use crate::limits::{CHANGE_WAIT_MAX, FETCH_WAIT_MAX};
+use crate::service::access::CHECK_PAUSE;
 use crate::service::fetch::LongPoll;
 use crate::service::traffic::TrafficMeter;
-use crate::service::{LeaderEndpoint, LeaderHint, ServiceError, ServiceErrorKind as Kind};
+use crate::service::{
+    AclOperation, LeaderEndpoint, LeaderHint, ServiceError, ServiceErrorKind as Kind, TopicKey,
+};
 use crate::share::limits::{CURSOR_AGE_MAX, OFFER_WAIT, RETRY_PAUSE};
 
 type Acknowledgements = Vec<(PartitionId, Vec<Acknowledgement>)>;
@@ -122,8 +125,16 @@ impl PendingExchange {
             offset: Offset::ZERO,
             max_bytes: 0,
         });
+        let mut checked_acls = self.source.acls;
         let appended = context.view.subscribe(Arc::new(followed.collect::<FetchPartitions>()));
         loop {
+            let acls = self.source.service.acls_version();
+            // The first attempt sends the acknowledgements.
+            let is_due = self.acknowledgements.is_empty()
+                && acls != std::mem::replace(&mut checked_acls, acls);
+            if is_due && self.deny_without_rights() {
+                return;
+            }
             // Before the attempt, so that no change is missed.
             let mut moved: FuturesUnordered<_> =
                 self.source.wanted.iter().map(|one| one.changed()).collect();
@@ -142,9 +153,29 @@ impl PendingExchange {
                 () = self.long_poll.interrupted() => deadline = Instant::now(),
                 () = sleep_until(deadline.min(Instant::now() + pause)) => {}
                 () = appended.changed() => {}
+                () = self.source.until_acls_change(checked_acls) => {}
                 _ = moved.next(), if !is_futile => {}
             }
         }
+    }
+
+    /// Fails the partitions that the member may not read any more. Returns whether there are any.
+    fn deny_without_rights(&mut self) -> bool {
+        let OfferSource { service, caller, session, wanted, .. } = &self.source;
+        let resolver = service.resolver(caller);
+        let of_group = resolver.group(AclOperation::Read, session.member.0.clone());
+        let mut is_denied = false;
+        for partition in wanted {
+            let topic = resolver.topic(AclOperation::Read, TopicKey::Id(partition.id.topic));
+            let denial = match (&of_group, topic) {
+                (Err(error), _) => Kind::Group(*error),
+                (Ok(_), Err(Kind::TopicDenied)) => Kind::TopicDenied,
+                _ => continue,
+            };
+            self.reply.partitions.entry(partition.id).or_default().error = Some(denial.into());
+            is_denied = true;
+        }
+        is_denied
     }
 
     /// Offers records once. Returns whether a repetition would offer the same ones in vain.
@@ -186,6 +217,15 @@ impl PendingExchange {
 }
 
 impl OfferSource {
+    async fn until_acls_change(&self, since: Option<u64>) {
+        let Some((authorizer, since)) = self.service.security().authorizer.as_ref().zip(since)
+        else {
+            return std::future::pending().await;
+        };
+        authorizer.changed(since).await;
+        ottla_env::delay(CHECK_PAUSE).await;
+    }
+
     /// Sends acknowledgements and offers, if there are any, and adds their results to the reply.
     async fn exchange(
         &self,

@@ -6,6 +6,9 @@
 //! 4. The control plane finds that epoch in the dead-letter topic, and finishes the records.
 //!
 //! After a failure at any step, the next attempt gets the same plan. So each record has exactly one letter.
+//!
+//! Letters are written as their owner, who needs WRITE on their topic, and READ on the source for copies. Without these
+//! rights, and beyond the owner's quotas, the records wait.
 
 use std::sync::Arc;
 
@@ -18,14 +21,16 @@ use ottla_storage::read::ReadError;
 use tokio::sync::Mutex;
 
 use super::letter_batch::{LetterBatch, LetterOrigin, Omission};
-use crate::configs::group;
 use crate::service::resolver::check_changeable;
 use crate::service::{
-    AclOperation, Caller, IsolationLevel, Service, ServiceError, ServiceErrorKind as Kind,
-    TopicKey, partition_of,
+    AclOperation, Caller, IsolationLevel, QuotaUse, Service, ServiceError,
+    ServiceErrorKind as Kind, TopicKey, partition_of,
 };
-use crate::share::limits::{LETTER_WRITES, LETTERS_INTERVAL};
+use crate::share::limits::{LETTER_GROUPS_PER_QUERY, LETTER_WRITES, LETTERS_INTERVAL};
 use crate::share::read_from;
+
+/// The client id of dead letters, for quotas and the audit log.
+const CLIENT_ID: &str = "ottla-dead-letters";
 
 impl Service {
     /// The topic with this name, if the caller may direct dead letters to it.
@@ -59,29 +64,31 @@ impl Service {
     }
 
     /// Never returns.
-    pub(super) async fn write_dead_letters(self) {
-        let (caller, groups) = (self.own_caller("ottla-dead-letters"), &self.context.groups);
+    pub(super) async fn write_dead_letters(&self) {
+        let groups = &self.context.groups;
         loop {
-            let configs = groups.configs().all();
-            let has_topic = |id: &&str| {
-                ShareConfigs::new(&configs, id).text(ShareConfigs::LETTER_TOPIC).is_some()
-            };
-            let is_own = |id: &GroupId| {
-                groups.coordinators().of(id).is_ok_and(|one| one.author.broker == groups.own())
-            };
-            let own = group::names(&configs)
-                .filter(has_topic)
-                .map(GroupId::from)
-                .filter(is_own)
-                .collect();
-            if !self.write_all_letters(&caller, own).await {
+            let configs = groups.configs().stored();
+            let mut rest = configs.letter_groups().peekable();
+            let mut has_stored = false;
+            while rest.peek().is_some() {
+                let coordinators = groups.coordinators();
+                let is_own = |id: &GroupId| {
+                    coordinators.of(id).is_ok_and(|one| one.author.broker == groups.own())
+                };
+                let mut own: Vec<_> =
+                    rest.by_ref().take(LETTER_GROUPS_PER_QUERY).filter(is_own).collect();
+                own.sort();
+                has_stored |= self.write_all_letters(own).await;
+                tokio::task::yield_now().await;
+            }
+            if !has_stored {
                 ottla_env::delay(LETTERS_INTERVAL).await;
             }
         }
     }
 
     /// Writes one batch for each partition of these groups. Returns whether any was stored.
-    async fn write_all_letters(&self, caller: &Caller, mut groups: Vec<GroupId>) -> bool {
+    async fn write_all_letters(&self, mut groups: Vec<GroupId>) -> bool {
         let (mut after, mut has_stored, decompression) = (None, false, &Mutex::new(()));
         while !groups.is_empty() {
             let page =
@@ -90,7 +97,7 @@ impl Service {
             groups.retain(|group| *group >= last.group);
             after = Some(last.source);
             let mut writes = stream::iter(page).map(|due| async move {
-                let written = self.write_letters(caller, &due, decompression).await;
+                let written = self.write_as_owner(&due, decompression).await;
                 written.inspect_err(|error| {
                     self.context.metrics.share().letter_failures.inc();
                     tracing::warn!(group = %due.group, %error, "cannot write dead letters; their partition stalls");
@@ -101,6 +108,39 @@ impl Service {
             }
         }
         has_stored
+    }
+
+    /// Returns `false` if the letters have to wait for a quota, or for this broker to know their present configs.
+    async fn write_as_owner(
+        &self,
+        due: &DueLetters,
+        decompression: &Mutex<()>,
+    ) -> Result<bool, ServiceError> {
+        let stored = self.context.groups.configs().stored();
+        let configs = stored.of_group(&due.group);
+        if configs.text(ShareConfigs::LETTER_TOPIC) != Some(&due.topic)
+            || configs.is(ShareConfigs::LETTER_COPY, "true") != due.copies
+        {
+            return Ok(false);
+        }
+        let Some(owner) = stored.entry(&due.group).and_then(|entry| entry.letter_owner.as_ref())
+        else {
+            return self
+                .without_acls()
+                .write_letters(&self.own_caller(CLIENT_ID), due, decompression)
+                .await;
+        };
+        let caller = Caller { api: "DeadLetters", ..self.caller_for(owner, CLIENT_ID)? };
+        let mut uses = [QuotaUse::Write].into_iter().chain(due.copies.then_some(QuotaUse::Read));
+        if uses.any(|wanted| !self.quota_pause(&caller, wanted).is_zero()) {
+            return Ok(false);
+        }
+        if due.copies {
+            let source =
+                self.resolver(&caller).topic(AclOperation::Read, TopicKey::Id(due.source.topic));
+            source.map_err(ServiceError::explained)?;
+        }
+        self.write_letters(&caller, due, decompression).await
     }
 
     /// Returns `false` if another broker or an operator has changed the records meanwhile.
@@ -127,7 +167,7 @@ impl Service {
         let is_short =
             |batch: &LetterBatch| batch.count == 0 || (planned.is_some() && !batch.is_complete());
         let mut batch = if due.copies {
-            self.copy_records(source, empty(), decompression).await?
+            self.copy_records(caller, source, empty(), decompression).await?
         } else {
             empty()
         };
@@ -156,6 +196,7 @@ impl Service {
 
     async fn copy_records(
         &self,
+        caller: &Caller,
         source: PartitionId,
         mut batch: LetterBatch,
         decompression: &Mutex<()>,
@@ -180,9 +221,13 @@ impl Service {
             let end = records
                 .next_offset
                 .ok_or(ServiceError::fixed(Kind::Storage, "the record is not readable yet"))?;
+            if caller.is_metered_by_service {
+                self.quotas.charge_read(caller, records.length);
+            }
+            let time = self.quotas.request_time(caller);
             let _turn = decompression.lock().await;
             let copied = ottla_env::spawn_blocking(move || {
-                batch.add_copies(end, &records.pieces.concat());
+                time.charge(|| batch.add_copies(end, &records.pieces.concat()));
                 batch
             });
             batch = copied.await.map_err(|_| Kind::Internal)?;

@@ -44,7 +44,7 @@ fn check_member_id(id: &str) -> Result<(), ServiceError> {
 impl Service {
     /// The background work of share groups. Never returns.
     pub(crate) async fn run_share_groups(self, author: AuthorSource) {
-        tokio::join!(self.share.run(author), Box::pin(self.without_acls().write_dead_letters()));
+        tokio::join!(self.share.run(author), Box::pin(self.write_dead_letters()));
     }
 
     /// Checks a right on a share group, its id, and the cluster's feature level.
@@ -96,8 +96,9 @@ impl Service {
             _ => {}
         }
         let heartbeat = ConsumerHeartbeat { viewer: resolver.access.viewer(), ..heartbeat };
+        let paid = groups.paid_by(self.work_account(caller));
         let progress =
-            groups.share_heartbeat(&group, heartbeat).await.map_err(|error| match error {
+            paid.share_heartbeat(&group, heartbeat).await.map_err(|error| match error {
                 GroupError::GroupNotFound => ServiceError::new(
                     Kind::Group(error),
                     format!("Group {group} is not a share group."),

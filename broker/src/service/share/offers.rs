@@ -25,6 +25,8 @@ pub(super) struct OfferSource {
     pub session: Arc<ShareSession>,
     pub wanted: Vec<Arc<LocalPartition>>,
     pub options: ShareFetchOptions,
+    /// The version of the ACLs before the request was authorized.
+    pub acls: Option<u64>,
 }
 
 /// The offers of one attempt.

@@ -9,7 +9,6 @@ use ottla_model::{GroupId, Offset, PartitionId, ResourceType, TimestampMs, Topic
 use ottla_storage::budget::Reservation;
 use tokio::time::Instant;
 
-use crate::configs::entity::set_configs;
 use crate::configs::share::OffsetReset;
 use crate::group::GroupError;
 use crate::limits::CHANGE_WAIT_MAX;
@@ -76,10 +75,9 @@ impl Service {
             return Ok(Vec::new());
         }
         // From the leader: the config may have been set a moment ago, and a start at the end skips records for ever.
-        let configs = set_configs(context).await.map_err(|_| Kind::WrongBroker)?;
-        let reset = ShareConfigs::new(&configs, group.as_str())
-            .text(ShareConfigs::OFFSET_RESET)
-            .and_then(OffsetReset::parse);
+        let configs = self.current_configs().await.map_err(|_| Kind::WrongBroker)?;
+        let reset =
+            configs.of_group(group).text(ShareConfigs::OFFSET_RESET).and_then(OffsetReset::parse);
         let mut starts = Vec::new();
         for id in ids {
             starts.push((

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use ottla_control_api::ShareNumber;
 use ottla_control_api::view::TopicInfo;
-use ottla_control_api::{ShareConfigs, ShareNumber};
 use ottla_format::command::Acknowledgement;
 use ottla_model::{GroupId, PartitionId};
 use tokio::time::timeout;
@@ -70,6 +70,7 @@ impl Service {
         channel: &mut ClientChannel,
         request: ShareRequest,
     ) -> Result<PendingExchange, ServiceError> {
+        let acls = self.acls_version();
         let session = self.share_session(caller, channel, &request).await?;
         let ranges: usize = request.partitions.values().flatten().map(Vec::len).sum();
         let bytes = ranges * size_of::<Acknowledgement>()
@@ -88,8 +89,8 @@ impl Service {
                 &request.forgotten,
             )?;
         }
-        let configs = self.context.groups.configs().all();
-        let lock_ms = ShareConfigs::new(&configs, request.group.as_str()).number(ShareNumber::LOCK);
+        let configs = self.context.groups.configs().stored();
+        let lock_ms = configs.of_group(&request.group).number(ShareNumber::LOCK);
         let mut reply = ShareReply { lock_ms, ..ShareReply::default() };
         let memo = Default::default();
         let resolver = self.resolver(caller).remembering(&memo);
@@ -112,6 +113,7 @@ impl Service {
                 session,
                 wanted,
                 options,
+                acls,
             },
             acknowledgements,
             arrivals,

@@ -121,7 +121,7 @@ impl Service {
             check_collision(resolver, &name)?;
             return Ok(created(TopicId::ZERO, configs));
         }
-        self.admit_mutation(caller, partitions)?;
+        self.admit_partitions(caller, partitions)?;
         let mut lists: ReplicaAssignment = topic.assignments.iter().cloned().collect();
         if !lists.is_empty() && !has_level(context, ASSIGNMENTS_FROM).await? {
             // A topic can do without one that is too long for a config.

@@ -70,7 +70,8 @@ impl Service {
         let may_create = may_create && self.context.options.auto_create_topics;
         let mut creations = if may_create { limits::TOPICS_PER_REQUEST_MAX } else { 0 };
         let deadline = Instant::now() + limits::REQUEST_WAIT_MAX;
-        let has_quota = || self.admit_mutation(caller, self.context.options.num_partitions).is_ok();
+        let has_quota =
+            || self.admit_partitions(caller, self.context.options.num_partitions).is_ok();
         let mut found = Vec::with_capacity(requested.len());
         for key in requested {
             found.push(match (resolver.topic(AclOperation::Describe, key), key) {

@@ -65,7 +65,7 @@ impl Service {
         if validate_only {
             return Ok(());
         }
-        self.admit_mutation(caller, requested.count - topic.partitions)?;
+        self.admit_partitions(caller, requested.count - topic.partitions)?;
         let resolver = self.resolver(caller).granted();
         let entry = resolver.access.audit("CreatePartitions", ResourceType::Topic, requested.name);
         let entry = entry.with("before", topic.partitions).with("after", requested.count);

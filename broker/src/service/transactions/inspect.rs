@@ -12,11 +12,12 @@ use ottla_model::{
     TransactionState,
 };
 use ottla_storage::budget::Reservation;
-use regex::Regex;
 use tokio::time::{Instant, timeout_at};
 
 use super::{TransactionalProducer, each_partition, transactional_id, unavailable};
+use crate::group::GroupError;
 use crate::limits;
+use crate::name_pattern::{Alphabet, InvalidPattern, NamePattern};
 use crate::service::resolver::AclOperation;
 use crate::service::{Access, Caller, PartitionsOf, Service, ServiceError, TopicKey};
 use crate::service_error::ServiceErrorKind as Kind;
@@ -33,8 +34,8 @@ pub struct TransactionFilter {
     pub producers: Option<BTreeSet<ProducerId>>,
     /// The last transaction has begun more than so many milliseconds ago.
     pub older_than_ms: Option<i64>,
-    /// The whole id matches.
-    pub pattern: Option<Regex>,
+    /// The whole id matches this regular expression.
+    pub pattern: Option<String>,
 }
 
 impl TransactionFilter {
@@ -42,8 +43,20 @@ impl TransactionFilter {
         self.states.as_ref().is_none_or(|states| states.contains(&listed.state))
             && self.producers.as_ref().is_none_or(|ids| ids.contains(&listed.producer.id))
             && self.older_than_ms.is_none_or(|ms| now.0.saturating_sub(listed.started.0) > ms)
-            && self.pattern.as_ref().is_none_or(|pattern| pattern.is_match(listed.id.as_str()))
     }
+}
+
+fn matching(
+    pattern: &mut NamePattern,
+    page: Vec<TransactionSummary>,
+) -> Result<Vec<TransactionSummary>, InvalidPattern> {
+    let mut found = Vec::new();
+    for one in page {
+        if pattern.matches(one.id.as_str())? {
+            found.push(one);
+        }
+    }
+    Ok(found)
 }
 
 /// A transactional id with the partitions of its open transaction.
@@ -65,6 +78,12 @@ impl Service {
         let (groups, access) = (self.groups(caller), self.access(caller));
         let mut memory = groups.reserve(0).ok_or(Kind::TransactionUnavailable)?;
         let mut listed = Vec::new();
+        let invalid = |InvalidPattern| Kind::Group(GroupError::InvalidRegex);
+        let mut pattern = None;
+        if let Some(expression) = filter.pattern.clone() {
+            let compile = move || NamePattern::new(&expression, Alphabet::Unicode).map(Box::new);
+            pattern = Some(self.work_for(caller, compile).await.map_err(invalid)?);
+        }
         if !self.has_transactions().await? {
             return Ok((listed, memory));
         }
@@ -79,10 +98,17 @@ impl Service {
         let (mut after, deadline) = (None, Instant::now() + limits::REQUEST_WAIT_MAX);
         loop {
             let read = || self.context.control.transactions(after.clone(), only_open);
-            let page = self.in_time(deadline, read).await?;
+            let mut page = self.in_time(deadline, read).await?;
             after =
                 page.last().filter(|_| page.len() == TRANSACTION_PAGE).map(|last| last.id.clone());
-            for one in page.into_iter().filter(is_wanted) {
+            page.retain(is_wanted);
+            if let Some(mut compiled) = pattern.take_if(|_| !page.is_empty()) {
+                let work = move || (matching(&mut compiled, page), compiled);
+                let (matched, compiled) = self.work_for(caller, work).await;
+                page = matched.map_err(invalid)?;
+                pattern = Some(compiled);
+            }
+            for one in page {
                 if !memory.try_grow(ENTRY_BYTES + 2 * one.id.as_str().len()) {
                     return Err(Kind::TransactionUnavailable);
                 }
@@ -124,7 +150,7 @@ impl Service {
         Ok(DescribedTransaction { summary, topics })
     }
 
-    async fn find_transaction(
+    pub(super) async fn find_transaction(
         &self,
         access: Access<'_>,
         id: &str,

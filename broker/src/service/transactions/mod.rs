@@ -15,6 +15,7 @@ pub use inspect::{DescribedTransaction, TransactionFilter};
 
 use std::sync::atomic::Ordering;
 
+use ottla_authorizer::AuditEntry;
 use ottla_control_api::{
     CallError, CallErrorKind, TransactionConfigs, TransactionControl as _, TransactionReply, retry,
 };
@@ -24,7 +25,8 @@ use ottla_format::command::{
 use ottla_format::feature_level::TRANSACTIONS_FROM;
 use ottla_format::limits::TRANSACTIONAL_ID_BYTES_MAX;
 use ottla_model::{
-    AppliedIndex, GroupId, PartitionId, ProducerIdAndEpoch, ResourceType, TransactionalId,
+    AppliedIndex, GroupId, PartitionId, ProducerIdAndEpoch, ResourceType, TransactionState,
+    TransactionalId,
 };
 use tokio::time::{Instant, timeout_at};
 
@@ -87,11 +89,29 @@ impl Service {
     ) -> Result<ProducerIdAndEpoch, Kind> {
         let id = transactional_id(self.access(caller), AclOperation::Write, id)?;
         self.check_timeout(timeout_ms).await?;
-        self.change_transaction(caller, |seen| {
+        let entry = self.audit_abort(caller, &id).await?;
+        let begun = self.change_transaction(caller, |seen| {
             let init = InitTransactions { id: id.clone(), seen, timeout_ms, expected };
             CommandBody::InitTransactions(init)
-        })
-        .await
+        });
+        let begun = begun.await;
+        entry.finish(&begun.map_err(super::ServiceError::from));
+        begun
+    }
+
+    /// Begins the audit of a new epoch that aborts a transaction. Operators' tools abort in this way.
+    async fn audit_abort(&self, caller: &Caller, id: &TransactionalId) -> Result<AuditEntry, Kind> {
+        let access = self.access(caller);
+        if !access.is_audited() {
+            return Ok(AuditEntry::disabled());
+        }
+        let deadline = Instant::now() + limits::CHANGE_WAIT_MAX;
+        let found = self.find_transaction(access.granted(), id.as_str(), deadline).await?;
+        let open = found.filter(|found| found.summary.state == TransactionState::Ongoing);
+        Ok(open.map_or_else(AuditEntry::disabled, |open| {
+            let entry = access.audit("InitProducerId", ResourceType::TransactionalId, id.as_str());
+            entry.with("transaction", "abort").with("producer_id", open.summary.producer.id)
+        }))
     }
 
     async fn check_timeout(&self, timeout_ms: i32) -> Result<(), Kind> {

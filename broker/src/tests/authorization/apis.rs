@@ -22,6 +22,7 @@ use super::{
 };
 use crate::api::rights::RIGHTS;
 use crate::request::ErrorCodes;
+use crate::security::audit::AUDITED;
 use crate::testing::batch;
 use crate::tests::{fetch, metadata, produce};
 
@@ -407,7 +408,7 @@ async fn check_security(probe: &mut RightsProbe) {
 }
 
 #[tokio::test]
-async fn every_api_needs_its_rights_and_tells_nothing_without_them() {
+async fn every_api_needs_its_rights_tells_nothing_without_them_and_audits_its_changes() {
     let guarded = GuardedWorld::start().await;
     guarded.topic(PRESENT).await;
     commit_as_admin(&guarded, PRESENT, PRESENT).await;
@@ -432,4 +433,10 @@ async fn every_api_needs_its_rights_and_tells_nothing_without_them() {
     let elsewhere = ["ApiVersions", "Sasl", "Token"];
     let wanted = APIS.iter().filter(|api| !elsewhere.iter().any(|part| api.name.contains(part)));
     assert_eq!(probe.checked, wanted.map(|api| api.key as i16).collect());
+
+    super::audit::make_other_changes().await;
+    let changes = RIGHTS.iter().filter(|row| row.is_audited()).map(|row| row.key as i16);
+    let is_missing = |name: &&str| !AUDITED.with_borrow(|actions| actions.contains(*name));
+    let missing = changes.map(|key| Api::find(key).unwrap().name).filter(is_missing);
+    assert_eq!(missing.collect::<Vec<_>>(), [""; 0], "changes without an entry in the audit log");
 }

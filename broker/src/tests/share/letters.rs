@@ -3,6 +3,11 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use ottla_control_api::security::{SecurityChange, SecurityEntry};
+use ottla_model::{
+    AclBinding, AclOperation, AclPermission, AclResource, PatternType, Principal, ResourceType,
+};
+use ottla_test_kit::MemoryControl;
 use ottla_test_kit::keyed::{self, KeyedRecord};
 use ottla_wire::batch::Compression;
 use ottla_wire::batch::builder::BatchBuilder;
@@ -10,6 +15,9 @@ use ottla_wire::decompress::Scratch;
 use ottla_wire::fetched::{FetchedRecord, PlainBatch};
 
 use super::*;
+use crate::service::Caller;
+use crate::testing::caller;
+use crate::tests::logins::{add_user, client_of, secured};
 
 const TOPIC: &str = "errors.deadletterqueue.topic.name";
 
@@ -76,6 +84,52 @@ async fn without_its_topic_a_letter_waits() {
     assert!(world.metrics.share().letter_failures.get() > 0);
     create(&mut a.client, "failed").await;
     assert_eq!((letters(&mut a.client).await.len(), a.progress().await), (2, (2, 0)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn letters_wait_while_their_owner_lacks_the_right_and_after_its_revocation() {
+    let _network = TestNetwork::default().enter();
+    let (world, _) = secured(MemoryControl::default(), |_, _| {}).await;
+    let mut a = Sharer::start_on(client_of(&world, "root").await, "a").await;
+    create(&mut a.client, "failed").await;
+    add_user(&mut a.client, "alice").await;
+    let [of_group, of_topic] =
+        [(ResourceType::Group, "g"), (ResourceType::Topic, "failed")].map(|(kind, name)| {
+            SecurityEntry::Acl(AclBinding {
+                resource: AclResource { kind, pattern: PatternType::Literal, name: name.into() },
+                principal: Principal::user("alice"),
+                host: "*".into(),
+                operation: AclOperation::All,
+                permission: AclPermission::Allow,
+            })
+        });
+    let service = world.broker.service();
+    let change =
+        async |change| assert!(service.security().store.change(vec![change]).await[0].is_ok());
+    change(SecurityChange::Put(of_group)).await;
+    change(SecurityChange::Put(of_topic.clone())).await;
+    let configure = requests::configure(Some("g"), &[(TOPIC, "failed")]);
+    let mut alice = client_of(&world, "alice").await;
+    assert_eq!(alice.call(1, &configure).await.responses[0].error_code, 0);
+    a.write(1).await;
+    a.acquire(9).await;
+
+    change(SecurityChange::Remove(of_topic.key())).await;
+    a.acknowledge(0..1, &[REJECT]).await;
+    assert_eq!(letters(&mut a.client).await.len(), 0);
+    change(SecurityChange::Put(of_topic)).await;
+    assert_eq!(letters(&mut a.client).await.len(), 1);
+
+    let root = Caller { principal: Principal::user("root"), ..caller() };
+    assert_eq!(
+        service.revoke_user(&root, Principal::user("alice")).await.unwrap().letter_groups,
+        1
+    );
+    a.acquire(9).await;
+    a.acknowledge(1..2, &[REJECT]).await;
+    assert_eq!(letters(&mut a.client).await.len(), 1);
+    assert_eq!(a.configure(TOPIC, "failed").await, 0);
+    assert_eq!(letters(&mut a.client).await.len(), 2);
 }
 
 /// Bytes that no codec shortens.

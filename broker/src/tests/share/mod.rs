@@ -35,7 +35,10 @@ fn acquired(response: &ShareFetchResponse) -> Vec<(Range<i64>, i16)> {
 
 impl Sharer {
     pub async fn start(world: &World, member: &str) -> Self {
-        let mut client = world.client().await;
+        Self::start_on(world.client().await, member).await
+    }
+
+    async fn start_on(mut client: Client, member: &str) -> Self {
         let session =
             SessionRequests::new("g", member, create(&mut client, "t").await.topics[0].topic_id);
         let mut sharer = Self { client, session };

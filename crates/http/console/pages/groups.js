@@ -32,6 +32,16 @@ function allGroups () {
   ], { empty: 'There is no group that you may see. A new one appears within seconds.' })]
 }
 
+/** The topics, and the partitions of each, that a member's row shows. The group's leader chooses how many there are. */
+const ASSIGNED_MAX = 100
+
+const more = all => all.length > ASSIGNED_MAX ? ` and ${count(all.length - ASSIGNED_MAX)} more` : ''
+
+function assigned (topics) {
+  const line = ([topic, indexes]) => h('p', `${topic}: ${indexes.slice(0, ASSIGNED_MAX).join(', ')}${more(indexes)}`)
+  return [...topics.slice(0, ASSIGNED_MAX).map(line), more(topics)]
+}
+
 function oneGroup (id) {
   const [query, memberPage, reset] = [{ group: id, skip: 0, limit: 25 }, { skip: 0, limit: 25 }, h('div.stack')]
   const body = live(async () => {
@@ -46,7 +56,7 @@ function oneGroup (id) {
         ['Client', member => member.clientId],
         ['Host', member => member.host],
         ['Member id', member => h('code', member.id)],
-        ['Partitions', member => Object.entries(member.assignment).map(([topic, indexes]) => h('p', `${topic}: ${indexes.join(', ')}`))]
+        ['Partitions', member => assigned(Object.entries(member.assignment))]
       ], members.slice(memberPage.skip, memberPage.skip + memberPage.limit), { empty: 'No members.' }),
       pager(memberPage, members.length, body.refresh)),
       card('Offsets', table([

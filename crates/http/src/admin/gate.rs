@@ -10,9 +10,10 @@ use axum::http::{HeaderMap, StatusCode, header};
 use ottla_authorizer::{AuditEntry, Authorizer, AuthorizerOptions, Requester};
 use ottla_env::delay;
 use ottla_model::{AclOperation, AclResource, Principal, ResourceType};
+use ottla_monitor::health::Finding;
 use ottla_rpc::is_same_holder;
 use ottla_sasl::limits::FAILURE_DELAY;
-use ottla_sasl::{Authenticator, Login, LoginError};
+use ottla_sasl::{Authenticator, LoginError};
 use ottla_telemetry::Metrics;
 use ottla_tls::{
     AcceptOptions, Acceptor, Certificates, ClientAuth, PeerCertificate, PeerUsage, PrincipalRules,
@@ -21,6 +22,7 @@ use ottla_tls::{
 use super::connections::{AdminClient, PortPurpose};
 use super::hosts::{AllowedHosts, is_cross_site};
 use super::sessions::{ConsoleSessions, token_of};
+use super::user::AdminUser;
 use super::{COMMAND_HEADER, HttpRefusal, LOG_TARGET};
 
 /// The protections of the admin listener. The default checks only hosts and origins.
@@ -87,24 +89,15 @@ pub(super) struct AdminRequest<'a> {
 }
 
 impl<'a> AdminRequest<'a> {
-    fn by(self, principal: &'a Principal) -> Requester<'a> {
-        let host = self.client.address;
-        Requester { principal, host, client_id: "", listener: "admin", request: self.line }
-    }
-}
-
-/// An authenticated client.
-pub(super) struct AdminUser {
-    pub principal: Principal,
-    /// The login, if this request has brought a password or an issuer's token.
-    pub login: Option<Login>,
-    /// It has this node's key, which opens the RPC port anyway.
-    is_node: bool,
-}
-
-impl From<Principal> for AdminUser {
-    fn from(principal: Principal) -> Self {
-        Self { principal, login: None, is_node: false }
+    pub fn by(self, user: &'a AdminUser) -> Requester<'a> {
+        Requester {
+            principal: &user.principal,
+            groups: user.groups(),
+            host: self.client.address,
+            client_id: "",
+            listener: "admin",
+            request: self.line,
+        }
     }
 }
 
@@ -146,8 +139,10 @@ impl AdminGate {
         &self,
         request: AdminRequest<'_>,
         right: AdminRight,
-    ) -> Result<AuditEntry, HttpRefusal> {
-        self.grant(request, &self.identify(request).await?, right)
+    ) -> Result<(AdminUser, AuditEntry), HttpRefusal> {
+        let user = self.identify(request).await?;
+        let entry = self.grant(request, &user, right)?;
+        Ok((user, entry))
     }
 
     /// Refuses a request that a page of another site has caused.
@@ -174,7 +169,7 @@ impl AdminGate {
         self.check_origin(request)?;
         match &self.security.login {
             Some(login) => self.authenticate(login, request).await,
-            None => Ok(Principal::anonymous().into()),
+            None => Ok(AdminUser::anonymous()),
         }
     }
 
@@ -201,12 +196,27 @@ impl AdminGate {
                 format!("this request needs the header {COMMAND_HEADER}, with any value\n");
             return Err((StatusCode::FORBIDDEN, reason));
         }
-        if !self.security.is_audited {
-            return Ok(AuditEntry::disabled());
-        }
-        let entry =
-            AuditEntry::new(request.by(&user.principal), action).with("request", request.line);
+        let entry = self.audit(request, user, action);
         Ok(entry.resource(ResourceType::Cluster, AclResource::CLUSTER_NAME))
+    }
+
+    /// Begins the audit of a change.
+    pub fn audit(&self, request: AdminRequest<'_>, user: &AdminUser, action: &str) -> AuditEntry {
+        match self.security.is_audited {
+            true => AuditEntry::new(request.by(user), action).with("request", request.line),
+            false => AuditEntry::disabled(),
+        }
+    }
+
+    /// Removes the transactional ids that a user may not describe from findings.
+    pub fn redact(&self, user: &AdminUser, client: &AdminClient, findings: &mut [Finding]) {
+        let authorizer = self.security.login.as_ref().and_then(|login| login.authorizer.as_ref());
+        let Some(authorizer) = authorizer.filter(|_| !user.is_node) else { return };
+        let request = AdminRequest { client, headers: &HeaderMap::new(), line: "" };
+        let kind = ResourceType::TransactionalId;
+        let may_describe =
+            |id: &str| authorizer.allows(request.by(user), AclOperation::Describe, kind, id);
+        findings.iter_mut().for_each(|finding| finding.hide_transactional_id(may_describe));
     }
 
     /// Whether the metrics include the samples with names. No credential makes a scrape fail: Prometheus often
@@ -222,7 +232,7 @@ impl AdminGate {
         let request = AdminRequest { client, headers, line: "GET /metrics" };
         let Ok(user) = self.authenticate(login, request).await else { return false };
         let may_describe = |authorizer: &Arc<Authorizer>| {
-            authorizer.allows_cluster(request.by(&user.principal), AclOperation::Describe)
+            authorizer.allows_cluster(request.by(&user), AclOperation::Describe)
         };
         user.is_node || login.authorizer.as_ref().is_none_or(may_describe)
     }
@@ -255,29 +265,29 @@ impl AdminGate {
             };
             let text = "this certificate is no client's, or tls.principal_mapping_rules has no rule for it";
             let unmapped = || refuse(StatusCode::UNAUTHORIZED, "invalid_credential", text);
-            return self.holder_of(certificate).map_or_else(unmapped, Ok);
+            return self.holder_of(login, certificate).map_or_else(unmapped, Ok);
         };
         self.check_encryption(request)?;
-        if let Some(token) = token_of(request.headers) {
-            let text = "this session has ended, or belongs to another node; log in again";
-            return match self.sessions.find(token, &login.authenticator) {
-                Some(session) => Ok(session.principal.into()),
-                None => refuse(StatusCode::UNAUTHORIZED, "invalid_credential", text),
-            };
-        }
-        let credential = String::from_utf8_lossy(credential.as_bytes());
-        match login.authenticator.check_http(&credential, *address).await {
-            Ok(login) => Ok(AdminUser {
-                principal: login.principal.clone(),
-                login: Some(login),
-                is_node: false,
-            }),
+        let session = token_of(request.headers);
+        let checked = match session {
+            Some(token) => self.sessions.find(token, login, *address).await,
+            None => {
+                let credential = String::from_utf8_lossy(credential.as_bytes());
+                login.authenticator.check_http(&credential, *address).await
+            }
+        };
+        match checked {
+            Ok(login) => Ok(AdminUser { session, ..login.into() }),
             Err(LoginError::Unavailable(reason)) => {
                 let text = format!("this node cannot check the credential: {reason}\n");
                 Err((StatusCode::SERVICE_UNAVAILABLE, text))
             }
+            Err(_) if session.is_some() => {
+                let text = "this session has ended, or belongs to another node; log in again";
+                refuse(StatusCode::UNAUTHORIZED, "invalid_credential", text)
+            }
             Err(error) => {
-                tracing::debug!(target: LOG_TARGET, client = %address, %error, "a login failed");
+                tracing::info!(target: LOG_TARGET, client = %address, %error, "a login failed");
                 let refusal =
                     refuse(StatusCode::UNAUTHORIZED, "invalid_credential", "invalid credentials");
                 delay(FAILURE_DELAY).await;
@@ -286,20 +296,18 @@ impl AdminGate {
         }
     }
 
-    fn holder_of(&self, certificate: &PeerCertificate) -> Option<AdminUser> {
+    fn holder_of(&self, users: &AdminLogin, certificate: &PeerCertificate) -> Option<AdminUser> {
         let AdminTls { certificates, rules, trusts_own_certificate, .. } =
             self.security.tls.as_ref()?;
         let own = certificates.own().filter(|_| *trusts_own_certificate);
-        if own.is_some_and(|own| is_same_holder(&own, certificate)) {
-            return Some(AdminUser {
-                principal: Principal::user(certificate.subject()),
-                is_node: true,
-                login: None,
-            });
-        }
-        let principal = rules.principal(certificate.subject());
-        let principal = principal.filter(|_| certificate.may_be_client())?;
-        Some(principal.into())
+        let is_node = own.is_some_and(|own| is_same_holder(&own, certificate));
+        let principal = match is_node {
+            true => Principal::user(certificate.subject()),
+            false => {
+                rules.principal(certificate.subject()).filter(|_| certificate.may_be_client())?
+            }
+        };
+        Some(AdminUser { is_node, ..users.authenticator.login_by_certificate(principal).into() })
     }
 
     fn authorize(
@@ -317,7 +325,7 @@ impl AdminGate {
             (AdminRight::Alter(_), Some(authorizer)) => (authorizer, AclOperation::Alter),
         };
         let (principal, is_loaded) = (&user.principal, authorizer.version() > 0);
-        if authorizer.authorize_cluster(request.by(principal), operation) {
+        if authorizer.authorize_cluster(request.by(user), operation) {
             return Ok(());
         }
         let (status, reason) = match right {
@@ -341,14 +349,14 @@ impl AdminGate {
     }
 
     /// Audits the refusal of a client that has not authenticated.
-    fn deny(
+    pub fn deny(
         &self,
         request: AdminRequest<'_>,
         reason: &'static str,
         refusal: HttpRefusal,
     ) -> HttpRefusal {
         if self.security.is_audited {
-            self.without_acls.audit_refusal(request.by(&Principal::anonymous()), reason);
+            self.without_acls.audit_refusal(request.by(&AdminUser::anonymous()), reason);
         }
         refusal
     }

@@ -12,6 +12,7 @@ use ottla_telemetry::metrics::ClusterMetrics;
 use serde::Serialize;
 
 use super::connections::AdminClient;
+use super::user::AdminUser;
 use super::{HttpRefusal, Phase, Shared};
 
 const METRICS_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
@@ -55,10 +56,16 @@ pub(super) async fn cluster(State(shared): State<Shared>) -> Result<Response, Ht
 }
 
 /// Succeeds in an unhealthy cluster too: this is no probe of one node.
-pub(super) async fn health(State(shared): State<Shared>) -> Result<Response, HttpRefusal> {
+pub(super) async fn health(
+    State(shared): State<Shared>,
+    Extension(client): Extension<AdminClient>,
+    Extension(user): Extension<AdminUser>,
+) -> Result<Response, HttpRefusal> {
     let question = NodeQuestion { probes_store: true, ..NodeQuestion::default() };
     let facts = reporter(&shared).await?.facts(question).await;
-    json(&HealthReport::of(&facts))
+    let mut report = HealthReport::of(&facts);
+    shared.gate.redact(&user, &client, &mut report.warnings);
+    json(&report)
 }
 
 pub(super) async fn usage(State(shared): State<Shared>) -> Result<Response, HttpRefusal> {

@@ -7,7 +7,7 @@
 //! | --- | --- |
 //! | `connections` | bounded connections, with HTTP and HTTPS on one port |
 //! | `routes` | the table of all routes, each with the right that it needs |
-//! | `gate`, `hosts` | the checks of a request: host, origin, credential and right |
+//! | `gate`, `hosts`, `user` | the checks of a request: host, origin, credential and right |
 //! | `handlers`, `tunnel` | the answers |
 //! | `api`, `console`, `sessions` | the JSON API under `/v1`, the files of the console, and its logins |
 
@@ -22,6 +22,7 @@ mod sessions;
 #[cfg(test)]
 mod tests;
 mod tunnel;
+mod user;
 
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock, Weak};
@@ -38,7 +39,10 @@ use ottla_telemetry::Metrics;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-pub use self::api::{ApiList, ClientList, LogFilterChange, LogFilterOutcome, NodeList, openapi};
+pub use self::api::{
+    ApiList, ClientList, LogFilterChange, LogFilterOutcome, NodeList, Revocation,
+    RevocationOutcome, openapi,
+};
 use self::connections::{AdminPort, PortPurpose};
 use self::gate::AdminGate;
 pub use self::gate::{AdminLogin, AdminSecurity, AdminTls};
@@ -111,7 +115,7 @@ impl Admin {
         let (phase, seen) = watch::channel(Phase::Starting);
         let (vital, sources) = (VitalTasks::default(), Arc::default());
         let gate = Arc::new(AdminGate::new(security, &metrics));
-        let (tunnels, carrying) = Tunnels::new();
+        let (tunnels, carrying) = Tunnels::new(vital.clone());
         let shared = Shared {
             metrics,
             gate,

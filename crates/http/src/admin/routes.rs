@@ -87,17 +87,18 @@ async fn guard(
     request: Request,
     next: Next,
 ) -> Response {
-    let (head, body) = request.into_parts();
+    let (mut head, body) = request.into_parts();
     let client = head.extensions.get::<AdminClient>().expect("a connection names its client");
     // The router answers a wrong method with 405, and calls no handler.
     let is_change = head.method == Method::POST;
     let line = format!("{} {}", head.method, head.uri.path());
     let asked = AdminRequest { client, headers: &head.headers, line: &line };
     let right = if is_change { right } else { AdminRight::Describe };
-    let entry = match shared.gate.admit(asked, right).await {
-        Ok(entry) => entry,
+    let (user, entry) = match shared.gate.admit(asked, right).await {
+        Ok(admitted) => admitted,
         Err(refusal) => return challenged(refusal.into_response(), &shared),
     };
+    head.extensions.insert(user);
     let response = next.run(Request::from_parts(head, body)).await;
     match response.status() {
         // No leader has answered in time, and the order may have been executed.

@@ -1,24 +1,29 @@
 //! Tunnels to the controllers, for the commands of super users.
 //!
 //! Commands such as `ottla fsck` call the control plane on the RPC port, which admits only nodes. With a tunnel, an
-//! operator needs no node's key: this node connects to the controller with its own, and copies the bytes.
+//! operator needs no node's key: this node connects to the controller with its own, and passes the calls on
+//! in the operator's name. A tunnel ends with the credential that opened it.
 
 use std::sync::Arc;
 
+use axum::Extension;
 use axum::extract::{Path, Request, State};
 use axum::http::{StatusCode, header};
 use axum::response::IntoResponse;
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
+use ottla_env::VitalTasks;
 use ottla_model::HostPort;
 use ottla_monitor::in_time;
-use ottla_rpc::NodeStream;
-use tokio::io::{copy, split};
+use ottla_rpc::{NodeStream, Operator, relay};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
+use super::connections::AdminClient;
+use super::gate::AdminGate;
 use super::handlers::reporter;
+use super::user::AdminUser;
 use super::{HttpRefusal, LOG_TARGET, Shared, TUNNEL_PROTOCOL};
 use crate::limits::{TUNNEL_TIME_MAX, TUNNELS_MAX};
 
@@ -32,18 +37,21 @@ pub(super) struct Tunnels {
 struct OpenTunnel {
     command: OnUpgrade,
     controller: Box<dyn NodeStream>,
+    gate: Arc<AdminGate>,
+    client: AdminClient,
+    user: AdminUser,
     room: OwnedSemaphorePermit,
 }
 
 impl Tunnels {
     /// The future carries the bytes of all tunnels. Dropping it closes them.
-    pub fn new() -> (Self, impl Future<Output = ()> + Send) {
+    pub fn new(vital: VitalTasks) -> (Self, impl Future<Output = ()> + Send) {
         let (opened, mut queue) = mpsc::channel::<OpenTunnel>(TUNNELS_MAX);
         let carrying = async move {
             let mut tasks = JoinSet::new();
             while let Some(tunnel) = queue.recv().await {
                 while tasks.try_join_next().is_some() {}
-                tasks.spawn(timeout(TUNNEL_TIME_MAX, tunnel.carry()));
+                tasks.spawn(timeout(TUNNEL_TIME_MAX, tunnel.carry(vital.clone())));
             }
         };
         (Self { room: Arc::new(Semaphore::new(TUNNELS_MAX)), opened }, carrying)
@@ -51,16 +59,15 @@ impl Tunnels {
 }
 
 impl OpenTunnel {
-    /// Copies in both directions until either ends.
-    async fn carry(self) {
-        let Self { command, controller, room: _room } = self;
+    /// Passes calls until a connection or the credential ends.
+    async fn carry(self, vital: VitalTasks) {
+        let Self { command, controller, gate, client, user, room: _room } = self;
         let Ok(command) = command.await else { return };
-        let (mut requests, mut to_command) = split(TokioIo::new(command));
-        let (mut replies, mut to_controller) = split(controller);
+        let operator = Operator { principal: user.principal.clone(), address: client.address };
         let ended = tokio::select! {
             biased;
-            ended = copy(&mut requests, &mut to_controller) => ended,
-            ended = copy(&mut replies, &mut to_command) => ended,
+            () = gate.until_ended(&user, client.certificate.as_deref()) => Err("its credential has ended".to_owned()),
+            ended = Box::pin(relay(TokioIo::new(command), controller, &operator, vital)) => ended,
         };
         tracing::debug!(target: LOG_TARGET, ?ended, "a tunnel has closed");
     }
@@ -69,6 +76,8 @@ impl OpenTunnel {
 pub(super) async fn open(
     State(shared): State<Shared>,
     Path(address): Path<String>,
+    Extension(client): Extension<AdminClient>,
+    Extension(user): Extension<AdminUser>,
     mut request: Request,
 ) -> Result<impl IntoResponse, HttpRefusal> {
     let is_upgrade = request.headers().get(header::UPGRADE).is_some_and(|to| to == TUNNEL_PROTOCOL);
@@ -86,7 +95,9 @@ pub(super) async fn open(
     let transport = reporter(&shared).await?.roll.peers.local().transport();
     let controller = transport.open(&address).await;
     let controller = controller.map_err(|error| (StatusCode::BAD_GATEWAY, format!("{error}\n")))?;
-    shared.tunnels.opened.try_send(OpenTunnel { command, controller, room }).map_err(|_| busy())?;
+    let tunnel =
+        OpenTunnel { command, controller, gate: Arc::clone(&shared.gate), client, user, room };
+    shared.tunnels.opened.try_send(tunnel).map_err(|_| busy())?;
     let headers = [(header::CONNECTION, "upgrade"), (header::UPGRADE, TUNNEL_PROTOCOL)];
     Ok((StatusCode::SWITCHING_PROTOCOLS, headers))
 }

@@ -68,6 +68,7 @@ pub const CATALOG: &[(&str, Severity, &str)] = &[
     ("merges_behind", Warning, "ottla merge run"),
     ("deletions_behind", Warning, "ottla sweep status"),
     ("purge_overdue", Warning, "ottla topic purge"),
+    ("table_nearly_full", Warning, "ottla topic list"),
     ("zone_without_broker", Warning, "ottla client list"),
     ("transaction_stuck", Warning, "ottla txn list --open"),
     ("group_stalled", Warning, "ottla group list"),

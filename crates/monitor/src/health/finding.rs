@@ -32,6 +32,9 @@ pub struct Finding {
     pub runbook: String,
     /// Its cost in 30 days at S3's list prices, if it has one.
     pub dollars_per_month: Option<f64>,
+    /// The transactional id, or the prefix of ids, that it names. Users that may not describe it get a finding without.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub transactional_id: Option<String>,
 }
 
 impl Finding {
@@ -50,6 +53,7 @@ impl Finding {
             command: (*command).to_owned(),
             runbook: runbook_url(id),
             dollars_per_month: None,
+            transactional_id: None,
         }
     }
 
@@ -57,6 +61,25 @@ impl Finding {
     pub fn with_evidence(self, lines: impl IntoIterator<Item = String>) -> Self {
         let evidence: Vec<String> = lines.into_iter().take(EVIDENCE_MAX).collect();
         if evidence.is_empty() { self } else { Self { evidence, ..self } }
+    }
+
+    /// Removes the transactional id from its texts, unless the reader may describe it. The finding of an earlier release
+    /// does not say which one it names.
+    pub fn hide_transactional_id(&mut self, may_describe: impl Fn(&str) -> bool) {
+        let is_stuck = self.id == "transaction_stuck";
+        let named = self.transactional_id.as_deref().or(is_stuck.then_some("*"));
+        if named.is_none_or(may_describe) {
+            return;
+        }
+        let message = match is_stuck {
+            true => "a transaction has been open for long; its id needs DESCRIBE",
+            false => "a table of transactions is nearly full; its main user needs DESCRIBE",
+        };
+        *self = Self::new(&self.id, self.node, message.to_owned(), &self.remedy);
+    }
+
+    pub(crate) fn naming_transactional_id(self, id: Option<&str>) -> Self {
+        Self { transactional_id: id.map(str::to_owned), ..self }
     }
 
     pub(crate) fn with_command(self, command: String) -> Self {

@@ -31,7 +31,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_control_api::{CallError, ControlPlane, SurveyedObjects, TransactionSummary};
+use ottla_control_api::{
+    CallError, ControlPlane, CrowdedTable, SurveyedObjects, TransactionSummary,
+};
 use ottla_env::{Clock, delay, spawn_blocking};
 use ottla_telemetry::Metrics;
 use ottla_telemetry::metrics::ClusterMetrics;
@@ -86,6 +88,7 @@ struct Observation {
     groups: ObservedGroups,
     objects: SurveyedObjects,
     purge: ObservedPurge,
+    tables: Vec<CrowdedTable>,
     transactions: Vec<TransactionSummary>,
     request_rates: BTreeMap<&'static str, f64>,
     history: VecDeque<HistoryPoint>,
@@ -183,6 +186,7 @@ impl Observer {
         seen.groups = ObservedGroups::survey(control, &basis).await?;
         seen.objects = control.survey_objects().await?;
         seen.purge = previous.purge.survey(control).await?;
+        seen.tables = control.crowded_tables().await?;
         seen.transactions = control.transactions(None, true).await?;
         seen.average_requests(previous);
         seen.history = extended(&previous.history, seen.history_point());

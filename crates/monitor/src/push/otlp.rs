@@ -8,15 +8,15 @@ use opentelemetry_proto::tonic::metrics::v1::{
     ResourceMetrics, ScopeMetrics, Sum, number_data_point,
 };
 use opentelemetry_proto::tonic::resource::v1::Resource;
-use ottla_model::{SOFTWARE_VERSION, TimestampMs};
+use ottla_model::{SOFTWARE_VERSION, TimestampMs, outside_reason};
 use ottla_telemetry::metrics::{SampledMetric, SampledSeries, SampledValue};
 use prost::Message as _;
 use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 use reqwest::redirect::Policy;
-use reqwest::{Client, Url};
+use reqwest::{Client, Response, Url};
 
 use super::PushSource;
-use crate::limits::OTLP_SERIES_MAX;
+use crate::limits::{OTLP_REASON_BYTES_MAX, OTLP_SERIES_MAX};
 
 const PATH: &str = "/v1/metrics";
 
@@ -25,6 +25,8 @@ const PATH: &str = "/v1/metrics";
 pub struct OtlpReceiver {
     client: Client,
     url: Url,
+    /// The values of the headers, which no reason may repeat.
+    headers: Vec<HeaderValue>,
 }
 
 impl OtlpReceiver {
@@ -52,6 +54,7 @@ impl OtlpReceiver {
             headers.split([',', '\n']).filter(|pair| !pair.trim().is_empty()).map(header).collect();
         let headers =
             headers.ok_or("monitoring.otlp_headers: expected name=value, separated by commas")?;
+        let values = headers.values().cloned().collect();
         let mut client =
             Client::builder().redirect(Policy::none()).user_agent("ottla").default_headers(headers);
         if url.scheme() == "http" {
@@ -61,7 +64,7 @@ impl OtlpReceiver {
         let client = client
             .build()
             .map_err(|error| format!("monitoring.otlp_endpoint: {}", cause(&error)))?;
-        Ok(Self { client, url })
+        Ok(Self { client, url, headers: values })
     }
 
     pub(super) async fn push(
@@ -107,9 +110,34 @@ impl OtlpReceiver {
         let body = ExportMetricsServiceRequest { resource_metrics }.encode_to_vec();
         let request =
             self.client.post(self.url.clone()).header(CONTENT_TYPE, "application/x-protobuf");
-        let status = request.body(body).send().await.map_err(|error| cause(&error))?.status();
-        if status.is_success() { Ok(()) } else { Err(format!("HTTP status {status}")) }
+        let response = request.body(body).send().await.map_err(|error| cause(&error))?;
+        match response.status() {
+            status if status.is_success() => Ok(()),
+            status => Err(format!("HTTP status {status}: {}", self.reason_in(response).await)),
+        }
     }
+
+    /// The receiver's words: a collector sends a `Status`, and a proxy before it sends text.
+    async fn reason_in(&self, mut response: Response) -> String {
+        let mut body = Vec::new();
+        while body.len() < OTLP_REASON_BYTES_MAX
+            && let Ok(Some(chunk)) = response.chunk().await
+        {
+            body.extend_from_slice(&chunk);
+        }
+        let status = RefusalStatus::decode(&*body).ok().filter(|one| !one.message.is_empty());
+        let text = status.map_or_else(|| String::from_utf8_lossy(&body).into(), |one| one.message);
+        let values = self.headers.iter().filter_map(|value| value.to_str().ok());
+        let secrets: Vec<&str> = values.filter_map(|value| value.rsplit(' ').next()).collect();
+        outside_reason(&text, &secrets)
+    }
+}
+
+/// The text of a `google.rpc.Status`.
+#[derive(prost::Message)]
+struct RefusalStatus {
+    #[prost(string, tag = "2")]
+    message: String,
 }
 
 fn data(

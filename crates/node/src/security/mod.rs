@@ -7,6 +7,7 @@
 //! only super users pass. A broker opens its listeners after that.
 
 mod admin_port;
+mod command_audit;
 mod rpc_port;
 mod sasl;
 #[cfg(test)]
@@ -24,16 +25,18 @@ use ottla_authorizer::{Authorizer, AuthorizerOptions};
 use ottla_broker::{BrokerSecurity, ListenerOptions};
 use ottla_config::Config;
 use ottla_control_api::ControlPlane;
+use ottla_control_api::remote::ControlPlaneService;
 use ottla_control_api::security::SecurityStore;
 use ottla_env::{Clock, Random, StoppableTask};
 use ottla_http::{AdminLogin, AdminSecurity, AdminTls};
 use ottla_model::Principal;
 use ottla_monitor::health::Finding;
-use ottla_rpc::NodeTransport;
+use ottla_rpc::{ControlService, NodeTransport};
 use ottla_telemetry::Metrics;
 use ottla_tls::Certificates;
 
 use self::admin_port::AdminOptions;
+use self::command_audit::AuditedControl;
 use self::rpc_port::NodeTlsOptions;
 pub use self::rpc_port::node_transport;
 use self::sasl::SaslSettings;
@@ -106,6 +109,12 @@ impl SecurityOptions {
         settings.into_iter().map(|(key, value)| (format!("security.{key}"), value)).collect()
     }
 
+    /// The service of a controller. With security, it audits the changes that commands propose.
+    pub(crate) fn control_service(&self, plane: Arc<dyn ControlPlane>) -> Arc<dyn ControlService> {
+        let service = ControlPlaneService(plane);
+        if self.is_on { Arc::new(AuditedControl(service)) } else { Arc::new(service) }
+    }
+
     /// Whether the admin port serves the console.
     pub fn has_console(&self) -> bool {
         self.admin.console.enabled
@@ -164,7 +173,7 @@ impl NodeSecurity {
         }));
         let mut authenticator = None;
         if options.is_on {
-            let started = sasl::start(&options.sasl, store.subscribe(), clock.clone(), metrics);
+            let started = sasl::start(&options.sasl, store.clone(), clock.clone(), metrics);
             let (started, task) = started.map_err(OptionsError::Invalid)?;
             authenticator = Some(started);
             tasks.push(task);

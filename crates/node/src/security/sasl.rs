@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use ottla_broker::StoredCredentials;
 use ottla_config::{Config, Oauth, Secret, read_secret, read_text};
-use ottla_control_api::security::SecurityWatch;
+use ottla_control_api::security::SecurityStore;
 use ottla_env::{Clock, StoppableTask};
 use ottla_model::{Principal, SaslMechanism};
 use ottla_sasl::{
@@ -15,7 +15,7 @@ use ottla_sasl::{
 use ottla_telemetry::Metrics;
 
 /// The interval at which the file of the bootstrap password is read.
-const PASSWORD_FILE_INTERVAL: Duration = Duration::from_secs(2);
+const PASSWORD_FILE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The checked settings of authentication.
 #[derive(Clone, Debug, Default)]
@@ -39,7 +39,7 @@ pub(crate) fn options(config: &Config, enabled: &[SaslMechanism]) -> Result<Sasl
             );
         }
     };
-    let oauth = oauth(&config.oauth)?;
+    let oauth = oauth(&config.oauth, config.console.oidc_client_id.clone())?;
     if oauth.is_none() && enabled.contains(&SaslMechanism::OauthBearer) {
         return Err("a listener has the mechanism OAUTHBEARER, which needs oauth.jwks_url, \
                     oauth.issuer and oauth.audience"
@@ -69,14 +69,16 @@ fn bootstrap_user(user: &str, password: &Secret) -> Result<BootstrapUser, String
     Ok(BootstrapUser::new(user, password.reveal()))
 }
 
-fn oauth(section: &Oauth) -> Result<Option<OauthOptions>, String> {
+fn oauth(section: &Oauth, console_client: Option<String>) -> Result<Option<OauthOptions>, String> {
     let (url, issuer, audiences) = (&section.jwks_url, &section.issuer, &section.audience.0);
-    let (jwks_url, issuer) = match (url, issuer, audiences.is_empty()) {
+    let audience_scopes = section.audience_scopes.0.clone();
+    let (jwks_url, issuer) = match (url, issuer, audiences.is_empty() && audience_scopes.is_empty())
+    {
         (None, None, true) => return Ok(None),
         (Some(url), Some(issuer), false) => (url.clone(), issuer.clone()),
         _ => {
-            return Err("set all of oauth.jwks_url, oauth.issuer and oauth.audience: without one \
-                        of them, tokens for other services would be valid here"
+            return Err("set all of oauth.jwks_url, oauth.issuer and oauth.audience (or \
+                        oauth.audience_scopes): without one of them, tokens for other services would be valid here"
                 .to_owned());
         }
     };
@@ -87,7 +89,11 @@ fn oauth(section: &Oauth) -> Result<Option<OauthOptions>, String> {
         jwks_url,
         issuer,
         audiences: audiences.clone(),
+        audience_scopes,
         principal_claim: section.principal_claim.clone(),
+        person_claim: section.person_claim.clone(),
+        groups_claim: section.groups_claim.clone(),
+        console_client,
         authorities: section.ca_file.as_deref().map(read).transpose()?.map(String::into_bytes),
         allow_http: section.allow_http,
         refresh_interval: section.refresh_interval,
@@ -99,12 +105,12 @@ fn oauth(section: &Oauth) -> Result<Option<OauthOptions>, String> {
 /// Makes the authenticator, and starts the task that follows the issuer's keys and the password's file.
 pub(crate) fn start(
     settings: &SaslSettings,
-    tables: SecurityWatch,
+    tables: SecurityStore,
     clock: Clock,
     metrics: &Metrics,
 ) -> Result<(Arc<Authenticator>, StoppableTask), String> {
     let SaslSettings { options, password_file } = settings.clone();
-    let store = Arc::new(StoredCredentials::new(tables));
+    let store = Arc::new(StoredCredentials::new(tables.subscribe()));
     let authenticator = Authenticator::new(options, store, clock, metrics);
     let authenticator = Arc::new(authenticator.map_err(|error| error.to_string())?);
     let followed = authenticator.clone();
@@ -113,14 +119,19 @@ pub(crate) fn start(
             biased;
             _ = stopped => {}
             () = followed.keep_keys_fresh() => {}
-            () = follow_password(&followed, password_file) => {}
+            () = follow_password(&followed, password_file, &tables) => {}
         }
     });
     Ok((authenticator, task))
 }
 
-/// Never returns. The password stays while its file is missing or empty, as during a rotation.
-async fn follow_password(authenticator: &Authenticator, file: Option<PathBuf>) {
+/// Never returns. The password stays while its file is missing or empty, as during a rotation. The delegation
+/// tokens of the user end with its password.
+async fn follow_password(
+    authenticator: &Authenticator,
+    file: Option<PathBuf>,
+    tables: &SecurityStore,
+) {
     let Some(file) = file else { return std::future::pending().await };
     let mut has_failed = false;
     loop {
@@ -129,14 +140,20 @@ async fn follow_password(authenticator: &Authenticator, file: Option<PathBuf>) {
         let Ok(read) = ottla_env::spawn_blocking(move || read_secret(&file)).await else {
             continue;
         };
-        match &read {
-            Ok(password) if authenticator.change_bootstrap_password(password.reveal()) => {
+        match read
+            .as_ref()
+            .map(|password| authenticator.change_bootstrap_password(password.reveal()))
+        {
+            Ok(Some(user)) => {
                 tracing::info!("security.bootstrap_password has changed");
+                if let Err(error) = tables.remove_tokens(|token| token.rests_on(&user)).await {
+                    tracing::warn!(%error, "cannot end the bootstrap user's delegation tokens; run `ottla user revoke`");
+                }
             }
             Err(error) if !has_failed => {
                 tracing::warn!(%error, "security.bootstrap_password stays as it was");
             }
-            Ok(_) | Err(_) => {}
+            Ok(None) | Err(_) => {}
         }
         has_failed = read.is_err();
     }

@@ -54,8 +54,9 @@ struct StoredReport {
 impl ClientSeries {
     /// A series. The names of attributes become those of labels.
     pub fn new<'a>(metric: &str, attributes: impl Iterator<Item = (&'a str, &'a str)>) -> Self {
-        let attributes = attributes.map(|(name, value)| (label_name(name), value.to_owned()));
-        Self { metric: metric.to_owned(), attributes: attributes.collect() }
+        let attributes =
+            attributes.map(|(name, value)| (label_name(name), ottla_model::printable(value)));
+        Self { metric: ottla_model::printable(metric), attributes: attributes.collect() }
     }
 
     /// The memory of a value, roughly.
@@ -147,7 +148,7 @@ fn samples(report: &ClientReport) -> impl Iterator<Item = Sample> {
     };
     report.values.iter().map(move |(series, value)| {
         let mut labels = vec![
-            label("client_id", &report.client_id),
+            label("client_id", &ottla_model::printable(&report.client_id)),
             label("client_instance_id", &report.instance),
             label("metric", &series.metric),
         ];

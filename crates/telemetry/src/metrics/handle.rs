@@ -1,14 +1,21 @@
 //! The typed handles for other crates. They are cheap to clone and count without locks. `with`
 //! looks up a series on each call, so hot paths keep its result.
 
+use std::borrow::Cow;
 use std::time::Duration;
 
+use ottla_model::{acts_on_terminal, printable};
 use prometheus::{HistogramOpts, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry};
 
 use super::define::{Definition, Metric};
 
 pub(super) const REGISTERS: &str = "definitions are constants, and a test registers every one";
 const LABELS: &str = "the type fixes the number of label values";
+
+/// A label's value may be a name that a client has chosen, and people read metrics in terminals.
+fn label_value(text: &str) -> Cow<'_, str> {
+    if text.contains(acts_on_terminal) { printable(text).into() } else { text.into() }
+}
 
 /// A number that only grows.
 #[derive(Clone, Debug)]
@@ -140,7 +147,7 @@ pub struct CounterVec<const N: usize>(IntCounterVec);
 impl<const N: usize> CounterVec<N> {
     /// The counter with these label values, in the order of the definition.
     pub fn with(&self, values: [&str; N]) -> Counter {
-        Counter(self.0.get_metric_with_label_values(&values).expect(LABELS))
+        Counter(self.0.get_metric_with_label_values(&values.map(label_value)).expect(LABELS))
     }
 }
 
@@ -151,7 +158,7 @@ pub struct GaugeVec<const N: usize>(IntGaugeVec);
 impl<const N: usize> GaugeVec<N> {
     /// The gauge with these label values, in the order of the definition.
     pub fn with(&self, values: [&str; N]) -> Gauge {
-        Gauge(self.0.get_metric_with_label_values(&values).expect(LABELS))
+        Gauge(self.0.get_metric_with_label_values(&values.map(label_value)).expect(LABELS))
     }
 
     /// Removes all series.
@@ -167,7 +174,7 @@ pub struct FloatGaugeVec<const N: usize>(prometheus::GaugeVec);
 impl<const N: usize> FloatGaugeVec<N> {
     /// Sets the gauge with these label values, in the order of the definition.
     pub fn set(&self, values: [&str; N], value: f64) {
-        self.0.get_metric_with_label_values(&values).expect(LABELS).set(value);
+        self.0.get_metric_with_label_values(&values.map(label_value)).expect(LABELS).set(value);
     }
 
     /// Removes all series.
@@ -183,7 +190,7 @@ pub struct HistogramVec<const N: usize>(prometheus::HistogramVec);
 impl<const N: usize> HistogramVec<N> {
     /// The histogram with these label values, in the order of the definition.
     pub fn with(&self, values: [&str; N]) -> Histogram {
-        Histogram(self.0.get_metric_with_label_values(&values).expect(LABELS))
+        Histogram(self.0.get_metric_with_label_values(&values.map(label_value)).expect(LABELS))
     }
 }
 

@@ -253,6 +253,13 @@ mod tests {
     }
 
     #[test]
+    fn no_label_has_a_character_that_acts_on_a_terminal() {
+        let metrics = ClusterMetrics::default();
+        metrics.exporter.members.with(["a\r\u{1b}[2J\u{202e}"]).set(1);
+        assert!(metrics.render().contains(r"a\\r\\u{1b}[2J\\u{202e}"), "{}", metrics.render());
+    }
+
+    #[test]
     fn a_scrape_has_the_counted_values() {
         crate::Program { commit: "0123abc", allocator_bytes: || vec![("allocated", 5)] }.install();
         let metrics = Metrics::new();

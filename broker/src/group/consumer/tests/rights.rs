@@ -50,7 +50,11 @@ impl ViewedGroup {
 
     /// Returns the member's epoch, and its topics if the response has them.
     fn send(&mut self, heartbeat: ConsumerHeartbeat) -> (i32, Option<Vec<u128>>) {
-        let client = (Principal::user(&heartbeat.member.member_id), [127, 0, 0, 1].into());
+        let client = crate::group::ViewingClient {
+            principal: Principal::user(&heartbeat.member.member_id),
+            groups: Default::default(),
+            host: [127, 0, 0, 1].into(),
+        };
         let viewer = Some(TopicViewer { authorizer: self.authorizer.clone(), client });
         let progress = self.group.heartbeat(ConsumerHeartbeat { viewer, ..heartbeat }).unwrap();
         let topics = |assigned: BTreeSet<_>| {

@@ -99,7 +99,9 @@ pub struct LogFilterOutcome {
 
 pub(super) async fn get_findings(call: &ApiCall, query: FindingsQuery) -> ApiResult<Diagnosis> {
     let question = NodeQuestion { probes_store: query.probe, ..NodeQuestion::default() };
-    Ok(Diagnosis::of(&call.reporter().await?.facts(question).await))
+    let mut diagnosis = Diagnosis::of(&call.reporter().await?.facts(question).await);
+    call.shared.gate.redact(&call.user, &call.client, &mut diagnosis.findings);
+    Ok(diagnosis)
 }
 
 pub(super) async fn list_nodes(call: &ApiCall, _: NoFields) -> ApiResult<NodeList> {
@@ -155,7 +157,7 @@ pub(super) async fn get_storage(call: &ApiCall, _: NoFields) -> ApiResult<Storag
 }
 
 pub(super) async fn list_clients(call: &ApiCall, query: ListQuery) -> ApiResult<ClientList> {
-    let _turn = call.turn().await;
+    let _turn = call.shared.turns.lists.acquire(call.key()).await;
     let (lists, errors) = ask_all::<Vec<ConnectedClient>>(call, &NodeRequest::Clients).await?;
     let mut all: Vec<ConnectedClient> = lists.into_iter().flatten().collect();
     all.sort_by(|one, other| other.bytes_per_second().total_cmp(&one.bytes_per_second()));

@@ -1,5 +1,7 @@
 //! The errors of the API.
 
+use std::time::Duration;
+
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use ottla_broker::group::GroupError;
@@ -18,11 +20,23 @@ pub(super) struct ApiError {
     pub status: StatusCode,
     /// The problem and the next step, for people.
     pub message: String,
+    /// The seconds after which the request can succeed.
+    #[serde(skip)]
+    retry_after: Option<u64>,
 }
 
 impl ApiError {
     pub fn new(status: StatusCode, message: impl Into<String>) -> Self {
-        Self { status, message: message.into() }
+        Self { status, message: message.into(), retry_after: None }
+    }
+
+    /// The refusal of a user that has to pause for a quota.
+    pub fn throttled(pause: Duration) -> Self {
+        let seconds = pause.as_secs() + 1;
+        let message = format!(
+            "this user has exceeded its quota; retry in {seconds} s, or see `ottla quota list`"
+        );
+        Self { retry_after: Some(seconds), ..Self::new(StatusCode::TOO_MANY_REQUESTS, message) }
     }
 
     pub fn invalid(message: impl Into<String>) -> Self {
@@ -73,6 +87,9 @@ impl From<ServiceError> for ApiError {
                 conflict("the group has members; stop its consumers first")
             }
             Kind::SecurityDisabled => conflict("authorization is off; set security.authorization"),
+            Kind::Unsupported | Kind::PolicyViolation => {
+                Self::new(StatusCode::CONFLICT, error.to_string())
+            }
             Kind::Storage => {
                 "the object store did not return the records; see `ottla doctor`".to_owned().into()
             }
@@ -89,6 +106,8 @@ impl IntoResponse for ApiError {
         let challenge = (self.status == StatusCode::UNAUTHORIZED)
             .then_some([(header::WWW_AUTHENTICATE, "Bearer")]);
         let body = serde_json::to_string(&self).expect("a struct of strings is valid JSON");
-        (self.status, challenge, [(header::CONTENT_TYPE, "application/json")], body).into_response()
+        let retry = self.retry_after.map(|seconds| [(header::RETRY_AFTER, seconds.to_string())]);
+        (self.status, challenge, retry, [(header::CONTENT_TYPE, "application/json")], body)
+            .into_response()
     }
 }

@@ -1,11 +1,11 @@
 //! Logins and sessions.
 
 use axum::http::StatusCode;
-use ottla_sasl::{Authenticator, AuthorizationCode, LoginError, OidcClient};
+use ottla_sasl::{Authenticator, AuthorizationCode, LoginError, OidcClient, OidcLogin};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::table::NoFields;
+use super::table::{NoFields, OPEN_SESSION};
 use super::{ApiCall, ApiError, ApiResult};
 use crate::admin::LOG_TARGET;
 use crate::admin::sessions::token_of;
@@ -26,6 +26,8 @@ pub(super) struct LoginMethods {
 pub(super) struct SessionUser {
     /// The principal.
     user: String,
+    /// The groups that its token names, as principals.
+    groups: Vec<String>,
     /// Whether changes are refused, because the node has no security and the client is not on loopback.
     read_only: bool,
 }
@@ -63,18 +65,24 @@ pub(super) async fn get_login(call: &ApiCall, _: NoFields) -> ApiResult<LoginMet
 }
 
 pub(super) async fn get_session(call: &ApiCall, _: NoFields) -> ApiResult<SessionUser> {
-    Ok(SessionUser { user: call.user.principal.to_string(), read_only: call.is_read_only() })
+    Ok(SessionUser {
+        user: call.user.principal.to_string(),
+        groups: call.user.groups().iter().map(ToString::to_string).collect(),
+        read_only: call.is_read_only(),
+    })
 }
 
 /// A session opens no other, so it cannot prolong itself.
 pub(super) async fn open_session(call: &ApiCall, _: NoFields) -> ApiResult<SessionToken> {
     let gate = &call.shared.gate;
-    let Some((login, users)) = call.user.login.clone().zip(gate.security.login.as_ref()) else {
+    let Some((login, users)) = call.user.own_login().cloned().zip(gate.security.login.as_ref())
+    else {
         return Err(ApiError::new(
             StatusCode::CONFLICT,
             "a session needs a node with security, and a password or an issuer's token",
         ));
     };
+    let login = OidcLogin { login, refresh_token: None };
     Ok(SessionToken { token: gate.sessions.open(login, &users.authenticator) })
 }
 
@@ -91,13 +99,19 @@ pub(super) async fn begin_oidc(call: &ApiCall, _: NoFields) -> ApiResult<OidcSta
 pub(super) async fn finish_oidc(call: &ApiCall, input: OidcCode) -> ApiResult<SessionToken> {
     let ((client, authenticator), gate) = (oidc(call)?, &call.shared.gate);
     gate.check_encryption(call.request())?;
-    let _turn = call.shared.turns.logins.acquire().await;
+    let _turn = call.shared.turns.logins.acquire(call.key()).await;
     let code = AuthorizationCode {
         code: &input.code,
         verifier: &input.verifier,
         redirect_uri: &input.redirect_uri,
     };
-    let login = client.redeem(authenticator, code, call.client.address).await.map_err(failed)?;
+    let login = client.redeem(authenticator, code, call.client.address).await;
+    let login = login.map_err(|error| {
+        let ApiError { status, message, .. } = failed(error);
+        gate.deny(call.request(), "invalid_credential", (status, message))
+    })?;
+    let user = login.login.clone().into();
+    gate.audit(call.request(), &user, OPEN_SESSION).succeed();
     Ok(SessionToken { token: gate.sessions.open(login, authenticator) })
 }
 

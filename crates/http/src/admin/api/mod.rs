@@ -4,7 +4,8 @@
 //! OpenAPI file all follow from that row. Names are in the query or the body, never in the path: a group may be
 //! called `..`.
 //!
-//! Operations on topics, groups and users call the broker's service layer as the request's user, so Kafka's ACLs decide.
+//! Operations on topics, groups and users call the broker's service layer as the request's user, so Kafka's ACLs and
+//! quotas apply. A read ends with its user's credential.
 
 mod cluster;
 mod error;
@@ -28,37 +29,42 @@ use axum::extract::Request;
 use axum::http::{HeaderMap, Method, StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
 use ottla_authorizer::AuditEntry;
-use ottla_broker::service::{Caller, RequestSummary, Service, Verdict};
-use ottla_model::Principal;
+use ottla_broker::service::FairSemaphore;
+use ottla_broker::service::{Caller, QuotaUse, RequestSummary, Service, Verdict};
+use ottla_model::ClientKey;
 use ottla_monitor::ClusterReporter;
 use ottla_wire::apis::ApiKind;
-use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 
 pub use self::cluster::{ClientList, LogFilterChange, LogFilterOutcome, NodeList};
 use self::error::{ApiError, ApiResult};
 pub use self::list::ApiList;
 pub use self::openapi::openapi;
+pub use self::security::{Revocation, RevocationOutcome};
 use self::table::{ApiOperation, ApiRight, OPERATIONS};
 use super::connections::AdminClient;
-use super::gate::{AdminRequest, AdminRight, AdminUser};
+use super::gate::{AdminRequest, AdminRight};
+use super::user::AdminUser;
 use super::{COMMAND_HEADER, Shared, handlers};
 use crate::limits::{
     BODY_BYTES_MAX, LOGIN_TURNS, OPEN_BODY_BYTES_MAX, OPERATION_TIME_MAX, OPERATION_TURNS,
+    QUOTA_WAIT_MAX,
 };
 
-/// The turns of operations, in the order of their arrival. None is held beyond [`OPERATION_TIME_MAX`].
+const CREDENTIAL_ENDED: &str = "the credential has ended during the request; log in again";
+
+/// The turns of operations, which go round the users. None is held beyond [`OPERATION_TIME_MAX`].
 pub(super) struct ApiTurns {
-    lists: Semaphore,
-    logins: Semaphore,
+    lists: FairSemaphore,
+    logins: FairSemaphore,
     /// One batch is decompressed at a time.
-    decoding: Arc<Semaphore>,
+    decoding: FairSemaphore,
 }
 
 impl Default for ApiTurns {
     fn default() -> Self {
-        let [lists, logins, decoding] = [OPERATION_TURNS, LOGIN_TURNS, 1].map(Semaphore::new);
-        Self { lists, logins, decoding: Arc::new(decoding) }
+        let [lists, logins, decoding] = [OPERATION_TURNS, LOGIN_TURNS, 1].map(FairSemaphore::new);
+        Self { lists, logins, decoding }
     }
 }
 
@@ -100,7 +106,7 @@ async fn run(
 ) -> ApiResult<Vec<u8>> {
     let (mut head, body) = request.into_parts();
     let client = head.extensions.remove().expect("a connection names its client");
-    let user = Principal::anonymous().into();
+    let user = AdminUser::anonymous();
     let mut call = ApiCall { shared, operation, client, headers: head.headers, user };
     let entry = call.admit().await?;
     let max = if operation.has_header() { BODY_BYTES_MAX } else { OPEN_BODY_BYTES_MAX };
@@ -110,13 +116,21 @@ async fn run(
         Method::GET | Method::DELETE => head.uri.query().unwrap_or_default().to_owned().into(),
         _ => to_bytes(body, max).await.map_err(too_long)?,
     };
-    // After the body: a slow sender holds no turn.
-    let _turn = match operation.right {
-        ApiRight::ByAcl | ApiRight::Records | ApiRight::Offsets => call.turn().await,
-        _ => None,
+    if head.method != Method::GET && !call.shared.gate.is_current(&call.user) {
+        return Err(ApiError::new(StatusCode::UNAUTHORIZED, CREDENTIAL_ENDED));
+    }
+    let entry = match operation.right {
+        ApiRight::Session(_) => entry,
+        _ => entry.with("input", String::from_utf8_lossy(&input)),
     };
-    let entry = entry.with("input", String::from_utf8_lossy(&input));
-    let result = (operation.run)(&call, &input).await;
+    let ended = call.shared.gate.until_ended(&call.user, call.client.certificate.as_deref());
+    let result = tokio::select! {
+        biased;
+        () = ended, if head.method == Method::GET => {
+            Err(ApiError::new(StatusCode::UNAUTHORIZED, CREDENTIAL_ENDED))
+        }
+        result = call.execute(&input) => result,
+    };
     entry.finish(&result.as_ref().map_err(|error| error.status));
     result
 }
@@ -128,10 +142,10 @@ impl ApiCall {
 
     /// Finds the user, and checks the operation's right.
     async fn admit(&mut self) -> ApiResult<AuditEntry> {
-        use ApiRight::{ByAcl, Cluster, Offsets, Open, Records};
+        use ApiRight::{ByAcl, Cluster, Login, Offsets, Open, Records, Session};
         let (gate, right) = (&self.shared.gate, self.operation.right);
         match right {
-            Open => gate.check_origin(self.request())?,
+            Open | Login => gate.check_origin(self.request())?,
             _ => self.user = gate.identify(self.request()).await?,
         }
         let (security, is_change) =
@@ -149,6 +163,7 @@ impl ApiCall {
                 "this request needs the header ottla-command, with any value"
             }
             Cluster(right) => return Ok(gate.grant(self.request(), &self.user, right)?),
+            Session(action) => return Ok(gate.audit(self.request(), &self.user, action)),
             _ => return Ok(AuditEntry::disabled()),
         };
         Err(ApiError::new(StatusCode::FORBIDDEN, refusal))
@@ -163,8 +178,27 @@ impl ApiCall {
             && (is_proxied || !self.client.address.is_loopback())
     }
 
-    async fn turn(&self) -> Option<SemaphorePermit<'_>> {
-        self.shared.turns.lists.acquire().await.ok()
+    /// Runs the operation. One of the service layer waits for its user's quotas first, and then for a turn.
+    async fn execute(&self, input: &[u8]) -> ApiResult<Vec<u8>> {
+        let operation = (self.operation.run)(self, input);
+        let wanted = match self.operation.right {
+            ApiRight::Records => QuotaUse::Read,
+            ApiRight::ByAcl | ApiRight::Offsets => QuotaUse::Request,
+            _ => return operation.await,
+        };
+        // The operation reports a node without a broker.
+        let Ok((service, caller)) = self.caller() else { return operation.await };
+        match service.quota_pause(&caller, wanted) {
+            pause if pause > QUOTA_WAIT_MAX => return Err(ApiError::throttled(pause)),
+            pause if pause.is_zero() => {}
+            pause => ottla_env::delay(pause).await,
+        }
+        let _turn = self.shared.turns.lists.acquire(self.key()).await;
+        service.timed(&caller, operation).await
+    }
+
+    fn key(&self) -> ClientKey {
+        ClientKey::of_address(self.client.address).with_principal(&self.user.principal)
     }
 
     async fn reporter(&self) -> ApiResult<&ClusterReporter> {
@@ -172,16 +206,23 @@ impl ApiCall {
     }
 
     /// The broker of this node, and the user as its caller.
-    async fn service(&self) -> ApiResult<(Arc<Service>, Caller)> {
+    fn caller(&self) -> ApiResult<(Arc<Service>, Caller)> {
         let service = self.shared.sources.service.get().and_then(Weak::upgrade);
         let service = service.ok_or_else(|| {
             "no broker runs on this node; use the admin port of a broker".to_owned()
         })?;
-        let (address, api) = (SocketAddr::new(self.client.address, 0), self.operation.line);
-        let caller = Caller {
-            api,
-            ..service.local_caller(self.user.principal.clone(), address, "ottla-console")
-        };
+        let address = SocketAddr::new(self.client.address, 0);
+        let mut caller =
+            service.local_caller(self.user.principal.clone(), address, "ottla-console");
+        caller.api = self.operation.line;
+        self.user.login.iter().for_each(|login| caller.log_in(Arc::clone(login)));
+        Ok((service, caller))
+    }
+
+    /// The same, once the service has admitted the request.
+    async fn service(&self) -> ApiResult<(Arc<Service>, Caller)> {
+        let (service, caller) = self.caller()?;
+        let api = caller.api;
         match service.admit(&caller, RequestSummary { api, kind: ApiKind::Call, bytes: 0 }) {
             Verdict::Admit => {}
             Verdict::Throttle(pause) => ottla_env::delay(pause).await,

@@ -27,7 +27,8 @@ pub fn openapi() -> Value {
     }
     let error = json!({
         "description": "400: invalid input. 401: no valid credential. 403: no right. 404: no such \
-                        resource. 409: the resource's state forbids it. 503: retry, or ask another node.",
+                        resource. 409: the resource's state forbids it. 429: over a quota; wait for \
+                        Retry-After. 503: retry, or ask another node.",
         "content": content(&outputs.subschema_for::<ApiError>()),
     });
     json!({
@@ -74,7 +75,7 @@ fn described(operation: &ApiOperation, [mut input, output]: [Schema; 2]) -> Valu
     if operation.has_body() {
         described["requestBody"] = json!({"required": true, "content": content(&input)});
     }
-    if operation.right == ApiRight::Open {
+    if matches!(operation.right, ApiRight::Open | ApiRight::Login) {
         described["security"] = json!([]);
     }
     described

@@ -1,10 +1,9 @@
 //! Reads of records.
 //!
-//! A request does a bounded amount of work, and returns a cursor. The node keeps nothing between requests: a client
+//! A request does a bounded amount of work within its user's quota, and returns a cursor. The node keeps nothing between requests: a client
 //! continues a search, or follows a topic, by sending the cursor again. Partitions take turns in the cursor's order.
 
 use std::collections::{BTreeSet, VecDeque};
-use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_broker::service::{
@@ -12,7 +11,6 @@ use ottla_broker::service::{
     ServiceErrorKind as Kind, TopicKey, WantedPartition,
 };
 use ottla_control_api::PartitionBounds;
-use ottla_env::spawn_blocking;
 use ottla_model::{AclOperation, ResourceType};
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -83,9 +81,12 @@ pub(super) async fn read_records(call: &ApiCall, query: RecordsQuery) -> ApiResu
         let share = (scan.room() / unread.len()).max(1);
         let wanted: Vec<_> =
             unread.drain(..unread.len().min(scan.room()).min(FETCH_PARTITIONS_MAX)).collect();
-        let fetched = fetch((&service, &caller), &query.topic, &wanted).await?;
+        let Some(fetched) = fetch((&service, &caller), &query.topic, &wanted).await? else {
+            wanted.into_iter().rev().for_each(|position| unread.push_front(position));
+            break;
+        };
         let is_empty = fetched.iter().all(|records| records.length == 0);
-        let turn = Arc::clone(&call.shared.turns.decoding).acquire_owned().await;
+        let turn = call.shared.turns.decoding.acquire(call.key()).await;
         let decode = move || {
             let _turn = turn;
             let next = wanted
@@ -95,7 +96,7 @@ pub(super) async fn read_records(call: &ApiCall, query: RecordsQuery) -> ApiResu
             (next.collect::<Vec<_>>(), scan)
         };
         let next;
-        (next, scan) = spawn_blocking(decode).await.map_err(|error| error.to_string())?;
+        (next, scan) = service.work_for(&caller, decode).await;
         for position in next {
             if is_unread(&position) && !is_empty { &mut unread } else { &mut done }
                 .push_back(position);
@@ -145,11 +146,12 @@ async fn first_cursor(
     Ok(partitions.iter().map(|(index, _)| *index).zip(offsets).collect())
 }
 
+/// `None`: the user has to pause for a quota.
 async fn fetch(
     (service, caller): (&Service, &Caller),
     topic: &str,
     positions: &[(i32, i64)],
-) -> ApiResult<Vec<FetchedRecords>> {
+) -> ApiResult<Option<Vec<FetchedRecords>>> {
     let max_bytes = (FETCH_BYTES_MAX / positions.len()) as i32;
     let wanted = positions.iter().map(|&(index, offset)| {
         (TopicKey::Name(topic), WantedPartition { index, offset, max_bytes })
@@ -167,11 +169,8 @@ async fn fetch(
             FetchOutcome::Refused(kind) | FetchOutcome::Failed(kind) => Err(ApiError::from(kind)),
             FetchOutcome::Moved(_) | FetchOutcome::Redirected(_) => Err(Kind::WrongBroker.into()),
         });
-    fetched
-        .await
-        .map_err(|_| Kind::TimedOut)?
-        .topics
-        .into_iter()
-        .flat_map(|topic| topic.partitions)
-        .collect()
+    let fetched = fetched.await.map_err(|_| Kind::TimedOut)?;
+    let records: ApiResult<Vec<_>> =
+        fetched.topics.into_iter().flat_map(|topic| topic.partitions).collect();
+    Ok(fetched.pause.is_zero().then_some(records?))
 }

@@ -1,11 +1,14 @@
 //! Users, ACLs, quotas and open transactions.
 
 use ottla_authorizer::AclFilter;
+use ottla_broker::service::RevokedAccess;
+use ottla_model::Principal;
+use ottla_sasl::limits::PRINCIPAL_BYTES_MAX;
 use schemars::JsonSchema;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::list::{ApiList, ListQuery};
-use super::{ApiCall, ApiResult};
+use super::{ApiCall, ApiError, ApiResult};
 
 #[derive(Serialize, JsonSchema)]
 pub(super) struct UserDetail {
@@ -96,4 +99,39 @@ pub(super) async fn list_transactions(
         timeout_ms: one.timeout_ms,
     });
     Ok(query.page(open, |one| [&one.id]))
+}
+
+/// The user whose access ends.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Revocation {
+    /// Its name, without `User:`.
+    #[schemars(length(min = 1, max = 1_024))]
+    pub user: String,
+}
+
+/// The effect of a revocation, besides the end of the user's connections, sessions and tunnels.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct RevocationOutcome {
+    /// The delegation tokens that were removed.
+    pub tokens: usize,
+    /// The groups whose dead letters wait for a new owner.
+    pub dead_letter_groups: usize,
+    /// Whether the user has a password, with which it can log in again.
+    pub has_password: bool,
+}
+
+pub(super) async fn revoke_user(call: &ApiCall, input: Revocation) -> ApiResult<RevocationOutcome> {
+    let user = Principal::user(&input.user);
+    if user.is_anonymous() || !(1..=PRINCIPAL_BYTES_MAX).contains(&input.user.len()) {
+        let message = format!(
+            "expected the name of a user that logs in, of at most {PRINCIPAL_BYTES_MAX} bytes"
+        );
+        return Err(ApiError::invalid(message));
+    }
+    let (service, caller) = call.service().await?;
+    let RevokedAccess { tokens, letter_groups, has_password } =
+        service.revoke_user(&caller, user).await?;
+    Ok(RevocationOutcome { tokens, dead_letter_groups: letter_groups, has_password })
 }

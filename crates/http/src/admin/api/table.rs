@@ -6,7 +6,7 @@ use serde::de::{DeserializeOwned, Deserializer, Error as _};
 use serde::{Deserialize, Serialize};
 use serde_json::{Number, Value};
 
-use self::ApiRight::{ByAcl, Cluster, Offsets, Open, Records, User};
+use self::ApiRight::{ByAcl, Cluster, Login, Offsets, Open, Records, Session, User};
 use super::{
     ApiCall, ApiError, ApiResult, cluster, groups, login, openapi, records, reset, security, topics,
 };
@@ -17,8 +17,12 @@ use crate::admin::gate::AdminRight::{self, Alter, Describe};
 pub(super) enum ApiRight {
     /// No credential.
     Open,
+    /// The same, for a login. It has an entry in the audit log once its user is known.
+    Login,
     /// Any user.
     User,
+    /// The same, for a change of the user's session, with the name of its action in the audit log.
+    Session(&'static str),
     /// A right on the cluster.
     Cluster(AdminRight),
     /// The service layer checks each resource.
@@ -27,6 +31,16 @@ pub(super) enum ApiRight {
     Records,
     /// The same, for a change of offsets.
     Offsets,
+}
+
+/// The action of a login at the console in the audit log.
+pub(super) const OPEN_SESSION: &str = "OpenSession";
+
+impl ApiRight {
+    /// Whether an operation with this right has an entry in the audit log.
+    pub const fn is_audited(self) -> bool {
+        matches!(self, Login | Session(_) | Cluster(Alter(_) | AdminRight::SuperUser(_)) | Offsets)
+    }
 }
 
 type PendingJson<'a> = BoxFuture<'a, ApiResult<Vec<u8>>>;
@@ -60,6 +74,10 @@ macro_rules! operations {
             },
             schemas: |generators| schemas_of($module::$handler, generators),
         },)+];
+        $(const _: () = assert!(
+            $right.is_audited() || matches!($line.as_bytes(), [b'G', b'E', b'T', ..]),
+            concat!($line, " changes something, and needs a right with an entry in the audit log"),
+        );)+
     };
 }
 
@@ -69,15 +87,15 @@ operations! {
     /// The ways to log in at this node.
     "GET /v1/login", Open => login::get_login;
     /// Exchanges a password or an issuer's token for a session of this node.
-    "POST /v1/session", User => login::open_session;
+    "POST /v1/session", Session(OPEN_SESSION) => login::open_session;
     /// The user of this request.
     "GET /v1/session", User => login::get_session;
     /// Ends the session of this request.
-    "DELETE /v1/session", User => login::close_session;
+    "DELETE /v1/session", Session("CloseSession") => login::close_session;
     /// The URL at which a login by OpenID Connect begins.
     "GET /v1/oidc", Open => login::begin_oidc;
     /// Exchanges the code of such a login for a session of this node.
-    "POST /v1/oidc", Open => login::finish_oidc;
+    "POST /v1/oidc", Login => login::finish_oidc;
     /// The ranked findings of `ottla doctor`. Needs DESCRIBE on the cluster.
     "GET /v1/findings", Cluster(Describe) => cluster::get_findings;
     /// All nodes, with their zones and their part in the quorum. Needs DESCRIBE on the cluster.
@@ -108,6 +126,8 @@ operations! {
     "POST /v1/offset-reset", Offsets => reset::apply_reset;
     /// The users with a password. Needs DESCRIBE on the cluster.
     "GET /v1/users", ByAcl => security::list_users;
+    /// Ends the connections, sessions, delegation tokens and background work of a user. Needs ALTER on the cluster.
+    "POST /v1/revocation", Cluster(Alter("RevokeUser")) => security::revoke_user;
     /// The ACLs. Needs DESCRIBE on the cluster.
     "GET /v1/acls", ByAcl => security::list_acls;
     /// The quotas. Needs DESCRIBE_CONFIGS on the cluster.

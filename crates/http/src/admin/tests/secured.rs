@@ -37,6 +37,10 @@ impl CredentialStore for NoUsers {
         None
     }
 
+    fn revoked(&self, _: &Principal) -> Option<ottla_model::TimestampMs> {
+        None
+    }
+
     fn token(&self, _: &str) -> Option<TokenGrant> {
         None
     }
@@ -313,25 +317,33 @@ async fn an_admin_port_without_logins_is_no_way_around_security_or_to_remote_cha
 
 #[tokio::test]
 async fn sessions_end_in_time_with_their_user_and_beyond_their_number() {
-    use ottla_sasl::{Login, LoginSource};
-    let authenticator = SecuredAdmin::start().security.login.unwrap().authenticator;
+    use ottla_sasl::{Login, LoginSource, OidcLogin};
+    let users = SecuredAdmin::start().security.login.unwrap();
     tokio::time::pause();
     let all = sessions::ConsoleSessions::default();
     let open = |user, source| {
-        let token = all.open(
-            Login { principal: Principal::user(user), expires: None, source },
-            &authenticator,
-        );
+        let login = Login::new(Principal::user(user), source);
+        let token = all.open(OidcLogin { login, refresh_token: None }, &users.authenticator);
         u128::from_str_radix(token.rsplit('-').next().unwrap(), 16).unwrap()
     };
-    let lives = |token: u128| all.find(token, &authenticator).is_some();
-    let (own, deleted) = (open("root", LoginSource::Bootstrap), open("gone", LoginSource::User));
-    let many: Vec<_> = (0..100).map(|_| open("busy", LoginSource::Bearer)).collect();
-    assert_eq!(
-        many.into_iter().filter(|token| lives(*token)).count(),
-        crate::limits::USER_SESSIONS_MAX
-    );
+    let lives =
+        |token: u128| {
+            let found = futures_util::FutureExt::now_or_never(tokio::task::unconstrained(
+                all.find(token, &users, [127, 0, 0, 1].into()),
+            ));
+            found.unwrap().is_ok()
+        };
+    let own = open("root", LoginSource::Bootstrap { generation: 0 });
+    let stored =
+        LoginSource::User { mechanism: ScramMechanism::Sha256, serials: Default::default() };
+    let deleted = open("gone", stored);
+    let many: Vec<_> =
+        (0..100).map(|_| open("busy", LoginSource::Bearer { issued: None })).collect();
+    let kept: Vec<_> = many.into_iter().filter(|token| lives(*token)).collect();
+    assert_eq!(kept.len(), crate::limits::USER_SESSIONS_MAX);
     assert!(lives(own) && !lives(deleted));
-    tokio::time::advance(crate::limits::SESSION_TIME_MAX).await;
+    users.authenticator.change_bootstrap_password("rotated");
     assert!(!lives(own));
+    tokio::time::advance(crate::limits::SESSION_TIME_MAX).await;
+    assert!(!lives(kept[0]));
 }

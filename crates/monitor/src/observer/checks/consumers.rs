@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use ottla_model::quoted;
+use ottla_model::{quoted, shell_word};
 
 use crate::health::Finding;
 use crate::limits::FINDINGS_PER_ID_MAX;
@@ -27,7 +27,8 @@ pub(super) fn stuck_transactions(seen: &Observation, options: &ObserverOptions) 
             "restart its producer, or abort the transaction; a Flink sink loses aborted records";
         Finding::new("transaction_stuck", None, message, remedy)
             .with_evidence([evidence])
-            .with_command(command("txn abort", id))
+            .with_command(command("txn abort", id, "txn list --open"))
+            .naming_transactional_id(Some(id))
     });
     found.collect()
 }
@@ -65,10 +66,16 @@ fn stalled_group(group: &ObservedGroup) -> Finding {
     let id = &group.figures.id;
     Finding::new("group_stalled", None, format!("group {} {problem}", quoted(id)), remedy)
         .with_evidence(evidence)
-        .with_command(command("group lag", id))
+        .with_command(command("group lag", id, "group list"))
 }
 
-/// A command about a name that a client has chosen: one word, and never a flag.
-fn command(words: &str, name: &str) -> String {
-    format!("ottla {words} {}{}", if name.starts_with('-') { "-- " } else { "" }, quoted(name))
+/// A command about a name that a client has chosen: one word, and never a flag. `listing` stands in for a name that
+/// no quoting keeps whole in all shells.
+fn command(words: &str, name: &str, listing: &str) -> String {
+    match shell_word(name) {
+        Some(word) => {
+            format!("ottla {words} {}{word}", if name.starts_with('-') { "-- " } else { "" })
+        }
+        None => format!("ottla {listing}"),
+    }
 }

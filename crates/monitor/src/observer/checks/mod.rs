@@ -4,6 +4,7 @@ mod clients;
 mod consumers;
 mod nodes;
 mod storage;
+mod tables;
 
 pub use self::clients::is_notable;
 use super::{Observation, ObserverOptions};
@@ -20,6 +21,7 @@ pub(super) fn all(seen: &Observation, options: &ObserverOptions) -> Vec<Finding>
         storage::merges(seen, options).into_iter().collect(),
         storage::deletions(seen).into_iter().collect(),
         storage::purge(seen).into_iter().collect(),
+        tables::crowded(seen),
         consumers::stuck_transactions(seen, options),
         consumers::stalled_groups(seen),
         clients::zones_without_broker(seen),

@@ -1,0 +1,127 @@
+//! The change of a group's configs. The user that directs dead letters becomes their owner.
+
+use std::sync::Arc;
+
+use ottla_control_api::ShareConfigs;
+use ottla_control_api::security::{GroupConfigEdit, SecurityChange, SecurityEntry};
+use ottla_format::command::{ChangeEntityConfigs, EntityKind};
+use ottla_format::feature_level::GROUP_CONFIG_TABLE_FROM;
+use ottla_model::{GroupId, ResourceType};
+
+use super::configs::with_changes;
+use super::{Caller, Service, ServiceError, ServiceErrorKind as Kind};
+use crate::configs::entity::{change_entity, set_configs};
+use crate::configs::group;
+use crate::configs::topic::has_level;
+use crate::configs::values::ConfigChanges;
+use crate::group::configs::StoredConfigs;
+
+/// The group of a resource with configs.
+pub(super) fn group_of(name: &str) -> Result<GroupId, ServiceError> {
+    match name {
+        "" => Err(ServiceError::fixed(
+            Kind::InvalidRequest,
+            "Default group resources are not allowed.",
+        )),
+        _ => Ok(name.into()),
+    }
+}
+
+impl Service {
+    /// The configs with every acknowledged change. The table is read last: a raise of the level moves entries into it.
+    pub(super) async fn current_configs(&self) -> Result<StoredConfigs, Kind> {
+        let entities = Arc::new(set_configs(&self.context).await?);
+        let tables =
+            self.security.store.current().await.map_err(|error| Kind::of_change(&error))?;
+        Ok(StoredConfigs { entities, tables: Some(tables) })
+    }
+
+    /// Changes configs of a group that the caller may configure. `compute` makes the change from the names of those
+    /// that are set.
+    pub(super) async fn alter_group(
+        &self,
+        caller: &Caller,
+        action: &'static str,
+        id: GroupId,
+        validate_only: bool,
+        compute: impl FnOnce(Vec<String>) -> Result<ConfigChanges, ServiceError>,
+    ) -> Result<(), ServiceError> {
+        let stored = self.current_configs().await?;
+        let set = stored.of_group(&id);
+        let before = set.own.cloned().unwrap_or_default();
+        let changes = compute(before.keys().cloned().collect())?;
+        // A refused config may be a secret of Kafka's, so only a valid change reaches the audit log.
+        let changes = group::checked(&self.context, set, changes).await?;
+        let letter_topic = directed_letters(set, &changes);
+        if let Some(name) = letter_topic {
+            self.resolver(caller).refresh(true).await;
+            self.letter_topic(caller, name)?;
+        }
+        if validate_only || changes.is_empty() {
+            return Ok(());
+        }
+        let entry = self.access(caller).audit(action, ResourceType::Group, id.as_str());
+        let entry = with_changes(entry, &before, &changes);
+        let edit = GroupConfigEdit {
+            group: id,
+            editor: changes.values().any(Option::is_some).then(|| caller.principal.clone()),
+            letter_owner: letter_topic.map(|_| self.work_owner(caller)),
+            changes,
+        };
+        let changed = self.store_group_configs(caller, &stored, edit).await;
+        entry.finish(&changed);
+        changed
+    }
+
+    async fn store_group_configs(
+        &self,
+        caller: &Caller,
+        stored: &StoredConfigs,
+        edit: GroupConfigEdit,
+    ) -> Result<(), ServiceError> {
+        if !has_level(&self.context, GROUP_CONFIG_TABLE_FROM).await? {
+            let entity = [(EntityKind::Group, Some(edit.group.as_str().to_owned()))].into();
+            let command = ChangeEntityConfigs { entity, changes: edit.changes };
+            change_entity(&self.context, &self.control_for(caller), command).await?;
+            // Otherwise the next look has it.
+            let _ = self.context.read_cluster_settings().await;
+            return Ok(());
+        }
+        if let Some(after) = edit.applied_to(stored.entry(&edit.group)) {
+            self.check_share(caller, &SecurityEntry::GroupConfigs(after.into()))?;
+        }
+        let change = SecurityChange::ConfigureGroup(edit.into());
+        let mut results = self.change_security(caller, vec![change]).await;
+        results.pop().expect("one result for each change")?;
+        Ok(())
+    }
+
+    /// Refuses an entry beyond its user's share of the table. An operator may fill the table.
+    pub(super) fn check_share(
+        &self,
+        caller: &Caller,
+        entry: &SecurityEntry,
+    ) -> Result<(), ServiceError> {
+        let fits =
+            self.security.store.snapshot().is_none_or(|tables| tables.is_within_share(entry));
+        if fits || self.access(caller).is_operator() {
+            return Ok(());
+        }
+        let table = entry.table();
+        let message =
+            format!("this user has its whole share of the cluster's {table}: delete some first");
+        Err(ServiceError::new(Kind::PolicyViolation, message))
+    }
+}
+
+/// The dead-letter topic after a change that names it, or that adds the content of records to its letters.
+fn directed_letters<'a>(set: ShareConfigs<'a>, changes: &'a ConfigChanges) -> Option<&'a str> {
+    let copy = changes.get(ShareConfigs::LETTER_COPY).and_then(Option::as_deref);
+    match changes.get(ShareConfigs::LETTER_TOPIC) {
+        Some(topic) => topic.as_deref().filter(|name| !name.is_empty()),
+        None if copy.is_some_and(|value| value.eq_ignore_ascii_case("true")) => {
+            set.text(ShareConfigs::LETTER_TOPIC)
+        }
+        None => None,
+    }
+}

@@ -1,0 +1,102 @@
+//! The quotas of callers without a Kafka connection: HTTP, background work, and other code in this process.
+//!
+//! A connection waits before it receives a frame, and charges its own requests. For every other caller, `produce` and
+//! `fetch` do both by themselves, so no front end can forget it. A front end that holds a shared turn during an operation
+//! asks for [`Service::quota_pause`] first.
+
+use std::future::poll_fn;
+use std::pin::pin;
+use std::time::Duration;
+
+use ottla_control_api::security::QuotaKind;
+use tokio::time::timeout;
+
+use super::{Caller, Service};
+use crate::client_work::WorkAccount;
+use crate::security::quotas::{QuotaDemand, QuotaMeter, QuotaTicket};
+
+/// The least time that a fetch waits for its quota. The running fetches of its user may delay it for half of that.
+const FETCH_ADMISSION_MIN: Duration = Duration::from_millis(100);
+
+/// The use that a caller is about to make of its quotas.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum QuotaUse {
+    /// Only time.
+    Request,
+    /// Time, and fetched bytes.
+    Read,
+    /// Time, and produced bytes.
+    Write,
+}
+
+/// The quotas of one fetch.
+pub(super) struct FetchMeter {
+    service: Service,
+    meter: QuotaMeter,
+    caller: Caller,
+}
+
+impl FetchMeter {
+    /// Waits for the caller's turn. The error is the pause that remains after `wait_max`.
+    pub async fn admit(
+        mut self: Box<Self>,
+        wait_max: Duration,
+    ) -> Result<Option<QuotaTicket>, Duration> {
+        let Self { service, meter, caller } = &mut *self;
+        let admitted = meter.admit(caller, QuotaDemand::Fetch);
+        let admitted = timeout(wait_max.max(FETCH_ADMISSION_MIN), admitted).await;
+        admitted.map_err(|_| service.quota_pause(caller, QuotaUse::Read).max(FETCH_ADMISSION_MIN))
+    }
+}
+
+impl Service {
+    /// The time after which the caller's quotas allow a use; zero if they do now.
+    pub fn quota_pause(&self, caller: &Caller, wanted: QuotaUse) -> Duration {
+        let of_bytes = match wanted {
+            QuotaUse::Request => None,
+            QuotaUse::Read => Some(QuotaKind::ConsumerByteRate),
+            QuotaUse::Write => Some(QuotaKind::ProducerByteRate),
+        };
+        let kinds = of_bytes.into_iter().chain([QuotaKind::RequestPercentage]);
+        kinds.map(|kind| self.quotas.pause(caller, kind)).max().unwrap_or_default()
+    }
+
+    /// Charges the time that threads spend in `work` to the caller's `request_percentage`. Waits are free.
+    pub async fn timed<T>(&self, caller: &Caller, work: impl Future<Output = T>) -> T {
+        let time = self.quotas.request_time(caller);
+        let mut work = pin!(work);
+        poll_fn(|context| time.charge(|| work.as_mut().poll(context))).await
+    }
+
+    /// Runs work whose cost the caller chooses: off the serving threads, in its turn, and at its expense.
+    pub async fn work_for<T: Send + 'static>(
+        &self,
+        caller: &Caller,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> T {
+        self.work_account(caller).run(work).await
+    }
+
+    pub(super) fn work_account(&self, caller: &Caller) -> WorkAccount {
+        self.context.groups.work().of(caller, self.quotas.request_time(caller))
+    }
+
+    /// Waits until the caller may produce these bytes, and charges them.
+    pub(super) async fn meter_produce(&self, caller: &Caller, bytes: usize) {
+        if let Some(mut meter) = self.own_meter(caller) {
+            Box::pin(meter.admit(caller, QuotaDemand::Produce(bytes))).await;
+        }
+    }
+
+    pub(super) fn meter_fetch(&self, caller: &Caller) -> Option<Box<FetchMeter>> {
+        let meter = self.own_meter(caller)?;
+        Some(Box::new(FetchMeter { service: self.clone(), meter, caller: caller.clone() }))
+    }
+
+    /// `None` if the service does not meter the caller, or the cluster has no quota.
+    fn own_meter(&self, caller: &Caller) -> Option<QuotaMeter> {
+        let mut meter =
+            caller.is_metered_by_service.then(|| self.quota_meter(Default::default()))?;
+        meter.has_quotas().then_some(meter)
+    }
+}

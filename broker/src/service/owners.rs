@@ -1,0 +1,61 @@
+//! The users for whom the broker works in the background.
+//!
+//! Such work is stored with a [`WorkOwner`]. Each step runs as that user, so its ACLs and quotas of that moment apply.
+//! The work ends when the user is deleted or revoked. A new password does not end it: no login holds it.
+
+use std::net::SocketAddr;
+
+use ottla_control_api::security::WorkOwner;
+use ottla_sasl::LoginSource;
+
+use super::{Caller, Service, ServiceError, ServiceErrorKind as Kind};
+
+impl Service {
+    /// The caller as the owner of work that it orders now.
+    pub fn work_owner(&self, caller: &Caller) -> WorkOwner {
+        let tables = self.security.store.snapshot();
+        let name = caller.principal.name();
+        let is_stored_user = match caller.login.as_ref().map(|login| &login.source) {
+            Some(LoginSource::User { .. }) => true,
+            Some(LoginSource::DelegationToken { .. }) => {
+                tables.as_ref().is_some_and(|tables| tables.credentials_of(name).next().is_some())
+            }
+            _ => false,
+        };
+        // That of the login: a revocation during this request ends the work, too.
+        let revoked = match &caller.login {
+            Some(login) => login.revoked,
+            None => tables.and_then(|tables| tables.revoked(&caller.principal)),
+        };
+        WorkOwner {
+            principal: caller.principal.clone(),
+            groups: caller.groups.clone(),
+            host: caller.address.ip().to_string().into(),
+            is_stored_user,
+            revoked,
+        }
+    }
+
+    /// The caller of the next step of an owner's work. `task` is its client id.
+    ///
+    /// # Errors
+    /// When the owner is deleted or revoked.
+    pub fn caller_for(&self, owner: &WorkOwner, task: &str) -> Result<Caller, ServiceError> {
+        let tables = self.security.store.snapshot().ok_or(Kind::TimedOut)?;
+        let principal = &owner.principal;
+        let ended = |state: &str| {
+            let message =
+                format!("its owner {principal} is {state}; configure it again to become the owner");
+            ServiceError::new(Kind::ClusterDenied, message)
+        };
+        if tables.revoked(principal) > owner.revoked {
+            return Err(ended("revoked"));
+        }
+        if owner.is_stored_user && tables.credentials_of(principal.name()).next().is_none() {
+            return Err(ended("deleted"));
+        }
+        let host = owner.host.parse().map_err(|_| ended("without an address"))?;
+        let caller = self.local_caller(principal.clone(), SocketAddr::new(host, 0), task);
+        Ok(Caller { groups: owner.groups.clone(), ..caller })
+    }
+}
