@@ -2,16 +2,30 @@
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use cbc::cipher::block_padding::Pkcs7;
+use cbc::cipher::{BlockModeDecrypt as _, KeyIvInit as _};
+use des::TdesEde3;
 use ottla_model::decode_text;
 use ottla_tls::pem;
 use p12_keystore::Pkcs12Archive;
 use p12_keystore::error::Error as Pkcs12Error;
 use pkcs5::EncryptionScheme;
+use pkcs12::kdf::{Pkcs12KeyType, derive_key_utf8};
+use sha1::Sha1;
 
 use crate::jks;
 
 pub(crate) const WRONG_PASSWORD: &str = "the password is wrong or missing; check ssl.truststore.password, \
                                   ssl.keystore.password and ssl.key.password";
+
+const CONVERT: &str =
+    "convert a copy with `openssl pkcs8 -topk8 -v1 PBE-SHA1-3DES`, which Java reads too";
+
+/// The object identifier 1.2.840.113549.1.12.1.3.
+const PBE_SHA1_3DES: [u8; 10] = [0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 0x01, 0x0c, 0x01, 0x03];
+
+/// Java's bound on the rounds of a key's derivation. OpenSSL takes 2,048.
+const ROUNDS_MAX: i32 = 5_000_000;
 
 const DER_SEQUENCE: u8 = 0x30;
 const CERTIFICATE: &str = "CERTIFICATE";
@@ -80,9 +94,7 @@ fn normal_pem(text: &str, key_password: Option<&str>) -> Result<Vec<u8>, String>
             continue;
         }
         if body.contains("Proc-Type") {
-            return Err(
-                "the key has a legacy encryption; convert it with `openssl pkcs8 -topk8`".into()
-            );
+            return Err(format!("the key has a legacy encryption; {CONVERT}"));
         }
         let der = BASE64_STANDARD.decode(body.split_whitespace().collect::<String>());
         let der = der.map_err(|_| "a PEM block is damaged")?;
@@ -99,13 +111,41 @@ fn normal_pem(text: &str, key_password: Option<&str>) -> Result<Vec<u8>, String>
 fn decrypted(der: &[u8], password: &str) -> Result<Vec<u8>, String> {
     let (algorithm, hidden) = encrypted_key_parts(der).ok_or("the encrypted key is damaged")?;
     let scheme = EncryptionScheme::try_from(algorithm).ok().filter(|one| one.pbes2().is_some());
-    let scheme = scheme.ok_or(
-        "the key's cipher is not supported; convert it with `openssl pkcs8 -topk8 -v2 aes256`",
-    )?;
+    let key = match (scheme, triple_des_parameters(algorithm)) {
+        (Some(scheme), _) => scheme.decrypt(password, hidden).ok(),
+        (None, Some((_, rounds))) if rounds > ROUNDS_MAX => {
+            return Err(format!("the key asks for more than {ROUNDS_MAX} rounds; {CONVERT}"));
+        }
+        (None, Some((salt, rounds))) => triple_des_decrypted(hidden, password, salt, rounds),
+        (None, None) => {
+            return Err(format!("the key's cipher is neither PBES2 nor PBE-SHA1-3DES; {CONVERT}"));
+        }
+    };
     // The padding alone accepts one wrong password in 256.
-    let key = scheme.decrypt(password, hidden).ok();
     let key = key.filter(|key| der_value(key).is_some_and(|(_, rest)| rest.is_empty()));
     key.ok_or_else(|| WRONG_PASSWORD.to_owned())
+}
+
+/// The salt and the rounds, if the algorithm is PBE-SHA1-3DES (RFC 7292, appendix C). Kafka on Java 17 reads such keys,
+/// and none under PBES2.
+fn triple_des_parameters(algorithm: &[u8]) -> Option<(&[u8], i32)> {
+    let (oid, parameters) = der_value(der_value(algorithm)?.0)?;
+    let (salt, rest) = der_value(der_value(parameters)?.0)?;
+    let add = |sum: i32, byte: &u8| sum.saturating_mul(256).saturating_add(i32::from(*byte));
+    (oid == PBE_SHA1_3DES).then_some((salt, der_value(rest)?.0.iter().fold(0, add)))
+}
+
+fn triple_des_decrypted(
+    hidden: &[u8],
+    password: &str,
+    salt: &[u8],
+    rounds: i32,
+) -> Option<Vec<u8>> {
+    let derive = |kind, bytes| derive_key_utf8::<Sha1>(password, salt, kind, rounds, bytes).ok();
+    let key = derive(Pkcs12KeyType::EncryptionKey, 24)?;
+    let vector = derive(Pkcs12KeyType::Iv, 8)?;
+    let cipher = cbc::Decryptor::<TdesEde3>::new_from_slices(&key, &vector).ok()?;
+    cipher.decrypt_padded_vec::<Pkcs7>(hidden).ok()
 }
 
 /// The algorithm, in DER, and the encrypted bytes of an `EncryptedPrivateKeyInfo` (RFC 5958).
@@ -135,6 +175,7 @@ mod tests {
     /// One key and its certificate, as OpenSSL and `keytool` write them. `samples/README.md` has the commands.
     const PLAIN: &str = include_str!("samples/plain.pem");
     const ENCRYPTED: &[u8] = include_bytes!("samples/encrypted.pem");
+    const TRIPLE_DES: &[u8] = include_bytes!("samples/triple-des.pem");
     const PKCS12: &[u8] = include_bytes!("samples/store.p12");
     const JKS: &[u8] = include_bytes!("samples/store.jks");
 
@@ -147,7 +188,7 @@ mod tests {
         let (trust, one_line) = (StorePasswords { key: None, ..RIGHT }, PLAIN.replace('\n', " "));
         let certificate = as_pem(PLAIN.as_bytes(), trust).unwrap();
         assert!(!certificate.is_empty() && certificate.len() < expected.len());
-        for bytes in [ENCRYPTED, PKCS12, JKS, one_line.as_bytes()] {
+        for bytes in [ENCRYPTED, TRIPLE_DES, PKCS12, JKS, one_line.as_bytes()] {
             assert_eq!(as_pem(bytes, RIGHT).unwrap(), expected);
             assert_eq!(as_pem(bytes, trust).unwrap(), certificate);
         }
@@ -158,9 +199,13 @@ mod tests {
     fn a_wrong_password_is_named() {
         let of_store = StorePasswords { store: Some("wrong"), ..RIGHT };
         let of_key = StorePasswords { key: Some("wrong"), ..RIGHT };
-        for (bytes, wrong) in
-            [(PKCS12, of_store), (JKS, of_store), (JKS, of_key), (ENCRYPTED, of_key)]
-        {
+        for (bytes, wrong) in [
+            (PKCS12, of_store),
+            (JKS, of_store),
+            (JKS, of_key),
+            (ENCRYPTED, of_key),
+            (TRIPLE_DES, of_key),
+        ] {
             assert_eq!(as_pem(bytes, wrong).unwrap_err(), WRONG_PASSWORD);
         }
     }

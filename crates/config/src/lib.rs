@@ -45,6 +45,7 @@ mod source;
 mod text_file;
 mod topology;
 mod value;
+mod yaml_bounds;
 
 #[cfg(test)]
 mod tests;
@@ -65,3 +66,4 @@ pub use source::meaning::read_secret;
 pub use text_file::read_text;
 pub use topology::{ControllerList, ListedController, NODE_ID_AUTO, Role, Roles};
 pub use value::Secret;
+pub use yaml_bounds::check_yaml_bounds;

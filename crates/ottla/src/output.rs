@@ -9,7 +9,7 @@ use std::thread;
 use anyhow::Context as _;
 use clap::ValueEnum;
 use ottla_model::acts_on_terminal;
-pub use ottla_model::{human_bytes, printable, quoted};
+pub use ottla_model::{human_bytes, printable, quoted, shell_word};
 use ottla_telemetry::logs;
 use serde::Serialize;
 
@@ -85,6 +85,9 @@ pub fn counted(number: impl fmt::Display, noun: &str) -> String {
 /// Marks the first cell of a column that is aligned at the right, as numbers are.
 const AT_THE_RIGHT: char = '>';
 
+/// A wider cell overflows its column, and does not pad every other line. A topic's name fits.
+const COLUMN_CHARS_MAX: usize = 256;
+
 /// Lines with columns as wide as their widest cell. A `>` before the first cell of a column aligns it at the right.
 pub fn table<const COLUMNS: usize>(rows: &[[String; COLUMNS]]) -> String {
     let Some((heads, below)) = rows.split_first() else { return String::new() };
@@ -96,7 +99,8 @@ pub fn table<const COLUMNS: usize>(rows: &[[String; COLUMNS]]) -> String {
     let below = below.iter().map(|row| row.each_ref().map(String::as_str));
     let rows: Vec<[&str; COLUMNS]> = [heads].into_iter().chain(below).collect();
     let widths: [usize; COLUMNS] = std::array::from_fn(|column| {
-        rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0)
+        let widths = rows.iter().map(|row| row[column].chars().count());
+        widths.filter(|width| *width <= COLUMN_CHARS_MAX).max().unwrap_or(0)
     });
     let cell = |(column, text): (usize, &&str)| {
         let width = widths[column];
@@ -204,6 +208,13 @@ mod tests {
         let line = json_line(&HOSTILE).unwrap();
         assert!(!line.chars().any(acts_on_terminal), "{line}");
         assert_eq!(serde_json::from_str::<String>(&line).unwrap(), HOSTILE);
+    }
+
+    #[test]
+    fn a_wide_cell_is_whole_and_pads_no_other_line() {
+        let wide = "x".repeat(70_000);
+        let rows = [["A", "B"], [&wide, "1"], ["cd", "2"]].map(|row| row.map(str::to_owned));
+        assert_eq!(table(&rows), format!("A   B\n{wide}  1\ncd  2\n"));
     }
 
     #[test]

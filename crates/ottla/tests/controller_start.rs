@@ -75,12 +75,12 @@ impl WaitingStart {
         let port = free.local_addr().unwrap().port();
         drop(free);
         let store = FaultStore::new(ottla_object_io::memory(), Random::seeded(2));
-        let node = start(disk.clone(), port, Arc::clone(&store), 0).await.unwrap();
+        let node = Box::pin(start(disk.clone(), port, Arc::clone(&store), 0)).await.unwrap();
         let cluster = node.cluster_id();
         node.stop().await;
 
         // The reads behind the comparison with the bucket: those of the marker and of the newest claim.
-        let start = start(disk.clone(), port, store, ALL_READS);
+        let start = Box::pin(start(disk.clone(), port, store, ALL_READS));
         let starting = tokio::spawn(async move { start.await.map(drop) });
         let (control, random) = (client(cluster, port), Random::seeded(3));
         let answer = timeout(ANSWERED_WITHIN, retry(&random, None, || control.applied())).await;

@@ -124,6 +124,7 @@ fn toml_advice(text: &str, line: usize) -> &'static str {
 }
 
 fn parse_yaml(text: &str) -> Result<SettingsTree, String> {
+    crate::check_yaml_bounds(text)?;
     let mut documents = SettingsTree::from_yaml(text).map_err(|error| {
         let line = line_of(text, error.location().map_or(0, |at| at.line()));
         let value = line.split_once(": ").map_or("", |(_, value)| value.trim_start());

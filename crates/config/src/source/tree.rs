@@ -3,6 +3,7 @@
 //! The trees of the formats' libraries lose what a message or a text setting needs: the first of two equal keys, and
 //! the spelling of a number. The zone `1.10` is not the zone `1.1`.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use serde::de::{self, DeserializeSeed, Deserializer, EnumAccess, MapAccess, SeqAccess, Visitor};
@@ -78,10 +79,12 @@ impl SettingsTree {
                 value => own.push((key, value.merged())),
             }
         }
+        let mut keys: BTreeSet<String> = own.iter().map(|(key, _)| key.clone()).collect();
         for other in others {
             match other.merged() {
                 Self::Map(mut entries) => {
-                    entries.retain(|(key, _)| own.iter().all(|(present, _)| present != key));
+                    entries.retain(|(key, _)| !keys.contains(key));
+                    keys.extend(entries.iter().map(|(key, _)| key.clone()));
                     own.extend(entries);
                 }
                 no_map => own.push((MERGE_KEY.to_owned(), no_map)),

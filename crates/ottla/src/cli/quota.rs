@@ -9,6 +9,7 @@ use ottla_config::parse_size;
 use crate::cli::args::NodeArgs;
 use crate::cli::change_report::ChangeReport;
 use crate::cli::examples::Examples;
+use crate::cli::rule_flaws::entity_flaw;
 use crate::cli::topic::change::{cell, connect, print_change};
 use crate::client::cluster::ClusterClient;
 use crate::client::quotas::{EntityParts, LIST, QuotaRow, alter, alteration, quotas};
@@ -215,6 +216,9 @@ async fn set(args: &SetQuotaArgs) -> Result<(), Failure> {
     let (mut client, target) =
         (connect(&args.node.address, args.dry_run).await?, entity_text(&row.entity));
     let before = quotas(&mut client, &row.entity, true).await?.pop();
+    if let Some(flaw) = entity_flaw(&row.entity).filter(|_| before.is_none()) {
+        return Err(Failure::of_usage(&format!("{target} would never match: {flaw}")));
+    }
     let is_set =
         |(name, value)| before.as_ref().and_then(|it| it.quotas.get::<String>(name)) == Some(value);
     // The request goes out in any case: this broker's view may lag.

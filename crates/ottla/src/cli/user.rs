@@ -3,6 +3,8 @@
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
+use hyper::Method;
+use ottla_http::{Revocation, RevocationOutcome};
 use ottla_model::ScramMechanism;
 
 use crate::cli::args::NodeArgs;
@@ -14,7 +16,9 @@ use crate::client::topic_changes::confirm_earlier_changes;
 use crate::client::users::{CredentialRow, LIST, delete_user, set_password, users};
 use crate::credentials::secrets::{STANDARD_INPUT, ask, has_terminal, read_secret};
 use crate::exit::{Failure, NOT_FOUND};
-use crate::output::{OutputFormat, confirm, print_json, print_rows, printable};
+use crate::output::{
+    OutputFormat, confirm, counted, json_line, print_error, print_json, print_rows, printable,
+};
 use crate::runtime::block_on;
 
 const NEW_PASSWORD_VARIABLE: &str = "OTTLA_NEW_PASSWORD";
@@ -33,6 +37,7 @@ pub const EXAMPLES: &[Examples] = &[
     ("ottla user describe", &["ottla user describe alice", "ottla user describe alice -o json"]),
     ("ottla user alter", &["ottla user alter bob --new-password-file bob.password"]),
     ("ottla user delete", &["ottla user delete bob --dry-run", "ottla user delete bob --yes"]),
+    ("ottla user revoke", &["ottla user revoke alice"]),
 ];
 
 /// The commands about users.
@@ -57,11 +62,29 @@ pub enum UserCommand {
     },
     /// Replace a user's password.
     ///
-    /// The old password stops working for every mechanism. Open connections continue until they
-    /// authenticate again.
+    /// The old password stops working for every mechanism, and the user's console logins, tunnels and
+    /// delegation tokens end. Kafka connections continue until they authenticate again, or until
+    /// `ottla user revoke`.
     Alter(NewPasswordArgs),
-    /// Delete a user's password; asks for confirmation. The user's ACLs and quotas stay.
+    /// Delete a user's password, and end all its logins; asks for confirmation. The user's ACLs and
+    /// quotas stay.
     Delete(DeleteUserArgs),
+    /// End a user's connections, console logins, tunnels, delegation tokens and dead letters at once.
+    ///
+    /// The user can log in again with its password or a new access token. After a leak, run
+    /// `ottla user alter` first.
+    Revoke {
+        /// User name; also one that only tokens or certificates have.
+        name: String,
+        /// Show the cluster and the user, without ending anything.
+        #[arg(long)]
+        dry_run: bool,
+        /// Accepted for scripts; there is no prompt.
+        #[arg(long, hide = true)]
+        yes: bool,
+        #[command(flatten)]
+        node: NodeArgs,
+    },
 }
 
 /// The user and the password of `ottla user create` and `alter`.
@@ -111,6 +134,7 @@ pub fn run_user(command: &UserCommand) -> Result<(), Failure> {
         }
         UserCommand::Alter(password) => block_on(alter(password)),
         UserCommand::Delete(args) => block_on(delete(args)),
+        UserCommand::Revoke { name, dry_run, node, .. } => block_on(revoke(name, *dry_run, node)),
     }
 }
 
@@ -223,4 +247,28 @@ async fn delete(args: &DeleteUserArgs) -> Result<(), Failure> {
         }
     };
     report.print(args.node.output)
+}
+
+async fn revoke(name: &str, dry_run: bool, node: &NodeArgs) -> Result<(), Failure> {
+    let user = name.strip_prefix("User:").unwrap_or(name);
+    let (admin, _) = node.address.announced_admin().await?;
+    if dry_run {
+        let message = format!("the logins of {user} would end; nothing was changed");
+        return ChangeReport::dry_run("revoke", user, message).print(node.output);
+    }
+    let body = json_line(&Revocation { user: user.to_owned() })?;
+    let outcome: RevocationOutcome = admin.call(Method::POST, "/v1/revocation", body).await?;
+    let tokens = counted(outcome.tokens, "delegation token");
+    let mut message = format!("the logins of {user} have ended, with {tokens}");
+    if outcome.dead_letter_groups > 0 {
+        let groups = counted(outcome.dead_letter_groups, "group");
+        message += &format!("; the dead letters of {groups} wait until their topic is set again");
+    }
+    print_error(&printable(&match outcome.has_password {
+        true => {
+            "note: the user's password still logs in; `ottla user alter` replaces it".to_owned()
+        }
+        false => format!("note: {user} has no password here; check the name if it should have one"),
+    }));
+    ChangeReport::done("revoke", user).saying(message).print(node.output)
 }

@@ -20,7 +20,7 @@ use crate::client::limits::REQUEST_GROUPS_MAX;
 use crate::client::share_groups::{deliveries, has_share_groups, shared};
 use crate::client::topics::{METADATA_VERSION, NamedPartition};
 use crate::exit::{Failure, NOT_FOUND};
-use crate::output::{printable, quoted};
+use crate::output::{printable, shell_word};
 
 /// The versions of the requests.
 mod version {
@@ -85,10 +85,10 @@ pub fn group_id(group: &str) -> GroupId {
     GroupId(StrBytes::from_string(group.to_owned()))
 }
 
-/// A command about a group, as a shell reads it.
+/// A command about a group, as a shell reads it. An id that no quoting keeps whole in all shells is left out.
 pub fn group_command(verb: &str, group: &str) -> String {
     let flag = if group.starts_with('-') { "--group=" } else { "" };
-    format!("ottla group {verb} {flag}{}", quoted(group))
+    format!("ottla group {verb} {flag}{}", shell_word(group).as_deref().unwrap_or("GROUP"))
 }
 
 /// The failure for a group that does not exist.
@@ -399,7 +399,7 @@ mod tests {
     fn a_suggested_command_keeps_any_group_id_one_argument() {
         assert_eq!(group_command("lag", "billing"), "ottla group lag billing");
         assert_eq!(group_command("lag", "a; rm b"), "ottla group lag 'a; rm b'");
-        assert_eq!(group_command("lag", "a'\n\x1b"), r"ottla group lag $'a\'\n\x1b'");
+        assert_eq!(group_command("lag", "a'\n\x1b"), "ottla group lag GROUP");
         assert!(group_command("lag", "--yes").starts_with("ottla group lag --group="));
     }
 }

@@ -8,7 +8,7 @@ use base64::prelude::BASE64_STANDARD;
 use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE};
 use hyper::{Method, Uri};
 use ottla_env::net;
-use ottla_model::HostPort;
+use ottla_model::{HostPort, outside_reason};
 use ottla_node::is_loopback;
 use serde_json::Value;
 use tokio::time::{Instant, timeout};
@@ -28,6 +28,8 @@ pub struct TokenEndpoint {
     path: String,
     tls: Option<TlsClient>,
     authorization: String,
+    /// The client's secret in the spellings that a server may repeat.
+    secrets: [String; 2],
     form: String,
     /// The last token, and the end of its reuse.
     last: Mutex<Option<(String, Instant)>>,
@@ -56,11 +58,13 @@ impl TokenEndpoint {
         let password = options.get(ClientProperty::TokenUrlTrustPassword);
         let scope = options.get(ClientProperty::OauthScope);
         let scope = scope.map(|scope| format!("&scope={}", percent_encoded(scope)));
+        let basic = BASE64_STANDARD.encode(format!("{id}:{secret}"));
         Ok(Some(Self {
             address,
             path: url.path_and_query().map_or("/", |path| path.as_str()).to_owned(),
             tls: has_tls.then(|| TlsClient::trusting(trust.as_deref(), password)).transpose()?,
-            authorization: format!("Basic {}", BASE64_STANDARD.encode(format!("{id}:{secret}"))),
+            authorization: format!("Basic {basic}"),
+            secrets: [basic, secret.to_owned()],
             form: format!("grant_type=client_credentials{}", scope.unwrap_or_default()),
             last: Mutex::default(),
         }))
@@ -78,22 +82,27 @@ impl TokenEndpoint {
         let failure = |reason: String| Failure::new(printable(&format!("{place}: {reason}")));
         let answer = answer.map_err(failure)?;
         let json: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
+        let reason = || {
+            let parts = ["error", "error_description"].map(|key| json[key].as_str());
+            let parts: Vec<&str> = parts.into_iter().flatten().collect();
+            let text = if parts.is_empty() { "no error code".to_owned() } else { parts.join(": ") };
+            outside_reason(&text, &self.secrets)
+        };
         match (answer.status, json["access_token"].as_str()) {
             (Some(200), Some(token)) => {
                 let reuse = Duration::from_secs(json["expires_in"].as_u64().unwrap_or(0)) / 2;
                 *last() = Some((token.to_owned(), asked_at + reuse.min(TOKEN_REUSE_MAX)));
                 Ok(token.to_owned())
             }
-            // The description stays out: some servers repeat the request in it.
             (Some(status @ (400 | 401 | 403)), _) => {
-                let code = json["error"].as_str().unwrap_or("no error code");
-                Err(failure(format!("the client is refused (HTTP status {status}, {code:.40})"))
+                Err(failure(format!("the client is refused (HTTP status {status}, {})", reason()))
                     .with_advice("check the client id, its secret and the scope")
                     .with_code(DENIED))
             }
-            (Some(status), _) => {
-                Err(failure(format!("no token (HTTP status {status}); check the URL")))
-            }
+            (Some(status), _) => Err(failure(format!(
+                "no token (HTTP status {status}, {}); check the URL",
+                reason()
+            ))),
             (None, _) => Err(failure("no HTTP answer; check the URL".to_owned())),
         }
     }
@@ -141,7 +150,7 @@ mod tests {
         let url = format!("http://{}/token", listener.local_addr().unwrap());
         let serve = async {
             for (status, body) in [
-                (401, r#"{"error":"invalid_client","error_description":"hush"}"#),
+                (401, r#"{"error":"invalid_client","error_description":"hush has expired"}"#),
                 (200, r#"{"access_token":"short","expires_in":0}"#),
                 (200, r#"{"access_token":"long","expires_in":3600}"#),
             ] {
@@ -158,6 +167,7 @@ mod tests {
             let endpoint = endpoint(&url).unwrap().unwrap();
             let refused = endpoint.token().await.unwrap_err();
             assert!(refused.is_denied() && !refused.to_string().contains("hush"), "{refused}");
+            assert!(refused.to_string().contains("invalid_client: *** has expired"), "{refused}");
             for expected in ["short", "long", "long"] {
                 assert_eq!(endpoint.token().await.unwrap(), expected);
             }

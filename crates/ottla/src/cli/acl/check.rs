@@ -4,7 +4,7 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use clap::Args;
 use ottla_authorizer::{AccessQuery, AclIndex, AuthorizerOptions, PatternFilter};
-use ottla_model::{AclBinding, AclOperation};
+use ottla_model::{AclBinding, AclOperation, Principal};
 use serde::Serialize;
 
 use super::selection::{AclOperationArgs, AclResourceArgs, user_principal};
@@ -22,6 +22,9 @@ pub struct CheckAclArgs {
     /// Principal, as in User:alice or alice.
     #[arg(long, value_name = "PRINCIPAL")]
     principal: String,
+    /// Group that the principal's token names (oauth.groups_claim); repeatable.
+    #[arg(long, value_name = "NAME")]
+    member_of: Vec<String>,
     /// IP address of the client. Without it, only the ACLs for all hosts apply.
     #[arg(long, value_name = "IP")]
     host: Option<String>,
@@ -69,10 +72,13 @@ pub async fn check(args: &CheckAclArgs) -> Result<(), Failure> {
     acls.dedup();
     let index: AclIndex = acls.into_iter().collect();
     let options = authorizer_options(&args.node).await?;
+    let group = |name: &String| Principal::group(name.strip_prefix("Group:").unwrap_or(name));
+    let groups: &[Principal] = &args.member_of.iter().map(group).collect::<Vec<_>>();
     let rows = accesses.into_iter().map(|(kind, name, operation)| {
         // No client has the unspecified address.
         let from = host.unwrap_or(Ipv4Addr::UNSPECIFIED.into());
-        let query = AccessQuery { principal: &principal, host: from, operation, kind, name };
+        let query =
+            AccessQuery { principal: &principal, groups, host: from, operation, kind, name };
         let found = index.explain(&options, query);
         let rows = |acls: &[AclBinding]| acls.iter().map(AclRow::from).collect();
         DecisionRow {

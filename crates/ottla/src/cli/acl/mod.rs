@@ -13,6 +13,7 @@ use serde::Serialize;
 use crate::cli::args::NodeArgs;
 use crate::cli::change_report::ChangeReport;
 use crate::cli::examples::Examples;
+use crate::cli::rule_flaws::warn_of_doubts;
 use crate::cli::topic::change::{connect, print_change};
 use crate::client::acls::{create_acls, delete_acls, describe_acls};
 use crate::client::cluster::ClusterClient;
@@ -229,6 +230,7 @@ async fn create(selection: &AclSelection, dry_run: bool, node: &NodeArgs) -> Res
         existing.extend(describe_acls(&mut client, Some(resource), PatternFilter::Any).await?);
     }
     let new: Vec<AclBinding> = acls.iter().filter(|acl| !existing.contains(acl)).cloned().collect();
+    warn_of_doubts(&new);
     let target = counted(new.len(), "ACL");
     if !dry_run {
         // The request has all of them: this broker's view may lag.

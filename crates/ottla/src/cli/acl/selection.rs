@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 
 use clap::Args;
-use ottla_authorizer::{PatternFilter, is_matchable_host, supported_operations};
+use ottla_authorizer::{PatternFilter, supported_operations};
 use ottla_model::{
     AclBinding, AclOperation, AclPermission, AclResource, PatternType, Principal, ResourceType,
 };
 
+use crate::cli::rule_flaws::acl_flaw;
 use crate::exit::Failure;
 
 /// The resources of a command.
@@ -170,7 +171,7 @@ pub fn user_principal(text: &str) -> Result<Principal, Failure> {
 /// ACLs to create, or a filter of existing ones.
 #[derive(Debug, Default, Args)]
 pub struct AclSelection {
-    /// Principal that is allowed, as in User:alice or alice; 'User:*' stands for all.
+    /// Principal that is allowed, as in User:alice, alice or Group:staff; 'User:*' stands for all.
     #[arg(long, value_name = "PRINCIPAL")]
     allow_principal: Vec<String>,
     /// Principal that is denied, whatever other ACLs allow.
@@ -265,20 +266,22 @@ impl AclSelection {
                     "--allow-host needs --allow-principal, and --deny-host --deny-principal",
                 ));
             }
-            if let Some(host) = hosts.iter().find(|host| !is_matchable_host(host)) {
-                return Err(Failure::of_usage(&format!(
-                    "host {host} would never match; pass an IP address"
-                )));
-            }
             let all_hosts = [AclBinding::WILDCARD.to_owned()];
             let hosts = if hosts.is_empty() { &all_hosts } else { hosts };
             for (text, host) in
                 who.iter().flat_map(|text| hosts.iter().map(move |host| (text, host)))
             {
                 for &(kind, name, operation) in &accesses {
-                    let (resource, principal) = (self.resource(kind, name)?, user_principal(text)?);
+                    let (resource, principal) = (self.resource(kind, name)?, principal(text)?);
                     let host = host.as_str().into();
-                    acls.insert(AclBinding { resource, principal, host, operation, permission });
+                    let acl = AclBinding { resource, principal, host, operation, permission };
+                    if let Some(flaw) = acl_flaw(&acl) {
+                        return Err(Failure::of_usage(&format!(
+                            "{text} on {kind} {name} from {} would never match: {flaw}",
+                            acl.host
+                        )));
+                    }
+                    acls.insert(acl);
                 }
             }
         }
@@ -293,14 +296,6 @@ impl AclSelection {
             Some(PatternFilter::Exact(pattern)) => pattern,
             Some(_) => return Err(Failure::of_usage("a new ACL is literal or prefixed")),
         };
-        let is_all = name == AclBinding::WILDCARD;
-        let has_star = name.contains('*') && kind == ResourceType::Topic;
-        if if is_all { pattern == PatternType::Prefixed } else { has_star } {
-            return Err(Failure::of_usage(&format!(
-                "{name} would never match: only a literal * is a wildcard; pass the beginning of the \
-                 names with --resource-pattern-type prefixed"
-            )));
-        }
         Ok(AclResource { kind, pattern, name: name.into() })
     }
 }

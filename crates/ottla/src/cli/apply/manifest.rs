@@ -5,8 +5,7 @@ use std::fs::File;
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
-use ottla_authorizer::{is_matchable_host, supported_operations};
-use ottla_config::ByteSize;
+use ottla_config::{ByteSize, check_yaml_bounds};
 use ottla_control_api::topic_configs;
 use ottla_model::{
     AclBinding, AclOperation, AclPermission, AclResource, PatternType, ResourceType,
@@ -169,6 +168,7 @@ fn read_file(path: &Path) -> Result<String, String> {
 /// Each document is read twice. Only the untyped form shows repeated keys and nulls, and merges `<<`. Only the typed
 /// one keeps lines for errors, and the spelling of a name such as `1.10`.
 fn documents(text: &str) -> Result<Vec<Manifest>, String> {
+    check_yaml_bounds(text)?;
     let mut manifests = Vec::new();
     for (untyped, typed) in Deserializer::from_str(text).zip(Deserializer::from_str(text)) {
         let value = Value::deserialize(untyped).map_err(|error| error.to_string())?;
@@ -177,12 +177,14 @@ fn documents(text: &str) -> Result<Vec<Manifest>, String> {
         }
         // A null is what an empty variable leaves in a template, and must not mean a default.
         if let Some(place) = find(&value, "", &|_, value| value.is_null()) {
+            let place = place.trim_start_matches('.');
             return Err(format!("{place} has no value: give it one, or remove it"));
         }
         let mut merged = value.clone();
         merged.apply_merge().map_err(|error| error.to_string())?;
         let is_respelled = |key: &str, value: &Value| NAMES.contains(&key) && !value.is_string();
         if let Some(place) = find(&merged, "", &is_respelled).filter(|_| merged != value) {
+            let place = place.trim_start_matches('.');
             return Err(format!("{place} must be quoted in a document with a merge key (<<)"));
         }
         let manifest = match merged == value {
@@ -194,16 +196,17 @@ fn documents(text: &str) -> Result<Vec<Manifest>, String> {
     Ok(manifests)
 }
 
-/// The first place at or below `place` whose key and value are wanted.
-fn find(value: &Value, place: &str, is_wanted: &impl Fn(&str, &Value) -> bool) -> Option<String> {
-    if is_wanted(place.rsplit('.').next().unwrap_or(place), value) {
-        return Some(place.trim_start_matches('.').to_owned());
-    }
+/// The path from a value to the first one whose key and value are wanted, such as `.topics[0].name`.
+fn find(value: &Value, key: &str, is_wanted: &impl Fn(&str, &Value) -> bool) -> Option<String> {
     match value {
-        Value::Sequence(items) => (items.iter().enumerate())
-            .find_map(|(at, item)| find(item, &format!("{place}[{at}]"), is_wanted)),
+        _ if is_wanted(key, value) => Some(String::new()),
+        Value::Sequence(items) => items
+            .iter()
+            .enumerate()
+            .find_map(|(at, item)| find(item, "", is_wanted).map(|below| format!("[{at}]{below}"))),
         Value::Mapping(entries) => entries.iter().find_map(|(key, value)| {
-            find(value, &format!("{place}.{}", key.as_str().unwrap_or("?")), is_wanted)
+            let key = key.as_str().unwrap_or("?");
+            find(value, key, is_wanted).map(|below| format!(".{key}{below}"))
         }),
         _ => None,
     }
@@ -317,30 +320,6 @@ impl AclEntry {
         };
         self.operations.iter().map(binding).collect()
     }
-}
-
-/// The reason why an ACL could never match. Other tools store such ACLs, so only a new one is refused.
-pub fn flaw_of(
-    AclBinding { resource, principal, host, operation, .. }: &AclBinding,
-) -> Option<&'static str> {
-    let AclResource { kind, pattern, name } = resource;
-    let is_misplaced_star = match &**name == AclBinding::WILDCARD {
-        true => *pattern == PatternType::Prefixed,
-        false => *kind == ResourceType::Topic && name.contains('*'),
-    };
-    let is_supported =
-        *operation == AclOperation::All || supported_operations(*kind).contains(operation);
-    Some(match () {
-        () if principal.kind() != "User" => "a client's principal is User:NAME",
-        () if !is_matchable_host(host) => "host must be an IP address or '*'",
-        () if name.is_empty() => "resourceName is empty",
-        () if is_misplaced_star => "only a literal '*' is a wildcard; use patternType: prefixed",
-        () if *kind == ResourceType::Cluster && &**name != AclResource::CLUSTER_NAME => {
-            "the cluster needs no resourceName"
-        }
-        () if !is_supported => "this type of resource has no such operation",
-        () => return None,
-    })
 }
 
 impl QuotaEntry {

@@ -23,6 +23,7 @@ use self::present::Present;
 use crate::cli::args::NodeArgs;
 use crate::cli::change_report::ChangeReport;
 use crate::cli::examples::Examples;
+use crate::cli::rule_flaws::warn_of_doubts;
 use crate::cli::target::NodeAddress;
 use crate::cli::topic::change::connect;
 use crate::client::cluster::ClusterClient;
@@ -134,6 +135,11 @@ async fn apply(args: &ApplyArgs, declared: &Declared) -> Result<(), Failure> {
     if !errors.is_empty() {
         errors.push("nothing was changed".to_owned());
         return Err(Failure::of_lines(&errors));
+    }
+    for step in &steps {
+        if let PlanStep::CreateAcls(acls) = step {
+            warn_of_doubts(acls);
+        }
     }
     let lines: Vec<PlanLine> = steps.iter().flat_map(PlanStep::lines).collect();
     let (changes, is_table) =

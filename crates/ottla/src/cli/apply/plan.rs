@@ -8,9 +8,10 @@ use ottla_model::{AclBinding, ScramMechanism};
 use ottla_sasl::limits::ITERATIONS_MIN;
 use serde::Serialize;
 
-use super::manifest::{Declared, DeclaredTopic, DeclaredUser, flaw_of};
+use super::manifest::{Declared, DeclaredTopic, DeclaredUser};
 use super::present::Present;
 use crate::cli::quota::entity_text;
+use crate::cli::rule_flaws::{acl_flaw, entity_flaw};
 use crate::client::acls::{create_acls, delete_acls};
 use crate::client::cluster::ClusterClient;
 use crate::client::quotas::{EntityParts, QuotaRow, alter, alteration};
@@ -139,7 +140,9 @@ impl ApplyPlan {
         for (entity, values) in quotas {
             let (old, mut quotas) = (old.get(entity), values.clone());
             quotas.retain(|name, value| old.and_then(|old| old.get(name)) != Some(value));
-            if !quotas.is_empty() {
+            if let Some(flaw) = entity_flaw(entity).filter(|_| old.is_none()) {
+                self.errors.push(format!("{} would never match: {flaw}", entity_text(entity)));
+            } else if !quotas.is_empty() {
                 let row = QuotaRow { entity: entity.clone(), quotas };
                 self.steps.push(PlanStep::SetQuotas { row, is_new: old.is_none() });
             }
@@ -203,7 +206,7 @@ impl ApplyPlan {
         };
         let new: Vec<AclBinding> = acls.difference(present).cloned().collect();
         self.errors.extend(new.iter().filter_map(|acl| {
-            Some(format!("{} {} would never match: {}", acl.principal, rule(acl), flaw_of(acl)?))
+            Some(format!("{} {} would never match: {}", acl.principal, rule(acl), acl_flaw(acl)?))
         }));
         let others: Vec<AclBinding> = present.difference(acls).cloned().collect();
         self.steps.extend((!new.is_empty()).then_some(PlanStep::CreateAcls(new)));

@@ -80,6 +80,11 @@ fn an_impossible_change_is_an_error_of_the_plan() {
     for (text, error) in [
         ("topics: [{name: orders, partitions: 2}]".to_owned(), "cannot shrink to 2"),
         ("users: [{name: bob}]".to_owned(), "give it a passwordFile"),
+        (
+            "quotas: [{user: 'User:bob', limits: {producer_byte_rate: 1}}]".to_owned(),
+            "without User:",
+        ),
+        (acl("resourceName: 'a,b', operations: [read]"), "a comma"),
         (acl("resourceName: 'a*', operations: [read]"), "only a literal '*'"),
         (acl("resourceName: a, host: example.com, operations: [read]"), "an IP address"),
         (acl("resourceName: a, operations: [cluster-action]"), "no such operation"),
@@ -97,6 +102,7 @@ fn a_bad_file_is_refused_with_its_place() {
             "topics: [{name: 1.10}, &a {name: a}, {<<: *a, name: b}]",
             "topics[0].name must be quoted",
         ),
+        (&"[".repeat(200), "brackets are open at line 1"),
         ("topics:\n", "topics has no value"),
         ("topics:\n- name: a\n  partition: 3", "unknown field `partition`"),
         ("topics:\n- name: a\n  partitions: many", "line 3"),
