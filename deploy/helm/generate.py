@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Generates the chart's values.schema.json and its page of values; with --check, fails if one is stale.
+"""Generates the chart's values.schema.json, its list of secret settings and its page of values.
 
-The sources are ottla/values.yaml, definitions.json, and the reference page of Ottla's settings.
+With --check, fails if one is stale. The sources are ottla/values.yaml, definitions.json, and the reference page of Ottla's settings.
 """
 
 import json
@@ -80,10 +80,22 @@ def schema_of_settings() -> Schema:
                 choices = re.findall("`(\\w+)`", row[2])
                 kind = row[2] if row[2] in SETTING_TYPES else "setting"
                 keys[name] = {"enum": choices} if choices else {"$ref": f"#/definitions/{kind.replace(' ', '-')}"}
+            if row[2] == "secret":
+                keys[row[1]]["writeOnly"] = True
     return {"setting": value, "settings": sections} | {
         kind.replace(" ", "-"): {"allOf": [{"$ref": "#/definitions/scalar"}, more]}
         for kind, more in SETTING_TYPES.items()
     }
+
+
+def secret_settings(sections: Schema) -> list[str]:
+    """The settings that must not reach a ConfigMap."""
+    return [
+        f"{section}.{key}"
+        for section, schema in sections["properties"].items()
+        for key, setting in schema["properties"].items()
+        if setting.get("writeOnly")
+    ]
 
 
 def rows(schema: Schema, path: str, definitions: Schema) -> Iterator[str]:
@@ -106,7 +118,12 @@ def main() -> None:
         "| Value | Default | Meaning |\n| --- | --- | --- |\n" + "".join(rows(schema, "", definitions))
     )
     whole = {"$schema": "http://json-schema.org/draft-07/schema#"} | schema | {"definitions": definitions}
-    files = {HERE / "ottla/values.schema.json": json.dumps(whole, indent=1) + "\n", REFERENCE / "helm-values.md": page}
+    secrets = secret_settings(definitions["settings"])
+    files = {
+        HERE / "ottla/values.schema.json": json.dumps(whole, indent=1) + "\n",
+        HERE / "ottla/files/secret-settings.json": json.dumps(secrets, indent=1) + "\n",
+        REFERENCE / "helm-values.md": page,
+    }
     for path, text in files.items():
         if sys.argv[1:] != ["--check"]:
             path.write_text(text)

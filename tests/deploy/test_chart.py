@@ -187,6 +187,8 @@ def test_settings_and_declarations_keep_their_values():
         ("settings.produce.lingre=1s", "lingre"),
         ("settings.object_store.secret_access_key=secret", "is a secret"),
         ("settings.security.bootstrap_password=secret", "is a secret"),
+        ("settings.console.oidc_client_secret=secret", "is a secret"),
+        ("settings.monitoring.otlp_headers=secret", "is a secret"),
         ("settings.node.id=3", "set by the chart"),
         ("tls.enabled=true", "needs a certificate"),
         ("tls.existingSecret=certificate", "TLS is off"),

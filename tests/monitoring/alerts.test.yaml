@@ -313,6 +313,19 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'ottla_findings{job="a", id="table_nearly_full"}', values: 0x9 1x90}
+    alert_rule_test:
+      - {alertname: OttlaTableNearlyFull, eval_time: 24m}
+      - alertname: OttlaTableNearlyFull
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {job: a, severity: ticket, id: table_nearly_full}
+            exp_annotations:
+              summary: A table of the cluster's state nears its bound.
+              runbook_url: https://github.com/ottla/ottla/blob/main/docs/operations/runbooks.md#table_nearly_full
+
+  - interval: 1m
+    input_series:
       - {series: 'ottla_findings{job="a", id="no_compactor"}', values: 0x9 1x90}
     alert_rule_test:
       - {alertname: OttlaStorageNeglected, eval_time: 39m}

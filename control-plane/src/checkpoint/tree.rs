@@ -1,6 +1,8 @@
 //! The sled tree.
 
-use std::fs::{File, TryLockError};
+use std::fs::{self, File, Permissions, TryLockError};
+use std::io;
+use std::os::unix::fs::PermissionsExt as _;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::sync::mpsc;
@@ -53,6 +55,17 @@ fn wait_until_closed(file: &Path) {
     }
 }
 
+/// The tree holds the keys of users, and sled has no option for modes. The directory's mode covers its later files.
+fn make_private(directory: &Path) -> io::Result<()> {
+    fs::set_permissions(directory, Permissions::from_mode(0o700))?;
+    for entry in fs::read_dir(directory)? {
+        let entry = entry?;
+        let mode = if entry.file_type()?.is_dir() { 0o700 } else { 0o600 };
+        fs::set_permissions(entry.path(), Permissions::from_mode(mode))?;
+    }
+    Ok(())
+}
+
 impl SledTree {
     pub(super) fn open(path: &Path) -> Result<Self, CheckpointError> {
         wait_until_closed(&path.join("db"));
@@ -62,7 +75,11 @@ impl SledTree {
                 .cache_capacity(CHECKPOINT_CACHE_BYTES)
                 // Flushed after each write instead: between writes there is nothing to flush.
                 .flush_every_ms(None);
-            Ok(Self(config.open()?))
+            let tree = Self(config.open()?);
+            if let Err(error) = make_private(path) {
+                tracing::warn!(%error, path = %path.display(), "cannot make the checkpoint private");
+            }
+            Ok(tree)
         })
     }
 

@@ -2,7 +2,7 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read as _, Write as _};
-use std::os::unix::fs::{FileExt as _, MetadataExt as _};
+use std::os::unix::fs::{FileExt as _, MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 use std::time::UNIX_EPOCH;
@@ -95,7 +95,8 @@ impl Directory for LocalDirectory {
     }
 
     fn create(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {
-        self.open_file(OpenOptions::new().read(true).write(true).create_new(true), name)
+        // The log and the snapshots hold the keys of users.
+        self.open_file(OpenOptions::new().read(true).write(true).create_new(true).mode(0o600), name)
     }
 
     fn open(&self, name: &str) -> io::Result<Arc<dyn DiskFile>> {

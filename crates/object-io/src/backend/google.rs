@@ -91,11 +91,18 @@ impl GoogleRules {
             request.headers_mut().insert("authorization", bearer.parse()?);
         }
         let response = self.http.execute(request).await?;
-        match response.status().as_u16() {
-            200 => Ok(serde_json::from_slice(&response.into_body().bytes().await?)?),
-            403 => Err("the permission storage.buckets.get is missing".into()),
-            status => Err(format!("the store responds with status {status}").into()),
+        let status = response.status().as_u16();
+        let body = response.into_body().bytes().await?;
+        if status == 200 {
+            return Ok(serde_json::from_slice(&body)?);
         }
+        let json: Value = serde_json::from_slice(&body).unwrap_or_default();
+        let reason = json["error"]["message"].as_str().unwrap_or("no reason");
+        let reason = ottla_model::outside_reason(reason, &[&token.bearer]);
+        Err(match status {
+            403 => format!("the permission storage.buckets.get is missing ({reason})").into(),
+            _ => format!("the store responds with status {status} ({reason})").into(),
+        })
     }
 }
 

@@ -204,6 +204,14 @@ groups:
           summary: The metadata nears its memory limit, which slows producers.
           runbook_url: https://github.com/ottla/ottla/blob/main/docs/operations/runbooks.md#metadata_memory
 
+      - alert: OttlaTableNearlyFull
+        expr: max by (namespace, job, id) (ottla_findings{job=~".+", id="table_nearly_full"}) > 0
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: A table of the cluster's state nears its bound.
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/operations/runbooks.md#table_nearly_full
+
       - alert: OttlaStorageNeglected
         expr: max by (namespace, job, id) (ottla_findings{job=~".+", id=~"no_compactor|job_paused|deletions_behind|objects_unreadable|store_errors"}) > 0
         for: 30m

@@ -73,7 +73,7 @@
 {{- end }}
 {{- end }}
 
-{{- $secrets := list "object_store.access_key_id" "object_store.secret_access_key" "security.bootstrap_password" "security.token_secret" }}
+{{- $secrets := .Files.Get "files/secret-settings.json" | fromJsonArray }}
 {{- $owned := list "node.roles" "node.id" "node.zone" "node.controllers" "node.data_dir" "kafka.listen" "kafka.advertise" "kafka.advertised_listeners" "kafka.security_protocol" "rpc.listen" "rpc.advertise" "admin.listen" "admin.monitoring_listen" "object_store.url" }}
 {{- range $section, $keys := $values.settings }}
 {{- range $key, $_ := $keys }}

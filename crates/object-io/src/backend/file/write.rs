@@ -17,7 +17,7 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
-use std::os::unix::fs::FileExt as _;
+use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
 use ottla_env::{DiskTurns, make_durable_directory};
@@ -51,12 +51,15 @@ pub(super) fn write(path: &Path, payload: &Payload, turns: &DiskTurns) -> io::Re
 
 /// Creates the temporary file, and its folder if it is missing.
 fn create_temporary(path: &Path) -> io::Result<(File, PathBuf)> {
+    // The archive, `<cluster>/archive/<kind>/<name>`, holds the keys of users.
+    let is_archived = path.ancestors().nth(2).is_some_and(|folder| folder.ends_with("archive"));
+    let mode = if is_archived { 0o600 } else { 0o666 };
     let mut number = 1;
     loop {
         let mut temporary = path.as_os_str().to_owned();
         temporary.push(format!("#{number}"));
         let temporary = PathBuf::from(temporary);
-        match OpenOptions::new().write(true).create_new(true).open(&temporary) {
+        match OpenOptions::new().write(true).create_new(true).mode(mode).open(&temporary) {
             Ok(file) => return Ok((file, temporary)),
             Err(error) if number == TEMPORARY_NAMES_MAX => return Err(error),
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
