@@ -142,9 +142,9 @@ suites:
 faults: build tools ## Runs the fault and the cluster suite with outages as long as docs/failures.md says (20 minutes)
 	OTTLA_LONG=1 $(TEST) --test suites -- faults:: cluster:: --include-ignored --skip cluster::upgrade --test-threads=2 --nocapture
 
-torture: build tools ## Kills, freezes and restarts a server on a failing store, or a cluster that is cut apart, too (FOR=10m SEED=n CLUSTER=1)
+torture: build tools ## Kills, freezes and restarts a server on a failing store, or a cluster that is cut apart, too (FOR=10m SEED=n CLUSTER=1 SECURED=1)
 	$(BUILD) --bin torture --bin client-rdkafka
-	target/debug/torture --for $(or $(FOR),10m) $(if $(SEED),--seed $(SEED)) $(if $(CLUSTER),--cluster)
+	target/debug/torture --for $(or $(FOR),10m) $(if $(SEED),--seed $(SEED)) $(if $(CLUSTER),--cluster) $(if $(SECURED),--secured)
 
 fix: librdkafka ## Formats and applies the fixes that the lints offer
 	$(CARGO) fmt --all

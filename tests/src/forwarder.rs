@@ -89,15 +89,38 @@ pub(crate) async fn forward<S>(
         // It fails on a connection that has ended.
         let _ = stream.set_nodelay(true);
     }
-    let (from_client, to_client) = client.split();
-    let (from_server, to_server) = server.split();
-    let (requests, responses) = (state.clone(), state);
-    let requests = copy(from_client, to_server, requests, |now| transit(now, Toward::Server));
-    let responses = copy(from_server, to_client, responses, |now| transit(now, Toward::Client));
-    if tokio::try_join!(requests, responses).is_err() {
+    if exchange(&mut client, server.split(), state, transit).await.is_err() {
         reset(&client);
         reset(&server);
     }
+}
+
+/// The same through a connection that is still to be made, such as one with a login.
+pub(crate) async fn forward_through<S>(
+    mut client: TcpStream,
+    server: impl Future<Output = Result<impl AsyncRead + AsyncWrite>>,
+    state: watch::Receiver<S>,
+    transit: impl Fn(&S, Toward) -> Option<Duration>,
+) {
+    // It fails on a connection that has ended.
+    let _ = client.set_nodelay(true);
+    let Ok(server) = server.await else { return reset(&client) };
+    if exchange(&mut client, tokio::io::split(server), state, transit).await.is_err() {
+        reset(&client);
+    }
+}
+
+async fn exchange<S>(
+    client: &mut TcpStream,
+    (from_server, to_server): (impl AsyncRead + Unpin, impl AsyncWrite + Unpin),
+    state: watch::Receiver<S>,
+    transit: impl Fn(&S, Toward) -> Option<Duration>,
+) -> io::Result<()> {
+    let (from_client, to_client) = client.split();
+    let (requests, responses) = (state.clone(), state);
+    let requests = copy(from_client, to_server, requests, |now| transit(now, Toward::Server));
+    let responses = copy(from_server, to_client, responses, |now| transit(now, Toward::Client));
+    tokio::try_join!(requests, responses).map(drop)
 }
 
 /// Lets the other end see a reset, not an orderly end, when the connection is dropped.
@@ -140,6 +163,7 @@ async fn copy<S>(
                 return to.shutdown().await;
             }
             to.write_all(&chunk).await?;
+            to.flush().await?;
         }
         Ok(())
     };

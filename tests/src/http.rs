@@ -18,15 +18,25 @@ pub async fn get(port: u16, path: &str) -> Result<(u16, String)> {
 
 /// A request with a body in JSON, which may be empty, on a loopback port: status and body.
 pub async fn request(port: u16, method: &str, path: &str, body: &str) -> Result<(u16, String)> {
-    let awaited = format!("the response to {method} {path}");
-    within(&awaited, RESPONSE_WITHIN, exchange(port, method, path, body)).await?
+    request_with(port, &format!("{method} {path}"), "", body).await
 }
 
-async fn exchange(port: u16, method: &str, path: &str, body: &str) -> Result<(u16, String)> {
+/// The same with further headers, each with its line end.
+pub async fn request_with(
+    port: u16,
+    line: &str,
+    headers: &str,
+    body: &str,
+) -> Result<(u16, String)> {
+    let awaited = format!("the response to {line}");
+    within(&awaited, RESPONSE_WITHIN, exchange(port, line, headers, body)).await?
+}
+
+async fn exchange(port: u16, line: &str, headers: &str, body: &str) -> Result<(u16, String)> {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).await?;
     // Version 1.0: the response comes in one piece and ends with the connection.
     let request = format!(
-        "{method} {path} HTTP/1.0\r\nHost: localhost\r\nContent-Type: application/json\r\n\
+        "{line} HTTP/1.0\r\nHost: localhost\r\n{headers}Content-Type: application/json\r\n\
          Content-Length: {}\r\n\r\n{body}",
         body.len()
     );

@@ -374,12 +374,16 @@ impl Ottla {
 
     /// Runs a command of the binary about the cluster of this running node; returns what it prints.
     pub async fn ask(&self, command: &str) -> Result<String> {
-        run_command(command, "--admin", &format!("127.0.0.1:{}", self.admin)).await
+        let is_login =
+            |name: &str| ["OTTLA_USER", "OTTLA_PASSWORD", "OTTLA_TLS_CA"].contains(&name);
+        let login: Vec<_> =
+            self.environment.iter().filter(|(name, _)| is_login(name)).cloned().collect();
+        run_command(command, ["--admin", &format!("127.0.0.1:{}", self.admin)], login).await
     }
 
     /// Runs a command of the binary that speaks to this broker as a Kafka client.
     pub async fn ask_as_client(&self, command: &str) -> Result<String> {
-        run_command(command, "--bootstrap", &self.bootstrap()).await
+        run_command(command, ["--bootstrap", &self.bootstrap()], Vec::new()).await
     }
 
     /// Whether a process was started and its end not yet seen.
@@ -448,8 +452,12 @@ impl Ottla {
     }
 }
 
-async fn run_command(command: &str, flag: &str, address: &str) -> Result<String> {
+async fn run_command(
+    command: &str,
+    target: [&str; 2],
+    login: Vec<(String, String)>,
+) -> Result<String> {
     let mut asking = Command::new(binary()?);
-    asking.args(command.split(' ')).args([flag, address]);
+    asking.args(command.split(' ')).args(target).envs(login);
     process::run(asking, RUN_WITHIN).await.with_context(|| format!("ottla {command}"))
 }

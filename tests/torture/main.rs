@@ -41,6 +41,9 @@ struct Options {
     /// A cluster of three controllers, six brokers and two compactors, instead of one server.
     #[arg(long)]
     cluster: bool,
+    /// Gives that cluster TLS, SASL and ACLs.
+    #[arg(long, requires = "cluster")]
+    secured: bool,
     /// Only rounds on this store.
     #[arg(long, value_parser = store)]
     store: Option<StoreKind>,
@@ -110,7 +113,7 @@ async fn run_cluster(options: &Options, seed: u64) -> Result<ClusterCounts> {
         // The same for every round of a world, so that each can be made again.
         let seed_of_world = seed_of_round(seed, number / ROUNDS_OF_A_WORLD * ROUNDS_OF_A_WORLD);
         let name = format!("torture-cluster-{number}");
-        let mut world = ClusterWorld::new(&name, seed_of_world).await?;
+        let mut world = ClusterWorld::new(&name, seed_of_world, options.secured).await?;
         for _ in 0..ROUNDS_OF_A_WORLD {
             let counts = match world.round(number, seed_of_round(seed, number), load).await {
                 Ok(counts) => counts,

@@ -123,9 +123,9 @@ pub struct ClusterWorld {
 
 impl ClusterWorld {
     /// Starts three controllers, six brokers in three zones, and two compactors.
-    pub async fn new(name: &str, seed: u64) -> Result<Self> {
+    pub async fn new(name: &str, seed: u64, is_secured: bool) -> Result<Self> {
         let scratch = Scratch::new(name)?;
-        let nodes = FaultyCluster::start(&scratch, seed).await?;
+        let nodes = FaultyCluster::start(&scratch, seed, is_secured).await?;
         Ok(Self { scratch, nodes, checked: Vec::new(), left: Logs::new() })
     }
 

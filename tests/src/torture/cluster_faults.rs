@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io::Write;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
@@ -12,6 +13,7 @@ use super::cluster::ClusterCounts;
 use super::cluster_network::{BROKERS, COMPACTORS, CONTROLLERS, ClusterNetwork, ZONES, zone_of};
 use super::merge_counts::SeenMerges;
 use super::plan::{RESTART_PAUSE, StoreEvent, fault_rates, log_settings, pick};
+use super::secured::ClusterSecurity;
 use super::store::FaultyStore;
 use crate::Scratch;
 use crate::cluster::Cluster;
@@ -99,7 +101,8 @@ impl FaultTimeline {
 
 impl FaultyCluster {
     /// Starts all nodes.
-    pub(super) async fn start(scratch: &Scratch, seed: u64) -> Result<Self> {
+    pub(super) async fn start(scratch: &Scratch, seed: u64, is_secured: bool) -> Result<Self> {
+        let security = is_secured.then(|| ClusterSecurity::new(scratch)).transpose()?.map(Arc::new);
         let random = Random::seeded(seed);
         let software =
             if random.chance(MINIO_SHARE) { S3Software::Minio } else { S3Software::Versitygw };
@@ -109,6 +112,7 @@ impl FaultyCluster {
         let log = log_settings(&random);
         let mut prepare = |place: usize, node: Ottla| {
             let node = network.connect_node(node)?.on_s3_at(&store.endpoint(zone_of(place)));
+            let node = security.iter().fold(node, |node, security| security.secure(node));
             let settings = HASTY.iter().chain(&log);
             anyhow::Ok(settings.fold(node, |node, (name, value)| node.env(name, value)))
         };
@@ -118,7 +122,8 @@ impl FaultyCluster {
             cluster = cluster.with_compactor(scratch, |node| prepare(place, node))?;
         }
         let brokers = cluster.brokers.into_iter().enumerate();
-        let brokers = brokers.map(|(number, broker)| network.connect_clients(number, broker));
+        let brokers = brokers
+            .map(|(number, broker)| network.connect_clients(number, broker, security.clone()));
         cluster.brokers = brokers.collect::<Result<_>>()?;
         let nodes = cluster.nodes().count();
         let (away, started) = (vec![None; nodes], vec![Instant::now(); nodes]);
@@ -131,6 +136,9 @@ impl FaultyCluster {
         let merges = SeenMerges::default();
         let mut all = Self { cluster, away, started, network, store, merges, timeline };
         all.start_nodes().await?;
+        if let Some(security) = security {
+            security.create_tenant(&all.cluster.brokers[0]).await?;
+        }
         Ok(all)
     }
 

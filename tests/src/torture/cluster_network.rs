@@ -4,6 +4,7 @@
 //! At a cut, bytes wait and connections stay open. Clients are in no zone: they reach every broker without a delay.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
@@ -13,6 +14,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::plan::pick;
+use super::secured::ClusterSecurity;
 use crate::forwarder::{self, Toward};
 use crate::node_network::{Cut, NodeNetwork, ZoneDelays};
 use crate::ottla::Ottla;
@@ -119,15 +121,29 @@ impl ClusterNetwork {
     }
 
     /// Lets clients reach the broker with this number through this network.
-    pub(super) fn connect_clients(&mut self, number: usize, broker: Ottla) -> Result<Ottla> {
+    pub(super) fn connect_clients(
+        &mut self,
+        number: usize,
+        broker: Ottla,
+        security: Option<Arc<ClusterSecurity>>,
+    ) -> Result<Ottla> {
         let place = FIRST_BROKER + number;
         let (listener, address) = forwarder::listen()?;
-        let (server, cut) = (broker.bootstrap().parse()?, self.client_cut.subscribe());
-        self.clients.spawn(forwarder::accept(listener, server, move |client, server| {
-            forwarder::forward(client, server, cut.clone(), move |cut, toward| {
-                let is_held = cut.as_ref().is_some_and(|cut| cut.holds(place, toward));
-                (!is_held).then_some(Duration::ZERO)
-            })
+        let (own, cut) = (broker.bootstrap().parse()?, self.client_cut.subscribe());
+        let transit = move |cut: &Option<ClientCut>, toward| {
+            let is_held = cut.as_ref().is_some_and(|cut| cut.holds(place, toward));
+            (!is_held).then_some(Duration::ZERO)
+        };
+        self.clients.spawn(forwarder::accept(listener, own, move |client, server| {
+            let cut = cut.clone();
+            let security = security.clone();
+            async move {
+                let Some(security) = security else {
+                    return forwarder::forward(client, server, cut, transit).await;
+                };
+                drop(server);
+                forwarder::forward_through(client, security.log_in(own), cut, transit).await;
+            }
         }));
         Ok(broker.serves_at(address))
     }

@@ -46,6 +46,7 @@ pub mod report;
 pub mod round;
 mod round_clients;
 pub mod round_history;
+mod secured;
 mod store;
 pub mod tail;
 mod trimmed;

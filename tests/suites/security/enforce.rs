@@ -104,6 +104,7 @@ async fn changes_are_audited_and_need_their_rights() -> Result<()> {
         {"action": "DeleteRecords", "resource": "t", "offsets": "0:0"},
         {"action": "CreatePartitions", "resource": "t", "before": "1", "after": "2"},
         {"action": "AlterPartitionReassignments", "resource": "t"},
+        {"action": "OffsetCommit", "resource": "g", "offsets": {"t": "0:0,1:0"}},
         {"action": "OffsetDelete", "resource": "g", "partitions": {"t": "0"}},
         {"action": "DeleteGroups", "resource": "g"},
         {"action": "UpdateFeatures", "resource_type": "CLUSTER"},

@@ -6,6 +6,7 @@ mod enforce;
 mod libraries;
 mod nodes;
 mod quota;
+mod revocation;
 mod rollout;
 mod sasl;
 mod state;

@@ -2,10 +2,13 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use bytes::Bytes;
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::alter_user_scram_credentials_request::ScramCredentialUpsertion;
+use kafka_protocol::messages::alter_user_scram_credentials_request::{
+    ScramCredentialDeletion, ScramCredentialUpsertion,
+};
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
@@ -42,6 +45,12 @@ pub(super) const SCENARIOS: &[Scenario] = &[
         layout: secured,
         run: World::revoke_under_another_leader,
         defect: Some((RuleDefect::RevocationNotShown, "A1")),
+    },
+    Scenario {
+        name: "deleted_user",
+        layout: secured,
+        run: World::replace_user_under_another_leader,
+        defect: Some((RuleDefect::RevocationNotShown, "A3")),
     },
     Scenario {
         name: "restored_rights",
@@ -131,6 +140,22 @@ async fn revoke(broker: SocketAddr) -> io::Result<()> {
     check("delete ACLs", response.filter_results.iter().map(|one| one.error_code))
 }
 
+async fn delete_user(broker: SocketAddr) -> io::Result<()> {
+    let user = ScramCredentialDeletion::default()
+        .with_name(text(USER))
+        .with_mechanism(ScramMechanism::Sha256.code());
+    let request = AlterUserScramCredentialsRequest::default().with_deletions(vec![user]);
+    let response = Connection::open(broker, UNTAGGED).await?.call(0, &request).await?;
+    check("delete a user", response.results.iter().map(|one| one.error_code))
+}
+
+/// Whether the broker has closed a connection that is idle.
+async fn is_closed(mut tenant: Connection) -> io::Result<bool> {
+    tenant.timeout = Duration::from_millis(1);
+    let received = tenant.receive::<FetchRequest>(12).await;
+    Ok(received.is_err_and(|error| error.kind() != io::ErrorKind::TimedOut))
+}
+
 /// A connection of the tenant; `None` when its login fails.
 async fn log_in(broker: SocketAddr) -> io::Result<Option<Connection>> {
     let mut tenant = Connection::open(SocketAddr::new(broker.ip(), SASL_PORT), UNTAGGED).await?;
@@ -208,6 +233,32 @@ impl World {
         self.ask(|_| revoke(broker))?;
         self.pass(COUNTS_MS)?;
         self.expect_right(&mut tenants, false)?;
+        self.start_again(leader);
+        self.end()
+    }
+
+    /// A3: the user is deleted and created again with the same password, after the brokers' watches have moved.
+    fn replace_user_under_another_leader(&mut self) -> Result<(), Violation> {
+        let broker = self.begin_with_tenant()?;
+        let mut tenants = self.log_in_everywhere()?;
+        let leader = self.leader().ok_or("no controller leads")?;
+        self.servers[leader].is_wanted = false;
+        self.servers[leader].kill(false);
+        self.until_all_progress(RETURN_MS_MAX)?;
+        self.pass(ARCHIVED_MS)?;
+        self.expect_right(&mut tenants, true)?;
+        self.ask(|_| delete_user(broker))?;
+        self.ask(|_| grant(broker))?;
+        self.pass(COUNTS_MS)?;
+        for tenant in tenants {
+            let server = tenant.server;
+            self.checker.count("A3");
+            if !self.ask(|_| is_closed(tenant))? {
+                return Err(format!("A3: {server} keeps the connection of a deleted user"));
+            }
+        }
+        let mut tenants = self.log_in_everywhere()?;
+        self.expect_right(&mut tenants, true)?;
         self.start_again(leader);
         self.end()
     }

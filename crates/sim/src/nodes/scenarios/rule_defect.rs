@@ -89,7 +89,7 @@ pub enum RuleDefect {
     GraceIgnored,
     /// A deleted offset leaves no record in the offsets topic.
     TombstonesLost,
-    /// Nodes do not hear that an ACL was deleted.
+    /// Nodes do not hear that an ACL or a user was deleted.
     RevocationNotShown,
     /// A starting node gets empty tables of users and ACLs.
     StoredRightsNotShown,
