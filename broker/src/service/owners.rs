@@ -5,10 +5,15 @@
 
 use std::net::SocketAddr;
 
-use ottla_control_api::security::WorkOwner;
+use ottla_control_api::security::{SecuritySnapshot, WorkOwner};
 use ottla_sasl::LoginSource;
 
 use super::{Caller, Service, ServiceError, ServiceErrorKind as Kind};
+
+/// The owner of each piece of stored work.
+pub(super) fn work_owners(tables: &SecuritySnapshot) -> impl Iterator<Item = &WorkOwner> {
+    tables.letter_groups().filter_map(|id| tables.group_configs(id)?.letter_owner.as_ref())
+}
 
 impl Service {
     /// The caller as the owner of work that it orders now.
@@ -48,11 +53,11 @@ impl Service {
                 format!("its owner {principal} is {state}; configure it again to become the owner");
             ServiceError::new(Kind::ClusterDenied, message)
         };
-        if tables.revoked(principal) > owner.revoked {
-            return Err(ended("revoked"));
-        }
         if owner.is_stored_user && tables.credentials_of(principal.name()).next().is_none() {
             return Err(ended("deleted"));
+        }
+        if tables.revoked(principal) > owner.revoked {
+            return Err(ended("revoked, or was deleted"));
         }
         let host = owner.host.parse().map_err(|_| ended("without an address"))?;
         let caller = self.local_caller(principal.clone(), SocketAddr::new(host, 0), task);

@@ -8,6 +8,7 @@ use ottla_control_api::security::{
 use ottla_format::feature_level::REVOCATIONS_FROM;
 use ottla_model::{AclOperation, Principal, ResourceType, TimestampMs};
 
+use super::owners::work_owners;
 use super::{Caller, Service, ServiceError, ServiceErrorKind as Kind};
 use crate::configs::topic::has_level;
 
@@ -36,22 +37,26 @@ impl Service {
             return Err(ServiceError::fixed(Kind::Unsupported, message));
         }
         let tables = self.security.store.current().await?;
-        let after_last = tables.revoked(&user).map(|last| TimestampMs(last.0.saturating_add(1)));
-        let at = after_last.unwrap_or_default().max(self.context.clock.now());
-        let revocation = SecurityEntry::Revocation { principal: user.clone(), at };
         let removals = tables.token_removals(|token| token.rests_on(&user));
         let revoked = RevokedAccess {
             tokens: removals.len(),
-            letter_groups: letter_groups_of(&tables, &user),
+            letter_groups: work_owners(&tables).filter(|owner| owner.principal == user).count(),
             has_password: tables.credentials_of(user.name()).next().is_some()
                 || self.is_bootstrap_user(user.name()),
         };
-        let changes = [SecurityChange::Put(revocation)].into_iter().chain(removals).collect();
+        let changes = [self.revocation(&tables, &user)].into_iter().chain(removals).collect();
         for result in self.change_security(caller, changes).await {
             result?;
         }
         self.remove_tokens(caller, |token| token.rests_on(&user)).await?;
         self.confirmed(Ok(revoked)).await
+    }
+
+    /// A revocation of a user that differs from its last one.
+    pub(super) fn revocation(&self, tables: &SecuritySnapshot, user: &Principal) -> SecurityChange {
+        let after_last = tables.revoked(user).map(|last| TimestampMs(last.0.saturating_add(1)));
+        let at = after_last.unwrap_or_default().max(self.context.clock.now());
+        SecurityChange::Put(SecurityEntry::Revocation { principal: user.clone(), at })
     }
 
     /// Removes the tokens whose credential or right has just ended. A token that is created at the same time is either
@@ -78,10 +83,4 @@ impl Service {
         entries.into_iter().zip(&results).for_each(|(entry, result)| entry.finish(result));
         Ok(results.into_iter().try_for_each(|result| result.map(drop))?)
     }
-}
-
-fn letter_groups_of(tables: &SecuritySnapshot, user: &Principal) -> usize {
-    let owners =
-        tables.letter_groups().filter_map(|id| tables.group_configs(id)?.letter_owner.as_ref());
-    owners.filter(|owner| owner.principal == *user).count()
 }

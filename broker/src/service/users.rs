@@ -8,6 +8,7 @@ use ottla_control_api::security::{
 };
 use ottla_model::{AclOperation, Principal, ResourceType, ScramMechanism};
 
+use super::owners::work_owners;
 use super::{Caller, Service, ServiceError, ServiceErrorKind as Kind};
 
 /// The change of one credential.
@@ -67,6 +68,8 @@ impl Service {
         let is_ended = |token: &DelegationToken| {
             replaced.contains(&token.owner) || replaced.contains(&token.requester)
         };
+        let namesakes = namesakes_of_owners(&tables, &accepted);
+        accepted.extend(namesakes.into_iter().map(|user| self.revocation(&tables, user)));
         self.remove_tokens(caller, is_ended).await?;
         let outcomes =
             self.change_security(access.caller(), accepted).await.into_iter().zip(audits);
@@ -96,6 +99,21 @@ impl Service {
         }
         Ok(change)
     }
+}
+
+/// The new users that have the name of a deleted owner of background work. A revocation keeps that work from them.
+fn namesakes_of_owners<'a>(
+    tables: &'a SecuritySnapshot,
+    changes: &[SecurityChange],
+) -> BTreeSet<&'a Principal> {
+    let stored = changes.iter().filter_map(|change| match change {
+        SecurityChange::Put(SecurityEntry::Credential { user, .. }) => Some(&**user),
+        _ => None,
+    });
+    let new: BTreeSet<&str> =
+        stored.filter(|user| tables.credentials_of(user).next().is_none()).collect();
+    let owners = work_owners(tables).filter(|owner| owner.is_stored_user);
+    owners.map(|owner| &owner.principal).filter(|user| new.contains(user.name())).collect()
 }
 
 fn deletes_nothing_missing(

@@ -103,6 +103,13 @@ pub(super) async fn add_user(client: &mut Client, user: &str) -> i16 {
     client.call(0, &request).await.results[0].error_code
 }
 
+/// Deletes such a user. Returns the error code.
+pub(super) async fn delete_user(client: &mut Client, user: &str) -> i16 {
+    let deletion = ScramCredentialDeletion::default().with_name(text(user)).with_mechanism(1);
+    let request = AlterUserScramCredentialsRequest::default().with_deletions(vec![deletion]);
+    client.call(0, &request).await.results[0].error_code
+}
+
 /// Whether the broker answers another request.
 pub(super) async fn is_served(client: &mut Client) -> bool {
     client.send(12, &MetadataRequest::default()).await;

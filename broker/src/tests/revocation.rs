@@ -2,13 +2,12 @@
 
 use std::time::Duration;
 
-use kafka_protocol::messages::alter_user_scram_credentials_request::ScramCredentialDeletion;
 use kafka_protocol::messages::*;
 use ottla_model::Principal;
 use ottla_test_kit::MemoryControl;
 use tokio::time::timeout;
 
-use super::logins::{add_user, client_of, is_served, secured, text};
+use super::logins::{add_user, client_of, delete_user, is_served, secured};
 use crate::service::{Caller, ServiceErrorKind};
 use crate::testing::{Client, World, caller};
 
@@ -38,9 +37,7 @@ async fn the_logins_of_a_deleted_user_do_not_come_back_with_its_name() {
     let (world, _) = secured(MemoryControl::default(), |_, _| {}).await;
     let mut root = client_of(&world, "root").await;
     let mut old = alice_with_token(&world, &mut root).await;
-    let deletion = ScramCredentialDeletion::default().with_name(text("alice")).with_mechanism(1);
-    let delete = AlterUserScramCredentialsRequest::default().with_deletions(vec![deletion]);
-    assert_eq!(root.call(0, &delete).await.results[0].error_code, 0);
+    assert_eq!(delete_user(&mut root, "alice").await, 0);
     assert_eq!(add_user(&mut root, "alice").await, 0);
 
     assert!(is_closed(&mut old).await);

@@ -28,6 +28,9 @@ pub fn check_yaml_bounds(text: &str) -> Result<(), String> {
             "more than {YAML_DEPTH_MAX} brackets are open at line {line}; close them"
         ));
     }
+    if let Some(at) = text.lines().position(opens_too_many_blocks) {
+        return Err(format!("line {} nests more than {YAML_DEPTH_MAX} values; flatten it", at + 1));
+    }
     let most = YAML_VALUES_MAX.min(YAML_VALUES_FREE + text.len() * YAML_VALUES_PER_BYTE);
     let words = text.split(|char: char| !char.is_ascii_alphanumeric() && !"._+-\\".contains(char));
     let word_bytes_max = words.map(str::len).max().unwrap_or(0);
@@ -48,6 +51,15 @@ fn indicators(text: &str) -> usize {
         byte => b",:?[{".contains(&byte),
     };
     text.as_bytes().windows(2).filter(is_indicator).count()
+}
+
+/// Whether a line is like `- - - x`. Every other nest of blocks needs ever longer indents.
+fn opens_too_many_blocks(line: &str) -> bool {
+    let mut depth = 0;
+    line.split_whitespace().any(|word| {
+        depth = if matches!(word, "-" | "?" | ":") { depth + 1 } else { 0 };
+        depth > YAML_DEPTH_MAX
+    })
 }
 
 /// The states of the parser's scanner between brackets.
@@ -223,6 +235,14 @@ mod tests {
                 let error = check_yaml_bounds(&format!("{start}{}", level.repeat(200)));
                 assert!(error.unwrap_err().contains("brackets are open"), "{start} {level}");
             }
+        }
+    }
+
+    #[test]
+    fn a_nest_of_blocks_is_refused_before_it_is_parsed() {
+        for level in ["- ", "? ", "- ? "] {
+            let error = check_yaml_bounds(&format!("a:\n{}x", level.repeat(200)));
+            assert!(error.unwrap_err().starts_with("line 2 nests"), "{level}");
         }
     }
 

@@ -34,11 +34,12 @@ export const visible = text => text.replace(HIDDEN, one => `\\u{${one.codePointA
 
 const hexByte = byte => byte.toString(16).padStart(2, '0')
 
-/** A text as one word of sh, bash, zsh and fish. No escape of a control character works in all, so such a text is left out. */
+/** A text as one word of sh, bash, zsh and fish. No word ends with a line feed or has a NUL in all, so such a text is left out. */
 export function quoted (text) {
   if (/^[\w/:.,@-]+$/.test(text)) return text
-  if (visible(text) !== text || /[\n\t]/.test(text)) return 'NAME'
-  return `'${text.replace(/['\\]/g, "'\\$&'")}'`
+  if (text.endsWith('\n') || text.includes('\0')) return 'NAME'
+  if (visible(text) === text && !/[\n\t]/.test(text)) return `'${text.replace(/['\\]/g, "'\\$&'")}'`
+  return `"$(printf '${Array.from(new TextEncoder().encode(text), byte => `\\${byte.toString(8).padStart(3, '0')}`).join('')}')"`
 }
 
 /** A name as the last argument of a command, where it cannot be a flag. */

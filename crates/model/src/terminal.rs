@@ -27,16 +27,24 @@ pub fn acts_on_terminal(char: char) -> bool {
         || matches!(char, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
-/// A value as one word that sh, dash, bash, zsh and fish all read back unchanged. `None` for one with a character that
-/// acts on a terminal: no escape for those works in all of them.
+/// A value as one word that sh, dash, bash, zsh and fish all read back unchanged. `None` for one that ends with a line
+/// feed or has a NUL: no word has those in all of them.
 pub fn shell_word(value: &str) -> Option<String> {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "/:.,@_-".contains(c);
     if !value.is_empty() && value.chars().all(is_plain) {
         return Some(value.to_owned());
     }
+    if value.contains(acts_on_terminal) {
+        let escape = |byte: u8| match byte.is_ascii_alphanumeric() {
+            true => char::from(byte).to_string(),
+            false => format!("\\{byte:03o}"),
+        };
+        let word = format!("\"$(printf '{}')\"", value.bytes().map(escape).collect::<String>());
+        return (!value.ends_with('\n') && !value.contains('\0')).then_some(word);
+    }
     // Between single quotes, fish reads a backslash as an escape. Outside them, all shells do.
     let escaped = value.split('\\').map(|part| part.replace('\'', r"'\''")).collect::<Vec<_>>();
-    (!value.chars().any(acts_on_terminal)).then(|| format!("'{}'", escaped.join(r"'\\'")))
+    Some(format!("'{}'", escaped.join(r"'\\'")))
 }
 
 /// A value as one word of a shell, in which nothing runs. Characters that act on a terminal become visible escapes.
@@ -69,7 +77,8 @@ mod tests {
         {
             assert_eq!(shell_word(value).as_deref(), Some(word));
         }
-        assert_eq!(shell_word("a\t';b"), None);
+        assert_eq!(shell_word("a\t';b").unwrap(), r#""$(printf 'a\011\047\073b')""#);
+        assert_eq!(shell_word("a\n"), None);
         assert_eq!(quoted("a\tb"), r"'a'\\'tb'");
     }
 }

@@ -7,7 +7,7 @@ use ottla_test_kit::share::requests;
 
 use super::groups::commit_as_admin;
 use super::{GuardedWorld, add, on_group, text};
-use crate::testing::{batch, batch_with};
+use crate::testing::{Client, batch, batch_with};
 use crate::tests::logins::{add_user, client_of, secured};
 use crate::tests::{create, metadata, produce};
 
@@ -90,8 +90,12 @@ pub(super) async fn make_other_changes() {
     let renew = RenewDelegationTokenRequest::default().with_renew_period_ms(-1);
     root.call(2, &renew.with_hmac(hmac.clone())).await;
     root.call(2, &ExpireDelegationTokenRequest::default().with_hmac(hmac)).await;
+    abort_transactions(&mut root).await;
+    root.call(0, &UnregisterBrokerRequest::default().with_broker_id(BrokerId(1))).await;
+}
 
-    // One transaction is aborted by a marker, and one by a new epoch.
+/// Aborts one by a marker, and one by a new epoch.
+async fn abort_transactions(root: &mut Client) {
     let init = InitProducerIdRequest::default().with_transactional_id(Some(text("pay")));
     let init = init.with_transaction_timeout_ms(60_000);
     for has_marker in [true, false] {
@@ -125,5 +129,4 @@ pub(super) async fn make_other_changes() {
         }
     }
     root.call(4, &init).await;
-    root.call(0, &UnregisterBrokerRequest::default().with_broker_id(BrokerId(1))).await;
 }

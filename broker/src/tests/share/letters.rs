@@ -17,7 +17,7 @@ use ottla_wire::fetched::{FetchedRecord, PlainBatch};
 use super::*;
 use crate::service::Caller;
 use crate::testing::caller;
-use crate::tests::logins::{add_user, client_of, secured};
+use crate::tests::logins::{add_user, client_of, delete_user, secured};
 
 const TOPIC: &str = "errors.deadletterqueue.topic.name";
 
@@ -87,7 +87,7 @@ async fn without_its_topic_a_letter_waits() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn letters_wait_while_their_owner_lacks_the_right_and_after_its_revocation() {
+async fn letters_wait_while_their_owner_lacks_the_right_and_after_its_end() {
     let _network = TestNetwork::default().enter();
     let (world, _) = secured(MemoryControl::default(), |_, _| {}).await;
     let mut a = Sharer::start_on(client_of(&world, "root").await, "a").await;
@@ -111,7 +111,7 @@ async fn letters_wait_while_their_owner_lacks_the_right_and_after_its_revocation
     let configure = requests::configure(Some("g"), &[(TOPIC, "failed")]);
     let mut alice = client_of(&world, "alice").await;
     assert_eq!(alice.call(1, &configure).await.responses[0].error_code, 0);
-    a.write(1).await;
+    a.write(2).await;
     a.acquire(9).await;
 
     change(SecurityChange::Remove(of_topic.key())).await;
@@ -128,8 +128,17 @@ async fn letters_wait_while_their_owner_lacks_the_right_and_after_its_revocation
     a.acquire(9).await;
     a.acknowledge(1..2, &[REJECT]).await;
     assert_eq!(letters(&mut a.client).await.len(), 1);
-    assert_eq!(a.configure(TOPIC, "failed").await, 0);
+    let mut alice = client_of(&world, "alice").await;
+    assert_eq!(alice.call(1, &configure).await.responses[0].error_code, 0);
     assert_eq!(letters(&mut a.client).await.len(), 2);
+
+    assert_eq!(delete_user(&mut a.client, "alice").await, 0);
+    add_user(&mut a.client, "alice").await;
+    a.acquire(9).await;
+    a.acknowledge(2..3, &[REJECT]).await;
+    assert_eq!(letters(&mut a.client).await.len(), 2);
+    assert_eq!(a.configure(TOPIC, "failed").await, 0);
+    assert_eq!(letters(&mut a.client).await.len(), 3);
 }
 
 /// Bytes that no codec shortens.

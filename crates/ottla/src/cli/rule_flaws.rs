@@ -3,17 +3,20 @@
 //! Brokers store any name, as Kafka does, and other tools store such rules. So only a new one is refused.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 
 use ottla_authorizer::{is_matchable_host, supported_operations};
+use ottla_broker::limits::CLIENT_ID_BYTES_MAX;
 use ottla_model::{
     AclBinding, AclOperation, AclPermission, AclResource, NameError, PatternType, Principal,
-    ResourceType, TopicName, acts_on_terminal,
+    ResourceType, TopicName,
 };
 
 use crate::client::quotas::EntityParts;
 use crate::output::{print_error, printable};
 
-const LIST: &str = "a comma does not separate names; write one rule for each";
+const LIST: &str = "a comma or a semicolon does not separate names; write one rule for each. Kafka's tools \
+                    store a name that really has one";
 const STAR: &str = "only a literal '*' is a wildcard; give the beginning of the names, with the pattern \
                     type prefixed";
 
@@ -27,6 +30,7 @@ pub fn acl_flaw(acl: &AclBinding) -> Option<String> {
         *operation == AclOperation::All || supported_operations(resource.kind).contains(operation);
     let other = match () {
         () if !is_matchable_host(host) => Some("the host must be an IP address or '*'"),
+        () if is_unspecified(host) => Some("no client has this address; '*' stands for all"),
         () if !is_supported => Some("this type of resource has no such operation"),
         () => doubt_of(acl).filter(|_| *permission == AclPermission::Deny),
     };
@@ -60,6 +64,11 @@ pub fn entity_flaw(entity: &EntityParts) -> Option<String> {
                 ));
             }
             _ if kind == "user" && has_type(name) => "a quota names its user without User:",
+            _ if kind == "user" && name.starts_with("Group:") => "groups have no quotas",
+            _ if kind == "ip" && is_unspecified(name) => "no client has this address; use the default",
+            _ if kind == "client-id" && name.len() > CLIENT_ID_BYTES_MAX => {
+                "brokers know only the first 256 bytes of a client id; give those"
+            }
             _ if name.contains('*') => "a quota has one name, and no wildcards",
             _ if kind == "user" => user_flaw(name).or(is_list_of_users(name).then_some(LIST))?,
             _ => text_flaw(name).or(name.contains(',').then_some(LIST))?,
@@ -69,10 +78,11 @@ pub fn entity_flaw(entity: &EntityParts) -> Option<String> {
 }
 
 fn doubt_of(AclBinding { resource, principal, .. }: &AclBinding) -> Option<&'static str> {
-    let has_star = |name: &str| name != AclBinding::WILDCARD && name.contains('*');
+    let has_star =
+        |name: &str| name != AclBinding::WILDCARD && (name.contains('*') || name.starts_with('^'));
     let is_list = match resource.kind {
         ResourceType::User => is_list_of_users(&resource.name),
-        _ => resource.name.contains(','),
+        _ => resource.name.contains([',', ';']),
     };
     match () {
         () if is_list || is_list_of_users(principal.name()) => Some(LIST),
@@ -84,6 +94,10 @@ fn doubt_of(AclBinding { resource, principal, .. }: &AclBinding) -> Option<&'sta
 /// The subject of a certificate has commas too, between its attributes.
 fn is_list_of_users(name: &str) -> bool {
     name.split_once([',', ';']).is_some_and(|(first, _)| !first.contains('='))
+}
+
+fn is_unspecified(host: &str) -> bool {
+    host.parse::<IpAddr>().is_ok_and(|address| address.is_unspecified())
 }
 
 fn has_type(name: &str) -> bool {
@@ -104,7 +118,8 @@ fn principal_flaw(principal: &Principal) -> Option<&'static str> {
     }
 }
 
-fn user_flaw(name: &str) -> Option<&'static str> {
+/// The reason why a name is hardly that of a user.
+pub fn user_flaw(name: &str) -> Option<&'static str> {
     let is_attribute = |text: &str| {
         let kind = text.split_once('=').map_or("", |(kind, _)| kind.trim());
         ["CN", "OU", "O", "L", "ST", "C", "DC", "UID"].contains(&kind)
@@ -143,9 +158,7 @@ fn resource_flaw(AclResource { kind, pattern, name }: &AclResource) -> Option<St
 
 /// The marks that templates, shells and editors leave in a name.
 fn text_flaw(name: &str) -> Option<&'static str> {
-    let is_invisible = |char: char| {
-        acts_on_terminal(char) || matches!(char, '\u{a0}' | '\u{200b}'..='\u{200d}' | '\u{feff}')
-    };
+    let is_invisible = |char: char| matches!(char, '\u{a0}' | '\u{200b}'..='\u{200f}' | '\u{feff}');
     let quotes = ['"', '\'', '“', '”', '‘', '’'];
     let is_variable = |rest: &str| {
         let word = rest.split(|char: char| !char.is_ascii_alphanumeric() && char != '_').next();
@@ -154,7 +167,10 @@ fn text_flaw(name: &str) -> Option<&'static str> {
         })
     };
     let has_placeholder = ["${", "$(", "{{", "<no value>"].iter().any(|mark| name.contains(mark))
-        || name.split('$').skip(1).any(is_variable);
+        || name.split('$').skip(1).any(is_variable)
+        || name
+            .rsplit_once('%')
+            .is_some_and(|(start, _)| start.split('%').skip(1).any(is_variable));
     Some(match () {
         () if name.is_empty() => "a name is empty",
         () if name.trim() != name => "a name begins or ends with a space; remove it",
@@ -192,6 +208,7 @@ mod tests {
             ("User:bob", "topic", "löhne", "ASCII letters"),
             ("User:bob", "topic", "hr.*", "prefixed"),
             ("User:bob", "group", "$STAGE-pay", "variable"),
+            ("User:bob", "group", "%STAGE%-pay", "variable"),
             ("User:bob", "group", "a,b", "comma"),
             ("User:bob", "group", "hr-*", "prefixed"),
             ("User:bob", "transactional_id", "'pay'", "quotes"),
@@ -231,6 +248,9 @@ mod tests {
             ("client-id", "app-*", "no wildcards"),
             ("user", "alice,client-id=x", "comma"),
             ("user", "{{ .user }}", "variable"),
+            ("user", "Group:staff", "no quotas"),
+            ("ip", "0.0.0.0", "no client"),
+            ("client-id", &"c".repeat(300), "256 bytes"),
             ("user", "CN=a,O=b", ""),
         ] {
             let found = entity_flaw(&[(kind.to_owned(), Some(name.to_owned()))].into());

@@ -10,6 +10,7 @@ use ottla_model::ScramMechanism;
 use crate::cli::args::NodeArgs;
 use crate::cli::change_report::ChangeReport;
 use crate::cli::examples::Examples;
+use crate::cli::rule_flaws::user_flaw;
 use crate::cli::topic::change::connect;
 use crate::client::cluster::ClusterClient;
 use crate::client::topic_changes::confirm_earlier_changes;
@@ -258,6 +259,9 @@ async fn revoke(name: &str, dry_run: bool, node: &NodeArgs) -> Result<(), Failur
     }
     let body = json_line(&Revocation { user: user.to_owned() })?;
     let outcome: RevocationOutcome = admin.call(Method::POST, "/v1/revocation", body).await?;
+    if let Some(flaw) = user_flaw(user).filter(|_| !outcome.has_password) {
+        return Err(Failure::of_usage(&format!("nobody is likely to be named {user:?}: {flaw}")));
+    }
     let tokens = counted(outcome.tokens, "delegation token");
     let mut message = format!("the logins of {user} have ended, with {tokens}");
     if outcome.dead_letter_groups > 0 {

@@ -399,7 +399,11 @@ mod tests {
     fn a_suggested_command_keeps_any_group_id_one_argument() {
         assert_eq!(group_command("lag", "billing"), "ottla group lag billing");
         assert_eq!(group_command("lag", "a; rm b"), "ottla group lag 'a; rm b'");
-        assert_eq!(group_command("lag", "a'\n\x1b"), "ottla group lag GROUP");
+        assert_eq!(
+            group_command("lag", "a'\n\x1b"),
+            r#"ottla group lag "$(printf 'a\047\012\033')""#
+        );
+        assert_eq!(group_command("lag", "a\n"), "ottla group lag GROUP");
         assert!(group_command("lag", "--yes").starts_with("ottla group lag --group="));
     }
 }

@@ -105,7 +105,7 @@ pub(super) async fn list_transactions(
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Revocation {
-    /// Its name, without `User:`.
+    /// Its name, with or without `User:`.
     #[schemars(length(min = 1, max = 1_024))]
     pub user: String,
 }
@@ -123,10 +123,13 @@ pub struct RevocationOutcome {
 }
 
 pub(super) async fn revoke_user(call: &ApiCall, input: Revocation) -> ApiResult<RevocationOutcome> {
-    let user = Principal::user(&input.user);
-    if user.is_anonymous() || !(1..=PRINCIPAL_BYTES_MAX).contains(&input.user.len()) {
+    let name = input.user.strip_prefix("User:").unwrap_or(&input.user);
+    let user = Principal::user(name);
+    let is_nobody = user.is_anonymous() || name == "*" || name.starts_with("Group:");
+    if is_nobody || !(1..=PRINCIPAL_BYTES_MAX).contains(&name.len()) {
         let message = format!(
-            "expected the name of a user that logs in, of at most {PRINCIPAL_BYTES_MAX} bytes"
+            "expected the name of one user that logs in, of at most {PRINCIPAL_BYTES_MAX} bytes; \
+             the rights of a group end with its ACLs"
         );
         return Err(ApiError::invalid(message));
     }

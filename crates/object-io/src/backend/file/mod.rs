@@ -11,8 +11,7 @@
 //! process, that write fails and is retried under another key.
 //!
 //! Frequent operations have their own implementation ([`write`](self::write), [`read`](self::read))
-//! with few system calls and copies. Rare ones use the local client of `object_store`, which writes
-//! in the same steps.
+//! with few system calls and copies. Rare ones use the local client of `object_store`.
 //!
 //! # Hung mounts
 //!
@@ -95,6 +94,17 @@ fn classify(key: &str, error: &io::Error) -> StoreError {
     }
 }
 
+/// A write finds no file when another process has removed its temporary one.
+fn of_write(error: StoreError) -> StoreError {
+    match error {
+        StoreError::NotFound { key } => {
+            let reason = "it was removed while it was written".to_owned();
+            StoreError::OutcomeUnknown { key, reason }
+        }
+        error => error,
+    }
+}
+
 #[async_trait]
 impl Store for DirectoryStore {
     async fn put(&self, key: &str, payload: Payload) -> Result<PutResult, StoreError> {
@@ -102,21 +112,15 @@ impl Store for DirectoryStore {
         let turns = self.turns.clone();
         let length = payload.length;
         let written = move || write::write(&path, &payload, &turns);
-        match self.writes.run(key, length, written).await {
-            Ok(bytes) => Ok(PutResult { bytes }),
-            // The temporary file is missing: another process removed it.
-            Err(StoreError::NotFound { key }) => {
-                let reason = "it was removed while it was written".to_owned();
-                Err(StoreError::OutcomeUnknown { key, reason })
-            }
-            Err(error) => Err(error),
-        }
+        let bytes = self.writes.run(key, length, written).await.map_err(of_write)?;
+        Ok(PutResult { bytes })
     }
 
     async fn put_if_absent(&self, key: &str, body: Bytes) -> Result<bool, StoreError> {
-        let (client, owned) = (self.client.clone(), key.to_owned());
-        let call = async move { client.put_if_absent(&owned, body).await };
-        self.other_calls.run_to_end(key, call).await
+        let path = self.path(key)?;
+        let turns = self.turns.clone();
+        let created = move || write::create(&path, &body.into(), &turns);
+        self.other_calls.run(key, 0, created).await.map_err(of_write)
     }
 
     async fn get_range(

@@ -29,6 +29,28 @@ use crate::limits::{DIRECT_BYTES_MIN, FILE_DIRECT_BYTES, FILE_WRITE_BYTES, TEMPO
 /// Writes an object durably, and returns the length of its file. Its syncs have priority over large
 /// reads.
 pub(super) fn write(path: &Path, payload: &Payload, turns: &DiskTurns) -> io::Result<u64> {
+    write_and_name(path, payload, turns, |temporary| fs::rename(temporary, path))
+}
+
+/// The same unless the object exists. Returns whether it was written.
+pub(super) fn create(path: &Path, payload: &Payload, turns: &DiskTurns) -> io::Result<bool> {
+    let link = |temporary: &Path| {
+        let linked = fs::hard_link(temporary, path);
+        // The next start removes the file if this fails.
+        linked.inspect(|()| drop(fs::remove_file(temporary)))
+    };
+    match write_and_name(path, payload, turns, link) {
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists && path.exists() => Ok(false),
+        written => written.map(|_| true),
+    }
+}
+
+fn write_and_name(
+    path: &Path,
+    payload: &Payload,
+    turns: &DiskTurns,
+    name: impl FnOnce(&Path) -> io::Result<()>,
+) -> io::Result<u64> {
     let (file, temporary) = create_temporary(path)?;
     let filled = fill(&file, payload);
     let _first = turns.sync();
@@ -36,7 +58,7 @@ pub(super) fn write(path: &Path, payload: &Payload, turns: &DiskTurns) -> io::Re
         file.sync_all()?;
         // Opened before the rename, so a failure without free files has no effect.
         let folder = path.parent().map(File::open).transpose()?;
-        fs::rename(&temporary, path)?;
+        name(&temporary)?;
         folder.map_or(Ok(()), |folder| folder.sync_all())
     };
     match filled.and_then(|()| publish()) {
