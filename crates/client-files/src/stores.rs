@@ -10,6 +10,7 @@ use ottla_tls::pem;
 use p12_keystore::Pkcs12Archive;
 use p12_keystore::error::Error as Pkcs12Error;
 use pkcs5::EncryptionScheme;
+use pkcs5::pbes2::ScryptParams;
 use pkcs12::kdf::{Pkcs12KeyType, derive_key_utf8};
 use sha1::Sha1;
 
@@ -24,7 +25,7 @@ const CONVERT: &str =
 /// The object identifier 1.2.840.113549.1.12.1.3.
 const PBE_SHA1_3DES: [u8; 10] = [0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 0x01, 0x0c, 0x01, 0x03];
 
-/// Java's bound on the rounds of a key's derivation. OpenSSL takes 2,048.
+/// Java's bound on the rounds of a key's derivation. OpenSSL takes 2,048. For scrypt it counts blocks of 128 bytes.
 const ROUNDS_MAX: i32 = 5_000_000;
 
 const DER_SEQUENCE: u8 = 0x30;
@@ -111,11 +112,11 @@ fn normal_pem(text: &str, key_password: Option<&str>) -> Result<Vec<u8>, String>
 fn decrypted(der: &[u8], password: &str) -> Result<Vec<u8>, String> {
     let (algorithm, hidden) = encrypted_key_parts(der).ok_or("the encrypted key is damaged")?;
     let scheme = EncryptionScheme::try_from(algorithm).ok().filter(|one| one.pbes2().is_some());
+    let too_costly = || format!("the key's password takes too much work to check; {CONVERT}");
     let key = match (scheme, triple_des_parameters(algorithm)) {
+        (Some(scheme), _) if is_too_costly(&scheme) => return Err(too_costly()),
         (Some(scheme), _) => scheme.decrypt(password, hidden).ok(),
-        (None, Some((_, rounds))) if rounds > ROUNDS_MAX => {
-            return Err(format!("the key asks for more than {ROUNDS_MAX} rounds; {CONVERT}"));
-        }
+        (None, Some((_, rounds))) if rounds > ROUNDS_MAX => return Err(too_costly()),
         (None, Some((salt, rounds))) => triple_des_decrypted(hidden, password, salt, rounds),
         (None, None) => {
             return Err(format!("the key's cipher is neither PBES2 nor PBE-SHA1-3DES; {CONVERT}"));
@@ -124,6 +125,16 @@ fn decrypted(der: &[u8], password: &str) -> Result<Vec<u8>, String> {
     // The padding alone accepts one wrong password in 256.
     let key = key.filter(|key| der_value(key).is_some_and(|(_, rest)| rest.is_empty()));
     key.ok_or_else(|| WRONG_PASSWORD.to_owned())
+}
+
+fn is_too_costly(scheme: &EncryptionScheme) -> bool {
+    let Some(kdf) = scheme.pbes2().map(|parameters| &parameters.kdf) else { return false };
+    let blocks = |scrypt: &ScryptParams| {
+        let per_round = u64::from(scrypt.block_size) * u64::from(scrypt.parallelization);
+        scrypt.cost_parameter.saturating_mul(per_round)
+    };
+    let rounds = kdf.pbkdf2().map(|one| u64::from(one.iteration_count));
+    rounds.or(kdf.scrypt().map(blocks)).is_some_and(|work| work > ROUNDS_MAX.unsigned_abs().into())
 }
 
 /// The salt and the rounds, if the algorithm is PBE-SHA1-3DES (RFC 7292, appendix C). Kafka on Java 17 reads such keys,

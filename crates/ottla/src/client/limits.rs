@@ -102,3 +102,7 @@ pub const REQUEST_ACLS_MAX: usize = 500;
 
 /// Listeners that refuse a command's credentials before it gives up. Each broker repeats the same few listeners.
 pub const DENYING_LISTENERS_MAX: usize = 3;
+
+/// Headers of a record that are read. A record of a mebibyte has room for half as many. A compressed one may have a
+/// hundred times more, each of which takes memory.
+pub const RECORD_HEADERS_MAX: usize = 1_000_000;

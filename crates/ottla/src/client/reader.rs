@@ -13,7 +13,7 @@ use ottla_wire::fetched::{AbortedProducers, FetchedRecord, PlainBatch, end_of};
 
 use crate::client::cluster::{ClusterClient, RetryTimer, is_transient, refusal};
 use crate::client::kafka::topic_name;
-use crate::client::limits::{FETCH_BYTES, FETCH_WAIT};
+use crate::client::limits::{FETCH_BYTES, FETCH_WAIT, RECORD_HEADERS_MAX};
 use crate::client::topics::{
     EARLIEST, NamedPartition, OffsetRanges, UNKNOWN_TOPIC, describe_command, follow_leader,
     missing_topic, topic_offsets,
@@ -141,10 +141,21 @@ impl TopicReader {
             let plain = PlainBatch::new(bytes, &mut self.scratch)
                 .map_err(|error| damaged(unread.start, format!("{error:#}")))?;
             let is_aborted = aborted.is_aborted(&header);
-            for record in plain.records().filter(|_| !is_aborted) {
+            for record in plain.records_within(RECORD_HEADERS_MAX + 1).filter(|_| !is_aborted) {
                 let malformed = || damaged(unread.start, "a record is malformed".to_owned());
-                let record = record.ok_or_else(malformed)?;
-                if unread.contains(&record.offset) && !accept(partition, &record)? {
+                let mut record = record.ok_or_else(malformed)?;
+                if !unread.contains(&record.offset) {
+                    continue;
+                }
+                if record.headers.len() > RECORD_HEADERS_MAX {
+                    record.headers.truncate(RECORD_HEADERS_MAX);
+                    print_error(&format!(
+                        "warning: topic {topic}, partition {partition}, offset {}: only the first \
+                         {RECORD_HEADERS_MAX} headers are read",
+                        record.offset
+                    ));
+                }
+                if !accept(partition, &record)? {
                     return Ok(false);
                 }
             }

@@ -36,7 +36,7 @@ impl TimestampSearch {
         for batch in batch::walk(batches) {
             let (header, bytes) = batch.ok()?;
             if self.wanted.first().is_some_and(|first| *first < end_of(&header)) {
-                for record in PlainBatch::new(bytes, scratch).ok()?.records() {
+                for record in PlainBatch::new(bytes, scratch).ok()?.records_within(0) {
                     let record = record?;
                     while self.wanted.first().is_some_and(|first| *first <= record.offset) {
                         self.found.insert(self.wanted.pop_first()?, record.timestamp);
