@@ -133,6 +133,7 @@ fn the_table_of_limits_has_the_constants_and_a_reason_for_each() {
         ("Connections", &connections.map(|count| count as usize)),
         ("Wait of a fetch", &[limits::FETCH_WAIT_MAX.as_secs() as usize]),
         ("All configs of a topic", &[format::TOPIC_CONFIGS_BYTES_MAX]),
+        ("Configs of groups", &[format::CONFIGURED_GROUPS_MAX]),
         (
             "Configs of brokers",
             &[
@@ -149,6 +150,7 @@ fn the_table_of_limits_has_the_constants_and_a_reason_for_each() {
         ("Stored metadata", &[group::GROUP_METADATA_BYTES_MAX, group::SUBSCRIPTIONS_BYTES_MAX]),
         ("Active groups", &[group::GROUPS_LOADED_MAX, group::GROUPS_BYTES_MAX]),
         ("Regular expressions", &[group::REGEXES_PER_GROUP_MAX, group::REGEX_BYTES_MAX]),
+        ("A regular expression", &[group::REGEX_BYTES_MAX]),
         ("Rebalance timeout", &[group::REBALANCE_TIMEOUT_MAX.as_secs() as usize]),
         ("An OffsetCommit", &[group::OFFSET_COMMIT_BYTES_MAX]),
         ("An OffsetFetch", &[group::REQUESTS_BYTES_MAX / group::CLIENT_SHARE]),
