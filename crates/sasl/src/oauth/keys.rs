@@ -20,9 +20,10 @@ struct SigningKey {
 }
 
 impl SigningKeys {
-    /// Parses a JWKS. It skips keys of other kinds and for other uses, as RFC 7517 demands.
+    /// Parses a JWKS. It skips keys of other kinds and for other uses, as RFC 7517 demands. A shell may have saved
+    /// it as UTF-16.
     pub fn parse(bytes: &[u8]) -> Option<Self> {
-        let set: Value = serde_json::from_slice(bytes).ok()?;
+        let set: Value = serde_json::from_str(&ottla_model::decode_text(bytes).ok()?).ok()?;
         let keys = set["keys"].as_array()?.iter().filter_map(SigningKey::of);
         Some(Self(keys.take(limits::SIGNING_KEYS_MAX).collect()))
     }

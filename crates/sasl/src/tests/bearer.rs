@@ -155,6 +155,14 @@ fn tokens_of_another_library_are_verified() {
 }
 
 #[test]
+fn a_file_of_keys_may_be_utf_16_with_a_byte_order_mark() {
+    let text = concat!("\u{feff}", include_str!("keys.json"));
+    let bytes: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let token = Jwt::parse(include_str!("tokens.txt").lines().next().unwrap()).unwrap();
+    assert!(SigningKeys::parse(&bytes).unwrap().has_signed(&token));
+}
+
+#[test]
 fn keys_come_by_tls_or_from_loopback() {
     for url in ["http://127.0.0.1:1/keys", "http://localhost/keys", "http://[::1]/", "file:///keys"]
     {
