@@ -129,7 +129,8 @@ impl ClusterNetwork {
     ) -> Result<Ottla> {
         let place = FIRST_BROKER + number;
         let (listener, address) = forwarder::listen()?;
-        let (own, cut) = (broker.bootstrap().parse()?, self.client_cut.subscribe());
+        let own = broker.bootstrap().parse()?;
+        let cut = self.client_cut.subscribe();
         let transit = move |cut: &Option<ClientCut>, toward| {
             let is_held = cut.as_ref().is_some_and(|cut| cut.holds(place, toward));
             (!is_held).then_some(Duration::ZERO)

@@ -69,7 +69,8 @@ async fn a_revocation_at_one_broker_ends_the_logins_at_another() -> Result<()> {
     let prepare = |_, node: Ottla| Ok(secured(node).flag("--object-store", &store));
     let mut cluster = Cluster::with_nodes(&scratch, 1, &["a", "a"], prepare)?;
     cluster.start().await?;
-    let (first, second) = (&cluster.brokers[0], &cluster.brokers[1]);
+    let first = &cluster.brokers[0];
+    let second = &cluster.brokers[1];
     administer(&files, first, &["user create alice --new-password-file FILE"]).await?;
     for command in ["user revoke alice", "user delete alice --yes"] {
         let session = session_of_alice(second).await?;

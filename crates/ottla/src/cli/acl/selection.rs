@@ -272,7 +272,8 @@ impl AclSelection {
                 who.iter().flat_map(|text| hosts.iter().map(move |host| (text, host)))
             {
                 for &(kind, name, operation) in &accesses {
-                    let (resource, principal) = (self.resource(kind, name)?, principal(text)?);
+                    let resource = self.resource(kind, name)?;
+                    let principal = principal(text)?;
                     let host = host.as_str().into();
                     let acl = AclBinding { resource, principal, host, operation, permission };
                     if let Some(flaw) = acl_flaw(&acl) {
