@@ -1,12 +1,13 @@
 //! The latency of single records.
 
+use std::sync::Arc;
 use std::sync::mpsc::{Sender, channel};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, ensure};
 use ottla_tests::paced::Latencies;
+use parking_lot::Mutex;
 use rdkafka::Message;
 use rdkafka::client::ClientContext;
 use rdkafka::config::ClientConfig;
@@ -173,7 +174,7 @@ impl<'a> Stream<'a> {
                 .map_err(|(error, _)| error)?;
         }
         producer.flush(TIMEOUT)?;
-        let latencies = latencies.lock().unwrap_or_else(PoisonError::into_inner);
+        let latencies = latencies.lock();
         Ok(latencies.clone())
     }
 }
@@ -192,7 +193,7 @@ impl ProducerContext for Acknowledged {
 
     fn delivery(&self, result: &DeliveryResult<'_>, (): ()) {
         if let Ok(message) = result {
-            let mut latencies = self.latencies.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut latencies = self.latencies.lock();
             // The count shows that one is missing.
             let _ = add_latency(&mut latencies, message, self.begin, self.warm_up);
         }

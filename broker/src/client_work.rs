@@ -7,11 +7,12 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::num::NonZero;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_env::spawn_blocking;
 use ottla_model::ClientKey;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
@@ -62,7 +63,7 @@ impl Default for WorkTurns {
 
 impl WorkTurns {
     fn users(&self) -> MutexGuard<'_, BTreeMap<ClientKey, (Arc<Semaphore>, usize)>> {
-        self.users.lock().unwrap_or_else(PoisonError::into_inner)
+        self.users.lock()
     }
 }
 

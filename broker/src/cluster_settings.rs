@@ -1,13 +1,14 @@
 //! The feature level of the cluster, the defaults of topic configs and the inline terms, as this broker knows them.
 //! It reads them again every few seconds, and after each change that it made itself.
 
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
 use ottla_control_api::TransactionConfigs;
 use ottla_control_api::topic_configs::{TopicDefaults, TopicSettings};
 use ottla_control_api::view::TopicInfo;
 use ottla_format::command::EntityConfigs;
 use ottla_model::{ClusterId, FeatureLevel};
+use parking_lot::RwLock;
 
 use crate::inline_terms::InlineTerms;
 
@@ -45,35 +46,34 @@ impl ClusterSettings {
     }
 
     pub fn feature_level(&self) -> FeatureLevel {
-        *self.feature_level.read().unwrap_or_else(PoisonError::into_inner)
+        *self.feature_level.read()
     }
 
     pub fn set_feature_level(&self, level: FeatureLevel) {
-        *self.feature_level.write().unwrap_or_else(PoisonError::into_inner) = level;
+        *self.feature_level.write() = level;
     }
 
     pub fn inline_terms(&self) -> InlineTerms {
-        *self.inline.read().unwrap_or_else(PoisonError::into_inner)
+        *self.inline.read()
     }
 
     pub fn set_inline_terms(&self, terms: InlineTerms) {
-        *self.inline.write().unwrap_or_else(PoisonError::into_inner) = terms;
+        *self.inline.write() = terms;
     }
 
     pub fn topic_defaults(&self) -> Arc<TopicDefaults> {
-        self.topic_defaults.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.topic_defaults.read().clone()
     }
 
     pub fn transaction_configs(&self) -> TransactionConfigs {
-        *self.transactions.read().unwrap_or_else(PoisonError::into_inner)
+        *self.transactions.read()
     }
 
     /// Takes the defaults of topic configs and the limits of transactions from the configs of all brokers.
     pub fn configure(&self, configs: &EntityConfigs) {
-        *self.transactions.write().unwrap_or_else(PoisonError::into_inner) =
-            TransactionConfigs::new(configs);
+        *self.transactions.write() = TransactionConfigs::new(configs);
         let defaults = Arc::new(TopicDefaults::new(configs));
-        *self.topic_defaults.write().unwrap_or_else(PoisonError::into_inner) = defaults;
+        *self.topic_defaults.write() = defaults;
     }
 
     /// The settings of a topic with the present defaults.

@@ -1,7 +1,7 @@
 //! The services of a broker.
 
+use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, PoisonError, RwLock};
 
 use ottla_control_api::{
     BrokerInfo, CallError, ControlPlane, InlineConfigs, TopicCommands as _, retry,
@@ -12,6 +12,7 @@ use ottla_model::{BrokerAuthor, LEADER_EPOCH};
 use ottla_storage::view::View;
 use ottla_storage::write::BatchWriter;
 use ottla_telemetry::{FaultKind, Metrics};
+use parking_lot::RwLock;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::budgets::Budgets;
@@ -249,18 +250,18 @@ impl CurrentWriter {
     }
 
     pub fn get(&self) -> BatchWriter {
-        self.0.read().unwrap_or_else(PoisonError::into_inner).writer.clone()
+        self.0.read().writer.clone()
     }
 
     pub fn replace(&self, writer: BatchWriter) {
-        let mut installed = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        let mut installed = self.0.write();
         writer.set_session_overdue(installed.is_session_overdue);
         installed.writer = writer;
     }
 
     /// [`BatchWriter::set_session_overdue`] for this writer and its successors.
     pub fn set_session_overdue(&self, is_overdue: bool) {
-        let mut installed = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        let mut installed = self.0.write();
         installed.is_session_overdue = is_overdue;
         installed.writer.set_session_overdue(is_overdue);
     }

@@ -1,9 +1,9 @@
 //! The sequences of idempotent batches whose callers had no right to write them. See `service::produce::skipped`.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Mutex, PoisonError};
 
 use ottla_model::{ClientKey, ProducerEpoch, ProducerId, Sequence};
+use parking_lot::Mutex;
 
 use crate::limits::DENIED_PRODUCERS_MAX;
 
@@ -39,7 +39,7 @@ struct DeniedRuns {
 impl DeniedSequences {
     /// Records a denied batch.
     pub fn record(&self, producer: DeniedProducer, batch: SequenceRun) {
-        let DeniedRuns { runs, ages } = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let DeniedRuns { runs, ages } = &mut *self.0.lock();
         let continued = runs.get(&producer).filter(|run| run.next == batch.first);
         let first = continued.map_or(batch.first, |run| run.first);
         if runs.insert(producer, SequenceRun { first, next: batch.next }).is_none() {
@@ -58,7 +58,7 @@ impl DeniedSequences {
         producer: impl FnOnce() -> DeniedProducer,
         sequence: Sequence,
     ) -> Option<SequenceRun> {
-        let denied = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let denied = self.0.lock();
         if denied.runs.is_empty() {
             return None;
         }

@@ -3,9 +3,10 @@
 //! Requests pile up in the sockets meanwhile, and nothing in them tells their age. A pause is a gap in a regular pulse.
 //! Every question is a pulse too, so the first task that runs after a pause finds it.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::limits::{PAUSE_BACKLOG, PAUSE_MIN, PULSE_INTERVAL};
@@ -31,7 +32,7 @@ struct Pulse {
 impl Pauses {
     /// Keeps the pulse. Never returns.
     pub async fn watch(&self) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).last = Some(Instant::now());
+        self.0.lock().last = Some(Instant::now());
         loop {
             ottla_env::delay(PULSE_INTERVAL).await;
             self.pulse();
@@ -46,7 +47,7 @@ impl Pauses {
 
     /// Notes that the process runs, and returns the last pause.
     fn pulse(&self) -> Option<Pause> {
-        let mut pulse = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut pulse = self.0.lock();
         let now = Instant::now();
         let began = std::mem::replace(pulse.last.as_mut()?, now);
         let length = now - began;

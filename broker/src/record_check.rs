@@ -21,7 +21,7 @@
 //! [`CHECK_TURN_MAX`]: limits::CHECK_TURN_MAX
 
 use std::num::NonZero;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use ottla_model::ClientKey;
 use ottla_storage::fair_semaphore::FairSemaphore;
@@ -29,6 +29,7 @@ use ottla_wire::batch::Compression;
 use ottla_wire::batch_error::BatchError;
 use ottla_wire::decompress::{OutputLimits, Scratch};
 use ottla_wire::verify::{ReceivedBatch, RecordRules, VerifiedBatch};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::client_work::{RequestTime, off_the_serving_threads};
@@ -97,9 +98,9 @@ impl RecordCheck {
             let time = time();
             checks = off_the_serving_threads(move || {
                 let _turn = turn;
-                let mut scratch = lock(&scratches).pop().unwrap_or_default();
+                let mut scratch = scratches.lock().pop().unwrap_or_default();
                 let checks = time.charge(|| check_small(checks, &mut scratch));
-                lock(&scratches).push(scratch);
+                scratches.lock().push(scratch);
                 checks
             })
             .await;
@@ -172,10 +173,6 @@ fn check_large(mut checks: BatchChecks, at: usize) -> BatchChecks {
         *stage = CheckStage::Done(batch.verify(rules, limits, &mut Scratch::default()));
     }
     checks
-}
-
-fn lock(scratches: &Mutex<Vec<Scratch>>) -> MutexGuard<'_, Vec<Scratch>> {
-    scratches.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

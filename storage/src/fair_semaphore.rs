@@ -4,9 +4,10 @@
 //! connections gets no more than one that waits on a single connection.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use ottla_model::ClientKey;
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 /// A semaphore that is fair between clients.
@@ -37,7 +38,7 @@ impl FairSemaphore {
     /// Waits for a permit on behalf of a client. Safe to cancel.
     pub async fn acquire(&self, client: ClientKey) -> FairPermit {
         let queued = {
-            let mut state = lock(&self.0);
+            let mut state = self.0.lock();
             if state.free > 0 {
                 state.free -= 1;
                 None
@@ -54,7 +55,7 @@ impl FairSemaphore {
 
     /// A permit, if one is free.
     pub fn try_acquire(&self) -> Option<FairPermit> {
-        let mut state = lock(&self.0);
+        let mut state = self.0.lock();
         state.free = state.free.checked_sub(1)?;
         Some(FairPermit(Some(self.0.clone())))
     }
@@ -92,7 +93,7 @@ impl Drop for FairPermit {
     fn drop(&mut self) {
         let Some(state) = self.0.take() else { return };
         loop {
-            let next = lock(&state).next_waiter();
+            let next = state.lock().next_waiter();
             let Some(next) = next else { return };
             match next.send(FairPermit(Some(state.clone()))) {
                 Ok(()) => return,
@@ -101,10 +102,6 @@ impl Drop for FairPermit {
             }
         }
     }
-}
-
-fn lock(state: &Mutex<FairSemaphoreState>) -> MutexGuard<'_, FairSemaphoreState> {
-    state.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]
@@ -150,8 +147,8 @@ mod tests {
         }
         let mut waiting = [(1, a.as_mut()), (2, b.as_mut()), (3, c.as_mut()), (4, d.as_mut())];
         assert_eq!(served(first, &mut waiting).await, [1, 4, 2, 3]);
-        assert_eq!(lock(&semaphore.0).free, 1);
-        assert!(lock(&semaphore.0).waiting.is_empty());
+        assert_eq!(semaphore.0.lock().free, 1);
+        assert!(semaphore.0.lock().waiting.is_empty());
     }
 
     #[tokio::test]
@@ -166,7 +163,7 @@ mod tests {
         }
         drop(first);
         assert!(poll!(&mut last).is_ready());
-        assert_eq!(lock(&semaphore.0).free, 1);
+        assert_eq!(semaphore.0.lock().free, 1);
     }
 
     #[tokio::test]
@@ -178,6 +175,6 @@ mod tests {
             assert!(poll!(&mut granted).is_pending());
             drop(first);
         }
-        assert_eq!(lock(&semaphore.0).free, 1);
+        assert_eq!(semaphore.0.lock().free, 1);
     }
 }

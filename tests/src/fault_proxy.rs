@@ -6,12 +6,13 @@
 //! present rates and the seed.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use ottla_env::{Random, delay};
+use parking_lot::Mutex;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinHandle;
@@ -109,13 +110,12 @@ impl FaultProxy {
 
     /// Sets the rates for all later requests.
     pub fn set(&self, rates: ProxyFaults) {
-        *self.shared.rates.lock().unwrap_or_else(PoisonError::into_inner) = rates;
+        *self.shared.rates.lock() = rates;
     }
 
     /// Denies every request for the object with this name; `None` ends that.
     pub fn deny_object(&self, name: Option<&str>) {
-        *self.shared.denied_object.lock().unwrap_or_else(PoisonError::into_inner) =
-            name.map(|name| format!("/{name}"));
+        *self.shared.denied_object.lock() = name.map(|name| format!("/{name}"));
     }
 
     /// The counts so far.
@@ -162,12 +162,12 @@ enum RequestFault {
 
 impl Shared {
     fn rates(&self) -> ProxyFaults {
-        *self.rates.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.rates.lock()
     }
 
     fn denies(&self, request: &[u8]) -> bool {
         let path = request.split(|byte| *byte == b' ').nth(1).unwrap_or_default();
-        let denied = self.denied_object.lock().unwrap_or_else(PoisonError::into_inner);
+        let denied = self.denied_object.lock();
         denied.as_ref().is_some_and(|name| path.ends_with(name.as_bytes()))
     }
 

@@ -6,13 +6,14 @@
 //! every record of the log, each as it is in the log.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use ottla_env::{delay, spawn_blocking};
+use parking_lot::{Mutex, MutexGuard};
 use rdkafka::client::ClientContext;
 use rdkafka::config::ClientConfig;
 use rdkafka::consumer::{BaseConsumer, Consumer};
@@ -74,7 +75,7 @@ struct DeliveriesState {
 
 impl Deliveries {
     fn lock(&self) -> MutexGuard<'_, DeliveriesState> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 
@@ -317,7 +318,7 @@ fn poll(consumer: &BaseConsumer, seen: &Seen) -> Result<usize> {
         }
     };
     let (at, value) = ((message.topic().to_owned(), message.offset()), value_of(&message));
-    let mut seen = seen.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut seen = seen.lock();
     if let Some(before) = seen.insert(at.clone(), value.clone()) {
         ensure!(before == value, "I-ONE: two values at {at:?}: {before:?}, {value:?}");
     }
@@ -366,7 +367,7 @@ async fn wait_until_seen(
         for (offset, _, value) in &log.records {
             loop {
                 let at = (String::from(*topic), *offset);
-                let found = seen.lock().unwrap_or_else(PoisonError::into_inner).get(&at).cloned();
+                let found = seen.lock().get(&at).cloned();
                 if let Some(found) = found {
                     ensure!(found == *value, "I-ONE: the group saw {found:?} at {at:?}");
                     break;

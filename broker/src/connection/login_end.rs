@@ -1,11 +1,12 @@
 //! The end of a connection with its login, whether it is idle or waits.
 
 use std::future::pending;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use kafka_protocol::messages::ApiKey;
 use ottla_sasl::{Login, LoginSource, LoginStanding};
+use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::ConnectionEnd;
@@ -28,7 +29,7 @@ impl LoginWatch {
     }
 
     pub fn replace(&self, login: Arc<Login>) {
-        *self.login.lock().unwrap_or_else(PoisonError::into_inner) = login;
+        *self.login.lock() = login;
     }
 
     /// Delays the end until the permit is dropped, if this is a change of users. It must be the only request in flight.
@@ -44,7 +45,7 @@ impl LoginWatch {
         let mut tables = security.store.subscribe();
         loop {
             tables.mark_unchanged();
-            let login = Arc::clone(&self.login.lock().unwrap_or_else(PoisonError::into_inner));
+            let login = Arc::clone(&self.login.lock());
             if let LoginStanding::Ended(reason) = authenticator.standing(&login) {
                 drop(self.grace.acquire().await);
                 return ConnectionEnd::SessionEnded(reason);

@@ -24,12 +24,13 @@ mod partitions;
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use ottla_env::Random;
 use ottla_model::ClientKey;
 use ottla_storage::budget::{Budget, Reservation};
 use ottla_telemetry::metrics::{Counter, Gauge};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 use crate::limits::{FETCH_SESSION_CLIENT_SHARE, FETCH_SESSION_EVICTION_MIN};
@@ -175,7 +176,7 @@ impl FetchSessions {
     }
 
     fn lock(&self) -> MutexGuard<'_, SessionTable> {
-        self.0.table.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.table.lock()
     }
 }
 

@@ -18,12 +18,13 @@
 //! A stored group with members is loaded also without free memory, because its members are present.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use ottla_model::ClientKey;
 use ottla_storage::budget::{Budget, BudgetMetrics, MemoryScale};
 use ottla_telemetry::Metrics;
 use ottla_telemetry::metrics::Gauge;
+use parking_lot::{Mutex, MutexGuard};
 
 use super::limits::{CLIENT_SHARE, GROUPS_BYTES, REQUESTS_BYTES};
 
@@ -144,7 +145,7 @@ impl GroupBudget {
     }
 
     fn lock(&self) -> MutexGuard<'_, UsedBytes> {
-        self.0.used.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.used.lock()
     }
 
     fn grow(&self, used: &mut UsedBytes, client: ClientKey, bytes: usize) {

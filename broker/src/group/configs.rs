@@ -4,13 +4,14 @@
 //! broker reads every few seconds, and after each change that it made itself. A group uses them with its next request.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, OnceLock, PoisonError, RwLock};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use ottla_control_api::security::{GroupConfigEntry, SecuritySnapshot, SecurityWatch};
 use ottla_control_api::{ShareConfigs, ShareNumber};
 use ottla_format::command::{EntityConfigs, configured_group};
 use ottla_model::GroupId;
+use parking_lot::RwLock;
 
 use crate::options::ConsumerGroupOptions;
 
@@ -106,13 +107,13 @@ impl GroupConfigs {
     /// The configs as this broker knows them.
     pub fn stored(&self) -> StoredConfigs {
         StoredConfigs {
-            entities: self.entities.read().unwrap_or_else(PoisonError::into_inner).clone(),
+            entities: self.entities.read().clone(),
             tables: self.tables.get().and_then(|tables| tables.borrow().clone()),
         }
     }
 
     /// Replaces the configs of all entities.
     pub fn replace(&self, configs: &EntityConfigs) {
-        *self.entities.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(configs.clone());
+        *self.entities.write() = Arc::new(configs.clone());
     }
 }

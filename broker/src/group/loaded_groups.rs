@@ -20,9 +20,10 @@
 //! The lock is held for a lookup or a removal, never across an await.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use ottla_model::{BrokerAuthor, ClientKey, GroupId};
+use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -209,14 +210,10 @@ impl LoadedGroups {
         Self { budget, inner: Mutex::default() }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Inner> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Finds a group that is loaded under `author`. Releases one that is loaded under another
     /// author.
     pub fn find(&self, group: &GroupId, author: BrokerAuthor) -> Result<Found, GroupError> {
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         if inner.stopped { Err(GroupError::NotCoordinator) } else { Ok(inner.find(group, author)) }
     }
 
@@ -236,7 +233,7 @@ impl LoadedGroups {
     where
         T: Future<Output = ()> + Send + 'static,
     {
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         if inner.stopped {
             return Err(GroupError::NotCoordinator);
         }
@@ -257,7 +254,7 @@ impl LoadedGroups {
 
     /// Records the status of a group. Called by its task.
     pub fn set_status(&self, group: &GroupId, author: BrokerAuthor, status: GroupStatus) {
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         if inner.groups.get(group).is_some_and(|loaded| loaded.handle.author == author) {
             inner.set_status(group, status);
         }
@@ -265,12 +262,12 @@ impl LoadedGroups {
 
     /// Releases a group.
     pub fn release(&self, group: &GroupId) {
-        self.lock().release(group);
+        self.inner.lock().release(group);
     }
 
     /// Removes a group whose task has ended.
     pub fn remove_ended(&self, group: &GroupId) {
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         if inner.groups.get(group).is_some_and(|loaded| loaded.handle.requests.is_closed()) {
             inner.remove(group);
         }
@@ -279,7 +276,7 @@ impl LoadedGroups {
     /// Unloads a group unless a request is in flight to it. Called by its task, which ends on
     /// `true`.
     pub fn unload(&self, group: &GroupId, author: BrokerAuthor) -> bool {
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         let Some(LoadedGroup { handle, .. }) = inner.groups.get(group) else { return true };
         if handle.author != author || handle.in_flight.has_requests() {
             return false;
@@ -290,7 +287,7 @@ impl LoadedGroups {
 
     /// Refuses new tasks from now on, and returns the running ones.
     pub fn close(&self) -> JoinSet<()> {
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         inner.stopped = true;
         inner.groups.clear();
         inner.idle = IdleGroups::default();
@@ -299,7 +296,7 @@ impl LoadedGroups {
 
     /// The loaded groups with members, or with clients that join.
     pub fn active(&self) -> Vec<(GroupId, GroupStatus)> {
-        let inner = self.lock();
+        let inner = self.inner.lock();
         let groups = inner.groups.iter().map(|(id, loaded)| (id, &loaded.status));
         let active = groups.filter(|(_, status)| !status.phase.is_empty());
         active.map(|(id, status)| (id.clone(), status.clone())).collect()
@@ -307,11 +304,11 @@ impl LoadedGroups {
 
     /// The loaded groups.
     pub fn ids(&self) -> Vec<GroupId> {
-        self.lock().groups.keys().cloned().collect()
+        self.inner.lock().groups.keys().cloned().collect()
     }
 
     /// The number of loaded groups.
     pub fn len(&self) -> usize {
-        self.lock().groups.len()
+        self.inner.lock().groups.len()
     }
 }

@@ -6,12 +6,13 @@
 //! Below feature level 9 a query scans all committed offsets. A pause follows each in proportion to its duration, so
 //! look-ups cannot keep a core of the leader busy.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_control_api::{CallError, OffsetsTopicPage, OffsetsTopicQueries, OffsetsTopicRead};
 use ottla_env::delay;
 use ottla_model::{Offset, PartitionIndex};
+use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
 
@@ -47,10 +48,10 @@ impl OffsetsTopicEnds {
 
     /// The topic now, without records.
     pub async fn current(&self) -> Result<Arc<OffsetsTopicPage>, CallError> {
-        let earlier = self.lock().begun;
+        let earlier = self.state.lock().begun;
         // Not an error: nobody closes it.
         let _turn = self.turn.acquire().await;
-        let pause = match &self.lock().last {
+        let pause = match &self.state.lock().last {
             Some(last) if last.number > earlier => return last.page.clone(),
             Some(last) => last.next.saturating_duration_since(Instant::now()),
             None => Duration::ZERO,
@@ -59,7 +60,7 @@ impl OffsetsTopicEnds {
             delay(pause).await;
         }
         let number = {
-            let mut state = self.lock();
+            let mut state = self.state.lock();
             state.begun += 1;
             state.begun
         };
@@ -67,20 +68,16 @@ impl OffsetsTopicEnds {
         let page = query(&*self.control, Vec::new()).await.map(Arc::new);
         let pause = (OFFSETS_TOPIC_PAUSE_FACTOR * began.elapsed()).min(OFFSETS_TOPIC_INTERVAL / 10);
         let next = Instant::now() + pause;
-        self.lock().last = Some(FoundEnds { number, began, next, page: page.clone() });
+        self.state.lock().last = Some(FoundEnds { number, began, next, page: page.clone() });
         page
     }
 
     /// The end that a look-up has shown, if its query began at `since` or later; 0 otherwise.
     pub fn shown_since(&self, partition: PartitionIndex, since: Instant) -> Offset {
-        let state = self.lock();
+        let state = self.state.lock();
         let last = state.last.as_ref().filter(|last| last.began >= since);
         let page = last.and_then(|last| last.page.as_ref().ok());
         page.map_or(Offset(0), |page| end_of(&page.ends, partition))
-    }
-
-    fn lock(&self) -> MutexGuard<'_, EndQueries> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -7,13 +7,14 @@
 //! stays in memory: some 4 MiB of records, and the metadata of one more group.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use ottla_control_api::{
     CallError, OFFSETS_TOPIC_READS_MAX, OffsetsTopicQueries, OffsetsTopicRead,
 };
 use ottla_env::delay;
 use ottla_model::{Offset, PartitionIndex};
+use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
 
@@ -122,7 +123,7 @@ impl OffsetsTopicPolls {
     /// Adds reads to the next poll. Those above a bound are added by a later call. A client that names more than a
     /// poll takes repeats itself.
     fn wait_for(&self, reads: &[OffsetsTopicRead]) {
-        let waiting = &mut self.lock().waiting;
+        let waiting = &mut self.state.lock().waiting;
         for read in reads.iter().take(OFFSETS_TOPIC_READS_MAX) {
             if waiting.len() < OFFSETS_TOPIC_WAITING_MAX && !waiting.contains(read) {
                 waiting.push(*read);
@@ -140,18 +141,18 @@ impl OffsetsTopicPolls {
         if last.is_recent() && !Arc::ptr_eq(&last, seen) {
             return last;
         }
-        let pause = self.lock().next.saturating_duration_since(Instant::now());
+        let pause = self.state.lock().next.saturating_duration_since(Instant::now());
         if timeout_at(deadline, delay(pause)).await.is_err() {
             return seen.clone();
         }
         let reads = {
-            let mut state = self.lock();
+            let mut state = self.state.lock();
             // Also when this reader leaves before the reply.
             state.next = Instant::now() + OFFSETS_TOPIC_INTERVAL;
             state.waiting.iter().take(OFFSETS_TOPIC_READS_MAX).copied().collect()
         };
         let poll = Arc::new(self.poll(reads).await);
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.next = Instant::now() + OFFSETS_TOPIC_INTERVAL;
         state.last = Arc::clone(&poll);
         poll
@@ -160,7 +161,7 @@ impl OffsetsTopicPolls {
     async fn poll(&self, reads: Vec<OffsetsTopicRead>) -> OffsetsTopicPoll {
         let began = Instant::now();
         let found = query(&*self.control, reads.clone()).await.map(|page| {
-            self.lock().waiting.retain(|read| !reads.contains(read));
+            self.state.lock().waiting.retain(|read| !reads.contains(read));
             let encoded = |records: Vec<_>| batches::encode(&records, page.wall_offset_ms);
             FoundOffsets {
                 ends: page.ends,
@@ -172,10 +173,6 @@ impl OffsetsTopicPolls {
     }
 
     fn last(&self) -> Arc<OffsetsTopicPoll> {
-        self.lock().last.clone()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, PollState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().last.clone()
     }
 }

@@ -17,16 +17,14 @@
 mod pacing;
 mod subscription;
 
+use std::collections::BTreeMap;
+use std::io::{self, Read};
+use std::sync::Arc;
+use std::time::Duration;
 pub use subscription::{
     ClientTraits, INTERVAL_DEFAULT, MATCH, METRICS, METRICS_INTERVAL, MetricsSubscription,
     Subscribed, SubscriptionError, entity, subscription_name,
 };
-use subscription::{SubscriptionConfigs, subscription_configs};
-
-use std::collections::BTreeMap;
-use std::io::{self, Read};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
 use bytes::Bytes;
 use kafka_protocol::ResponseError as Kafka;
@@ -39,6 +37,8 @@ use ottla_telemetry::metrics::{ClientReport, ClientSeries};
 use ottla_wire::batch::Compression;
 use ottla_wire::decompress::{self, DecompressError, OutputLimits, Scratch};
 use ottla_wire::otlp;
+use parking_lot::Mutex;
+use subscription::{SubscriptionConfigs, subscription_configs};
 use tokio::time::{Instant, timeout};
 
 use self::pacing::Pacing;
@@ -90,14 +90,14 @@ impl PushedMetrics {
     /// The metrics that a client should push.
     pub async fn subscribe(&self, client: &ClientTraits) -> Result<Subscribed, Kafka> {
         let subscribed = Subscribed::new(&self.subscriptions(client.share).await, client);
-        lock(&self.pacing).client(client.instance, &subscribed, Instant::now()).subscribe()?;
+        self.pacing.lock().client(client.instance, &subscribed, Instant::now()).subscribe()?;
         Ok(subscribed)
     }
 
     /// Shows what a client pushes.
     pub async fn push(&self, client: &ClientTraits, push: MetricsPush) -> Result<(), Kafka> {
         let subscribed = Subscribed::new(&self.subscriptions(client.share).await, client);
-        lock(&self.pacing).client(client.instance, &subscribed, Instant::now()).push(&push)?;
+        self.pacing.lock().client(client.instance, &subscribed, Instant::now()).push(&push)?;
         if push.payload.is_empty() {
             return Ok(());
         }
@@ -132,7 +132,7 @@ impl PushedMetrics {
             return fresh;
         }
         let read = timeout(limits::CHANGE_WAIT_MAX, self.control.entity_configs()).await;
-        let before = lock(&self.known).clone();
+        let before = self.known.lock().clone();
         let configs = match (read, &before) {
             (Ok(Ok(configs)), _) => Arc::new(subscription_configs(configs)),
             (_, Some(before)) => before.configs.clone(),
@@ -145,20 +145,16 @@ impl PushedMetrics {
         };
         let read_at = Instant::now();
         let known = KnownSubscriptions { read_at, configs, subscriptions: subscriptions.clone() };
-        *lock(&self.known) = Some(known);
+        *self.known.lock() = Some(known);
         subscriptions
     }
 
     fn fresh_subscriptions(&self) -> Option<Arc<Vec<MetricsSubscription>>> {
-        let known = lock(&self.known);
+        let known = self.known.lock();
         let fresh =
             |known: &&KnownSubscriptions| known.read_at.elapsed() < limits::SUBSCRIPTIONS_AGE_MAX;
         known.as_ref().filter(fresh).map(|known| known.subscriptions.clone())
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// The time after which a silent client is forgotten.

@@ -4,10 +4,11 @@
 //! that the client refreshes its metadata.
 
 use std::collections::{BTreeSet, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_model::{PartitionId, Sequence};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 use super::aliases::position;
@@ -24,7 +25,7 @@ pub(crate) struct SharedWindow(Arc<Mutex<ProducerWindow>>);
 
 impl SharedWindow {
     pub fn lock(&self) -> MutexGuard<'_, ProducerWindow> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

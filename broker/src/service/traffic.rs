@@ -3,13 +3,14 @@
 //! Requests only add to counters. Rates are computed when somebody asks, so an unobserved broker runs no timer.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_control_api::topic_configs::WriteClass;
 use ottla_format::state::{EXTENT_INLINE_BYTES_MAX, EXTENT_INLINE_OVERHEAD_BYTES};
 use ottla_model::TopicId;
 use ottla_storage::write::{AppendBatch, ConnectionId};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::{Caller, ClientChannel, Service};
@@ -92,7 +93,7 @@ pub(crate) struct ListedConnection(Arc<BrokerTraffic>, ConnectionId);
 
 impl Drop for ListedConnection {
     fn drop(&mut self) {
-        lock(&self.0.connections).remove(&self.1);
+        self.0.connections.lock().remove(&self.1);
     }
 }
 
@@ -106,7 +107,7 @@ impl TrafficMeter {
 
     /// Counts a request, which may have told more about its client.
     pub(crate) fn note_request(&self, caller: &Caller) {
-        let mut own = lock(&self.own);
+        let mut own = self.own.lock();
         own.total.requests += 1;
         let known = &own.caller;
         if (&known.client_id, &known.zone, &known.software)
@@ -146,7 +147,7 @@ impl TrafficMeter {
         if parts.peek().is_none() {
             return;
         }
-        let (mut own, mut topics) = (lock(&self.own), lock(&self.broker.topics));
+        let (mut own, mut topics) = (self.own.lock(), self.broker.topics.lock());
         for (topic, counts) in parts {
             let fits = topics.len() < COUNTED_TOPICS_MAX || topics.contains_key(&topic);
             let of_topic = topics.entry(if fits { topic } else { TopicId::ZERO }).or_default();
@@ -171,17 +172,17 @@ impl ChannelCounts {
 impl Service {
     pub(crate) fn list_connection(&self, channel: &ClientChannel) -> ListedConnection {
         let replaced =
-            lock(&self.traffic.connections).insert(channel.id, Arc::clone(&channel.traffic.own));
+            self.traffic.connections.lock().insert(channel.id, Arc::clone(&channel.traffic.own));
         assert!(replaced.is_none(), "a channel belongs to one connection");
         ListedConnection(Arc::clone(&self.traffic), channel.id)
     }
 
     /// The connections that have logged in.
     pub fn connections(&self) -> impl Iterator<Item = ConnectionTraffic> {
-        let all: Vec<_> = lock(&self.traffic.connections).values().cloned().collect();
+        let all: Vec<_> = self.traffic.connections.lock().values().cloned().collect();
         let (context, now) = (&self.context, Instant::now());
         all.into_iter().map(move |counts| {
-            let (caller, counts, window) = lock(&counts).recent(now);
+            let (caller, counts, window) = counts.lock().recent(now);
             let placement = context.placement(&caller.listener);
             let zone =
                 client_zone(&context.options, &caller, &placement).unwrap_or_default().to_owned();
@@ -192,15 +193,11 @@ impl Service {
 
     /// The traffic of topics since the previous call.
     pub fn take_topic_traffic(&self) -> BTreeMap<TopicId, TrafficCounts> {
-        std::mem::take(&mut lock(&self.traffic.topics))
+        std::mem::take(&mut self.traffic.topics.lock())
     }
 
     /// This broker's inline budget, in bytes per second.
     pub fn inline_budget(&self) -> u64 {
         self.context.cluster.inline_terms().rate
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -5,7 +5,7 @@
 
 use std::collections::VecDeque;
 use std::ops::Range;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -15,11 +15,12 @@ use ottla_storage::budget::Reservation;
 use ottla_storage::read::{FetchParams, FetchPartition, FetchedRecords, IsolationLevel, ReadError};
 use ottla_wire::batch::parse_head;
 use ottla_wire::fetched::{AbortedProducers, end_of};
+use parking_lot::Mutex;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
 use super::limits::{KEPT_TIME, READ_BYTES};
-use super::{LocalPartition, ShareDelivery, lock};
+use super::{LocalPartition, ShareDelivery};
 use crate::context::Context;
 
 /// A batch with records to deliver.
@@ -96,11 +97,11 @@ impl OfferedBatches {
 
 impl KeptBatches {
     pub fn expire(&self) {
-        lock(&self.runs).retain(|kept| kept.used.elapsed() < KEPT_TIME);
+        self.runs.lock().retain(|kept| kept.used.elapsed() < KEPT_TIME);
     }
 
     fn find(&self, at: Offset, is_committed: bool) -> Option<Arc<BatchRun>> {
-        let mut runs = lock(&self.runs);
+        let mut runs = self.runs.lock();
         let kept = runs
             .iter_mut()
             .find(|kept| kept.run.offsets.contains(&at) && kept.run.is_committed == is_committed)?;
@@ -180,7 +181,7 @@ impl ShareDelivery {
         let run = Arc::new(BatchRun { offsets, is_committed, batches: deliverable(records)? });
         let bytes =
             length + run.batches.len() * (size_of::<DeliverableBatch>() + 2 * size_of::<Bytes>());
-        let mut runs = lock(&kept.runs);
+        let mut runs = kept.runs.lock();
         runs.retain(|kept| kept.run.offsets.end > query.from);
         let room = u32::try_from(bytes)
             .ok()

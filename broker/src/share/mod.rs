@@ -17,22 +17,23 @@ mod queue;
 mod sessions;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
 use ottla_control_api::view::MovedCursor;
 use ottla_format::command::{ShareOperation, ShareResult};
 use ottla_model::{GroupId, PartitionId};
+use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::time::interval;
-
-pub(crate) use batches::{BatchQuery, OfferedBatches, read_from};
-pub(crate) use partition::{LocalPartition, RecordClaim};
-pub(crate) use sessions::{FINAL_EPOCH, OwnedSessions, ShareMember, ShareSession};
 
 use self::queue::OperationQueue;
 use crate::context::Context;
 use crate::registration::AuthorSource;
 use crate::service_error::ServiceErrorKind;
+
+pub(crate) use batches::{BatchQuery, OfferedBatches, read_from};
+pub(crate) use partition::{LocalPartition, RecordClaim};
+pub(crate) use sessions::{FINAL_EPOCH, OwnedSessions, ShareMember, ShareSession};
 
 /// See the module.
 pub(crate) struct ShareDelivery {
@@ -43,10 +44,6 @@ pub(crate) struct ShareDelivery {
     partitions: Mutex<BTreeMap<(PartitionId, GroupId), Weak<LocalPartition>>>,
     /// The bytes of batches that may stay between fetches.
     kept_bytes: Arc<Semaphore>,
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl ShareDelivery {
@@ -87,7 +84,7 @@ impl ShareDelivery {
             tokio::select! {
                 biased;
                 _ = sweeps.tick() => {
-                    lock(&self.partitions).retain(|_, one| one.upgrade().inspect(|one| one.batches.expire()).is_some());
+                    self.partitions.lock().retain(|_, one| one.upgrade().inspect(|one| one.batches.expire()).is_some());
                 }
                 // The context keeps the sender, so an error means only that cursors were dropped.
                 next = moved.recv() => next.iter().for_each(|moved| self.move_cursor(moved)),
@@ -96,14 +93,16 @@ impl ShareDelivery {
     }
 
     fn move_cursor(&self, moved: &MovedCursor) {
-        let partition = lock(&self.partitions)
+        let partition = self
+            .partitions
+            .lock()
             .get(&(moved.partition, moved.group.clone()))
             .and_then(Weak::upgrade);
         partition.inspect(|partition| partition.set_cursor(moved.applied, moved.cursor));
     }
 
     fn partition(&self, group: &GroupId, id: PartitionId) -> Arc<LocalPartition> {
-        let mut partitions = lock(&self.partitions);
+        let mut partitions = self.partitions.lock();
         let known = partitions.entry((id, group.clone())).or_default();
         let partition = known.upgrade().unwrap_or_else(|| Arc::new(LocalPartition::new(id)));
         *known = Arc::downgrade(&partition);

@@ -5,16 +5,17 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 
 use ottla_format::command::ShareOperation;
 use ottla_model::{ClientKey, GroupId, PartitionId};
 use ottla_storage::budget::Reservation;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::limits::{REDIRECT_PERIOD, REDIRECT_TIME, SESSION_PART_BYTES};
-use super::{LocalPartition, ShareDelivery, lock};
+use super::{LocalPartition, ShareDelivery};
 use crate::service_error::ServiceErrorKind as Kind;
 
 /// The epoch of the request that closes a session.
@@ -73,7 +74,7 @@ impl ShareDelivery {
             memory,
         };
         let session = if let Some(former) = owner.0.get(&member) {
-            let mut present = lock(&former.state);
+            let mut present = former.state.lock();
             *present = ShareSessionState { redirected: present.redirected, ..state };
             former.is_closed.send_replace(false);
             Arc::clone(former)
@@ -89,7 +90,9 @@ impl ShareDelivery {
             })
         };
         owner.0.insert(member.clone(), Arc::clone(&session));
-        let former = lock(&self.sessions)
+        let former = self
+            .sessions
+            .lock()
             .insert(member, Arc::downgrade(&session))
             .and_then(|former| former.upgrade());
         former.filter(|former| former.connection != connection).inspect(|former| former.close());
@@ -103,7 +106,7 @@ impl ShareDelivery {
         member: &ShareMember,
         epoch: i32,
     ) -> Result<Arc<ShareSession>, Kind> {
-        let session = lock(&self.sessions).get(member).and_then(Weak::upgrade);
+        let session = self.sessions.lock().get(member).and_then(Weak::upgrade);
         let session =
             session.filter(|session| !session.is_closed()).ok_or(Kind::ShareSessionNotFound)?;
         if epoch == FINAL_EPOCH {
@@ -111,7 +114,7 @@ impl ShareDelivery {
             owner.0.remove(member);
             return Ok(session);
         }
-        let mut state = lock(&session.state);
+        let mut state = session.state.lock();
         if epoch != state.epoch {
             return Err(Kind::InvalidShareSessionEpoch);
         }
@@ -128,7 +131,7 @@ impl ShareSession {
         added: &[PartitionId],
         forgotten: &[PartitionId],
     ) -> Result<Vec<Arc<LocalPartition>>, Kind> {
-        let state = &mut *lock(&self.state);
+        let state = &mut *self.state.lock();
         let new = added.iter().filter(|id| !state.partitions.contains_key(id)).count();
         if new > 0 && !state.memory.try_grow(new * SESSION_PART_BYTES) {
             return Err(Kind::ShareSessionLimit);
@@ -151,21 +154,21 @@ impl ShareSession {
 
     /// Has the next fetch begin with a partition in which the member has a reservation.
     pub fn note_reservation(&self, partition: PartitionId) {
-        lock(&self.state).reserved = Some(partition);
+        self.state.lock().reserved = Some(partition);
     }
 
     /// Notes the partitions that a fetch serves. Returns those that the previous one has not served.
     pub fn arrivals(&self, served: &[Arc<LocalPartition>]) -> Vec<PartitionId> {
         let mut ids: Vec<_> = served.iter().map(|one| one.id).collect();
         ids.sort_unstable();
-        let before = std::mem::replace(&mut lock(&self.state).served, ids.clone());
+        let before = std::mem::replace(&mut self.state.lock().served, ids.clone());
         ids.retain(|id| before.binary_search(id).is_err());
         ids
     }
 
     /// Whether its consumer should be redirected to its own zone now. `is_far`: that is another one, and has a broker.
     pub fn is_redirected(&self, is_far: bool) -> bool {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         state.redirected.take_if(|since| !is_far || since.elapsed() >= REDIRECT_PERIOD);
         is_far && state.redirected.get_or_insert_with(Instant::now).elapsed() < REDIRECT_TIME
     }
@@ -186,7 +189,7 @@ impl ShareSession {
 
 impl Drop for ShareSession {
     fn drop(&mut self) {
-        let mut sessions = lock(&self.delivery.sessions);
+        let mut sessions = self.delivery.sessions.lock();
         if sessions.get(&self.member).is_some_and(|known| known.strong_count() == 0) {
             sessions.remove(&self.member);
         }

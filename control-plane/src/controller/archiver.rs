@@ -10,7 +10,7 @@
 
 use std::io;
 use std::ops::ControlFlow;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::ReadPolicy;
@@ -22,6 +22,7 @@ use ottla_format::raft_entry::{Entry, EntryContent, LogId};
 use ottla_model::{AppliedIndex, ArchiveLine, JobId, TimestampMs};
 use ottla_object_io::keys;
 use ottla_telemetry::{FaultKind, Metrics};
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
@@ -256,7 +257,7 @@ impl Archiver {
             let piece = self.writer.write_piece(first, entries).await?;
             self.check_own(&piece).await?;
             *next = Some(piece.end());
-            let mut tail = tail.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut tail = tail.lock();
             tail.pieces += 1;
             tail.bytes += bytes as u64;
         }
@@ -270,7 +271,7 @@ impl Archiver {
             let folder = keys::archived_snapshot_folder(*cluster);
             return Err(ArchiveError::Continued(folder));
         }
-        *tail.lock().unwrap_or_else(PoisonError::into_inner) = listing.tail(*line);
+        *tail.lock() = listing.tail(*line);
         self.control.start.send_replace(listing.start(*line));
         let (now, wall) = self.machine.with(|state| (state.time(), state.append_time()));
         let age_ms = listing.renewed(*line).map_or(0, |at| wall.0.saturating_sub(at.0).max(0));
@@ -387,7 +388,7 @@ impl Archiver {
         let mut wanted = None;
         loop {
             delay(self.options.interval).await;
-            let present = *tail.lock().unwrap_or_else(PoisonError::into_inner);
+            let present = *tail.lock();
             let is_renewal = self.is_renewal_due();
             if !is_renewal && !present.is_long(self.options.tail_pieces_max) {
                 continue;
@@ -461,7 +462,7 @@ impl Archiver {
         self.metrics.archive.snapshots.inc();
         let applied = file.info().identity.applied;
         // The few pieces since the listing do not count.
-        *tail.lock().unwrap_or_else(PoisonError::into_inner) = LogTail {
+        *tail.lock() = LogTail {
             snapshot_bytes: file.info().length,
             ..listing.tail_from(*line, applied.0 + 1)
         };

@@ -1,10 +1,11 @@
 //! The bucket that a controller claims, and the values that the keepers of all its terms share.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use ottla_env::{Random, spawn_blocking};
 use ottla_format::claim::Claim;
 use ottla_object_io::Store;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -61,12 +62,12 @@ impl BucketControl {
 
     /// The last claim that this node wrote.
     pub fn last_claim(&self) -> Option<Claim> {
-        lock(&self.last_claim).clone()
+        self.last_claim.lock().clone()
     }
 
     /// Records a claim that is in the bucket. A file that lags only weakens the check for an older bucket.
     pub async fn record(&self, claim: &Claim) {
-        let before = lock(&self.last_claim).replace(claim.clone());
+        let before = self.last_claim.lock().replace(claim.clone());
         if before.is_some_and(|before| before.entry == claim.entry) {
             return;
         }
@@ -78,15 +79,11 @@ impl BucketControl {
 
     /// Whether this node may hand leadership over for lack of a proof; if so, it counts as done.
     pub fn reserve_hand_over(&self) -> bool {
-        let mut last = lock(&self.handed_over);
+        let mut last = self.handed_over.lock();
         let is_due = last.is_none_or(|last| last.elapsed() >= HAND_OVER_INTERVAL_MIN);
         if is_due {
             *last = Some(Instant::now());
         }
         is_due
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -3,10 +3,10 @@
 //! A wait hurries the archiver, which costs a request to the store. Those requests have a budget, because applications
 //! such as Kafka Streams delete records all day. Beyond it, a wait lasts until the archiver's next regular write.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use ottla_model::AppliedIndex;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
@@ -49,7 +49,7 @@ impl Confirmations {
         if !self.has_archive() || has_entry(&archived.borrow()) {
             return true;
         }
-        if self.budget.lock().unwrap_or_else(PoisonError::into_inner).spend(Instant::now()) {
+        if self.budget.lock().spend(Instant::now()) {
             self.archive.hurry();
         }
         if timeout(WAIT_STEP, archived.wait_for(has_entry)).await.is_err() {

@@ -10,13 +10,14 @@
 //! A full store accepts no fresh claim, so a node that starts meanwhile proves less. All brokers are checked after that.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_control_api::CallError;
 use ottla_format::command::{Command, CommandBody};
 use ottla_model::{AppliedIndex, BrokerId, JobId, ObjectName};
 use ottla_object_io::{Store, keys};
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -69,7 +70,7 @@ impl EarlierBrokers {
 
     /// Checks the next upload of every other broker, present or future.
     pub fn doubt_all(&self) {
-        *lock(&self.brokers) = Unchecked::AllBut([self.own].into());
+        *self.brokers.lock() = Unchecked::AllBut([self.own].into());
     }
 
     /// The broker that has uploaded the objects of a command, unless it is checked.
@@ -81,7 +82,7 @@ impl EarlierBrokers {
             CommandBody::CommitMove(_) => state.lease(JobId::MOVE)?.holder,
             _ => return None,
         };
-        lock(&self.brokers).contains(uploader.broker).then_some(uploader.broker)
+        self.brokers.lock().contains(uploader.broker).then_some(uploader.broker)
     }
 
     /// Checks the uploader of a commit. After a read that fails or takes longer than `patience`, the next commit
@@ -97,12 +98,12 @@ impl EarlierBrokers {
         let (key, brokers) = (keys::object(state.cluster(), &name), Arc::clone(&self.brokers));
         let (report, reported) = oneshot::channel();
         {
-            let mut reads = lock(&self.reads);
+            let mut reads = self.reads.lock();
             while reads.try_join_next().is_some() {}
             reads.spawn(async move {
                 let found = find_upload(&*store, &key, broker, patience).await;
                 if found.is_ok() {
-                    lock(&brokers).remove(broker);
+                    brokers.lock().remove(broker);
                 }
                 drop(report.send(found));
             });
@@ -135,10 +136,6 @@ async fn find_upload(
         Ok(Err(error)) => Err(unread(error.to_string())),
         Err(_) => Err(unread("the object store has not answered".to_owned())),
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// An object that a command adds to the state. One that is decided may be merged and deleted by now.

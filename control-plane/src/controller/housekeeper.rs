@@ -8,13 +8,14 @@
 //!
 //! The housekeeper waits for no other reply. Whatever was not applied is proposed again by a later step.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{join, join3, join5};
 use ottla_control_api::BrokerInfo;
 use ottla_format::command::{CommandBody, StepTime};
 use ottla_model::{AppliedIndex, BrokerId, PartitionId, TimestampMs};
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval};
 
@@ -112,7 +113,7 @@ impl Housekeeper {
     fn end_sessions(&self, now: Instant, gone: &mut GoneBrokers) {
         let living: Vec<_> = self.machine.with(|state| state.living_brokers().collect());
         let ended = {
-            let mut sessions = self.sessions.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut sessions = self.sessions.lock();
             gone.found().into_iter().for_each(|author| sessions.end(author, now));
             let ended = sessions.step(living.iter().map(|broker| broker.author), now);
             for BrokerInfo { author, profile, .. } in living {
@@ -141,7 +142,7 @@ impl Housekeeper {
     /// Begins the delay of condemned objects, for this leader and the next ones.
     fn confirm_condemned(&self, time: TimestampMs) {
         let clocks = self.clocks();
-        self.applied.lock().unwrap_or_else(PoisonError::into_inner).adjust_to(&clocks);
+        self.applied.lock().adjust_to(&clocks);
         // A later command can have the same time as the last one.
         let before = match &self.archived {
             None => Some(self.machine.with(|state| state.time())),
@@ -149,7 +150,7 @@ impl Housekeeper {
         };
         let Some(before) = before else { return };
         let since = {
-            let mut applied = self.applied.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut applied = self.applied.lock();
             applied.note(time, before);
             applied.one_step_before(time)
         };
@@ -166,7 +167,7 @@ impl Housekeeper {
     /// Replicated time, and the machine's when that is far from it.
     fn observe_clock(&self, now: Instant) -> (TimestampMs, Option<TimestampMs>) {
         let offset_ms = self.machine.with(|state| state.wall_offset_ms());
-        let mut clock = self.clock.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut clock = self.clock.lock();
         clock.set_wall_offset(offset_ms);
         (clock.observe(now), clock.wall_when_off())
     }
@@ -174,7 +175,7 @@ impl Housekeeper {
     /// The clocks now. They include every step of time in a state that was read before the call.
     fn clocks(&self) -> ClockObservations {
         self.observe_clock(Instant::now());
-        self.clock.lock().unwrap_or_else(PoisonError::into_inner).observations()
+        self.clock.lock().observations()
     }
 
     /// Steps time to a wall clock that was corrected before the first topic, object or group. The state

@@ -6,11 +6,12 @@
 //! and no producer, group or condemned object expires because the leader changed.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use openraft::type_config::alias::CommittedLeaderIdOf;
 use ottla_control_api::{CallError, KnownObject, MISSING_OBJECTS_MAX};
 use ottla_model::{ObjectId, TimestampMs};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -121,7 +122,7 @@ impl LeaderTerm {
 
     /// See [`AliasedClients::has_aliases`].
     pub fn has_aliases(&self, client: u64, are_needed: bool) -> bool {
-        let mut aliased = self.aliased.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut aliased = self.aliased.lock();
         aliased.has_aliases(client, are_needed, Instant::now())
     }
 
@@ -129,13 +130,13 @@ impl LeaderTerm {
     pub fn condemned_until(&self) -> Option<TimestampMs> {
         // The time that a command would be stamped with: it passes while nothing is written.
         let now = self.clock().observe(Instant::now());
-        let mut applied = self.applied.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut applied = self.applied.lock();
         applied.due_before(now).map(|before| TimestampMs(before.0.saturating_sub(1)))
     }
 
     /// Remembers an object that a broker did not find.
     pub fn report_missing(&self, object: ObjectId) {
-        let mut missing = self.missing.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut missing = self.missing.lock();
         if missing.len() < MISSING_OBJECTS_MAX {
             missing.insert(object);
         }
@@ -143,21 +144,20 @@ impl LeaderTerm {
 
     /// Forgets the reported objects, and returns those that have records in a state.
     pub fn take_missing_objects(&self, state: &State) -> Vec<KnownObject> {
-        let missing =
-            std::mem::take(&mut *self.missing.lock().unwrap_or_else(PoisonError::into_inner));
+        let missing = std::mem::take(&mut *self.missing.lock());
         let known = missing.into_iter().filter_map(|id| state.known_object(id));
         known.filter(|object| object.extents > 0).collect()
     }
 
     /// The replicated clock of this term.
     pub fn clock(&self) -> MutexGuard<'_, ReplicatedClock> {
-        self.clock.lock().unwrap_or_else(PoisonError::into_inner)
+        self.clock.lock()
     }
 
     /// Ends the tasks. Commands that were not proposed yet are answered with `reason`.
     pub async fn end(&self, reason: CallError) {
         self.end.send_replace(Some(reason));
-        let tasks = std::mem::take(&mut *self.tasks.lock().unwrap_or_else(PoisonError::into_inner));
+        let tasks = std::mem::take(&mut *self.tasks.lock());
         for task in tasks {
             // A task that panicked has nothing left to stop.
             let _ = task.await;

@@ -3,7 +3,7 @@
 //! Every controller follows the state and serves watches. Commands and queries need the leader: elsewhere they
 //! get [`CallError::NotLeader`] with its address.
 
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use openraft::ReadPolicy;
@@ -186,7 +186,7 @@ impl LocalControlPlane {
         let term = self.term()?;
         let renew = || {
             let next_epoch = self.machine.with(|state| state.next_broker_epoch());
-            let mut sessions = term.sessions.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut sessions = term.sessions.lock();
             sessions.note_epoch(BrokerEpoch(next_epoch.0.saturating_sub(1)));
             sessions.renew(author, Instant::now());
             sessions.period()

@@ -19,7 +19,7 @@
 //! We decided against merging pending commits into one command. They share the append and the sync
 //! anyway; an entry of its own for each keeps their replies and frontiers apart.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use openraft::errors::{ClientWriteError, Fatal, ForwardToLeader};
 use openraft::raft::ClientWriteResult;
@@ -29,6 +29,7 @@ use ottla_format::command::{Command, CommandBody};
 use ottla_format::feature_level::FeatureLevel;
 use ottla_model::{AppliedIndex, BrokerAuthor, TimestampMs};
 use ottla_telemetry::Metrics;
+use parking_lot::Mutex;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
@@ -214,14 +215,10 @@ impl Proposing {
         }
     }
 
-    fn clock(&self) -> MutexGuard<'_, ReplicatedClock> {
-        self.clock.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Waits a moment for the witnesses of a gap in time, unless records have got a time from within it.
     async fn await_verdict(&self) {
         let mut open = {
-            let mut clock = self.clock();
+            let mut clock = self.clock.lock();
             clock.observe(Instant::now());
             if !clock.gaps.is_worth_waiting() {
                 return;
@@ -239,7 +236,7 @@ impl Proposing {
             self.await_verdict().await;
         }
         let (time, step) = {
-            let mut clock = self.clock();
+            let mut clock = self.clock.lock();
             let time = clock.observe(Instant::now());
             if has_records {
                 clock.gaps.note_stamp();

@@ -14,7 +14,7 @@
 //! up to [`OWN_CLOCK_STEP_MS_MAX`] in both directions. The gap is downtime up to [`OWN_CLOCK_DOWNTIME_MS_MAX`].
 
 use std::convert::Infallible;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use futures_util::future::join_all;
 use openraft::async_runtime::watch::WatchReceiver;
@@ -23,6 +23,7 @@ use ottla_format::command::CommandBody;
 use ottla_model::{HostPort, TimestampMs};
 use ottla_object_io::{Store, keys};
 use ottla_rpc::{Method, Peers};
+use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 
 use super::parts::ControllerParts;
@@ -75,10 +76,6 @@ impl TimeWitnesses {
         }
     }
 
-    fn clock(&self) -> MutexGuard<'_, ReplicatedClock> {
-        self.clock.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     async fn decide_gaps(&self) -> Infallible {
         let mut known = self.parts.bucket.options.subscribe();
         let bucket = known.wait_for(Option::is_some).await.ok().and_then(|known| known.clone());
@@ -86,7 +83,7 @@ impl TimeWitnesses {
         else {
             return std::future::pending().await;
         };
-        let mut gaps = self.clock().gaps.subscribe();
+        let mut gaps = self.clock.lock().gaps.subscribe();
         loop {
             let open = gaps.wait_for(Option::is_some).await.ok().and_then(|open| *open);
             let gap = open.expect("the clock lives as long as this task");
@@ -96,14 +93,14 @@ impl TimeWitnesses {
                 delay(WITNESS_RETRY).await;
                 continue;
             }
-            if !self.clock().gaps.decide(gap.noticed, confirmed) {
+            if !self.clock.lock().gaps.decide(gap.noticed, confirmed) {
                 continue;
             }
             if confirmed.is_some() {
                 // The proposer makes the step before it.
                 drop(self.proposer.propose(CommandBody::Tick));
             } else {
-                self.clock().report_unconfirmed();
+                self.clock.lock().report_unconfirmed();
             }
         }
     }

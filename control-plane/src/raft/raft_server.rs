@@ -4,7 +4,7 @@
 //! they are before any of them has a cluster (`crate::controller::founding`). Until Raft runs, every other
 //! request gets an error that says so, and is repeated by its sender.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -15,6 +15,7 @@ use ottla_format::codec::DecodeError;
 use ottla_format::raft_entry::LogId;
 use ottla_model::AppliedIndex;
 use ottla_rpc::{PeerNode, RaftService, RpcError};
+use parking_lot::Mutex;
 
 use super::messages::election::{Candidacy, TransferAccepted};
 use super::messages::introduction::{Introduction, IntroductionRequest};
@@ -112,11 +113,11 @@ impl RaftServer {
     }
 
     fn set(&self, stage: ServerStage) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = stage;
+        *self.0.lock() = stage;
     }
 
     fn stage(&self) -> ServerStage {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.0.lock().clone()
     }
 
     fn running(&self) -> Result<Arc<RunningRaft>, RpcError> {

@@ -8,13 +8,14 @@
 //! result.
 
 use std::io;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use openraft::type_config::alias::{SnapshotOf, VoteOf};
 use ottla_env::disk::{Directory, DiskFile};
 use ottla_env::{VitalTasks, spawn_blocking};
 use ottla_model::{AppliedIndex, ClusterId};
 use ottla_rpc::RpcError;
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use super::messages::snapshot::{SnapshotChunk, SnapshotProgress};
@@ -136,7 +137,7 @@ impl SnapshotReceiver {
     /// Writes the bytes of a chunk that continues the file; returns how much of it is there.
     fn keep(&self, chunk: &SnapshotChunk) -> io::Result<u64> {
         let identity = (chunk.vote.leader_id.node_id, chunk.applied, chunk.length);
-        let mut incoming = self.incoming.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut incoming = self.incoming.lock();
         if incoming.as_ref().is_some_and(|present| present.is_installed) {
             return Err(io::Error::other("the previous snapshot is still being installed"));
         }
@@ -165,7 +166,7 @@ impl SnapshotReceiver {
     }
 
     fn discard(&self) -> io::Result<()> {
-        *self.incoming.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        *self.incoming.lock() = None;
         remove(&*self.directory)
     }
 }

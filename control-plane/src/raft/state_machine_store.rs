@@ -6,7 +6,7 @@
 //! damage.
 
 use std::io;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use futures_util::{Stream, StreamExt};
 use openraft::storage::{EntryResponder, RaftStateMachine};
@@ -19,6 +19,7 @@ use ottla_format::feature_level::FeatureLevel;
 use ottla_format::raft_entry::{AppliedPosition, LogId, Membership};
 use ottla_model::AppliedIndex;
 use ottla_telemetry::Metrics;
+use parking_lot::Mutex;
 use thiserror::Error;
 use tokio::time::Instant;
 
@@ -280,12 +281,12 @@ struct NewestSnapshot(Arc<Mutex<Option<SnapshotInfo>>>);
 
 impl NewestSnapshot {
     fn get(&self) -> Option<SnapshotInfo> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.0.lock().clone()
     }
 
     /// Keeps the later one: a snapshot may be installed while an earlier one is still written.
     fn set(&self, info: SnapshotInfo) {
-        let mut newest = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut newest = self.0.lock();
         let is_later = |known: &SnapshotInfo| known.identity.applied > info.identity.applied;
         if !newest.as_ref().is_some_and(is_later) {
             *newest = Some(info);

@@ -6,7 +6,7 @@
 
 use std::io;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use ottla_env::disk::Directory;
@@ -15,6 +15,7 @@ use ottla_format::raft_entry::LogId;
 use ottla_format::raft_log::LogPosition;
 use ottla_format::vote::VoteRecord;
 use ottla_telemetry::Metrics;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::entry_table::{EntryLocation, EntryTable, LogEntry};
@@ -266,7 +267,7 @@ impl RaftLog {
 
 impl RaftLogInner {
     pub(super) fn lock(&self) -> MutexGuard<'_, RaftLogState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 

@@ -1,9 +1,9 @@
 //! A snapshot that comes or goes in one piece, and is on no disk of this node.
 
 use std::io;
-use std::sync::{Mutex, PoisonError};
 
 use ottla_env::disk::DiskFile;
+use parking_lot::Mutex;
 
 /// Its bytes as a file.
 #[derive(Debug, Default)]
@@ -16,13 +16,13 @@ impl FileInMemory {
 
     /// Takes the bytes out of the file.
     pub(super) fn take(&self) -> Vec<u8> {
-        std::mem::take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut *self.0.lock())
     }
 }
 
 impl DiskFile for FileInMemory {
     fn write_at(&self, written: &[u8], offset: u64) -> io::Result<()> {
-        let mut bytes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut bytes = self.0.lock();
         let start = usize::try_from(offset).map_err(io::Error::other)?;
         let end = start.checked_add(written.len()).ok_or(io::ErrorKind::FileTooLarge)?;
         if bytes.len() < end {
@@ -33,7 +33,7 @@ impl DiskFile for FileInMemory {
     }
 
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
-        let bytes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let bytes = self.0.lock();
         let start = usize::try_from(offset).unwrap_or(usize::MAX);
         let read = start.checked_add(buffer.len()).and_then(|end| bytes.get(start..end));
         buffer.copy_from_slice(read.ok_or(io::ErrorKind::UnexpectedEof)?);
@@ -42,7 +42,7 @@ impl DiskFile for FileInMemory {
 
     fn truncate(&self, length: u64) -> io::Result<()> {
         let length = usize::try_from(length).map_err(io::Error::other)?;
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).truncate(length);
+        self.0.lock().truncate(length);
         Ok(())
     }
 

@@ -38,18 +38,19 @@ mod pin;
 mod tests;
 
 use std::io;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use ottla_env::disk::Directory;
 use ottla_format::codec::DecodeError;
 use ottla_model::{AppliedIndex, ClusterId};
+use parking_lot::Mutex;
 use thiserror::Error;
-
-pub use pin::SnapshotPin;
 
 use crate::limits::SNAPSHOTS_KEPT;
 use crate::state::State;
 use crate::state::load::{LoadError, StateIdentity};
+
+pub use pin::SnapshotPin;
 
 /// The reason why a snapshot cannot be written or read.
 #[derive(Debug, Error)]
@@ -200,7 +201,7 @@ impl Snapshots {
     /// Writes a snapshot of `state` with `meta`, verifies it, and removes old ones. When this
     /// returns the log may be purged up to the state's applied index.
     pub fn write(&self, state: &State, meta: &[u8]) -> Result<SnapshotInfo, SnapshotError> {
-        let _writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _writing = self.writing.lock();
         let name = snapshot_name(state.applied());
         let unfinished = name.replace(FINISHED, UNFINISHED);
         self.remove_unfinished()?;

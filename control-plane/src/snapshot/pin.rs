@@ -1,9 +1,10 @@
 //! The snapshots that are in use, by their applied index.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use ottla_model::AppliedIndex;
+use parking_lot::{Mutex, MutexGuard};
 
 /// See the module. Cheap to clone.
 #[derive(Clone, Debug, Default)]
@@ -27,7 +28,7 @@ impl SnapshotPins {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<AppliedIndex, usize>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

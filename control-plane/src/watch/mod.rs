@@ -30,15 +30,16 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use ottla_control_api::view::Change;
 use ottla_control_api::watch::{InterestChange, WatchStart};
 use ottla_model::{AppliedIndex, PartitionId};
-
-use crate::state::State;
+use parking_lot::{Mutex, MutexGuard};
 use reader::ReaderQueue;
 use recent::RecentChanges;
+
+use crate::state::State;
 
 pub use reader::StateWatch;
 
@@ -126,7 +127,7 @@ impl Watches {
     }
 
     fn lock(&self) -> MutexGuard<'_, Readers> {
-        self.readers.lock().unwrap_or_else(PoisonError::into_inner)
+        self.readers.lock()
     }
 }
 

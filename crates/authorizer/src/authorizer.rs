@@ -5,13 +5,14 @@
 //! serving threads wait for no lock between changes.
 
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use arc_swap::{ArcSwap, Guard};
 use ottla_control_api::security::SecurityWatch;
 use ottla_model::{AclBinding, AclOperation, AclResource, Principal, ResourceType};
 use ottla_telemetry::Metrics;
 use ottla_telemetry::metrics::CounterVec;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use crate::audit::{AccessLog, AccessRecord, Requester};
@@ -236,7 +237,7 @@ impl Authorizer {
         if !seen.is_stale() {
             return seen;
         }
-        let _refreshing = self.refreshing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _refreshing = self.refreshing.lock();
         if self.current.load().is_stale() {
             self.current.store(Arc::new(SeenAcls::newest(seen.watch.clone())));
         }

@@ -4,8 +4,10 @@
 //! short, and behind a large read takes as long as that read. Readers of what is old can wait; so
 //! they hold back while a sync is under way, and a sync finds at most one read before it.
 
-use std::sync::{Arc, Condvar, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
+
+use parking_lot::{Condvar, Mutex};
 
 /// What syncs and large reads of one disk agree by; cheap to clone. All of it blocks: it is for
 /// threads that may.
@@ -23,16 +25,16 @@ impl DiskTurns {
     /// A sync goes before reads, until what this returns is dropped. Never waits.
     #[must_use = "the sync's turn ends when this is dropped"]
     pub fn sync(&self) -> SyncTurn<'_> {
-        *self.0.syncs.lock().unwrap_or_else(PoisonError::into_inner) += 1;
+        *self.0.syncs.lock() += 1;
         SyncTurn(&self.0)
     }
 
     /// A large read lets syncs go before it: waits until none is under way, but no longer than
     /// `patience`.
     pub fn give_way(&self, patience: Duration) {
-        let syncs = self.0.syncs.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut syncs = self.0.syncs.lock();
         // Its time over or not: now it reads.
-        let _ = self.0.none.wait_timeout_while(syncs, patience, |syncs| *syncs > 0);
+        self.0.none.wait_while_for(&mut syncs, |syncs| *syncs > 0, patience);
     }
 }
 
@@ -42,7 +44,7 @@ pub struct SyncTurn<'a>(&'a Turns);
 
 impl Drop for SyncTurn<'_> {
     fn drop(&mut self) {
-        let mut syncs = self.0.syncs.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut syncs = self.0.syncs.lock();
         *syncs = syncs.saturating_sub(1);
         if *syncs == 0 {
             self.0.none.notify_all();

@@ -9,11 +9,11 @@
 //!
 //! An idle process sends no requests and learns nothing. [`probe_store`] sends some.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
 use ottla_telemetry::{FaultKind, Faults};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::accounting::Operation;
@@ -81,7 +81,7 @@ impl StoreCondition {
             self.observe_space(faults, end);
         }
         let Some(verdict) = judge(operation, started.elapsed(), end) else { return };
-        let mut groups = self.groups.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut groups = self.groups.lock();
         if !groups[group(operation).0].add(verdict, started) {
             return;
         }
@@ -95,7 +95,7 @@ impl StoreCondition {
     }
 
     fn observe_space(&self, faults: &Faults, write: RequestEnd<'_>) {
-        let mut last_full = self.last_full.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last_full = self.last_full.lock();
         match write {
             RequestEnd::Failed(StoreError::Full { reason, .. }) => {
                 *last_full = Some(Instant::now());

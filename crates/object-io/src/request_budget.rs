@@ -6,8 +6,7 @@
 //! in order, and their callers bound the wait. Writes are not in here: the write path has the same
 //! budgets for uploads, and can change their number and size as well.
 
-use std::sync::{Mutex, PoisonError};
-
+use parking_lot::Mutex;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::Instant;
 
@@ -76,7 +75,7 @@ impl RequestBudget {
     /// Returns the slot of a request that ended, and learns from its result. Returns how many
     /// requests may run at the same time from now on.
     pub(crate) fn end<T>(&self, slot: SemaphorePermit<'_>, done: &Result<T, StoreError>) -> usize {
-        let mut window = self.window.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut window = self.window.lock();
         match done {
             Ok(_) => window.size.succeeded(),
             Err(error) if error.kind() == StoreErrorKind::Retry => {

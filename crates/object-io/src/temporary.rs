@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
+use parking_lot::Mutex;
 
 use crate::limits::TEMPORARY_DELETES_AT_ONCE;
 use crate::{
@@ -34,11 +35,11 @@ impl TemporaryObjects {
     /// The first failed delete. The other objects are deleted nevertheless, and a repetition
     /// continues with those that remain.
     pub async fn delete_all(&self) -> Result<(), StoreError> {
-        let keys = self.keys().clone();
+        let keys = self.keys.lock().clone();
         let delete = |key: String| async move {
             let done = self.inner.delete(&key).await;
             if done.is_ok() {
-                self.keys().remove(&key);
+                self.keys.lock().remove(&key);
             }
             done
         };
@@ -46,14 +47,10 @@ impl TemporaryObjects {
         deletes.fold(Ok(()), async |first, done| first.and(done)).await
     }
 
-    fn keys(&self) -> MutexGuard<'_, BTreeSet<String>> {
-        self.keys.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Remembers a key before its write. A key that no store accepts has no object.
     fn remember(&self, key: &str) {
         if crate::url::is_key(key) {
-            self.keys().insert(key.to_owned());
+            self.keys.lock().insert(key.to_owned());
         }
     }
 }
@@ -76,7 +73,7 @@ impl Store for TemporaryObjects {
             StoreErrorKind::Full,
         ];
         if done.as_ref().is_err_and(|error| without_effect.contains(&error.kind())) {
-            self.keys().remove(key);
+            self.keys.lock().remove(key);
         }
         done
     }

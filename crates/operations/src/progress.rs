@@ -4,10 +4,11 @@
 //! tracing span, so no signature carries an observer. Without one, a report does nothing. The caller reads the latest
 //! step at its own pace.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use ottla_object_io::ReadCause;
 use ottla_telemetry::Metrics;
+use parking_lot::{Mutex, MutexGuard};
 
 tokio::task_local! {
     static OBSERVER: WorkProgress;
@@ -84,7 +85,7 @@ impl WorkProgress {
     }
 
     fn lock(&self) -> MutexGuard<'_, ObservedStep> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

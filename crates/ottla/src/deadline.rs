@@ -6,11 +6,11 @@
 
 use std::future::pending;
 use std::pin::pin;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use ottla_config::show_duration;
 use ottla_env::delay;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 use crate::exit::{Failure, TIMED_OUT};
@@ -40,7 +40,7 @@ struct TimeLimit {
 }
 
 fn limit() -> MutexGuard<'static, Option<TimeLimit>> {
-    LIMIT.lock().unwrap_or_else(PoisonError::into_inner)
+    LIMIT.lock()
 }
 
 /// Starts the time. Zero means no timeout, as in kubectl.

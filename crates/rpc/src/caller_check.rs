@@ -1,11 +1,12 @@
 //! The check of a caller before it may speak HTTP/2, and the log lines about refused ones.
 
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use ottla_env::net::Socket;
 use ottla_telemetry::Metrics;
 use ottla_tls::Acceptor;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::limits::REFUSAL_LOGGED_EVERY;
@@ -40,7 +41,7 @@ impl CallerCheck {
     }
 
     fn log(&self, peer: SocketAddr, reason: &str) {
-        let mut last = self.last_warning.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.last_warning.lock();
         if last.is_some_and(|last| last.elapsed() < REFUSAL_LOGGED_EVERY) {
             tracing::debug!(%peer, "refused a connection to the RPC port: {reason}");
         } else {

@@ -1,13 +1,14 @@
 //! Calls to other nodes.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
 use ottla_env::{Random, VitalTasks};
 use ottla_model::{BrokerId, FeatureLevel, HostPort};
 use ottla_telemetry::Metrics;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -95,7 +96,7 @@ impl Peers {
     /// its connection soon replaced. It still gets the calls: the list may be outdated.
     pub fn list_controllers(&self, controllers: &[(BrokerId, HostPort)]) {
         let listed = controllers.iter().map(|(node, address)| (address.clone(), *node)).collect();
-        *self.0.listed.lock().unwrap_or_else(PoisonError::into_inner) = listed;
+        *self.0.listed.lock() = listed;
     }
 
     /// Reports that the node at an address was of no use, such as a follower in place of the leader. Calls that
@@ -227,7 +228,7 @@ pub(crate) fn outcome<T>(result: &Result<T, RpcError>) -> &'static str {
 
 impl PeerLinks {
     fn links(&self) -> MutexGuard<'_, BTreeMap<LinkKey, watch::Receiver<LinkState>>> {
-        self.links.lock().unwrap_or_else(PoisonError::into_inner)
+        self.links.lock()
     }
 
     /// A connection that is ready for calls. `is_alone`: also when a node belongs to no cluster.
@@ -316,8 +317,7 @@ impl PeerLinks {
         named: Option<BrokerId>,
         found: BrokerId,
     ) -> Result<Link, RpcError> {
-        let listed =
-            || self.listed.lock().unwrap_or_else(PoisonError::into_inner).get(address).copied();
+        let listed = || self.listed.lock().get(address).copied();
         let Some(expected) = named.or_else(listed) else { return Ok(link) };
         self.wrong_nodes.answered(address, expected, found, named.is_some());
         if found == expected {

@@ -1,11 +1,12 @@
 //! The services that a node offers to others.
 
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::stream::BoxStream;
+use parking_lot::Mutex;
 
 use crate::{PeerNode, RpcError};
 
@@ -166,7 +167,7 @@ impl Services {
     }
 
     fn with<T>(&self, apply: impl FnOnce(&mut OfferedServices) -> T) -> T {
-        apply(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+        apply(&mut self.0.lock())
     }
 }
 

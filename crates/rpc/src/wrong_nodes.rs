@@ -1,10 +1,11 @@
 //! Addresses at which another node answers than the expected one: their lines in the log, and their fault.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use ottla_model::{BrokerId, HostPort};
 use ottla_telemetry::{FaultKind, Metrics};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::limits::WRONG_NODE_REPORTED;
@@ -40,7 +41,7 @@ impl WrongNodes {
         found: BrokerId,
         is_fault: bool,
     ) {
-        let mut answers = self.lock();
+        let mut answers = self.answers.lock();
         let key = (address.clone(), expected);
         let before = answers.remove(&key);
         if found != expected {
@@ -63,7 +64,7 @@ impl WrongNodes {
 
     /// Forgets the addresses that nobody has tried for a while.
     pub fn forget_old(&self) {
-        let mut answers = self.lock();
+        let mut answers = self.answers.lock();
         answers.retain(|_, answer| answer.at.elapsed() < WRONG_NODE_REPORTED);
         self.report(&answers);
     }
@@ -77,9 +78,5 @@ impl WrongNodes {
             ),
             None => faults.end(FaultKind::WrongNode),
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, WrongAnswers> {
-        self.answers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -8,10 +8,11 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_model::ClientKey;
+use parking_lot::Mutex;
 use tokio::sync::{OwnedMutexGuard, Semaphore};
 use tokio::time::{Instant, sleep_until, timeout};
 
@@ -99,7 +100,7 @@ impl Attempts {
         client: IpAddr,
         kind: AttemptKind,
     ) -> Result<Arc<AttemptAccount>, LoginError> {
-        let mut accounts = self.accounts.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut accounts = self.accounts.lock();
         let (key, now) = ((ClientKey::of_address(client), kind), Instant::now());
         if accounts.pruned.is_none_or(|pruned| now >= pruned + limits::ATTEMPTS_BURST) {
             accounts.pruned = Some(now);
@@ -173,6 +174,6 @@ mod tests {
         }
         tokio::time::advance(limits::ATTEMPTS_BURST).await;
         assert_eq!(attempts.quick(address(1), wrong).await, wrong());
-        assert_eq!(attempts.accounts.lock().unwrap().by_client.len(), 1);
+        assert_eq!(attempts.accounts.lock().by_client.len(), 1);
     }
 }

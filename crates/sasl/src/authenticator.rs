@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use aws_lc_rs::digest::{SHA256, digest};
@@ -11,6 +11,7 @@ use ottla_env::Clock;
 use ottla_model::{Principal, SaslMechanism, ScramMechanism};
 use ottla_telemetry::Metrics;
 use ottla_telemetry::metrics::CounterVec;
+use parking_lot::Mutex;
 
 use crate::attempts::Attempts;
 use crate::oauth::TokenIssuer;
@@ -91,7 +92,7 @@ impl BootstrapUser {
         salt: &[u8],
         iterations: u32,
     ) -> Option<ScramKeys> {
-        let verifiers = self.verifiers.lock().unwrap_or_else(PoisonError::into_inner);
+        let verifiers = self.verifiers.lock();
         let known = verifiers.get(&mechanism)?;
         (known.salt == salt && known.iterations == iterations).then(|| known.keys.clone())
     }
@@ -103,7 +104,7 @@ impl BootstrapUser {
         iterations: u32,
     ) -> ScramKeys {
         let keys = ScramKeys::of_password(mechanism, &self.password, &salt, iterations);
-        let mut verifiers = self.verifiers.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut verifiers = self.verifiers.lock();
         let serials = Default::default();
         verifiers
             .insert(mechanism, ScramVerifier { salt, iterations, keys: keys.clone(), serials });
@@ -166,7 +167,7 @@ impl Authenticator {
 
     /// Replaces the password of the bootstrap user. Returns the user if it is another one.
     pub fn change_bootstrap_password(&self, password: &str) -> Option<Principal> {
-        let mut bootstrap = self.bootstrap.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut bootstrap = self.bootstrap.lock();
         let user = bootstrap.as_mut().filter(|user| !user.has_password(password))?;
         let generation = user.generation + 1;
         *user = BootstrapUser { generation, ..BootstrapUser::new(&user.name, password) };
@@ -174,7 +175,7 @@ impl Authenticator {
     }
 
     pub(crate) fn bootstrap_generation(&self) -> Option<u64> {
-        let bootstrap = self.bootstrap.lock().unwrap_or_else(PoisonError::into_inner);
+        let bootstrap = self.bootstrap.lock();
         bootstrap.as_ref().map(|user| user.generation)
     }
 
@@ -202,7 +203,7 @@ impl Authenticator {
     /// [`ServerExchange::new`](crate::ServerExchange::new).
     pub async fn token_key(&self, cluster: &[u8]) -> Option<TokenKey> {
         let secret = self.token_secret.clone().or_else(|| {
-            let bootstrap = self.bootstrap.lock().unwrap_or_else(PoisonError::into_inner);
+            let bootstrap = self.bootstrap.lock();
             bootstrap.as_ref().map(|user| user.token_secret.clone())
         });
         secret?.key(cluster).await
@@ -307,7 +308,7 @@ impl Authenticator {
     }
 
     pub(crate) fn bootstrap_user(&self, name: &str) -> Option<BootstrapUser> {
-        let bootstrap = self.bootstrap.lock().unwrap_or_else(PoisonError::into_inner);
+        let bootstrap = self.bootstrap.lock();
         bootstrap.as_ref().filter(|user| *user.name == *name).cloned()
     }
 

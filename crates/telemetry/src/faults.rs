@@ -6,9 +6,9 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::limits::FAULT_DETAIL_CHARS_MAX;
@@ -110,7 +110,7 @@ impl Faults {
     /// between the kind's summary and its remedy.
     pub fn begin(&self, kind: FaultKind, detail: impl Display) {
         let detail: String = detail.to_string().chars().take(FAULT_DETAIL_CHARS_MAX).collect();
-        let mut begun = self.lock();
+        let mut begun = self.begun.lock();
         if let Some(fault) = begun.get_mut(&kind) {
             fault.detail = detail;
             return;
@@ -122,7 +122,7 @@ impl Faults {
 
     /// Ends a fault, if it has begun.
     pub fn end(&self, kind: FaultKind) {
-        let mut begun = self.lock();
+        let mut begun = self.begun.lock();
         let Some(fault) = begun.remove(&kind) else { return };
         self.gauges.with([kind.id()]).set(0);
         let seconds = fault.since.elapsed().as_secs_f64();
@@ -131,7 +131,7 @@ impl Faults {
 
     /// Stops reporting a fault that may still exist, because another node watches for it.
     pub fn hand_over(&self, kind: FaultKind) {
-        if self.lock().remove(&kind).is_some() {
+        if self.begun.lock().remove(&kind).is_some() {
             self.gauges.with([kind.id()]).set(0);
             tracing::info!(fault = kind.id(), "fault left to another node: {}", kind.summary());
         }
@@ -139,7 +139,7 @@ impl Faults {
 
     /// Whether a fault of this kind has begun and not ended.
     pub fn is_active(&self, kind: FaultKind) -> bool {
-        self.lock().contains_key(&kind)
+        self.begun.lock().contains_key(&kind)
     }
 
     /// The faults that have begun and not ended, in the order of their kinds.
@@ -149,11 +149,7 @@ impl Faults {
             detail: fault.detail.clone(),
             lasted: fault.since.elapsed(),
         };
-        self.lock().iter().map(active).collect()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<FaultKind, BegunFault>> {
-        self.begun.lock().unwrap_or_else(PoisonError::into_inner)
+        self.begun.lock().iter().map(active).collect()
     }
 }
 

@@ -3,7 +3,7 @@
 //! Callers must come out right whatever it does. Only commands that survive it are ever held: those
 //! about objects and those about groups. The others may rely on their order.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -11,6 +11,7 @@ use ottla_control_api::watch::{Watch, WatchStart};
 use ottla_control_api::{AppliedCommand, CallError, CallFuture, ControlPlane, Query, QueryResult};
 use ottla_env::Random;
 use ottla_format::command::CommandBody;
+use parking_lot::Mutex;
 
 /// How often each fault happens: shares from 0.0 to 1.0, drawn for each call.
 #[derive(Clone, Copy, Debug, Default)]
@@ -67,7 +68,7 @@ impl FaultyControlPlane {
     /// Delivers the held commands, one after the other, and returns their number. Nobody reads the
     /// replies.
     pub async fn release(&self) -> usize {
-        let held = std::mem::take(&mut *lock(&self.held));
+        let held = std::mem::take(&mut *self.held.lock());
         let count = held.len();
         for command in held {
             let _ = self.inner.propose(command).await;
@@ -77,11 +78,11 @@ impl FaultyControlPlane {
 
     /// The faults of all calls from now on.
     pub fn set_faults(&self, faults: CallFaults) {
-        *lock(&self.faults) = faults;
+        *self.faults.lock() = faults;
     }
 
     fn draw(&self) -> DrawnFaults {
-        let faults = *lock(&self.faults);
+        let faults = *self.faults.lock();
         let micros = u64::try_from(faults.delay_max.as_micros()).unwrap_or(u64::MAX);
         DrawnFaults {
             lost_request: self.random.chance(faults.lost_request),
@@ -110,7 +111,7 @@ impl ControlPlane for FaultyControlPlane {
                 | CommandBody::PutGroup(_)
         );
         if faults.held && may_be_held {
-            lock(&self.held).push(command);
+            self.held.lock().push(command);
             let held = Err(CallError::OutcomeUnknown("the command is held".to_owned()));
             return Box::pin(deliver(faults, held));
         }
@@ -149,8 +150,4 @@ async fn deliver<T>(faults: DrawnFaults, reply: Result<T, CallError>) -> Result<
 
 fn lost_request() -> CallError {
     CallError::Unavailable("the request was lost".to_owned())
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -5,12 +5,13 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::pin::Pin;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 
 use ottla_env::net::{ConnectFuture, SimulatedListener, SimulatedReader, Socket};
 use ottla_env::simulation::{self, Machine};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::io::{AsyncRead, AsyncWrite, DuplexStream, ReadBuf, ReadHalf, WriteHalf, duplex, split};
 
 /// Bytes in flight in one direction of a connection.
@@ -79,7 +80,7 @@ impl TestNetwork {
     }
 
     fn lock(&self) -> MutexGuard<'_, Listeners> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 
@@ -106,7 +107,7 @@ impl Machine for TestNetwork {
 
 impl Backlog {
     fn lock(&self) -> MutexGuard<'_, (VecDeque<Arrival>, Option<Waker>)> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+        self.waiting.lock()
     }
 }
 

@@ -17,10 +17,11 @@
 
 use std::io::{self, BufRead, IoSlice, Read, Write};
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker, ready};
 
 use ottla_env::net::{LayerReader, Socket, SocketReader, SocketWriter};
+use parking_lot::{Mutex, MutexGuard};
 use rustls::Connection;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
@@ -41,7 +42,7 @@ struct SharedTls(Arc<Mutex<Connection>>);
 
 impl SharedTls {
     fn lock(&self) -> MutexGuard<'_, Connection> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

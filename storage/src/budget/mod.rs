@@ -50,17 +50,18 @@ mod tests;
 
 use std::collections::BTreeSet;
 use std::ops::Bound;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use ottla_model::ClientKey;
 use ottla_telemetry::metrics::{Gauge, SecondsCounter};
 use ottla_wire::limits::FRAME_BYTES_MAX;
+use parking_lot::{Mutex, MutexGuard};
+use state::{Admission, BudgetLimits, BudgetState, Demand, QueueKey, Waiter};
 use thiserror::Error;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
 
 use crate::limits::{CLIENT_SHARE, LONGEST_FRAME_BUDGET_MIN};
-use state::{Admission, BudgetLimits, BudgetState, Demand, QueueKey, Waiter};
 
 pub use frame::FrameReservation;
 pub use reservation::Reservation;
@@ -177,7 +178,7 @@ impl Budget {
     }
 
     fn lock(&self) -> MutexGuard<'_, BudgetState> {
-        self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.state.lock()
     }
 
     async fn wait(&self, demand: Demand) -> Reservation {

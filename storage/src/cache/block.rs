@@ -1,10 +1,11 @@
 //! A block of an object, as the store returned it.
 
 use std::ops::Range;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 
 use crate::limits::{BLOCK_BYTES, UNSERVED_SHARE_MAX, VERIFIED_RANGES_MAX};
 
@@ -82,13 +83,13 @@ impl Block {
 
     /// Whether all bytes of a range (within the block) are verified.
     pub fn is_verified(&self, range: &Range<u64>) -> bool {
-        let verified = self.verified.lock().unwrap_or_else(PoisonError::into_inner);
+        let verified = self.verified.lock();
         range.is_empty() || verified.iter().any(|v| v.start <= range.start && range.end <= v.end)
     }
 
     /// Marks a range (within the block) as verified.
     pub fn mark_verified(&self, range: Range<u64>) {
-        let mut verified = self.verified.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut verified = self.verified.lock();
         let first = verified.partition_point(|v| v.end < range.start);
         let after = verified.partition_point(|v| v.start <= range.end);
         let mut joined = range;
@@ -120,6 +121,6 @@ mod tests {
         assert!(!block.is_verified(&(0..10)));
         block.mark_verified(0..100);
         assert!(block.is_verified(&(0..100)));
-        assert_eq!(block.verified.lock().unwrap().len(), 1);
+        assert_eq!(block.verified.lock().len(), 1);
     }
 }

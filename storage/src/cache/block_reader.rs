@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::FutureExt as _;
@@ -15,6 +15,7 @@ use ottla_format::object::TimeIndex;
 use ottla_model::{ClusterId, ObjectName, ObjectOrigin};
 use ottla_object_io::{ReadCause, Store, StoreError, keys};
 use ottla_telemetry::Metrics;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Semaphore;
 
 use super::growing_reads::{GrowingReads, RequestedBlocks};
@@ -280,7 +281,7 @@ impl BlockReader {
     }
 
     fn lock_in_flight(&self) -> MutexGuard<'_, ReadsInFlight> {
-        self.0.in_flight.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.in_flight.lock()
     }
 }
 

@@ -14,10 +14,11 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use ottla_control_api::view::ObjectRef;
 use ottla_model::ObjectName;
+use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
@@ -78,7 +79,7 @@ impl GrowingReads {
         cache_bytes: usize,
         is_missing: impl Fn(u64) -> bool,
     ) -> RequestedBlocks {
-        let mut history = self.history.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut history = self.history.lock();
         let mut recent = history.take(object.name);
         let share = cache_bytes as u64 / BLOCK_BYTES / history.objects_being_read();
         let window = recent.window(&needed, share);

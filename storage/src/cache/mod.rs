@@ -41,20 +41,22 @@ pub use block_reader::BlockReader;
 pub use written::WrittenObject;
 
 use std::ops::Range;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
+use cached_reads::CachedReads;
 use ottla_model::{ObjectName, ObjectOrigin};
 use ottla_object_io::ReadCause;
 use ottla_telemetry::Metrics;
 use ottla_telemetry::metrics::Gauge;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 use crate::limits::{
     BLOCK_BYTES, CACHE_BYTES_DEFAULT, CACHE_CATCH_UP_PERCENT, CACHE_ENTRY_OVERHEAD_BYTES,
 };
 use crate::write::WrittenObjects;
-use cached_reads::CachedReads;
+
 pub(crate) use fifo::Fifo;
 
 /// The class of a read. It selects the part of the cache and the budget of store requests.
@@ -254,7 +256,7 @@ impl Cache {
     }
 
     fn lock(&self) -> MutexGuard<'_, CacheState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 

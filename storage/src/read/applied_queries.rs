@@ -8,10 +8,10 @@
 //! One query serves any number of partitions, and all callers that waited when it began.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use ottla_control_api::{CallError, ExtentQueries};
 use ottla_model::AppliedIndex;
+use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
@@ -58,17 +58,13 @@ impl AppliedQueries {
         let caller = self.callers.fetch_add(1, Ordering::SeqCst);
         // An error means that the semaphore is closed, which nobody does.
         let _turn = self.turn.acquire().await;
-        let last = *self.last();
+        let last = *self.last.lock();
         if caller < last.callers {
             return Ok(last.applied);
         }
         let callers = self.callers.load(Ordering::SeqCst);
         let applied = control.applied().await?;
-        *self.last() = AppliedReply { applied, callers };
+        *self.last.lock() = AppliedReply { applied, callers };
         Ok(applied)
-    }
-
-    fn last(&self) -> MutexGuard<'_, AppliedReply> {
-        self.last.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -5,10 +5,9 @@
 //! fetch would scan, and possibly read, the extent from its start. Extents by value are short and in
 //! memory: they are scanned.
 
-use std::sync::{Mutex, PoisonError};
-
 use ottla_control_api::view::Extent;
 use ottla_model::{ObjectId, Offset, PartitionId};
+use parking_lot::Mutex;
 
 use crate::cache::Fifo;
 use crate::limits::BATCH_POSITIONS_MAX;
@@ -45,7 +44,7 @@ impl BatchPositions {
             return Some(BatchStart { position, offset: extent.base_offset });
         }
         let object = extent.object()?.id;
-        let positions = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let positions = self.0.lock();
         positions.get(&(partition, object, requested)).copied()
     }
 
@@ -59,7 +58,7 @@ impl BatchPositions {
     ) {
         let is_inside = requested <= extent.last_offset;
         let Some(object) = extent.object().filter(|_| is_inside) else { return };
-        let mut positions = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut positions = self.0.lock();
         positions.push((partition, object.id, requested), batch, 1);
         while positions.bytes() > BATCH_POSITIONS_MAX {
             positions.pop();

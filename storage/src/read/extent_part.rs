@@ -5,12 +5,13 @@
 //! whose object has no index, as objects of earlier versions, or a damaged one.
 
 use std::ops::Range;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use ottla_control_api::view::{Extent, ObjectRef};
 use ottla_format::object::TimeIndex;
 use ottla_model::{ClientKey, ExtentFlags, ObjectName, TimestampMs};
 use ottla_object_io::{ReadCause, StoreError, StoreErrorKind};
+use parking_lot::Mutex;
 use tokio::sync::OnceCell;
 
 use super::Reader;
@@ -55,11 +56,11 @@ impl TimeIndexes {
     }
 
     pub fn forget(&self, object: ObjectName) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).remove(&object);
+        self.0.lock().remove(&object);
     }
 
     fn shared(&self, object: ObjectName) -> SharedIndex {
-        let mut indexes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut indexes = self.0.lock();
         if let Some(shared) = indexes.get(&object) {
             return Arc::clone(shared);
         }

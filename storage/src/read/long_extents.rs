@@ -3,13 +3,14 @@
 //! The control plane knows a long extent only as a whole. The index of its object divides it into slices of a few MiB,
 //! which the rest of the read path takes for extents. A seek costs one request for the index, and one for the slice.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use ottla_control_api::MERGED_EXTENT_BYTES;
 use ottla_control_api::view::{Extent, ExtentBytes, ObjectRange, ObjectRef};
 use ottla_format::object::{TimeIndex, TimeIndexEntry};
 use ottla_model::{ExtentFlags, ObjectName, Offset};
 use ottla_object_io::{ReadCause, StoreError, StoreErrorKind};
+use parking_lot::Mutex;
 
 use super::leader::in_time;
 use super::{ReadError, Reader};
@@ -69,7 +70,7 @@ impl Reader {
         object: &ObjectRef,
         cause: ReadCause,
     ) -> Result<SliceStarts, ReadError> {
-        let known = || self.long_extents.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = || self.long_extents.0.lock();
         let key = (object.name, extent.positions().start);
         if let Some(starts) = known().get(&key) {
             return Ok(Arc::clone(starts));

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
@@ -12,6 +12,7 @@ use ottla_model::{ClusterId, ObjectName};
 use ottla_object_io::{ReadCause, StoreError, keys};
 use ottla_telemetry::Metrics;
 use ottla_telemetry::metrics::Gauge;
+use parking_lot::Mutex;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::Instant;
 
@@ -136,8 +137,7 @@ impl ObjectReader {
         blocks: &BTreeMap<u64, Arc<Block>>,
     ) -> Result<(), StoreError> {
         let Some(first) = blocks.get(&0) else { return Ok(()) };
-        if self.verified.lock().unwrap_or_else(PoisonError::into_inner).get(&object.name).is_some()
-        {
+        if self.verified.lock().get(&object.name).is_some() {
             return Ok(());
         }
         if blocks.values().any(|block| block.buffer().source() == BlockSource::Owner) {
@@ -153,7 +153,7 @@ impl ObjectReader {
             self.remove_damaged(object, &(0..1));
             return Err(StoreError::Corrupt { key, reason });
         }
-        let mut verified = self.verified.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut verified = self.verified.lock();
         verified.push(object.name, (), 1);
         while verified.bytes() > VERIFIED_OBJECTS_MAX {
             verified.pop();

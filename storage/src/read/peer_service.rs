@@ -8,7 +8,7 @@
 //! at the end of a partition.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -18,6 +18,7 @@ use ottla_object_io::StoreError;
 use ottla_rpc::{BlocksService, PeerNode, ReplyStream, RpcError};
 use ottla_telemetry::Metrics;
 use ottla_telemetry::metrics::Gauge;
+use parking_lot::Mutex;
 use tokio::sync::{Semaphore, SemaphorePermit, mpsc};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -82,7 +83,7 @@ struct AcceptedRequest {
 impl AcceptedRequest {
     /// `None` when the broker has too many.
     fn new(peer: BrokerId, peers: &Arc<PeerShares>) -> Option<Self> {
-        let mut all = lock(peers);
+        let mut all = peers.lock();
         let new = || PeerShare { requests: 0, room: Room::new(PEER_BLOCKS_MAX) };
         let share = all.entry(peer).or_insert_with(new);
         if share.requests >= PEER_REQUESTS_MAX {
@@ -95,7 +96,7 @@ impl AcceptedRequest {
 
 impl Drop for AcceptedRequest {
     fn drop(&mut self) {
-        let mut all = lock(&self.peers);
+        let mut all = self.peers.lock();
         if let Some(share) = all.get_mut(&self.peer) {
             share.requests -= 1;
             if share.requests == 0 {
@@ -202,7 +203,7 @@ impl BlocksService for PeerService {
         let (objects, room) = (Arc::clone(&self.objects), Arc::clone(&self.room));
         let metrics = Arc::clone(&self.metrics);
         let reply = BlocksReply { accepted, request, objects, room, metrics };
-        let mut running = lock(&self.replies);
+        let mut running = self.replies.lock();
         while running.try_join_next().is_some() {}
         running.spawn(reply.run(pieces));
         Ok(stream::poll_fn(move |context| replies.poll_recv(context)).boxed())
@@ -214,8 +215,4 @@ fn split(piece: Bytes) -> impl Iterator<Item = Bytes> {
     let length = piece.len();
     let starts = (0..length).step_by(BLOCK_BYTES as usize);
     starts.map(move |start| piece.slice(start..length.min(start + BLOCK_BYTES as usize)))
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

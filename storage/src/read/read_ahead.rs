@@ -2,10 +2,11 @@
 //! the present response.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use ottla_model::ObjectOrigin;
 use ottla_object_io::ReadCause;
+use parking_lot::Mutex;
 use tokio::task::JoinSet;
 
 use super::Reader;
@@ -23,7 +24,7 @@ pub(super) struct ReadAheads(Mutex<JoinSet<()>>);
 impl ReadAheads {
     /// Reads ranges into the catch-up part of the cache, unless too many read-aheads are in flight.
     fn start(&self, objects: &Arc<ObjectReader>, ranges: Vec<ReadRange>) {
-        let mut tasks = self.tasks();
+        let mut tasks = self.0.lock();
         while tasks.try_join_next().is_some() {}
         if tasks.len() >= READ_AHEADS_MAX {
             return;
@@ -37,12 +38,8 @@ impl ReadAheads {
 
     /// Stops all of them.
     pub async fn stop(&self) {
-        let mut tasks = std::mem::take(&mut *self.tasks());
+        let mut tasks = std::mem::take(&mut *self.0.lock());
         tasks.shutdown().await;
-    }
-
-    fn tasks(&self) -> MutexGuard<'_, JoinSet<()>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -17,12 +17,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
-use std::sync::{MutexGuard, PoisonError};
 
 use ottla_control_api::KnownObject;
 use ottla_model::{ClusterId, ObjectId, ObjectName, ObjectOrigin};
 use ottla_object_io::{FolderListing, ListedObject, ReadCause, StoreErrorKind, keys};
 use ottla_telemetry::FaultKind;
+use parking_lot::MutexGuard;
 
 use super::SweepError;
 use super::pass::Sweeper;
@@ -96,7 +96,7 @@ fn is_merged(name: &ObjectName) -> bool {
 
 impl Sweeper {
     pub(super) fn inventory(&self) -> MutexGuard<'_, Inventory> {
-        self.inventory.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inventory.lock()
     }
 
     /// All live objects, for a listing that begins after this call.

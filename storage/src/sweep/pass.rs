@@ -1,7 +1,6 @@
 //! One pass over condemned objects, and one over the bucket's listing.
 
 use std::collections::BTreeSet;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use ottla_control_api::{CondemnedObject, KnownObject, ObjectStanding, SweepMark};
@@ -9,6 +8,7 @@ use ottla_env::delay;
 use ottla_format::command::ForgetObjects;
 use ottla_model::{AppliedIndex, LeaseEpoch, ObjectId, ObjectName};
 use ottla_object_io::{FolderListing, StoreError, keys, read_heights, write_height};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::deletion_log::DeletionLog;
@@ -82,7 +82,7 @@ impl Sweeper {
 
     /// The lease is a new one: another process may have swept before.
     pub(super) fn begin_lease(&self) {
-        self.shrinkage.lock().unwrap_or_else(PoisonError::into_inner).forget_size();
+        self.shrinkage.lock().forget_size();
         self.inventory().forget_listing();
     }
 
@@ -192,7 +192,7 @@ impl Sweeper {
         &self,
         mut due: Vec<CondemnedObject>,
     ) -> Result<Vec<CondemnedObject>, SweepError> {
-        let shrinkage = || self.shrinkage.lock().unwrap_or_else(PoisonError::into_inner);
+        let shrinkage = || self.shrinkage.lock();
         let (bytes, now) = (due.iter().map(|object| object.size).sum(), Instant::now());
         let needs_size = !due.is_empty() && shrinkage().needs_size(bytes, now);
         if needs_size {

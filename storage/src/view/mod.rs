@@ -75,7 +75,7 @@ pub use subscription::{PartitionSet, Subscription};
 pub use task::ViewTask;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::Arc;
 
 use ottla_control_api::view::{Extent, MovedCursor, TopicInfo};
 use ottla_control_api::watch::Watch;
@@ -85,10 +85,10 @@ use ottla_model::{
 };
 use ottla_telemetry::Metrics;
 use ottla_telemetry::metrics::Gauge;
+use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
+use partitions::PartitionViews;
 use tokio::sync::{broadcast, watch};
 use tokio::time::Instant;
-
-use partitions::PartitionViews;
 
 use crate::limits::MOVED_CURSORS_MAX;
 
@@ -322,11 +322,11 @@ impl View {
     }
 
     fn read_topics(&self) -> RwLockReadGuard<'_, TopicMap> {
-        self.topics.read().unwrap_or_else(PoisonError::into_inner)
+        self.topics.read()
     }
 
     fn write_topics(&self) -> RwLockWriteGuard<'_, TopicMap> {
-        self.topics.write().unwrap_or_else(PoisonError::into_inner)
+        self.topics.write()
     }
 
     /// Publishes a snapshot. A list with the same brokers as before keeps its pointer.

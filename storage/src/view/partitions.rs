@@ -2,13 +2,14 @@
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use ottla_control_api::PartitionBounds;
 use ottla_control_api::view::{Extent, PartitionSnapshot};
 use ottla_control_api::watch::InterestChange;
 use ottla_model::{AbortedRange, AppliedIndex, Offset, PartitionId};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
@@ -270,7 +271,7 @@ impl PartitionViews {
         if let Entry::Vacant(unused) = shard.entry(partition) {
             unused.insert(PartitionView { was_used: true, ..PartitionView::default() });
             self.used.fetch_add(1, Ordering::Relaxed);
-            lock(&self.unsent).begun.push(partition);
+            self.unsent.lock().begun.push(partition);
             self.has_unsent.notify_one();
         }
     }
@@ -279,7 +280,7 @@ impl PartitionViews {
     pub(super) fn wait_for(&self, entry: AppliedIndex) {
         // Once for each entry: a question interrupts the watch.
         if self.asked_for.fetch_max(entry.0, Ordering::Relaxed) < entry.0 {
-            let mut unsent = lock(&self.unsent);
+            let mut unsent = self.unsent.lock();
             unsent.awaited = unsent.awaited.max(Some(entry));
             drop(unsent);
             self.has_unsent.notify_one();
@@ -293,7 +294,7 @@ impl PartitionViews {
 
     /// The changes of interest since the last call, for the control plane.
     pub(super) fn take_unsent(&self) -> InterestChange {
-        std::mem::take(&mut *lock(&self.unsent))
+        std::mem::take(&mut *self.unsent.lock())
     }
 
     /// Ends the use of the partitions that had no subscriber since the last call, and returns them with the
@@ -301,7 +302,7 @@ impl PartitionViews {
     pub(super) fn end_unused(&self) -> InterestChange {
         let mut ended = Vec::new();
         for shard in &self.shards {
-            lock(shard).retain(|partition, view| {
+            shard.lock().retain(|partition, view| {
                 let stays = view.was_used || !view.subscribers.is_empty();
                 view.was_used = false;
                 if !stays {
@@ -389,7 +390,7 @@ impl PartitionViews {
     pub(super) fn retain(&self, exists: impl Fn(PartitionId) -> bool) {
         let mut removed = Vec::new();
         for shard in &self.shards {
-            lock(shard).retain(|partition, view| {
+            shard.lock().retain(|partition, view| {
                 let stays = exists(*partition);
                 if !stays {
                     removed.push(*partition);
@@ -402,7 +403,7 @@ impl PartitionViews {
             return;
         }
         self.used.fetch_sub(removed.len(), Ordering::Relaxed);
-        let mut unsent = lock(&self.unsent);
+        let mut unsent = self.unsent.lock();
         // A deleted partition among the begun ones would be registered again.
         unsent.begun.retain(|partition| exists(*partition));
         unsent.ended.extend(removed);
@@ -414,7 +415,7 @@ impl PartitionViews {
     /// extents stay: the next one shows whether others lie between.
     pub(super) fn reset(&self, followed: &[PartitionSnapshot]) {
         for shard in &self.shards {
-            for view in lock(shard).values_mut() {
+            for view in shard.lock().values_mut() {
                 view.is_followed = false;
                 view.notify();
             }
@@ -426,18 +427,14 @@ impl PartitionViews {
     pub(super) fn clear_recent(&self, evictions: &mut EvictionQueue) {
         *evictions = EvictionQueue::default();
         for shard in &self.shards {
-            lock(shard).values_mut().for_each(|view| view.recent.clear());
+            shard.lock().values_mut().for_each(|view| view.recent.clear());
         }
     }
 
     #[cfg(test)]
     pub(super) fn subscriber_count(&self) -> usize {
         let of_shard =
-            |shard| lock::<Shard>(shard).values().map(|p| p.subscribers.len()).sum::<usize>();
+            |shard: &Mutex<Shard>| shard.lock().values().map(|p| p.subscribers.len()).sum::<usize>();
         self.shards.iter().map(of_shard).sum()
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -9,7 +9,7 @@
 //! folder, so it also deletes probes that arrived late or that a crash left behind.
 
 use std::ops::Range;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -19,6 +19,7 @@ use ottla_object_io::{
     DeleteResults, ListedObject, ListedPart, Payload, PutResult, ReadCause, Store, StoreError,
     StoreErrorKind, keys,
 };
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
 
@@ -125,7 +126,7 @@ impl StoreAccess {
     }
 
     fn seen(&self) -> MutexGuard<'_, SeenRequests> {
-        self.seen.lock().unwrap_or_else(PoisonError::into_inner)
+        self.seen.lock()
     }
 }
 

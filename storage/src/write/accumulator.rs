@@ -4,14 +4,15 @@
 //! no I/O. It is plain data; the caller passes the time.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use ottla_control_api::topic_configs::WriteClass;
 use ottla_format::command::BatchTransaction;
 use ottla_model::{ClientKey, PartitionId};
 use ottla_wire::verify::VerifiedBatch;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 use super::buffer::{BatchPayload, Buffer, ConnectionId, PendingBatch};
@@ -112,7 +113,7 @@ impl SharedAccumulator {
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, Accumulator> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -33,10 +33,11 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound::{Excluded, Unbounded};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use ottla_control_api::ProducerStatus;
 use ottla_model::{BatchProducer, PartitionId, ProducerEpoch, ProducerId, Sequence};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
@@ -62,7 +63,7 @@ pub(crate) struct SharedFailedProducers(Arc<Mutex<FailedProducers>>);
 
 impl SharedFailedProducers {
     pub(crate) fn lock(&self) -> MutexGuard<'_, FailedProducers> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Waits until a producer was refused since the last call.

@@ -5,7 +5,7 @@
 //! task seals and hands over, so the order of objects is the order of its steps.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
@@ -15,10 +15,12 @@ use ottla_format::command::ObjectOutcome;
 use ottla_model::ObjectSeq;
 use ottla_telemetry::Metrics;
 use ottla_telemetry::metrics::{Counter, CounterVec, Histogram};
+use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 use tokio::task::{Id, JoinError, JoinSet};
 use tokio::time::Instant;
 
+use crate::limits::{COMMIT_TIME_MAX, OBJECTS_UNDECIDED_MAX, UPLOAD_SLOW, WRITER_SETTLE, WRITER_SILENCE};
 use super::commit::{CommandId, ObjectCommand};
 use super::options::{WriteOptions, WriteParts};
 use super::pipeline::CommitPipeline;
@@ -28,9 +30,8 @@ use super::stall::StallDetector;
 use super::upload::{UploadMetrics, UploadedObject, Uploader};
 use super::upload_pace::UploadPace;
 use super::writer::{WriterInner, WriterStatus};
-use crate::limits::{
-    COMMIT_TIME_MAX, OBJECTS_UNDECIDED_MAX, UPLOAD_SLOW, WRITER_SETTLE, WRITER_SILENCE,
-};
+
+
 
 /// The reply to a call of either route.
 enum CommitReply {

@@ -7,13 +7,14 @@
 
 use std::future::Future;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use ottla_env::net::PeerClose;
 use ottla_format::command::BatchOutcome;
 use ottla_telemetry::metrics::Histogram;
+use parking_lot::Mutex;
 use thiserror::Error;
 use tokio::time::{Instant, Sleep};
 
@@ -125,7 +126,7 @@ impl AppendTicket {
         if let ClientWait::Until(peer_close) = wait {
             let Self { arrival, deadline, .. } = self;
             let client = WaitingClient { arrival, deadline, peer_close: peer_close.clone() };
-            lock(&self.state).client = Some(client);
+            self.state.lock().client = Some(client);
         }
         self
     }
@@ -155,7 +156,7 @@ impl Future for AppendTicket {
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         let ticket = self.get_mut();
         {
-            let mut state = lock(&ticket.state);
+            let mut state = ticket.state.lock();
             if state.missing == 0 {
                 let outcomes = state.take_outcomes();
                 drop(state);
@@ -172,26 +173,26 @@ impl Future for AppendTicket {
         if timer.as_mut().poll(context).is_pending() {
             return Poll::Pending;
         }
-        let outcomes = lock(&ticket.state).take_outcomes();
+        let outcomes = ticket.state.lock().take_outcomes();
         ticket.resolve(outcomes)
     }
 }
 
 impl Drop for AppendTicket {
     fn drop(&mut self) {
-        lock(&self.state).is_awaited = false;
+        self.state.lock().is_awaited = false;
     }
 }
 
 impl OutcomeSender {
     /// Whether the request still waits: it has not timed out, and its client has not left.
     pub(crate) fn is_awaited(&self) -> bool {
-        lock(&self.ticket).is_awaited
+        self.ticket.lock().is_awaited
     }
 
     /// Whether the client has given up the batch; see `expiry`.
     pub(crate) fn has_expired(&self, is_idempotent: bool, now: Instant) -> bool {
-        let state = lock(&self.ticket);
+        let state = self.ticket.lock();
         let Some(client) = &state.client else { return false };
         // After a pause of the process, the writer can run before the ticket's timer.
         if client.deadline.is_some_and(|deadline| now >= deadline) {
@@ -209,7 +210,7 @@ impl OutcomeSender {
 
     fn deliver(&mut self, outcome: AppendResult) {
         self.is_sent = true;
-        let mut state = lock(&self.ticket);
+        let mut state = self.ticket.lock();
         if let Some(slot) = state.outcomes.get_mut(self.index as usize) {
             *slot = Some(outcome);
         }
@@ -232,10 +233,6 @@ impl Drop for OutcomeSender {
             self.deliver(Err(AppendError::OutcomeUnknown));
         }
     }
-}
-
-fn lock(state: &Mutex<TicketState>) -> MutexGuard<'_, TicketState> {
-    state.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl TicketState {

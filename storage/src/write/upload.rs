@@ -18,7 +18,7 @@
 //! **Cancellation.** Dropping an upload drops its attempts. They may still arrive; nobody commits
 //! them.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::StreamExt;
@@ -32,6 +32,7 @@ use ottla_model::{
 use ottla_object_io::{Payload, Store, StoreError, StoreErrorKind, keys};
 use ottla_telemetry::Metrics;
 use ottla_telemetry::metrics::{Counter, Histogram};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::WrittenObjects;
@@ -114,7 +115,7 @@ impl Uploader {
         let give_up_at =
             (sealed + self.time_max).min(oldest + UPLOAD_AGE_MAX).max(sealed + UPLOAD_TIME_MIN);
         // All batches of an object can have failed with their predecessors.
-        if batches.is_empty() || !self.pace().may_end_within(give_up_at - sealed) {
+        if batches.is_empty() || !self.pace.lock().may_end_within(give_up_at - sealed) {
             return None;
         }
         let header = ObjectHeader { cluster: self.cluster, origin: self.origin(seq) };
@@ -123,7 +124,7 @@ impl Uploader {
         let attempts = self.attempts(seq, &payload);
         let attempt = tokio::time::timeout_at(give_up_at, attempts).await.ok().flatten();
         let Some(attempt) = attempt else {
-            self.pace().given_up(Instant::now());
+            self.pace.lock().given_up(Instant::now());
             return None;
         };
 
@@ -151,7 +152,7 @@ impl Uploader {
         running.push(self.attempt(seq, Attempt(0), payload.clone()));
         let mut made = 1;
         let mut failures = 0;
-        let hedge_delay = self.pace().start_upload();
+        let hedge_delay = self.pace.lock().start_upload();
         let mut next = self.hedge_at(hedge_delay);
         loop {
             let next_at = next.map(|(at, _)| at);
@@ -159,13 +160,13 @@ impl Uploader {
                 biased;
                 Some((attempt, result)) = running.next() => match result {
                     Ok(took) => {
-                        self.pace().succeeded(took);
+                        self.pace.lock().succeeded(took);
                         return Some(attempt);
                     }
                     Err(error) => {
                         failures += 1;
                         if error.kind() == StoreErrorKind::Retry {
-                            self.pace().refused(Instant::now());
+                            self.pace.lock().refused(Instant::now());
                         }
                         tracing::warn!(
                             object = %self.name(seq, attempt), %error, "upload attempt failed"
@@ -183,7 +184,7 @@ impl Uploader {
                     let has_room =
                         running.len() < UPLOAD_ATTEMPTS_AT_ONCE && made < UPLOAD_ATTEMPTS_MAX;
                     next = None;
-                    if has_room && (is_retry || self.pace().try_hedge()) {
+                    if has_room && (is_retry || self.pace.lock().try_hedge()) {
                         let counter =
                             if is_retry { &self.metrics.retries } else { &self.metrics.hedges };
                         counter.inc();
@@ -231,11 +232,7 @@ impl Uploader {
 
     /// How many uploads may run at the same time.
     pub(crate) fn slots(&self) -> usize {
-        self.pace().slots()
-    }
-
-    fn pace(&self) -> MutexGuard<'_, UploadPace> {
-        self.pace.lock().unwrap_or_else(PoisonError::into_inner)
+        self.pace.lock().slots()
     }
 }
 

@@ -30,7 +30,7 @@ mod owner;
 mod request;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
@@ -40,6 +40,8 @@ use ottla_control_api::BrokerInfo;
 use ottla_model::{Az, BrokerAuthor, BrokerId, HostPort, ObjectName};
 use ottla_rpc::{Peers, ReplyStream, RpcError, RpcStream, Services, StreamMethod};
 use ottla_telemetry::Metrics;
+use owner::owner_of;
+use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 
 use crate::cache::{BlockKey, Fifo};
@@ -47,7 +49,7 @@ use crate::limits::{
     DAMAGED_OBJECTS_MAX, OWNER_ANSWER_TIME_MAX, OWNER_LEFT_ASIDE, OWNER_READ_TIME_MAX,
 };
 use crate::view::View;
-use owner::owner_of;
+
 pub(crate) use request::BlocksRequest;
 
 /// This broker as a member of its zone's cache.
@@ -209,7 +211,7 @@ impl ZonePeers {
 
     /// From now on, this broker reads an object from the store.
     pub fn distrust(&self, object: ObjectName) {
-        let mut damaged = lock(&self.damaged);
+        let mut damaged = self.damaged.lock();
         damaged.push(object, (), 1);
         while damaged.bytes() > DAMAGED_OBJECTS_MAX {
             damaged.pop();
@@ -217,12 +219,12 @@ impl ZonePeers {
     }
 
     fn is_damaged(&self, key: &BlockKey) -> bool {
-        lock(&self.damaged).get(&key.object).is_some()
+        self.damaged.lock().get(&key.object).is_some()
     }
 
     fn leave_aside(&self, owner: &BlockOwner, error: &PeerReadError) {
         let now = Instant::now();
-        let mut left_aside = lock(&self.left_aside);
+        let mut left_aside = self.left_aside.lock();
         left_aside.retain(|_, until| *until > now);
         if left_aside.insert(owner.author, now + OWNER_LEFT_ASIDE).is_none() {
             let (broker, address) = (owner.author.broker, &owner.address);
@@ -234,7 +236,7 @@ impl ZonePeers {
     }
 
     fn retain_healthy(&self, members: &mut Vec<&BrokerInfo>) {
-        let left_aside = lock(&self.left_aside);
+        let left_aside = self.left_aside.lock();
         if !left_aside.is_empty() {
             let now = Instant::now();
             members
@@ -254,8 +256,4 @@ async fn next_piece(replies: &mut ReplyStream) -> Result<Bytes, PeerReadError> {
 pub(crate) fn checksum<'a>(pieces: impl IntoIterator<Item = &'a [u8]>) -> Bytes {
     let crc = pieces.into_iter().fold(0, crc32c::crc32c_append);
     Bytes::copy_from_slice(&crc.to_le_bytes())
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

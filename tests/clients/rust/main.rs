@@ -4,12 +4,13 @@ mod admin;
 
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use ottla_tests::records::{Lines, Report, TestRecord};
+use parking_lot::Mutex;
 use rdkafka::client::ClientContext;
 use rdkafka::config::ClientConfig;
 use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer};
@@ -78,7 +79,7 @@ impl ProducerContext for Deliveries {
         match result {
             Ok(_) => drop(self.0.fetch_add(1, Ordering::Relaxed)),
             Err((error, _)) => {
-                let mut first = self.1.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut first = self.1.lock();
                 first.get_or_insert_with(|| error.to_string());
             }
         }
@@ -112,7 +113,7 @@ fn produce(options: &Options) -> Result<()> {
         pause(options)?;
     }
     producer.flush(FLUSH)?;
-    if let Some(error) = deliveries.1.lock().unwrap_or_else(PoisonError::into_inner).take() {
+    if let Some(error) = deliveries.1.lock().take() {
         bail!("delivery failed: {error}");
     }
     let delivered = deliveries.0.load(Ordering::Relaxed);

@@ -1,12 +1,13 @@
 //! Producers of librdkafka, which batches, compresses and retries by itself.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
 use ottla_env::{Random, delay};
+use parking_lot::Mutex;
 use rdkafka::client::ClientContext;
 use rdkafka::config::{ClientConfig, RDKafkaLogLevel};
 use rdkafka::error::KafkaError;
@@ -75,7 +76,7 @@ struct Deliveries(Arc<Mutex<DeliveriesState>>);
 
 impl Deliveries {
     fn with<T>(&self, change: impl FnOnce(&mut DeliveriesState) -> T) -> T {
-        change(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+        change(&mut self.0.lock())
     }
 }
 

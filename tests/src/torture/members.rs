@@ -1,12 +1,13 @@
 //! A consumer group of librdkafka members that join, read, commit and leave.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use anyhow::{Context, Result};
 use ottla_env::{Random, delay};
+use parking_lot::{Mutex, MutexGuard};
 use rdkafka::client::ClientContext;
 use rdkafka::config::{ClientConfig, RDKafkaLogLevel};
 use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer, ConsumerContext, Rebalance};
@@ -120,22 +121,22 @@ pub fn group_of(topic: &str) -> String {
 
 impl Shared {
     fn with<T>(&self, change: impl FnOnce(&mut GroupHistory) -> T) -> T {
-        change(&mut self.history.lock().unwrap_or_else(PoisonError::into_inner))
+        change(&mut self.history.lock())
     }
 
     fn last_lines(&self) -> MutexGuard<'_, BTreeMap<u32, VecDeque<String>>> {
-        self.last_lines.lock().unwrap_or_else(PoisonError::into_inner)
+        self.last_lines.lock()
     }
 
     fn has_all(&self, ends: &BTreeMap<i32, i64>) -> bool {
-        let delivered = self.delivered.lock().unwrap_or_else(PoisonError::into_inner);
+        let delivered = self.delivered.lock();
         ends.iter().all(|(partition, end)| {
             delivered.get(partition).map_or(0, BTreeSet::len) as i64 >= *end
         })
     }
 
     fn note_delivered(&self, partition: i32, offset: i64) {
-        let mut delivered = self.delivered.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut delivered = self.delivered.lock();
         delivered.entry(partition).or_default().insert(offset);
     }
 }
@@ -159,7 +160,7 @@ struct OpenAssignment {
 
 impl Member {
     fn with_held<T>(&self, change: impl FnOnce(&mut BTreeMap<i32, OpenAssignment>) -> T) -> T {
-        change(&mut self.held.lock().unwrap_or_else(PoisonError::into_inner))
+        change(&mut self.held.lock())
     }
 
     fn note(&self, partition: i32, offset: i64, id: String) {

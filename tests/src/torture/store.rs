@@ -1,9 +1,10 @@
 //! The object store under torture: one S3 server, which each zone reaches through a proxy of its own.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::plan::StoreEvent;
@@ -35,11 +36,11 @@ impl StoreHealth {
 
     /// Whether the store had no fault since `then`, not even one that began and ended meanwhile.
     pub(super) fn was_healthy_since(&self, then: Instant) -> bool {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).is_some_and(|since| since <= then)
+        self.0.lock().is_some_and(|since| since <= then)
     }
 
     fn set(&self, since: Option<Instant>) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = since;
+        *self.0.lock() = since;
     }
 }
 

@@ -15,11 +15,10 @@
 //!
 //! Sources: Kafka's `FetchManager.newContext`, `FetchSession`; its client's `FetchSessionHandler`.
 
-use std::sync::{MutexGuard, PoisonError};
-
 use kafka_protocol::ResponseError as Kafka;
 use kafka_protocol::messages::FetchRequest;
 use ottla_wire::fetch_response::FetchResponse;
+use parking_lot::MutexGuard;
 
 use crate::caller::Caller;
 use crate::context::Context;
@@ -130,7 +129,7 @@ impl SessionFetch {
 
     /// The partitions of the session, for which its request stands.
     pub fn lock(&self) -> MutexGuard<'_, SessionPartitions> {
-        self.partitions.lock().unwrap_or_else(PoisonError::into_inner)
+        self.partitions.lock()
     }
 }
 

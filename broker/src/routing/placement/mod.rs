@@ -15,17 +15,19 @@ mod ranks;
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use ottla_control_api::BrokerInfo;
 use ottla_control_api::view::TopicInfo;
 use ottla_model::{Az, BrokerId, TopicId};
+use parking_lot::Mutex;
 
-pub(crate) use self::ranks::{RankedBrokers, RankedTopic};
 use super::cut_off::CutOffBrokers;
 use crate::limits::PLACED_REPLICAS_MAX;
 use crate::options::ListenerOptions;
 use crate::session_status::SessionStatus;
+
+pub(crate) use self::ranks::{RankedBrokers, RankedTopic};
 
 /// The placements for the present membership, by listener.
 pub(crate) struct Placements {
@@ -59,7 +61,7 @@ impl Placements {
             Arc::ptr_eq(&placement.registered, &registered)
                 && Arc::ptr_eq(&placement.absent, &absent)
         };
-        let mut placements = lock(&self.by_listener);
+        let mut placements = self.by_listener.lock();
         match placements.get(listener) {
             Some(placement) if is_current(placement) => placement.clone(),
             before => {
@@ -241,7 +243,7 @@ impl Placement {
 
     /// The ranks of a topic's partitions. They are computed for the first client that asks.
     pub fn topic(&self, topic: &TopicInfo) -> Arc<RankedTopic> {
-        let mut ranks = lock(&self.ranks);
+        let mut ranks = self.ranks.lock();
         if let Some(ranked) = ranks.by_topic.get(&topic.id).filter(|ranked| ranked.is_of(topic)) {
             return ranked.clone();
         }
@@ -254,8 +256,4 @@ impl Placement {
         ranks.replicas -= before.map_or(0, |before| before.size());
         ranked
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

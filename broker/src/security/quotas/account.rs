@@ -10,11 +10,12 @@
 //! seconds at 1 MB/s. A strict account of bytes therefore charges half of its largest request and its credit once more,
 //! as a *deposit*. The flood is then within half a request of its quota, in either direction.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use ottla_control_api::security::QuotaKind;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
 
@@ -101,7 +102,7 @@ impl QuotaAccount {
     }
 
     fn balance(&self) -> MutexGuard<'_, QuotaBalance> {
-        self.balance.lock().unwrap_or_else(PoisonError::into_inner)
+        self.balance.lock()
     }
 }
 

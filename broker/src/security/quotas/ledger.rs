@@ -6,11 +6,12 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_control_api::security::{QuotaEntity, QuotaKind, SecuritySnapshot, SecurityWatch};
 use ottla_telemetry::Metrics;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::account::{QuotaAccount, QuotaLimit};
@@ -98,7 +99,7 @@ impl QuotaLedger {
 
     #[cfg(test)]
     pub(super) fn account_count(&self) -> usize {
-        lock(&self.accounts).by_sharers.len()
+        self.accounts.lock().by_sharers.len()
     }
 
     /// The tables, if they have any quota.
@@ -109,7 +110,7 @@ impl QuotaLedger {
     fn connection_rate(&self, address: IpAddr) -> Option<f64> {
         let tables = self.with_quotas()?;
         let revision = Some(tables.revisions().quotas);
-        let mut addresses = lock(&self.addresses);
+        let mut addresses = self.addresses.lock();
         if addresses.0 != revision {
             *addresses = (revision, rules::of_addresses(&tables).collect());
         }
@@ -119,7 +120,7 @@ impl QuotaLedger {
     }
 
     fn limit(&self, kind: QuotaKind, sharers: QuotaSharers, value: f64) -> QuotaLimit {
-        let mut accounts = lock(&self.accounts);
+        let mut accounts = self.accounts.lock();
         if accounts.by_sharers.len() >= accounts.sweep_at {
             accounts.sweep();
         }
@@ -153,8 +154,4 @@ impl QuotaAccounts {
         let kept = self.by_sharers.len();
         self.sweep_at = kept + limits::SWEEP_ACCOUNTS_MIN.max(kept / 2);
     }
-}
-
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -2,16 +2,17 @@
 
 use std::future::{pending, poll_fn};
 use std::pin::Pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use ottla_control_api::security::{QuotaKind, SecurityWatch};
 use ottla_model::Principal;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::account::{ExpectedCost, QuotaLimit, QuotaTurn};
-use super::ledger::{QuotaLedger, lock};
+use super::ledger::QuotaLedger;
 use super::limits;
 use crate::caller::Caller;
 use crate::limits::THROTTLE_MAX;
@@ -228,7 +229,7 @@ impl ConnectionUsage {
     pub fn timed<F: Future + Unpin>(&self, mut work: F) -> impl Future<Output = F::Output> + Unpin {
         poll_fn(move |context| {
             if self.is_timed.load(Ordering::Relaxed)
-                && let Some((_, since)) = &mut *lock(&self.timer)
+                && let Some((_, since)) = &mut *self.timer.lock()
             {
                 *since = Instant::now();
             }
@@ -241,13 +242,13 @@ impl ConnectionUsage {
     fn charge_to(&self, limit: Option<QuotaLimit>) {
         self.charge_so_far();
         self.is_timed.store(limit.is_some(), Ordering::Relaxed);
-        *lock(&self.timer) = limit.map(|limit| (limit, Instant::now()));
+        *self.timer.lock() = limit.map(|limit| (limit, Instant::now()));
     }
 
     /// Charges the running poll of [`Self::timed`] up to now.
     fn charge_so_far(&self) {
         if self.is_timed.load(Ordering::Relaxed)
-            && let Some((limit, since)) = &mut *lock(&self.timer)
+            && let Some((limit, since)) = &mut *self.timer.lock()
         {
             let now = Instant::now();
             let percent_seconds = 100.0 * (now - std::mem::replace(since, now)).as_secs_f64();

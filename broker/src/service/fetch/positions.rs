@@ -9,11 +9,12 @@
 //! share, and nothing else.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use ottla_model::{ClientKey, Offset, PartitionId};
 use ottla_storage::budget::{Budget, Reservation};
 use ottla_storage::read::{FetchPartitions, FetchedPartition};
+use parking_lot::Mutex;
 
 use crate::limits::FETCH_POSITION_BYTES;
 
@@ -38,13 +39,13 @@ impl FetchPositions {
 
     /// Whether the fetch continues in all its partitions where the last response ended.
     pub fn are_continued_by(&self, requested: &FetchPartitions) -> bool {
-        let reached = self.lock();
+        let reached = self.0.lock();
         requested.iter().all(|r| reached.offsets.get(&r.partition) == Some(&r.offset))
     }
 
     /// Moves the positions to the end of a response.
     pub fn advance(&self, requested: &FetchPartitions, fetched: &[FetchedPartition]) {
-        let mut reached = self.lock();
+        let mut reached = self.0.lock();
         for (read, fetched) in requested.iter().zip(fetched) {
             if fetched.error.is_none() {
                 let next = fetched.records.next_offset.unwrap_or(read.offset);
@@ -56,11 +57,7 @@ impl FetchPositions {
 
     /// Forgets all positions: the client continues at another broker.
     pub fn clear(&self) {
-        self.lock().clear();
-    }
-
-    fn lock(&self) -> MutexGuard<'_, ReachedOffsets> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().clear();
     }
 }
 

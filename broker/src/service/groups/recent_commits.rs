@@ -5,10 +5,10 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use ottla_model::GroupId;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::caller::Caller;
@@ -35,7 +35,7 @@ struct LastCommitTimes {
 impl RecentCommits {
     /// Notes a commit, and returns whether it is logged.
     pub fn is_notable(&self, caller: &Caller, group: &GroupId) -> bool {
-        let mut times = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut times = self.0.lock();
         let now = Instant::now();
         if times.pruned.is_none_or(|pruned| now > pruned + PAUSE) {
             times.last.retain(|_, at| now <= *at + PAUSE);

@@ -4,10 +4,10 @@
 //! limit is reached. The first denial after the period writes the number of suppressed ones.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 
 use ottla_model::{AclBinding, AclOperation, Principal, ResourceType};
 use ottla_telemetry::logs::AUDIT_ACCESS_TARGET;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::Requester;
@@ -103,7 +103,7 @@ impl AccessLog {
 
     fn write_denial(&self, requester: Requester<'_>, line: impl FnOnce() -> AuditObject) {
         let (ended, fate) = {
-            let mut period = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut period = self.0.lock();
             (period.restart_if_over(Instant::now()), period.count(requester.principal))
         };
         if let Some(ended) = ended {
@@ -120,7 +120,7 @@ impl AccessLog {
 
 impl Drop for AccessLog {
     fn drop(&mut self) {
-        self.0.get_mut().unwrap_or_else(PoisonError::into_inner).report_suppressed();
+        self.0.get_mut().report_suppressed();
     }
 }
 

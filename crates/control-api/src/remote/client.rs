@@ -1,7 +1,7 @@
 //! The calling side.
 
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -11,6 +11,7 @@ use ottla_env::{Random, VitalTasks};
 use ottla_format::command::{Command, CommandBody};
 use ottla_model::HostPort;
 use ottla_rpc::{MESSAGE_BYTES_MAX, Method, Peers};
+use parking_lot::Mutex;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::Instant;
 
@@ -122,7 +123,7 @@ impl ClusterControlPlane {
         })?;
         let (result, received) = oneshot::channel();
         let proposal = PendingProposal { command: encoded.into(), result, _room: room };
-        let mut present = self.proposals.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut present = self.proposals.lock();
         let now = Instant::now();
         let usable = present.as_mut().filter(|stream| {
             stream.controller == controller && now < stream.last_used + STREAM_IDLE_MAX

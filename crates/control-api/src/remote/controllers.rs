@@ -3,9 +3,10 @@
 //! The settings name controllers for the first contact. The members change later, so the leader names the present
 //! ones with each renewal of a session. Listed ones are still tried, after these.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use ottla_model::HostPort;
+use parking_lot::Mutex;
 
 /// See the module. Clones share the addresses.
 #[derive(Clone, Debug)]
@@ -23,7 +24,7 @@ impl KnownControllers {
 
     /// All addresses, each once, the present members first.
     pub fn all(&self) -> Vec<HostPort> {
-        let members = self.members.lock().unwrap_or_else(PoisonError::into_inner);
+        let members = self.members.lock();
         let mut all: Vec<HostPort> = Vec::new();
         for address in members.iter().chain(&*self.listed) {
             if !all.contains(address) {
@@ -35,7 +36,7 @@ impl KnownControllers {
 
     /// The leader has named the members.
     pub(super) fn learn(&self, members: &[HostPort]) {
-        let mut known = self.members.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.members.lock();
         if *known != members {
             tracing::debug!(?members, "the controllers have changed");
             *known = members.to_vec();

@@ -1,8 +1,7 @@
 //! Which controller leads, as far as a client knows.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
 use ottla_model::HostPort;
+use parking_lot::Mutex;
 
 use super::controllers::KnownControllers;
 use crate::CallError;
@@ -37,7 +36,7 @@ impl LeaderGuess {
     }
 
     pub fn present(&self) -> ControllerRoute {
-        self.lock().clone()
+        self.present.lock().clone()
     }
 
     /// How many controllers there are to ask.
@@ -54,12 +53,12 @@ impl LeaderGuess {
 
     /// A controller has answered as the leader.
     pub fn found(&self, leader: ControllerRoute) {
-        *self.lock() = leader;
+        *self.present.lock() = leader;
     }
 
     /// `asked` does not lead, or does not answer. Does nothing when the guess has changed since it was asked.
     pub fn was_wrong(&self, asked: &ControllerRoute, error: &CallError) {
-        let mut present = self.lock();
+        let mut present = self.present.lock();
         if *present != *asked {
             return;
         }
@@ -80,10 +79,6 @@ impl LeaderGuess {
         // The leader that was named is not always among them: members change.
         let next = place.map_or(0, |place| (place + 1) % candidates.len());
         candidates[next].clone()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, ControllerRoute> {
-        self.present.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -8,8 +8,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
+
+use parking_lot::{Mutex, MutexGuard};
 
 use super::{Directory, Disk, DiskFile};
 use crate::Random;
@@ -212,7 +214,7 @@ impl MemoryDisk {
     }
 
     fn lock(&self) -> MutexGuard<'_, MemoryDiskState> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Begins an operation that has no effect when it fails.

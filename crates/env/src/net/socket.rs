@@ -2,9 +2,9 @@
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 
+use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf, Ready};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
@@ -117,7 +117,7 @@ impl SocketReader {
             #[cfg(not(target_os = "linux"))]
             ReaderKind::Tcp(_) => std::future::pending::<()>().await,
             ReaderKind::Simulated(reader) => {
-                std::future::poll_fn(|context| lock(reader).poll_closed_by_peer(context)).await;
+                std::future::poll_fn(|context| reader.lock().poll_closed_by_peer(context)).await;
             }
             ReaderKind::Layer(layer) => layer.closed_by_peer().await,
         }
@@ -128,7 +128,7 @@ impl SocketReader {
     pub async fn has_unread(&self) -> bool {
         match &self.kind {
             ReaderKind::Tcp(half) => matches!(half.as_ref().peek(&mut [0]).await, Ok(1..)),
-            ReaderKind::Simulated(reader) => lock(reader).has_unread(),
+            ReaderKind::Simulated(reader) => reader.lock().has_unread(),
             ReaderKind::Layer(layer) => layer.has_unread(),
         }
     }
@@ -143,7 +143,7 @@ impl SocketReader {
             ReaderKind::Simulated(reader) => {
                 let mut buffer = ReadBuf::new(bytes);
                 let mut context = Context::from_waker(Waker::noop());
-                match Pin::new(&mut *lock(reader)).poll_read(&mut context, &mut buffer) {
+                match Pin::new(&mut *reader.lock()).poll_read(&mut context, &mut buffer) {
                     Poll::Ready(read) => read.map(|()| buffer.filled().len()),
                     Poll::Pending => Err(io::ErrorKind::WouldBlock.into()),
                 }
@@ -151,10 +151,6 @@ impl SocketReader {
             ReaderKind::Layer(_) => Err(io::ErrorKind::Unsupported.into()),
         }
     }
-}
-
-fn lock<T>(reader: &Mutex<T>) -> MutexGuard<'_, T> {
-    reader.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl AsyncRead for SocketReader {
@@ -167,7 +163,7 @@ impl AsyncRead for SocketReader {
         let read = match &mut self.kind {
             ReaderKind::Tcp(half) => Pin::new(half).poll_read(context, buffer),
             ReaderKind::Simulated(reader) => {
-                Pin::new(&mut *lock(reader)).poll_read(context, buffer)
+                Pin::new(&mut *reader.lock()).poll_read(context, buffer)
             }
             ReaderKind::Layer(layer) => Pin::new(layer).poll_read(context, buffer),
         };

@@ -6,12 +6,13 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use axum::http::{HeaderMap, header};
 use futures_util::future::BoxFuture;
 use ottla_model::Principal;
 use ottla_sasl::{Authenticator, Login, LoginError, LoginStanding, OidcLogin, secret_bytes};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 use super::{AdminLogin, LOG_TARGET};
@@ -102,7 +103,7 @@ impl ConsoleSessions {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<u128, Arc<ConsoleSession>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

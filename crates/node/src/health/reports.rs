@@ -1,6 +1,6 @@
 //! The answers of this node about itself.
 
-use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
@@ -17,6 +17,7 @@ use ottla_monitor::observer::Observer;
 use ottla_object_io::{STORE_FAULTS, Store, known_remedy};
 use ottla_rpc::LocalNode;
 use ottla_telemetry::{ActiveFault, FaultKind, Metrics, Program, logs};
+use parking_lot::Mutex;
 
 use super::disk_space::DiskSpaceWatch;
 use super::shared_settings::shared_settings;
@@ -99,8 +100,7 @@ impl OwnHealth {
 
     fn take_activity(&self) -> NodeActivity {
         let options = &self.options;
-        let mut activity =
-            self.sampler.lock().unwrap_or_else(PoisonError::into_inner).take(&self.metrics);
+        let mut activity = self.sampler.lock().take(&self.metrics);
         if let Some(service) = self.service() {
             add_traffic(&mut activity, &service, (self.local.id().0, &options.broker.az.0));
         }

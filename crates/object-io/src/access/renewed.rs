@@ -9,7 +9,7 @@
 //! slow source's answer is not lost: the next request continues to wait for it.
 
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use async_trait::async_trait;
@@ -17,6 +17,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use object_store::{CredentialProvider, RetryConfig};
 use ottla_env::{Clock, spawn_blocking};
+use parking_lot::Mutex;
 use thiserror::Error;
 use tokio::time::{Instant, timeout};
 
@@ -154,14 +155,14 @@ pub(super) async fn read_files<T: Send + 'static>(
 impl<C> RenewedCredentials<C> {
     /// The last credentials, and whether it is time to ask the source.
     fn known(&self) -> Option<(IssuedCredentials<C>, bool)> {
-        let known = self.known.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let known = self.known.lock().clone();
         known.map(|(issued, due)| (issued, due <= Instant::now()))
     }
 
     fn remember(&self, issued: IssuedCredentials<C>, has_failed: bool) -> Arc<C> {
         let (credentials, due) =
             (Arc::clone(&issued.credentials), Instant::now() + issued.pause(has_failed));
-        *self.known.lock().unwrap_or_else(PoisonError::into_inner) = Some((issued, due));
+        *self.known.lock() = Some((issued, due));
         credentials
     }
 

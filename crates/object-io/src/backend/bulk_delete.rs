@@ -4,11 +4,11 @@
 //! request and accepts a single delete.
 
 use std::panic::AssertUnwindSafe;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use futures_util::{FutureExt as _, StreamExt as _, stream};
 use object_store::path::Path;
 use object_store::{Error, ObjectStore};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::classify::classify;
@@ -28,7 +28,7 @@ impl BulkDeletes {
     }
 
     pub(super) fn is_usable(&self) -> bool {
-        self.refused_at().is_none_or(|refused| refused.elapsed() >= BULK_DELETES_RETRIED_AFTER)
+        self.refused_at.lock().is_none_or(|refused| refused.elapsed() >= BULK_DELETES_RETRIED_AFTER)
     }
 
     /// Deletes the objects. An error of kind `Invalid` tells the caller to delete them one by one.
@@ -43,14 +43,10 @@ impl BulkDeletes {
         if may_pass || single.delete(key).await.is_err() {
             return deleted;
         }
-        if self.refused_at().replace(Instant::now()).is_none() {
+        if self.refused_at.lock().replace(Instant::now()).is_none() {
             tracing::info!(%error, "the store refuses DeleteObjects; deleting objects one by one");
         }
         Err(StoreError::Invalid { key: key.clone(), reason: error.to_string() })
-    }
-
-    fn refused_at(&self) -> MutexGuard<'_, Option<Instant>> {
-        self.refused_at.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -3,11 +3,12 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::fmt;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
 use ottla_env::{Random, delay};
+use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
@@ -93,83 +94,79 @@ impl FaultStore {
 
     /// Sets the rates of drawn faults.
     pub fn set_rates(&self, rates: FaultRates) {
-        self.state().rates = rates;
+        self.state.lock().rates = rates;
     }
 
     /// Scripts a fault for the next write without one.
     pub fn script_write(&self, fault: WriteFault) {
-        self.state().writes.push_back(fault);
+        self.state.lock().writes.push_back(fault);
     }
 
     /// Scripts a fault for the next read without one.
     pub fn script_read(&self, fault: ReadFault) {
-        self.state().reads.push_back(fault);
+        self.state.lock().reads.push_back(fault);
     }
 
     /// Begins (`true`) or ends (`false`) an outage, in which every request is refused.
     pub fn set_outage(&self, outage: bool) {
-        self.state().outage = outage;
+        self.state.lock().outage = outage;
     }
 
     /// Refuses (`true`) every write for lack of space, or accepts them again.
     pub fn set_full(&self, is_full: bool) {
-        self.state().is_full = is_full;
+        self.state.lock().is_full = is_full;
     }
 
     /// Sets the number of writes per second; further ones are refused. `None`: no limit.
     pub fn set_write_capacity(&self, per_second: Option<u32>) {
-        self.state().capacity = per_second.map(|rate| Capacity::new(rate, Instant::now()));
+        self.state.lock().capacity = per_second.map(|rate| Capacity::new(rate, Instant::now()));
     }
 
     /// Sets the link over which objects are written.
     pub fn set_write_link(&self, link: WriteLink) {
-        self.state().link = link;
+        self.state.lock().link = link;
     }
 
     /// Gives every read of one key a fault; `None` ends that.
     pub fn set_unreadable(&self, unreadable: Option<(String, ReadFault)>) {
-        self.state().unreadable = unreadable;
+        self.state.lock().unreadable = unreadable;
     }
 
     /// Denies every delete of this key, until [`FaultStore::allow_deletes`].
     pub fn deny_delete(&self, key: String) {
-        self.state().undeletable.insert(key);
+        self.state.lock().undeletable.insert(key);
     }
 
     /// Allows the deletes that were denied.
     pub fn allow_deletes(&self) {
-        self.state().undeletable.clear();
+        self.state.lock().undeletable.clear();
     }
 
     /// Offers requests that delete many objects, and fails each of them with this error.
     pub fn fail_bulk_deletes(&self, error: StoreError) {
-        self.state().bulk_delete_error = Some(error);
+        self.state.lock().bulk_delete_error = Some(error);
     }
 
     /// Waits until all late writes have arrived.
     pub async fn settle(&self) {
-        let mut late = std::mem::take(&mut self.state().late);
+        let mut late = std::mem::take(&mut self.state.lock().late);
         while late.join_next().await.is_some() {}
     }
 
     /// The keys of all requested writes, in order.
     pub fn puts(&self) -> Vec<String> {
-        self.state().requested_puts.clone()
+        self.state.lock().requested_puts.clone()
     }
 
     /// All requested ranged reads, in order.
     pub fn reads(&self) -> Vec<(String, Range<u64>)> {
-        self.state().requested_reads.clone()
-    }
-
-    fn state(&self) -> MutexGuard<'_, FaultState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().requested_reads.clone()
     }
 
     /// Applies the latency and the failures that every request can meet.
     async fn enter(&self, key: &str) -> Result<(), StoreError> {
         let (latency, failure) = {
-            let mut state = self.state();
+            let mut state = self.state.lock();
             (state.rates.latency.draw(&self.random), state.draw_failure(&self.random))
         };
         if !latency.is_zero() {
@@ -184,14 +181,14 @@ impl FaultStore {
     }
 
     fn check_space(&self, key: &str) -> Result<(), StoreError> {
-        if self.state().is_full {
+        if self.state.lock().is_full {
             return Err(StoreError::Full { key: key.to_owned(), reason: "507 (fault)".to_owned() });
         }
         Ok(())
     }
 
     fn next_write(&self, key: &str) -> Option<WriteFault> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.requested_puts.push(key.to_owned());
         if state.capacity.as_mut().is_some_and(|left| !left.take(Instant::now())) {
             return Some(WriteFault::Refused);
@@ -200,7 +197,7 @@ impl FaultStore {
     }
 
     fn next_read(&self, key: &str) -> Option<ReadFault> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if let Some((_, fault)) = state.unreadable.as_ref().filter(|(broken, _)| broken == key) {
             return Some(*fault);
         }
@@ -241,7 +238,7 @@ impl FaultStore {
     /// Stores a write some time after its error.
     fn store_late(&self, key: &str, payload: Payload, after: std::time::Duration) {
         let (inner, key) = (Arc::clone(&self.inner), key.to_owned());
-        self.state().late.spawn(async move {
+        self.state.lock().late.spawn(async move {
             delay(after).await;
             if let Err(error) = inner.put(&key, payload).await {
                 tracing::debug!(%error, key, "late write");
@@ -289,7 +286,7 @@ impl Store for FaultStore {
         let fault = self.next_write(key);
         self.enter(key).await?;
         self.check_space(key)?;
-        let link = self.state().link;
+        let link = self.state.lock().link;
         link.transfer(payload.length, &self.running_writes).await;
         match fault {
             None if link.discards => Ok(PutResult { bytes: payload.length }),
@@ -342,7 +339,7 @@ impl Store for FaultStore {
         range: Range<u64>,
         cause: ReadCause,
     ) -> Result<Bytes, StoreError> {
-        self.state().requested_reads.push((key.to_owned(), range.clone()));
+        self.state.lock().requested_reads.push((key.to_owned(), range.clone()));
         self.read_faulty(key, self.inner.get_range(key, range, cause)).await
     }
 
@@ -367,18 +364,18 @@ impl Store for FaultStore {
 
     async fn delete(&self, key: &str) -> Result<(), StoreError> {
         self.enter(key).await?;
-        if self.state().undeletable.contains(key) {
+        if self.state.lock().undeletable.contains(key) {
             return Err(denied(key));
         }
         self.inner.delete(key).await
     }
 
     fn deletes_at_once(&self) -> usize {
-        if self.state().bulk_delete_error.is_some() { BULK_DELETE_KEYS } else { 1 }
+        if self.state.lock().bulk_delete_error.is_some() { BULK_DELETE_KEYS } else { 1 }
     }
 
     async fn delete_many(&self, keys: &[String]) -> Result<DeleteResults, StoreError> {
-        let error = self.state().bulk_delete_error.clone();
+        let error = self.state.lock().bulk_delete_error.clone();
         match error {
             Some(error) => Err(error),
             None => Ok(delete_each(self, keys).await),

@@ -7,17 +7,19 @@ mod bucket;
 mod message;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use ottla_env::delay;
+use parking_lot::Mutex;
 use tokio::io::{AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
 use self::bucket::MockBucket;
-pub use self::message::{MockRequest, MockResponse};
 use crate::{S3Credentials, S3Options, StoreOptions};
+
+pub use self::message::{MockRequest, MockResponse};
 
 type Interceptor = Box<dyn FnMut(&mut MockRequest) -> Option<MockResponse> + Send>;
 
@@ -82,29 +84,25 @@ impl MockS3 {
         &self,
         interceptor: impl FnMut(&mut MockRequest) -> Option<MockResponse> + Send + 'static,
     ) {
-        lock(&self.state).interceptor = Some(Box::new(interceptor));
+        self.state.lock().interceptor = Some(Box::new(interceptor));
     }
 
     /// All requests so far, as they arrived.
     pub fn requests(&self) -> Vec<MockRequest> {
-        lock(&self.state).requests.clone()
+        self.state.lock().requests.clone()
     }
 
     /// The objects by their keys.
     pub fn objects(&self) -> BTreeMap<String, Bytes> {
-        lock(&self.state).bucket.objects()
+        self.state.lock().bucket.objects()
     }
-}
-
-fn lock(state: &Mutex<MockState>) -> MutexGuard<'_, MockState> {
-    state.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 async fn serve(stream: TcpStream, state: Arc<Mutex<MockState>>) {
     let mut stream = BufReader::new(stream);
     while let Some(mut request) = MockRequest::read(&mut stream).await {
         let mut response = {
-            let state = &mut *lock(&state);
+            let state = &mut *state.lock();
             state.requests.push(request.clone());
             let intercepted = state.interceptor.as_mut().and_then(|change| change(&mut request));
             intercepted.unwrap_or_else(|| state.bucket.respond(&request))

@@ -1,6 +1,5 @@
 //! Access tokens from an OAuth token endpoint, by client credentials (RFC 6749, section 4.4).
 
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use base64::Engine as _;
@@ -10,6 +9,7 @@ use hyper::{Method, Uri};
 use ottla_env::net;
 use ottla_model::{HostPort, outside_reason};
 use ottla_node::is_loopback;
+use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::time::{Instant, timeout};
 
@@ -72,7 +72,7 @@ impl TokenEndpoint {
 
     /// A token with at least half of its lifetime left.
     pub(super) async fn token(&self) -> Result<String, Failure> {
-        let last = || self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        let last = || self.last.lock();
         if let Some((token, _)) = last().clone().filter(|(_, until)| Instant::now() < *until) {
             return Ok(token);
         }

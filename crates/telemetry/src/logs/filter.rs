@@ -3,9 +3,9 @@
 //! An override follows the configured filter, so it replaces only the levels that it names. It always expires, and
 //! never reaches the audit log.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 use tracing::level_filters::LevelFilter;
 use tracing_subscriber::EnvFilter;
@@ -93,7 +93,7 @@ impl InstalledFilter {
 }
 
 fn lock() -> MutexGuard<'static, Option<InstalledFilter>> {
-    INSTALLED.lock().unwrap_or_else(PoisonError::into_inner)
+    INSTALLED.lock()
 }
 
 #[cfg(test)]

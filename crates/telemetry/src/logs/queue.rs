@@ -13,9 +13,9 @@
 
 use std::collections::VecDeque;
 use std::io::{self, Write};
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::{Condvar, Mutex};
 use tokio::time::Instant;
 use tracing::Metadata;
 use tracing_subscriber::fmt::MakeWriter;
@@ -81,7 +81,7 @@ impl LineQueue {
 
     /// Adds a line, or drops it if its class has no room. Never waits.
     pub(super) fn push(&self, class: LineClass, line: &[u8]) {
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         let (usage, (lines_max, bytes_max)) = (&mut inner.classes[class as usize], room_of(class));
         if usage.lines >= lines_max || usage.bytes + line.len() > bytes_max {
             usage.dropped += 1;
@@ -93,20 +93,20 @@ impl LineQueue {
 
     /// Adds the last line of a process, also to a full queue.
     pub(super) fn push_last(&self, line: &[u8]) {
-        self.lock().add(LineClass::Ordinary, line);
+        self.inner.lock().add(LineClass::Ordinary, line);
         self.changed.notify_all();
     }
 
     /// The number of dropped lines.
     pub(super) fn dropped(&self) -> u64 {
-        self.lock().classes.iter().map(|usage| usage.dropped).sum()
+        self.inner.lock().classes.iter().map(|usage| usage.dropped).sum()
     }
 
     /// Waits until all lines are written, for at most `limit`.
     pub(super) fn flush(&self, limit: Duration) {
         let unwritten = |inner: &mut QueueInner| inner.writing || !inner.lines.is_empty();
         // The process ends now, whether they are written or not.
-        let _ = self.changed.wait_timeout_while(self.lock(), limit, unwritten);
+        self.changed.wait_while_for(&mut self.inner.lock(), unwritten, limit);
     }
 
     /// Writes lines until the process ends. `report` receives the number of dropped lines.
@@ -122,10 +122,8 @@ impl LineQueue {
     }
 
     fn next(&self) -> Vec<u8> {
-        let mut inner = self
-            .changed
-            .wait_while(self.lock(), |inner| inner.lines.is_empty())
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut inner = self.inner.lock();
+        self.changed.wait_while(&mut inner, |inner| inner.lines.is_empty());
         let (class, line) = inner.lines.pop_front().expect("the wait ends with a line");
         let usage = &mut inner.classes[class as usize];
         usage.lines -= 1;
@@ -137,7 +135,7 @@ impl LineQueue {
     /// Records the end of a write. Returns the number of unreported dropped lines when a report is
     /// due: the queue has room for it, and the last one is old enough.
     fn line_written(&self, now: Instant) -> Option<DroppedLines> {
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         inner.writing = false;
         self.changed.notify_all();
         let is_reported = inner.classes.iter().all(|usage| usage.dropped == usage.reported);
@@ -153,10 +151,6 @@ impl LineQueue {
             .each_mut()
             .map(|usage| usage.dropped - std::mem::replace(&mut usage.reported, usage.dropped));
         Some(DroppedLines { ordinary, decisions, changes })
-    }
-
-    fn lock(&self) -> MutexGuard<'_, QueueInner> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -5,8 +5,8 @@
 //! have no limit, because they are only enabled for a search.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 use tracing::{Level, Metadata};
 
@@ -41,7 +41,7 @@ impl CallSiteLimits {
 
     pub(super) fn permit_call_site(&self, call_site: CallSite) -> Option<u64> {
         let now = Instant::now();
-        let mut call_sites = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut call_sites = self.0.lock();
         let window =
             call_sites.entry(call_site).or_insert(Window { since: now, lines: 0, suppressed: 0 });
         if now.duration_since(window.since) >= LINES_PERIOD {

@@ -4,9 +4,10 @@
 //! room is left out. All values of a client go together, when it has not renewed them in time.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use ottla_model::ClientKey;
+use parking_lot::Mutex;
 use prometheus::Registry;
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::{Gauge, LabelPair, Metric as Sample, MetricFamily, MetricType};
@@ -80,7 +81,7 @@ impl ClientValues {
     /// Replaces the values of a client. Returns how many found no room.
     pub fn replace(&self, mut report: ClientReport) -> usize {
         let now = Instant::now();
-        let mut clients = self.lock();
+        let mut clients = self.clients.lock();
         clients.retain(|instance, known| {
             known.report.expires_at > now && *instance != report.instance
         });
@@ -115,10 +116,6 @@ impl ClientValues {
         }
         dropped
     }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, StoredReport>> {
-        self.clients.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl Collector for ClientValues {
@@ -128,7 +125,7 @@ impl Collector for ClientValues {
 
     fn collect(&self) -> Vec<MetricFamily> {
         let now = Instant::now();
-        let mut clients = self.lock();
+        let mut clients = self.clients.lock();
         clients.retain(|_, known| known.report.expires_at > now);
         let mut family = MetricFamily::default();
         family.set_name(self.description.fq_name.clone());

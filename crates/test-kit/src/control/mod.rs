@@ -18,8 +18,10 @@ mod planted;
 mod script;
 mod watch;
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use history::History;
+use machine::Machine;
 use ottla_control_api::BrokerInfo;
 use ottla_control_api::view::{Change, ClusterView, TopicInfo, WatchEvent};
 use ottla_control_api::watch::WatchScope;
@@ -32,12 +34,11 @@ use ottla_model::{
     AppliedIndex, BrokerAuthor, BrokerId, BrokerProfile, FeatureLevel, PartitionId, PartitionIndex,
     ProcessNonce, TimestampMs,
 };
+use parking_lot::{Mutex, MutexGuard};
+use script::Script;
 
 pub use history::DecidedObjects;
-use history::History;
-use machine::Machine;
 pub use script::Fault;
-use script::Script;
 
 /// The time of the state at its start, and so the append time of topics with log-append time.
 pub const APPEND_TIME: TimestampMs = TimestampMs(77_000);
@@ -207,14 +208,14 @@ impl MemoryControl {
 
 impl MemoryControl {
     fn machine(&self) -> MutexGuard<'_, Machine> {
-        self.machine.lock().unwrap_or_else(PoisonError::into_inner)
+        self.machine.lock()
     }
 
     fn script(&self) -> MutexGuard<'_, Script> {
-        self.script.lock().unwrap_or_else(PoisonError::into_inner)
+        self.script.lock()
     }
 
     fn history(&self) -> MutexGuard<'_, History> {
-        self.history.lock().unwrap_or_else(PoisonError::into_inner)
+        self.history.lock()
     }
 }

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{ShareFetchRequest, ShareFetchResponse};
 use ottla_env::{Clock, Random, delay};
+use parking_lot::{Mutex, MutexGuard};
 
 use super::LOCK_MS;
 use super::history::{DeliveryHistory, RecordPlace, SeenDelivery};
@@ -47,7 +48,7 @@ impl QueueWorker {
 
     /// The history of all workers.
     pub fn history(&self) -> MutexGuard<'_, DeliveryHistory> {
-        self.history.lock().unwrap_or_else(PoisonError::into_inner)
+        self.history.lock()
     }
 
     /// Runs one session until its first error, its close or a crash. No other session may have its member id.

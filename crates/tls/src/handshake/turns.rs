@@ -9,10 +9,11 @@
 //! No turn is held while a peer is awaited.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_model::ClientKey;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout};
 
@@ -94,7 +95,7 @@ impl HandshakeTurns {
     }
 
     fn lock(&self) -> MutexGuard<'_, HandshakeAddresses> {
-        self.addresses.lock().unwrap_or_else(PoisonError::into_inner)
+        self.addresses.lock()
     }
 }
 

@@ -1,7 +1,7 @@
 //! Merges of real objects in a memory store, with a control plane that records the commits.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -26,6 +26,7 @@ use ottla_object_io::{Payload, keys};
 use ottla_test_kit::batch::of_values;
 use ottla_test_kit::values::object_name;
 use ottla_wire::batch;
+use parking_lot::Mutex;
 
 use super::*;
 use crate::limits::MERGE_CHUNK_BYTES;
@@ -71,7 +72,7 @@ impl MergeControl for RecordedCommits {
         _: JobId,
         command: CommitMerge,
     ) -> Result<MergeOutcome, OpError<Fenced>> {
-        let mut commits = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut commits = self.0.lock();
         if commits.iter().any(|earlier| earlier.output == command.output) {
             return Ok(MergeOutcome::DecidedEarlier);
         }
@@ -216,7 +217,7 @@ impl Setting {
     }
 
     fn commits(&self) -> Vec<CommitMerge> {
-        self.control.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.control.0.lock().clone()
     }
 
     /// The bytes of a committed object, which decode as a whole.

@@ -1,7 +1,7 @@
 //! Passes over a memory store with faults and a simple control plane.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -22,6 +22,7 @@ use ottla_object_io::faults::FaultStore;
 use ottla_object_io::{Payload, Store as _, keys, read_heights};
 use ottla_telemetry::Metrics;
 use ottla_test_kit::values::{merged_name, object_name};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 
 use super::*;
@@ -74,7 +75,7 @@ struct ScriptedControl(Mutex<FakeState>);
 
 impl ScriptedControl {
     fn lock(&self) -> MutexGuard<'_, FakeState> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -4,7 +4,7 @@
 //! is signed by then, and signs it again. The client keeps the key of an S3 Express session to itself, so the connector
 //! reads it from the response that creates the session.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use object_store::aws::{AwsAuthorizer, AwsCredential, AwsCredentialProvider};
@@ -13,6 +13,7 @@ use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
 };
 use object_store::{ClientOptions, HeaderMap, HeaderValue};
+use parking_lot::Mutex;
 
 use crate::backend::classify::element;
 use crate::encryption::ENCRYPTION_HEADERS;
@@ -114,13 +115,9 @@ impl UploadConnector {
         let (head, body) = self.transport.execute(request).await?.into_parts();
         let body = body.bytes().await?;
         if head.status.is_success() {
-            *self.session() = ExpressSession::parse(&String::from_utf8_lossy(&body));
+            *self.session.lock() = ExpressSession::parse(&String::from_utf8_lossy(&body));
         }
         Ok(HttpResponse::from_parts(head, body.into()))
-    }
-
-    fn session(&self) -> MutexGuard<'_, Option<ExpressSession>> {
-        self.session.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -147,7 +144,7 @@ impl HttpService for UploadConnector {
         }
         if !headers.is_empty() {
             request.headers_mut().extend(headers);
-            let session = self.session().clone();
+            let session = self.session.lock().clone();
             let signed = self.signer.sign_again(&mut request, session).await;
             // This kind says that nothing was sent.
             signed.map_err(|error| HttpError::new(HttpErrorKind::Connect, error))?;

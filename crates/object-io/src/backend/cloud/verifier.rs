@@ -3,9 +3,10 @@
 //! The first write starts the first probe, so a process that only reads sends none. Later writes repeat it in the
 //! background: at intervals, and when a response contradicts the result. Without a result, uploads are read back.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -128,7 +129,7 @@ impl UploadVerifier {
 
     /// Returns the start of the first probe.
     fn start_if_due(&self) -> Instant {
-        let mut running = self.running();
+        let mut running = self.running.lock();
         if let Some(Err(error)) = running.try_join_next() {
             match error.try_into_panic() {
                 Ok(panic) => std::panic::resume_unwind(panic),
@@ -149,9 +150,5 @@ impl UploadVerifier {
             });
         }
         self.state.borrow().first_began.unwrap_or_else(Instant::now)
-    }
-
-    fn running(&self) -> MutexGuard<'_, JoinSet<()>> {
-        self.running.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
