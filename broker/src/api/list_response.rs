@@ -5,6 +5,7 @@
 
 use bytes::{BufMut, BytesMut};
 use kafka_protocol::protocol::Encodable;
+use ottla_model::varint;
 use ottla_wire::response::{EncodeError, Frame};
 
 use crate::context::Context;
@@ -68,14 +69,8 @@ async fn take_turns(at: usize) {
 
 fn put_count(body: &mut BytesMut, count: usize, is_flexible: bool) {
     let count = u32::try_from(count).expect("a request has few enough elements");
-    if !is_flexible {
-        return body.put_u32(count);
+    match is_flexible {
+        true => varint::put(body, u64::from(count) + 1),
+        false => body.put_u32(count),
     }
-    // An unsigned varint, in which 0 stands for null.
-    let mut rest = count + 1;
-    while rest >= 0x80 {
-        body.put_u8((rest & 0x7f) as u8 | 0x80);
-        rest >>= 7;
-    }
-    body.put_u8(rest as u8);
 }

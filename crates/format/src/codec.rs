@@ -17,6 +17,7 @@ use thiserror::Error;
 
 use crate::feature_level::{FeatureLevel, NEWEST};
 use crate::software_version::{SOFTWARE_FIELD_BYTES, SoftwareVersion};
+pub use ottla_model::varint::{put as put_varint, put_signed as put_zigzag};
 
 /// Why bytes could not be decoded: they are damaged, foreign, or of another version of Ottla.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -280,8 +281,7 @@ impl<'a> ByteReader<'a> {
 
     /// A variable-length signed integer.
     pub fn zigzag(&mut self, what: &'static str) -> Result<i64> {
-        let raw = self.varint(what)?;
-        Ok(((raw >> 1) as i64) ^ -((raw & 1) as i64))
+        self.varint(what).map(ottla_model::varint::signed)
     }
 
     /// A variable-length integer that must fit the narrower type.
@@ -343,20 +343,6 @@ impl<'a> ByteReader<'a> {
             remaining => Err(DecodeError::Trailing { what, remaining }),
         }
     }
-}
-
-/// Appends a variable-length unsigned integer.
-pub fn put_varint(out: &mut Vec<u8>, mut value: u64) {
-    while value >= 0x80 {
-        out.push(value as u8 | 0x80);
-        value >>= 7;
-    }
-    out.push(value as u8);
-}
-
-/// Appends a variable-length signed integer.
-pub fn put_zigzag(out: &mut Vec<u8>, value: i64) {
-    put_varint(out, ((value << 1) ^ (value >> 63)) as u64);
 }
 
 /// Appends length-prefixed bytes.

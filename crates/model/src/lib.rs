@@ -25,6 +25,7 @@ mod terminal;
 mod text;
 mod time;
 mod transaction;
+pub mod varint;
 
 pub use archive::ArchiveLine;
 pub use broker::{Az, BrokerAuthor, BrokerEpoch, BrokerId, ClusterId, ProcessNonce};

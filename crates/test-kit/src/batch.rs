@@ -5,6 +5,7 @@
 use std::io::Write as _;
 
 use bytes::Bytes;
+use ottla_model::varint;
 
 /// Bytes of the header, before the records.
 const HEADER_BYTES: usize = 61;
@@ -57,13 +58,13 @@ fn encoded(records: &[(i64, &[u8])]) -> Vec<u8> {
     let mut body = Vec::new();
     for (delta, (time, value)) in records.iter().enumerate() {
         let mut record = vec![0];
-        push_varint(&mut record, time - records[0].0);
-        push_varint(&mut record, delta as i64);
-        push_varint(&mut record, -1);
-        push_varint(&mut record, value.len() as i64);
+        varint::put_signed(&mut record, time - records[0].0);
+        varint::put_signed(&mut record, delta as i64);
+        varint::put_signed(&mut record, -1);
+        varint::put_signed(&mut record, value.len() as i64);
         record.extend_from_slice(value);
-        push_varint(&mut record, 0);
-        push_varint(&mut body, record.len() as i64);
+        varint::put_signed(&mut record, 0);
+        varint::put_signed(&mut body, record.len() as i64);
         body.extend(record);
     }
     body
@@ -93,14 +94,4 @@ fn seal(bytes: &mut [u8]) {
     bytes[8..12].copy_from_slice(&length.to_be_bytes());
     let crc = crc32c::crc32c(&bytes[21..]);
     bytes[17..21].copy_from_slice(&crc.to_be_bytes());
-}
-
-/// Appends a number as records carry it: zigzag, seven bits a byte, the lowest first.
-pub fn push_varint(out: &mut Vec<u8>, value: i64) {
-    let mut raw = ((value << 1) ^ (value >> 63)) as u64;
-    while raw >= 0x80 {
-        out.push(raw as u8 | 0x80);
-        raw >>= 7;
-    }
-    out.push(raw as u8);
 }

@@ -1,8 +1,9 @@
 //! Uncompressed batches of records with keys and headers. As [`crate::batch`], they are independent of `ottla-wire`.
 
 use bytes::{Buf as _, Bytes};
+use ottla_model::varint;
 
-use crate::batch::{push_varint, with_header};
+use crate::batch::with_header;
 
 /// A record without its offset.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -23,16 +24,16 @@ pub fn encode(records: &[KeyedRecord]) -> Bytes {
     let mut body = Vec::new();
     for (delta, KeyedRecord { time, key, value, headers }) in (0..).zip(records) {
         let mut record = vec![0];
-        push_varint(&mut record, time - records[0].time);
-        push_varint(&mut record, delta);
+        varint::put_signed(&mut record, time - records[0].time);
+        varint::put_signed(&mut record, delta);
         push_string(&mut record, key.as_deref());
         push_string(&mut record, value.as_deref());
-        push_varint(&mut record, headers.len() as i64);
+        varint::put_signed(&mut record, headers.len() as i64);
         for (name, value) in headers {
             push_string(&mut record, Some(name));
             push_string(&mut record, value.as_deref());
         }
-        push_varint(&mut body, record.len() as i64);
+        varint::put_signed(&mut body, record.len() as i64);
         body.extend(record);
     }
     let times: Vec<(i64, &[u8])> = records.iter().map(|record| (record.time, &[][..])).collect();
@@ -51,11 +52,14 @@ pub fn decode(mut batches: &[u8], position: &mut i64) -> Vec<(i64, KeyedRecord)>
         assert!(last >= *position, "a batch up to {last} for position {position}");
         batch.advance(22);
         for _ in 0..batch.get_i32() {
-            let length = varint(&mut batch) as usize;
+            let length = varint::take_signed(&mut batch).expect("a whole number") as usize;
             let record = &mut &batch.split_off(..length).expect("a whole record")[1..];
-            let (time, offset) = (first_time + varint(record), base + varint(record));
+            let (time, offset) = (
+                first_time + varint::take_signed(record).expect("a whole number"),
+                base + varint::take_signed(record).expect("a whole number"),
+            );
             let (key, value) = (string(record), string(record));
-            let headers = (0..varint(record))
+            let headers = (0..varint::take_signed(record).expect("a whole number"))
                 .map(|_| (string(record).expect("a name"), string(record)))
                 .collect();
             assert!(record.is_empty() && offset <= last, "the record at {offset}");
@@ -71,21 +75,14 @@ pub fn decode(mut batches: &[u8], position: &mut i64) -> Vec<(i64, KeyedRecord)>
 }
 
 fn push_string(out: &mut Vec<u8>, string: Option<&str>) {
-    push_varint(out, string.map_or(-1, |string| string.len() as i64));
+    varint::put_signed(out, string.map_or(-1, |string| string.len() as i64));
     out.extend_from_slice(string.unwrap_or_default().as_bytes());
 }
 
 fn string(bytes: &mut &[u8]) -> Option<String> {
-    let length = usize::try_from(varint(bytes)).ok()?;
+    let length = usize::try_from(varint::take_signed(bytes).expect("a whole number")).ok()?;
     Some(
         String::from_utf8(bytes.split_off(..length).expect("a whole field").to_vec())
             .expect("UTF-8"),
     )
-}
-
-fn varint(bytes: &mut &[u8]) -> i64 {
-    let length = 1 + bytes.iter().take_while(|byte| **byte >= 0x80).count();
-    let groups = bytes.split_off(..length).expect("a whole varint");
-    let raw = groups.iter().rfold(0, |raw, byte| raw << 7 | u64::from(byte & 0x7f));
-    (raw >> 1) as i64 ^ -((raw & 1) as i64)
 }

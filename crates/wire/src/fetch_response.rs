@@ -8,8 +8,7 @@
 //! with `kafka-protocol`.
 
 use bytes::{BufMut, Bytes, BytesMut};
-
-use crate::codec::put_unsigned_varint;
+use ottla_model::varint;
 
 /// The lowest version that can be encoded.
 pub const VERSION_MIN: i16 = 4;
@@ -212,7 +211,7 @@ impl ResponsePieces {
     }
 
     fn unsigned_varint(&mut self, value: u32) {
-        put_unsigned_varint(&mut self.fields, value);
+        varint::put(&mut self.fields, value.into());
     }
 
     pub(crate) fn end_of_struct(&mut self) {

@@ -8,7 +8,7 @@ use std::io::{self, Read};
 
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::records::{Compression, Record, RecordBatchEncoder, RecordEncodeOptions};
-use ottla_model::TimestampType;
+use ottla_model::{TimestampType, varint};
 
 use crate::batch::{self, BATCH_HEADER_BYTES, BatchHeader};
 use crate::decompress::{self, OutputLimits, Scratch};
@@ -141,15 +141,15 @@ fn record<'a>(
     headers_max: usize,
 ) -> Option<FetchedRecord<'a>> {
     let (_attributes, mut rest) = bytes.split_first()?;
-    let created = header.base_timestamp.wrapping_add(varint(&mut rest)?);
+    let created = header.base_timestamp.wrapping_add(varint::take_signed(&mut rest)?);
     let timestamp = match header.timestamp_type() {
         TimestampType::CreateTime => created,
         TimestampType::LogAppendTime => header.max_timestamp,
     };
-    let offset = header.base_offset.checked_add(varint(&mut rest)?)?;
+    let offset = header.base_offset.checked_add(varint::take_signed(&mut rest)?)?;
     let (key, value) = (nullable(&mut rest)?, nullable(&mut rest)?);
     let mut headers = Vec::new();
-    for _ in 0..varint(&mut rest)? {
+    for _ in 0..varint::take_signed(&mut rest)? {
         let pair = (nullable(&mut rest)??, nullable(&mut rest)?);
         headers.extend((headers.len() < headers_max).then_some(pair));
     }
@@ -158,23 +158,10 @@ fn record<'a>(
 
 /// Reads bytes after their length, which is -1 for null.
 fn nullable<'a>(rest: &mut &'a [u8]) -> Option<Option<&'a [u8]>> {
-    match varint(rest)? {
+    match varint::take_signed(rest)? {
         -1 => Some(None),
         length => rest.split_off(..usize::try_from(length).ok()?).map(Some),
     }
-}
-
-/// Reads a zigzag number of up to 64 bits.
-fn varint(rest: &mut &[u8]) -> Option<i64> {
-    let mut raw = 0_u64;
-    for shift in (0..u64::BITS).step_by(7) {
-        let byte = *rest.split_off_first()?;
-        raw |= u64::from(byte & 0x7f) << shift;
-        if byte & 0x80 == 0 {
-            return Some((raw >> 1) as i64 ^ -((raw & 1) as i64));
-        }
-    }
-    None
 }
 
 /// An uncompressed batch of one short record without a key.

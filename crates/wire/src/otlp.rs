@@ -18,6 +18,7 @@
 
 use std::borrow::Cow;
 
+use ottla_model::varint;
 use thiserror::Error;
 
 use crate::limits::{OTLP_ATTRIBUTES_MAX, OTLP_TEXT_BYTES_MAX};
@@ -195,15 +196,7 @@ impl<'a> Fields<'a> {
     }
 
     fn varint(&mut self) -> Result<u64, OtlpError> {
-        let mut value = 0;
-        for shift in (0..64).step_by(7) {
-            let byte = self.fixed(1)?;
-            value |= (byte & 0x7f) << shift;
-            if byte < 0x80 {
-                return Ok(value);
-            }
-        }
-        Err(OtlpError)
+        varint::take(&mut self.0).ok_or(OtlpError)
     }
 
     /// A number of `length` bytes, the lowest first.

@@ -4,6 +4,7 @@
 //! request. So a request of an unknown version can be logged, and answered if it is ApiVersions.
 
 use bytes::{Buf, Bytes};
+use ottla_model::varint;
 
 use crate::limits::{REQUEST_ELEMENTS_MAX, TEXT_BYTES_MAX};
 
@@ -92,15 +93,8 @@ pub fn take_client_id(frame: &mut Bytes, flexible: bool) -> Result<Option<Bytes>
 }
 
 pub(crate) fn take_unsigned_varint(bytes: &mut impl Buf) -> Result<u32, RequestError> {
-    let mut value = 0u32;
-    for i in 0..5 {
-        let byte = bytes.try_get_u8().map_err(|_| RequestError::Truncated)?;
-        value |= u32::from(byte & 0x7f) << (7 * i);
-        if byte & 0x80 == 0 {
-            return Ok(value);
-        }
-    }
-    Err(RequestError::Truncated)
+    let value = varint::read(varint::BYTES_MAX_32, || bytes.try_get_u8());
+    value.ok().flatten().map(|value| value as u32).ok_or(RequestError::Truncated)
 }
 
 #[cfg(test)]

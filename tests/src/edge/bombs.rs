@@ -6,16 +6,7 @@ use anyhow::Result;
 use bytes::{BufMut, Bytes, BytesMut};
 use flate2::{Compress, FlushCompress};
 use lz4_flex::frame::{BlockMode, BlockSize, FrameEncoder, FrameInfo};
-
-/// Appends a zigzag varint.
-pub fn varint(out: &mut BytesMut, value: i64) {
-    let mut rest = ((value << 1) ^ (value >> 63)) as u64;
-    while rest >= 0x80 {
-        out.put_u8(rest as u8 | 0x80);
-        rest >>= 7;
-    }
-    out.put_u8(rest as u8);
-}
+use ottla_model::varint;
 
 /// A batch around `records`, checksum and length true.
 pub fn sealed(records: &[u8], change: impl FnOnce(&mut [u8])) -> Bytes {
@@ -37,9 +28,9 @@ pub fn sealed(records: &[u8], change: impl FnOnce(&mut [u8])) -> Bytes {
 pub fn header_bomb() -> Bytes {
     let mut record = BytesMut::new();
     record.put_slice(&[0, 0, 0, 1, 1]); // attributes, deltas, no key, no value
-    varint(&mut record, 1_000_000_000);
+    varint::put_signed(&mut record, 1_000_000_000);
     let mut records = BytesMut::new();
-    varint(&mut records, record.len() as i64);
+    varint::put_signed(&mut records, record.len() as i64);
     records.put(record);
     sealed(&records, |_| {})
 }
@@ -73,9 +64,9 @@ fn pieces() -> (Vec<u8>, Vec<u8>) {
     // Both lengths have five bytes as varints.
     let length = PLAIN_BYTES - 5;
     let mut first = BytesMut::new();
-    varint(&mut first, length as i64);
+    varint::put_signed(&mut first, length as i64);
     first.put_slice(&[0, 0, 0, 0]); // attributes, deltas, an empty key
-    varint(&mut first, (length - 4 - 5 - 1) as i64);
+    varint::put_signed(&mut first, (length - 4 - 5 - 1) as i64);
     let mut first = first.to_vec();
     assert_eq!(first.len(), 14);
     first.resize(PIECE_BYTES, 0);

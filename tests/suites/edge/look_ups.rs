@@ -8,7 +8,8 @@ use anyhow::{Context, Result, ensure};
 use bytes::{BufMut, Bytes, BytesMut};
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{BrokerId, ListOffsetsRequest};
-use ottla_tests::edge::bombs::{sealed, varint};
+use ottla_model::varint;
+use ottla_tests::edge::bombs::sealed;
 use ottla_tests::edge::{Edge, HONEST, OBJECT_VALUE_BYTES, TOPIC};
 use ottla_tests::raw::{RawClient, topic_name, version};
 use ottla_tests::topic;
@@ -24,13 +25,13 @@ fn long_batch() -> Result<Bytes> {
     for offset in 0..=LAST {
         let mut record = BytesMut::new();
         record.put_u8(0);
-        varint(&mut record, offset); // timestamp
-        varint(&mut record, offset);
-        varint(&mut record, -1); // no key
-        varint(&mut record, 100);
+        varint::put_signed(&mut record, offset); // timestamp
+        varint::put_signed(&mut record, offset);
+        varint::put_signed(&mut record, -1); // no key
+        varint::put_signed(&mut record, 100);
         record.put_bytes(0, 100);
         record.put_u8(0);
-        varint(&mut records, record.len() as i64);
+        varint::put_signed(&mut records, record.len() as i64);
         records.put(record);
     }
     let mut out = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::default());

@@ -5,7 +5,7 @@ use std::io::{self, BufRead, Write};
 use bytes::Bytes;
 use lz4_flex::frame::{BlockMode, BlockSize, FrameEncoder, FrameInfo};
 use ottla_env::Random;
-use ottla_model::{Offset, TimestampMs};
+use ottla_model::{Offset, TimestampMs, varint};
 use ottla_wire::batch::{self, BATCH_HEADER_BYTES, Compression};
 use ottla_wire::decompress::{self, OutputLimits, Scratch};
 use ottla_wire::records;
@@ -51,12 +51,12 @@ fn record_lists(random: &Random) -> Vec<Vec<u8>> {
 
 fn record(delta: i64, random: &Random) -> Vec<u8> {
     let mut fields = vec![0];
-    put_varint(&mut fields, random.u64() as i64 >> below(random, 64));
-    put_varint(&mut fields, delta);
+    varint::put_signed(&mut fields, random.u64() as i64 >> below(random, 64));
+    varint::put_signed(&mut fields, delta);
     put_text(&mut fields, &[b'k'; 5][..below(random, 5)]);
     put_text(&mut fields, &random.u128().to_le_bytes());
     let headers = below(random, 3);
-    put_varint(&mut fields, headers as i64);
+    varint::put_signed(&mut fields, headers as i64);
     for _ in 0..headers {
         put_text(&mut fields, b"name");
         put_text(&mut fields, &[b'v'; 40]);
@@ -68,17 +68,8 @@ fn record(delta: i64, random: &Random) -> Vec<u8> {
 
 /// Appends a text; an empty one becomes null.
 fn put_text(out: &mut Vec<u8>, text: &[u8]) {
-    put_varint(out, if text.is_empty() { -1 } else { text.len() as i64 });
+    varint::put_signed(out, if text.is_empty() { -1 } else { text.len() as i64 });
     out.extend(text);
-}
-
-fn put_varint(out: &mut Vec<u8>, value: i64) {
-    let mut raw = ((value << 1) ^ (value >> 63)) as u64;
-    while raw >= 0x80 {
-        out.push(raw as u8 | 0x80);
-        raw >>= 7;
-    }
-    out.push(raw as u8);
 }
 
 /// A batch of each codec, and two, as an object holds them.

@@ -2,7 +2,7 @@
 //! it.
 
 use bytes::Bytes;
-use ottla_model::{BatchProducer, PartitionId, PartitionIndex, TimestampMs, TopicId};
+use ottla_model::{BatchProducer, PartitionId, PartitionIndex, TimestampMs, TopicId, varint};
 use ottla_wire::batch::{BATCH_HEADER_BYTES, BatchHeader, parse};
 use ottla_wire::verify::{ReceivedBatch, RecordRules, VerifiedBatch};
 
@@ -80,23 +80,13 @@ pub fn encode(
 /// Appends a record without key and headers. See `ottla_wire::records` for the format.
 fn push_record(out: &mut Vec<u8>, offset_delta: i32, value: &[u8]) {
     let mut record = vec![0, 0];
-    push_varint(&mut record, i64::from(offset_delta));
-    push_varint(&mut record, -1);
-    push_varint(&mut record, value.len() as i64);
+    varint::put_signed(&mut record, i64::from(offset_delta));
+    varint::put_signed(&mut record, -1);
+    varint::put_signed(&mut record, value.len() as i64);
     record.extend(value);
     record.push(0);
-    push_varint(out, record.len() as i64);
+    varint::put_signed(out, record.len() as i64);
     out.extend(record);
-}
-
-/// Zigzag, seven bits a byte, the lowest first.
-fn push_varint(out: &mut Vec<u8>, value: i64) {
-    let mut raw = ((value << 1) ^ (value >> 63)) as u64;
-    while raw >= 0x80 {
-        out.push(raw as u8 | 0x80);
-        raw >>= 7;
-    }
-    out.push(raw as u8);
 }
 
 /// The value of a batch's last record: behind six fields, of which two lengths and the offset may

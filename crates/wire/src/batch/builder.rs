@@ -3,12 +3,11 @@
 use std::io;
 
 use bytes::Bytes;
-use ottla_model::{ProducerIdAndEpoch, TimestampMs};
+use ottla_model::{ProducerIdAndEpoch, TimestampMs, varint};
 
 use super::{BATCH_HEADER_BYTES, BatchHeader, Compression};
 use crate::compress::compress;
 use crate::fetched::FetchedRecord;
-use crate::records::put_varint;
 
 /// See the module.
 #[derive(Debug, Default)]
@@ -31,16 +30,16 @@ impl BatchBuilder {
         let body = &mut self.body;
         // Attributes and timestamp delta.
         body.extend([0, 0]);
-        put_varint(self.count.into(), body);
+        varint::put_signed(body, self.count.into());
         put_nullable(record.key, body);
         put_nullable(record.value, body);
-        put_varint(record.headers.len() as u64, body);
+        varint::put_signed(body, record.headers.len() as i64);
         for (name, value) in &record.headers {
             put_nullable(Some(name), body);
             put_nullable(*value, body);
         }
         let mut length = Vec::new();
-        put_varint((body.len() - before) as u64, &mut length);
+        varint::put_signed(&mut length, (body.len() - before) as i64);
         body.splice(before..before, length);
         let fits = self.bytes() <= bytes_max;
         match fits {
@@ -84,8 +83,7 @@ impl BatchBuilder {
 }
 
 fn put_nullable(bytes: Option<&[u8]>, out: &mut Vec<u8>) {
-    // 1 is the zigzag encoding of −1.
-    let Some(bytes) = bytes else { return out.push(1) };
-    put_varint(bytes.len() as u64, out);
+    let Some(bytes) = bytes else { return varint::put_signed(out, -1) };
+    varint::put_signed(out, bytes.len() as i64);
     out.extend_from_slice(bytes);
 }

@@ -13,6 +13,7 @@ use std::collections::BTreeMap;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use kafka_protocol::messages::ApiKey;
 use kafka_protocol::protocol::{Decodable, Encodable};
+use ottla_model::varint;
 
 use self::layouts::MessageLayout;
 use crate::request::take_unsigned_varint;
@@ -191,10 +192,10 @@ impl LayoutCopy {
             self.out[at..at + field.bytes].copy_from_slice(&field.with(field.get(&tagged)).1);
             tagged.remove(&field.tag);
         }
-        put_unsigned_varint(&mut self.out, tagged.len() as u32);
+        varint::put(&mut self.out, tagged.len() as u64);
         for (tag, value) in tagged {
-            put_unsigned_varint(&mut self.out, tag.cast_unsigned());
-            put_unsigned_varint(&mut self.out, value.len() as u32);
+            varint::put(&mut self.out, tag.cast_unsigned().into());
+            varint::put(&mut self.out, value.len() as u64);
             self.out.put(value);
         }
         Some(())
@@ -216,15 +217,7 @@ impl LayoutCopy {
 
     fn copy_count(&mut self) -> Option<usize> {
         let count = self.varint()?;
-        put_unsigned_varint(&mut self.out, count);
+        varint::put(&mut self.out, count.into());
         Some(count.saturating_sub(1) as usize)
     }
-}
-
-pub(crate) fn put_unsigned_varint(out: &mut BytesMut, mut value: u32) {
-    while value >= 0x80 {
-        out.put_u8(value as u8 | 0x80);
-        value >>= 7;
-    }
-    out.put_u8(value as u8);
 }

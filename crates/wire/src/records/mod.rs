@@ -20,9 +20,9 @@ mod whole;
 
 use std::io::{self, BufRead};
 
+use ottla_model::varint::{BYTES_MAX_32, BYTES_MAX_64, read, signed};
 use thiserror::Error;
 
-pub(crate) use whole::put_varint;
 pub use whole::{PlainRecords, WholeRecord};
 
 /// The fields of a record without key, value and headers.
@@ -112,7 +112,7 @@ fn next_record(body: &mut impl BufRead) -> Result<Option<RecordHead>, RecordFail
         body.consume(whole);
         return Ok(Some(head));
     }
-    let length = record_length(&mut Streamed { body: &mut *body, left: VARINT_BYTES_MAX })?;
+    let length = record_length(&mut Streamed { body: &mut *body, left: BYTES_MAX_32 })?;
     fields(&mut Streamed { body, left: length }).map(Some)
 }
 
@@ -162,28 +162,18 @@ fn skip_nullable(record: &mut impl ByteSource) -> Result<bool, RecordFailure> {
 
 /// Bytes of the smallest header: its two lengths.
 const HEADER_BYTES_MIN: usize = 2;
-const VARINT_BYTES_MAX: usize = 5;
-const VARLONG_BYTES_MAX: usize = 10;
 
 fn varint(bytes: &mut impl ByteSource) -> Result<i32, RecordFailure> {
-    i32::try_from(zigzag(bytes, VARINT_BYTES_MAX)?).map_err(|_| RecordFailure::Malformed)
+    i32::try_from(zigzag(bytes, BYTES_MAX_32)?).map_err(|_| RecordFailure::Malformed)
 }
 
 fn varlong(bytes: &mut impl ByteSource) -> Result<i64, RecordFailure> {
-    zigzag(bytes, VARLONG_BYTES_MAX)
+    zigzag(bytes, BYTES_MAX_64)
 }
 
 /// Reads a zigzag number of at most `bytes_max` bytes.
 fn zigzag(bytes: &mut impl ByteSource, bytes_max: usize) -> Result<i64, RecordFailure> {
-    let mut raw = 0u64;
-    for at in 0..bytes_max {
-        let byte = bytes.byte()?;
-        raw |= u64::from(byte & 0x7f) << (7 * at);
-        if byte & 0x80 == 0 {
-            return Ok((raw >> 1) as i64 ^ -((raw & 1) as i64));
-        }
-    }
-    Err(RecordFailure::Malformed)
+    read(bytes_max, || bytes.byte())?.map(signed).ok_or(RecordFailure::Malformed)
 }
 
 /// A sequence of bytes with a known end.

@@ -3,6 +3,8 @@
 use std::borrow::Cow;
 use std::io::Read as _;
 
+use ottla_model::varint::put_signed;
+
 use super::{ByteSource as _, record_length, varint, varlong};
 use crate::batch::{BatchHeader, Compression};
 use crate::decompress::{self, OutputLimits, Scratch};
@@ -67,21 +69,11 @@ impl WholeRecord<'_> {
     pub fn put(&self, offset_delta: u32, out: &mut Vec<u8>) {
         let [before, after] = self.around_offset;
         let delta_bytes = (u64::from(offset_delta) << 1 | 1).ilog2() / 7 + 1;
-        put_varint((before.len() + after.len()) as u64 + u64::from(delta_bytes), out);
+        put_signed(out, (before.len() + after.len()) as i64 + i64::from(delta_bytes));
         out.extend_from_slice(before);
-        put_varint(offset_delta.into(), out);
+        put_signed(out, offset_delta.into());
         out.extend_from_slice(after);
     }
-}
-
-/// Appends a number that is not negative, zigzag encoded.
-pub(crate) fn put_varint(number: u64, out: &mut Vec<u8>) {
-    let mut rest = number << 1;
-    while rest >= 0x80 {
-        out.push(rest as u8 | 0x80);
-        rest >>= 7;
-    }
-    out.push(rest as u8);
 }
 
 fn split_record<'a>(rest: &mut &'a [u8]) -> Option<WholeRecord<'a>> {

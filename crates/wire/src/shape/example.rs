@@ -1,6 +1,7 @@
 //! Example bodies, made from the shapes, for the tests of everything that reads requests.
 
 use bytes::BufMut;
+use ottla_model::varint;
 
 use super::{FieldType, Shape};
 
@@ -60,7 +61,7 @@ impl ExampleWriter<'_> {
             self.value(field.field_type);
             let content = std::mem::replace(&mut self.out, before);
             self.out.push(*tag as u8);
-            self.unsigned_varint(content.len());
+            varint::put(&mut self.out, content.len() as u64);
             self.out.extend(content);
         }
         for _ in 0..unknown {
@@ -121,17 +122,9 @@ impl ExampleWriter<'_> {
 
     fn length(&mut self, length: usize) {
         if self.flexible {
-            self.unsigned_varint(length + 1);
+            varint::put(&mut self.out, (length + 1) as u64);
         } else {
             self.out.put_i32(length as i32);
         }
-    }
-
-    fn unsigned_varint(&mut self, mut value: usize) {
-        while value >= 0x80 {
-            self.out.push(value as u8 | 0x80);
-            value >>= 7;
-        }
-        self.out.push(value as u8);
     }
 }

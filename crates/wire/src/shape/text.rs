@@ -1,6 +1,7 @@
 //! The repair of bodies with strings that are not UTF-8.
 
 use bytes::{Buf, BufMut};
+use ottla_model::varint;
 
 use super::{BodyWalk, Field, Shape};
 use crate::limits::TEXT_BYTES_MAX;
@@ -44,7 +45,7 @@ impl BodyWalk for TextRepair<'_> {
 
     fn tags(&mut self, defined: &[(u32, Field)]) -> Result<(), RequestError> {
         let count = take_unsigned_varint(&mut self.rest)?;
-        put_unsigned_varint(&mut self.out, count);
+        varint::put(&mut self.out, count.into());
         for _ in 0..count {
             let tag = take_unsigned_varint(&mut self.rest)?;
             let size = take_unsigned_varint(&mut self.rest)? as usize;
@@ -59,8 +60,8 @@ impl BodyWalk for TextRepair<'_> {
                 None => self.skip(size)?,
             }
             let content = std::mem::replace(&mut self.out, before);
-            put_unsigned_varint(&mut self.out, tag);
-            put_unsigned_varint(&mut self.out, content.len() as u32);
+            varint::put(&mut self.out, tag.into());
+            varint::put(&mut self.out, content.len() as u64);
             self.out.extend(content);
             self.rest = behind;
         }
@@ -89,7 +90,7 @@ impl BodyWalk for TextRepair<'_> {
         }
         let length = if length < 0 { length } else { text.len() as i64 };
         if self.flexible {
-            put_unsigned_varint(&mut self.out, (length + 1) as u32);
+            varint::put(&mut self.out, (length + 1) as u64);
         } else {
             self.out.put_i16(length as i16);
         }
@@ -109,7 +110,7 @@ impl BodyWalk for TextRepair<'_> {
     fn length(&mut self) -> Result<usize, RequestError> {
         if self.flexible {
             let length = take_unsigned_varint(&mut self.rest)?;
-            put_unsigned_varint(&mut self.out, length);
+            varint::put(&mut self.out, length.into());
             Ok(length.saturating_sub(1) as usize)
         } else {
             let length = self.rest.try_get_i32().map_err(|_| RequestError::Truncated)?;
@@ -124,12 +125,4 @@ impl BodyWalk for TextRepair<'_> {
         self.rest = rest;
         Ok(())
     }
-}
-
-pub(super) fn put_unsigned_varint(out: &mut Vec<u8>, mut value: u32) {
-    while value >= 0x80 {
-        out.push(value as u8 | 0x80);
-        value >>= 7;
-    }
-    out.push(value as u8);
 }

@@ -1,8 +1,8 @@
 //! Bodies that differ from a valid one in a single field, for tests that compare servers.
 
 use bytes::BufMut;
+use ottla_model::varint;
 
-use super::text::put_unsigned_varint;
 use super::{BodyCheck, BodyWalk, FieldType, Shape};
 use crate::request::RequestError;
 
@@ -121,7 +121,7 @@ impl VariedBody<'_> {
     fn length(&self, length: i32) -> Vec<u8> {
         let mut out = Vec::new();
         if self.walk.is_flexible() {
-            put_unsigned_varint(&mut out, (length + 1) as u32);
+            varint::put(&mut out, (length + 1) as u64);
         } else {
             out.put_i32(length);
         }

@@ -1,6 +1,7 @@
 use std::io::Write as _;
 
-use ottla_test_kit::batch::{self, push_varint};
+use ottla_model::varint;
+use ottla_test_kit::batch;
 use proptest::prelude::*;
 
 use super::*;
@@ -48,7 +49,7 @@ fn record(offset: i64, time: i64) -> Record {
 }
 
 fn push_text(out: &mut Vec<u8>, text: Option<&[u8]>) {
-    push_varint(out, text.map_or(-1, |text| text.len() as i64));
+    varint::put_signed(out, text.map_or(-1, |text| text.len() as i64));
     out.extend_from_slice(text.unwrap_or_default());
 }
 
@@ -56,11 +57,11 @@ fn encoded(records: &[Record]) -> Vec<u8> {
     let mut body = Vec::new();
     for record in records {
         let mut fields = vec![0];
-        push_varint(&mut fields, record.time);
-        push_varint(&mut fields, record.offset);
+        varint::put_signed(&mut fields, record.time);
+        varint::put_signed(&mut fields, record.offset);
         push_text(&mut fields, record.key);
         push_text(&mut fields, record.value);
-        push_varint(&mut fields, record.headers.len() as i64);
+        varint::put_signed(&mut fields, record.headers.len() as i64);
         for (name, value) in &record.headers {
             push_text(&mut fields, *name);
             push_text(&mut fields, *value);
@@ -161,7 +162,7 @@ fn an_impossible_count_is_refused_without_decompression() {
 #[test]
 fn the_header_bomb_costs_nothing() {
     let mut fields = vec![0, 0, 0, 1, 1];
-    push_varint(&mut fields, 1_000_000_000);
+    varint::put_signed(&mut fields, 1_000_000_000);
     let mut body = Vec::new();
     push_text(&mut body, Some(&fields));
     let bomb = claiming(1, Compression::None, &body);
