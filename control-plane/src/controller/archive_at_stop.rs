@@ -13,7 +13,7 @@
 
 use std::convert::Infallible;
 
-use ottla_control_api::{ControlPlane, Query, QueryResult};
+use ottla_control_api::{ControlPlane, Query, QueryResult, TypedCalls as _, queries};
 use ottla_env::delay;
 use ottla_format::command::{Command, CommandBody};
 use ottla_format::raft_entry::{Entry, EntryContent};
@@ -164,7 +164,7 @@ async fn ask_leader(
     needed: AppliedIndex,
 ) -> Infallible {
     loop {
-        if let Ok(QueryResult::Applied(last)) = leader.query(Query::ArchivedUpTo(needed)).await {
+        if let Ok(last) = leader.ask(queries::archived_up_to(needed)).await {
             archive.note_reached(last);
         }
         delay(ARCHIVE_END_POLL).await;

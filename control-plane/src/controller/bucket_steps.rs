@@ -1,6 +1,6 @@
 //! The steps of a start that concern the bucket: the comparison, an accepted loss, the claim and the archive.
 
-use ottla_control_api::{CallError, ControlPlane};
+use ottla_control_api::{CallError, ControlPlane, TypedCalls as _, commands};
 use ottla_format::command::{CommandBody, CommandReply};
 use ottla_format::vote::VoteRecord;
 use ottla_model::AppliedIndex;
@@ -84,9 +84,6 @@ impl Controller {
     /// # Errors
     /// When the outcome is unknown.
     pub async fn accept_loss(&self) -> Result<(), CallError> {
-        match self.control.propose(CommandBody::AcceptLoss).await?.reply {
-            CommandReply::Done => Ok(()),
-            other => Err(CallError::unexpected(&other)),
-        }
+        self.control.apply(commands::accept_loss()).await.map(drop)
     }
 }

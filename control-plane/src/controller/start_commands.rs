@@ -9,7 +9,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 use openraft::impls::BasicNode;
 use ottla_control_api::{CallError, InlineConfigs};
 use ottla_format::command::{
-    ChangeEntityConfigs, CommandBody, CommandReply, EntityKind, LevelRefusal, StepTime,
+    ChangeEntityConfigs, CommandBody, CommandReply, EntityKind, LevelRefusal, StepTime, replies,
 };
 use ottla_format::feature_level::{FeatureLevel, INLINE_FROM};
 use ottla_model::BrokerId;
@@ -129,12 +129,18 @@ async fn update_address(raft: &Raft, address: &MemberAddress) -> Result<(), Stri
 impl LeaderTerm {
     /// Raises the feature level. A lower one than the present changes nothing.
     async fn raise_feature_level(&self, to: FeatureLevel) -> Result<(), CallError> {
-        match self.proposer.propose(CommandBody::RaiseFeatureLevel { to }).await?.reply {
-            CommandReply::FeatureLevel(Ok(())) => {
+        match self
+            .proposer
+            .propose(CommandBody::RaiseFeatureLevel { to })
+            .await?
+            .typed::<replies::FeatureLevel>()?
+            .reply
+        {
+            Ok(()) => {
                 tracing::info!(feature_level = to.0, "the cluster has a new feature level");
                 Ok(())
             }
-            CommandReply::FeatureLevel(Err(LevelRefusal::Lower { current })) => {
+            Err(LevelRefusal::Lower { current }) => {
                 tracing::warn!(
                     asked = to.0,
                     current = current.0,
@@ -143,11 +149,10 @@ impl LeaderTerm {
                 );
                 Ok(())
             }
-            CommandReply::FeatureLevel(Err(LevelRefusal::Unknown { broker, knows })) => {
+            Err(LevelRefusal::Unknown { broker, knows }) => {
                 report_unknown_level(to, broker, knows);
                 Ok(())
             }
-            other => Err(CallError::unexpected(&other)),
         }
     }
 

@@ -12,7 +12,7 @@ use ottla_env::{Random, delay};
 use thiserror::Error;
 use tokio::time::{Instant, timeout_at};
 
-use crate::{BackOff, CallError, ControlPlane, Query, QueryResult, Retriable as _};
+use crate::{BackOff, CallError, ControlPlane, Retriable as _, TypedCalls as _, queries};
 
 /// The longest wait for the archive. An idle leader needs four requests to the store, for its claim and the log. They
 /// may take two seconds each.
@@ -48,19 +48,17 @@ async fn until_archived(control: &dyn ControlPlane, random: &Random) -> Result<(
     let mut back_off = BackOff::new(random.clone());
     let mut entry = None;
     loop {
-        let answer = match control.query(Query::Archived(entry)).await {
+        let answer = match control.ask(queries::archived(entry)).await {
             // A leader of an earlier version waits for two seconds, and does not tell the outcome.
-            Err(CallError::Internal(_)) => {
-                control.await_archive().await.map(|()| QueryResult::Archived(None))
-            }
+            Err(CallError::Internal(_)) => control.await_archive().await.map(|()| None),
             answer => answer,
         };
         match answer {
-            Ok(QueryResult::Archived(None)) => return Ok(()),
+            Ok(None) => return Ok(()),
             // The entry stays the same, or a busy cluster with a slow store would never confirm.
-            Ok(QueryResult::Archived(missing)) => entry = missing,
+            Ok(missing) => entry = missing,
             Err(error) if error.is_retriable() => {}
-            Ok(_) | Err(_) => return Err(NotArchived),
+            Err(_) => return Err(NotArchived),
         }
         delay(back_off.next_pause()).await;
     }
@@ -77,6 +75,7 @@ mod tests {
     use super::*;
     use crate::watch::{Watch, WatchStart};
     use crate::{AppliedCommand, CallFuture};
+    use crate::{Query, QueryResult};
 
     const ENTRY: Option<AppliedIndex> = Some(AppliedIndex(7));
 

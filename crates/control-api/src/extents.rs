@@ -8,7 +8,7 @@ use ottla_format::wire_value::{WireValue, wire_struct};
 use ottla_model::{AbortedRange, AppliedIndex, ObjectId, Offset, PartitionId, TimestampMs};
 
 use crate::view::Extent;
-use crate::{CallError, ControlPlane, Query, QueryResult};
+use crate::{CallError, ControlPlane, TypedCalls as _, queries};
 
 /// Which extents to find.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -104,24 +104,18 @@ pub trait ExtentQueries: Send + Sync + 'static {
 #[async_trait]
 impl<C: ControlPlane> ExtentQueries for C {
     async fn applied(&self) -> Result<AppliedIndex, CallError> {
-        match self.query(Query::Applied).await? {
-            QueryResult::Applied(applied) => Ok(applied),
-            other => Err(CallError::unexpected(&other)),
-        }
+        self.ask(queries::applied()).await
     }
 
     async fn partition_bounds(
         &self,
         partition: PartitionId,
     ) -> Result<Option<PartitionBounds>, CallError> {
-        match self.query(Query::PartitionBounds(partition)).await? {
-            QueryResult::PartitionBounds(bounds) => Ok(bounds),
-            other => Err(CallError::unexpected(&other)),
-        }
+        self.ask(queries::partition_bounds(partition)).await
     }
 
     async fn find_extents(&self, find: FindExtents) -> Result<ExtentPage, CallError> {
-        extents(self.query(Query::FindExtents(find)).await?)
+        self.ask(queries::find_extents(find)).await
     }
 
     async fn find_timestamp(
@@ -129,20 +123,10 @@ impl<C: ControlPlane> ExtentQueries for C {
         partition: PartitionId,
         timestamp: TimestampQuery,
     ) -> Result<ExtentPage, CallError> {
-        extents(self.query(Query::FindTimestamp(partition, timestamp)).await?)
+        self.ask(queries::find_timestamp(partition, timestamp)).await
     }
 
     async fn report_missing(&self, object: ObjectId) -> Result<(), CallError> {
-        match self.query(Query::ReportMissing(object)).await? {
-            QueryResult::Applied(_) => Ok(()),
-            other => Err(CallError::unexpected(&other)),
-        }
-    }
-}
-
-fn extents(result: QueryResult) -> Result<ExtentPage, CallError> {
-    match result {
-        QueryResult::Extents(page) => Ok(page),
-        other => Err(CallError::unexpected(&other)),
+        self.ask(queries::report_missing(object)).await.map(drop)
     }
 }

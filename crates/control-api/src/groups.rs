@@ -5,15 +5,19 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use ottla_format::command::{
-    CommandBody, CommandReply, CommitOffsets, CommitPendingOffsets, CommittedOffset, DeleteGroup,
+    CommitOffsets, CommitPendingOffsets, CommittedOffset, DeleteGroup,
     DeleteOffsets, Fenced, GroupKind, GroupMetadata, PutGroup, TakeGroup, TransactionRefusal,
 };
 use ottla_format::feature_level::TRANSACTIONS_FROM;
 use ottla_format::limits::OFFSET_METADATA_BYTES_MAX;
-use ottla_format::wire_value::wire_struct;
+use ottla_format::wire_value::{TypedRequest, wire_struct};
 use ottla_model::{GroupEpoch, GroupId, PartitionId, TimestampMs};
 
-use crate::{AppliedCommand, CallError, ControlPlane, OpError, Query, QueryResult};
+use crate::query::results;
+use crate::{
+    CallError, ControlPlane, OpError, Query, TypedCalls as _,
+    commands, queries,
+};
 
 /// Committed offsets that one call returns. Each may have 12 KiB of metadata, and a message holds 16 MiB.
 pub const OFFSET_PAGE: usize = 1_000;
@@ -146,63 +150,48 @@ pub trait GroupStore: Send + Sync + 'static {
 #[async_trait]
 impl<C: ControlPlane> GroupStore for C {
     async fn take_group(&self, command: TakeGroup) -> Result<GroupEpoch, OpError<Fenced>> {
-        match self.propose(CommandBody::TakeGroup(command)).await?.reply {
-            CommandReply::GroupTaken(result) => result.map_err(OpError::Refused),
-            other => Err(CallError::unexpected(&other).into()),
-        }
+        self.apply(commands::take_group(command)).await?.reply.map_err(OpError::Refused)
     }
 
     async fn commit_offsets(
         &self,
         command: CommitOffsets,
     ) -> Result<Vec<PartitionId>, OpError<Fenced>> {
-        match self.propose(CommandBody::CommitOffsets(command)).await?.reply {
-            CommandReply::OffsetsCommitted(result) => result.map_err(OpError::Refused),
-            other => Err(CallError::unexpected(&other).into()),
-        }
+        self.apply(commands::commit_offsets(command)).await?.reply.map_err(OpError::Refused)
     }
 
     async fn commit_pending_offsets(
         &self,
         command: CommitPendingOffsets,
     ) -> Result<Vec<PartitionId>, OpError<TransactionRefusal>> {
-        match self.propose(CommandBody::CommitPendingOffsets(command)).await?.reply {
-            CommandReply::PendingOffsetsStored(result) => result.map_err(OpError::Refused),
-            other => Err(CallError::unexpected(&other).into()),
-        }
+        self.apply(commands::commit_pending_offsets(command)).await?.reply.map_err(OpError::Refused)
     }
 
     async fn pending_offsets(&self, group: &GroupId) -> Result<Vec<PartitionId>, CallError> {
-        match self.query(Query::PendingOffsets(group.clone())).await {
-            Ok(QueryResult::PendingOffsets(partitions)) => Ok(partitions),
-            Ok(other) => Err(CallError::unexpected(&other)),
+        match self.ask(queries::pending_offsets(group.clone())).await {
             // A leader of an earlier version lacks the query, and transactions.
             Err(CallError::Internal(_)) if !has_transactions(self).await? => Ok(Vec::new()),
-            Err(error) => Err(error),
+            result => result,
         }
     }
 
     async fn put_group(&self, command: PutGroup) -> Result<(), OpError<Fenced>> {
-        stored(self.propose(CommandBody::PutGroup(command)).await?)
+        self.apply(commands::put_group(command)).await?.reply.map_err(OpError::Refused)
     }
 
     async fn delete_offsets(&self, command: DeleteOffsets) -> Result<(), OpError<Fenced>> {
-        stored(self.propose(CommandBody::DeleteOffsets(command)).await?)
+        self.apply(commands::delete_offsets(command)).await?.reply.map_err(OpError::Refused)
     }
 
     async fn delete_group(&self, command: DeleteGroup) -> Result<(), OpError<Fenced>> {
-        stored(self.propose(CommandBody::DeleteGroup(command)).await?)
+        self.apply(commands::delete_group(command)).await?.reply.map_err(OpError::Refused)
     }
 
     async fn group(&self, group: &GroupId) -> Result<Option<GroupState>, CallError> {
-        let found = match self.query(Query::GroupMetadata(group.clone())).await {
+        match self.ask(queries::group_metadata(group.clone())).await {
             // During an upgrade, a leader of an older version does not know the query.
-            Err(CallError::Internal(_)) => self.query(Query::Group(group.clone())).await,
+            Err(CallError::Internal(_)) => self.ask(queries::group(group.clone())).await,
             found => found,
-        };
-        match found? {
-            QueryResult::Group(group) => Ok(group),
-            other => Err(CallError::unexpected(&other)),
         }
     }
 
@@ -211,7 +200,7 @@ impl<C: ControlPlane> GroupStore for C {
         group: &GroupId,
         partitions: Vec<PartitionId>,
     ) -> Result<BTreeMap<PartitionId, CommittedOffset>, CallError> {
-        let query = Query::GroupOffsets { group: group.clone(), partitions: Some(partitions) };
+        let query = queries::group_offsets(group.clone(), Some(partitions));
         offset_page(self, group, query).await
     }
 
@@ -220,7 +209,7 @@ impl<C: ControlPlane> GroupStore for C {
         group: &GroupId,
         after: Option<PartitionId>,
     ) -> Result<BTreeMap<PartitionId, CommittedOffset>, CallError> {
-        let query = Query::GroupOffsetPage { group: group.clone(), after, max: OFFSET_PAGE };
+        let query = queries::group_offset_page(group.clone(), after, OFFSET_PAGE);
         offset_page(self, group, query).await
     }
 
@@ -230,10 +219,7 @@ impl<C: ControlPlane> GroupStore for C {
         after: Option<PartitionId>,
         age_ms: i64,
     ) -> Result<OldOffsets, CallError> {
-        match self.query(Query::OldOffsets { groups, after, age_ms }).await? {
-            QueryResult::OldOffsets(offsets) => Ok(offsets),
-            other => Err(CallError::unexpected(&other)),
-        }
+        self.ask(queries::old_offsets(groups, after, age_ms)).await
     }
 
     async fn groups_with_members(
@@ -241,20 +227,14 @@ impl<C: ControlPlane> GroupStore for C {
         after: Option<GroupId>,
         max: usize,
     ) -> Result<Vec<GroupId>, CallError> {
-        match self.query(Query::GroupsWithMembers { after, max }).await? {
-            QueryResult::Groups(groups) => Ok(groups),
-            other => Err(CallError::unexpected(&other)),
-        }
+        self.ask(queries::groups_with_members(after, max)).await
     }
     async fn groups(
         &self,
         after: Option<GroupId>,
         max: usize,
     ) -> Result<Vec<GroupSummary>, CallError> {
-        match self.query(Query::Groups { after, max }).await? {
-            QueryResult::GroupSummaries(groups) => Ok(groups),
-            other => Err(CallError::unexpected(&other)),
-        }
+        self.ask(queries::groups(after, max)).await
     }
 }
 
@@ -262,23 +242,13 @@ impl<C: ControlPlane> GroupStore for C {
 async fn offset_page(
     control: &(impl ControlPlane + ?Sized),
     group: &GroupId,
-    query: Query,
+    query: TypedRequest<Query, results::GroupOffsets>,
 ) -> Result<BTreeMap<PartitionId, CommittedOffset>, CallError> {
-    let found = match control.query(query).await {
-        Err(CallError::Internal(_)) => control.query(Query::Group(group.clone())).await,
+    match control.ask(query).await {
+        Err(CallError::Internal(_)) => {
+            Ok(control.ask(queries::group(group.clone())).await?.unwrap_or_default().offsets)
+        }
         found => found,
-    };
-    match found? {
-        QueryResult::GroupOffsets(offsets) => Ok(offsets),
-        QueryResult::Group(group) => Ok(group.map(|group| group.offsets).unwrap_or_default()),
-        other => Err(CallError::unexpected(&other)),
-    }
-}
-
-fn stored(applied: AppliedCommand) -> Result<(), OpError<Fenced>> {
-    match applied.reply {
-        CommandReply::GroupStored(result) => result.map_err(OpError::Refused),
-        other => Err(CallError::unexpected(&other).into()),
     }
 }
 

@@ -2,13 +2,13 @@
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use ottla_format::command::{
-    CommandBody, CommandReply, CommitMerge, EntityConfigs, EntityKind, Fenced, MergeOutcome,
-};
+use ottla_format::command::{CommitMerge, EntityConfigs, EntityKind, Fenced, MergeOutcome};
 use ottla_format::wire_value::wire_struct;
 use ottla_model::{ExtentFlags, Offset, PartitionId, TimestampMs};
 
-use crate::{CallError, ControlPlane, JobLeases, OpError, Query, QueryResult};
+use crate::{
+    CallError, ControlPlane, JobLeases, OpError, Query, TypedCalls as _, commands, queries,
+};
 
 /// The configs of all brokers that govern the inline route.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -109,10 +109,7 @@ impl<C: ControlPlane> MoveControl for C {
         after: Option<(PartitionId, Offset)>,
         bytes_max: u64,
     ) -> Result<InlinePage, CallError> {
-        match self.query(Query::InlineExtents { after, bytes_max }).await? {
-            QueryResult::InlineExtents(page) => Ok(page),
-            other => Err(CallError::unexpected(&other)),
-        }
+        self.ask(queries::inline_extents(after, bytes_max)).await
     }
 
     async fn await_archive(&self) -> Result<(), CallError> {
@@ -124,18 +121,17 @@ impl<C: ControlPlane> MoveControl for C {
     }
 
     async fn commit_move(&self, command: CommitMerge) -> Result<MergeOutcome, OpError<Fenced>> {
-        match self.propose(CommandBody::CommitMove(command)).await?.reply {
-            CommandReply::MergeCommitted(result) => result.map_err(OpError::Refused),
-            other => Err(CallError::unexpected(&other).into()),
-        }
+        self.apply(commands::commit_move(command)).await?.reply.map_err(OpError::Refused)
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use ottla_format::command::CommandBody;
+
     use super::*;
     use crate::watch::{Watch, WatchStart};
-    use crate::{AppliedCommand, CallFuture};
+    use crate::{AppliedCommand, CallFuture, QueryResult};
 
     struct Failing(CallError);
 

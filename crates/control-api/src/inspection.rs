@@ -11,7 +11,11 @@ use ottla_model::{
     TimestampMs, TopicId,
 };
 
-use crate::{AbsentBroker, BrokerInfo, CallError, ControlPlane, OpError, Query, QueryResult};
+use crate::plane::one_each;
+use crate::{
+    AbsentBroker, BrokerInfo, CallError, ControlPlane, OpError,
+    TypedCalls as _, queries,
+};
 
 /// The members of the control plane, as the leader sees them.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -121,34 +125,23 @@ pub trait Inspection: Send + Sync + 'static {
 #[async_trait]
 impl<C: ControlPlane> Inspection for C {
     async fn quorum(&self) -> Result<QuorumStatus, CallError> {
-        match self.query(Query::Quorum).await? {
-            QueryResult::Quorum(status) => Ok(status),
-            other => Err(CallError::unexpected(&other)),
-        }
+        self.ask(queries::quorum()).await
     }
 
     async fn registered_brokers(&self) -> Result<Vec<BrokerInfo>, CallError> {
-        match self.query(Query::Brokers).await? {
-            QueryResult::Brokers(brokers) => Ok(brokers),
-            other => Err(CallError::unexpected(&other)),
-        }
+        self.ask(queries::brokers()).await
     }
 
     async fn absent_brokers(&self) -> Result<Vec<AbsentBroker>, CallError> {
-        match self.query(Query::AbsentBrokers).await {
-            Ok(QueryResult::AbsentBrokers(brokers)) => Ok(brokers),
-            Ok(other) => Err(CallError::unexpected(&other)),
+        match self.ask(queries::absent_brokers()).await {
             Err(CallError::Internal(_)) => Ok(Vec::new()),
-            Err(error) => Err(error),
+            result => result,
         }
     }
 
     async fn topic_sizes(&self, topics: Vec<TopicId>) -> Result<Vec<Vec<u64>>, CallError> {
         let count = topics.len();
-        match self.query(Query::TopicSizes(topics)).await? {
-            QueryResult::TopicSizes(sizes) if sizes.len() == count => Ok(sizes),
-            other => Err(CallError::unexpected(&other)),
-        }
+        one_each(count, self.ask(queries::topic_sizes(topics)).await?)
     }
 
     async fn partition_producers(
@@ -156,24 +149,15 @@ impl<C: ControlPlane> Inspection for C {
         partition: PartitionId,
         max: usize,
     ) -> Result<Option<Vec<ProducerStatus>>, CallError> {
-        match self.query(Query::PartitionProducers { partition, max }).await? {
-            QueryResult::PartitionProducers(producers) => Ok(producers),
-            other => Err(CallError::unexpected(&other)),
-        }
+        self.ask(queries::partition_producers(partition, max)).await
     }
 
     async fn feature_level(&self) -> Result<FeatureLevel, CallError> {
-        match self.query(Query::FeatureLevel).await? {
-            QueryResult::FeatureLevel(level) => Ok(level),
-            other => Err(CallError::unexpected(&other)),
-        }
+        self.ask(queries::feature_level()).await
     }
 
     async fn entity_configs(&self) -> Result<EntityConfigs, CallError> {
-        match self.query(Query::EntityConfigs).await? {
-            QueryResult::EntityConfigs(configs) => Ok(configs),
-            other => Err(CallError::unexpected(&other)),
-        }
+        self.ask(queries::entity_configs()).await
     }
 
     async fn change_entity_configs(

@@ -2,12 +2,14 @@
 
 use async_trait::async_trait;
 use ottla_format::command::{
-    AcquireLease, CommandBody, CommandReply, ConfigEntity, EntityKind, LeaseRefusal, ReleaseLease,
+    AcquireLease, ConfigEntity, EntityKind, LeaseRefusal, ReleaseLease,
 };
 use ottla_format::wire_value::wire_struct;
 use ottla_model::{BrokerAuthor, JobId, LeaseEpoch};
 
-use crate::{CallError, ControlPlane, OpError, Query, QueryResult};
+use crate::{
+    CallError, ControlPlane, OpError, TypedCalls as _, commands, queries,
+};
 
 /// A lease that a process holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,30 +57,19 @@ impl<C: ControlPlane> JobLeases for C {
         &self,
         command: AcquireLease,
     ) -> Result<LeaseEpoch, OpError<LeaseRefusal>> {
-        match self.query(Query::Lease(command.job)).await? {
-            QueryResult::Lease(Some(lease))
-                if lease.holder == command.author && command.nonce.is_none() =>
-            {
-                return Ok(lease.epoch);
-            }
-            QueryResult::Lease(Some(lease)) if lease.holder != command.author => {
+        match self.ask(queries::lease(command.job)).await? {
+            Some(lease) if lease.holder != command.author => {
                 return Err(OpError::Refused(LeaseRefusal::Held(lease.holder)));
             }
+            Some(lease) if command.nonce.is_none() => return Ok(lease.epoch),
             // Free, or its holder wants another nonce.
-            QueryResult::Lease(_) => {}
-            other => return Err(CallError::unexpected(&other).into()),
+            _ => {}
         }
-        match self.propose(CommandBody::AcquireLease(command)).await?.reply {
-            CommandReply::LeaseGranted(result) => result.map_err(OpError::Refused),
-            other => Err(CallError::unexpected(&other).into()),
-        }
+        self.apply(commands::acquire_lease(command)).await?.reply.map_err(OpError::Refused)
     }
 
     async fn release_lease(&self, command: ReleaseLease) -> Result<(), CallError> {
-        match self.propose(CommandBody::ReleaseLease(command)).await?.reply {
-            CommandReply::Done => Ok(()),
-            other => Err(CallError::unexpected(&other)),
-        }
+        self.apply(commands::release_lease(command)).await.map(drop)
     }
 
     async fn is_paused(&self, job: JobId) -> Result<bool, CallError> {

@@ -15,6 +15,7 @@
 //! [`ControlPlane`] is the transport below them. It has three messages: *propose* a command, *query*
 //! the leader, *watch* the state. Its implementations have all the traits above; a test that fakes one
 //! of them implements only that one. [`remote`] is the one over a network, with the messages of [`codec`].
+//! [`TypedCalls`] sends the [`commands`] and [`queries`], and returns the type that each one declares.
 //!
 //! # Contract
 //!
@@ -85,9 +86,10 @@ pub use offsets_topic::{
     OffsetRecord, OffsetRecordContent, OffsetsTopicPage, OffsetsTopicQueries, OffsetsTopicRead,
     first_offset_at, initial_offsets_topic, offsets_partition, time_of_offset,
 };
-pub use plane::{AppliedCommand, CallFuture, ControlPlane};
+pub use ottla_format::command::typed as commands;
+pub use plane::{AppliedCommand, CallFuture, ControlPlane, TypedCalls};
 pub use producer_ids::ProducerIdAllocation;
-pub use query::{Query, QueryResult};
+pub use query::{Query, QueryResult, queries};
 pub use retry::{BackOff, Retriable, retry};
 pub use sessions::{Absence, AbsentBroker, BrokerInfo, BrokerSessions, Registration, Session};
 pub use share::{
@@ -104,6 +106,6 @@ pub use sweep::{
 };
 pub use topics::{ConfigsRefusal, TopicCommands};
 pub use transactions::{
-    OpenRange, TRANSACTION_PAGE, TransactionConfigs, TransactionControl, TransactionDescription,
-    TransactionReply, TransactionSummary,
+    OpenRange, TRANSACTION_PAGE, TransactionCommand, TransactionConfigs, TransactionControl,
+    TransactionDescription, TransactionReply, TransactionSummary,
 };

@@ -7,7 +7,9 @@ use ottla_format::command::PartitionTrim;
 use ottla_model::{ObjectId, Offset, PartitionId};
 
 use crate::view::ObjectRef;
-use crate::{CallError, ControlPlane, MergePlan, PlannedExtent, Query, QueryResult};
+use crate::{
+    CallError, ControlPlane, MergePlan, PlannedExtent, TypedCalls as _, queries,
+};
 
 /// Removes the extents from a plan that have left their objects since it was made.
 ///
@@ -27,10 +29,7 @@ pub async fn retain_unmoved(
     if objects.is_empty() {
         return Ok(());
     }
-    let present = match control.query(Query::ExtentsIn(objects.into_iter().collect())).await? {
-        QueryResult::MergePlan(present) => present,
-        other => return Err(CallError::unexpected(&other)),
-    };
+    let present = control.ask(queries::extents_in(objects.into_iter().collect())).await?;
     let present: BTreeSet<_> =
         present.extents.iter().filter_map(|extent| place(&present.inputs, extent)).collect();
     plan.extents.retain(|extent| place(inputs, extent).is_some_and(|at| present.contains(&at)));
@@ -58,10 +57,7 @@ pub async fn trims_behind(
     let mut trims = Vec::new();
     for extents in lost.chunk_by(|one, next| one.partition == next.partition) {
         let Some(partition) = extents.first().map(|extent| extent.partition) else { continue };
-        let bounds = match control.query(Query::PartitionBounds(partition)).await? {
-            QueryResult::PartitionBounds(bounds) => bounds,
-            other => return Err(CallError::unexpected(&other)),
-        };
+        let bounds = control.ask(queries::partition_bounds(partition)).await?;
         let Some(before) = bounds.map(|bounds| bounds.log_start) else { continue };
         let mut log_start = before;
         for extent in extents {

@@ -2,12 +2,14 @@
 
 use futures_util::future::BoxFuture;
 use ottla_format::command::{
-    AbandonObject, CommandBody, CommandReply, CommitInline, CommitObjects, ObjectOutcome,
+    AbandonObject, CommitInline, CommitObjects, ObjectOutcome,
 };
 use ottla_model::{PartitionId, ProducerId};
 
+use crate::plane::one_each;
 use crate::{
-    AppliedCommand, CallError, CallFuture, ControlPlane, ProducerStatus, Query, QueryResult,
+    AppliedCommand, CallError, CallFuture, ControlPlane, ProducerStatus,
+    TypedCalls as _, commands, queries,
 };
 
 /// Decides what becomes of uploaded objects. Commands are handed over before their call returns,
@@ -32,21 +34,16 @@ pub trait ObjectCommits: Send + Sync + 'static {
 impl<C: ControlPlane> ObjectCommits for C {
     fn commit_objects(&self, command: CommitObjects) -> CallFuture<Vec<ObjectOutcome>> {
         let objects = command.objects.len();
-        let proposed = self.propose(CommandBody::CommitObjects(command));
-        Box::pin(async move {
-            match proposed.await?.reply {
-                CommandReply::ObjectOutcomes(outcomes) if outcomes.len() == objects => Ok(outcomes),
-                other => Err(CallError::unexpected(&other)),
-            }
-        })
+        let applied = self.apply(commands::commit_objects(command));
+        Box::pin(async move { one_each(objects, applied.await?.reply) })
     }
 
     fn abandon_object(&self, command: AbandonObject) -> CallFuture<ObjectOutcome> {
-        only_outcome(self.propose(CommandBody::AbandonObject(command)))
+        only_outcome(self.apply(commands::abandon_object(command)))
     }
 
     fn commit_inline(&self, command: CommitInline) -> CallFuture<ObjectOutcome> {
-        only_outcome(self.propose(CommandBody::CommitInline(command)))
+        only_outcome(self.apply(commands::commit_inline(command)))
     }
 
     fn find_producers(
@@ -54,22 +51,16 @@ impl<C: ControlPlane> ObjectCommits for C {
         producers: Vec<(PartitionId, ProducerId)>,
     ) -> BoxFuture<'_, Result<Vec<Option<ProducerStatus>>, CallError>> {
         let asked = producers.len();
-        Box::pin(async move {
-            match self.query(Query::FindProducers(producers)).await? {
-                QueryResult::Producers(found) if found.len() == asked => Ok(found),
-                other => Err(CallError::unexpected(&other)),
-            }
-        })
+        Box::pin(
+            async move { one_each(asked, self.ask(queries::find_producers(producers)).await?) },
+        )
     }
 }
 
-fn only_outcome(proposed: CallFuture<AppliedCommand>) -> CallFuture<ObjectOutcome> {
-    Box::pin(async move {
-        match proposed.await?.reply {
-            CommandReply::ObjectOutcomes(mut outcomes) if outcomes.len() == 1 => {
-                Ok(outcomes.remove(0))
-            }
-            other => Err(CallError::unexpected(&other)),
-        }
-    })
+fn only_outcome(
+    applied: impl Future<Output = Result<AppliedCommand<Vec<ObjectOutcome>>, CallError>>
+    + Send
+    + 'static,
+) -> CallFuture<ObjectOutcome> {
+    Box::pin(async move { Ok(one_each(1, applied.await?.reply)?.remove(0)) })
 }

@@ -31,7 +31,7 @@ use ottla_format::wire_value::{WireValue, put_variant, unknown, wire_struct};
 use ottla_model::{GroupId, Offset, PartitionIndex, TimestampMs, TopicId, TopicName};
 
 use crate::view::TopicInfo;
-use crate::{CallError, ControlPlane, Query, QueryResult};
+use crate::{CallError, ControlPlane, TypedCalls as _, queries};
 
 /// The id of the topic, the same in every cluster.
 pub const OFFSETS_TOPIC_ID: TopicId = TopicId(0x5c1d_8e0a_94b7_4f3e_a2d6_0b7c_e91f_3350);
@@ -204,11 +204,9 @@ impl<C: ControlPlane> OffsetsTopicQueries for C {
         &self,
         reads: Vec<OffsetsTopicRead>,
     ) -> Result<OffsetsTopicPage, CallError> {
-        match self.query(Query::OffsetsTopic(reads)).await {
-            Ok(QueryResult::OffsetsTopic(page)) => Ok(page),
-            Ok(other) => Err(CallError::unexpected(&other)),
+        match self.ask(queries::offsets_topic(reads)).await {
             Err(CallError::Internal(_)) => Ok(OffsetsTopicPage::default()),
-            Err(error) => Err(error),
+            result => result,
         }
     }
 }

@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use futures_util::future::BoxFuture;
 use ottla_format::command::{CommandBody, CommandReply};
-use ottla_format::wire_value::wire_struct;
+use ottla_format::wire_value::{ReplyKind, TypedRequest, wire_struct};
 use ottla_model::AppliedIndex;
 
 use crate::watch::{Watch, WatchStart};
@@ -18,14 +18,25 @@ pub type CallFuture<T> = BoxFuture<'static, Result<T, CallError>>;
 
 /// A command that the state machine has applied.
 #[derive(Clone, Debug, PartialEq)]
-pub struct AppliedCommand {
+pub struct AppliedCommand<R = CommandReply> {
     /// Its place in the log: a view that has reached it shows what the command changed.
     pub index: AppliedIndex,
     /// The reply of the state machine.
-    pub reply: CommandReply,
+    pub reply: R,
 }
 
 wire_struct!(AppliedCommand { index, reply });
+
+impl AppliedCommand {
+    /// The same with the content of its reply.
+    ///
+    /// # Errors
+    /// When the reply is not of the kind `K`.
+    pub fn typed<K: ReplyKind<CommandReply>>(self) -> Result<AppliedCommand<K::Value>, CallError> {
+        let reply = K::value(self.reply).map_err(|other| CallError::unexpected(&other))?;
+        Ok(AppliedCommand { index: self.index, reply })
+    }
+}
 
 /// The control plane as three messages. The traits by use are implemented over them, once.
 #[async_trait]
@@ -54,4 +65,36 @@ pub trait ControlPlane:
 
     /// Follows the state from `start` on: see [`crate::watch`].
     fn watch(&self, start: WatchStart) -> Box<dyn Watch>;
+}
+
+/// The calls of a [`ControlPlane`], with the replies that their declarations name.
+pub trait TypedCalls: ControlPlane {
+    /// [`ControlPlane::propose`] for one of the [`commands`](crate::commands).
+    fn apply<K: ReplyKind<CommandReply>>(
+        &self,
+        command: TypedRequest<CommandBody, K>,
+    ) -> impl Future<Output = Result<AppliedCommand<K::Value>, CallError>> + Send + use<Self, K>
+    {
+        let proposed = self.propose(command.request);
+        async move { proposed.await?.typed::<K>() }
+    }
+
+    /// [`ControlPlane::query`] for one of the [`queries`](crate::queries).
+    fn ask<K: ReplyKind<QueryResult>>(
+        &self,
+        query: TypedRequest<Query, K>,
+    ) -> impl Future<Output = Result<K::Value, CallError>> + Send {
+        let asked = self.query(query.request);
+        async move { K::value(asked.await?).map_err(|other| CallError::unexpected(&other)) }
+    }
+}
+
+impl<C: ControlPlane + ?Sized> TypedCalls for C {}
+
+/// Checks that a reply has one result for each of the `count` parts of its request.
+pub(crate) fn one_each<T>(count: usize, results: Vec<T>) -> Result<Vec<T>, CallError> {
+    match results.len() {
+        found if found == count => Ok(results),
+        found => Err(CallError::Internal(format!("a reply has {found} results for {count} parts"))),
+    }
 }

@@ -2,11 +2,11 @@
 
 use async_trait::async_trait;
 use ottla_format::command::{
-    AllocateProducerIds, CommandBody, CommandReply, Fenced, SkipSequences,
+    AllocateProducerIds, Fenced, SkipSequences,
 };
 use ottla_model::ProducerId;
 
-use crate::{CallError, ControlPlane, OpError};
+use crate::{ControlPlane, OpError, TypedCalls as _, commands};
 
 /// Allocates blocks of producer ids.
 #[async_trait]
@@ -28,16 +28,10 @@ impl<C: ControlPlane> ProducerIdAllocation for C {
         &self,
         command: AllocateProducerIds,
     ) -> Result<ProducerId, OpError<Fenced>> {
-        match self.propose(CommandBody::AllocateProducerIds(command)).await?.reply {
-            CommandReply::ProducerIds(result) => result.map_err(OpError::Refused),
-            other => Err(CallError::unexpected(&other).into()),
-        }
+        self.apply(commands::allocate_producer_ids(command)).await?.reply.map_err(OpError::Refused)
     }
 
     async fn skip_sequences(&self, command: SkipSequences) -> Result<(), OpError<Fenced>> {
-        match self.propose(CommandBody::SkipSequences(command)).await?.reply {
-            CommandReply::SequencesSkipped(result) => result.map_err(OpError::Refused),
-            other => Err(CallError::unexpected(&other).into()),
-        }
+        self.apply(commands::skip_sequences(command)).await?.reply.map_err(OpError::Refused)
     }
 }

@@ -1,14 +1,14 @@
 //! Queries: read-only questions to the leader. They write no log.
 //!
-//! One row declares a query: its number between nodes, its fields in the order of their bytes, and
-//! its result. A released row never changes. A query needs no feature level: a leader of an earlier
+//! One row declares a query: its number between nodes, its fields in the order of their bytes, its
+//! constructor and its result. A released row never changes. A query needs no feature level: a leader of an earlier
 //! version answers an unknown one with [`CallError::Internal`](crate::CallError::Internal).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ottla_format::command::{CommittedOffset, EntityConfigs, Fenced, PartitionTrim};
-use ottla_format::wire_value::wire_messages;
+use ottla_format::wire_value::{TypedRequest, wire_messages, wire_replies};
 use ottla_model::{
     AppliedIndex, BrokerAuthor, FeatureLevel, GroupId, JobId, ObjectId, ObjectName, Offset,
     PartitionId, ProducerId, TopicId, TransactionalId,
@@ -24,16 +24,36 @@ use crate::{
     TransactionDescription, TransactionSummary,
 };
 
-/// Defines [`Query`] with its encoding.
+/// Defines [`Query`] with its encoding, and the module [`queries`].
 macro_rules! queries {
     ($(
         $(#[$doc:meta])*
-        $number:literal $variant:ident $(($($items:tt)*))? $({ $($fields:tt)* })? -> $result:ident;
+        $number:literal $variant:ident
+        $(($($item:ident: $item_type:ty),*))?
+        $({ $($(#[$field_doc:meta])* $field:ident: $field_type:ty,)* })?
+        as $name:ident -> $result:ident;
     )*) => {
         wire_messages! {
             /// A question to the leader. The methods of the traits by use say what each one means.
             pub enum Query as "query";
-            $($(#[$doc])* $number $variant $(($($items)*))? $({ $($fields)* })?;)*
+            $(
+                $(#[$doc])*
+                $number $variant $(($($item: $item_type),*))? $({ $($(#[$field_doc])* $field: $field_type,)* })?;
+            )*
+        }
+
+        /// A constructor for each query, with the type of its result.
+        pub mod queries {
+            use super::*;
+
+            $(
+                $(#[$doc])*
+                pub fn $name(
+                    $($($item: $item_type,)*)? $($($field: $field_type,)*)?
+                ) -> TypedRequest<Query, results::$result> {
+                    TypedRequest::declared(Query::$variant $(($($item),*))? $({ $($field),* })?)
+                }
+            )*
         }
 
         impl Query {
@@ -50,19 +70,19 @@ macro_rules! queries {
 queries! {
     /// [`BrokerSessions::renew_session`](crate::BrokerSessions::renew_session). Changes only the
     /// leader's own list of sessions.
-    1 RenewSession(author: BrokerAuthor) -> Session;
+    1 RenewSession(author: BrokerAuthor) as renew_session -> Session;
 
     /// [`ExtentQueries::partition_bounds`](crate::ExtentQueries::partition_bounds).
-    2 PartitionBounds(partition: PartitionId) -> PartitionBounds;
+    2 PartitionBounds(partition: PartitionId) as partition_bounds -> PartitionBounds;
 
     /// [`ExtentQueries::find_extents`](crate::ExtentQueries::find_extents).
-    3 FindExtents(find: FindExtents) -> Extents;
+    3 FindExtents(find: FindExtents) as find_extents -> Extents;
 
     /// [`ExtentQueries::find_timestamp`](crate::ExtentQueries::find_timestamp).
-    4 FindTimestamp(partition: PartitionId, timestamp: TimestampQuery) -> Extents;
+    4 FindTimestamp(partition: PartitionId, timestamp: TimestampQuery) as find_timestamp -> Extents;
 
     /// A group with all its offsets, for brokers of an earlier version.
-    5 Group(group: GroupId) -> Group;
+    5 Group(group: GroupId) as group -> Group;
 
     /// [`GroupStore::groups_with_members`](crate::GroupStore::groups_with_members).
     6 GroupsWithMembers {
@@ -70,28 +90,28 @@ queries! {
         after: Option<GroupId>,
         /// The most groups of the result.
         max: usize,
-    } -> Groups;
+    } as groups_with_members -> Groups;
 
     /// [`SweepControl::condemned`](crate::SweepControl::condemned).
     7 Condemned {
         /// The most objects of the result.
         max: usize,
-    } -> Condemned;
+    } as condemned -> Condemned;
 
     /// [`SweepControl::standings`](crate::SweepControl::standings).
-    8 Standings(names: Vec<ObjectName>) -> Standings;
+    8 Standings(names: Vec<ObjectName>) as standings -> Standings;
 
     /// [`ExtentQueries::applied`](crate::ExtentQueries::applied).
-    9 Applied -> Applied;
+    9 Applied as applied -> Applied;
 
     /// The brokers that are registered and not fenced.
-    10 Brokers -> Brokers;
+    10 Brokers as brokers -> Brokers;
 
     /// The lease of a job that a process holds now.
-    11 Lease(job: JobId) -> Lease;
+    11 Lease(job: JobId) as lease -> Lease;
 
     /// The number of partitions with records.
-    12 PartitionsWithRecords -> PartitionsWithRecords;
+    12 PartitionsWithRecords as partitions_with_records -> PartitionsWithRecords;
 
     /// [`GroupStore::groups`](crate::GroupStore::groups).
     13 Groups {
@@ -99,10 +119,10 @@ queries! {
         after: Option<GroupId>,
         /// The most groups of the result.
         max: usize,
-    } -> GroupSummaries;
+    } as groups -> GroupSummaries;
 
     /// [`MergeControl::plan_merge`](crate::MergeControl::plan_merge).
-    14 PlanMerge(request: PlanMerge) -> MergePlan;
+    14 PlanMerge(request: PlanMerge) as plan_merge -> MergePlan;
 
     /// The objects of the cluster, in the order of their numbers.
     15 Objects {
@@ -110,11 +130,11 @@ queries! {
         after: Option<ObjectId>,
         /// The most objects of the result.
         max: usize,
-    } -> Objects;
+    } as objects -> Objects;
 
     /// The live extents in these objects, as a merge of them would have them. Objects without any are
     /// left out.
-    16 ExtentsIn(objects: Vec<ObjectId>) -> MergePlan;
+    16 ExtentsIn(objects: Vec<ObjectId>) as extents_in -> MergePlan;
 
     /// Where the records of topics are stored, in the order of the topics' ids.
     17 TopicStorage {
@@ -122,13 +142,13 @@ queries! {
         after: Option<TopicId>,
         /// The result ends with the topic that reaches this number of extents.
         extents_max: u64,
-    } -> TopicStorage;
+    } as topic_storage -> TopicStorage;
 
     /// [`Inspection::quorum`](crate::Inspection::quorum).
-    18 Quorum -> Quorum;
+    18 Quorum as quorum -> Quorum;
 
     /// [`Inspection::topic_sizes`](crate::Inspection::topic_sizes).
-    19 TopicSizes(topics: Vec<TopicId>) -> TopicSizes;
+    19 TopicSizes(topics: Vec<TopicId>) as topic_sizes -> TopicSizes;
 
     /// [`Inspection::partition_producers`](crate::Inspection::partition_producers).
     20 PartitionProducers {
@@ -136,22 +156,22 @@ queries! {
         partition: PartitionId,
         /// The most producers of the result.
         max: usize,
-    } -> PartitionProducers;
+    } as partition_producers -> PartitionProducers;
 
     /// [`Inspection::entity_configs`](crate::Inspection::entity_configs).
-    21 EntityConfigs -> EntityConfigs;
+    21 EntityConfigs as entity_configs -> EntityConfigs;
 
     /// [`ObjectCommits::find_producers`](crate::ObjectCommits::find_producers).
-    22 FindProducers(producers: Vec<(PartitionId, ProducerId)>) -> Producers;
+    22 FindProducers(producers: Vec<(PartitionId, ProducerId)>) as find_producers -> Producers;
 
     /// [`SweepControl::bucket_hour`](crate::SweepControl::bucket_hour).
-    23 BucketHour -> BucketHour;
+    23 BucketHour as bucket_hour -> BucketHour;
 
     /// [`ExtentQueries::report_missing`](crate::ExtentQueries::report_missing). Changes only the leader's own list.
-    24 ReportMissing(object: ObjectId) -> Applied;
+    24 ReportMissing(object: ObjectId) as report_missing -> Applied;
 
     /// [`SweepControl::take_missing_objects`](crate::SweepControl::take_missing_objects).
-    25 TakeMissingObjects -> Objects;
+    25 TakeMissingObjects as take_missing_objects -> Objects;
 
     /// [`GroupStore::group_offsets`](crate::GroupStore::group_offsets).
     26 GroupOffsets {
@@ -159,7 +179,7 @@ queries! {
         group: GroupId,
         /// `None`: all that have an offset, for brokers of an earlier version.
         partitions: Option<Vec<PartitionId>>,
-    } -> GroupOffsets;
+    } as group_offsets -> GroupOffsets;
 
     /// [`GroupStore::old_offsets`](crate::GroupStore::old_offsets).
     27 OldOffsets {
@@ -169,16 +189,16 @@ queries! {
         after: Option<PartitionId>,
         /// The least age.
         age_ms: i64,
-    } -> OldOffsets;
+    } as old_offsets -> OldOffsets;
 
     /// [`Inspection::feature_level`](crate::Inspection::feature_level).
-    28 FeatureLevel -> FeatureLevel;
+    28 FeatureLevel as feature_level -> FeatureLevel;
 
     /// Trims of partitions that begin with records in these objects: some at a time, until all are applied.
-    29 TrimsBehindLost(objects: Vec<ObjectId>) -> Trims;
+    29 TrimsBehindLost(objects: Vec<ObjectId>) as trims_behind_lost -> Trims;
 
     /// [`GroupStore::group`](crate::GroupStore::group).
-    30 GroupMetadata(group: GroupId) -> Group;
+    30 GroupMetadata(group: GroupId) as group_metadata -> Group;
 
     /// All offsets of a group, in the order of their partitions.
     31 GroupOffsetPage {
@@ -188,16 +208,16 @@ queries! {
         after: Option<PartitionId>,
         /// The most offsets of the result.
         max: usize,
-    } -> GroupOffsets;
+    } as group_offset_page -> GroupOffsets;
 
     /// [`OffsetsTopicQueries::read_offsets_topic`](crate::OffsetsTopicQueries::read_offsets_topic).
-    32 OffsetsTopic(reads: Vec<OffsetsTopicRead>) -> OffsetsTopic;
+    32 OffsetsTopic(reads: Vec<OffsetsTopicRead>) as offsets_topic -> OffsetsTopic;
 
     /// [`Inspection::absent_brokers`](crate::Inspection::absent_brokers).
-    33 AbsentBrokers -> AbsentBrokers;
+    33 AbsentBrokers as absent_brokers -> AbsentBrokers;
 
     /// The leader writes a new claim to its object store, and names it. A caller that finds it has the same store.
-    34 ProveStore -> StoreProof;
+    34 ProveStore as prove_store -> StoreProof;
 
     /// [`MoveControl::inline_extents`](crate::MoveControl::inline_extents).
     35 InlineExtents {
@@ -205,7 +225,7 @@ queries! {
         after: Option<(PartitionId, Offset)>,
         /// The result ends with the extent that reaches this.
         bytes_max: u64,
-    } -> InlineExtents;
+    } as inline_extents -> InlineExtents;
 
     /// [`BrokerSessions::has_aliases`](crate::BrokerSessions::has_aliases).
     36 Aliases {
@@ -213,10 +233,10 @@ queries! {
         client: u64,
         /// Whether it gets them, or keeps them for longer.
         are_needed: bool,
-    } -> Aliases;
+    } as aliases -> Aliases;
 
     /// [`MoveControl::await_archive`](crate::MoveControl::await_archive).
-    37 AwaitArchive -> Applied;
+    37 AwaitArchive as await_archive -> Applied;
 
     /// [`TransactionControl::transactions`](crate::TransactionControl::transactions).
     38 Transactions {
@@ -224,16 +244,16 @@ queries! {
         after: Option<TransactionalId>,
         /// Only ids with an open transaction.
         only_open: bool,
-    } -> Transactions;
+    } as transactions -> Transactions;
 
     /// [`TransactionControl::transaction`](crate::TransactionControl::transaction).
-    39 Transaction(id: TransactionalId) -> Transaction;
+    39 Transaction(id: TransactionalId) as transaction -> Transaction;
 
     /// [`TransactionControl::open_ranges`](crate::TransactionControl::open_ranges).
-    40 OpenRanges(partition: PartitionId) -> OpenRanges;
+    40 OpenRanges(partition: PartitionId) as open_ranges -> OpenRanges;
 
     /// [`GroupStore::pending_offsets`](crate::GroupStore::pending_offsets).
-    41 PendingOffsets(group: GroupId) -> PendingOffsets;
+    41 PendingOffsets(group: GroupId) as pending_offsets -> PendingOffsets;
 
     /// One step of the planner of levels from the caller's cursors. It assigns nothing.
     42 NextMerge {
@@ -243,57 +263,57 @@ queries! {
         cursors: MergeCursors,
         /// The most extents of a range of partitions. The leader has a bound of its own.
         extents_max: usize,
-    } -> MergeStep;
+    } as next_merge -> MergeStep;
 
     /// [`MergeControl::assign_merge`](crate::MergeControl::assign_merge). Changes only the leader's own list.
-    43 AssignMerge(request: AssignMerge) -> MergeAssignment;
+    43 AssignMerge(request: AssignMerge) as assign_merge -> MergeAssignment;
 
     /// [`MergeControl::merge_overview`](crate::MergeControl::merge_overview).
-    44 MergeOverview -> MergeOverview;
+    44 MergeOverview as merge_overview -> MergeOverview;
 
     /// The progress of a purge. The leader renews its archive until that starts at this entry or later.
-    45 PurgeProgress(archive_start: AppliedIndex) -> PurgeProgress;
+    45 PurgeProgress(archive_start: AppliedIndex) as purge_progress -> PurgeProgress;
 
     /// [`Surveys::survey_topics`](crate::Surveys::survey_topics).
-    46 SurveyTopics(from: TopicId, max: usize) -> SurveyedTopics;
+    46 SurveyTopics(from: TopicId, max: usize) as survey_topics -> SurveyedTopics;
 
     /// [`Surveys::survey_groups`](crate::Surveys::survey_groups).
-    47 SurveyGroups(from: GroupId, max: usize) -> SurveyedGroups;
+    47 SurveyGroups(from: GroupId, max: usize) as survey_groups -> SurveyedGroups;
 
     /// [`Surveys::survey_objects`](crate::Surveys::survey_objects).
-    48 SurveyObjects -> SurveyedObjects;
+    48 SurveyObjects as survey_objects -> SurveyedObjects;
 
     /// [`ShareControl::share_cursors`](crate::ShareControl::share_cursors).
-    49 ShareCursors(group: GroupId, partitions: Vec<PartitionId>) -> ShareCursors;
+    49 ShareCursors(group: GroupId, partitions: Vec<PartitionId>) as share_cursors -> ShareCursors;
 
     /// [`ShareControl::share_progress`](crate::ShareControl::share_progress).
-    50 ShareProgress(group: GroupId, after: Option<PartitionId>) -> ShareProgress;
+    50 ShareProgress(group: GroupId, after: Option<PartitionId>) as share_progress -> ShareProgress;
 
     /// [`ShareControl::member_rack`](crate::ShareControl::member_rack).
-    51 MemberRack(group: GroupId, member: Arc<str>) -> MemberRack;
+    51 MemberRack(group: GroupId, member: Arc<str>) as member_rack -> MemberRack;
 
     /// [`ShareControl::due_letters`](crate::ShareControl::due_letters).
-    52 DueLetters(groups: Vec<GroupId>, after: Option<PartitionId>) -> DueLetters;
+    52 DueLetters(groups: Vec<GroupId>, after: Option<PartitionId>) as due_letters -> DueLetters;
 
     /// One wait of [`confirm_archived`](crate::confirm_archived) for an entry; `None`: the last command so far.
-    53 Archived(entry: Option<AppliedIndex>) -> Archived;
+    53 Archived(entry: Option<AppliedIndex>) as archived -> Archived;
 
     /// The entry up to which the archive lacks only ticks. The leader ships its log at once if that is before `wanted`.
-    54 ArchivedUpTo(wanted: AppliedIndex) -> Applied;
+    54 ArchivedUpTo(wanted: AppliedIndex) as archived_up_to -> Applied;
 
     /// The progress of retention and key compaction in each partition of a topic.
-    55 TopicCleanup(topic: TopicId) -> TopicCleanup;
+    55 TopicCleanup(topic: TopicId) as topic_cleanup -> TopicCleanup;
 
     /// The ages of the oldest deletions that are not purged.
-    56 PurgeBacklog -> PurgeBacklog;
+    56 PurgeBacklog as purge_backlog -> PurgeBacklog;
 
     /// [`Surveys::crowded_tables`](crate::Surveys::crowded_tables).
-    57 CrowdedTables -> CrowdedTables;
+    57 CrowdedTables as crowded_tables -> CrowdedTables;
 }
 
-wire_messages! {
+wire_replies! {
     /// The leader's result for a [`Query`].
-    pub enum QueryResult as "query result";
+    pub enum QueryResult as "query result" in mod results;
 
     /// To [`Query::RenewSession`].
     1 Session(session: Result<Session, Fenced>);

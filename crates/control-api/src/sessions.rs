@@ -4,11 +4,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use ottla_format::command::{CommandBody, CommandReply, Fenced, RegisterBroker, RegisterRefusal};
-use ottla_format::wire_value::{wire_enum, wire_struct};
+use ottla_format::command::{
+    CommandBody, Fenced, RegisterBroker, RegisterRefusal, replies,
+};
+use ottla_format::wire_value::{TypedRequest, wire_enum, wire_struct};
 use ottla_model::{AppliedIndex, BrokerAuthor, BrokerProfile, ClusterId, FeatureLevel, HostPort};
 
-use crate::{CallError, ControlPlane, OpError, Query, QueryResult};
+use crate::{
+    CallError, ControlPlane, OpError, TypedCalls as _, commands, queries,
+};
 
 /// A broker that is registered.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -143,7 +147,7 @@ impl<C: ControlPlane> BrokerSessions for C {
         command: RegisterBroker,
     ) -> Result<Registration, OpError<RegisterRefusal>> {
         let broker = command.broker;
-        let registered = match self.propose(CommandBody::RegisterBroker(command.clone())).await {
+        let registered = match self.apply(commands::register_broker(command.clone())).await {
             // A cluster of feature level 1 has no place for the level that a process knows.
             Err(CallError::FeatureLevel { .. }) => {
                 let profile = BrokerProfile {
@@ -151,14 +155,11 @@ impl<C: ControlPlane> BrokerSessions for C {
                     ..(*command.profile).clone()
                 };
                 let command = RegisterBroker { profile: profile.into(), ..command };
-                self.propose(CommandBody::RegisterBroker(command)).await?
+                self.apply(commands::register_broker(command)).await?
             }
             registered => registered?,
         };
-        let epoch = match registered.reply {
-            CommandReply::Registered(result) => result.map_err(OpError::Refused)?,
-            other => return Err(CallError::unexpected(&other).into()),
-        };
+        let epoch = registered.reply.map_err(OpError::Refused)?;
         let author = BrokerAuthor { broker, epoch };
         match self.renew_session(author).await {
             Ok(Session { cluster, session_ms, .. }) => {
@@ -174,45 +175,27 @@ impl<C: ControlPlane> BrokerSessions for C {
     }
 
     async fn renew_session(&self, author: BrokerAuthor) -> Result<Session, OpError<Fenced>> {
-        match self.query(Query::RenewSession(author)).await? {
-            QueryResult::Session(result) => result.map_err(OpError::Refused),
-            other => Err(CallError::unexpected(&other).into()),
-        }
+        self.ask(queries::renew_session(author)).await?.map_err(OpError::Refused)
     }
 
     async fn has_aliases(&self, client: u64, are_needed: bool) -> Result<bool, CallError> {
-        match self.query(Query::Aliases { client, are_needed }).await? {
-            QueryResult::Aliases(are_shown) => Ok(are_shown),
-            other => Err(CallError::unexpected(&other)),
-        }
+        self.ask(queries::aliases(client, are_needed)).await
     }
 
     async fn drain_broker(&self, author: BrokerAuthor) -> Result<(), CallError> {
-        match self.propose(CommandBody::DrainBroker(author)).await?.reply {
-            CommandReply::Done => Ok(()),
-            other => Err(CallError::unexpected(&other)),
-        }
+        self.apply(commands::drain_broker(author)).await.map(drop)
     }
 
     async fn undrain_broker(&self, author: BrokerAuthor) -> Result<(), CallError> {
-        match self.propose(CommandBody::UndrainBroker(author)).await?.reply {
-            CommandReply::Done => Ok(()),
-            other => Err(CallError::unexpected(&other)),
-        }
+        self.apply(commands::undrain_broker(author)).await.map(drop)
     }
 
     async fn fence_broker(&self, author: BrokerAuthor) -> Result<(), CallError> {
-        match self.propose(CommandBody::FenceBroker(author)).await?.reply {
-            CommandReply::Done => Ok(()),
-            other => Err(CallError::unexpected(&other)),
-        }
+        self.apply(commands::fence_broker(author)).await.map(drop)
     }
 
     async fn forget_broker(&self, author: BrokerAuthor) -> Result<(), CallError> {
-        match self.propose(CommandBody::ForgetBrokers(vec![author])).await?.reply {
-            CommandReply::Done => Ok(()),
-            other => Err(CallError::unexpected(&other)),
-        }
+        self.apply(commands::forget_brokers(vec![author])).await.map(drop)
     }
 
     async fn declare_offsets_retention(
@@ -221,28 +204,27 @@ impl<C: ControlPlane> BrokerSessions for C {
         retention: Duration,
     ) -> Result<(), CallError> {
         let retention_ms = i64::try_from(retention.as_millis()).unwrap_or(i64::MAX);
-        let command = CommandBody::DeclareOffsetsRetention { author, retention_ms };
+        let command = commands::declare_offsets_retention(author, retention_ms);
         propose_new_command(self, command).await
     }
 
     async fn step_aside(&self, author: BrokerAuthor) -> Result<(), CallError> {
-        propose_new_command(self, CommandBody::StepAside(author)).await
+        propose_new_command(self, commands::step_aside(author)).await
     }
 
     async fn step_back_in(&self, author: BrokerAuthor) -> Result<(), CallError> {
-        propose_new_command(self, CommandBody::StepBackIn(author)).await
+        propose_new_command(self, commands::step_back_in(author)).await
     }
 }
 
 /// Proposes a command that a leader of an earlier version cannot decode. Its error then names the feature level.
 async fn propose_new_command(
     control: &impl ControlPlane,
-    command: CommandBody,
+    command: TypedRequest<CommandBody, replies::Done>,
 ) -> Result<(), CallError> {
-    let needed = command.needed_level();
-    match control.propose(command).await.map(|applied| applied.reply) {
-        Ok(CommandReply::Done) => Ok(()),
-        Ok(other) => Err(CallError::unexpected(&other)),
+    let needed = command.request.needed_level();
+    match control.apply(command).await {
+        Ok(_) => Ok(()),
         Err(error @ CallError::Internal(_)) => match control.feature_level().await? {
             level if level < needed => {
                 Err(CallError::FeatureLevel { needed: needed.0, level: level.0 })

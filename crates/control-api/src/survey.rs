@@ -4,7 +4,10 @@ use async_trait::async_trait;
 use ottla_format::wire_value::wire_struct;
 use ottla_model::{GroupId, Offset, PartitionId, TopicId, TopicName};
 
-use crate::{CallError, ControlPlane, CrowdedTable, PartitionBounds, Query, QueryResult};
+use crate::{
+    CallError, ControlPlane, CrowdedTable, PartitionBounds, TypedCalls as _,
+    queries,
+};
 
 /// The partitions or offsets that end a page. A topic or group is never divided.
 pub const SURVEY_PAGE: usize = 20_000;
@@ -123,10 +126,7 @@ impl<C: ControlPlane> Surveys for C {
         from: TopicId,
         max: usize,
     ) -> Result<Vec<SurveyedTopic>, CallError> {
-        match self.query(Query::SurveyTopics(from, max)).await? {
-            QueryResult::SurveyedTopics(topics) => Ok(topics),
-            other => Err(CallError::unexpected(&other)),
-        }
+        self.ask(queries::survey_topics(from, max)).await
     }
 
     async fn survey_groups(
@@ -134,23 +134,14 @@ impl<C: ControlPlane> Surveys for C {
         from: GroupId,
         max: usize,
     ) -> Result<Vec<SurveyedGroup>, CallError> {
-        match self.query(Query::SurveyGroups(from, max)).await? {
-            QueryResult::SurveyedGroups(groups) => Ok(groups),
-            other => Err(CallError::unexpected(&other)),
-        }
+        self.ask(queries::survey_groups(from, max)).await
     }
 
     async fn survey_objects(&self) -> Result<SurveyedObjects, CallError> {
-        match self.query(Query::SurveyObjects).await? {
-            QueryResult::SurveyedObjects(objects) => Ok(objects),
-            other => Err(CallError::unexpected(&other)),
-        }
+        self.ask(queries::survey_objects()).await
     }
 
     async fn crowded_tables(&self) -> Result<Vec<CrowdedTable>, CallError> {
-        match self.query(Query::CrowdedTables).await? {
-            QueryResult::CrowdedTables(tables) => Ok(tables),
-            other => Err(CallError::unexpected(&other)),
-        }
+        self.ask(queries::crowded_tables()).await
     }
 }

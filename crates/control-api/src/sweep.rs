@@ -10,11 +10,15 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use ottla_format::codec::{ByteReader, DecodeError};
-use ottla_format::command::{CommandBody, CommandReply, Fenced, ForgetObjects, PartitionTrim};
+use ottla_format::command::{Fenced, ForgetObjects, PartitionTrim};
 use ottla_format::wire_value::{WireValue, wire_struct};
 use ottla_model::{AppliedIndex, ObjectId, ObjectName};
 
-use crate::{CallError, ControlPlane, JobLeases, KnownObject, OpError, Query, QueryResult};
+use crate::plane::one_each;
+use crate::{
+    CallError, ControlPlane, JobLeases, KnownObject, OpError, TypedCalls as _,
+    commands, queries,
+};
 
 /// How long a broker may read from an object after the control plane dropped the last reference to
 /// it: its watch is behind, or a fetch has located its extents and waits for the store. Brokers hold
@@ -151,10 +155,7 @@ pub trait SweepControl: JobLeases {
 #[async_trait]
 impl<C: ControlPlane> SweepControl for C {
     async fn condemned(&self, max: usize) -> Result<CondemnedPage, CallError> {
-        match self.query(Query::Condemned { max }).await? {
-            QueryResult::Condemned(page) => Ok(page),
-            other => Err(CallError::unexpected(&other)),
-        }
+        self.ask(queries::condemned(max)).await
     }
 
     async fn object_bytes(&self) -> Result<u64, CallError> {
@@ -169,38 +170,30 @@ impl<C: ControlPlane> SweepControl for C {
     }
 
     async fn bucket_hour(&self) -> Result<Option<BucketHour>, CallError> {
-        match self.query(Query::BucketHour).await {
-            Ok(QueryResult::BucketHour(hour)) => Ok(hour),
-            Ok(other) => Err(CallError::unexpected(&other)),
+        match self.ask(queries::bucket_hour()).await {
             // A leader of an earlier version refuses a query that it does not know.
             Err(CallError::Internal(_)) => Ok(None),
-            Err(error) => Err(error),
+            result => result,
         }
     }
 
     async fn objects(&self, after: Option<ObjectId>) -> Result<Vec<KnownObject>, CallError> {
-        match self.query(Query::Objects { after, max: OBJECT_PAGE }).await? {
-            QueryResult::Objects(objects) => Ok(objects),
-            other => Err(CallError::unexpected(&other)),
-        }
+        self.ask(queries::objects(after, OBJECT_PAGE)).await
     }
 
     async fn take_missing_objects(&self) -> Result<Vec<KnownObject>, CallError> {
-        match self.query(Query::TakeMissingObjects).await {
-            Ok(QueryResult::Objects(objects)) => Ok(objects),
-            Ok(other) => Err(CallError::unexpected(&other)),
+        match self.ask(queries::take_missing_objects()).await {
             // As above.
             Err(CallError::Internal(_)) => Ok(Vec::new()),
-            Err(error) => Err(error),
+            result => result,
         }
     }
 
     async fn skip_missing(&self, objects: Vec<ObjectId>) -> Result<Vec<PartitionTrim>, CallError> {
         let mut log_starts = BTreeMap::new();
         loop {
-            let trims = match self.query(Query::TrimsBehindLost(objects.clone())).await {
-                Ok(QueryResult::Trims(trims)) => trims,
-                Ok(other) => return Err(CallError::unexpected(&other)),
+            let trims = match self.ask(queries::trims_behind_lost(objects.clone())).await {
+                Ok(trims) => trims,
                 // As above. Brokers report the objects again.
                 Err(CallError::Internal(_)) => Vec::new(),
                 Err(error) => return Err(error),
@@ -217,16 +210,10 @@ impl<C: ControlPlane> SweepControl for C {
 
     async fn standings(&self, names: Vec<ObjectName>) -> Result<Vec<ObjectStanding>, CallError> {
         let count = names.len();
-        match self.query(Query::Standings(names)).await? {
-            QueryResult::Standings(standings) if standings.len() == count => Ok(standings),
-            other => Err(CallError::unexpected(&other)),
-        }
+        one_each(count, self.ask(queries::standings(names)).await?)
     }
 
     async fn forget_objects(&self, command: ForgetObjects) -> Result<(), OpError<Fenced>> {
-        match self.propose(CommandBody::ForgetObjects(command)).await?.reply {
-            CommandReply::ObjectsForgotten(result) => result.map_err(OpError::Refused),
-            other => Err(CallError::unexpected(&other).into()),
-        }
+        self.apply(commands::forget_objects(command)).await?.reply.map_err(OpError::Refused)
     }
 }

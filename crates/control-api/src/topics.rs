@@ -10,7 +10,8 @@ use ottla_format::command::{
 use ottla_model::{AppliedIndex, LeaderEpoch, Offset, TopicId};
 use thiserror::Error;
 
-use crate::{CallError, ControlPlane, OpError};
+use crate::plane::one_each;
+use crate::{CallError, ControlPlane, OpError, TypedCalls as _, commands};
 
 /// Why the configs of a topic were not changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
@@ -80,28 +81,22 @@ impl<C: ControlPlane> TopicCommands for C {
         command: CreateTopic,
     ) -> Result<TopicId, OpError<CreateTopicRefusal>> {
         let id = command.id;
-        match self.propose(CommandBody::CreateTopic(command)).await?.reply {
-            CommandReply::TopicCreated(Ok(())) => Ok(id),
-            CommandReply::TopicCreated(Err(refusal)) => Err(OpError::Refused(refusal)),
-            other => Err(CallError::unexpected(&other).into()),
-        }
+        self.apply(commands::create_topic(command))
+            .await?
+            .reply
+            .map(|()| id)
+            .map_err(OpError::Refused)
     }
 
     async fn delete_topic(&self, topic: TopicId) -> Result<bool, CallError> {
-        match self.propose(CommandBody::DeleteTopic(topic)).await?.reply {
-            CommandReply::TopicDeleted(existed) => Ok(existed),
-            other => Err(CallError::unexpected(&other)),
-        }
+        Ok(self.apply(commands::delete_topic(topic)).await?.reply)
     }
 
     async fn create_partitions(
         &self,
         command: CreatePartitions,
     ) -> Result<(), OpError<CreatePartitionsRefusal>> {
-        match self.propose(CommandBody::CreatePartitions(command)).await?.reply {
-            CommandReply::PartitionsCreated(result) => result.map_err(OpError::Refused),
-            other => Err(CallError::unexpected(&other).into()),
-        }
+        self.apply(commands::create_partitions(command)).await?.reply.map_err(OpError::Refused)
     }
 
     async fn change_configs(
@@ -132,20 +127,12 @@ impl<C: ControlPlane> TopicCommands for C {
         &self,
         command: AssignReplicas,
     ) -> Result<AppliedIndex, OpError<AssignRefusal>> {
-        let applied = self.propose(CommandBody::AssignReplicas(command)).await?;
-        match applied.reply {
-            CommandReply::ReplicasAssigned(Ok(())) => Ok(applied.index),
-            CommandReply::ReplicasAssigned(Err(refusal)) => Err(OpError::Refused(refusal)),
-            other => Err(CallError::unexpected(&other).into()),
-        }
+        let applied = self.apply(commands::assign_replicas(command)).await?;
+        applied.reply.map(|()| applied.index).map_err(OpError::Refused)
     }
 
     async fn raise_leader_epoch(&self, seen: LeaderEpoch) -> Result<AppliedIndex, CallError> {
-        let applied = self.propose(CommandBody::RaiseLeaderEpoch { seen }).await?;
-        match applied.reply {
-            CommandReply::Done => Ok(applied.index),
-            other => Err(CallError::unexpected(&other)),
-        }
+        Ok(self.apply(commands::raise_leader_epoch(seen)).await?.index)
     }
 
     async fn trim_partitions(
@@ -153,9 +140,6 @@ impl<C: ControlPlane> TopicCommands for C {
         trims: Vec<PartitionTrim>,
     ) -> Result<Vec<Result<Offset, TrimRefusal>>, CallError> {
         let count = trims.len();
-        match self.propose(CommandBody::TrimPartitions(trims)).await?.reply {
-            CommandReply::PartitionsTrimmed(results) if results.len() == count => Ok(results),
-            other => Err(CallError::unexpected(&other)),
-        }
+        one_each(count, self.apply(commands::trim_partitions(trims)).await?.reply)
     }
 }

@@ -2,15 +2,16 @@
 
 use async_trait::async_trait;
 use ottla_format::command::{
-    CommandBody, CommandReply, EntityConfigs, EntityKind, TransactionRef, TransactionRefusal,
+    CommandBody, EntityConfigs, EntityKind, TransactionRef, TransactionRefusal,
+    replies,
 };
-use ottla_format::wire_value::wire_struct;
+use ottla_format::wire_value::{TypedRequest, wire_struct};
 use ottla_model::{
     AppliedIndex, GroupId, Offset, PartitionId, ProducerIdAndEpoch, TimestampMs, TransactionState,
     TransactionalId,
 };
 
-use crate::{CallError, ControlPlane, Query, QueryResult};
+use crate::{CallError, ControlPlane, TypedCalls as _, commands, queries};
 
 /// Transactional ids that one call returns: 10 MB with the longest ids.
 pub const TRANSACTION_PAGE: usize = 10_000;
@@ -85,6 +86,9 @@ pub struct OpenRange {
 
 wire_struct!(OpenRange { transaction, first });
 
+/// A command of a producer.
+pub type TransactionCommand = TypedRequest<CommandBody, replies::TransactionChanged>;
+
 /// The reply to a command of a producer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TransactionReply {
@@ -98,8 +102,10 @@ pub struct TransactionReply {
 #[async_trait]
 pub trait TransactionControl: Send + Sync + 'static {
     /// Proposes `InitTransactions`, `AddToTransaction` or `EndTransaction`. May be repeated.
-    async fn change_transaction(&self, command: CommandBody)
-    -> Result<TransactionReply, CallError>;
+    async fn change_transaction(
+        &self,
+        command: TransactionCommand,
+    ) -> Result<TransactionReply, CallError>;
 
     /// Aborts those of the transactions that are open, and fences their producers.
     async fn abort_transactions(&self, open: Vec<TransactionRef>) -> Result<(), CallError>;
@@ -125,22 +131,14 @@ pub trait TransactionControl: Send + Sync + 'static {
 impl<C: ControlPlane> TransactionControl for C {
     async fn change_transaction(
         &self,
-        command: CommandBody,
+        command: TransactionCommand,
     ) -> Result<TransactionReply, CallError> {
-        let applied = self.propose(command).await?;
-        match applied.reply {
-            CommandReply::TransactionChanged(result) => {
-                Ok(TransactionReply { index: applied.index, result })
-            }
-            other => Err(CallError::unexpected(&other)),
-        }
+        let applied = self.apply(command).await?;
+        Ok(TransactionReply { index: applied.index, result: applied.reply })
     }
 
     async fn abort_transactions(&self, open: Vec<TransactionRef>) -> Result<(), CallError> {
-        match self.propose(CommandBody::AbortTransactions(open)).await?.reply {
-            CommandReply::Done => Ok(()),
-            other => Err(CallError::unexpected(&other)),
-        }
+        self.apply(commands::abort_transactions(open)).await.map(drop)
     }
 
     async fn transactions(
@@ -148,26 +146,17 @@ impl<C: ControlPlane> TransactionControl for C {
         after: Option<TransactionalId>,
         only_open: bool,
     ) -> Result<Vec<TransactionSummary>, CallError> {
-        match self.query(Query::Transactions { after, only_open }).await? {
-            QueryResult::Transactions(page) => Ok(page),
-            other => Err(CallError::unexpected(&other)),
-        }
+        self.ask(queries::transactions(after, only_open)).await
     }
 
     async fn transaction(
         &self,
         id: TransactionalId,
     ) -> Result<Option<TransactionDescription>, CallError> {
-        match self.query(Query::Transaction(id)).await? {
-            QueryResult::Transaction(description) => Ok(description),
-            other => Err(CallError::unexpected(&other)),
-        }
+        self.ask(queries::transaction(id)).await
     }
 
     async fn open_ranges(&self, partition: PartitionId) -> Result<Vec<OpenRange>, CallError> {
-        match self.query(Query::OpenRanges(partition)).await? {
-            QueryResult::OpenRanges(open) => Ok(open),
-            other => Err(CallError::unexpected(&other)),
-        }
+        self.ask(queries::open_ranges(partition)).await
     }
 }

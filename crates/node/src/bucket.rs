@@ -5,7 +5,9 @@
 
 use std::time::Duration;
 
-use ottla_control_api::{CallError, ControlPlane, Query, QueryResult, Retriable, retry};
+use ottla_control_api::{
+    CallError, ControlPlane, Query, QueryResult, Retriable, TypedCalls as _, queries, retry,
+};
 use ottla_control_plane::controller::{Controller, OpenedController, StartError};
 use ottla_control_plane::limits::CLAIM_STEP;
 use ottla_env::{Random, delay};
@@ -195,12 +197,7 @@ async fn partitions_with_records(
     control: &dyn ControlPlane,
     random: &Random,
 ) -> Result<u64, NodeStartError> {
-    let query = || async {
-        match control.query(Query::PartitionsWithRecords).await? {
-            QueryResult::PartitionsWithRecords(partitions) => Ok(partitions),
-            other => Err(CallError::unexpected(&other)),
-        }
-    };
+    let query = || async { control.ask(queries::partitions_with_records()).await };
     Ok(retry(random, None, query).await?)
 }
 

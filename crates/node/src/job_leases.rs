@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use ottla_control_api::{CallError, ControlPlane, Query, QueryResult};
+use ottla_control_api::{CallError, ControlPlane, Query, QueryResult, TypedCalls as _, queries};
 use ottla_env::StoppableTask;
 use ottla_format::command::ReleaseLease;
 use ottla_model::{BrokerAuthor, BrokerEpoch, JobId};
@@ -14,6 +14,8 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use crate::limits::JOB_LEASE_STEP;
+
+
 
 /// The name by which `log.filter` selects these lines.
 const LOG_TARGET: &str = "ottla::server::job_leases";
@@ -62,11 +64,8 @@ async fn release(
     job: JobId,
     own: BrokerAuthor,
 ) -> Result<(), CallError> {
-    let held = match control.query(Query::Lease(job)).await? {
-        QueryResult::Lease(held) => held.filter(|held| held.holder == own),
-        other => return Err(CallError::unexpected(&other)),
-    };
-    let Some(held) = held else { return Ok(()) };
+    let held = control.ask(queries::lease(job)).await?.filter(|held| held.holder == own);
+let Some(held) = held else { return Ok(()) };
     control.release_lease(ReleaseLease { job, lease: held.epoch }).await?;
     tracing::info!(target: LOG_TARGET, ?job, "released a lease: this broker has stepped aside");
     Ok(())

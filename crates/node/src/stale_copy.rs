@@ -25,7 +25,7 @@
 //! same time. All of them aim at the same line, so the loss is accepted once. A second acceptance would end all
 //! brokers that have registered since the first.
 
-use ottla_control_api::{CallError, ControlPlane, retry};
+use ottla_control_api::{CallError, ControlPlane, TypedCalls as _, commands, retry};
 use ottla_control_plane::archive::{ArchiveError, fence_for_loss, line_of};
 use ottla_control_plane::controller::{
     BucketMarks, Controller, Divergence, HistoryComparison, OpenedController, OwnHistory,
@@ -311,10 +311,7 @@ impl StaleCopyCheck {
 
 /// Gives up the missing entries. In a cluster, the leader does it for all.
 async fn accept_loss(control: &dyn ControlPlane) -> Result<(), CallError> {
-    match control.propose(CommandBody::AcceptLoss).await?.reply {
-        CommandReply::Done => Ok(()),
-        other => Err(CallError::unexpected(&other)),
-    }
+    control.apply(commands::accept_loss()).await.map(drop)
 }
 
 /// Writes a height in at most [`HEIGHT_ATTEMPTS_MAX`] attempts, with growing pauses.

@@ -4,7 +4,9 @@
 //! The proof only reads the store.
 
 use ottla_control_api::remote::{ClusterControlPlane, ControlPlaneClients, KnownControllers};
-use ottla_control_api::{CallError, ControlPlane, Query, QueryResult, retry};
+use ottla_control_api::{
+    CallError, ControlPlane, Query, QueryResult, TypedCalls as _, queries, retry,
+};
 use ottla_control_plane::archive::has_claim;
 use ottla_env::{Random, VitalTasks};
 use ottla_model::{ClusterId, HostPort};
@@ -50,10 +52,10 @@ pub async fn prove_store(
     random: &Random,
 ) -> Result<bool, StoreProofError> {
     let deadline = Instant::now() + STORE_PROOF_WAIT_MAX;
-    let claim = match retry(random, Some(deadline), || control.query(Query::ProveStore)).await {
-        Ok(QueryResult::StoreProof(Some(claim))) => claim,
-        Ok(QueryResult::StoreProof(None)) | Err(CallError::Internal(_)) => return Ok(false),
-        Ok(other) => return Err(StoreProofError::Leader(CallError::unexpected(&other))),
+    let claim = match retry(random, Some(deadline), || control.ask(queries::prove_store())).await {
+        Ok(Some(claim)) => claim,
+        Ok(None) | Err(CallError::Internal(_)) => return Ok(false),
+
         Err(error) => return Err(StoreProofError::Leader(error)),
     };
     match has_claim(store, cluster, claim).await {

@@ -4,7 +4,7 @@
 //! the compactor that holds it, and gives it back with its registration.
 
 use ottla_broker::JobSession;
-use ottla_control_api::{CallError, ControlPlane, Query, QueryResult};
+use ottla_control_api::{CallError, ControlPlane, TypedCalls as _, queries};
 use ottla_format::command::ReleaseLease;
 use ottla_model::{BrokerAuthor, BrokerId, BrokerProfile, JobId};
 
@@ -44,10 +44,7 @@ pub async fn as_compactor<T>(
 /// The id of the commands that do a job. It is never that of a running node, which the registration would
 /// fence. Only a node has an address for other nodes.
 async fn command_id(control: &dyn ControlPlane, job: JobId) -> Result<BrokerId, CallError> {
-    let registered = match control.query(Query::Brokers).await? {
-        QueryResult::Brokers(registered) => registered,
-        other => return Err(CallError::unexpected(&other)),
-    };
+    let registered = control.ask(queries::brokers()).await?;
     let nodes = || registered.iter().filter(|one| !one.profile.internal.host.is_empty());
     let mut id = BrokerId(COMMAND_ID - (job.0 % COMMAND_ID_STEP as u64) as i32);
     while nodes().any(|node| node.author.broker == id) {
@@ -97,12 +94,8 @@ pub async fn end_assistants<S>(
 /// # Errors
 /// When the control plane does not answer.
 pub async fn end_lease<S>(access: &ClusterAccess<S>, job: JobId) -> Result<(), OperationError> {
-    match access.control.query(Query::Lease(job)).await? {
-        QueryResult::Lease(Some(held)) => {
-            let release = ReleaseLease { job, lease: held.epoch };
-            Ok(access.control.release_lease(release).await?)
-        }
-        QueryResult::Lease(None) => Ok(()),
-        other => Err(CallError::unexpected(&other).into()),
+    if let Some(held) = access.control.ask(queries::lease(job)).await? {
+        access.control.release_lease(ReleaseLease { job, lease: held.epoch }).await?;
     }
+    Ok(())
 }

@@ -6,7 +6,9 @@
 
 use std::collections::BTreeMap;
 
-use ottla_control_api::{CallError, ControlPlane, FindExtents, PlannedExtent, Query, QueryResult};
+use ottla_control_api::{
+    CallError, ControlPlane, FindExtents, PlannedExtent, TypedCalls as _, queries,
+};
 use ottla_model::{Offset, PartitionId};
 
 /// Offsets of a partition without an extent.
@@ -80,10 +82,7 @@ async fn confirmed(
     let OffsetGap { partition, first: mut next, last } = suspected;
     while next <= last {
         let find = FindExtents { partition, from: next, max_bytes: u64::MAX };
-        let page = match control.query(Query::FindExtents(find)).await? {
-            QueryResult::Extents(page) => page,
-            other => return Err(CallError::unexpected(&other)),
-        };
+        let page = control.ask(queries::find_extents(find)).await?;
         // The topic was deleted.
         let Some(bounds) = page.bounds else { return Ok(None) };
         // Retention has trimmed what is before.

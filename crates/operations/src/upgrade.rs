@@ -7,8 +7,8 @@
 use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
-use ottla_control_api::{CallError, NotArchived, confirm_archived};
-use ottla_format::command::{CommandBody, CommandReply, LevelRefusal};
+use ottla_control_api::{CallError, NotArchived, TypedCalls as _, commands, confirm_archived};
+use ottla_format::command::LevelRefusal;
 use ottla_format::feature_level::{FeatureLevel, NEWEST};
 use serde::Serialize;
 
@@ -159,18 +159,15 @@ fn too_old(node: &str, known: u16, level: u16) -> String {
 /// Those of [`UpgradeStatus::check`], or when no leader answers or the archive is late.
 pub async fn finalize(running: &RunningControllers, level: u16) -> Result<(), UpgradeError> {
     UpgradeStatus::read(running).await?.check(level)?;
-    let raise = CommandBody::RaiseFeatureLevel { to: FeatureLevel(level) };
-    match running.control.propose(raise).await?.reply {
-        CommandReply::FeatureLevel(Ok(())) => {
-            Ok(confirm_archived(&*running.control, &running.random, None).await?)
-        }
-        CommandReply::FeatureLevel(Err(LevelRefusal::Lower { current })) => {
+    let raise = commands::raise_feature_level(FeatureLevel(level));
+    match running.control.apply(raise).await?.reply {
+        Ok(()) => Ok(confirm_archived(&*running.control, &running.random, None).await?),
+        Err(LevelRefusal::Lower { current }) => {
             Err(UpgradeError::Lower { current: current.0, asked: level })
         }
-        CommandReply::FeatureLevel(Err(LevelRefusal::Unknown { broker, knows })) => {
+        Err(LevelRefusal::Unknown { broker, knows }) => {
             Err(UpgradeError::Blocked(vec![too_old(&broker.to_string(), knows.0, level)]))
         }
-        other => Err(CallError::unexpected(&other).into()),
     }
 }
 

@@ -155,7 +155,7 @@ impl PartitionViews {
     fn shard(&self, partition: PartitionId) -> MutexGuard<'_, Shard> {
         // Topic ids are random, partition numbers consecutive: both spread well.
         let mixed = (partition.topic.0 as usize).wrapping_add(partition.index.0 as usize);
-        lock(&self.shards[mixed % VIEW_SHARDS])
+        self.shards[mixed % VIEW_SHARDS].lock()
     }
 
     pub(super) fn bounds(&self, partition: PartitionId) -> Option<PartitionBounds> {

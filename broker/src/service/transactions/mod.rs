@@ -17,10 +17,11 @@ use std::sync::atomic::Ordering;
 
 use ottla_authorizer::AuditEntry;
 use ottla_control_api::{
-    CallError, CallErrorKind, TransactionConfigs, TransactionControl as _, TransactionReply, retry,
+    CallError, CallErrorKind, TransactionCommand, TransactionConfigs, TransactionControl as _,
+    TransactionReply, commands, retry,
 };
 use ottla_format::command::{
-    AddToTransaction, CommandBody, EndTransaction, InitTransactions, TransactionRefusal,
+    AddToTransaction, EndTransaction, InitTransactions, TransactionRefusal,
 };
 use ottla_format::feature_level::TRANSACTIONS_FROM;
 use ottla_format::limits::TRANSACTIONAL_ID_BYTES_MAX;
@@ -92,7 +93,7 @@ impl Service {
         let entry = self.audit_abort(caller, &id).await?;
         let begun = self.change_transaction(caller, |seen| {
             let init = InitTransactions { id: id.clone(), seen, timeout_ms, expected };
-            CommandBody::InitTransactions(init)
+            commands::init_transactions(init)
         });
         let begun = begun.await;
         entry.finish(&begun.map_err(super::ServiceError::from));
@@ -177,7 +178,7 @@ impl Service {
         let added = self.change_transaction(access.caller(), |seen| {
             let (id, partitions) = (id.clone(), partitions.clone());
             let add = AddToTransaction { id, seen, producer, partitions, group: None };
-            CommandBody::AddToTransaction(add)
+            commands::add_to_transaction(add)
         });
         each_partition(requested, added.await.map(drop))
     }
@@ -215,7 +216,7 @@ impl Service {
         let added = self.change_transaction(caller, |seen| {
             let (id, group) = (id.clone(), Some(group.clone()));
             let add = AddToTransaction { id, seen, producer, partitions: Vec::new(), group };
-            CommandBody::AddToTransaction(add)
+            commands::add_to_transaction(add)
         });
         added.await.map(drop)
     }
@@ -230,7 +231,7 @@ impl Service {
         let id = transactional_id(self.access(caller), AclOperation::Write, id)?;
         self.change_transaction(caller, |seen| {
             let end = EndTransaction { id: id.clone(), seen, producer, commits, bumps_epoch };
-            CommandBody::EndTransaction(end)
+            commands::end_transaction(end)
         })
         .await
     }
@@ -239,7 +240,7 @@ impl Service {
     async fn change_transaction(
         &self,
         caller: &Caller,
-        command: impl Fn(AppliedIndex) -> CommandBody,
+        command: impl Fn(AppliedIndex) -> TransactionCommand,
     ) -> Result<ProducerIdAndEpoch, Kind> {
         let context = &*self.context;
         let control = self.control_for(caller);

@@ -11,11 +11,15 @@ mod purge;
 
 use async_trait::async_trait;
 use ottla_format::command::{
-    CommandBody, CommandReply, CommitMerge, CommitOutput, Fenced, FinishMerge, MergeOutcome,
+    CommitMerge, CommitOutput, Fenced, FinishMerge, MergeOutcome,
 };
 use ottla_model::{ExtentFlags, JobId};
 
-use crate::{CallError, ControlPlane, JobLeases, OpError, Query, QueryResult};
+use crate::{
+    CallError, ControlPlane, JobLeases, OpError, TypedCalls as _, commands,
+    queries,
+};
+
 pub use assignment::{
     AssignMerge, MergeAssignment, MergeMode, MergeOverview, PlannedCompaction, PurgeProgress,
 };
@@ -55,29 +59,23 @@ pub trait MergeControl: JobLeases {
 #[async_trait]
 impl<C: ControlPlane> MergeControl for C {
     async fn plan_merge(&self, request: PlanMerge) -> Result<MergePlan, CallError> {
-        match self.query(Query::PlanMerge(request)).await? {
-            QueryResult::MergePlan(plan) => Ok(plan),
-            other => Err(CallError::unexpected(&other)),
-        }
+        self.ask(queries::plan_merge(request)).await
     }
 
     async fn merge_overview(&self) -> Result<MergeOverview, CallError> {
-        match self.query(Query::MergeOverview).await {
-            Ok(QueryResult::MergeOverview(overview)) => Ok(overview),
-            Ok(other) => Err(CallError::unexpected(&other)),
+        match self.ask(queries::merge_overview()).await {
             // A leader of an earlier version lacks the query.
             Err(CallError::Internal(_)) => {
                 let next_object = self.plan_merge(PlanMerge::NOTHING).await?.next_object;
                 Ok(MergeOverview { next_object, assistants: Vec::new(), vacancy: None })
             }
-            Err(error) => Err(error),
+            result => result,
         }
     }
 
     async fn assign_merge(&self, request: AssignMerge) -> Result<MergeAssignment, OpError<Fenced>> {
-        match self.query(Query::AssignMerge(request.clone())).await {
-            Ok(QueryResult::MergeAssignment(assigned)) => assigned.map_err(OpError::Refused),
-            Ok(other) => Err(CallError::unexpected(&other).into()),
+        match self.ask(queries::assign_merge(request.clone())).await {
+            Ok(assigned) => assigned.map_err(OpError::Refused),
             // As above. Such a leader would plan unfinished merges again.
             Err(CallError::Internal(_))
                 if matches!(request.mode, MergeMode::Background | MergeMode::Now) =>
@@ -97,19 +95,13 @@ impl<C: ControlPlane> MergeControl for C {
     ) -> Result<MergeOutcome, OpError<Fenced>> {
         let has_long = output.extents.iter().any(|extent| extent.flags.contains(ExtentFlags::LONG));
         let command = match job {
-            JobId::MERGE if !has_long => CommandBody::CommitMerge(output),
-            _ => CommandBody::CommitOutput(CommitOutput { job, output }),
+            JobId::MERGE if !has_long => commands::commit_merge(output),
+            _ => commands::commit_output(CommitOutput { job, output }),
         };
-        match self.propose(command).await?.reply {
-            CommandReply::MergeCommitted(result) => result.map_err(OpError::Refused),
-            other => Err(CallError::unexpected(&other).into()),
-        }
+        self.apply(command).await?.reply.map_err(OpError::Refused)
     }
 
     async fn finish_merge(&self, command: FinishMerge) -> Result<(), OpError<Fenced>> {
-        match self.propose(CommandBody::FinishMerge(command)).await?.reply {
-            CommandReply::MergeFinished(result) => result.map_err(OpError::Refused),
-            other => Err(CallError::unexpected(&other).into()),
-        }
+        self.apply(commands::finish_merge(command)).await?.reply.map_err(OpError::Refused)
     }
 }

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use ottla_env::Random;
-use ottla_format::command::{CommandBody, CommandReply};
+use ottla_format::command::{CommandBody, CommandReply, replies};
 use ottla_format::feature_level::SECURITY_TABLES_FROM;
 use ottla_model::{AppliedIndex, FeatureLevel};
 use thiserror::Error;
@@ -15,6 +15,7 @@ use tokio::time::{Instant, timeout};
 use super::follower::{SecurityFeed, leader_level};
 use super::limits::{CATCH_UP_MAX, CHANGES_PER_COMMAND_MAX, COMMAND_RETRIES_MAX};
 use super::{DelegationToken, SecurityChange, SecurityRefusal, SecuritySnapshot, TextTooLong};
+use crate::plane::one_each;
 use crate::{AppliedCommand, CallError, ControlPlane, retry};
 
 /// The snapshots of a node; `None` until the first one is loaded.
@@ -175,12 +176,10 @@ impl SecurityStore {
         }
         for batch in changes.chunks(CHANGES_PER_COMMAND_MAX) {
             let applied = plane.propose(CommandBody::ChangeSecurity(batch.to_vec())).await?;
-            match applied.reply {
-                CommandReply::SecurityChanged(results) if results.len() == batch.len() => {
-                    progress.results.extend(results.into_iter().map(|result| Ok(result?)));
-                }
-                other => return Err(CallError::unexpected(&other)),
-            }
+            let applied = applied.typed::<replies::SecurityChanged>()?;
+            progress.results.extend(
+                one_each(batch.len(), applied.reply)?.into_iter().map(|result| Ok(result?)),
+            );
             progress.applied = Some(applied.index);
         }
         Ok(())

@@ -6,15 +6,17 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use ottla_format::command::{
-    ChangeDeliveries, CommandBody, CommandReply, DeliveryCursor, Fenced, ShareResult,
+    ChangeDeliveries, DeliveryCursor, Fenced, ShareResult,
 };
 use ottla_format::state::DeliveryRange;
 use ottla_format::wire_value::wire_struct;
 use ottla_model::{AppliedIndex, GroupId, Offset, PartitionId};
 
-pub use configs::{ShareConfigs, ShareNumber};
+use crate::{
+    CallError, ControlPlane, OpError, TypedCalls as _, commands, queries,
+};
 
-use crate::{CallError, ControlPlane, OpError, Query, QueryResult};
+pub use configs::{ShareConfigs, ShareNumber};
 
 /// The most partitions in one call.
 pub const SHARE_PAGE: usize = 10_000;
@@ -114,13 +116,8 @@ impl<C: ControlPlane> ShareControl for C {
         &self,
         command: ChangeDeliveries,
     ) -> Result<(AppliedIndex, Vec<ShareResult>), OpError<Fenced>> {
-        let applied = self.propose(CommandBody::ChangeDeliveries(command)).await?;
-        match applied.reply {
-            CommandReply::DeliveriesChanged(results) => {
-                Ok((applied.index, results.map_err(OpError::Refused)?))
-            }
-            other => Err(CallError::unexpected(&other).into()),
-        }
+        let applied = self.apply(commands::change_deliveries(command)).await?;
+        Ok((applied.index, applied.reply.map_err(OpError::Refused)?))
     }
 
     async fn share_cursors(
@@ -128,10 +125,7 @@ impl<C: ControlPlane> ShareControl for C {
         group: GroupId,
         partitions: Vec<PartitionId>,
     ) -> Result<Option<ShareCursors>, CallError> {
-        match self.query(Query::ShareCursors(group, partitions)).await? {
-            QueryResult::ShareCursors(cursors) => Ok(cursors),
-            other => Err(CallError::unexpected(&other)),
-        }
+        self.ask(queries::share_cursors(group, partitions)).await
     }
 
     async fn share_progress(
@@ -139,10 +133,7 @@ impl<C: ControlPlane> ShareControl for C {
         group: GroupId,
         after: Option<PartitionId>,
     ) -> Result<Vec<ShareProgress>, CallError> {
-        match self.query(Query::ShareProgress(group, after)).await? {
-            QueryResult::ShareProgress(progress) => Ok(progress),
-            other => Err(CallError::unexpected(&other)),
-        }
+        self.ask(queries::share_progress(group, after)).await
     }
 
     async fn member_rack(
@@ -150,10 +141,7 @@ impl<C: ControlPlane> ShareControl for C {
         group: GroupId,
         member: Arc<str>,
     ) -> Result<Option<Arc<str>>, CallError> {
-        match self.query(Query::MemberRack(group, member)).await? {
-            QueryResult::MemberRack(rack) => Ok(rack),
-            other => Err(CallError::unexpected(&other)),
-        }
+        self.ask(queries::member_rack(group, member)).await
     }
 
     async fn due_letters(
@@ -161,9 +149,6 @@ impl<C: ControlPlane> ShareControl for C {
         groups: Vec<GroupId>,
         after: Option<PartitionId>,
     ) -> Result<Vec<DueLetters>, CallError> {
-        match self.query(Query::DueLetters(groups, after)).await? {
-            QueryResult::DueLetters(letters) => Ok(letters),
-            other => Err(CallError::unexpected(&other)),
-        }
+        self.ask(queries::due_letters(groups, after)).await
     }
 }

@@ -1,13 +1,13 @@
 //! The code that follows from the rows of `table.rs`, which explains a row.
 
-/// Defines `CommandKind`, `CommandBody` and the macro `apply_command`.
+/// Defines `CommandKind`, `CommandBody`, the module `typed` and the macro `apply_command`.
 macro_rules! commands {
     ($(
         $(#[$doc:meta])*
         $number:literal $variant:ident
         $(($item:ident: $item_type:ty $({ $($members:tt)* })?))?
         $({ $($(#[$field_doc:meta])* $field:ident: $field_type:ty,)* })?
-        as $name:ident $(-> $reply:ident)?, levels [$($level:literal),+];
+        as $name:ident -> $reply:ident, levels [$($level:literal),+];
     )*) => {
         $($($(command_struct! { $variant { $($members)* } })?)?)*
 
@@ -47,7 +47,6 @@ macro_rules! commands {
         pub enum CommandBody {
             $(
                 $(#[$doc])*
-                $(#[doc = concat!("\nThe reply is [`CommandReply::", stringify!($reply), "`].")])?
                 $variant $(($item_type))? $({ $($(#[$field_doc])* $field: $field_type,)* })?,
             )*
         }
@@ -107,6 +106,20 @@ macro_rules! commands {
             }
         }
 
+        /// A constructor for each command, with the type of its reply.
+        pub mod typed {
+            use super::*;
+
+            $(
+                $(#[$doc])*
+                pub fn $name(
+                    $($item: $item_type,)? $($($field: $field_type,)*)?
+                ) -> TypedRequest<CommandBody, replies::$reply> {
+                    TypedRequest::declared(CommandBody::$variant $(($item))? $({ $($field),* })?)
+                }
+            )*
+        }
+
         /// Calls the method of `state` that has the name of a command's kind, and returns the reply.
         /// The method gets a reference to each field of `body`, and then `context`.
         #[macro_export]
@@ -115,8 +128,7 @@ macro_rules! commands {
                 match $body {
                     $($crate::command::CommandBody::$variant $(($item))? $({ $($field),* })? => {
                         let result = $state.$name($($item,)? $($($field,)*)? $context);
-                        $(let result = $crate::command::CommandReply::$reply(result);)?
-                        result
+                        <$crate::command::replies::$reply as $crate::wire_value::ReplyKind<_>>::reply(result)
                     })*
                 }
             };

@@ -11,7 +11,7 @@
 //! | number | the kind in the log; never assigned to another one |
 //! | fields | the body, in order. Each type is a `CommandField`, which has its bytes and the limits of its texts |
 //! | method | the name in metrics, and the method of the state machine that applies the command |
-//! | `-> Reply` | the reply that holds the method's result. Without one the method returns the whole reply: `Done`, unless the row names others |
+//! | `-> Reply` | the reply that holds the method's result, and so the type that a proposer gets. `Any`: the method returns a whole reply |
 //! | levels | the [feature level](crate::feature_level) that each version needs, from version 1 on |
 //!
 //! The first form defines the command's struct, too. A struct with bytes or versions of its own is in the
@@ -38,7 +38,7 @@ use super::{
     TrimRefusal,
 };
 use crate::codec::{ByteReader, DecodeError};
-use crate::wire_value::wire_messages;
+use crate::wire_value::{ReplyKind, TypedRequest, wire_replies};
 
 commands! {
     /// Assigns a broker epoch, and fences the older epochs of the same broker id.
@@ -47,10 +47,10 @@ commands! {
     /// Fences a broker epoch whose broker left, or that the operator ends: its later commands are
     /// refused. A broker that had vanished counts as one that left. Below feature level 8, leaders also
     /// end sessions with it.
-    2 FenceBroker(author: BrokerAuthor) as fence_broker, levels [1];
+    2 FenceBroker(author: BrokerAuthor) as fence_broker -> Done, levels [1];
 
     /// Removes a broker from the metadata view of clients. It still commits its buffered batches.
-    3 DrainBroker(author: BrokerAuthor) as drain_broker, levels [1];
+    3 DrainBroker(author: BrokerAuthor) as drain_broker -> Done, levels [1];
 
     /// Adds the batches of objects to their partitions.
     4 CommitObjects(commit: CommitObjects) as commit_objects -> ObjectOutcomes, levels [1, 12];
@@ -80,28 +80,28 @@ commands! {
 
     /// Advances replicated time and expires producers without a batch for a day; from feature level 8
     /// on, for two days. Their number is bounded, as with [`CommandBody::ExpireProducers`].
-    12 Tick as tick, levels [1];
+    12 Tick as tick -> Done, levels [1];
 
     /// Forgets condemned objects, which were deleted from the bucket.
     13 ForgetObjects(forget: ForgetObjects) as forget_objects -> ObjectsForgotten, levels [1, 2];
 
     /// Continues from an older copy of the state; the operator gives up everything after the copy.
     /// Broker epochs and producer ids of the lost time are never confused with new ones.
-    14 AcceptLoss as accept_loss, levels [1];
+    14 AcceptLoss as accept_loss -> Done, levels [1];
 
     /// Forgets groups without members and without a commit since `until` or longer, with their
     /// offsets. Their number is bounded; the longest idle go first.
     15 ExpireGroups {
         /// In replicated time.
         until: TimestampMs,
-    } as expire_groups, levels [1];
+    } as expire_groups -> Done, levels [1];
 
     /// Expires producers that were last used at `until` or earlier: earlier than a tick does, when
     /// there are too many. Their number is bounded; the partition with the oldest one comes first.
     16 ExpireProducers {
         /// In replicated time.
         until: TimestampMs,
-    } as expire_producers, levels [1];
+    } as expire_producers -> Done, levels [1];
 
     /// Corrects the time that records are stamped with, after the clock was wrong.
     17 StepTime(step: StepTime) as step_time -> TimeStepped, levels [1];
@@ -122,16 +122,16 @@ commands! {
     }) as take_group -> GroupTaken, levels [2];
 
     /// Returns a draining broker to the metadata view of clients.
-    20 UndrainBroker(author: BrokerAuthor) as undrain_broker, levels [2];
+    20 UndrainBroker(author: BrokerAuthor) as undrain_broker -> Done, levels [2];
 
     /// Fences a broker epoch whose session ended, unless the command comes too late.
-    21 EndSession(end: EndSession) as end_session, levels [2];
+    21 EndSession(end: EndSession) as end_session -> Done, levels [2];
 
     /// Grants the lease of a background job, if no other process holds it.
     22 AcquireLease(acquire: AcquireLease) as acquire_lease -> LeaseGranted, levels [2, 3];
 
     /// Ends a lease before its holder's broker epoch ends. A lease that is over is left alone.
-    23 ReleaseLease(release: ReleaseLease) as release_lease, levels [2];
+    23 ReleaseLease(release: ReleaseLease) as release_lease -> Done, levels [2];
 
     /// Moves the log starts of partitions forward: the records before them are gone.
     24 TrimPartitions(trims: Vec<PartitionTrim>)
@@ -142,7 +142,7 @@ commands! {
 
     /// Sets and removes configs of a topic. The reply is [`CommandReply::TopicConfigsChanged`],
     /// [`CommandReply::TopicConfigsDiffer`] or [`CommandReply::TextTooLong`].
-    26 ChangeTopicConfigs(change: ChangeTopicConfigs) as change_topic_configs, levels [3, 6, 9];
+    26 ChangeTopicConfigs(change: ChangeTopicConfigs) as change_topic_configs -> Any, levels [3, 6, 9];
 
     /// Deletes offsets of a consumer group.
     27 DeleteOffsets(delete: DeleteOffsets) as delete_offsets -> GroupStored, levels [4, 6];
@@ -152,7 +152,7 @@ commands! {
 
     /// Sets and removes configs of brokers or clients. The reply is [`CommandReply::Done`] or
     /// [`CommandReply::TextTooLong`].
-    29 ChangeEntityConfigs(change: ChangeEntityConfigs) as change_entity_configs, levels [4, 5];
+    29 ChangeEntityConfigs(change: ChangeEntityConfigs) as change_entity_configs -> Any, levels [4, 5];
 
     /// Begins the delay of condemned objects: every command of an earlier time than `before` was
     /// applied, and archived if the cluster has an archive, when this one was proposed. The next
@@ -160,7 +160,7 @@ commands! {
     30 ConfirmCondemned {
         /// In replicated time.
         before: TimestampMs,
-    } as confirm_condemned, levels [6];
+    } as confirm_condemned -> Done, levels [6];
 
     /// Fences a broker epoch whose session ended: its broker vanished without leaving.
     31 ExpireSession {
@@ -169,10 +169,10 @@ commands! {
         /// The newest broker epoch of the cluster when it last renewed its session. A later one may be its
         /// replacement.
         newest_epoch: BrokerEpoch,
-    } as expire_session, levels [8];
+    } as expire_session -> Done, levels [8];
 
     /// Forgets broker ids, each if this is its newest broker epoch and that is fenced.
-    32 ForgetBrokers(authors: Vec<BrokerAuthor>) as forget_brokers, levels [8];
+    32 ForgetBrokers(authors: Vec<BrokerAuthor>) as forget_brokers -> Done, levels [8];
 
     /// Records how long a broker keeps committed offsets. The longest time of all nodes applies.
     33 DeclareOffsetsRetention {
@@ -180,20 +180,20 @@ commands! {
         author: BrokerAuthor,
         /// Its `kafka.offsets_retention`.
         retention_ms: i64,
-    } as declare_offsets_retention, levels [8];
+    } as declare_offsets_retention -> Done, levels [8];
 
     /// Removes a live broker that cannot do its work from the metadata view of clients, unless no other
     /// live one serves clients.
-    34 StepAside(author: BrokerAuthor) as step_aside, levels [8];
+    34 StepAside(author: BrokerAuthor) as step_aside -> Done, levels [8];
 
     /// Returns a broker that stepped aside to the metadata view of clients. One that drains stays out.
-    35 StepBackIn(author: BrokerAuthor) as step_back_in, levels [8];
+    35 StepBackIn(author: BrokerAuthor) as step_back_in -> Done, levels [8];
 
     /// Records how much replicated time has gained in a catch-up that is not over, for the next leader.
     36 RecordCatchUp {
         /// 0: the catch-up is over.
         gained_ms: i64,
-    } as record_catch_up, levels [8];
+    } as record_catch_up -> Done, levels [8];
 
     /// Assigns partitions of a topic to brokers.
     37 AssignReplicas(assign: AssignReplicas) as assign_replicas -> ReplicasAssigned, levels [9];
@@ -202,7 +202,7 @@ commands! {
     38 RaiseLeaderEpoch {
         /// Nothing changes when the epoch is above this one.
         seen: LeaderEpoch,
-    } as raise_leader_epoch, levels [9];
+    } as raise_leader_epoch -> Done, levels [9];
 
     /// Changes SCRAM credentials, ACLs, quotas, delegation tokens, revocations and configs of groups, in order.
     39 ChangeSecurity(changes: Vec<SecurityChange>) as change_security -> SecurityChanged, levels [10, 15];
@@ -228,13 +228,13 @@ commands! {
     45 EndTransaction(end: EndTransaction) as end_transaction -> TransactionChanged, levels [12];
 
     /// Aborts those of the transactions that are still open, and fences their producers.
-    46 AbortTransactions(open: Vec<TransactionRef>) as abort_transactions, levels [12];
+    46 AbortTransactions(open: Vec<TransactionRef>) as abort_transactions -> Done, levels [12];
 
     /// Forgets transactional ids that have been unused since `until` or longer. Their number is bounded.
     47 ExpireTransactionalIds {
         /// In replicated time.
         until: TimestampMs,
-    } as expire_transactional_ids, levels [12];
+    } as expire_transactional_ids -> Done, levels [12];
 
     /// [`CommandBody::CommitMerge`] under the lease of any job, and with long extents.
     48 CommitOutput(commit: CommitOutput {
@@ -262,11 +262,11 @@ commands! {
     50 ChangeDeliveries(change: ChangeDeliveries) as change_deliveries -> DeliveriesChanged, levels [14];
 
     /// Releases records whose locks have ended, and finishes those whose dead letters are stored.
-    51 ExpireLocks(expired: Vec<ExpiredLocks>) as expire_locks, levels [14];
+    51 ExpireLocks(expired: Vec<ExpiredLocks>) as expire_locks -> Done, levels [14];
 
     /// Applies a command without an author of its own, unless the broker that proposes it is fenced. The reply is that
     /// of the command, or [`CommandReply::AuthorFenced`].
-    52 FromBroker(envelope: FromBroker) as open_envelope, levels [15];
+    52 FromBroker(envelope: FromBroker) as open_envelope -> Any, levels [15];
 
     /// Lets new producers continue behind first batches that a broker has refused for good.
     53 SkipSequences(skip: SkipSequences {
@@ -281,12 +281,12 @@ commands! {
     54 CountDowntime {
         /// The wall-clock time at the command's replicated time.
         wall: TimestampMs,
-    } as count_downtime, levels [15];
+    } as count_downtime -> Done, levels [15];
 }
 
-wire_messages! {
+wire_replies! {
     /// The state machine's reply to a command. It travels between nodes, and no log holds it.
-    pub enum CommandReply as "reply";
+    pub enum CommandReply as "reply" in mod reply_variants;
 
     /// The new broker epoch.
     1 Registered(registration: Result<BrokerEpoch, RegisterRefusal>);
@@ -342,4 +342,24 @@ wire_messages! {
     26 AuthorFenced;
     /// The sequences are skipped where a new producer has stored nothing.
     27 SequencesSkipped(skipped: Result<(), Fenced>);
+}
+
+/// The replies that rows name.
+pub mod replies {
+    pub use super::reply_variants::*;
+
+    /// One of several, which the command names.
+    pub enum Any {}
+}
+
+impl ReplyKind<CommandReply> for replies::Any {
+    type Value = CommandReply;
+
+    fn reply(value: CommandReply) -> CommandReply {
+        value
+    }
+
+    fn value(reply: CommandReply) -> Result<CommandReply, CommandReply> {
+        Ok(reply)
+    }
 }

@@ -85,4 +85,41 @@ macro_rules! wire_messages {
     };
 }
 
-pub use {wire_enum, wire_messages, wire_struct};
+/// [`wire_messages`] for replies. The module has a [`ReplyKind`](super::ReplyKind) for each variant.
+#[macro_export]
+macro_rules! wire_replies {
+    (
+        $(#[$type_doc:meta])*
+        pub enum $type:ident as $name:literal in mod $module:ident;
+        $($(#[$doc:meta])* $number:literal $variant:ident $(($item:ident: $item_type:ty))?;)*
+    ) => {
+        $crate::wire_value::wire_messages! {
+            $(#[$type_doc])*
+            pub enum $type as $name;
+            $($(#[$doc])* $number $variant $(($item: $item_type))?;)*
+        }
+
+        #[doc = concat!("The variants of [`", stringify!($type), "`], as types.")]
+        pub mod $module {
+            $($(#[$doc])* pub enum $variant {})*
+        }
+
+        $(#[allow(unused_parens, reason = "a variant has one value or none")]
+        impl $crate::wire_value::ReplyKind<$type> for $module::$variant {
+            type Value = ($($item_type)?);
+
+            fn reply(($($item)?): Self::Value) -> $type {
+                $type::$variant $(($item))?
+            }
+
+            fn value(reply: $type) -> Result<Self::Value, $type> {
+                match reply {
+                    $type::$variant $(($item))? => Ok(($($item)?)),
+                    other => Err(other),
+                }
+            }
+        })*
+    };
+}
+
+pub use {wire_enum, wire_messages, wire_replies, wire_struct};

@@ -9,6 +9,7 @@
 //! another one is an error.
 
 mod macros;
+mod typed;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -26,7 +27,8 @@ use ottla_model::{
 use crate::codec::{
     ByteReader, DecodeError, Result, put_bytes, put_flag, put_text, put_varint, put_zigzag,
 };
-pub use macros::{wire_enum, wire_messages, wire_struct};
+pub use macros::{wire_enum, wire_messages, wire_replies, wire_struct};
+pub use typed::{ReplyKind, TypedRequest};
 
 /// A value with one encoding.
 pub trait WireValue: Sized {

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use ottla_control_api::{CallError, ControlPlane, PurgeBacklog, Query, QueryResult};
+use ottla_control_api::{
+    CallError, ControlPlane, PurgeBacklog, TypedCalls as _, queries,
+};
 use ottla_model::AppliedIndex;
 use tokio::time::Instant;
 
@@ -37,18 +39,9 @@ pub(super) struct ArchivedEntries {
 impl ObservedPurge {
     /// Asks the leader, and continues this observation.
     pub async fn survey(&self, control: &dyn ControlPlane) -> Result<Self, CallError> {
-        let backlog = match control.query(Query::PurgeBacklog).await? {
-            QueryResult::PurgeBacklog(backlog) => backlog,
-            other => return Err(CallError::unexpected(&other)),
-        };
-        let first = match control.query(Query::PurgeProgress(AppliedIndex(0))).await? {
-            QueryResult::PurgeProgress(progress) => progress.archive_start,
-            other => return Err(CallError::unexpected(&other)),
-        };
-        let last = match control.query(Query::Condemned { max: 0 }).await? {
-            QueryResult::Condemned(page) => page.applied,
-            other => return Err(CallError::unexpected(&other)),
-        };
+        let backlog = control.ask(queries::purge_backlog()).await?;
+        let first = control.ask(queries::purge_progress(AppliedIndex(0))).await?.archive_start;
+        let last = control.ask(queries::condemned(0)).await?.applied;
         Ok(self.next(backlog, first.map(|first| ArchivedEntries { first, last }), Instant::now()))
     }
 

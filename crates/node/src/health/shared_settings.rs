@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::join_all;
 use ottla_config::{Role, show_duration};
-use ottla_control_api::{CallError, ControlPlane, MemberRole, Query, QueryResult};
+use ottla_control_api::{CallError, ControlPlane, MemberRole, TypedCalls as _, queries};
 use ottla_env::delay;
 use ottla_model::{BrokerId, HostPort, JobId};
 use ottla_monitor::health::{NodeAnswer, NodeQuestion, NodeReport, ask_node};
@@ -112,10 +112,8 @@ impl SettingsComparison<'_> {
     async fn one_of_each_role(&self) -> Result<BTreeSet<(Option<BrokerId>, HostPort)>, CallError> {
         let members = self.control.quorum().await?.members;
         let brokers = self.control.registered_brokers().await?;
-        let holder = match self.control.query(Query::Lease(JobId::SWEEP)).await? {
-            QueryResult::Lease(lease) => lease.map(|lease| lease.holder),
-            other => return Err(CallError::unexpected(&other)),
-        };
+        let holder =
+            self.control.ask(queries::lease(JobId::SWEEP)).await?.map(|lease| lease.holder);
         let leader = members.into_iter().find(|member| member.role == MemberRole::Leader);
         let broker = brokers.iter().find(|one| one.profile.serves_clients());
         let compactor = brokers.iter().find(|one| Some(one.author) == holder);

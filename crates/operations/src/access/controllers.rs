@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures_util::future::join_all;
 use ottla_control_api::remote::{ClusterControlPlane, ControlPlaneClients, KnownControllers};
-use ottla_control_api::{BrokerInfo, CallError, ControlPlane, Query, QueryResult};
+use ottla_control_api::{BrokerInfo, CallError, ControlPlane, TypedCalls as _, queries};
 use ottla_env::{Random, VitalTasks};
 use ottla_model::{ClusterId, HostPort};
 use ottla_rpc::{COMMAND_NODE_ID, LocalNode, NodeTransport, PeerNode, Peers};
@@ -59,10 +59,7 @@ impl RunningControllers {
     /// # Errors
     /// When no leader answers.
     pub async fn brokers(&self) -> Result<Vec<BrokerInfo>, CallError> {
-        match self.control.query(Query::Brokers).await? {
-            QueryResult::Brokers(brokers) => Ok(brokers),
-            other => Err(CallError::unexpected(&other)),
-        }
+        self.control.ask(queries::brokers()).await
     }
 }
 

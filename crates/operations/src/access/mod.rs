@@ -28,8 +28,7 @@ use std::time::Duration;
 
 use ottla_config::Config;
 use ottla_control_api::{
-    CallError, ControlPlane, KnownObject, MergePlan, ObjectStanding, Query, QueryResult,
-    TopicStorage,
+    ControlPlane, KnownObject, MergePlan, ObjectStanding, TopicStorage, TypedCalls as _, queries,
 };
 use ottla_env::Random;
 use ottla_model::{ClusterId, ObjectId, ObjectName};
@@ -41,16 +40,16 @@ use ottla_storage::merge::{MergeParts, Merger};
 use ottla_telemetry::Metrics;
 use tokio::time::timeout;
 
+use crate::error::OperationError;
+use crate::limits::{LEADER_WITHIN, UNUSED_STORE_PROOF_WITHIN};
+use crate::progress::{self, StepUnit};
+
 pub use controllers::RunningControllers;
 pub(crate) use controllers::node_at;
 pub use error::AccessError;
 pub use last_start::record_start;
 pub use stopped::{StoppedDirectory, StoppedNode};
 pub use target::{ClusterPlace, FoundCluster, TargetSettings, on_this_machine};
-
-use crate::error::OperationError;
-use crate::limits::{LEADER_WITHIN, UNUSED_STORE_PROOF_WITHIN};
-use crate::progress::{self, StepUnit};
 
 /// Objects in one answer of the control plane.
 const OBJECT_PAGE: usize = 10_000;
@@ -125,10 +124,9 @@ impl<S> ClusterAccess<S> {
         let mut all: Vec<KnownObject> = Vec::new();
         loop {
             let after = all.last().map(|last| last.id);
-            match self.control.query(Query::Objects { after, max: OBJECT_PAGE }).await? {
-                QueryResult::Objects(page) if page.is_empty() => return Ok(all),
-                QueryResult::Objects(page) => all.extend(page),
-                other => return Err(CallError::unexpected(&other).into()),
+            match self.control.ask(queries::objects(after, OBJECT_PAGE)).await? {
+                page if page.is_empty() => return Ok(all),
+                page => all.extend(page),
             }
         }
     }
@@ -141,11 +139,10 @@ impl<S> ClusterAccess<S> {
         let mut all: Vec<TopicStorage> = Vec::new();
         loop {
             let after = all.last().map(|last| last.topic);
-            let query = Query::TopicStorage { after, extents_max: EXTENT_PAGE };
-            match self.control.query(query).await? {
-                QueryResult::TopicStorage(page) if page.is_empty() => return Ok(all),
-                QueryResult::TopicStorage(page) => all.extend(page),
-                other => return Err(CallError::unexpected(&other).into()),
+            let query = queries::topic_storage(after, EXTENT_PAGE);
+            match self.control.ask(query).await? {
+                page if page.is_empty() => return Ok(all),
+                page => all.extend(page),
             }
         }
     }
@@ -171,10 +168,7 @@ impl<S> ClusterAccess<S> {
     /// When no leader answers.
     pub async fn extents_in(&self, objects: &[KnownObject]) -> Result<MergePlan, OperationError> {
         let numbers: Vec<ObjectId> = objects.iter().map(|object| object.id).collect();
-        match self.control.query(Query::ExtentsIn(numbers)).await? {
-            QueryResult::MergePlan(plan) => Ok(plan),
-            other => Err(CallError::unexpected(&other).into()),
-        }
+        Ok(self.control.ask(queries::extents_in(numbers)).await?)
     }
 }
 

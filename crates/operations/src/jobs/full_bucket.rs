@@ -15,7 +15,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use ottla_control_api::{CallError, KnownObject, Query, QueryResult};
+use ottla_control_api::{CallError, KnownObject, Query, QueryResult, TypedCalls as _, queries};
 use ottla_control_plane::archive::{ArchiveError, read_archive};
 use ottla_control_plane::limits::ARCHIVE_PIECE_BYTES;
 use ottla_control_plane::state::State;
@@ -26,7 +26,9 @@ use ottla_storage::sweep::{CondemnedPass, Sweeper};
 
 use crate::access::ClusterAccess;
 use crate::error::OperationError;
-use crate::progress::{self, StepUnit};
+use crate::progress::{StepUnit, self};
+
+
 
 /// The objects that are deleted after one confirmation of the leader: a few seconds of deletes.
 const OBJECTS_PER_CONFIRMATION: usize = 1_000;
@@ -138,8 +140,5 @@ async fn log_start(
     access: &ClusterAccess,
     partition: PartitionId,
 ) -> Result<Option<Offset>, CallError> {
-    match access.control.query(Query::PartitionBounds(partition)).await? {
-        QueryResult::PartitionBounds(bounds) => Ok(bounds.map(|bounds| bounds.log_start)),
-        other => Err(CallError::unexpected(&other)),
-    }
+    Ok(access.control.ask(queries::partition_bounds(partition)).await?.map(|bounds| bounds.log_start))
 }

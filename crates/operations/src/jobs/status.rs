@@ -1,6 +1,6 @@
 //! The state of the merge and the sweep, and the objects that they process next.
 
-use ottla_control_api::{CallError, MergePlan, PlanMerge, Query, QueryResult};
+use ottla_control_api::{MergePlan, PlanMerge, TypedCalls as _, queries};
 use ottla_model::JobId;
 use serde::Serialize;
 
@@ -111,8 +111,5 @@ async fn next_merge(access: &ControlAccess) -> Result<MergePlan, OperationError>
 
 /// The node that holds the lease of a job.
 async fn holder(access: &ControlAccess, job: JobId) -> Result<Option<i32>, OperationError> {
-    match access.control.query(Query::Lease(job)).await? {
-        QueryResult::Lease(lease) => Ok(lease.map(|lease| lease.holder.broker.0)),
-        other => Err(CallError::unexpected(&other).into()),
-    }
+    Ok(access.control.ask(queries::lease(job)).await?.map(|lease| lease.holder.broker.0))
 }

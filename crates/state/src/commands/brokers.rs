@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use ottla_control_api::view::Change;
-use ottla_format::command::{CommandReply, EndSession, RegisterBroker, RegisterRefusal};
+use ottla_format::command::{EndSession, RegisterBroker, RegisterRefusal};
 use ottla_format::feature_level::FeatureLevel;
 use ottla_format::state::{BrokerEntry, BrokerStatus, Counters, DepartureEntry, ReplacedProcess};
 use ottla_model::{BrokerAuthor, BrokerEpoch, ObjectSeq};
@@ -73,11 +73,7 @@ impl State {
         Ok(epoch)
     }
 
-    pub(super) fn fence_broker(
-        &mut self,
-        &author: &BrokerAuthor,
-        changes: &mut ViewChanges,
-    ) -> CommandReply {
+    pub(super) fn fence_broker(&mut self, &author: &BrokerAuthor, changes: &mut ViewChanges) {
         self.end_epoch(author, None, changes);
         if self.brokers.fenced(author).is_some()
             && let Some(departure) = self.departures.get(author.broker)
@@ -85,7 +81,6 @@ impl State {
             let left = DepartureEntry { vanished_after: None, ..departure };
             self.departures.set(author.broker, Some(left), &mut self.tracker);
         }
-        CommandReply::Done
     }
 
     /// Fences a broker that vanished. One that has left meanwhile stays one that left.
@@ -94,9 +89,8 @@ impl State {
         &author: &BrokerAuthor,
         &newest_epoch: &BrokerEpoch,
         changes: &mut ViewChanges,
-    ) -> CommandReply {
+    ) {
         self.end_epoch(author, Some(newest_epoch), changes);
-        CommandReply::Done
     }
 
     fn end_epoch(
@@ -118,11 +112,7 @@ impl State {
 
     /// Forgets absent brokers. That is safe at any time: an unknown epoch is fenced, none is assigned twice,
     /// and the sweep keeps the nonces.
-    pub(super) fn forget_brokers(
-        &mut self,
-        authors: &[BrokerAuthor],
-        changes: &mut ViewChanges,
-    ) -> CommandReply {
+    pub(super) fn forget_brokers(&mut self, authors: &[BrokerAuthor], changes: &mut ViewChanges) {
         let is_change = authors.iter().any(|author| self.brokers.fenced(*author).is_some());
         let Self { brokers, departures, expiry_delays, tracker, .. } = self;
         for author in authors {
@@ -134,7 +124,6 @@ impl State {
         if is_change {
             self.membership_changed(changes);
         }
-        CommandReply::Done
     }
 
     pub(super) fn declare_offsets_retention(
@@ -142,66 +131,45 @@ impl State {
         &author: &BrokerAuthor,
         &retention_ms: &i64,
         _: &mut ViewChanges,
-    ) -> CommandReply {
+    ) {
         let Self { brokers, expiry_delays, tracker, .. } = self;
         if brokers.unfenced(author).is_some() {
             expiry_delays.set_offsets_retention(author.broker, Some(retention_ms), tracker);
             expiry_delays.retain_brokers(|id| brokers.get(id).is_some(), tracker);
         }
-        CommandReply::Done
     }
 
     /// Fences a broker epoch, unless the decision of its leader is too old.
-    pub(super) fn end_session(
-        &mut self,
-        end: &EndSession,
-        changes: &mut ViewChanges,
-    ) -> CommandReply {
+    pub(super) fn end_session(&mut self, end: &EndSession, changes: &mut ViewChanges) {
         if self.time() > end.until {
-            return CommandReply::Done;
+            return;
         }
-        self.fence_broker(&end.author, changes)
+        self.fence_broker(&end.author, changes);
     }
 
-    pub(super) fn drain_broker(
-        &mut self,
-        &author: &BrokerAuthor,
-        changes: &mut ViewChanges,
-    ) -> CommandReply {
-        self.set_broker_status(author, BrokerStatus::Draining, changes)
+    pub(super) fn drain_broker(&mut self, &author: &BrokerAuthor, changes: &mut ViewChanges) {
+        self.set_broker_status(author, BrokerStatus::Draining, changes);
     }
 
-    pub(super) fn undrain_broker(
-        &mut self,
-        &author: &BrokerAuthor,
-        changes: &mut ViewChanges,
-    ) -> CommandReply {
-        self.set_broker_status(author, BrokerStatus::Live, changes)
+    pub(super) fn undrain_broker(&mut self, &author: &BrokerAuthor, changes: &mut ViewChanges) {
+        self.set_broker_status(author, BrokerStatus::Live, changes);
     }
 
-    pub(super) fn step_aside(
-        &mut self,
-        &author: &BrokerAuthor,
-        changes: &mut ViewChanges,
-    ) -> CommandReply {
+    pub(super) fn step_aside(&mut self, &author: &BrokerAuthor, changes: &mut ViewChanges) {
         let has_substitute = self.brokers.infos().any(|other| {
             other.author != author && !other.draining && other.profile.serves_clients()
         });
         if !has_substitute || !self.has_status(author, BrokerStatus::Live) {
-            return CommandReply::Done;
+            return;
         }
-        self.set_broker_status(author, BrokerStatus::Aside, changes)
+        self.set_broker_status(author, BrokerStatus::Aside, changes);
     }
 
-    pub(super) fn step_back_in(
-        &mut self,
-        &author: &BrokerAuthor,
-        changes: &mut ViewChanges,
-    ) -> CommandReply {
+    pub(super) fn step_back_in(&mut self, &author: &BrokerAuthor, changes: &mut ViewChanges) {
         if !self.has_status(author, BrokerStatus::Aside) {
-            return CommandReply::Done;
+            return;
         }
-        self.set_broker_status(author, BrokerStatus::Live, changes)
+        self.set_broker_status(author, BrokerStatus::Live, changes);
     }
 
     fn has_status(&self, author: BrokerAuthor, status: BrokerStatus) -> bool {
@@ -213,12 +181,11 @@ impl State {
         author: BrokerAuthor,
         status: BrokerStatus,
         changes: &mut ViewChanges,
-    ) -> CommandReply {
+    ) {
         if let Some(info) = self.brokers.set_status(author, status, &mut self.tracker) {
             changes.push(Change::Broker(info));
             self.move_leaders(changes);
         }
-        CommandReply::Done
     }
 
     /// Whether the author registered with its feature level. That needs level 2, and so do the rules

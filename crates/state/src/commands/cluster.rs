@@ -71,29 +71,19 @@ impl State {
     }
 
     /// A repetition changes nothing: its replicated time is no earlier.
-    pub(super) fn count_downtime(
-        &mut self,
-        wall: &TimestampMs,
-        _: &mut ViewChanges,
-    ) -> CommandReply {
+    pub(super) fn count_downtime(&mut self, wall: &TimestampMs, _: &mut ViewChanges) {
         let downtime_ms = wall.0.saturating_sub(self.append_time().0);
         if downtime_ms > 0 {
             self.expiry_delays.age_step(downtime_ms, &mut self.tracker);
             self.tracker.counters.wall_offset_ms = wall.0.saturating_sub(self.time().0);
         }
-        CommandReply::Done
     }
 
-    pub(super) fn record_catch_up(
-        &mut self,
-        &gained_ms: &i64,
-        _: &mut ViewChanges,
-    ) -> CommandReply {
+    pub(super) fn record_catch_up(&mut self, &gained_ms: &i64, _: &mut ViewChanges) {
         self.expiry_delays.set_catch_up(gained_ms, &mut self.tracker);
-        CommandReply::Done
     }
 
-    pub(super) fn accept_loss(&mut self, changes: &mut ViewChanges) -> CommandReply {
+    pub(super) fn accept_loss(&mut self, changes: &mut ViewChanges) {
         let transactional_ids = self.remove_transactions(changes);
         if self.feature_level() >= LOSS_EMPTIES_GROUPS_FROM {
             let removals = self.groups.remove_members(&mut self.tracker);
@@ -114,7 +104,6 @@ impl State {
         let forgotten = self.brokers.forget_all(&mut self.tracker);
         forgotten.into_iter().for_each(|broker| changes.push(Change::BrokerGone(broker)));
         self.membership_changed(changes);
-        CommandReply::Done
     }
 
     /// Changes configs of a broker or of clients, unless there would be too many bytes of them.

@@ -1,7 +1,7 @@
 //! The fence, committed offsets, durable metadata, deletion and expiry of consumer groups.
 
 use ottla_format::command::{
-    CommandReply, CommitOffsets, CommittedOffset, DeleteGroup, DeleteOffsets, Fenced, GroupKind,
+    CommitOffsets, CommittedOffset, DeleteGroup, DeleteOffsets, Fenced, GroupKind,
     PutGroup, TakeGroup,
 };
 use ottla_format::state::TombstoneEntry;
@@ -112,16 +112,11 @@ impl State {
         Ok(())
     }
 
-    pub(super) fn expire_groups(
-        &mut self,
-        &until: &TimestampMs,
-        _: &mut ViewChanges,
-    ) -> CommandReply {
+    pub(super) fn expire_groups(&mut self, &until: &TimestampMs, _: &mut ViewChanges) {
         // A queue that lost its position would skip or repeat records.
         let is_kept = |group| self.deliveries.of_group(group, None).next().is_some();
         let removals = self.groups.expire(until, is_kept, &mut self.tracker);
         self.add_tombstones(removals);
-        CommandReply::Done
     }
 
     /// Adds the tombstones of each group: those of its offsets, whose topics still exist, and then its own.

@@ -4,7 +4,7 @@
 //! lease, and is refused when the lease is over. A lease ends with its holder's broker epoch, or
 //! when the holder releases it.
 
-use ottla_format::command::{AcquireLease, CommandReply, Fenced, LeaseRefusal, ReleaseLease};
+use ottla_format::command::{AcquireLease, Fenced, LeaseRefusal, ReleaseLease};
 use ottla_model::{JobId, LeaseEpoch};
 
 use crate::State;
@@ -34,15 +34,10 @@ impl State {
         Ok(epoch)
     }
 
-    pub(super) fn release_lease(
-        &mut self,
-        release: &ReleaseLease,
-        _: &mut ViewChanges,
-    ) -> CommandReply {
+    pub(super) fn release_lease(&mut self, release: &ReleaseLease, _: &mut ViewChanges) {
         if self.check_lease(release.job, release.lease).is_ok() {
             self.leases.release(release.job, &mut self.tracker);
         }
-        CommandReply::Done
     }
 
     /// I-FENCE: the first check of every command that belongs to a job.

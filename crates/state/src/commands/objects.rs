@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use ottla_control_api::view::{Extent, ObjectRef};
 use ottla_format::command::{
-    AbandonObject, BatchOutcome, BatchRefusal, CommandReply, CommitBatch, CommitObject,
+    AbandonObject, BatchOutcome, BatchRefusal, CommitBatch, CommitObject,
     CommitObjects, Fenced, ForgetObjects, ObjectOutcome,
 };
 use ottla_format::state::{ObjectEntry, ObjectStatus};
@@ -93,13 +93,8 @@ impl State {
         vec![outcome]
     }
 
-    pub(super) fn confirm_condemned(
-        &mut self,
-        &before: &TimestampMs,
-        _: &mut ViewChanges,
-    ) -> CommandReply {
+    pub(super) fn confirm_condemned(&mut self, &before: &TimestampMs, _: &mut ViewChanges) {
         self.sweep_times.confirm(before, &mut self.tracker);
-        CommandReply::Done
     }
 
     pub(super) fn forget_objects(

@@ -1,6 +1,6 @@
 //! Producer ids, and the expiry of producers.
 
-use ottla_format::command::{AllocateProducerIds, CommandReply, Fenced, SkipSequences};
+use ottla_format::command::{AllocateProducerIds, Fenced, SkipSequences};
 use ottla_model::{ProducerId, TimestampMs};
 
 use crate::State;
@@ -46,22 +46,17 @@ impl State {
     /// Expires the producers without a batch for [`PRODUCER_EXPIRY_MS`]. From [`REAL_AGES_FROM`] on it waits
     /// twice as long: replicated time may have passed at twice real speed, which only the leader knows.
     /// Also settles objects and drops old tombstones and tokens, as commits do in a busy cluster.
-    pub(super) fn tick(&mut self, changes: &mut ViewChanges) -> CommandReply {
+    pub(super) fn tick(&mut self, changes: &mut ViewChanges) {
         self.settled_objects.advance(&mut self.tracker);
         self.tombstones.expire(&mut self.tracker);
         self.expire_tokens(changes);
         let speed = if self.feature_level() >= REAL_AGES_FROM { 2 } else { 1 };
         let until = self.time().0.saturating_sub(speed * PRODUCER_EXPIRY_MS);
-        self.expire_producers(&TimestampMs(until), changes)
+        self.expire_producers(&TimestampMs(until), changes);
     }
 
-    pub(super) fn expire_producers(
-        &mut self,
-        &until: &TimestampMs,
-        _: &mut ViewChanges,
-    ) -> CommandReply {
+    pub(super) fn expire_producers(&mut self, &until: &TimestampMs, _: &mut ViewChanges) {
         self.topics.expire_producers(until, &mut self.tracker);
         self.producer_ids.producers_expired(until, &mut self.tracker);
-        CommandReply::Done
     }
 }

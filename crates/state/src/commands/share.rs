@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use ottla_control_api::view::MovedCursor;
 use ottla_format::command::{
-    ChangeDeliveries, CommandReply, DeliveryCursor, ExpiredLocks, Fenced, GroupFence, GroupKind,
+    ChangeDeliveries, DeliveryCursor, ExpiredLocks, Fenced, GroupFence, GroupKind,
     GroupMetadata, PutGroup, RecordExchange, ShareOperation, ShareOutcome, ShareRefusal,
     ShareResult,
 };
@@ -48,11 +48,7 @@ impl State {
         Ok(results)
     }
 
-    pub(super) fn expire_locks(
-        &mut self,
-        expired: &[ExpiredLocks],
-        changes: &mut ViewChanges,
-    ) -> CommandReply {
+    pub(super) fn expire_locks(&mut self, expired: &[ExpiredLocks], changes: &mut ViewChanges) {
         for ExpiredLocks { group, partition, until } in expired {
             let Some(key) = self.share_group(group).map(|group| (group, *partition)) else {
                 continue;
@@ -61,7 +57,6 @@ impl State {
             partition.release(|lock| lock.since <= *until || self.is_fenced(lock.author));
             self.store_deliveries(key, partition, changes);
         }
-        CommandReply::Done
     }
 
     /// Forgets the deliveries of a group that ceases to be a share group.

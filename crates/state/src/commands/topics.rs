@@ -134,15 +134,10 @@ impl State {
         Ok(())
     }
 
-    pub(super) fn raise_leader_epoch(
-        &mut self,
-        &seen: &LeaderEpoch,
-        changes: &mut ViewChanges,
-    ) -> CommandReply {
+    pub(super) fn raise_leader_epoch(&mut self, &seen: &LeaderEpoch, changes: &mut ViewChanges) {
         if self.leader_epoch() <= seen {
             self.move_leaders(changes);
         }
-        CommandReply::Done
     }
 
     fn replace_topic_info(&mut self, info: TopicInfo, changes: &mut ViewChanges) {

@@ -28,7 +28,7 @@ use std::sync::Arc;
 
 use ottla_control_api::view::Change;
 use ottla_format::command::{
-    AddToTransaction, CommandReply, CommitPendingOffsets, EndTransaction, InitTransactions,
+    AddToTransaction, CommitPendingOffsets, EndTransaction, InitTransactions,
     OffsetsTransaction, TransactionRef, TransactionRefusal as Refusal,
 };
 use ottla_format::state::{PendingOffsetEntry, TransactionEntry};
@@ -160,7 +160,7 @@ impl State {
         &mut self,
         open: &[TransactionRef],
         changes: &mut ViewChanges,
-    ) -> CommandReply {
+    ) {
         for open in open {
             let known = self.transactions.of_producer(open.producer.id);
             let Some(known) = known.filter(|known| known.open() == Some(*open)).cloned() else {
@@ -174,19 +174,13 @@ impl State {
             };
             self.store_ended(known.producer, entry, 1);
         }
-        CommandReply::Done
     }
 
-    pub(super) fn expire_transactional_ids(
-        &mut self,
-        &until: &TimestampMs,
-        _: &mut ViewChanges,
-    ) -> CommandReply {
+    pub(super) fn expire_transactional_ids(&mut self, &until: &TimestampMs, _: &mut ViewChanges) {
         for _ in 0..TRANSACTIONAL_IDS_EXPIRED_MAX {
             let Some(producer) = self.transactions.idle_since(until) else { break };
             self.transactions.remove(producer, &mut self.tracker);
         }
-        CommandReply::Done
     }
 
     /// Aborts every open transaction, and removes and returns every id, after a loss. A producer of the lost time could

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use ottla_control_api::view::{Extent, ExtentBytes};
 use ottla_control_api::{
-    CallError, FindExtents, MergePlan, PartitionCleanup, PlannedExtent, Query, QueryResult,
+    CallError, FindExtents, MergePlan, PartitionCleanup, PlannedExtent, TypedCalls as _, queries,
 };
 use ottla_model::{ObjectId, Offset, PartitionId, PartitionIndex, TopicId, TopicName};
 use ottla_storage::merge::{CompactionRemains, MergeError};
@@ -79,9 +79,8 @@ impl TopicSurvey {
     ) -> Result<Self, CallError> {
         let mut survey = Self::default();
         for (topic, name) in topics {
-            let partitions = match access.control.query(Query::TopicCleanup(*topic)).await {
-                Ok(QueryResult::TopicCleanup(partitions)) => partitions,
-                Ok(other) => return Err(CallError::unexpected(&other)),
+            let partitions = match access.control.ask(queries::topic_cleanup(*topic)).await {
+                Ok(partitions) => partitions,
                 Err(CallError::Internal(_)) => return Ok(Self { is_unknown: true, ..survey }),
                 Err(error) => return Err(error),
             };
@@ -201,10 +200,7 @@ async fn read_remains(
     let mut from = cleanup.bounds.log_start;
     while let Some(end) = cleanup.clean_until.filter(|end| from < *end) {
         let find = FindExtents { partition, from, max_bytes: PAGE_BYTES };
-        let mut page = match access.control.query(Query::FindExtents(find)).await? {
-            QueryResult::Extents(page) => page,
-            other => return Err(CallError::unexpected(&other).into()),
-        };
+        let mut page = access.control.ask(queries::find_extents(find)).await?;
         page.extents.retain(|extent| extent.base_offset < end);
         let Some(last) = page.extents.last() else {
             // Retention may have passed `from`.

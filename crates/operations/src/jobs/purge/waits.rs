@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use ottla_control_api::{CallError, PurgeProgress, Query, QueryResult, retry};
+use ottla_control_api::{CallError, PurgeProgress, TypedCalls as _, queries, retry};
 use ottla_env::delay;
 use ottla_format::command::CommandBody;
 use ottla_model::{AppliedIndex, JobId};
@@ -119,10 +119,7 @@ pub(super) async fn tick(
 ) -> Result<(AppliedIndex, PurgeProgress), CallError> {
     retry(&access.random, Some(Instant::now() + LEADER_WAIT_MAX), || async {
         let index = access.control.propose(CommandBody::Tick).await?.index;
-        match access.control.query(Query::PurgeProgress(start)).await? {
-            QueryResult::PurgeProgress(progress) => Ok((index, progress)),
-            other => Err(CallError::unexpected(&other)),
-        }
+        Ok((index, access.control.ask(queries::purge_progress(start)).await?))
     })
     .await
 }
