@@ -11,7 +11,7 @@ use ottla_format::feature_level::INLINE_FROM;
 use ottla_model::{BrokerAuthor, LEADER_EPOCH};
 use ottla_storage::view::View;
 use ottla_storage::write::BatchWriter;
-use ottla_telemetry::{FaultKind, Metrics};
+use ottla_telemetry::Metrics;
 use parking_lot::RwLock;
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -102,7 +102,7 @@ impl Context {
     /// The partitions that a client should use at another broker, if there are any.
     pub fn departures(&self, caller: &Caller) -> Option<Departures> {
         let (membership, since) = (self.membership(&caller.listener), self.view.brokers_since());
-        let is_aside = || self.metrics.faults.is_active(FaultKind::SteppedAside);
+        let is_aside = || *self.placements.is_aside.borrow();
         Departures::of(&self.options, caller, membership, since, is_aside)
     }
 
@@ -127,7 +127,7 @@ impl Context {
         placement.is_replaced()
             && ((caller.connected < self.view.brokers_since() && !may_be_kafkajs)
                 || is_cut_off
-                || self.metrics.faults.is_active(FaultKind::SteppedAside))
+                || *self.placements.is_aside.borrow())
     }
 
     /// Whether another broker may be closing the connections of its producers (`connection::farewell`).
@@ -182,13 +182,8 @@ impl Context {
 
     /// Waits until no client is connected, at most [`limits::HAND_OVER_MAX`].
     pub async fn hand_over_clients(&self) {
-        let until_left = async {
-            while self.metrics.kafka.connections.get() > 0 {
-                ottla_env::delay(limits::HAND_OVER_PAUSE).await;
-            }
-        };
         // Clients may keep connections that they do not use.
-        let _ = timeout(limits::HAND_OVER_MAX, until_left).await;
+        let _ = timeout(limits::HAND_OVER_MAX, self.stop.until_disconnected()).await;
     }
 
     /// Waits until the broker stops.

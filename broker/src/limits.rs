@@ -430,9 +430,6 @@ pub const CUT_OFF_PAUSE: Duration = Duration::from_secs(1);
 /// between two heartbeats of a group's member.
 pub const HAND_OVER_MAX: Duration = Duration::from_secs(4);
 
-/// The pause between two looks at the connections in that time.
-pub const HAND_OVER_PAUSE: Duration = Duration::from_millis(50);
-
 /// The time that a stopping broker then serves producers that it cannot send away. With [`HAND_OVER_MAX`], it exceeds
 /// the age of the metadata in kafka-go (6 s) and in @platformatic/kafka (5 s).
 pub const FAREWELL_MAX: Duration = Duration::from_millis(2_500);

@@ -22,17 +22,19 @@ pub(crate) enum StopPhase {
 /// The progress of a broker's stop.
 pub(crate) struct StopProgress {
     phase: watch::Receiver<StopPhase>,
-    /// The number of [`RemainingProducer`]s.
+    /// The open connections.
+    connections: watch::Sender<usize>,
+    /// Those whose producer cannot be sent to another broker.
     producers: watch::Sender<usize>,
 }
 
-/// Counts a connection whose producer cannot be sent to another broker, until it is dropped.
+/// Counts a client that a stop waits for, until it is dropped.
 #[derive(Debug)]
-pub(crate) struct RemainingProducer(watch::Sender<usize>);
+pub(crate) struct AwaitedClient(watch::Sender<usize>);
 
 impl StopProgress {
     pub fn new(phase: watch::Receiver<StopPhase>) -> Self {
-        Self { phase, producers: watch::Sender::new(0) }
+        Self { phase, connections: watch::Sender::new(0), producers: watch::Sender::new(0) }
     }
 
     /// Whether the stop is in this phase or a later one.
@@ -46,10 +48,20 @@ impl StopProgress {
         let _ = self.phase.clone().wait_for(|present| *present >= phase).await;
     }
 
+    /// Makes the hand-over of clients wait for one more connection.
+    pub fn count_connection(&self) -> AwaitedClient {
+        AwaitedClient::new(&self.connections)
+    }
+
+    /// Waits until no connection is open.
+    pub async fn until_disconnected(&self) {
+        // Not an error: this holds the sender.
+        let _ = self.connections.subscribe().wait_for(|count| *count == 0).await;
+    }
+
     /// Makes the stop wait for one more producer.
-    pub fn count_producer(&self) -> RemainingProducer {
-        self.producers.send_modify(|count| *count += 1);
-        RemainingProducer(self.producers.clone())
+    pub fn count_producer(&self) -> AwaitedClient {
+        AwaitedClient::new(&self.producers)
     }
 
     /// Waits until no producer remains.
@@ -59,7 +71,14 @@ impl StopProgress {
     }
 }
 
-impl Drop for RemainingProducer {
+impl AwaitedClient {
+    fn new(count: &watch::Sender<usize>) -> Self {
+        count.send_modify(|count| *count += 1);
+        Self(count.clone())
+    }
+}
+
+impl Drop for AwaitedClient {
     fn drop(&mut self) {
         self.0.send_modify(|count| *count -= 1);
     }

@@ -247,6 +247,11 @@ impl Broker {
         self.session.author.subscribe()
     }
 
+    /// Whether it has stepped aside, because it cannot write to the store while others can.
+    pub fn is_aside(&self) -> watch::Receiver<bool> {
+        self.service.context().placements.is_aside.subscribe()
+    }
+
     /// The address of its first listener.
     pub fn local_address(&self) -> SocketAddr {
         self.local_addresses[0]

@@ -32,6 +32,7 @@ pub(super) fn peer_watches(
         view: context.view.clone(),
         sessions: context.control.clone(),
         author,
+        is_aside: context.placements.is_aside.clone(),
         metrics: context.metrics.clone(),
         any_can_write: Box::new(move |brokers| {
             let member = member.clone();

@@ -276,6 +276,7 @@ pub(crate) async fn serve(
     let mut info = ConnectionInfo { caller, last_request: None, session: None, login: None };
     let metrics = service.context().metrics.clone();
     let _open = OpenGuard::new(&metrics);
+    let _awaited = service.context().stop.count_connection();
     let end = match socket.set_nodelay(true) {
         Ok(()) => serve_halves(&service, socket, &mut info, ticket).await,
         Err(error) => ConnectionEnd::Io(error),

@@ -12,7 +12,7 @@ use super::{Caller, Service};
 use crate::limits;
 use crate::routing::producer_window::SharedWindow;
 use crate::share::OwnedSessions;
-use crate::stop::RemainingProducer;
+use crate::stop::AwaitedClient;
 
 /// One sequence of produces and fetches: a connection, or a producer or consumer in this process.
 #[derive(Debug)]
@@ -41,7 +41,7 @@ pub struct ClientChannel {
 #[derive(Debug, Default)]
 pub(crate) struct ProducerHabits {
     /// Set while no refusal has sent it away, or will. Also set for a consumer that ignores refusals.
-    pub remaining: Option<RemainingProducer>,
+    pub remaining: Option<AwaitedClient>,
     /// Its last request may be from KafkaJS.
     pub may_be_kafkajs: bool,
     /// That request arrived while the other brokers hold their responses.

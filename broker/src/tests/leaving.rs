@@ -9,7 +9,6 @@ use kafka_protocol::messages::{ApiVersionsRequest, CreateTopicsRequest, ProduceR
 use ottla_control_api::view::Change;
 use ottla_control_api::{BrokerInfo, BrokerSessions as _};
 use ottla_env::delay;
-use ottla_telemetry::FaultKind;
 use ottla_test_kit::TestNetwork;
 use ottla_test_kit::values::broker;
 use tokio::time::{Instant, timeout};
@@ -117,7 +116,7 @@ async fn a_drained_broker_stores_for_producers_that_do_not_follow_and_names_the_
     let nodes = refused.node_endpoints.iter().map(|node| (node.node_id.0, node.port));
     assert_eq!(nodes.collect::<Vec<_>>(), [(2, port)]);
 
-    world.metrics.faults.begin(FaultKind::SteppedAside, "no store");
+    world.broker.context().placements.is_aside.send_replace(true);
     assert_eq!(codes(&client.call(KAFKAJS, &to_all(-1, &records)).await), [MOVED; 16]);
 }
 

@@ -42,7 +42,7 @@ impl ArchiveOptions {
 
 /// What the archivers of all terms share with the controller; cheap to clone.
 #[derive(Clone, Debug, Default)]
-pub(super) struct ArchiveControl {
+pub(crate) struct ArchiveControl {
     pub options: watch::Sender<Option<ArchiveOptions>>,
     /// The reason to end, once this history is known not to own the bucket.
     diverged: watch::Sender<Option<String>>,
@@ -56,6 +56,8 @@ pub(super) struct ArchiveControl {
     pub reached: watch::Sender<AppliedIndex>,
     /// The reason why the last attempt of this node's archiver has failed.
     pub failure: watch::Sender<Option<String>>,
+    /// Whether the attempts have failed for so long that no command waits for the next one.
+    pub is_behind: watch::Sender<bool>,
     /// Until then a leader that stops archives the entries on which clients rely.
     pub stop_deadline: watch::Sender<Option<Instant>>,
     /// The archive has no earlier entry or state, by its last listing.

@@ -52,6 +52,7 @@ pub(super) async fn archive(parts: &ControllerParts, gate: &ProofGate, mut ended
     while Archiver::new(parts, gate, options.clone()).run(&mut ended).await.is_continue() {}
     parts.archive.state.send_replace(None);
     parts.archive.complete.send_replace(None);
+    parts.archive.is_behind.send_replace(false);
     parts.metrics.archive.behind_seconds.set(0);
     parts.metrics.faults.end(FaultKind::ArchiveBehind);
 }
@@ -182,6 +183,7 @@ impl Archiver {
                     self.metrics.archive.lag_seconds.time(complete.elapsed());
                     self.metrics.faults.end(FaultKind::ArchiveBehind);
                     self.control.failure.send_replace(None);
+                    self.control.is_behind.send_replace(false);
                     (complete, pause) = (now, self.options.interval);
                 }
                 Err(error @ (ArchiveError::Continued(_) | ArchiveError::Diverged(_))) => {
@@ -194,6 +196,7 @@ impl Archiver {
                          objects are not deleted until it succeeds"
                     );
                     if complete.elapsed() >= ARCHIVE_BEHIND_REPORTED {
+                        self.control.is_behind.send_replace(true);
                         self.metrics.faults.begin(FaultKind::ArchiveBehind, &error);
                     }
                     pause = (pause * 2).min(ARCHIVE_RETRY_MAX);

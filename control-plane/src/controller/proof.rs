@@ -297,7 +297,7 @@ impl ProofGate {
         }
         self.archive.hurry();
         let placed = archived.wait_for(|archived| self.is_placed(command, archived.as_ref()));
-        let is_failing = self.metrics.faults.is_active(FaultKind::ArchiveBehind);
+        let is_failing = *self.archive.is_behind.borrow();
         if !is_failing && timeout_at(deadline, placed).await.is_ok() {
             return Ok(());
         }

@@ -34,6 +34,7 @@ use super::bucket_control::BucketControl;
 use super::data_dir::DataDirectory;
 use super::error::StartError;
 use super::founding::find_or_make_identity;
+use super::leadership::ControllerRole;
 use super::local::LocalControlPlane;
 use super::open_files::{OpenedFiles, open_files};
 use super::options::ControllerOptions;
@@ -103,6 +104,12 @@ impl Controller {
     /// The control plane for the other parts of this process.
     pub fn api(&self) -> Arc<dyn ControlPlane> {
         self.control.clone()
+    }
+
+    /// Tells at any time whether this controller leads.
+    pub fn leadership(&self) -> Box<dyn Fn() -> bool + Send + Sync> {
+        let role = self.control.role.clone();
+        Box::new(move || matches!(*role.borrow(), ControllerRole::Leading(_)))
     }
 
     /// The leader, as far as this controller knows. Its address is the one for other nodes.

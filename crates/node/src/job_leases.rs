@@ -5,17 +5,14 @@
 
 use std::sync::Arc;
 
-use ottla_control_api::{CallError, ControlPlane, Query, QueryResult, TypedCalls as _, queries};
+use ottla_control_api::{CallError, ControlPlane, TypedCalls as _, queries};
 use ottla_env::StoppableTask;
 use ottla_format::command::ReleaseLease;
 use ottla_model::{BrokerAuthor, BrokerEpoch, JobId};
-use ottla_telemetry::{FaultKind, Metrics};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
 use crate::limits::JOB_LEASE_STEP;
-
-
 
 /// The name by which `log.filter` selects these lines.
 const LOG_TARGET: &str = "ottla::server::job_leases";
@@ -24,14 +21,14 @@ const LOG_TARGET: &str = "ottla::server::job_leases";
 pub fn start_job_leases(
     control: Arc<dyn ControlPlane>,
     mut author: watch::Receiver<BrokerAuthor>,
-    metrics: Arc<Metrics>,
+    is_aside: watch::Receiver<bool>,
 ) -> (watch::Receiver<BrokerAuthor>, StoppableTask) {
     let (sender, holder) = watch::channel(*author.borrow());
     let follow = async move {
         // An error means that the broker's session has ended.
         while !matches!(timeout(JOB_LEASE_STEP, author.changed()).await, Ok(Err(_))) {
             let own = *author.borrow();
-            if !metrics.faults.is_active(FaultKind::SteppedAside) {
+            if !*is_aside.borrow() {
                 sender.send_replace(own);
                 continue;
             }
@@ -65,7 +62,7 @@ async fn release(
     own: BrokerAuthor,
 ) -> Result<(), CallError> {
     let held = control.ask(queries::lease(job)).await?.filter(|held| held.holder == own);
-let Some(held) = held else { return Ok(()) };
+    let Some(held) = held else { return Ok(()) };
     control.release_lease(ReleaseLease { job, lease: held.epoch }).await?;
     tracing::info!(target: LOG_TARGET, ?job, "released a lease: this broker has stepped aside");
     Ok(())

@@ -191,6 +191,7 @@ impl Node {
         let fence = controller.as_mut().and_then(|(_, checks, _)| checks.fence.take());
         let fence = Box::pin(bucket::report(&*store, fence)).await;
         let own = OwnHealth::new(context, &self.rpc, store.clone(), self.security.warnings.clone());
+        local.inspect(|controller| own.observer.follow(controller.leadership()));
         let parts =
             controller.as_ref().map(|(controller, _, disk)| (controller.api(), Arc::clone(disk)));
         self.health =
@@ -265,11 +266,8 @@ impl Node {
         }
         let author = match &self.broker {
             Some(broker) => {
-                let (holder, task) = start_job_leases(
-                    Arc::clone(&control),
-                    broker.author(),
-                    Arc::clone(&self.metrics),
-                );
+                let (holder, task) =
+                    start_job_leases(Arc::clone(&control), broker.author(), broker.is_aside());
                 self.job_leases = Some(task);
                 holder
             }

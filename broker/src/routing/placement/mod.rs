@@ -21,6 +21,7 @@ use ottla_control_api::BrokerInfo;
 use ottla_control_api::view::TopicInfo;
 use ottla_model::{Az, BrokerId, TopicId};
 use parking_lot::Mutex;
+use tokio::sync::watch;
 
 use super::cut_off::CutOffBrokers;
 use crate::limits::PLACED_REPLICAS_MAX;
@@ -38,6 +39,8 @@ pub(crate) struct Placements {
     pub cut_off: CutOffBrokers,
     /// Whether this broker's session is overdue.
     pub session: SessionStatus,
+    /// Whether this broker has stepped aside, because it cannot write while others can.
+    pub is_aside: watch::Sender<bool>,
     /// This broker's listeners.
     pub listeners: Vec<ListenerOptions>,
     by_listener: Mutex<BTreeMap<Arc<str>, Arc<Placement>>>,
@@ -46,7 +49,14 @@ pub(crate) struct Placements {
 impl Placements {
     pub fn new(own: BrokerInfo) -> Self {
         let (cut_off, session) = (CutOffBrokers::default(), SessionStatus::default());
-        Self { own, cut_off, session, listeners: Vec::new(), by_listener: Mutex::default() }
+        Self {
+            own,
+            cut_off,
+            session,
+            is_aside: watch::Sender::new(false),
+            listeners: Vec::new(),
+            by_listener: Mutex::default(),
+        }
     }
 
     /// The placement for the clients of a listener while these brokers are registered, and those absent.

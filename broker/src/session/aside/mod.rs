@@ -31,6 +31,7 @@ use ottla_object_io::StoreError;
 use ottla_storage::view::View;
 use ottla_storage::witness::StoreAccess;
 use ottla_telemetry::{FaultKind, Metrics};
+use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
 use crate::limits::{
@@ -49,6 +50,7 @@ pub(crate) struct AsideWatch {
     pub view: Arc<View>,
     pub sessions: Arc<dyn BrokerSessions>,
     pub author: AuthorSource,
+    pub is_aside: watch::Sender<bool>,
     pub metrics: Arc<Metrics>,
     pub any_can_write: AskWitnesses,
 }
@@ -113,12 +115,7 @@ impl AsideWatch {
             }
             delay(PROBE_INTERVAL).await;
             // Clients see all brokers again when none is left that serves.
-            if self.is_draining() && has_others() {
-                let detail = format_args!("other brokers can write, and this one cannot: {error}");
-                self.metrics.faults.begin(FaultKind::SteppedAside, detail);
-            } else {
-                self.metrics.faults.end(FaultKind::SteppedAside);
-            }
+            self.set_aside((self.is_draining() && has_others()).then_some(&error));
             match self.store.probe().await {
                 Ok(()) => {
                     succeeded += 1;
@@ -127,7 +124,15 @@ impl AsideWatch {
                 Err(failure) => (succeeded, error) = (0, failure),
             }
         }
-        self.metrics.faults.end(FaultKind::SteppedAside);
+        self.set_aside(None);
+    }
+
+    /// Publishes whether this broker is aside, and for which error.
+    fn set_aside(&self, error: Option<&StoreError>) {
+        self.is_aside.send_replace(error.is_some());
+        let Some(error) = error else { return self.metrics.faults.end(FaultKind::SteppedAside) };
+        let detail = format_args!("other brokers can write, and this one cannot: {error}");
+        self.metrics.faults.begin(FaultKind::SteppedAside, detail);
     }
 
     /// Tells the control plane of the return, once for each change of the brokers that shows this one as draining.

@@ -47,6 +47,7 @@ impl Watched {
             view,
             sessions: Arc::new(control.clone()),
             author: AuthorSource::fixed(authors[0]),
+            is_aside: Default::default(),
             metrics,
             any_can_write: Box::new(move |_| {
                 Box::pin(std::future::ready(answer.load(Ordering::Relaxed)))
@@ -79,7 +80,9 @@ impl Watched {
     }
 
     fn has_fault(&self) -> bool {
-        self.watch.metrics.faults.is_active(FaultKind::SteppedAside)
+        let is_aside = *self.watch.is_aside.borrow();
+        assert_eq!(self.watch.metrics.faults.is_active(FaultKind::SteppedAside), is_aside);
+        is_aside
     }
 }
 

@@ -28,7 +28,7 @@ mod topics;
 mod totals;
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use ottla_control_api::{
@@ -41,13 +41,9 @@ use serde::Serialize;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, timeout};
 
-pub use self::checks::is_notable;
 use self::groups::ObservedGroups;
-pub use self::groups::{GroupFigures, GroupPast, LagPoint, TopicLagFigures, seconds_since};
 use self::purge::ObservedPurge;
 use self::topics::ObservedTopics;
-pub use self::topics::TopicFigures;
-pub use self::totals::{HistoryPoint, LevelFigures, StorageFigures};
 use crate::activity::NodeActivity;
 use crate::health::{Diagnosis, Finding, NodeAnswer};
 use crate::inspection::{InspectionReply, ObservedPage, ObservedPart, reply};
@@ -55,6 +51,11 @@ use crate::limits::{
     FIRST_OBSERVATION_WAIT, HISTORY_POINTS_MAX, LEADERSHIP_POLL, OBSERVATION_TIME_MAX, PAGE_BYTES,
 };
 use crate::{BrokerReport, ClusterReporter};
+
+pub use self::checks::is_notable;
+pub use self::groups::{GroupFigures, GroupPast, LagPoint, TopicLagFigures, seconds_since};
+pub use self::topics::TopicFigures;
+pub use self::totals::{HistoryPoint, LevelFigures, StorageFigures};
 
 /// The settings of the observer; see `[monitoring]`.
 #[derive(Clone, Debug)]
@@ -100,6 +101,8 @@ pub struct Observer {
     options: ObserverOptions,
     clock: Clock,
     metrics: Arc<Metrics>,
+    /// Tells whether the controller of this node leads. Empty on a node without one.
+    leadership: OnceLock<Box<dyn Fn() -> bool + Send + Sync>>,
     latest: watch::Sender<Option<Arc<Observation>>>,
     /// One set of series is in memory at a time, however many scrapers ask.
     rendering: Arc<Semaphore>,
@@ -109,7 +112,12 @@ impl Observer {
     /// An observer without an observation.
     pub fn new(options: ObserverOptions, clock: Clock, metrics: Arc<Metrics>) -> Arc<Self> {
         let (latest, rendering) = (watch::Sender::new(None), Arc::new(Semaphore::new(1)));
-        Arc::new(Self { options, clock, metrics, latest, rendering })
+        Arc::new(Self { options, clock, metrics, leadership: OnceLock::new(), latest, rendering })
+    }
+
+    /// Follows the leadership of this node's controller from now on.
+    pub fn follow(&self, leadership: Box<dyn Fn() -> bool + Send + Sync>) {
+        self.leadership.get_or_init(|| leadership);
     }
 
     /// Observes whenever `local`, the controller of this node, leads. Never returns.
@@ -127,7 +135,7 @@ impl Observer {
     }
 
     fn is_leading(&self) -> bool {
-        self.metrics.raft.is_leader.get() == 1
+        self.leadership.get().is_some_and(|leads| leads())
     }
 
     async fn until_leading(&self, is_leading: bool) {
