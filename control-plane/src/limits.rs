@@ -412,6 +412,19 @@ pub const PROOF_WAIT_MAX: std::time::Duration = std::time::Duration::from_secs(2
 /// How long the proof of a node's store waits for a fresh claim: less than a caller waits for an answer.
 pub const FRESH_CLAIM_WAIT_MAX: std::time::Duration = std::time::Duration::from_millis(2_500);
 
+/// How long the proof of a store waits for the leader's claim: an election, a lease of another owner and a hand-over.
+pub const STORE_PROOF_WAIT_MAX: std::time::Duration = std::time::Duration::from_secs(30);
+
+/// How long the original of a copied data directory has to answer. A start waits this long for an address that is gone.
+pub const ORIGINAL_ANSWER_MAX: std::time::Duration = std::time::Duration::from_secs(1);
+
+/// The longest pause after the first of these attempts. It doubles for each further one.
+pub const HEIGHT_PAUSE_FIRST: std::time::Duration = std::time::Duration::from_millis(100);
+
+/// Attempts of a start to write the cluster's height to the store. With their pauses they outlast a
+/// refusal of one and a half seconds. A store that refuses writes for longer could not serve either.
+pub const HEIGHT_ATTEMPTS_MAX: u32 = 6;
+
 /// A leader whose commits have waited for a claim for this long hands leadership over.
 pub const HAND_OVER_AFTER: std::time::Duration = std::time::Duration::from_secs(4);
 

@@ -10,8 +10,16 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::data_dir::DataDirectory;
-use super::time_witnesses::StoreClock;
 use crate::limits::HAND_OVER_INTERVAL_MIN;
+
+/// The clock that dates the objects of a store.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StoreClock {
+    /// That of a service, which is independent of the nodes.
+    Service,
+    /// That of a directory, which is usually this machine's.
+    FileSystem,
+}
 
 /// The bucket against which a leader proves its history.
 #[derive(Clone, Debug)]
@@ -37,7 +45,7 @@ impl BucketOptions {
 
 /// See the module. Cheap to clone; it keeps the data directory locked.
 #[derive(Clone, Debug)]
-pub(super) struct BucketControl {
+pub(crate) struct BucketControl {
     pub options: watch::Sender<Option<BucketOptions>>,
     pub directory: DataDirectory,
     /// The last entry of the files when this process opened them.

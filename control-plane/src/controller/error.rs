@@ -3,13 +3,12 @@
 use std::io;
 use std::path::PathBuf;
 
+use ottla_control_api::CallError;
 use ottla_format::codec::DecodeError;
 use ottla_format::feature_level::{FeatureLevel, NEWEST};
 use ottla_model::{AppliedIndex, BrokerId, ClusterId, HostPort, SOFTWARE_VERSION};
 use thiserror::Error;
 
-use super::founding::ListedMember;
-use super::start_commands::StartCommandError;
 use crate::checkpoint::CheckpointError;
 use crate::raft::state_machine_store::AboveLevelMax;
 use crate::raft_log::OpenLogError;
@@ -175,4 +174,32 @@ pub enum StartError {
     /// Raft did not start, or this node did not come to lead.
     #[error("the control plane did not start: {0}")]
     Raft(String),
+}
+
+/// The reason why a leader's first commands were not written.
+#[derive(Clone, Debug, Error)]
+pub enum StartCommandError {
+    /// This node's address is not in the membership.
+    #[error("cannot record this node's address in the Raft membership: {0}")]
+    Address(String),
+    /// The feature level was not set.
+    #[error("cannot raise the cluster's feature level: {0}")]
+    FeatureLevel(CallError),
+    /// The inline route of a new cluster was not turned on.
+    #[error("cannot turn the inline route on: {0}")]
+    InlineRoute(CallError),
+    /// The accepted step of time was not made.
+    #[error("cannot step replicated time to the wall clock: {0}")]
+    ClockStep(CallError),
+}
+
+/// A listed controller and its cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ListedMember {
+    /// Its node id.
+    pub node: BrokerId,
+    /// Its address in the list.
+    pub address: HostPort,
+    /// The cluster that it belongs to.
+    pub cluster: ClusterId,
 }

@@ -23,8 +23,8 @@ use ottla_rpc::Peers;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
-use super::leader_term::LeaderTerm;
-use super::leadership::ControllerRole;
+use super::leader::leader_term::LeaderTerm;
+use super::leader::leadership::ControllerRole;
 use super::proposer::not_leader;
 use crate::limits::{CALL_DEADLINE, NEXT_MILLISECOND};
 use crate::raft::messages::quorum::{QuorumReply, QuorumRequest};

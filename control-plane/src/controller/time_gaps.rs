@@ -1,7 +1,7 @@
 //! Gaps between replicated time and the leader's wall clock: after a stop, a suspend, or with a wrong clock.
 //!
 //! 1. The [clock](super::replicated_clock) notices a gap.
-//! 2. The [witnesses](super::time_witnesses) confirm a time, or none. The first commit of records waits a moment for them.
+//! 2. The [witnesses](super::leader::time_witnesses) confirm a time, or none. The first commit of records waits a moment for them.
 //! 3. The proposer steps to that time before its next command.
 //!
 //! A step never changes the ages of producers, groups, transactions, locks or condemned objects: their clients were away

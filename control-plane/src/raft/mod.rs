@@ -16,6 +16,7 @@
 
 pub mod ask_leader;
 mod command_counters;
+mod hand_over;
 pub mod log_store;
 pub mod member_address;
 pub mod messages;
@@ -37,6 +38,7 @@ mod conformance_tests;
 mod failure_tests;
 
 pub use ask_leader::ask_leader;
+pub(crate) use hand_over::hand_over;
 pub use log_store::LogStore;
 pub use member_address::{MemberAddress, member_addresses};
 pub use network::ControllerNetwork;

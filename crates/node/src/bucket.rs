@@ -5,10 +5,10 @@
 
 use std::time::Duration;
 
-use ottla_control_api::{
-    CallError, ControlPlane, Query, QueryResult, Retriable, TypedCalls as _, queries, retry,
+use ottla_control_api::{ControlPlane, Retriable, TypedCalls as _, queries, retry};
+use ottla_control_plane::controller::{
+    Controller, OpenedController, StaleCopyError, StartError, StoreProofError, prove_store,
 };
-use ottla_control_plane::controller::{Controller, OpenedController, StartError};
 use ottla_control_plane::limits::CLAIM_STEP;
 use ottla_env::{Random, delay};
 use ottla_model::ClusterId;
@@ -19,9 +19,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::fence_check::FenceCheck;
 use crate::limits::CLAIM_WAIT_REPORTED;
-use crate::stale_copy::StaleCopyError;
 use crate::start_error::NodeStartError;
-use crate::store_proof::{StoreProofError, prove_store};
 use crate::unfinished_copy::UnfinishedCopy;
 
 /// The time in which a start waits for the probes of the store's checksums and fence, and for the bucket's settings. It starts

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use ottla_control_plane::controller::data_dir::DataDirectory;
 use ottla_control_plane::controller::{
     ArchiveOptions, BucketOptions, CondemnedDelay, Controller, ControllerOptions, FirstTermOptions,
-    OpenedController, StartError, StoreClock,
+    OpenedController, StaleCopyCheck, StartError, StoreClock,
 };
 use ottla_control_plane::limits::{LOCK_PAUSE, LOCK_WAIT_MAX};
 use ottla_env::disk::Disk;
@@ -22,7 +22,6 @@ use crate::limits::LEADER_WAIT_MAX;
 use crate::migration::open_or_migrate;
 use crate::node_rpc::NodeRpc;
 use crate::options::NodeOptions;
-use crate::stale_copy::StaleCopyCheck;
 use crate::start_context::StartContext;
 use crate::start_error::NodeStartError;
 

@@ -43,7 +43,7 @@ mod limits;
 mod listener_options;
 mod listener_security;
 mod lone_rpc;
-mod loss_cost;
+
 mod memory;
 mod migration;
 mod node;
@@ -55,10 +55,10 @@ mod operator_options;
 mod options;
 mod options_error;
 mod security;
-mod stale_copy;
+
 mod start_context;
 mod start_error;
-mod store_proof;
+
 #[cfg(test)]
 mod tests;
 mod time_text;
@@ -77,9 +77,11 @@ pub use node_end::NodeEnd;
 pub use operator_options::OperatorOptions;
 pub use options::{ControllerBounds, NodeOptions, WriteSettings, object_store, sweep_options};
 pub use options_error::OptionsError;
+pub use ottla_control_plane::controller::{
+    StaleCopyCheck, StaleCopyError, StoreProofError, prove_store,
+};
 pub use security::{SecurityOptions, node_transport};
-pub use stale_copy::{StaleCopyCheck, StaleCopyError};
 pub use start_error::NodeStartError;
-pub use store_proof::{StoreProofError, prove_store};
+
 pub use time_text::{parse_time, utc};
 pub use unfinished_copy::{UnfinishedCopy, UnfinishedCopyError};

@@ -29,13 +29,6 @@ pub const HOLDER_PAUSE: Duration = Duration::from_millis(100);
 /// failure of all nodes the others are there within seconds.
 pub const LEADER_WAIT_MAX: Duration = Duration::from_secs(30);
 
-/// Attempts of a start to write the cluster's height to the store. With their pauses they outlast a
-/// refusal of one and a half seconds. A store that refuses writes for longer could not serve either.
-pub const HEIGHT_ATTEMPTS_MAX: u32 = 6;
-
-/// The longest pause after the first of these attempts. It doubles for each further one.
-pub const HEIGHT_PAUSE_FIRST: Duration = Duration::from_millis(100);
-
 /// A drain that takes longer has failed. Clients with undecided batches then see a closed
 /// connection, and the next start decides them. Container platforms kill a process after 30 s.
 pub const DRAIN_MAX: Duration = Duration::from_secs(20);
@@ -73,12 +66,6 @@ const fn open_files_max(store: u64) -> u64 {
 const _: () = assert!(open_files_max(STORE_REQUESTS_MAX) <= FILES_KEPT);
 const _: () =
     assert!(open_files_max(ottla_object_io::limits::DIRECTORY_OPEN_FILES_MAX) <= FILES_KEPT);
-
-/// How long the original of a copied data directory has to answer. A start waits this long for an address that is gone.
-pub const ORIGINAL_ANSWER_MAX: Duration = Duration::from_secs(1);
-
-/// How long the proof of a store waits for the leader's claim: an election, a lease of another owner and a hand-over.
-pub const STORE_PROOF_WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// The pause between two looks at the feature level, while a broker cannot declare its offsets retention.
 pub const DECLARATION_PAUSE: Duration = Duration::from_secs(2);

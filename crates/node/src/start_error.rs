@@ -5,15 +5,13 @@ use std::net::SocketAddr;
 
 use ottla_broker::BrokerStartError;
 use ottla_control_api::CallError;
-use ottla_control_plane::controller::StartError;
+use ottla_control_plane::controller::{StaleCopyError, StartError, StoreProofError};
 use ottla_model::{BrokerId, ClusterId, HostPort, TimestampMs};
 use ottla_object_io::{ClaimError, OpenError, StoreError, known_remedy};
 use tokio::task::JoinError;
 
 use crate::node_end::NodeEnd;
 use crate::options_error::OptionsError;
-use crate::stale_copy::StaleCopyError;
-use crate::store_proof::StoreProofError;
 use crate::time_text::utc;
 use crate::unfinished_copy::UnfinishedCopyError;
 

@@ -23,7 +23,7 @@ use super::harness::{
 };
 use super::owner::bucket;
 use crate::archive::{ArchiveError, ArchivedState, LineWriter, read_archive, read_piece};
-use crate::controller::restored_files::EmptyDirectory;
+use crate::controller::start::restored_files::EmptyDirectory;
 use crate::controller::{
     ArchiveOptions, BucketOptions, CondemnedDelay, Controller, ControllerOptions,
 };

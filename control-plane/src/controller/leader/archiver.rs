@@ -1,0 +1,498 @@
+//! A leader's task that writes the log and snapshots to the [archive](crate::archive).
+//!
+//! Two loops run beside each other. One ships new entries, at most one piece per interval while it keeps up,
+//! and nothing while only ticks are written. A new topic or partition hurries it, because the first
+//! records wait for the archive. The other one ships a snapshot when the log behind the last one
+//! has become long, or when the archive has to be renewed.
+//!
+//! The task only reads files of this node. While the store is away the entries stay on disk; when the log is
+//! purged meanwhile, the archive continues from the newest snapshot.
+
+use std::io;
+use std::ops::ControlFlow;
+use std::sync::Arc;
+use std::time::Duration;
+
+use openraft::ReadPolicy;
+use ottla_control_api::{CallError, pause_config};
+use ottla_env::delay;
+use ottla_format::archive::ArchivePiece;
+use ottla_format::command::{ConfigEntity, EntityKind};
+use ottla_format::raft_entry::{Entry, EntryContent, LogId};
+use ottla_model::{AppliedIndex, ArchiveLine, JobId, TimestampMs};
+use ottla_object_io::keys;
+use ottla_telemetry::{FaultKind, Metrics};
+use parking_lot::Mutex;
+use tokio::sync::watch;
+use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
+
+use super::client_changes::until_rest_is_given_up;
+use crate::archive::{ArchiveError, ArchiveListing, LineWriter, LogTail, line_of};
+use crate::controller::archive_control::{ArchiveControl, ArchiveOptions};
+use crate::controller::ownership::proof::ProofGate;
+use crate::controller::parts::ControllerParts;
+use crate::controller::proposer::TermEnd;
+use crate::limits::{
+    ARCHIVE_BEHIND_REPORTED, ARCHIVE_PIECE_BYTES, ARCHIVE_RENEWALS_PER_DEADLINE, ARCHIVE_RETRY_MAX,
+    ARCHIVE_RETRY_MIN, ARCHIVE_SNAPSHOTS_KEPT, CALL_DEADLINE,
+};
+use crate::raft::{Raft, StateMachine};
+use crate::raft_log::RaftLog;
+use crate::state::State;
+
+/// The task of a term. It begins when the archive does, and ends with the term.
+pub(crate) async fn archive(parts: &ControllerParts, gate: &ProofGate, mut ended: TermEnd) {
+    let mut begun = parts.archive.options.subscribe();
+    let options = tokio::select! {
+        biased;
+        _ = ended.wait_for(Option::is_some) => return,
+        options = begun.wait_for(Option::is_some) => options.ok().and_then(|options| options.clone()),
+    };
+    let Some(options) = options else { return };
+    while Archiver::new(parts, gate, options.clone()).run(&mut ended).await.is_continue() {}
+    parts.archive.state.send_replace(None);
+    parts.archive.complete.send_replace(None);
+    parts.archive.is_behind.send_replace(false);
+    parts.metrics.archive.behind_seconds.set(0);
+    parts.metrics.faults.end(FaultKind::ArchiveBehind);
+}
+
+/// Writes to one line of the archive.
+struct Archiver {
+    raft: Raft,
+    machine: StateMachine,
+    log: RaftLog,
+    metrics: Arc<Metrics>,
+    writer: LineWriter,
+    /// The state had this entry when it belonged to the line.
+    since: AppliedIndex,
+    options: ArchiveOptions,
+    control: ArchiveControl,
+    gate: ProofGate,
+    /// The replicated time of the last snapshot, once it is known.
+    renewed: watch::Sender<Option<TimestampMs>>,
+    /// The log is shipped up to here, even if it has only ticks: the last piece is never deleted.
+    forced: watch::Sender<AppliedIndex>,
+}
+
+impl Archiver {
+    fn new(parts: &ControllerParts, gate: &ProofGate, options: ArchiveOptions) -> Self {
+        let ControllerParts { raft, machine, log, metrics, archive: control, .. } = parts.clone();
+        let (cluster, line, since) =
+            machine.with(|state| (state.cluster(), line_of(state), state.applied()));
+        let writer = LineWriter { store: options.store.clone(), cluster, line };
+        control.state.send_replace(None);
+        control.complete.send_replace(None);
+        control.failure.send_replace(None);
+        control.start.send_replace(AppliedIndex(0));
+        let (renewed, forced) = Default::default();
+        Self {
+            raft,
+            machine,
+            log,
+            metrics,
+            writer,
+            since,
+            options,
+            control,
+            gate: gate.clone(),
+            renewed,
+            forced,
+        }
+    }
+
+    /// Runs until the term has ended, or until another cluster continues this one. Continues when the state
+    /// belongs to another line.
+    async fn run(self, ended: &mut TermEnd) -> ControlFlow<()> {
+        let tail = Mutex::new(LogTail::default());
+        let mut next = None;
+        let continued = tokio::select! {
+            biased;
+            _ = ended.wait_for(Option::is_some) => None,
+            end = self.ship_log(&mut next, &tail) => match end {
+                Some(error) => Some(error),
+                None => return ControlFlow::Continue(()),
+            },
+            error = self.ship_snapshots(&tail) => Some(error),
+        };
+        if let Some(error) = continued {
+            self.control.diverge(&self.metrics, &error);
+        } else if *ended.borrow() == Some(CallError::ShuttingDown) && self.is_behind(next) {
+            // No other leader follows at once, and the disk may go with the process.
+            tokio::select! {
+                biased;
+                () = self.ship_rest(&mut next, &tail) => {}
+                () = until_rest_is_given_up(&self.control, &self.log, &self.machine) => {
+                    tracing::warn!("shutting down with the last Raft log entries not archived");
+                }
+            }
+        }
+        ControlFlow::Break(())
+    }
+
+    /// Ships entries until none is left, or until somebody else continues the cluster.
+    async fn ship_rest(&self, next: &mut Option<u64>, tail: &Mutex<LogTail>) {
+        while self.is_behind(*next) && self.machine.with(line_of) == self.writer.line {
+            match self.ship_entries(next, tail).await {
+                Ok(()) => {}
+                Err(ArchiveError::Continued(_) | ArchiveError::Diverged(_)) => return,
+                Err(_) => delay(ARCHIVE_RETRY_MIN).await,
+            }
+        }
+    }
+
+    /// Whether the archive lacks more than ticks. `next` is the first entry that it lacks, once that is known.
+    fn is_behind(&self, next: Option<u64>) -> bool {
+        next.is_none_or(|next| self.machine.last_non_tick().max(*self.forced.borrow()).0 >= next)
+    }
+
+    /// Ships entries for ever. Returns when somebody else continues the cluster, with that error, or when
+    /// the state belongs to another line.
+    async fn ship_log(
+        &self,
+        next: &mut Option<u64>,
+        tail: &Mutex<LogTail>,
+    ) -> Option<ArchiveError> {
+        let mut steps = interval(self.options.interval);
+        steps.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        // The archive had all entries that were applied by then.
+        let mut complete = Instant::now();
+        let mut pause = self.options.interval;
+        loop {
+            tokio::select! {
+                biased;
+                _ = steps.tick() => {}
+                () = self.control.until_hurried() => {}
+            }
+            let now = Instant::now();
+            // Read first: the archive has all that is applied now when one of the next steps is done.
+            let (time, line) = self.machine.with(|state| (state.time(), line_of(state)));
+            if line != self.writer.line {
+                return None;
+            }
+            if !self.is_behind(*next) {
+                complete = now;
+                self.control.complete.send_replace(Some(now));
+                self.control.archived.send_replace(Some(time));
+                continue;
+            }
+            match self.ship_entries(next, tail).await {
+                Ok(()) => {
+                    self.control.complete.send_replace(Some(now));
+                    self.control.archived.send_replace(Some(time));
+                    self.metrics.archive.lag_seconds.time(complete.elapsed());
+                    self.metrics.faults.end(FaultKind::ArchiveBehind);
+                    self.control.failure.send_replace(None);
+                    self.control.is_behind.send_replace(false);
+                    (complete, pause) = (now, self.options.interval);
+                }
+                Err(error @ (ArchiveError::Continued(_) | ArchiveError::Diverged(_))) => {
+                    return Some(error);
+                }
+                Err(error) => {
+                    tracing::warn!(
+                        %error,
+                        "the Raft log is not archived to the object store; retrying. Unreferenced \
+                         objects are not deleted until it succeeds"
+                    );
+                    if complete.elapsed() >= ARCHIVE_BEHIND_REPORTED {
+                        self.control.is_behind.send_replace(true);
+                        self.metrics.faults.begin(FaultKind::ArchiveBehind, &error);
+                    }
+                    pause = (pause * 2).min(ARCHIVE_RETRY_MAX);
+                    self.rest(pause, &error).await;
+                }
+            }
+            let behind = if complete == now { 0 } else { complete.elapsed().as_secs() };
+            self.metrics.archive.behind_seconds.set(i64::try_from(behind).unwrap_or(i64::MAX));
+        }
+    }
+
+    /// Pauses after a failure. Commits that wait for the archive cut the pause short, and so does a missing lease that
+    /// arrives.
+    async fn rest(&self, pause: Duration, error: &ArchiveError) {
+        let is_unproven = matches!(error, ArchiveError::Unproven(_));
+        if !is_unproven || self.gate.proof.borrow().failure.is_some() {
+            self.control.failure.send_replace(Some(error.to_string()));
+        }
+        let least = pause.min(ARCHIVE_RETRY_MIN);
+        delay(least).await;
+        tokio::select! {
+            biased;
+            () = self.control.until_hurried() => self.control.hurry(),
+            () = self.gate.until_leased(), if is_unproven => self.control.hurry(),
+            () = delay(pause.saturating_sub(least)) => {}
+        }
+    }
+
+    /// Waits for the lease under which the archive is changed.
+    async fn until_proven(&self) -> Result<(), ArchiveError> {
+        self.gate.until_proven().await.map_err(ArchiveError::Unproven)
+    }
+
+    /// Ships all entries that are applied now. `next` is the first one that the archive lacks, once that is
+    /// known.
+    async fn ship_entries(
+        &self,
+        next: &mut Option<u64>,
+        tail: &Mutex<LogTail>,
+    ) -> Result<(), ArchiveError> {
+        let state = self.machine.state();
+        let AppliedIndex(last) = state.applied();
+        loop {
+            let first = match *next {
+                Some(next) => next,
+                None => *next.insert(self.find_end(tail).await?),
+            };
+            self.control.note_reached(AppliedIndex(first.saturating_sub(1)));
+            if first > last {
+                self.control.state.send_replace(Some(state));
+                return Ok(());
+            }
+            let entries = self.log.read_up_to(first..last + 1, ARCHIVE_PIECE_BYTES).await?;
+            if entries.first().is_none_or(|found| found.entry.id.index != first) {
+                *next = Some(self.skip_purged(first, tail).await?);
+                continue;
+            }
+            let entries: Vec<Entry> = entries.iter().map(|entry| entry.entry.clone()).collect();
+            let bytes: usize = entries.iter().map(command_bytes).sum();
+            self.until_proven().await?;
+            let piece = self.writer.write_piece(first, entries).await?;
+            self.check_own(&piece).await?;
+            *next = Some(piece.end());
+            let mut tail = tail.lock();
+            tail.pieces += 1;
+            tail.bytes += bytes as u64;
+        }
+    }
+
+    /// The first entry that the archive lacks.
+    async fn find_end(&self, tail: &Mutex<LogTail>) -> Result<u64, ArchiveError> {
+        let LineWriter { store, cluster, line } = &self.writer;
+        let listing = ArchiveListing::read(&**store, *cluster).await?;
+        if listing.newest_line() > Some(*line) {
+            let folder = keys::archived_snapshot_folder(*cluster);
+            return Err(ArchiveError::Continued(folder));
+        }
+        *tail.lock() = listing.tail(*line);
+        self.control.start.send_replace(listing.start(*line));
+        let (now, wall) = self.machine.with(|state| (state.time(), state.append_time()));
+        let age_ms = listing.renewed(*line).map_or(0, |at| wall.0.saturating_sub(at.0).max(0));
+        self.renewed.send_replace(Some(TimestampMs(now.0.saturating_sub(age_ms))));
+        let Some(first) = listing.last_piece(*line) else {
+            // Only the first line begins with the first entry.
+            if *line == ArchiveLine(0) {
+                return Ok(0);
+            }
+            return match self.behind_snapshot(&listing, 0).await? {
+                Some(next) => Ok(next),
+                None => self.write_behind_snapshot(self.since.0, tail).await,
+            };
+        };
+        let piece = match self.writer.read_piece(first).await {
+            Err(error @ (ArchiveError::Damaged { .. } | ArchiveError::Misplaced(_))) => {
+                tracing::error!(
+                    %error,
+                    "the archived log is damaged; the archive continues from a snapshot"
+                );
+                return self.skip_to_snapshot(first, tail).await;
+            }
+            piece => piece?,
+        };
+        self.check_own(&piece).await?;
+        // A later snapshot does not count: as long as this node has the entries, the log has no gap.
+        Ok(piece.end())
+    }
+
+    /// Checks that a piece of this line has entries of this node's log, which has all that were committed.
+    async fn check_own(&self, piece: &ArchivePiece) -> Result<(), ArchiveError> {
+        let LineWriter { cluster, line, .. } = self.writer;
+        let key = keys::archived_log(cluster, line, piece.first);
+        let Some(LogId { index, .. }) = piece.entries.last().map(|last| last.id) else {
+            return Err(ArchiveError::Continued(key));
+        };
+        let own = self.log.read(index..index + 1).await?;
+        let is_own = match own.first() {
+            // Two copies can write different entries under one id.
+            Some(own) => Some(&own.entry) == piece.entries.last(),
+            None => self.log.ends().0.is_some_and(|purged| index <= purged.index),
+        };
+        if is_own {
+            return Ok(());
+        }
+        // A node that does not lead any more lacks what the next leader has archived.
+        let leads = self.raft.ensure_linearizable(ReadPolicy::ReadIndex);
+        timeout(CALL_DEADLINE, leads).await.map_err(io::Error::from)?.map_err(io::Error::other)?;
+        Err(ArchiveError::Diverged(key))
+    }
+
+    /// The first entry that the archive lacks, when the log was purged beyond `first`.
+    async fn skip_purged(&self, first: u64, tail: &Mutex<LogTail>) -> Result<u64, ArchiveError> {
+        // Another leader may have archived a snapshot since, and a restore may have ended the line.
+        let end = self.find_end(tail).await?;
+        if end > first { Ok(end) } else { self.skip_to_snapshot(first, tail).await }
+    }
+
+    /// The index behind an archived snapshot that has the entry `first`.
+    async fn skip_to_snapshot(
+        &self,
+        first: u64,
+        tail: &Mutex<LogTail>,
+    ) -> Result<u64, ArchiveError> {
+        let LineWriter { store, cluster, .. } = &self.writer;
+        let listing = ArchiveListing::read(&**store, *cluster).await?;
+        match self.behind_snapshot(&listing, first).await? {
+            Some(next) => Ok(next),
+            None => self.write_behind_snapshot(first, tail).await,
+        }
+    }
+
+    /// The index behind the newest snapshot in a listing that can be read and has the entry `first`. The listing
+    /// also shows those that were cut short, and the log would be useless behind them.
+    async fn behind_snapshot(
+        &self,
+        listing: &ArchiveListing,
+        first: u64,
+    ) -> Result<Option<u64>, ArchiveError> {
+        let later =
+            listing.snapshots(self.writer.line).take_while(|found| found.applied.0 >= first);
+        for snapshot in later {
+            if self.writer.is_readable(snapshot).await? {
+                return Ok(Some(snapshot.applied.0 + 1));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Whether one of the snapshots that stay can be read.
+    async fn has_readable(&self, listing: &ArchiveListing) -> Result<bool, ArchiveError> {
+        for snapshot in listing.snapshots(self.writer.line).take(ARCHIVE_SNAPSHOTS_KEPT) {
+            if self.writer.is_readable(snapshot).await? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Archives a snapshot that has the entry `first`, and returns the index behind it.
+    async fn write_behind_snapshot(
+        &self,
+        first: u64,
+        tail: &Mutex<LogTail>,
+    ) -> Result<u64, ArchiveError> {
+        match self.ship_snapshot(AppliedIndex(first), tail).await? {
+            Some(AppliedIndex(applied)) => Ok(applied + 1),
+            None => Err(io::Error::other("waiting for a new snapshot").into()),
+        }
+    }
+
+    /// Ships snapshots for ever. Returns when somebody else continues the cluster.
+    async fn ship_snapshots(&self, tail: &Mutex<LogTail>) -> ArchiveError {
+        let mut wanted = None;
+        loop {
+            delay(self.options.interval).await;
+            let present = *tail.lock();
+            let is_renewal = self.is_renewal_due();
+            if !is_renewal && !present.is_long(self.options.tail_pieces_max) {
+                continue;
+            }
+            let applied = *wanted.get_or_insert(self.machine.with(|state| state.applied()));
+            if is_renewal {
+                self.forced.send_replace(applied);
+            }
+            match self.ship_snapshot(applied, tail).await {
+                Ok(Some(_)) => wanted = None,
+                Ok(None) => {}
+                Err(error @ ArchiveError::Continued(_)) => return error,
+                Err(error) => {
+                    tracing::warn!(
+                        %error,
+                        "cannot archive a snapshot; a later one will be archived"
+                    );
+                    delay(ARCHIVE_RETRY_MAX).await;
+                }
+            }
+        }
+    }
+
+    /// Whether the archive may hold deleted records, and its last snapshot is old.
+    fn is_renewal_due(&self) -> bool {
+        let Some(renewed) = *self.renewed.borrow() else { return false };
+        let start = *self.control.start.borrow();
+        let (now, configs) = self.machine.with(|state| (state.time(), state.merge_configs()));
+        let age_ms = now.0.saturating_sub(renewed.0);
+        // Nothing is deleted within `kept`. The store's times have whole seconds.
+        let is_awaited = start < *self.control.wanted_start.borrow()
+            && age_ms as u128 >= self.options.kept.as_millis() / 2 + 1_000;
+        let is_old = start <= self.machine.last_non_tick()
+            && age_ms >= configs.purge_deadline_ms / ARCHIVE_RENEWALS_PER_DEADLINE;
+        (is_awaited || is_old) && !self.machine.with(is_sweep_paused)
+    }
+
+    /// Archives the newest snapshot of this node, if it has the entry `wanted`, and removes what no restore needs any
+    /// more. Returns the last entry in it. `None`: a new one was asked for.
+    async fn ship_snapshot(
+        &self,
+        wanted: AppliedIndex,
+        tail: &Mutex<LogTail>,
+    ) -> Result<Option<AppliedIndex>, ArchiveError> {
+        let newest = self.raft.get_snapshot().await.map_err(io::Error::other)?;
+        let newest = newest.map(|newest| newest.snapshot);
+        let Some(file) = newest.filter(|file| file.info().identity.applied >= wanted) else {
+            self.raft.trigger().snapshot().await.map_err(io::Error::other)?;
+            return Ok(None);
+        };
+        let LineWriter { store, cluster, line } = &self.writer;
+        // First: an archive that cannot be listed must not fill up with snapshots.
+        let mut listing = ArchiveListing::read(&**store, *cluster).await?;
+        if listing.has_open_earlier_line(*line) {
+            self.until_proven().await?;
+            self.writer.end_earlier_lines(&listing).await;
+            listing = ArchiveListing::read(&**store, *cluster).await?;
+        }
+        let reach = self.options.reach(self.machine.with(is_sweep_paused));
+        let unneeded = self.writer.unneeded(&listing, reach).await;
+        let upload = self.options.random.u64().max(1);
+        self.until_proven().await?;
+        let written = self.writer.write_snapshot(file.snapshots(), file.info(), upload).await;
+        // The snapshots in the listing may all be damaged, and the new one is whole. Without it, a full store needs the
+        // room.
+        if written.is_ok() || (!unneeded.is_empty() && self.has_readable(&listing).await?) {
+            self.until_proven().await?;
+            self.writer.delete(unneeded).await;
+        }
+        written?;
+        self.metrics.archive.snapshots.inc();
+        let applied = file.info().identity.applied;
+        // The few pieces since the listing do not count.
+        *tail.lock() = LogTail {
+            snapshot_bytes: file.info().length,
+            ..listing.tail_from(*line, applied.0 + 1)
+        };
+        self.renewed.send_replace(Some(self.machine.with(State::time)));
+        self.control.start.send_replace(listing.start(*line));
+        if listing.start(*line) < *self.control.wanted_start.borrow() {
+            // Deletes can fail.
+            self.control
+                .start
+                .send_replace(ArchiveListing::read(&**store, *cluster).await?.start(*line));
+        }
+        Ok(Some(applied))
+    }
+}
+
+/// Whether an operator has paused the deletes of objects.
+fn is_sweep_paused(state: &State) -> bool {
+    let configs = state.entity_configs();
+    let of_all = configs.get(&ConfigEntity::from([(EntityKind::Broker, None)]));
+    let paused = pause_config(JobId::SWEEP).and_then(|config| of_all?.get(config));
+    paused.is_some_and(|value| value == "true")
+}
+
+/// Nearly the length of an entry.
+fn command_bytes(entry: &Entry) -> usize {
+    match &entry.payload {
+        EntryContent::Command(bytes) => bytes.len(),
+        EntryContent::Blank | EntryContent::Membership(_) => 0,
+    }
+}

@@ -1,0 +1,25 @@
+//! The work of a leader. All of it belongs to one term, and ends with that.
+//!
+//! | File | Is |
+//! | --- | --- |
+//! | `leadership`, `leader_term` | the terms in which this node leads, and the tasks of one |
+//! | `start_commands` | the commands that a leader writes first |
+//! | `housekeeper` | everything that becomes due as time passes |
+//! | `sessions`, `gone_brokers` | the sessions of brokers, and their early end |
+//! | `applied_times`, `state_pressure`, `aliased_clients` | values that only the leader's memory has |
+//! | `time_witnesses` | the step of time after a stop or a suspend |
+//! | `archiver`, `client_changes`, `confirmations` | the writes to the archive, and the waits for them |
+
+pub(super) mod aliased_clients;
+pub(super) mod applied_times;
+pub(super) mod archiver;
+pub(super) mod client_changes;
+pub(super) mod confirmations;
+pub(super) mod gone_brokers;
+pub(super) mod housekeeper;
+pub(super) mod leader_term;
+pub(super) mod leadership;
+pub(super) mod sessions;
+pub(super) mod start_commands;
+pub(super) mod state_pressure;
+pub(super) mod time_witnesses;

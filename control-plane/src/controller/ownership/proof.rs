@@ -1,0 +1,451 @@
+//! The gate of I-OWNER: a leader acknowledges records and permits deletions only under the lease of a claim.
+//!
+//! A commit passes the gate twice. The first check keeps records out of a history that does not own the bucket. The
+//! second one follows the apply, and makes the acknowledgement safe: the object and the entry existed under the lease,
+//! so the next owner finds them however late the reply leaves. A freeze between the two fails the second.
+//!
+//! Replies to a broker keep their order, so a commit that waits delays its group commits. A commit therefore waits
+//! [`PROOF_WAIT_MAX`] at most, and later ones are refused at once until there is a lease again.
+//!
+//! A full store accepts no claim, and only deletes can make room for one. The keeper then *confirms* by reading that the
+//! newest claim is of this history. That permits a start, and the deletion of objects whose condemnation is archived: no
+//! history that can continue the bucket needs those. It permits no commit.
+//!
+//! A controller without a bucket has no gate.
+
+use std::time::Duration;
+
+use ottla_control_api::{AppliedCommand, CallError, CallFuture, ObjectStanding};
+use ottla_env::Clock;
+use ottla_format::command::{CommandBody, CommandReply, EndTransaction, ObjectOutcome};
+use ottla_model::{
+    ArchiveLine, BrokerEpoch, BrokerId, ObjectName, ObjectOrigin, ObjectSeq, PartitionId,
+    TimestampMs,
+};
+use ottla_object_io::StoreError;
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout, timeout_at};
+
+use super::archive_lag::ArchiveLag;
+use super::earlier_brokers::EarlierBrokers;
+use crate::archive::line_of;
+use crate::controller::archive_control::ArchiveControl;
+use crate::controller::bucket_control::BucketOptions;
+use crate::controller::parts::ControllerParts;
+use crate::controller::proposer::Proposer;
+use crate::limits::{CLAIM_FAILURES_MAX, DOUBTED_UPLOADS, FRESH_CLAIM_WAIT_MAX, PROOF_WAIT_MAX};
+use crate::raft::StateMachine;
+use crate::state::State;
+
+/// The time in which a claim proves ownership.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ClaimLease {
+    /// A moment before the claim was written.
+    pub began: Instant,
+    /// The same by the wall clock, which also runs while the machine is suspended.
+    pub began_wall: TimestampMs,
+    pub length: Duration,
+}
+
+impl ClaimLease {
+    /// The rest of the lease, by the clock that leaves less.
+    pub fn left(&self, clock: &Clock) -> Duration {
+        let wall_ms = u64::try_from(clock.now().0.saturating_sub(self.began_wall.0)).unwrap_or(0);
+        self.length.saturating_sub(self.began.elapsed().max(Duration::from_millis(wall_ms)))
+    }
+}
+
+/// The values that the keeper and the callers of a term exchange.
+#[derive(Debug, Default)]
+pub(crate) struct Proof {
+    pub lease: Option<ClaimLease>,
+    /// The time in which a read shows that no other history has claimed a store that is full.
+    pub confirmed: Option<ClaimLease>,
+    /// The requests of the keeper that the store has answered.
+    pub answers: u64,
+    /// Number and holder of the last claim that was held or confirmed.
+    pub claim: Option<(u64, u64)>,
+    /// See [`Claim::doubted`](ottla_format::claim::Claim::doubted).
+    pub doubted: Vec<(BrokerEpoch, ObjectSeq)>,
+    /// A caller has found no lease.
+    pub is_wanted: bool,
+    /// Since when commits, or nodes that start, wait for a lease.
+    pub blocked_since: Option<Instant>,
+    /// The requests for a fresh claim so far.
+    pub asked: u64,
+    /// The requests from before the last claim.
+    pub answered: u64,
+    /// Until then the last claim also answers later requests.
+    fresh_until: Option<Instant>,
+    /// The keeper waits for the lease of another holder to end.
+    pub is_outlasting: bool,
+    /// The number of attempts that failed in a row, and the last error.
+    pub failure: Option<(u32, StoreError)>,
+    /// A commit has waited for the archive in vain.
+    pub is_archive_late: bool,
+    /// No lease follows in this term.
+    pub is_over: bool,
+}
+
+impl Proof {
+    /// Notes the time that a claim took. A slow one outlasts the call that asked for it, and answers its repetition.
+    pub fn note_duration(&mut self, took: Duration) {
+        self.fresh_until = (took > FRESH_CLAIM_WAIT_MAX / 2).then(|| Instant::now() + took);
+    }
+
+    /// The reason why there is no lease.
+    pub fn obstacle(&self) -> String {
+        match &self.failure {
+            _ if self.is_over => "its term is over".to_owned(),
+            _ if self.is_outlasting => "it waits for the lease of the last owner".to_owned(),
+            Some((_, error)) => error.to_string(),
+            None => "the object store has not answered yet".to_owned(),
+        }
+    }
+}
+
+/// The gate of one term; cheap to clone.
+#[derive(Clone, Debug)]
+pub(crate) struct ProofGate {
+    pub proof: watch::Sender<Proof>,
+    options: watch::Receiver<Option<BucketOptions>>,
+    archive: ArchiveControl,
+    lag: ArchiveLag,
+    /// The line of the archive when the term began.
+    line: ArchiveLine,
+    earlier: EarlierBrokers,
+    machine: StateMachine,
+    clock: Clock,
+}
+
+impl ProofGate {
+    pub fn new(parts: &ControllerParts, node: BrokerId) -> Self {
+        Self {
+            proof: watch::Sender::default(),
+            options: parts.bucket.options.subscribe(),
+            archive: parts.archive.clone(),
+            lag: ArchiveLag::new(parts.archive.clone()),
+            line: parts.machine.with(line_of),
+            earlier: parts.machine.with(|state| EarlierBrokers::new(state, node)),
+            machine: parts.machine.clone(),
+            clock: parts.clock.clone(),
+        }
+    }
+
+    /// Proposes a command, as far as the proof allows.
+    pub fn propose(&self, proposer: &Proposer, command: CommandBody) -> CallFuture<AppliedCommand> {
+        if let Some(reason) = self.archive.divergence() {
+            return Box::pin(std::future::ready(Err(CallError::Unavailable(reason))));
+        }
+        match command {
+            _ if !self.has_bucket() => Box::pin(proposer.propose(command)),
+            CommandBody::CommitObjects(_)
+            | CommandBody::CommitInline(_)
+            | CommandBody::CommitMerge(_)
+            | CommandBody::CommitMove(_)
+            | CommandBody::CommitOutput(_)
+            | CommandBody::EndTransaction(EndTransaction { commits: true, .. }) => {
+                self.clone().commit(proposer, command)
+            }
+            CommandBody::CreateTopic(_) | CommandBody::CreatePartitions(_) => {
+                // The first records follow at once, and wait for the archive.
+                let (applied, archive) = (proposer.propose(command), self.archive.clone());
+                Box::pin(async move {
+                    let applied = applied.await;
+                    archive.hurry();
+                    applied
+                })
+            }
+            _ => Box::pin(proposer.propose(command)),
+        }
+    }
+
+    fn commit(self, proposer: &Proposer, command: CommandBody) -> CallFuture<AppliedCommand> {
+        let is_open =
+            self.is_proven() && self.is_placed(&command, self.archive.state.borrow().as_ref());
+        let is_unchecked =
+            self.machine.with(|state| self.earlier.unchecked(state, &command).is_some());
+        if is_open && !is_unchecked {
+            return self.submit(proposer, command);
+        }
+        // Later commits can pass it. The state machine answers those with "not yet".
+        let proposer = proposer.clone();
+        Box::pin(async move {
+            let deadline = Instant::now() + PROOF_WAIT_MAX;
+            self.until_unblocked().await.map_err(CallError::Unavailable)?;
+            self.until_placed(&command, deadline).await?;
+            let options = self.options.borrow().clone();
+            if let Some(options) = options {
+                // The lease grows with the store's latency.
+                let patience = self.proof.borrow().lease.map(|lease| lease.length / 2);
+                let (state, patience) = (self.machine.state(), patience.unwrap_or(PROOF_WAIT_MAX));
+                self.earlier.check((options.store, &state), &command, patience).await?;
+            }
+            self.submit(&proposer, command).await
+        })
+    }
+
+    /// Hands a commit over, as far as the lag of the archive allows. Its reply needs the lease again.
+    fn submit(self, proposer: &Proposer, mut command: CommandBody) -> CallFuture<AppliedCommand> {
+        if let Err(error) = self.bound_lag(&mut command) {
+            return Box::pin(std::future::ready(Err(error)));
+        }
+        let is_inline = matches!(command, CommandBody::CommitInline(_));
+        let applied = proposer.propose(command);
+        Box::pin(async move {
+            let applied = applied.await?;
+            if let CommandReply::ObjectOutcomes(outcomes) = &applied.reply
+                && is_inline
+                && matches!(outcomes[..], [ObjectOutcome::Committed(_)])
+            {
+                self.lag.note_flush(applied.index);
+            }
+            self.until_unblocked().await.map_err(CallError::OutcomeUnknown)?;
+            Ok(applied)
+        })
+    }
+
+    /// See [`ArchiveControl::renew_to`]. `None` without an archive.
+    pub fn renew_archive(
+        &self,
+        start: ottla_model::AppliedIndex,
+    ) -> Option<ottla_model::AppliedIndex> {
+        self.has_archive().then(|| self.archive.renew_to(start))
+    }
+
+    /// See [`Query::ArchivedUpTo`](ottla_control_api::Query::ArchivedUpTo).
+    pub fn archived_up_to(&self, wanted: ottla_model::AppliedIndex) -> ottla_model::AppliedIndex {
+        let applied = self.machine.with(State::applied);
+        let reached = *self.archive.reached.borrow();
+        if !self.has_archive() || reached >= self.machine.last_non_tick() {
+            return applied;
+        }
+        if reached < wanted {
+            self.archive.hurry();
+        }
+        reached
+    }
+
+    /// The lag of the archive in this term.
+    pub fn lag(&self) -> &ArchiveLag {
+        &self.lag
+    }
+
+    /// Applies the rules of [`ArchiveLag`].
+    fn bound_lag(&self, command: &mut CommandBody) -> Result<(), CallError> {
+        match command {
+            _ if !self.has_archive() => {}
+            // Only the state machine can decline: an earlier send of the flush may be stored.
+            CommandBody::CommitInline(flush) if !self.lag.admits_flush() => flush.batches.clear(),
+            CommandBody::CommitObjects(_) if self.machine.with(State::is_inline_enabled) => {
+                self.lag.check_objects()?;
+            }
+            CommandBody::EndTransaction(_) => self.lag.check_transaction_commit()?,
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Whether the archived state has every partition that a command adds records to.
+    ///
+    /// That state is unknown until the archiver of this term has caught up. When it is late, a partition's records
+    /// stand in for it: the first of them passed this check, unless an accepted loss has begun another line since.
+    fn is_placed(&self, command: &CommandBody, archived: Option<&State>) -> bool {
+        match command {
+            _ if !self.has_archive() => true,
+            CommandBody::CommitObjects(commit) => {
+                let batches = commit.objects.iter().flat_map(|object| &object.batches);
+                self.are_placed(batches.map(|batch| batch.partition), archived)
+            }
+            CommandBody::CommitInline(flush) => {
+                self.are_placed(flush.batches.iter().map(|batch| batch.partition), archived)
+            }
+            _ => true,
+        }
+    }
+
+    fn are_placed(
+        &self,
+        mut partitions: impl Iterator<Item = PartitionId>,
+        archived: Option<&State>,
+    ) -> bool {
+        let records_suffice = archived.is_none()
+            && self.proof.borrow().is_archive_late
+            && self.machine.with(line_of) == self.line;
+        partitions.all(|partition| {
+            if archived.is_some_and(|archived| archived.bounds(partition).is_some()) {
+                return true;
+            }
+            // The state machine refuses a batch for a partition that it lacks.
+            let bounds = self.machine.with(|state| state.bounds(partition));
+            bounds.is_none_or(|bounds| records_suffice && bounds.high_watermark.0 > 0)
+        })
+    }
+
+    async fn until_placed(
+        &self,
+        command: &CommandBody,
+        deadline: Instant,
+    ) -> Result<(), CallError> {
+        let mut archived = self.archive.state.subscribe();
+        if self.is_placed(command, archived.borrow().as_ref()) {
+            return Ok(());
+        }
+        self.archive.hurry();
+        let placed = archived.wait_for(|archived| self.is_placed(command, archived.as_ref()));
+        let is_failing = *self.archive.is_behind.borrow();
+        if !is_failing && timeout_at(deadline, placed).await.is_ok() {
+            return Ok(());
+        }
+        self.proof.send_modify(|proof| proof.is_archive_late = true);
+        if self.is_placed(command, self.archive.state.borrow().as_ref()) {
+            return Ok(());
+        }
+        Err(CallError::Unavailable(
+            "the archive of the Raft log is behind, and may lack a partition of these records"
+                .to_owned(),
+        ))
+    }
+
+    fn has_bucket(&self) -> bool {
+        self.options.borrow().is_some()
+    }
+
+    fn has_archive(&self) -> bool {
+        self.options.borrow().as_ref().is_some_and(|options| options.has_archive)
+    }
+
+    fn has_lease(&self, proof: &Proof) -> bool {
+        proof.lease.is_some_and(|lease| !lease.left(&self.clock).is_zero())
+    }
+
+    fn is_proven(&self) -> bool {
+        self.archive.divergence().is_none()
+            && (!self.has_bucket() || self.has_lease(&self.proof.borrow()))
+    }
+
+    /// Waits for a lease on behalf of a commit. Returns the reason why there is none.
+    async fn until_unblocked(&self) -> Result<(), String> {
+        if self.is_proven() {
+            return Ok(());
+        }
+        let mut since = Instant::now();
+        self.proof.send_modify(|proof| {
+            if !self.has_lease(proof) {
+                since = *proof.blocked_since.get_or_insert(since);
+            }
+        });
+        self.until_proven_by(since + PROOF_WAIT_MAX).await
+    }
+
+    /// Waits for a lease, for a short time.
+    pub async fn until_proven(&self) -> Result<(), CallError> {
+        self.until_proven_by(Instant::now() + PROOF_WAIT_MAX).await.map_err(CallError::Unavailable)
+    }
+
+    /// Waits for a lease or a confirmation, for a short time. Either permits the deletion of condemned objects.
+    pub async fn until_confirmed(&self) -> Result<(), CallError> {
+        let is_confirmed = |proof: &Proof| {
+            proof.confirmed.is_some_and(|confirmed| !confirmed.left(&self.clock).is_zero())
+                && self.archive.divergence().is_none()
+        };
+        let mut proof = self.proof.subscribe();
+        tokio::select! {
+            biased;
+            proven = self.until_proven() => proven,
+            true = async { proof.wait_for(is_confirmed).await.is_ok() } => Ok(()),
+        }
+    }
+
+    /// Waits for a lease, without asking for one.
+    pub async fn until_leased(&self) {
+        // The sender lives as long as this gate.
+        drop(self.proof.subscribe().wait_for(|proof| self.has_lease(proof)).await);
+    }
+
+    async fn until_proven_by(&self, deadline: Instant) -> Result<(), String> {
+        if !self.is_proven() {
+            self.proof.send_modify(|proof| proof.is_wanted |= !self.has_lease(proof));
+            let mut proof = self.proof.subscribe();
+            let decided = proof.wait_for(|proof| proof.is_over || self.has_lease(proof));
+            drop(timeout_at(deadline, decided).await);
+        }
+        if self.is_proven() { Ok(()) } else { Err(self.refusal()) }
+    }
+
+    fn refusal(&self) -> String {
+        self.archive.divergence().unwrap_or_else(|| {
+            let obstacle = self.proof.borrow().obstacle();
+            format!("the leader cannot prove that it owns the object store: {obstacle}")
+        })
+    }
+
+    /// Permits the deletion of orphans. Uploads that another history may have acknowledged become foreign.
+    pub async fn judge(
+        &self,
+        names: &[ObjectName],
+        standings: &mut [ObjectStanding],
+    ) -> Result<(), CallError> {
+        if !standings.contains(&ObjectStanding::Orphan) {
+            return Ok(());
+        }
+        self.until_proven().await?;
+        let doubted = self.proof.borrow().doubted.clone();
+        for (name, standing) in names.iter().zip(standings) {
+            if *standing == ObjectStanding::Orphan && is_doubted(&doubted, name) {
+                *standing = ObjectStanding::Foreign;
+            }
+        }
+        Ok(())
+    }
+
+    /// Number and holder of a claim that is written after this call, or in a full store of the newest one. `None` without
+    /// a bucket.
+    pub async fn fresh_claim(&self) -> Result<Option<(u64, u64)>, CallError> {
+        if !self.has_bucket() {
+            return Ok(None);
+        }
+        let mut asked = 0;
+        self.proof.send_modify(|proof| {
+            if proof.fresh_until.is_some_and(|until| Instant::now() < until) {
+                return;
+            }
+            proof.asked += 1;
+            asked = proof.asked;
+            if !self.has_lease(proof) {
+                proof.blocked_since.get_or_insert_with(Instant::now);
+            }
+        });
+        let mut proof = self.proof.subscribe();
+        let decided = proof.wait_for(|proof| proof.is_over || proof.answered >= asked);
+        drop(timeout(FRESH_CLAIM_WAIT_MAX, decided).await);
+        let claim = Some(proof.borrow()).filter(|now| now.answered >= asked).map(|now| {
+            if now.confirmed.is_some() {
+                // A copy of the store has that claim too.
+                self.earlier.doubt_all();
+            }
+            now.claim
+        });
+        claim.ok_or_else(|| CallError::Unavailable(self.refusal()))
+    }
+
+    /// Waits for the first claim of the term, or for its confirmation in a full store. `false`: the term ended first.
+    pub async fn until_claimed(&self) -> Result<bool, StoreError> {
+        let given_up = |proof: &Proof| {
+            let failure = proof.failure.clone();
+            failure.filter(|(attempts, _)| *attempts >= CLAIM_FAILURES_MAX).map(|(_, error)| error)
+        };
+        let is_owner = |proof: &Proof| proof.claim.is_some() || proof.confirmed.is_some();
+        let mut proof = self.proof.subscribe();
+        let decided = proof.wait_for(|now| now.is_over || is_owner(now) || given_up(now).is_some());
+        // The sender lives as long as this gate.
+        let Ok(now) = decided.await else { return Ok(false) };
+        given_up(&now).filter(|_| !is_owner(&now)).map_or(Ok(is_owner(&now)), Err)
+    }
+}
+
+fn is_doubted(doubted: &[(BrokerEpoch, ObjectSeq)], name: &ObjectName) -> bool {
+    let ObjectOrigin::Wal { author, seq, .. } = name.origin else { return false };
+    let is_within = |from: ObjectSeq| seq >= from && seq.0 - from.0 < DOUBTED_UPLOADS;
+    doubted.iter().any(|(epoch, from)| *epoch == author.epoch && is_within(*from))
+}

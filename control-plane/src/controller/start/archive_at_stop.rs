@@ -1,0 +1,168 @@
+//! A stop that leaves every acknowledged change in the archive, or reports that it has not.
+//!
+//! The disks may go with the processes, and a controller cannot know whether the others stay. So each one waits until the
+//! archive has the *client changes* that it has applied. It stays a voter meanwhile, so that the leader keeps its majority.
+//!
+//! | The controller | Learns the end of the archive from |
+//! | --- | --- |
+//! | leads | its archiver. It hands over afterwards, or when that fails: a successor needs many more requests |
+//! | follows | the leader, which ships its log at once |
+//! | has no leader that answers this question | the bucket |
+//!
+//! A leader without a successor acknowledges until its term ends, and archives the rest then.
+
+use std::convert::Infallible;
+
+use ottla_control_api::{ControlPlane, TypedCalls as _, queries};
+use ottla_env::delay;
+use ottla_model::AppliedIndex;
+use ottla_object_io::Store;
+use thiserror::Error;
+use tokio::time::{Instant, sleep_until, timeout, timeout_at};
+
+use super::start_stop::Controller;
+use crate::archive::{ArchiveError, ArchiveListing, line_of, read_piece};
+use crate::controller::archive_control::ArchiveControl;
+use crate::controller::leader::client_changes::last_client_change;
+use crate::limits::{
+    ARCHIVE_END_LISTING_PAUSE, ARCHIVE_END_POLL, STOP_CATCH_UP_MAX, TRANSFER_DEADLINE,
+};
+use crate::raft::hand_over;
+
+/// A stop that ended before the archive had every acknowledged change.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+#[error(
+    "stopped before the archive in the object store had all acknowledged records and offsets: it \
+     is not known to have Raft log entry {needed} ({reason}). The controllers' data directories \
+     have them, and a restore may not: keep those, and start the controllers again to complete \
+     the archive"
+)]
+pub struct IncompleteArchive {
+    /// The last client change.
+    pub needed: AppliedIndex,
+    /// The obstacle.
+    pub reason: String,
+}
+
+impl Controller {
+    /// Stops once the archive has every acknowledged change, or at the deadline. `leader` reaches the cluster's leader.
+    ///
+    /// # Errors
+    /// When the archive may lack such a change. The controller has stopped all the same.
+    pub async fn stop_archived(
+        self,
+        leader: &dyn ControlPlane,
+        deadline: Instant,
+    ) -> Result<(), IncompleteArchive> {
+        let archive = self.tasks.archive.clone();
+        let options = archive.options.borrow().clone();
+        let Some(options) = options else {
+            self.stop().await;
+            return Ok(());
+        };
+        if !self.leads() {
+            drop(timeout(STOP_CATCH_UP_MAX, self.until_caught_up()).await);
+        }
+        let mut needed = last_client_change(&self.log, &self.machine).await;
+        if self.leads() {
+            let waiting = self.until_archived(needed, leader, &*options.store);
+            let mut failure = archive.failure.subscribe();
+            tokio::select! {
+                biased;
+                () = waiting => {}
+                _ = failure.wait_for(Option::is_some) => {}
+                () = sleep_until(deadline - TRANSFER_DEADLINE) => {}
+            }
+        }
+        hand_over(&self.raft).await;
+        drop(timeout_at(deadline, self.until_archived(needed, leader, &*options.store)).await);
+
+        let is_last_leader = self.leads();
+        let log = self.log.clone();
+        let machine = self.machine.clone();
+        let obstacle = self.archive_obstacle();
+        archive.stop_deadline.send_replace(Some(deadline));
+        self.end().await;
+        if is_last_leader {
+            needed = last_client_change(&log, &machine).await;
+        }
+        if *archive.reached.borrow() >= needed {
+            return Ok(());
+        }
+        Err(IncompleteArchive { needed, reason: obstacle })
+    }
+
+    fn leads(&self) -> bool {
+        self.control.term().is_ok()
+    }
+
+    fn archive_obstacle(&self) -> String {
+        let archive = &self.tasks.archive;
+        let failure = archive.divergence().or_else(|| archive.failure.borrow().clone());
+        match failure {
+            Some(failure) => failure,
+            None if self.leads() => "the object store has not answered in time".to_owned(),
+            None if self.leader().is_some() => "the leader has not written it in time".to_owned(),
+            None => "no leader writes the archive".to_owned(),
+        }
+    }
+
+    /// Waits until the archive has an entry, or can never get it.
+    async fn until_archived(
+        &self,
+        needed: AppliedIndex,
+        leader: &dyn ControlPlane,
+        store: &dyn Store,
+    ) {
+        let archive = &self.tasks.archive;
+        let mut reached = archive.reached.subscribe();
+        tokio::select! {
+            biased;
+            _ = reached.wait_for(|reached| *reached >= needed) => {}
+            _ = archive.until_diverged() => {}
+            never = ask_leader(archive, leader, needed) => match never {},
+            never = self.watch_bucket(store) => match never {},
+        }
+    }
+
+    async fn watch_bucket(&self, store: &dyn Store) -> Infallible {
+        loop {
+            delay(ARCHIVE_END_LISTING_PAUSE).await;
+            if self.leads() {
+                continue;
+            }
+            match self.read_archive_end(store).await {
+                Ok(last) => self.tasks.archive.note_reached(last),
+                Err(error) => {
+                    drop(self.tasks.archive.failure.send_replace(Some(error.to_string())))
+                }
+            }
+        }
+    }
+
+    /// The last entry in the archived log of this history's line, or in its first snapshot.
+    async fn read_archive_end(&self, store: &dyn Store) -> Result<AppliedIndex, ArchiveError> {
+        let cluster = self.cluster_id();
+        let line = self.machine.with(line_of);
+        let listing = ArchiveListing::read(store, cluster).await?;
+        let Some(first) = listing.last_piece(line) else {
+            let newest = listing.snapshots(line).next();
+            return Ok(newest.map_or(AppliedIndex(0), |snapshot| snapshot.applied));
+        };
+        let piece = read_piece(store, cluster, line, first).await?;
+        Ok(AppliedIndex(piece.end().saturating_sub(1)))
+    }
+}
+
+async fn ask_leader(
+    archive: &ArchiveControl,
+    leader: &dyn ControlPlane,
+    needed: AppliedIndex,
+) -> Infallible {
+    loop {
+        if let Ok(last) = leader.ask(queries::archived_up_to(needed)).await {
+            archive.note_reached(last);
+        }
+        delay(ARCHIVE_END_POLL).await;
+    }
+}

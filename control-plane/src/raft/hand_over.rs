@@ -1,0 +1,34 @@
+//! The transfer of leadership.
+
+use std::cmp::Reverse;
+
+use openraft::async_runtime::watch::WatchReceiver as _;
+
+use super::Raft;
+use crate::limits::TRANSFER_DEADLINE;
+
+/// Hands leadership, if this node has it, to the voter with the most entries, and waits until that one leads.
+/// Without an answer the others elect a leader when they miss the heartbeats.
+pub(crate) async fn hand_over(raft: &Raft) {
+    let own = *raft.node_id();
+    let successor = {
+        let metrics = raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let voters: Vec<u64> = metrics.membership_config.voter_ids().collect();
+        let followers = metrics.replication.iter().flatten();
+        let others = followers.filter(|(id, _)| **id != own && voters.contains(id));
+        // Among equals the next in a ring, so that repeated hand-overs reach every voter.
+        let ranked = others
+            .map(|(id, matched)| (matched.map(|id| id.index), Reverse(id.wrapping_sub(own)), *id));
+        ranked.max().map(|(_, _, id)| id)
+    };
+    let Some(successor) = successor else { return };
+    tracing::info!(successor, "transferring leadership");
+    if raft.trigger().transfer_leader(successor).await.is_ok() {
+        let wait = raft.wait(Some(TRANSFER_DEADLINE));
+        let is_taken = |leader: Option<u64>| leader.is_some_and(|leader| leader != own);
+        if let Err(error) = wait.metrics(|m| is_taken(m.current_leader), "a successor").await {
+            tracing::warn!(%error, "the leadership transfer has not completed yet");
+        }
+    }
+}
