@@ -1,6 +1,8 @@
 //! Every bound of this crate, with its reason. Bounds that decide what a command does are in
 //! [`crate::state::semantics`]: those are the same on every node.
 
+pub use ottla_archive::limits::*;
+
 pub use ottla_state::limits::{
     DIRTY_KEYS_MAX, EXTENT_PAGE_INLINE_BYTES_MAX, EXTENT_PAGE_MAX, OFFSETS_TOPIC_BYTES_MAX,
     OLD_OFFSETS_MAX, RETENTION_PARTITIONS, TOPIC_STORAGE_MAX,
@@ -67,10 +69,6 @@ pub const LOCK_PAUSE: std::time::Duration = std::time::Duration::from_millis(20)
 /// directory, its segment and its vote; the snapshots' directory, a snapshot written and one read; two
 /// of the checkpoint. As many again for segments, from which old entries are read.
 pub const OPEN_FILES_MAX: u64 = 20;
-
-/// Snapshots that are kept: the newest, and the one before it in case the newest is damaged. The log is
-/// purged only up to the older one.
-pub const SNAPSHOTS_KEPT: usize = 2;
 
 /// The checkpoint's page cache. It is written often and read once per start.
 pub const CHECKPOINT_CACHE_BYTES: u64 = 16 * 1024 * 1024;
@@ -297,42 +295,20 @@ const _: () = assert!(
 /// behind by more writes several, one after the other.
 pub const ARCHIVE_PIECE_BYTES: usize = 4 * 1024 * 1024;
 
-/// Bytes of one part of an archived snapshot: written within the time of a request, and few enough for the
-/// memory of a controller.
-pub const ARCHIVE_PART_BYTES: usize = 16 * 1024 * 1024;
-
 /// Pieces behind the newest archived snapshot after which another one is written: three quarters of an hour of
 /// steady work, and some ten seconds of a restore.
 pub const ARCHIVE_TAIL_PIECES_MAX: u64 = 3_600;
 
-/// The same in bytes. So a busy cluster archives a snapshot about as often as it fills a file of its log.
-pub const ARCHIVE_TAIL_BYTES_MAX: u64 = 64 * 1024 * 1024;
-
-/// The tail of a large state has up to so many times as many pieces.
-pub const ARCHIVE_TAIL_SCALE_MAX: u64 = 8;
-
 /// Snapshots within `ottla.purge.deadline.ms`, at least. An inline record leaves the archive with the third or fourth.
 pub const ARCHIVE_RENEWALS_PER_DEADLINE: i64 = 6;
-
-/// Snapshots that the archive keeps, with the log behind the older one: the newest may be damaged.
-pub const ARCHIVE_SNAPSHOTS_KEPT: usize = 2;
 
 /// Pieces in the time for which the archive has every state: 69 hours with one each 750 ms, which is more than a
 /// weekend. That is a third of what a listing can hold, so there is room for older lines and for deletes that are late.
 pub const ARCHIVE_PIECES_KEPT_MAX: u32 = 333_000;
 
-/// Snapshots in that time, about. A restore of an earlier state reads one of them, and the log up to the next.
-pub const ARCHIVE_OLDER_SNAPSHOTS: u32 = 24;
-
 /// Indexes that a restore skips: more entries than a cluster writes before it notices that it was replaced.
 /// So every older data directory ends below the restored log, and is known by it.
 pub const ARCHIVE_INDEXES_SKIPPED: u64 = 1 << 32;
-
-/// Pieces that a restore reads at the same time.
-pub const ARCHIVE_READS_AT_ONCE: usize = 16;
-
-/// Old objects of the archive that are deleted at the same time.
-pub const ARCHIVE_DELETES_AT_ONCE: usize = 8;
 
 /// The longest pause before the archiver repeats a request that failed.
 pub const ARCHIVE_RETRY_MAX: std::time::Duration = std::time::Duration::from_secs(10);
@@ -366,9 +342,6 @@ pub const UNARCHIVED_INLINE_MAX: std::time::Duration = std::time::Duration::from
 /// The shortest pause of the archiver after a failure, when commits wait for it.
 pub const ARCHIVE_RETRY_MIN: std::time::Duration = std::time::Duration::from_millis(100);
 
-/// The shortest lease of a claim. A busy leader writes a claim after half of it, and a restore waits for all of it.
-pub const CLAIM_LEASE: std::time::Duration = std::time::Duration::from_secs(5);
-
 /// On a slow store a lease lasts this many times as long as a claim takes, so that renewals come in time.
 pub const CLAIM_LEASE_WRITES: u32 = 6;
 
@@ -376,35 +349,17 @@ pub const CLAIM_LEASE_WRITES: u32 = 6;
 /// claim, and for the read and the write of the next one.
 pub const CLAIM_LEASE_READS: u32 = 4;
 
-/// The longest lease. Other releases rely on it, as on the shortest one.
-pub const CLAIM_LEASE_MAX: std::time::Duration = std::time::Duration::from_secs(60);
-
-/// The next owner waits this much longer than a lease, in percent: clocks run at different speeds.
-pub const CLAIM_LEASE_MARGIN_PERCENT: u32 = 10;
-
-/// The interval at which the next owner looks for a renewal meanwhile.
-pub const CLAIM_WATCH_STEP: std::time::Duration = std::time::Duration::from_millis(500);
-
 /// The interval at which a leader checks whether a claim is due.
 pub const CLAIM_STEP: std::time::Duration = std::time::Duration::from_millis(250);
 
 /// A request for a claim is hedged after this time, or after that of a whole claim on a slow store.
 pub const CLAIM_HEDGE_AFTER: std::time::Duration = std::time::Duration::from_millis(500);
 
-/// A request for a claim with its hedges.
-pub const CLAIM_REQUESTS_AT_ONCE: usize = 3;
-
-/// Claims that stay in the bucket. A listing may be stale by as many, which is 20 seconds of a busy leader.
-pub const CLAIMS_KEPT: u64 = 8;
-
 /// How long the release of a claim at the end of a term, or the deletion of old claims, may take. Neither is needed.
 pub const CLAIM_RELEASE_MAX: std::time::Duration = std::time::Duration::from_secs(1);
 
 /// Failed claims in a row that are a fault, and end a start. Their pauses outlast a refusal of two seconds.
 pub const CLAIM_FAILURES_MAX: u32 = 12;
-
-/// Attempts to write a fence. A leader that falls idle overtakes one, and another writer of a fence one more.
-pub const FENCE_ATTEMPTS_MAX: u32 = 4;
 
 /// How long a call waits for a lease, or for the archive of its partitions: three requests of a slow store.
 pub const PROOF_WAIT_MAX: std::time::Duration = std::time::Duration::from_secs(2);

@@ -41,7 +41,7 @@ impl World {
     fn begin(&self, of: u8, size: usize) -> Option<FetchSession> {
         let bytes = SessionPartitions::bytes_of(size, 1, size);
         let (session, content) = self.sessions.begin(client(of), size, bytes, &self.random)?;
-        let size = content.lock().unwrap().update(partitions(size), std::iter::empty())?;
+        let size = content.lock().update(partitions(size), std::iter::empty())?;
         session.note_use(size);
         Some(session)
     }
@@ -106,7 +106,7 @@ async fn memory_is_bounded_and_unused_sessions_release_it() {
     assert!(world.begin(3, 2 * size).is_none());
     // A session that grows beyond the memory ends.
     let grown = sessions[0].partitions().unwrap();
-    let grown = grown.lock().unwrap().update(partitions(2 * size), std::iter::empty());
+    let grown = grown.lock().update(partitions(2 * size), std::iter::empty());
     assert_eq!(grown, None);
     advance(FETCH_SESSION_EVICTION_MIN + Duration::from_millis(1)).await;
     assert!(world.begin(3, 2 * size).is_some());
@@ -118,7 +118,7 @@ fn partitions_with_records_or_an_error_come_last_in_the_next_response() {
     let world = World::new(1);
     let bytes = SessionPartitions::bytes_of(5, 1, 5);
     let (_session, content) = world.sessions.begin(client(1), 5, bytes, &world.random).unwrap();
-    let mut content = content.lock().unwrap();
+    let mut content = content.lock();
     content.update(partitions(5), std::iter::empty()).unwrap();
     let (unreadable, served) = (0, 2);
     let response = |index| PartitionResponse {

@@ -12,7 +12,7 @@ use crate::raft_log::RaftLog;
 
 /// The parts that outlive a term.
 #[derive(Clone, Debug)]
-pub(super) struct ControllerParts {
+pub(crate) struct ControllerParts {
     pub raft: Raft,
     pub machine: StateMachine,
     pub log: RaftLog,

@@ -33,13 +33,13 @@ use openraft::{OptionalSend, RaftNetworkFactory, RaftNetworkV2};
 use ottla_model::{BrokerId, HostPort};
 use ottla_rpc::{Method, Peers, RpcError};
 
-use super::member_address::MemberAddress;
 use super::messages::election::{Candidacy, TransferAccepted};
 use super::messages::{MessageBody, decode_reply, encode_request};
 use super::snapshot_sender::send_snapshot;
 use super::state_machine_store::SnapshotFile;
 use super::types::TypeConfig;
 use crate::limits::APPEND_DEADLINE;
+use ottla_model::MemberAddress;
 
 /// Makes the connections to the other members.
 #[derive(Clone, Debug, Default)]

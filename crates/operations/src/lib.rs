@@ -44,7 +44,7 @@ pub use access::{
 };
 pub use bucket_settings::BucketSettings;
 pub use error::OperationError;
-pub use ottla_control_plane::archive::LostChange;
+pub use ottla_archive::LostChange;
 pub use ottla_node::node_transport;
 pub use ottla_rpc::{NodeStream, NodeTransport, NodeTunnel};
 pub use ports::PortKind;

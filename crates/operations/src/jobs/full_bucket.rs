@@ -15,8 +15,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use ottla_control_api::{CallError, KnownObject, Query, QueryResult, TypedCalls as _, queries};
-use ottla_control_plane::archive::{ArchiveError, read_archive};
+use ottla_archive::{ArchiveError, read_archive};
+use ottla_control_api::{CallError, KnownObject, TypedCalls as _, queries};
 use ottla_control_plane::limits::ARCHIVE_PIECE_BYTES;
 use ottla_control_plane::state::State;
 use ottla_model::{JobId, LeaseEpoch, ObjectId, ObjectOrigin, Offset, PartitionId};
@@ -26,9 +26,7 @@ use ottla_storage::sweep::{CondemnedPass, Sweeper};
 
 use crate::access::ClusterAccess;
 use crate::error::OperationError;
-use crate::progress::{StepUnit, self};
-
-
+use crate::progress::{self, StepUnit};
 
 /// The objects that are deleted after one confirmation of the leader: a few seconds of deletes.
 const OBJECTS_PER_CONFIRMATION: usize = 1_000;
@@ -140,5 +138,9 @@ async fn log_start(
     access: &ClusterAccess,
     partition: PartitionId,
 ) -> Result<Option<Offset>, CallError> {
-    Ok(access.control.ask(queries::partition_bounds(partition)).await?.map(|bounds| bounds.log_start))
+    Ok(access
+        .control
+        .ask(queries::partition_bounds(partition))
+        .await?
+        .map(|bounds| bounds.log_start))
 }

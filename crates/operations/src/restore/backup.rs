@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_control_plane::archive::{ArchiveListing, LineWriter, read_archive};
+use ottla_archive::{ArchiveListing, LineWriter, read_archive};
 use ottla_env::Random;
 use ottla_model::{AppliedIndex, ClusterId, TimestampMs};
 use ottla_object_io::{Store, bucket_cluster, bucket_owner, read_heights};

@@ -1,6 +1,6 @@
 //! The error of a backup or a restore.
 
-use ottla_control_plane::archive::ArchiveError;
+use ottla_archive::ArchiveError;
 use ottla_control_plane::controller::StartError;
 use ottla_model::{ClusterId, HostPort, ObjectName, TimestampMs};
 use ottla_node::{UnfinishedCopy, UnfinishedCopyError, utc};

@@ -12,8 +12,8 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use ottla_archive::{ArchivedState, newest_claim};
 use ottla_control_api::ObjectStanding;
-use ottla_control_plane::archive::{ArchivedState, newest_claim};
 use ottla_control_plane::state::State;
 use ottla_format::object::decode_object;
 use ottla_model::{

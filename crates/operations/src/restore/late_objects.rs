@@ -14,8 +14,8 @@
 
 use std::collections::BTreeMap;
 
+use ottla_archive::ArchivedState;
 use ottla_control_api::ObjectStanding;
-use ottla_control_plane::archive::ArchivedState;
 use ottla_control_plane::state::State;
 use ottla_model::{
     Attempt, BrokerAuthor, BrokerEpoch, BrokerId, ObjectName, ObjectOrigin, ObjectSeq, ProcessNonce,

@@ -17,9 +17,9 @@ use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
+use ottla_archive::{ArchiveListing, ArchivedState, newest_claim};
 use ottla_control_api::remote::{ClusterControlPlane, ControlPlaneClients, KnownControllers};
 use ottla_control_api::{ControlPlane, Query};
-use ottla_control_plane::archive::{ArchiveListing, ArchivedState, newest_claim};
 use ottla_env::{Random, VitalTasks, delay};
 use ottla_format::claim::ClaimKind;
 use ottla_model::{ClusterId, HostPort};

@@ -44,7 +44,8 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use ottla_control_plane::archive::{
+use liveness::{Liveness, check_liveness};
+use ottla_archive::{
     ArchiveError, ArchivedState, LineWriter, fence_for_restore, line_of, read_archive,
 };
 use ottla_control_plane::controller::restored_files::{EmptyDirectory, RestoredFiles};
@@ -58,19 +59,18 @@ use ottla_object_io::{
     Store, bucket_cluster, bucket_owner, read_heights, repair_marker, write_height,
 };
 use ottla_rpc::NodeTransport;
+use recommit::{keep_copy, kept_name, recommit};
+
+use crate::progress;
 
 pub use backup::{BackupReport, back_up, expire_backups};
 pub use error::RestoreError;
 pub use first_start::NextStart;
 pub use gaps::ArchiveGaps;
 pub use liveness::LifeSign;
-use liveness::{Liveness, check_liveness};
 pub use needed_objects::CopyProgress;
 pub use new_cluster::{OldCluster, OldState};
 pub use recommit::Recommitted;
-use recommit::{keep_copy, kept_name, recommit};
-
-use crate::progress;
 
 /// Pieces that a cluster can write to its archive while a restore wants to end it.
 const LATE_PIECES_MAX: usize = 100;

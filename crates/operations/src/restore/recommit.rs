@@ -12,7 +12,7 @@ use std::num::TryFromIntError;
 
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
-use ottla_control_plane::archive::ArchivedState;
+use ottla_archive::ArchivedState;
 use ottla_format::codec::DecodeError;
 use ottla_format::command::{
     AbandonObject, BatchOutcome, BatchRefusal, BatchTransaction, CommandBody, CommandReply,

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_archive::ArchiveListing;
 use ottla_control_api::ObjectStanding;
-use ottla_control_plane::archive::ArchiveListing;
 use ottla_env::Clock;
 use ottla_format::archive::ARCHIVE_HEADER_BYTES;
 use ottla_model::{ObjectName, TimestampMs};

@@ -19,7 +19,7 @@
 
 use std::sync::Arc;
 
-use ottla_control_plane::archive::{
+use ottla_archive::{
     ArchiveError, ArchivedState, LineWriter, line_of, read_archive, read_archive_at,
 };
 use ottla_control_plane::state::State;

@@ -1,7 +1,7 @@
 use std::cell::Cell;
 
 use bytes::Bytes;
-use ottla_control_plane::archive::ArchiveListing;
+use ottla_archive::ArchiveListing;
 use ottla_format::command::{
     Command, CommandBody, CommitBatch, CommitObject, CommitObjects, CreateTopic, RegisterBroker,
 };

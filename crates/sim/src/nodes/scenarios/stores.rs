@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_control_plane::archive::read_archive;
+use ottla_archive::read_archive;
 use ottla_control_plane::state::State;
 use ottla_model::ClusterId;
 use ottla_object_io::faults::{FaultRates, Latency};

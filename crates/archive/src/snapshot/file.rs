@@ -12,11 +12,11 @@ use ottla_format::snapshot::{
 };
 use ottla_format::state::StateRecord;
 use ottla_model::ClusterId;
+use ottla_state::State;
+use ottla_state::load::{LoadError, StateIdentity, StateLoader};
+use ottla_state::records::RecordDigest;
 
 use super::{SnapshotError, SnapshotInfo};
-use crate::state::State;
-use crate::state::load::{LoadError, StateIdentity, StateLoader};
-use crate::state::records::RecordDigest;
 
 /// Writes and syncs a file that does not exist yet.
 pub(super) fn write(

@@ -8,15 +8,14 @@ use ottla_format::archive::ArchivePiece;
 use ottla_format::codec::{DecodeError, check_feature_level};
 use ottla_format::command::{Command, CommandBody, CommandReply};
 use ottla_format::raft_entry::{AppliedPosition, Entry, EntryContent, Membership};
-use ottla_model::{AppliedIndex, ArchiveLine, ClusterId, HostPort, TimestampMs};
+use ottla_model::{AppliedIndex, ArchiveLine, ClusterId, HostPort, MemberAddress, TimestampMs};
 use ottla_object_io::keys::{self, ArchivedSnapshot};
 use ottla_object_io::{DamagedReads, Store, get_decoded};
+use ottla_state::State;
 
 use super::{ArchiveError, ArchiveListing};
 use crate::limits::ARCHIVE_READS_AT_ONCE;
-use crate::raft::MemberAddress;
 use crate::snapshot::{SnapshotError, load_bytes};
-use crate::state::State;
 
 /// The state at the end of an archive.
 #[derive(Debug)]
@@ -93,7 +92,7 @@ async fn read_listed(
 }
 
 /// Reads the piece of a line that begins with the entry `first`.
-pub(crate) async fn read_piece(
+pub async fn read_piece(
     store: &dyn Store,
     cluster: ClusterId,
     line: ArchiveLine,

@@ -43,12 +43,12 @@ use std::sync::Arc;
 use ottla_env::disk::Directory;
 use ottla_format::codec::DecodeError;
 use ottla_model::{AppliedIndex, ClusterId};
+use ottla_state::State;
+use ottla_state::load::{LoadError, StateIdentity};
 use parking_lot::Mutex;
 use thiserror::Error;
 
 use crate::limits::SNAPSHOTS_KEPT;
-use crate::state::State;
-use crate::state::load::{LoadError, StateIdentity};
 
 pub use pin::SnapshotPin;
 

@@ -1,5 +1,5 @@
 //! The archive: snapshots and log of the control plane in the bucket, from which it can be rebuilt when
-//! all disks are lost.
+//! all disks are lost. This crate knows neither Raft nor a controller, so any reader of the bucket can replay it.
 //!
 //! # Contract
 //!
@@ -37,7 +37,7 @@
 //!
 //! Once a new snapshot is written, the two before it stay as well, with the log since the older one: a newer one may
 //! turn out to be damaged.
-//! The log and some of the older snapshots stay as long as condemned objects do ([`ArchiveOptions::kept`]): for
+//! The log and some of the older snapshots stay as long as condemned objects do (`ArchiveOptions::kept` of the controller): for
 //! that time, every state of the cluster can be had back with its records. While the sweep is paused, they stay as
 //! long as the archive can be listed with them. A snapshot behind a gap in the log is always one of them, because no
 //! restore could pass the gap without it. The ends of older lines stay for ever.
@@ -45,32 +45,34 @@
 //! Pieces and snapshots hold inline records, which may be deleted later. So a quiet cluster also *renews* its archive:
 //! it writes a snapshot every few hours, until no entry but ticks is left. A purge shortens that interval.
 //!
-//! [`ArchiveOptions::kept`]: crate::controller::ArchiveOptions::kept
-//!
+
 //! # Decided against
 //!
 //! Purging the log no further than the archive: a store that is away for days would fill the disk. One
 //! object that is overwritten: no key is written twice, and an old leader could undo a new one's work.
 
-pub(crate) mod claims;
+pub mod claims;
+pub mod limits;
 mod line_writer;
 mod listing;
 mod lost_changes;
 mod replay;
+pub mod snapshot;
 
 use ottla_control_api::CallError;
 use ottla_format::codec::DecodeError;
 use ottla_model::{ArchiveLine, ClusterId, TimestampMs};
 use ottla_object_io::StoreError;
+use ottla_state::State;
 use thiserror::Error;
 
 use crate::snapshot::SnapshotError;
-use crate::state::State;
+
 pub use claims::{fence_for_loss, fence_for_restore, has_claim, newest_claim};
 pub use line_writer::LineWriter;
 pub use listing::{ArchiveListing, LogTail};
 pub use lost_changes::LostChange;
-pub(crate) use replay::read_piece;
+pub use replay::read_piece;
 pub use replay::{ArchivedState, read_archive, read_archive_at};
 
 /// Why the archive cannot be written or read.

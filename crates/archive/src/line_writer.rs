@@ -12,12 +12,12 @@ use ottla_format::software_version::SoftwareVersion;
 use ottla_model::{AppliedIndex, ArchiveLine, ClusterId};
 use ottla_object_io::keys::{self, ArchivedSnapshot};
 use ottla_object_io::{Payload, Store, StoreError};
+use ottla_state::State;
 
 use super::replay::{read_piece, read_snapshot};
 use super::{ArchiveError, ArchiveListing};
 use crate::limits::{ARCHIVE_DELETES_AT_ONCE, ARCHIVE_PART_BYTES};
 use crate::snapshot::{SnapshotInfo, Snapshots, to_bytes};
-use crate::state::State;
 
 /// Writes to one line of a cluster's archive; cheap to clone.
 #[derive(Clone, Debug)]

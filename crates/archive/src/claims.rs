@@ -26,15 +26,18 @@ use crate::limits::{
 
 /// The object under the key of a claim.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum StoredClaim {
+pub enum StoredClaim {
+    /// There is none.
     Missing,
+    /// It cannot be decoded.
     Damaged,
+    /// A claim.
     Whole(Claim),
 }
 
 /// The end of the chain.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct ChainEnd {
+pub struct ChainEnd {
     /// The highest number; 0 in a bucket without claims.
     pub number: u64,
     /// The newest claim that can be read.
@@ -120,16 +123,13 @@ impl ChainEnd {
 }
 
 /// The numbers of the claims, ascending.
-pub(crate) async fn list_claims(
-    store: &dyn Store,
-    cluster: ClusterId,
-) -> Result<Vec<u64>, ArchiveError> {
+pub async fn list_claims(store: &dyn Store, cluster: ClusterId) -> Result<Vec<u64>, ArchiveError> {
     let listed = store.list(&keys::height_folder(cluster)).await?;
     Ok(listed.iter().filter_map(|object| keys::claim_at(cluster, &object.key)).collect())
 }
 
 /// Reads a claim. One of a later format is an error: it is no damage, and says something unknown.
-pub(crate) async fn read_claim(
+pub async fn read_claim(
     store: &dyn Store,
     cluster: ClusterId,
     number: u64,
@@ -154,7 +154,7 @@ pub(crate) async fn read_claim(
 }
 
 /// Writes a claim. `false`: another one has its number. It can be repeated.
-pub(crate) async fn write_claim(store: &dyn Store, claim: &Claim) -> Result<bool, ArchiveError> {
+pub async fn write_claim(store: &dyn Store, claim: &Claim) -> Result<bool, ArchiveError> {
     let key = keys::claim(claim.cluster, claim.number);
     if store.put_if_absent(&key, Bytes::from(claim.encode())).await? {
         return Ok(true);
@@ -165,7 +165,7 @@ pub(crate) async fn write_claim(store: &dyn Store, claim: &Claim) -> Result<bool
 
 /// Runs an idempotent request, and another one beside it each time that none has answered within `patience`. The first
 /// answer counts. Every commit waits for a late claim, so one slow request must not decide its time.
-pub(crate) async fn hedged<F: Future>(patience: Duration, request: impl Fn() -> F) -> F::Output {
+pub async fn hedged<F: Future>(patience: Duration, request: impl Fn() -> F) -> F::Output {
     let mut running = FuturesUnordered::new();
     loop {
         if running.len() < CLAIM_REQUESTS_AT_ONCE {
