@@ -17,7 +17,7 @@
 //! | `api` | the handlers, one file per API |
 //! | `request` | a request on its way from a connection to a handler, and its response on the way back |
 //! | `errors` | Kafka's error codes |
-//! | [`service`] | admission, and the operations on records, offsets, topics, configs and groups |
+//! | [`service`] | the operations on records, offsets, topics, configs and groups |
 //! | `security`, `configs` | stored credentials and quotas; the configs of each kind of resource |
 //! | `share` | sessions, cursors and offers of share groups |
 //! | `service_error` | the errors of operations |

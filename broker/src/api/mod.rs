@@ -8,7 +8,7 @@
 //! Most are plain functions: `handle(service, caller, version, request) -> response`.
 //! They never fail as a whole: an error has its place in the response, per topic or partition where
 //! possible. The few requests that Kafka answers by closing return a
-//! [`CloseConnection`](crate::request::CloseConnection).
+//! [`CloseConnection`].
 
 mod add_offsets_to_txn;
 mod add_partitions_to_txn;
@@ -85,18 +85,22 @@ mod unregister_broker;
 mod update_features;
 mod write_txn_markers;
 
+use bytes::Bytes;
 use kafka_protocol::messages::ApiKey;
 use ottla_wire::apis::APIS;
 
-use crate::request::{HandlerFuture, RequestContext};
-use crate::service::ServiceError;
+use crate::request::{
+    CloseConnection, HandlerFuture, PendingResponse, ReceivedRequest, RequestContext,
+    RequestMemory, ResponseMemory,
+};
+use crate::service::{Caller, Service, ServiceError};
 
 /// The handler of an API.
 struct Handler {
     key: ApiKey,
     /// Starts a request.
     start: for<'a> fn(RequestContext<'a>) -> HandlerFuture<'a>,
-    /// Answers a request that admission refused.
+    /// Answers a request that must not start, because it is late.
     refuse: for<'a> fn(RequestContext<'a>, ServiceError) -> HandlerFuture<'a>,
 }
 
@@ -192,5 +196,31 @@ pub(crate) fn start(
     match refusal {
         None => (handler.start)(request),
         Some(error) => (handler.refuse)(request, error),
+    }
+}
+
+/// The same for a request without a connection, whose sender holds its memory. Returns the body of the response.
+pub(crate) async fn answer(
+    service: &Service,
+    caller: &mut Caller,
+    request: ReceivedRequest,
+    refusal: Option<ServiceError>,
+) -> Result<Bytes, CloseConnection> {
+    let ReceivedRequest { api, version, .. } = request;
+    let mut channel = service.open_channel(caller);
+    let budget = service.context().budgets.responses.clone();
+    let responses = ResponseMemory::new(budget, caller.key(), channel.long_polls().clone());
+    let scope = RequestContext {
+        service,
+        caller,
+        request,
+        memory: RequestMemory::default(),
+        responses: &responses,
+        channel: &mut channel,
+        fetch_session: &mut None,
+    };
+    match start(scope, refusal).await? {
+        PendingResponse::Response(response) => Ok(response.await?.frame.into_body(api, version)),
+        PendingResponse::Silent(outcome) => outcome.await.map(|()| Bytes::new()),
     }
 }

@@ -70,7 +70,7 @@ use crate::record_check::RecordCheck;
 use crate::registration::{self, AuthorSource, RegisterError};
 use crate::routing::placement::{self, Placements};
 use crate::security::BrokerSecurity;
-use crate::service::{AdmissionPolicy, AdmitAll, Service};
+use crate::service::Service;
 use crate::session::{BrokerEnd, HeldSession, SessionHolder, SessionWriter};
 use crate::stop::{StopPhase, StopProgress};
 use crate::{forwarding, limits};
@@ -143,19 +143,10 @@ pub struct Broker {
 }
 
 impl Broker {
-    /// Starts a broker that admits every request. Returns when clients can connect.
+    /// Starts a broker. Returns when clients can connect.
     pub async fn start(
-        options: BrokerOptions,
-        parts: BrokerParts,
-    ) -> Result<Self, BrokerStartError> {
-        Self::start_with_policy(options, parts, Arc::new(AdmitAll)).await
-    }
-
-    /// Starts a broker whose requests `policy` admits, throttles or refuses.
-    pub async fn start_with_policy(
         mut options: BrokerOptions,
         mut parts: BrokerParts,
-        policy: Arc<dyn AdmissionPolicy>,
     ) -> Result<Self, BrokerStartError> {
         let bound = bind(&mut options.listeners)?;
         let local_addresses: Vec<_> = bound.iter().map(|bound| bound.local_address).collect();
@@ -204,7 +195,7 @@ impl Broker {
         let refresh = refresh_settings(context.clone());
         let settings_refresh = vital.spawn("the cluster config refresh", refresh);
         let peers = parts.zone.as_ref().map(|member| member.peers.clone());
-        let service = Arc::new(Service::new(context, policy, parts.security, peers, fence));
+        let service = Arc::new(Service::new(context, parts.security, peers, fence));
         parts.zone.inspect(|member| forwarding::offer(&member.services, &service));
         let share_groups = StoppableTask::cancelled_at_stop(
             "the share groups",

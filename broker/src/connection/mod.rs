@@ -21,13 +21,9 @@
 //! On a listener with SASL, the client logs in before both halves start (`login`, `sasl`). Its shares are therefore
 //! those of its principal. Until then it waits in the `lobby`. Both halves end at once with the login (`login_end`).
 //!
-//! # Admission
+//! # Quotas
 //!
 //! A request waits for its client's quotas before its frame is received (`throttle`).
-//!
-//! Every request passes [`Service::admit`] before it is decoded. A refused one is answered with the error in each of
-//! its parts. The response to a throttled one has the length of the pause, and the connection is not read for that
-//! time (KIP-219).
 //!
 //! # Bounds
 //!

@@ -2,7 +2,6 @@
 
 use std::pin::pin;
 use std::sync::Arc;
-use std::time::Duration;
 
 use ottla_env::net::SocketReader;
 use ottla_model::ClientKey;
@@ -25,7 +24,7 @@ use crate::request::{
 };
 use crate::routing::client_zone::client_zone;
 use crate::security::quotas::QuotaMeter;
-use crate::service::{Caller, ClientChannel, RequestSummary, Service, Verdict};
+use crate::service::{Caller, ClientChannel, Service};
 use crate::{forwarding, limits};
 
 /// Reads and starts requests until the connection ends; returns why. The writing half then has the
@@ -77,13 +76,8 @@ pub(super) async fn read_requests(
             Ok(Ok(None)) => return ConnectionEnd::Closed,
             Ok(Ok(Some(head))) => head,
         };
-        let throttle = match half.read_next(head).await {
-            Ok(throttle) => throttle,
-            Err(end) => return end,
-        };
-        if !throttle.is_zero() {
-            // A drain ends the pause.
-            let _ = noting_close(&half.frames, timeout(throttle, context.until_draining())).await;
+        if let Err(end) = half.read_next(head).await {
+            return end;
         }
         if context.should_reconnect(&half.info.caller, half.channel.producer.may_be_kafkajs) {
             break;
@@ -138,11 +132,11 @@ impl ReadingHalf<'_> {
         ConnectionEnd::Drained
     }
 
-    /// Reads the frame that begins with `head`, if the SASL session allows it. Returns the pause before the next one.
-    async fn read_next(&mut self, head: FrameHead) -> Result<Duration, ConnectionEnd> {
+    /// Reads the frame that begins with `head`, if the SASL session allows it.
+    async fn read_next(&mut self, head: FrameHead) -> Result<(), ConnectionEnd> {
         match &mut self.info.session {
             Some(session) if session.is_renewed_by(head.api_key) => {
-                return Box::pin(self.reauthenticate()).await.map(|()| Duration::ZERO);
+                return Box::pin(self.reauthenticate()).await;
             }
             Some(session) => session.check()?,
             None => {}
@@ -150,8 +144,8 @@ impl ReadingHalf<'_> {
         self.read_request(head).await
     }
 
-    /// Reads the request whose frame begins with `head`, and starts it. Returns the pause before the next one.
-    async fn read_request(&mut self, head: FrameHead) -> Result<Duration, ConnectionEnd> {
+    /// Reads the request whose frame begins with `head`, and starts it.
+    async fn read_request(&mut self, head: FrameHead) -> Result<(), ConnectionEnd> {
         // An unknown API is refused when its version is known, too.
         let kind = Api::find(head.api_key).map_or(ApiKind::Call, |api| api.kind);
         let in_flight = self.wait_for_others(acquire(&self.in_flight)).await?;
@@ -162,7 +156,7 @@ impl ReadingHalf<'_> {
         let (frame, reserved) =
             received.inspect_err(|_| throttle::refund(&quotas, frames, head))?;
         if self.outgoing.is_none() && kind != ApiKind::Produce {
-            return Ok(Duration::ZERO);
+            return Ok(());
         }
         let arrival = Instant::now();
         let bytes = frame.len() + 4;
@@ -174,13 +168,7 @@ impl ReadingHalf<'_> {
         let memory =
             receive::memory(self.context, &self.frames, self.client, reserved, &request).await?;
         let api = request.api.name;
-        let (refusal, throttle) =
-            match self.service.admit(caller, RequestSummary { api, kind, bytes }) {
-                Verdict::Admit => (None, Duration::ZERO),
-                Verdict::Throttle(throttle) => (None, throttle),
-                Verdict::Refuse { error, throttle } => (Some(error), throttle),
-            };
-        (request.throttle, request.quotas) = (throttle, quotas);
+        request.quotas = quotas;
         let stake = stakes::stake_of(request.api.key);
         let late = self.timing.check(self.service, self.frames.get_ref(), caller, stake)?;
         let is_alone = self.in_flight.available_permits() + 1 == limits::IN_FLIGHT_MAX;
@@ -195,8 +183,7 @@ impl ReadingHalf<'_> {
             channel: &mut self.channel,
             fetch_session: &mut self.fetch_session,
         };
-        let pending =
-            run_handler(&self.frames, kind, forwarding::start(scope, refusal.or(late))).await?;
+        let pending = run_handler(&self.frames, kind, forwarding::start(scope, late)).await?;
         self.channel.traffic.note_request(&self.info.caller);
 
         let watched =
@@ -219,7 +206,7 @@ impl ReadingHalf<'_> {
         if let Some(queue) = &self.outgoing {
             queue.send(outgoing).await.map_err(|_| ConnectionEnd::Closed)?;
         }
-        Ok(throttle)
+        Ok(())
     }
 
     /// Answers the frames of another login (KIP-368). Its responses queue behind those of earlier requests, so the

@@ -2,7 +2,7 @@
 //!
 //! Such a client cannot choose its broker, and a group has one coordinator. So the broker that receives the request
 //! forwards it over the RPC port, with the client's identity. The coordinator checks the client's rights and runs the
-//! API's handler. Admission and quotas apply where the client is connected.
+//! API's handler. Quotas apply where the client is connected.
 //!
 //! # Contract
 //!
@@ -37,15 +37,13 @@ use tokio::time::Instant;
 
 use self::envelope::Envelope;
 use self::parts::AboutGroups;
-use crate::api::stakes;
+use crate::api::{self, stakes};
 use crate::group::limits::{FORWARDED_SENT_WITHIN, LOOKUPS_AT_ONCE, REBALANCE_TIMEOUT_MAX};
 use crate::group::{Coordinators, GroupError};
+use crate::limits;
 use crate::request::text::text;
-use crate::request::{
-    HandlerFuture, PendingResponse, RequestContext, RequestMemory, ResponseMemory,
-};
+use crate::request::{HandlerFuture, RequestContext};
 use crate::service::{Caller, Service, ServiceError, ServiceErrorKind};
-use crate::{api, limits};
 
 /// Starts a request: at its groups' coordinators if it has come through a load balancer, and otherwise here.
 pub(crate) fn start(scope: RequestContext<'_>, refusal: Option<ServiceError>) -> HandlerFuture<'_> {
@@ -191,33 +189,15 @@ impl Forwarder<'_> {
 /// Runs the handler of a forwarded request, and returns the body of its response.
 async fn answer(service: &Service, envelope: Envelope) -> Result<Bytes, RpcError> {
     let (mut caller, request) = envelope.open()?;
-    let (api, version) = (request.api, request.version);
+    let api = request.api;
     if router(api.key).is_none() {
         return Err(RpcError::Refused(format!("{} is not forwarded", api.name)));
     }
-    let mut channel = service.open_channel(&caller);
-    let budget = service.context().budgets.responses.clone();
-    let responses = ResponseMemory::new(budget, caller.key(), channel.long_polls().clone());
-    let scope = RequestContext {
-        service,
-        caller: &mut caller,
-        request,
-        // The sender holds it.
-        memory: RequestMemory::default(),
-        responses: &responses,
-        channel: &mut channel,
-        fetch_session: &mut None,
-    };
-    let failed = |error: &dyn std::error::Error| RpcError::OutcomeUnknown(error.to_string());
     // The sender cannot tell that its client has left, so any pause makes the request late.
     let is_late = service.fence().pauses.of_request(Instant::now()).is_some();
     let refusal = stakes::refusal_of(stakes::stake_of(api.key)).filter(|_| is_late);
-    let pending = api::start(scope, refusal).await.map_err(|error| failed(&error))?;
-    let PendingResponse::Response(response) = pending else {
-        unreachable!("only a Produce has no response");
-    };
-    let response = response.await.map_err(|error| failed(&error))?;
-    Ok(response.frame.into_body(api, version))
+    let answered = api::answer(service, &mut caller, request, refusal).await;
+    answered.map_err(|error| RpcError::OutcomeUnknown(error.to_string()))
 }
 
 /// Answers the requests that other brokers forward, as long as the service exists.

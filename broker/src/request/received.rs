@@ -1,7 +1,6 @@
 //! A request whose header was read and whose body was checked.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use kafka_protocol::messages::ApiKey;
@@ -33,8 +32,6 @@ pub(crate) struct ReceivedRequest {
     pub elements: usize,
     /// Bytes that the body gained when its strings were made UTF-8.
     pub repair_bytes: usize,
-    /// The pause that the admission policy asks of the client.
-    pub throttle: Duration,
     /// Its quotas; `None` when none applies.
     pub quotas: Option<Arc<QuotaTicket>>,
     /// The time when the frame was complete.
@@ -83,7 +80,7 @@ impl ReceivedRequest {
             body: Bytes::new(),
             elements: 0,
             repair_bytes: 0,
-            throttle: Duration::ZERO,
+
             quotas: None,
             arrival,
         }
@@ -141,7 +138,7 @@ impl ReceivedRequest {
 
     /// The encoder of the response, which outlives the request.
     pub fn encoder(&self) -> ResponseEncoder {
-        let Self { api, version, correlation_id, throttle, .. } = *self;
-        ResponseEncoder { api, version, correlation_id, throttle, quotas: self.quotas.clone() }
+        let Self { api, version, correlation_id, .. } = *self;
+        ResponseEncoder { api, version, correlation_id, quotas: self.quotas.clone() }
     }
 }

@@ -95,16 +95,13 @@ pub(crate) struct ResponseEncoder {
     pub api: &'static Api,
     pub version: i16,
     pub correlation_id: i32,
-    /// The pause that the admission policy asks of the client.
-    pub(super) throttle: Duration,
     pub(super) quotas: Option<Arc<QuotaTicket>>,
 }
 
 impl ResponseEncoder {
     /// The pause that a response asks of the client, if it is encoded now.
     pub fn throttle_time_ms(&self) -> i32 {
-        let of_quotas = self.quotas.as_deref().map_or(Duration::ZERO, QuotaTicket::pause);
-        throttle_time_ms(self.throttle.max(of_quotas))
+        throttle_time_ms(self.quotas.as_deref().map_or(Duration::ZERO, QuotaTicket::pause))
     }
 
     /// The options of a fetch within its client's quota.

@@ -6,7 +6,6 @@
 //!
 //! # Contract
 //!
-//! * A front end calls [`Service::admit`] once per request, before any operation, and obeys the [`Verdict`].
 //! * A client's name or id becomes a topic or a group only in the resolver, which has the caller and the
 //!   operation, and authorizes it. Lists of all topics and all groups pass through it, too.
 //! * An operation on many topics or partitions has one result for each, in the order of the request. One
@@ -19,7 +18,6 @@
 //!
 //! | Module | Task |
 //! | --- | --- |
-//! | `admission` | admits, throttles or refuses a request |
 //! | `access` | the rights of a caller, and the audit of its changes |
 //! | `resolver` | names and ids of topics and groups |
 //! | `channel` | the state between the produces and fetches of one client |
@@ -43,7 +41,7 @@
 
 mod access;
 mod acls;
-mod admission;
+
 mod canary;
 pub(crate) mod change_turns;
 mod channel;
@@ -72,7 +70,7 @@ mod users;
 
 pub(crate) use access::Access;
 pub use acls::DeletedAcls;
-pub use admission::{AdmissionPolicy, AdmitAll, RequestSummary, Verdict};
+
 pub use channel::ClientChannel;
 pub(crate) use channel::ProducerHabits;
 pub use configs::{ConfigReader, ConfigReplacement, ConfigResource, ResourceKind};
@@ -137,7 +135,6 @@ use crate::share::ShareDelivery;
 #[derive(Clone)]
 pub struct Service {
     context: Arc<Context>,
-    policy: Arc<dyn AdmissionPolicy>,
     security: Arc<BrokerSecurity>,
     quotas: Arc<QuotaLedger>,
     /// The number of channels that were opened.
@@ -153,7 +150,6 @@ pub struct Service {
 impl Service {
     pub(crate) fn new(
         context: Arc<Context>,
-        policy: Arc<dyn AdmissionPolicy>,
         security: BrokerSecurity,
         peers: Option<Peers>,
         fence: RequestFence,
@@ -163,7 +159,6 @@ impl Service {
         Self {
             share: Arc::new(ShareDelivery::new(context.clone())),
             context,
-            policy,
             security: Arc::new(security),
             quotas,
             channels: Arc::default(),

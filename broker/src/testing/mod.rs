@@ -17,7 +17,7 @@ use ottla_telemetry::Metrics;
 use ottla_test_kit::MemoryControl;
 
 use crate::group::GroupOptions;
-use crate::service::{AdmissionPolicy, AdmitAll, Caller};
+use crate::service::Caller;
 use crate::{Broker, BrokerOptions, BrokerParts, LISTENER_DEFAULT, ListenerOptions};
 
 /// The wall clock of tests.
@@ -55,41 +55,33 @@ impl World {
     }
 
     pub async fn with_both(change: impl FnOnce(&mut BrokerOptions, &mut WriteOptions)) -> Self {
-        Self::over(MemoryControl::default(), ottla_object_io::memory(), Arc::new(AdmitAll), change)
-            .await
-    }
-
-    pub async fn with_policy(policy: Arc<dyn AdmissionPolicy>) -> Self {
-        Self::over(MemoryControl::default(), ottla_object_io::memory(), policy, |_, _| {}).await
+        Self::over(MemoryControl::default(), ottla_object_io::memory(), change).await
     }
 
     /// The first broker of a cluster of this feature level.
     pub async fn at_feature_level(level: u16) -> Self {
         let control = MemoryControl::at_feature_level(level);
-        Self::over(control, ottla_object_io::memory(), Arc::new(AdmitAll), |_, _| {}).await
+        Self::over(control, ottla_object_io::memory(), |_, _| {}).await
     }
 
     /// Starts another broker of the cluster.
     pub async fn join(&self, id: i32) -> Self {
         let change = |options: &mut BrokerOptions, _: &mut _| options.node_id = BrokerId(id);
-        Self::over(self.control.clone(), self.store.clone(), Arc::new(AdmitAll), change).await
+        Self::over(self.control.clone(), self.store.clone(), change).await
     }
 
     async fn over(
         control: MemoryControl,
         store: Arc<dyn Store>,
-        policy: Arc<dyn AdmissionPolicy>,
         change: impl FnOnce(&mut BrokerOptions, &mut WriteOptions),
     ) -> Self {
-        Self::assemble(control, store, policy, |options, parts| change(options, &mut parts.write))
-            .await
+        Self::assemble(control, store, |options, parts| change(options, &mut parts.write)).await
     }
 
     /// A broker of this control plane, with any change of its options and parts.
     pub async fn assemble(
         control: MemoryControl,
         store: Arc<dyn Store>,
-        policy: Arc<dyn AdmissionPolicy>,
         change: impl FnOnce(&mut BrokerOptions, &mut BrokerParts),
     ) -> Self {
         let mut options = BrokerOptions {
@@ -117,7 +109,7 @@ impl World {
         tokio::spawn(parts.security.store.follow(parts.control.clone(), Random::seeded(2)));
         let level = ottla_control_api::Inspection::feature_level(&control).await.unwrap();
         parts.control = Arc::new(authors::AuthorsChecked { inner: parts.control, level });
-        let broker = Broker::start_with_policy(options, parts, policy).await.unwrap();
+        let broker = Broker::start(options, parts).await.unwrap();
         Self { broker, control, metrics, store }
     }
 

@@ -14,7 +14,7 @@ use ottla_model::{AclOperation, Principal, ResourceType};
 use ottla_test_kit::MemoryControl;
 
 use crate::limits::CHANGES_PER_REQUEST_MAX;
-use crate::service::{AdmitAll, Caller};
+use crate::service::Caller;
 use crate::testing::{Client, World, caller};
 
 const ANY: i8 = 1;
@@ -24,7 +24,7 @@ const PREFIXED: i8 = 4;
 
 /// A broker whose anonymous clients are super users.
 async fn world(control: MemoryControl) -> World {
-    World::assemble(control, ottla_object_io::memory(), Arc::new(AdmitAll), |_, parts| {
+    World::assemble(control, ottla_object_io::memory(), |_, parts| {
         let super_users = [Principal::anonymous()].into();
         let options = AuthorizerOptions { super_users, ..AuthorizerOptions::default() };
         let tables = parts.security.store.subscribe();

@@ -18,7 +18,6 @@ use ottla_test_kit::MemoryControl;
 use tokio::time::{Instant, timeout};
 
 use super::*;
-use crate::service::AdmitAll;
 use crate::testing::{NOW, World};
 use crate::{BrokerOptions, StoredCredentials};
 
@@ -28,8 +27,8 @@ pub(super) async fn secured(
     change: impl FnOnce(&mut BrokerOptions, &mut AuthenticatorOptions),
 ) -> (World, Clock) {
     let clock = Clock::manual(NOW);
-    let (store, policy) = (ottla_object_io::memory(), Arc::new(AdmitAll));
-    let world = World::assemble(control, store, policy, |options, parts| {
+
+    let world = World::assemble(control, ottla_object_io::memory(), |options, parts| {
         options.listeners[0].protocol = SecurityProtocol::SaslPlaintext;
         options.listeners[0].mechanisms = SaslMechanism::ALL.to_vec();
         let bootstrap = Some(BootstrapUser::new("root", "root's"));

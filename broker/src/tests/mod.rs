@@ -4,7 +4,7 @@
 
 mod acls;
 mod admin;
-mod admission;
+
 mod authorization;
 mod client_metrics;
 mod confirmations;
@@ -26,6 +26,7 @@ mod order;
 mod panics;
 mod quotas;
 mod records;
+mod refusals;
 mod replicas;
 mod revocation;
 mod service;

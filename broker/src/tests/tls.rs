@@ -1,6 +1,6 @@
 //! Listeners with TLS.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_env::Clock;
@@ -13,27 +13,14 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
 use crate::ListenerTls;
-use crate::service::{AdmissionPolicy, Caller, RequestSummary, Verdict};
 use crate::testing::World;
 
 /// ApiVersions 0 without a client id.
 const REQUEST: [u8; 14] = [0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 7, 0xff, 0xff];
 
-/// Notes the principal of each request.
-#[derive(Default)]
-struct Principals(Mutex<Vec<String>>);
-
-impl AdmissionPolicy for Principals {
-    fn decide(&self, caller: &Caller, _: RequestSummary) -> Verdict {
-        self.0.lock().unwrap().push(caller.principal.to_string());
-        Verdict::Admit
-    }
-}
-
-async fn start(certificates: Option<Arc<Certificates>>) -> (World, Arc<Principals>) {
-    let principals = Arc::new(Principals::default());
+async fn start(certificates: Option<Arc<Certificates>>) -> World {
     let (control, store) = (MemoryControl::default(), ottla_object_io::memory());
-    let world = World::assemble(control, store, principals.clone(), |options, parts| {
+    let world = World::assemble(control, store, |options, parts| {
         options.listeners[0].protocol = SecurityProtocol::Ssl;
         options.listeners[0].client_auth = ClientAuth::Requested;
         parts.security.tls = certificates.map(|certificates| {
@@ -42,7 +29,7 @@ async fn start(certificates: Option<Arc<Certificates>>) -> (World, Arc<Principal
             Arc::new(ListenerTls { acceptor, rules: "RULE:^CN=(a.*)$/$1/U".parse().unwrap() })
         });
     });
-    (world.await, principals)
+    world.await
 }
 
 async fn connect(world: &World, own: Arc<Certificates>) -> Socket {
@@ -65,20 +52,24 @@ async fn is_served(socket: &mut Socket) -> bool {
 #[tokio::test]
 async fn a_certificate_names_the_principal_and_a_half_closed_client_gets_its_responses() {
     let root = TestAuthority::new("root");
-    let (world, principals) = start(Some(root.with(&root.server(&["localhost"])))).await;
-    assert!(is_served(&mut connect(&world, root.trusted()).await).await);
+    let world = start(Some(root.with(&root.server(&["localhost"])))).await;
+    let mut anonymous = connect(&world, root.trusted()).await;
+    assert!(is_served(&mut anonymous).await);
     assert!(
         !is_served(&mut connect(&world, root.with(&root.client("bob"))).await).await,
         "no rule applies"
     );
     assert!(!is_served(&mut net::connect(world.broker.local_address()).await.unwrap()).await);
     let mut ann = connect(&world, root.with(&root.client("ann"))).await;
+    assert!(is_served(&mut ann).await);
+    let connections = world.broker.service().connections();
+    let principals: Vec<_> = connections.map(|open| open.caller.principal.to_string()).collect();
+    assert_eq!(principals, ["User:ANONYMOUS", "User:ANN"]);
     ann.write_all(&REQUEST.repeat(2)).await.unwrap();
     ann.shutdown().await.unwrap();
     for expected in [true, true, false] {
         assert_eq!(has_response(&mut ann).await, expected);
     }
-    assert_eq!(*principals.0.lock().unwrap(), ["User:ANONYMOUS", "User:ANN", "User:ANN"]);
     let memory = world.metrics.memory.bytes.with(["connections"]);
     world.broker.drain().await;
     assert_eq!(memory.get(), 0);
@@ -92,7 +83,7 @@ async fn a_connection_ends_when_its_certificate_expires() {
     let clock = Clock::manual(TimestampMs(NOT_AFTER.0 + 999));
     let certificates =
         Certificates::from_pem(root.pem_with(&root.server(&["localhost"])), clock.clone());
-    let (world, _) = start(Some(certificates.unwrap())).await;
+    let world = start(Some(certificates.unwrap())).await;
     let subject = TestSubject {
         name: &[("CN", "ann")],
         not_after: Some(NOT_AFTER),
@@ -109,6 +100,6 @@ async fn a_connection_ends_when_its_certificate_expires() {
 
 #[tokio::test]
 async fn a_listener_with_tls_and_no_certificate_serves_nobody() {
-    let (world, _) = start(None).await;
+    let world = start(None).await;
     assert!(!is_served(&mut net::connect(world.broker.local_address()).await.unwrap()).await);
 }

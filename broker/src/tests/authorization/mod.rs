@@ -21,7 +21,7 @@ use tokio::sync::watch;
 use uuid::Uuid;
 
 use crate::request::ErrorCodes;
-use crate::service::{AdmitAll, Caller, NewTopic, TopicChangeOptions, TopicKey};
+use crate::service::{Caller, NewTopic, TopicChangeOptions, TopicKey};
 use crate::testing::{Client, World, caller};
 
 const TOPIC_DENIED: i16 = 29;
@@ -40,7 +40,7 @@ impl GuardedWorld {
     async fn start() -> Self {
         let (tables, watched) = watch::channel(Some(Arc::default()));
         let (control, store) = (MemoryControl::default(), ottla_object_io::memory());
-        let world = World::assemble(control, store, Arc::new(AdmitAll), |_, parts| {
+        let world = World::assemble(control, store, |_, parts| {
             let super_users = [admin().principal].into();
             let options = AuthorizerOptions { super_users, ..AuthorizerOptions::default() };
             let authorizer = Authorizer::new(options, watched, &parts.metrics);

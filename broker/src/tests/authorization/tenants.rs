@@ -19,7 +19,6 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 
 use super::{add, errors, text};
-use crate::service::AdmitAll;
 use crate::testing::{Client, World, batch};
 
 /// The topics, with their partitions. Neighbours in an object differ in either.
@@ -89,7 +88,7 @@ async fn read(client: &mut Client, logs: &[ExpectedLog], fetches: &[FetchShape])
 }
 
 async fn broker(control: &MemoryControl, store: &Arc<dyn Store>, id: i32) -> World {
-    World::assemble(control.clone(), store.clone(), Arc::new(AdmitAll), |options, _| {
+    World::assemble(control.clone(), store.clone(), |options, _| {
         options.node_id = BrokerId(id);
     })
     .await

@@ -99,7 +99,7 @@ pub(super) async fn list_groups(
     call: &ApiCall,
     query: ListQuery,
 ) -> ApiResult<ApiList<GroupStanding>> {
-    let (service, caller) = call.service().await?;
+    let (service, caller) = call.caller()?;
     let may_describe =
         |kind, name: &str| service.permits(&caller, AclOperation::Describe, kind, name);
     let observed: Vec<GroupFigures> =
@@ -122,7 +122,7 @@ pub(super) async fn list_groups(
 }
 
 pub(super) async fn get_group(call: &ApiCall, query: GroupQuery) -> ApiResult<GroupDetail> {
-    let (service, caller) = call.service().await?;
+    let (service, caller) = call.caller()?;
     let group = service.group_overview(&caller, GroupId::from(&*query.group)).await?;
     let past: GroupPast = call.reporter().await?.observed(ObservedPart::Group(query.group)).await?;
     let offsets = group.offsets.iter().map(|(topic, one)| {

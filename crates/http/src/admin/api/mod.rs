@@ -29,18 +29,12 @@ use axum::extract::Request;
 use axum::http::{HeaderMap, Method, StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
 use ottla_authorizer::AuditEntry;
-use ottla_broker::service::FairSemaphore;
-use ottla_broker::service::{Caller, QuotaUse, RequestSummary, Service, Verdict};
+use ottla_broker::service::{Caller, FairSemaphore, QuotaUse, Service};
 use ottla_model::ClientKey;
 use ottla_monitor::ClusterReporter;
-use ottla_wire::apis::ApiKind;
 use tokio::time::timeout;
 
-pub use self::cluster::{ClientList, LogFilterChange, LogFilterOutcome, NodeList};
 use self::error::{ApiError, ApiResult};
-pub use self::list::ApiList;
-pub use self::openapi::openapi;
-pub use self::security::{Revocation, RevocationOutcome};
 use self::table::{ApiOperation, ApiRight, OPERATIONS};
 use super::connections::AdminClient;
 use super::gate::{AdminRequest, AdminRight};
@@ -50,6 +44,11 @@ use crate::limits::{
     BODY_BYTES_MAX, LOGIN_TURNS, OPEN_BODY_BYTES_MAX, OPERATION_TIME_MAX, OPERATION_TURNS,
     QUOTA_WAIT_MAX,
 };
+
+pub use self::cluster::{ClientList, LogFilterChange, LogFilterOutcome, NodeList};
+pub use self::list::ApiList;
+pub use self::openapi::openapi;
+pub use self::security::{Revocation, RevocationOutcome};
 
 const CREDENTIAL_ENDED: &str = "the credential has ended during the request; log in again";
 
@@ -216,18 +215,6 @@ impl ApiCall {
             service.local_caller(self.user.principal.clone(), address, "ottla-console");
         caller.api = self.operation.line;
         self.user.login.iter().for_each(|login| caller.log_in(Arc::clone(login)));
-        Ok((service, caller))
-    }
-
-    /// The same, once the service has admitted the request.
-    async fn service(&self) -> ApiResult<(Arc<Service>, Caller)> {
-        let (service, caller) = self.caller()?;
-        let api = caller.api;
-        match service.admit(&caller, RequestSummary { api, kind: ApiKind::Call, bytes: 0 }) {
-            Verdict::Admit => {}
-            Verdict::Throttle(pause) => ottla_env::delay(pause).await,
-            Verdict::Refuse { error, .. } => return Err(error.into()),
-        }
         Ok((service, caller))
     }
 }

@@ -60,7 +60,7 @@ pub(super) struct RecordsQuery {
 type RecordCursor = VecDeque<(i32, i64)>;
 
 pub(super) async fn read_records(call: &ApiCall, query: RecordsQuery) -> ApiResult<RecordPage> {
-    let (service, caller) = call.service().await?;
+    let (service, caller) = call.caller()?;
     let (_, partitions) = service.topic_overview(&caller, &query.topic).await?;
     let bounds: Vec<PartitionBounds> = partitions.into_iter().map(|(bounds, _)| bounds).collect();
     if !service.permits(&caller, AclOperation::Read, ResourceType::Topic, &query.topic) {

@@ -57,7 +57,7 @@ struct PreviewedOffset {
 
 pub(super) async fn preview_reset(call: &ApiCall, query: ResetQuery) -> ApiResult<ResetPreview> {
     let ((service, caller), ResetQuery { group, topic, partition, to, at }) =
-        (call.service().await?, query);
+        (call.caller()?, query);
     let stored = service.group_overview(&caller, GroupId::from(&*group)).await?;
     let (_, all) = service.topic_overview(&caller, &topic).await?;
     let all = (0..).zip(all).map(|(index, (bounds, _))| (index, bounds));
@@ -95,8 +95,7 @@ pub(super) async fn preview_reset(call: &ApiCall, query: ResetQuery) -> ApiResul
 }
 
 pub(super) async fn apply_reset(call: &ApiCall, change: ResetChange) -> ApiResult<NoFields> {
-    let ((service, caller), ResetChange { group, topic, offsets }) =
-        (call.service().await?, change);
+    let ((service, caller), ResetChange { group, topic, offsets }) = (call.caller()?, change);
     let stored = service.group_overview(&caller, GroupId::from(&*group)).await?;
     let ((_, partitions), mut committed) =
         (service.topic_overview(&caller, &topic).await?, committed_in(&stored, &topic));

@@ -49,7 +49,7 @@ pub(super) struct TransactionDetail {
 }
 
 pub(super) async fn list_users(call: &ApiCall, query: ListQuery) -> ApiResult<ApiList<UserDetail>> {
-    let (service, caller) = call.service().await?;
+    let (service, caller) = call.caller()?;
     let stored = service.describe_users(&caller).await?;
     let users = stored.users().map(|name| UserDetail {
         name: name.to_string(),
@@ -59,7 +59,7 @@ pub(super) async fn list_users(call: &ApiCall, query: ListQuery) -> ApiResult<Ap
 }
 
 pub(super) async fn list_acls(call: &ApiCall, query: ListQuery) -> ApiResult<ApiList<AclDetail>> {
-    let (service, caller) = call.service().await?;
+    let (service, caller) = call.caller()?;
     let acls = service.describe_acls(&caller, Some(&AclFilter::default())).await?;
     let acls = acls.into_iter().map(|acl| AclDetail {
         principal: acl.principal.to_string(),
@@ -77,7 +77,7 @@ pub(super) async fn list_quotas(
     call: &ApiCall,
     query: ListQuery,
 ) -> ApiResult<ApiList<QuotaDetail>> {
-    let (service, caller) = call.service().await?;
+    let (service, caller) = call.caller()?;
     let quotas = service.list_quotas(&caller).await?.into_iter();
     Ok(query
         .page(quotas.map(|(entity, quota, value)| QuotaDetail { entity, quota, value }), |one| {
@@ -89,7 +89,7 @@ pub(super) async fn list_transactions(
     call: &ApiCall,
     query: ListQuery,
 ) -> ApiResult<ApiList<TransactionDetail>> {
-    let (service, caller) = call.service().await?;
+    let (service, caller) = call.caller()?;
     let mut open = service.open_transactions(&caller).await?;
     open.sort_by_key(|one| one.started);
     let open = open.into_iter().map(|one| TransactionDetail {
@@ -133,7 +133,7 @@ pub(super) async fn revoke_user(call: &ApiCall, input: Revocation) -> ApiResult<
         );
         return Err(ApiError::invalid(message));
     }
-    let (service, caller) = call.service().await?;
+    let (service, caller) = call.caller()?;
     let RevokedAccess { tokens, letter_groups, has_password } =
         service.revoke_user(&caller, user).await?;
     Ok(RevocationOutcome { tokens, dead_letter_groups: letter_groups, has_password })

@@ -79,8 +79,7 @@ pub(super) async fn list_topics(
     call: &ApiCall,
     query: TopicsQuery,
 ) -> ApiResult<ApiList<TopicFigures>> {
-    let ((service, caller), TopicsQuery { search, sort, skip, limit }) =
-        (call.service().await?, query);
+    let ((service, caller), TopicsQuery { search, sort, skip, limit }) = (call.caller()?, query);
     let observed: Vec<TopicFigures> =
         call.reporter().await?.observed_list(ObservedPart::Topics).await?;
     let topics = service.list_topics(&caller).await;
@@ -98,7 +97,7 @@ pub(super) async fn list_topics(
 }
 
 pub(super) async fn get_topic(call: &ApiCall, query: TopicQuery) -> ApiResult<TopicDetail> {
-    let ((service, caller), name) = (call.service().await?, &query.topic);
+    let ((service, caller), name) = (call.caller()?, &query.topic);
     let (topic, partitions) = service.topic_overview(&caller, name).await?;
     let observed: Option<TopicFigures> =
         call.reporter().await?.observed(ObservedPart::Topic(name.clone())).await?;

@@ -1,59 +1,35 @@
-//! Every request can be refused or throttled before its handler runs.
+//! Every request can be refused before its handler runs, and every response has a place for a pause.
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
-use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
+use bytes::Bytes;
 use kafka_protocol::ResponseError as Kafka;
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::Request;
-use ottla_test_kit::TestNetwork;
 use ottla_wire::apis::{APIS, Api};
-use tokio::time::{Instant, timeout};
+use ottla_wire::codec::MessageCodec;
 
-use super::{create, fetch, fetched, metadata, name, produce, produced};
-use crate::limits::THROTTLE_MAX;
-use crate::request::{ApiResponse, ErrorCodes};
-use crate::service::{
-    AdmissionPolicy, Caller, RequestSummary, ServiceError, ServiceErrorKind, Verdict,
-};
-use crate::testing::{Client, World, batch};
+use super::{create, fetch, fetched, metadata, name, produce};
+use crate::api;
+use crate::request::{ApiResponse, CloseConnection, ErrorCodes, ReceivedRequest};
+use crate::service::{ServiceError, ServiceErrorKind};
+use crate::testing::{World, batch, caller};
 
-/// A policy with one verdict for all requests, which notes their clients and APIs.
-struct FixedPolicy {
-    verdict: Mutex<Verdict>,
-    seen: Mutex<Vec<(Arc<str>, &'static str)>>,
+async fn refuse<Q: Request>(
+    world: &World,
+    version: i16,
+    request: &Q,
+) -> Result<Bytes, CloseConnection> {
+    let api = Api::find(Q::KEY).unwrap();
+    let body = MessageCodec::request(api.key, version).encode(request).unwrap();
+    let request = ReceivedRequest::of_body(api, version, body).unwrap();
+    let error = ServiceError::new(ServiceErrorKind::PolicyViolation, "not today");
+    api::answer(world.broker.service(), &mut caller(), request, Some(error)).await
 }
 
-impl FixedPolicy {
-    fn set(&self, verdict: Verdict) {
-        *self.verdict.lock().unwrap() = verdict;
-    }
-}
-
-impl AdmissionPolicy for FixedPolicy {
-    fn decide(&self, caller: &Caller, request: RequestSummary) -> Verdict {
-        self.seen.lock().unwrap().push((caller.client_id.clone(), request.api));
-        self.verdict.lock().unwrap().clone()
-    }
-}
-
-async fn world(verdict: Verdict) -> (World, Arc<FixedPolicy>) {
-    let policy = Arc::new(FixedPolicy { verdict: Mutex::new(verdict), seen: Mutex::default() });
-    (World::with_policy(policy.clone()).await, policy)
-}
-
-fn refusal(throttle: Duration) -> Verdict {
-    Verdict::Refuse {
-        error: ServiceError::new(ServiceErrorKind::PolicyViolation, "not today"),
-        throttle,
-    }
-}
-
-/// Sends requests that are refused with a pause of one millisecond.
 struct Probe {
-    client: Client,
+    world: World,
     checked: BTreeSet<i16>,
 }
 
@@ -67,12 +43,18 @@ impl Probe {
         for version in api.served.min..=api.served.max {
             let mut request = Q::default();
             fill(&mut request, version);
-            let mut response = self.client.call(version, &request).await;
+            let codec = MessageCodec::response(api.key, version);
+            let mut body = refuse(&self.world, version, &request).await.unwrap();
+            let mut response: Q::Response = codec.decode(&mut body).unwrap();
+            assert!(body.is_empty(), "{} v{version}", api.name);
             let mut codes = BTreeSet::new();
             response.for_each_code(&mut |code| _ = codes.insert(code));
             // A field that the version lacks is read as 0.
             codes.remove(&0);
             assert_eq!(codes, [Kafka::PolicyViolation.code()].into(), "v{version}: {response:?}");
+            response.throttle_time_ms().into_iter().for_each(|field| *field = 1);
+            let mut response: Q::Response =
+                codec.decode(&mut codec.encode(&response).unwrap()).unwrap();
             let pause = response.throttle_time_ms().map(|field| *field);
             let expected = throttle_from(api.key).map(|from| i32::from(version >= from));
             assert_eq!(pause, expected, "{} v{version}", api.name);
@@ -249,8 +231,7 @@ async fn check_whole_requests(probe: &mut Probe) {
 
 #[tokio::test]
 async fn every_version_of_every_api_can_be_refused_with_a_pause() {
-    let (world, _) = world(refusal(Duration::from_millis(1))).await;
-    let mut probe = Probe { client: world.client().await, checked: BTreeSet::new() };
+    let mut probe = Probe { world: World::start().await, checked: BTreeSet::new() };
     check_requests_with_parts(&mut probe).await;
     check_whole_requests(&mut probe).await;
     check_transactional_requests(&mut probe).await;
@@ -259,65 +240,19 @@ async fn every_version_of_every_api_can_be_refused_with_a_pause() {
 }
 
 #[tokio::test]
-async fn a_refused_request_has_no_effect_and_keeps_its_connection() {
-    let (world, policy) = world(Verdict::Admit).await;
+async fn a_refused_request_has_no_effect() {
+    let world = World::start().await;
     let mut client = world.client().await;
     create(&mut client, "t").await;
-    policy.set(refusal(Duration::ZERO));
-    let refused = produced(&mut client, "t", batch(&["refused"])).await;
-    assert_eq!(refused.error_message.as_deref(), Some("not today"));
-    assert_eq!(client.call(12, &metadata("u")).await.topics[0].error_code, refused.error_code);
+    refuse(&world, 9, &produce("t", -1, &[(0, batch(&["v"]))])).await.unwrap();
+    refuse(&world, 12, &metadata("u")).await.unwrap();
+    let silent = refuse(&world, 9, &produce("t", 0, &[(0, batch(&["v"]))])).await;
+    assert!(matches!(silent, Err(CloseConnection::Refused(_))), "only a close tells this producer");
 
-    policy.set(Verdict::Admit);
     assert_eq!(fetched(&mut client, "t", 0).await.high_watermark, 0);
     let lookup = metadata("u").with_allow_auto_topic_creation(false);
     assert_eq!(
         client.call(12, &lookup).await.topics[0].error_code,
         Kafka::UnknownTopicOrPartition.code()
     );
-    let seen =
-        ["Metadata", "Produce", "Metadata", "Fetch", "Metadata"].map(|api| ("test".into(), api));
-    assert_eq!(*policy.seen.lock().unwrap(), seen);
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_refused_produce_without_a_response_closes_its_connection() {
-    let _network = TestNetwork::default().enter();
-    let (world, _) = world(refusal(Duration::ZERO)).await;
-    let mut client = world.client().await;
-    client.send(9, &produce("t", 0, &[(0, batch(&["v"]))])).await;
-    assert!(timeout(Duration::from_secs(20), client.sees_the_end()).await.unwrap());
-}
-
-#[tokio::test]
-async fn a_throttled_request_is_served_and_delays_the_next_one() {
-    let pause = Duration::from_millis(100);
-    let (world, _) = world(Verdict::Throttle(pause)).await;
-    let mut client = world.client().await;
-    let began = Instant::now();
-    assert_eq!(create(&mut client, "t").await.throttle_time_ms, 100);
-    let stored = client.call(9, &produce("t", -1, &[(0, batch(&["v"]))])).await;
-    assert_eq!(
-        (stored.throttle_time_ms, stored.responses[0].partition_responses[0].error_code),
-        (100, 0)
-    );
-    let read = client.call(12, &fetch("t", 0, 0)).await;
-    assert_eq!((read.throttle_time_ms, read.responses[0].partitions[0].high_watermark), (100, 1));
-    assert!(began.elapsed() >= 2 * pause);
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_pause_is_bounded_and_delays_neither_its_response_nor_others_nor_a_drain() {
-    let _network = TestNetwork::default().enter();
-    let (world, policy) = world(Verdict::Throttle(Duration::MAX)).await;
-    let (mut throttled, mut other) = (world.client().await, world.client().await);
-    let all = async {
-        let response = create(&mut throttled, "t").await;
-        assert_eq!(response.throttle_time_ms as u128, THROTTLE_MAX.as_millis());
-        policy.set(Verdict::Admit);
-        assert_eq!(create(&mut other, "t").await.throttle_time_ms, 0);
-        world.broker.drain().await;
-        assert!(throttled.sees_the_end().await);
-    };
-    timeout(THROTTLE_MAX / 2, all).await.unwrap();
 }
