@@ -50,7 +50,7 @@ mod fetch;
 pub(crate) mod find_coordinator;
 mod get_telemetry_subscriptions;
 pub(crate) mod heartbeat;
-mod incremental_alter_configs;
+
 mod init_producer_id;
 pub(crate) mod join_group;
 pub(crate) mod leave_group;
@@ -135,7 +135,7 @@ const HANDLERS: &[Handler; APIS.len()] = &[
     create_acls::HANDLER,
     delete_acls::HANDLER,
     describe_configs::HANDLER,
-    alter_configs::HANDLER,
+    alter_configs::whole::HANDLER,
     alter_replica_log_dirs::HANDLER,
     describe_log_dirs::HANDLER,
     sasl_authenticate::HANDLER,
@@ -146,7 +146,7 @@ const HANDLERS: &[Handler; APIS.len()] = &[
     describe_delegation_token::HANDLER,
     delete_groups::HANDLER,
     elect_leaders::HANDLER,
-    incremental_alter_configs::HANDLER,
+    alter_configs::incremental::HANDLER,
     alter_partition_reassignments::HANDLER,
     list_partition_reassignments::HANDLER,
     offset_delete::HANDLER,

@@ -138,10 +138,10 @@ fn words_of(list: &str) -> impl Iterator<Item = &str> {
 /// The changes that leave only these configs, of those that are set now.
 pub(crate) fn replacement(
     set: impl IntoIterator<Item = String>,
-    configs: &[(&str, Option<&str>)],
+    configs: &[ConfigEdit<'_>],
 ) -> Result<ConfigChanges, ServiceError> {
     let mut changes: ConfigChanges = set.into_iter().map(|name| (name, None)).collect();
-    for &(name, value) in configs {
+    for &ConfigEdit { name, value, .. } in configs {
         let Some(value) = value else {
             let message = format!("Null value not supported for {name}");
             return Err(ServiceError::new(Kind::InvalidRequest, message));

@@ -75,8 +75,14 @@ impl ConfigResource<'_> {
     }
 }
 
-/// A resource with all configs that it is to have: their names and values.
-pub type ConfigReplacement<'a> = (ConfigResource<'a>, Vec<(&'a str, Option<&'a str>)>);
+/// The effect of edits on the configs that they do not name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OtherConfigs {
+    /// They stay, also when two callers change a topic at once. A resource that is named twice is refused.
+    Kept,
+    /// They return to their defaults. Every edit sets a value.
+    Reset,
+}
 
 /// Describes the configs of the resources of one request without waiting. A front end can reserve memory between the
 /// read of the configs and their description, which is far longer.
@@ -229,77 +235,49 @@ impl Service {
         Ok(resources)
     }
 
-    /// Replaces all configs of resources: those that are not named return to their defaults.
-    pub async fn replace_configs(
+    /// Changes the configs of resources.
+    pub async fn alter_configs(
         &self,
         caller: &Caller,
-        requested: Vec<ConfigReplacement<'_>>,
+        requested: Vec<(ConfigResource<'_>, Vec<ConfigEdit<'_>>)>,
+        others: OtherConfigs,
         validate_only: bool,
     ) -> Vec<Result<(), ServiceError>> {
-        let (resolver, operation) = (self.resolver(caller), AclOperation::AlterConfigs);
+        let resolver = self.resolver(caller);
+        let operation = AclOperation::AlterConfigs;
+        let twice = &repeated(requested.iter().map(|(resource, _)| *resource));
         let is_missing =
             requested.iter().any(|(resource, _)| lacks(resolver, operation, *resource));
-        // A config that another broker has set a moment ago is replaced, too.
+        // A config that another broker has set a moment ago is reset, too.
         resolver.refresh(is_missing).await;
+        let action = match others {
+            OtherConfigs::Kept => "IncrementalAlterConfigs",
+            OtherConfigs::Reset => "AlterConfigs",
+        };
         let requested = &requested;
-        let replace = |at: usize| async move {
+        let edit = |at: usize| async move {
             let (resource, configs) = &requested[at];
+            if others == OtherConfigs::Kept && twice.contains(resource) {
+                let message = "Each resource must appear at most once.";
+                return Err(ServiceError::fixed(Kind::InvalidRequest, message));
+            }
             resource.authorize(resolver.access, operation)?;
-            let action = "AlterConfigs";
             if resource.kind != ResourceKind::TOPIC {
-                let compute = |set: Vec<String>| edits::replacement(set, configs);
+                let compute = |set: Vec<String>| match others {
+                    OtherConfigs::Kept => edits::other_changes(configs),
+                    OtherConfigs::Reset => edits::replacement(set, configs),
+                };
                 return self.alter_entity(caller, action, *resource, validate_only, compute).await;
             }
             let compute = |topic: &TopicInfo| {
+                if others == OtherConfigs::Kept {
+                    return edits::topic_change(topic, configs)?.checked(topic);
+                }
                 // The assignment is no config: it stays, and is not shown any more.
                 let set = topic.configs.keys().filter(|config| *config != REPLICAS);
                 let changes = edits::replacement(set.cloned(), configs)?;
                 TopicChange { changes, ..TopicChange::default() }.checked(topic)
             };
-            self.change_topic(
-                resolver.granted(),
-                Some(action),
-                resource.name,
-                validate_only,
-                compute,
-            )
-            .await
-        };
-        let key = |at: usize| requested[at].0.change_key();
-        let mut results = ChangeTurns::new().in_slices(requested.len(), key, replace).await;
-        if !validate_only {
-            self.confirm_changes(results.iter_mut().collect(), None).await;
-        }
-        results
-    }
-
-    /// Changes single configs of resources. The others stay, also when two callers change a topic at once. A resource
-    /// that is named twice is refused.
-    pub async fn edit_configs(
-        &self,
-        caller: &Caller,
-        requested: Vec<(ConfigResource<'_>, Vec<ConfigEdit<'_>>)>,
-        validate_only: bool,
-    ) -> Vec<Result<(), ServiceError>> {
-        let (resolver, operation) = (self.resolver(caller), AclOperation::AlterConfigs);
-        let twice = repeated(requested.iter().map(|(resource, _)| *resource));
-        let is_missing =
-            requested.iter().any(|(resource, _)| lacks(resolver, operation, *resource));
-        resolver.refresh(is_missing).await;
-        let (requested, twice) = (&requested, &twice);
-        let edit = |at: usize| async move {
-            let (resource, configs) = &requested[at];
-            if twice.contains(resource) {
-                let message = "Each resource must appear at most once.";
-                return Err(ServiceError::fixed(Kind::InvalidRequest, message));
-            }
-            resource.authorize(resolver.access, operation)?;
-            let action = "IncrementalAlterConfigs";
-            if resource.kind != ResourceKind::TOPIC {
-                let compute = |_| edits::other_changes(configs);
-                return self.alter_entity(caller, action, *resource, validate_only, compute).await;
-            }
-            let compute = |topic: &TopicInfo| edits::topic_change(topic, configs)?.checked(topic);
             self.change_topic(
                 resolver.granted(),
                 Some(action),

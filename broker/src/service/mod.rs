@@ -73,7 +73,7 @@ pub use acls::DeletedAcls;
 
 pub use channel::ClientChannel;
 pub(crate) use channel::ProducerHabits;
-pub use configs::{ConfigReader, ConfigReplacement, ConfigResource, ResourceKind};
+pub use configs::{ConfigReader, ConfigResource, OtherConfigs, ResourceKind};
 pub(crate) use fetch::LongPolls;
 pub use fetch::{
     FetchOptions, FetchOutcome, FetchResult, NoResponseMemory, PendingFetch, TopicRecords,
