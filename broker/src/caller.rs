@@ -42,6 +42,8 @@ pub struct Caller {
     pub may_overdraw: bool,
     /// Whether the service charges its records to its quotas. A connection does that itself, and the broker has none.
     pub is_metered_by_service: bool,
+    /// Whether it cannot choose its broker, so that its requests about groups are forwarded to their coordinators.
+    pub needs_forwarding: bool,
     /// Its last request on a connection; `None` for code in the same process.
     pub request: Option<RequestOrigin>,
 }
@@ -87,6 +89,7 @@ impl Caller {
             software: Software::default(),
             connected: Instant::now(),
             may_overdraw: false,
+            needs_forwarding: false,
             request: None,
         }
     }

@@ -60,7 +60,9 @@ use self::tasks::{detect_faults, load_groups, peer_watches, refresh_settings};
 use crate::budgets::Budgets;
 use crate::cluster_settings::ClusterSettings;
 use crate::context::{Context, CurrentWriter, ProducerServices};
+use crate::forwarding::KafkaForwarding;
 use crate::group::{GroupCoordinator, GroupMemory, GroupSurroundings};
+use crate::limits;
 use crate::listener::{self, BoundListener, NamedListener};
 use crate::options::{BrokerOptions, ListenerOptions};
 use crate::partition_reader::PartitionReader;
@@ -70,10 +72,9 @@ use crate::record_check::RecordCheck;
 use crate::registration::{self, AuthorSource, RegisterError};
 use crate::routing::placement::{self, Placements};
 use crate::security::BrokerSecurity;
-use crate::service::Service;
+use crate::service::{ForwardingPort, Service};
 use crate::session::{BrokerEnd, HeldSession, SessionHolder, SessionWriter};
 use crate::stop::{StopPhase, StopProgress};
-use crate::{forwarding, limits};
 
 /// The parts of a broker.
 pub struct BrokerParts {
@@ -195,8 +196,11 @@ impl Broker {
         let refresh = refresh_settings(context.clone());
         let settings_refresh = vital.spawn("the cluster config refresh", refresh);
         let peers = parts.zone.as_ref().map(|member| member.peers.clone());
-        let service = Arc::new(Service::new(context, parts.security, peers, fence));
-        parts.zone.inspect(|member| forwarding::offer(&member.services, &service));
+        let service =
+            Arc::new(Service::new(context, parts.security, peers, &KafkaForwarding, fence));
+        parts.zone.inspect(|member| {
+            member.services.offer_groups(Arc::new(ForwardingPort(Arc::downgrade(&service))))
+        });
         let share_groups = StoppableTask::cancelled_at_stop(
             "the share groups",
             Service::clone(&service).run_share_groups(session.author.clone()),

@@ -1,22 +1,11 @@
-//! Requests about groups that arrive through a load balancer.
+//! Requests about groups that arrive through a load balancer, while brokers of an earlier release run.
 //!
-//! Such a client cannot choose its broker, and a group has one coordinator. So the broker that receives the request
-//! forwards it over the RPC port, with the client's identity. The coordinator checks the client's rights and runs the
-//! API's handler. Quotas apply where the client is connected.
-//!
-//! # Contract
-//!
-//! * A request is forwarded once. A receiver that does not coordinate the group answers NOT_COORDINATOR.
-//! * A request that cannot be forwarded, or has no reply, gets COORDINATOR_NOT_AVAILABLE. Clients retry after both.
-//! * The connection waits for the reply as for a handler, so its requests keep their order.
-//! * A request, while it is sent, and its replies are charged to the client's share of `group_requests`. A member that
-//!   waits for others holds none of it, because they need it.
+//! Those brokers forward Kafka's own messages, and take no others. Their coordinator checks the client's rights and runs
+//! the API's handler. Between later brokers, the service layer forwards, and its contract holds here too.
 
 mod envelope;
 mod parts;
 mod reset;
-
-use std::sync::{Arc, Weak};
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -29,7 +18,7 @@ use kafka_protocol::messages::{
 };
 use ottla_control_api::BrokerInfo;
 use ottla_model::GroupId;
-use ottla_rpc::{GroupsService, Method, RpcError, Services};
+use ottla_rpc::RpcError;
 use ottla_storage::budget::Reservation;
 use ottla_wire::apis::{Api, ApiKind};
 use ottla_wire::codec::MessageCodec;
@@ -38,17 +27,21 @@ use tokio::time::Instant;
 use self::envelope::Envelope;
 use self::parts::AboutGroups;
 use crate::api::{self, stakes};
-use crate::group::limits::{FORWARDED_SENT_WITHIN, LOOKUPS_AT_ONCE, REBALANCE_TIMEOUT_MAX};
+use crate::group::limits::{LOOKUPS_AT_ONCE, REBALANCE_TIMEOUT_MAX};
 use crate::group::{Coordinators, GroupError};
 use crate::limits;
 use crate::request::text::text;
 use crate::request::{HandlerFuture, RequestContext};
-use crate::service::{Caller, Service, ServiceError, ServiceErrorKind};
+use crate::service::{
+    Caller, EarlierReleases, PartitionsOf, Service, ServiceError, ServiceErrorKind,
+    is_of_earlier_release,
+};
 
-/// Starts a request: at its groups' coordinators if it has come through a load balancer, and otherwise here.
+/// Starts a request: at its groups' coordinators if they need Kafka's messages, and otherwise here.
 pub(crate) fn start(scope: RequestContext<'_>, refusal: Option<ServiceError>) -> HandlerFuture<'_> {
-    let is_balanced = scope.service.context().options.is_balanced(&scope.caller.listener);
-    match router(scope.request.api.key).filter(|_| is_balanced && refusal.is_none()) {
+    match router(scope.request.api.key)
+        .filter(|_| scope.caller.needs_forwarding && refusal.is_none())
+    {
         Some(route) => route(scope),
         None => api::start(scope, refusal),
     }
@@ -76,11 +69,11 @@ fn router(key: ApiKey) -> Option<for<'a> fn(RequestContext<'a>) -> HandlerFuture
 }
 
 fn route<A: AboutGroups>(scope: RequestContext<'_>) -> HandlerFuture<'_> {
-    let (context, api) = (scope.service.context(), scope.request.api);
-    let (coordinators, own) = (context.groups.coordinators(), context.options.node_id);
+    let api = scope.request.api;
+    let coordinators = scope.service.groups(scope.caller).real_coordinators();
     let is_elsewhere = |request: &A::Request| {
         let mut groups = A::groups(request).map(|group| coordinators.of(&GroupId(text(group))));
-        groups.any(|found| found.is_ok_and(|broker| broker.author.broker != own))
+        groups.any(|found| found.is_ok_and(is_of_earlier_release))
     };
     // The handler reports a request that cannot be decoded.
     if !scope.request.peek().is_some_and(|request| is_elsewhere(&request)) {
@@ -157,28 +150,15 @@ impl Forwarder<'_> {
         let unsent = |reason: &str| RpcError::Unreachable(reason.to_owned());
         let within = self.deadline.checked_duration_since(Instant::now());
         let within = within.ok_or_else(|| unsent("the request has timed out"))?;
-        let memory = self.service.groups(self.caller).reserve(body.len());
-        let memory = memory.ok_or_else(|| unsent("the memory for group requests is full"))?;
         let envelope =
             Envelope { caller: self.caller.clone(), api: self.api, version: self.version, body };
         let own = self.service.context().options.node_id;
         let Some(other) = coordinator.filter(|broker| broker.author.broker != own) else {
             return Box::pin(answer(self.service, envelope)).await;
         };
-        let peers = self.service.peers().ok_or_else(|| unsent("this broker has no RPC port"))?;
-        let (peers, request) = (peers.expecting(other.author.broker), envelope.encode());
+        let request = envelope.encode();
         drop(envelope);
-        let until_given_up = async {
-            ottla_env::delay(FORWARDED_SENT_WITHIN).await;
-            drop(memory);
-            // As the members that wait at this broker's own coordinator.
-            self.service.context().until_draining().await;
-        };
-        tokio::select! {
-            biased;
-            reply = Box::pin(peers.call(&other.profile.internal, Method::Forward, request, within)) => reply,
-            () = until_given_up => Err(RpcError::OutcomeUnknown("this broker stops".to_owned())),
-        }
+        self.service.call_coordinator(self.caller, other, request, within).await
     }
 
     fn unavailable<A: AboutGroups>(&self, request: A::Request) -> A {
@@ -200,20 +180,23 @@ async fn answer(service: &Service, envelope: Envelope) -> Result<Bytes, RpcError
     answered.map_err(|error| RpcError::OutcomeUnknown(error.to_string()))
 }
 
-/// Answers the requests that other brokers forward, as long as the service exists.
-pub(crate) fn offer(services: &Services, service: &Arc<Service>) {
-    services.offer_groups(Arc::new(ForwardedRequests(Arc::downgrade(service))));
-}
-
-/// Weak, because the broker's parts hold the list of services.
-struct ForwardedRequests(Weak<Service>);
+/// Gives the service layer its way to brokers of earlier releases.
+pub(crate) struct KafkaForwarding;
 
 #[async_trait]
-impl GroupsService for ForwardedRequests {
-    async fn forward(&self, request: Bytes) -> Result<Bytes, RpcError> {
-        let stopped = || RpcError::Unreachable("the broker has stopped".to_owned());
-        let service = self.0.upgrade().ok_or_else(stopped)?;
+impl EarlierReleases for KafkaForwarding {
+    async fn answer(&self, service: &Service, request: Bytes) -> Result<Bytes, RpcError> {
         let envelope = Envelope::decode(&request);
-        answer(&service, envelope.map_err(|error| RpcError::Refused(error.to_string()))?).await
+        answer(service, envelope.map_err(|error| RpcError::Refused(error.to_string()))?).await
+    }
+
+    async fn commit(
+        &self,
+        service: &Service,
+        caller: &Caller,
+        group: &str,
+        offsets: Vec<PartitionsOf<String, i64>>,
+    ) -> Result<(), ServiceError> {
+        reset::commit(service, caller, group, offsets).await
     }
 }

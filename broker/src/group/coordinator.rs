@@ -18,6 +18,7 @@ use super::error::GroupError;
 use super::loaded_groups::LoadedGroups;
 use super::lookup::read_in_time;
 use super::placement::Coordinators;
+use super::relay::GroupRelay;
 use super::request::{
     ConsumerEpoch, ConsumerHeartbeat, ConsumerLeave, GroupDeletion, GroupRequest, Heartbeat,
     JoinGroup, LeaveGroup, OffsetCommit, SyncGroup,
@@ -63,6 +64,8 @@ pub struct GroupCoordinator {
     pub(super) own_work: WorkAccount,
     /// Pays for the requests through this clone.
     pub(super) member_work: Option<WorkAccount>,
+    /// Takes the requests through this clone to other coordinators.
+    pub(super) relay: Option<Arc<dyn GroupRelay>>,
 }
 
 impl GroupCoordinator {
@@ -94,6 +97,7 @@ impl GroupCoordinator {
             stop,
             own_work: WorkAccount::default(),
             member_work: None,
+            relay: None,
         }
     }
 

@@ -56,12 +56,18 @@ fn is_stored(stored: &GroupState) -> bool {
 
 impl GroupCoordinator {
     /// Sends a request to its group and waits for the response.
-    pub(super) async fn request(
+    pub async fn request(
         &self,
         group: &GroupId,
         request: GroupRequest,
     ) -> Result<GroupResponse, GroupError> {
         validation::check(group, &request)?;
+        if let Some(relay) = &self.relay
+            && let Ok(other) = self.coordinators().of(group)
+            && other.author.broker != self.own()
+        {
+            return relay.relay(other, group, request).await;
+        }
         if !self.session.is_held().await {
             return Err(GroupError::NotCoordinator);
         }

@@ -39,6 +39,7 @@
 //! | `offset_expiry` | old offsets of groups that live |
 //! | `inspection` | the groups as operators see them |
 //! | `coordinator` | [`GroupCoordinator`], the interface of the API handlers |
+//! | `relay` | requests for the coordinator on another broker |
 //! | `budget`, `sizes`, `limits`, `validation` | bounds of memory and of names |
 //! | `placement` | the choice of a group's coordinator among the brokers |
 //!
@@ -109,6 +110,7 @@ mod migration;
 mod moves;
 mod offset_expiry;
 mod placement;
+mod relay;
 mod request;
 mod response;
 mod scan;
@@ -129,6 +131,7 @@ pub use coordinator::{GroupCoordinator, GroupSurroundings, ServingBrokers};
 pub(crate) use embedded::{CONSUMER, EmbeddedAssignment};
 pub use error::GroupError;
 pub use placement::Coordinators;
+pub use relay::GroupRelay;
 pub use request::{
     ClassicMembership, ConsumerEpoch, ConsumerHeartbeat, ConsumerLeave, GroupDeletion,
     GroupRequest, Heartbeat, JoinGroup, LeaveGroup, LeavingMember, OffsetCommit, RequestId,

@@ -34,7 +34,10 @@ pub(super) async fn open(
     socket: Socket,
     client: SocketAddr,
 ) -> Option<Opened> {
-    let caller = || Caller::new(listener.name.as_str().into(), client);
+    let caller = || Caller {
+        needs_forwarding: listener.is_balanced,
+        ..Caller::new(listener.name.as_str().into(), client)
+    };
     if !listener.protocol.has_tls() {
         return Some(Opened { socket, caller: caller(), tls: None });
     }

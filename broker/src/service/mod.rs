@@ -30,6 +30,7 @@
 //! | `metering` | the quotas of callers without a connection; work whose cost a caller chooses |
 //! | `acls` | lists, creates and deletes ACLs |
 //! | `groups` | members of groups, and committed offsets |
+//! | `forwarding` | requests for the coordinators on other brokers |
 //! | `share` | share groups: records, start offsets and dead letters |
 //! | `transactions` | begins, ends, lists and describes transactions |
 //! | `users`, `tokens` | SCRAM credentials; delegation tokens |
@@ -49,6 +50,7 @@ mod cluster;
 mod configs;
 mod confirmation;
 mod fetch;
+mod forwarding;
 mod group_configs;
 mod groups;
 mod metering;
@@ -78,6 +80,8 @@ pub(crate) use fetch::LongPolls;
 pub use fetch::{
     FetchOptions, FetchOutcome, FetchResult, NoResponseMemory, PendingFetch, TopicRecords,
 };
+pub(crate) use forwarding::ForwardingPort;
+pub use forwarding::{EarlierReleases, is_of_earlier_release};
 pub use groups::{
     CommitAuthor, GroupOffsetsFailure, GroupOffsetsRequest, GroupOffsetsResult, GroupService,
     TopicOffsets,
@@ -143,6 +147,7 @@ pub struct Service {
     share: Arc<ShareDelivery>,
     /// The other nodes; `None` for a broker that reaches none.
     peers: Option<Peers>,
+    earlier_releases: &'static dyn EarlierReleases,
     fence: Arc<RequestFence>,
     commits: Arc<groups::RecentCommits>,
 }
@@ -152,6 +157,7 @@ impl Service {
         context: Arc<Context>,
         security: BrokerSecurity,
         peers: Option<Peers>,
+        earlier_releases: &'static dyn EarlierReleases,
         fence: RequestFence,
     ) -> Self {
         let quotas =
@@ -164,6 +170,7 @@ impl Service {
             channels: Arc::default(),
             traffic: Arc::default(),
             peers,
+            earlier_releases,
             fence: Arc::new(fence),
             commits: Arc::default(),
         }
@@ -177,11 +184,6 @@ impl Service {
     /// The parts of the broker, for connections and for requests about the cluster itself.
     pub(crate) fn context(&self) -> &Arc<Context> {
         &self.context
-    }
-
-    /// The other nodes.
-    pub(crate) fn peers(&self) -> Option<&Peers> {
-        self.peers.as_ref()
     }
 
     /// The facts that make requests late.

@@ -54,7 +54,12 @@ impl Service {
     ) -> Caller {
         let first = self.context.options.listeners.first();
         let listener = first.map_or(LISTENER_DEFAULT, |listener| &listener.name);
-        Caller { principal, client_id: client_id.into(), ..Caller::new(listener.into(), address) }
+        Caller {
+            principal,
+            client_id: client_id.into(),
+            needs_forwarding: true,
+            ..Caller::new(listener.into(), address)
+        }
     }
 
     /// Whether the caller has a right, for the filter of a list. A denial is not audited.

@@ -79,7 +79,7 @@ impl GroupService<'_> {
                 response_bytes,
                 client: self.caller().key(),
             };
-            let committed = self.coordinator.commit_offsets(&group, commit).await;
+            let committed = self.coordinator().commit_offsets(&group, commit).await;
             entry.finish(&committed);
             committed
         };
@@ -155,7 +155,7 @@ impl GroupService<'_> {
             .into_iter()
             .map(|(topic, partitions)| (topic, partitions.into_iter().collect()));
         let deletion = GroupDeletion::Offsets(deleted.collect());
-        let kept = self.coordinator.delete(&group, deletion).await;
+        let kept = self.coordinator().delete(&group, deletion).await;
         let names: Vec<_> = kept.iter().flatten().map(TopicName::as_str).collect();
         entry.with("kept", names.join(",")).finish(&kept);
         let kept = kept?;
@@ -195,7 +195,7 @@ fn response_bytes(requested: &[PartitionsOf<String, CommittedOffset>]) -> usize 
 }
 
 /// The same topics and partitions, with another value for each partition.
-fn map_partitions<P, Q>(
+pub(super) fn map_partitions<P, Q>(
     topics: Vec<PartitionsOf<String, P>>,
     map: impl Fn(P) -> Q,
 ) -> Vec<PartitionsOf<String, Q>> {

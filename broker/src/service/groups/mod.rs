@@ -5,6 +5,7 @@
 mod commit;
 mod read_offsets;
 mod recent_commits;
+mod reset;
 
 pub use commit::CommitAuthor;
 pub use read_offsets::{
@@ -12,6 +13,7 @@ pub use read_offsets::{
 };
 pub(super) use recent_commits::RecentCommits;
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,6 +26,7 @@ use ottla_model::{BrokerId, GroupId, HostPort, ResourceType, TopicId};
 use ottla_storage::budget::Reservation;
 use tokio::time::Instant;
 
+use super::forwarding::CallerRelay;
 use super::resolver::{AclOperation, Resolver};
 use super::{Access, Caller, Service, ServiceErrorKind, TopicKey};
 use crate::context::Context;
@@ -92,7 +95,12 @@ impl<'a> GroupService<'a> {
         self.virtual_coordinators().map_or_else(|| self.coordinator.coordinators(), |shown| shown.0)
     }
 
-    /// The same, with the one that this broker is or is part of.
+    /// The brokers that coordinate groups, which a load balancer may hide from the caller.
+    pub fn real_coordinators(self) -> Coordinators {
+        self.coordinator.coordinators()
+    }
+
+    /// The brokers that the caller sees as coordinators, with the one that this broker is or is part of.
     pub(crate) fn coordinators_and_own(self) -> (Coordinators, BrokerId) {
         let real = || (self.coordinator.coordinators(), self.coordinator.own());
         self.virtual_coordinators().unwrap_or_else(real)
@@ -159,7 +167,7 @@ impl<'a> GroupService<'a> {
         sync: SyncGroup,
     ) -> Result<MemberAssignment, GroupError> {
         let group = self.resolver.group(AclOperation::Read, group)?;
-        self.while_allowed(&group, self.coordinator.sync_group(&group, sync)).await?
+        self.while_allowed(&group, self.coordinator().sync_group(&group, sync)).await?
     }
 
     /// Waits for other members as long as the caller may be one.
@@ -177,10 +185,19 @@ impl<'a> GroupService<'a> {
         }
     }
 
-    /// The coordinator, which charges long steps of the group to the caller.
-    fn paid_coordinator(self) -> GroupCoordinator {
+    /// The coordinator of the caller's requests, which forwards them if the caller cannot choose its broker.
+    fn coordinator(self) -> Cow<'a, GroupCoordinator> {
+        let Some(service) = self.service.filter(|_| self.caller().needs_forwarding) else {
+            return Cow::Borrowed(self.coordinator);
+        };
+        let relay = CallerRelay { service: service.clone(), caller: self.caller().clone() };
+        Cow::Owned(self.coordinator.clone().relaying(Arc::new(relay)))
+    }
+
+    /// The same, which charges long steps of the group to the caller.
+    pub(super) fn paid_coordinator(self) -> GroupCoordinator {
         match self.service {
-            Some(service) => self.coordinator.paid_by(service.work_account(self.caller())),
+            Some(service) => self.coordinator().paid_by(service.work_account(self.caller())),
             None => self.coordinator.clone(),
         }
     }
@@ -188,7 +205,7 @@ impl<'a> GroupService<'a> {
     /// Renews the session of a member of a classic group.
     pub async fn heartbeat(self, group: GroupId, heartbeat: Heartbeat) -> Result<(), GroupError> {
         let group = self.resolver.group(AclOperation::Read, group)?;
-        self.coordinator.heartbeat(&group, heartbeat).await
+        self.coordinator().heartbeat(&group, heartbeat).await
     }
 
     /// Removes members from a classic group.
@@ -198,7 +215,7 @@ impl<'a> GroupService<'a> {
         leave: LeaveGroup,
     ) -> Result<LeaveResults, GroupError> {
         let group = self.resolver.group(AclOperation::Read, group)?;
-        self.coordinator.leave_group(&group, leave).await
+        self.coordinator().leave_group(&group, leave).await
     }
 
     /// Removes a member from a consumer group.
@@ -208,7 +225,7 @@ impl<'a> GroupService<'a> {
         leave: ConsumerLeave,
     ) -> Result<(), GroupError> {
         let group = self.resolver.group(AclOperation::Read, group)?;
-        self.coordinator.consumer_leave(&group, leave).await
+        self.coordinator().consumer_leave(&group, leave).await
     }
 
     /// An id for a new member of a consumer group that has none.
@@ -250,7 +267,7 @@ impl<'a> GroupService<'a> {
         deadline: Instant,
     ) -> Result<GroupDescription, GroupError> {
         let group = self.resolver.group(AclOperation::Describe, group)?;
-        self.coordinator.describe(&group, memory, deadline).await
+        self.coordinator().describe(&group, memory, deadline).await
     }
 
     /// Describes a consumer or share group, if the caller may describe all its assigned topics. `memory` and `deadline` are
@@ -263,7 +280,7 @@ impl<'a> GroupService<'a> {
     ) -> Result<ConsumerGroupDescription, GroupError> {
         let group = self.resolver.group(AclOperation::Describe, group)?;
         let description =
-            self.coordinator.describe_consumers((&group, kind), memory, deadline).await?;
+            self.coordinator().describe_consumers((&group, kind), memory, deadline).await?;
         let members = description.members.iter();
         let assigned = members.flat_map(|one| one.assignment.assigned.iter().chain(&one.target));
         for id in assigned.map(|partition| partition.topic).collect::<BTreeSet<_>>() {
@@ -307,7 +324,7 @@ impl<'a> GroupService<'a> {
     async fn delete_group(self, group: GroupId) -> Result<(), GroupError> {
         let group = self.resolver.group(AclOperation::Delete, group)?;
         let entry = self.access().audit("DeleteGroups", ResourceType::Group, group.as_str());
-        let deleted = self.coordinator.delete(&group, GroupDeletion::Group).await.map(drop);
+        let deleted = self.coordinator().delete(&group, GroupDeletion::Group).await.map(drop);
         entry.finish(&deleted);
         deleted
     }

@@ -99,7 +99,7 @@ impl GroupService<'_> {
     ) -> Result<GroupId, GroupError> {
         let group = self.resolver.group(AclOperation::Describe, group)?;
         if let Some(member) = member {
-            self.coordinator.check_consumer(&group, member).await?;
+            self.coordinator().check_consumer(&group, member).await?;
         }
         Ok(group)
     }

@@ -96,7 +96,7 @@ impl Service {
             _ => {}
         }
         let heartbeat = ConsumerHeartbeat { viewer: resolver.access.viewer(), ..heartbeat };
-        let paid = groups.paid_by(self.work_account(caller));
+        let paid = self.groups(caller).paid_coordinator();
         let progress =
             paid.share_heartbeat(&group, heartbeat).await.map_err(|error| match error {
                 GroupError::GroupNotFound => ServiceError::new(

@@ -51,6 +51,9 @@ pub struct ConsumerAssignment {
     pub revoking: BTreeSet<PartitionId>,
 }
 
+crate::wire_value::wire_struct!(ConsumerSubscription { topics, regex, rack });
+crate::wire_value::wire_struct!(ConsumerAssignment { epoch, confirmed_epoch, assigned, revoking });
+
 impl ConsumerSubscription {
     /// Its bytes.
     pub fn encode(&self) -> Bytes {

@@ -86,6 +86,18 @@ pub struct OffsetsTransaction {
     pub adds_group: bool,
 }
 
+crate::wire_value::wire_struct!(OffsetsTransaction { id, producer, adds_group });
+
+impl WireValue for Box<OffsetsTransaction> {
+    fn put(&self, out: &mut Vec<u8>) {
+        OffsetsTransaction::put(self, out);
+    }
+
+    fn read(r: &mut ByteReader<'_>, what: &'static str) -> crate::codec::Result<Self> {
+        OffsetsTransaction::read(r, what).map(Self::new)
+    }
+}
+
 /// `id text · producer · adds group u8`
 impl CommandField for OffsetsTransaction {
     fn encode(&self, out: &mut Vec<u8>) {

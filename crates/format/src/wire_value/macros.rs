@@ -1,12 +1,13 @@
 //! Macros that implement [`WireValue`](super::WireValue) from a list of fields or variants.
 
-/// Encodes a struct as its fields, in the order of the list.
+/// Encodes a struct as its fields, in the order of the list. Fields behind a semicolon are not sent, and are
+/// decoded as the value beside them.
 #[macro_export]
 macro_rules! wire_struct {
-    ($type:ident { $($field:ident),* }) => {
+    ($type:ident { $($field:ident),* $(; $($unsent:ident: $value:expr),*)? }) => {
         impl $crate::wire_value::WireValue for $type {
             fn put(&self, out: &mut Vec<u8>) {
-                let Self { $($field),* } = self;
+                let Self { $($field,)* $($($unsent: _),*)? } = self;
                 $($crate::wire_value::WireValue::put($field, out);)*
             }
 
@@ -15,7 +16,7 @@ macro_rules! wire_struct {
                 _: &'static str,
             ) -> $crate::codec::Result<Self> {
                 $(let $field = $crate::wire_value::WireValue::read(r, stringify!($field))?;)*
-                Ok(Self { $($field),* })
+                Ok(Self { $($field,)* $($($unsent: $value),*)? })
             }
         }
     };

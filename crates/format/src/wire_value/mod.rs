@@ -296,7 +296,7 @@ impl<K: WireValue + Ord, V: WireValue> WireValue for BTreeMap<K, V> {
 }
 
 /// As a map without values.
-impl<K: WireValue + Ord + Copy> WireValue for BTreeSet<K> {
+impl<K: WireValue + Ord> WireValue for BTreeSet<K> {
     fn put(&self, out: &mut Vec<u8>) {
         put_varint(out, self.len() as u64);
         self.iter().for_each(|key| key.put(out));
