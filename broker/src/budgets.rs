@@ -7,7 +7,6 @@ use ottla_storage::budget::{Budget, BudgetMetrics};
 use ottla_telemetry::Metrics;
 use ottla_telemetry::metrics::SecondsCounter;
 
-use crate::fetch_sessions::{FetchSessions, SessionMetrics};
 use crate::options::EdgeOptions;
 use crate::{limits, memory_limits};
 
@@ -30,34 +29,25 @@ pub(crate) struct Budgets {
     pub fetch_positions: Budget,
     /// Fetches of many partitions, while they look for records.
     pub fetch_passes: Budget,
-    /// Fetch sessions, which have a number as well. Nobody waits for them: a client without one sends
-    /// full requests.
-    pub fetch_sessions: FetchSessions,
     /// Large responses that clients have not read yet.
     pub responses: Budget,
+}
+
+/// The metrics of a budget with this name.
+pub fn shown_as(metrics: &Metrics, name: &'static str, waited: &SecondsCounter) -> BudgetMetrics {
+    BudgetMetrics {
+        held: metrics.memory.bytes.with([name]),
+        held_max: metrics.memory.bytes_max.with([name]),
+        waited: waited.clone(),
+    }
 }
 
 impl Budgets {
     /// All budgets.
     pub fn new(edge: &EdgeOptions, metrics: &Metrics) -> Self {
-        let shown_as = |name: &'static str, waited: &SecondsCounter| BudgetMetrics {
-            held: metrics.memory.bytes.with([name]),
-            held_max: metrics.memory.bytes_max.with([name]),
-            waited: waited.clone(),
-        };
+        let shown_as = |name, waited| shown_as(metrics, name, waited);
         let of_requests =
             |name, bytes| Budget::new(bytes, shown_as(name, &metrics.kafka.request_wait));
-        let fetch_sessions = Budget::with_client_max(
-            memory_limits::FETCH_SESSIONS_BYTES.at(edge.memory),
-            memory_limits::FETCH_SESSIONS_BYTES.at(edge.memory)
-                / limits::FETCH_SESSION_CLIENT_SHARE,
-            shown_as("fetch_sessions", &metrics.kafka.request_wait),
-        );
-        let session_metrics = SessionMetrics {
-            sessions: metrics.kafka.fetch_sessions.clone(),
-            partitions: metrics.kafka.fetch_session_partitions.clone(),
-            evictions: metrics.kafka.fetch_session_evictions.clone(),
-        };
         Self {
             requests: of_requests("requests", memory_limits::REQUESTS_BYTES.at(edge.memory)),
             calls: of_requests("calls", memory_limits::CALLS_BYTES.at(edge.memory)),
@@ -77,11 +67,6 @@ impl Budgets {
             fetch_passes: of_requests(
                 "fetch_passes",
                 memory_limits::FETCH_PASSES_BYTES.at(edge.memory),
-            ),
-            fetch_sessions: FetchSessions::new(
-                edge.fetch_sessions_max as usize,
-                fetch_sessions,
-                session_metrics,
             ),
             responses: Budget::new(
                 edge.responses_bytes,

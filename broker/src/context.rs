@@ -117,34 +117,6 @@ impl Context {
         tokio::time::timeout(limits::ALIASES_QUERY_TIMEOUT, asked).await.ok()?.ok()
     }
 
-    /// Whether a client should reconnect, so that its load balancer can choose another broker. One that has connected
-    /// to a drained broker stays, unless that cannot store records. So does one that needs a farewell.
-    pub fn should_reconnect(&self, caller: &Caller, may_be_kafkajs: bool) -> bool {
-        if !self.options.is_balanced(&caller.listener) {
-            return false;
-        }
-        let BrokerRoster { placement, is_cut_off, .. } = self.membership(&caller.listener);
-        placement.is_replaced()
-            && ((caller.connected < self.view.brokers_since() && !may_be_kafkajs)
-                || is_cut_off
-                || *self.placements.is_aside.borrow())
-    }
-
-    /// Whether another broker may be closing the connections of its producers (`connection::farewell`).
-    pub fn may_another_say_farewell(&self) -> bool {
-        let drains = |other: &BrokerInfo| other.draining && other.profile.serves_clients();
-        let is_own = |broker: &BrokerInfo| broker.author.broker == self.options.node_id;
-        let age = self.view.brokers_since().elapsed();
-        // Below feature level 9 there is no signal. A farewell follows the drain after the hand-over.
-        let age = match self.view.leader_epoch() == LEADER_EPOCH {
-            true => age.checked_sub(limits::HAND_OVER_MAX).unwrap_or(age),
-            false => age,
-        };
-        age < limits::FAREWELL_HOLD_WINDOW
-            && !self.stop.has_reached(StopPhase::Farewell)
-            && self.view.brokers().iter().any(|broker| drains(broker) && !is_own(broker))
-    }
-
     /// Raises the leader epoch above the one that this broker shows. Gives up at the deadline, and below feature level 9.
     pub async fn raise_leader_epoch(&self, author: &AuthorSource, deadline: Instant) {
         let seen = self.view.leader_epoch();

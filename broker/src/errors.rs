@@ -11,10 +11,25 @@ use ottla_format::command::TransactionRefusal;
 use crate::group::GroupError;
 use crate::service_error::{ServiceError, ServiceErrorKind, TokenRefusal};
 
-impl ServiceErrorKind {
+/// An error of the service layer, as a response has it.
+pub(crate) trait KafkaError {
     /// Kafka's error.
-    pub(crate) fn kafka(self) -> Kafka {
-        match self {
+    fn kafka(&self) -> Kafka;
+
+    /// The number on the wire.
+    fn code(&self) -> i16 {
+        self.kafka().code()
+    }
+
+    /// The text on the wire: none instead of an empty one, as in Kafka's answers.
+    fn text(&self) -> Option<StrBytes> {
+        None
+    }
+}
+
+impl KafkaError for ServiceErrorKind {
+    fn kafka(&self) -> Kafka {
+        match *self {
             Self::UnknownTopic => Kafka::UnknownTopicOrPartition,
             Self::UnknownTopicId => Kafka::UnknownTopicId,
             Self::InvalidTopic => Kafka::InvalidTopicException,
@@ -67,6 +82,8 @@ impl ServiceErrorKind {
             Self::ResourceNotFound => Kafka::ResourceNotFound,
             Self::InvalidFeatureLevel => Kafka::InvalidUpdateVersion,
             Self::SecurityDisabled => Kafka::SecurityDisabled,
+            Self::UnknownSubscription => Kafka::UnknownSubscriptionId,
+            Self::MetricsTooLarge => Kafka::TelemetryTooLarge,
             Self::UnknownBroker => Kafka::BrokerIdNotRegistered,
             Self::TopicDenied => Kafka::TopicAuthorizationFailed,
             Self::ClusterDenied => Kafka::ClusterAuthorizationFailed,
@@ -81,21 +98,14 @@ impl ServiceErrorKind {
             Self::Group(error) => group(error),
         }
     }
-
-    /// The number on the wire.
-    pub(crate) fn code(self) -> i16 {
-        self.kafka().code()
-    }
 }
 
-impl ServiceError {
-    /// The number on the wire.
-    pub(crate) fn code(&self) -> i16 {
-        self.kind.code()
+impl KafkaError for ServiceError {
+    fn kafka(&self) -> Kafka {
+        self.kind.kafka()
     }
 
-    /// The text on the wire: none instead of an empty one, as in Kafka's answers.
-    pub(crate) fn text(&self) -> Option<StrBytes> {
+    fn text(&self) -> Option<StrBytes> {
         StrBytes::from_utf8(self.shared_message()).ok().filter(|text| !text.is_empty())
     }
 }

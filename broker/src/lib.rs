@@ -63,6 +63,7 @@ mod record_check;
 pub mod registration;
 mod request;
 mod routing;
+mod running;
 mod security;
 pub mod service;
 mod service_error;
@@ -77,13 +78,14 @@ mod testing;
 mod tests;
 
 pub use api::rights::reference_page as rights_page;
-pub use broker::{Broker, BrokerParts, BrokerStartError};
+pub use broker::{Broker, BrokerStartError};
 pub use configs::broker::reference_page as broker_configs_page;
 pub use options::{
     ADMIN_LISTEN_CONFIG, BrokerOptions, ConsumerGroupOptions, EdgeOptions, LISTENER_DEFAULT,
     ListenerOptions,
 };
 pub use routing::placement::balanced::is_virtual;
+pub use running::{BrokerParts, ServiceStartError};
 pub use security::BrokerSecurity;
 pub use security::credentials::StoredCredentials;
 pub use security::tls::ListenerTls;

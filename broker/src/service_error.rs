@@ -127,6 +127,10 @@ pub enum ServiceErrorKind {
     InvalidFeatureLevel,
     /// The broker has no authorizer.
     SecurityDisabled,
+    /// The subscription to metrics has changed. The client asks for it again.
+    UnknownSubscription,
+    /// Pushed metrics are too long.
+    MetricsTooLarge,
     /// No broker has the id.
     UnknownBroker,
     /// The caller lacks a right on the topic, which need not exist.

@@ -12,6 +12,7 @@ use ottla_model::GroupId;
 
 use super::Handler;
 use super::transaction_fields::{fenced_as, sender};
+use crate::errors::KafkaError as _;
 use crate::request::text::text;
 use crate::request::{self, ApiResponse, ErrorCodes};
 use crate::service::{Caller, Service, ServiceError};

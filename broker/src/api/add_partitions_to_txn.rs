@@ -23,6 +23,7 @@ use tokio::time::Instant;
 
 use super::Handler;
 use super::transaction_fields::{fenced_as, sender};
+use crate::errors::KafkaError as _;
 use crate::limits;
 use crate::request::{self, ApiResponse, ErrorCodes};
 use crate::service::{Caller, PartitionsOf, Service, ServiceError, ServiceErrorKind as Kind};

@@ -18,6 +18,7 @@ use std::iter::repeat;
 use kafka_protocol::messages::{self, ApiKey};
 
 use super::Handler;
+use crate::errors::KafkaError as _;
 use crate::request::{self, ApiResponse, ErrorCodes};
 use crate::service::{
     Caller, ConfigEdit, ConfigResource, EditKind, OtherConfigs, ResourceKind, Service, ServiceError,

@@ -21,6 +21,7 @@ use kafka_protocol::messages::{
 use ottla_model::BrokerId;
 
 use super::Handler;
+use crate::errors::KafkaError as _;
 use crate::request::{self, ApiResponse, ErrorCodes};
 use crate::service::{Caller, PartitionsOf, Service, ServiceError};
 

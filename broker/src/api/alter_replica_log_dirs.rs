@@ -15,6 +15,7 @@ use kafka_protocol::messages::alter_replica_log_dirs_response::{
 use kafka_protocol::messages::{AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse, ApiKey};
 
 use super::Handler;
+use crate::errors::KafkaError as _;
 use crate::request::{self, ApiResponse, ErrorCodes};
 use crate::service::{Caller, PartitionsOf, Service, ServiceError, ServiceErrorKind, partition_of};
 
@@ -41,7 +42,7 @@ async fn handle(
     };
     let mut results = Vec::with_capacity(requested.len());
     for dir in request.dirs {
-        let is_known = *dir.path == *service.context().options.log_dir;
+        let is_known = *dir.path == *service.options().log_dir;
         for (topic, found) in dir.topics.into_iter().zip(&mut found) {
             results.push(topic_result(topic, |index| match &found {
                 _ if !is_known => Kafka::LogDirNotFound.code(),

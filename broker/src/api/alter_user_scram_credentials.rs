@@ -14,6 +14,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 
 use super::Handler;
+use crate::errors::KafkaError as _;
 use crate::request::{self, ApiResponse, ErrorCodes};
 use crate::security::scram;
 use crate::service::{Caller, CredentialChange, Service, ServiceError, ServiceErrorKind as Kind};

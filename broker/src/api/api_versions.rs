@@ -24,14 +24,14 @@ use ottla_wire::apis::APIS;
 
 use super::Handler;
 use crate::cluster_settings::CONSUMER_GROUPS_FROM;
-use crate::context::Context;
+use crate::errors::KafkaError as _;
 use crate::limits::CLIENT_ID_BYTES_MAX;
 use crate::request::{
     self, ApiResponse, CloseConnection, ErrorCodes, PendingResponse, ReceivedRequest,
     RequestContext,
 };
 use crate::routing::libraries::JAVA_CLIENT;
-use crate::service::{Caller, ServiceError, Software};
+use crate::service::{Caller, Service, ServiceError, Software};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::ApiVersions,
@@ -77,18 +77,18 @@ pub(super) const FEATURES: &[Feature] = &[
 
 async fn respond(scope: RequestContext<'_>) -> Result<PendingResponse, CloseConnection> {
     let RequestContext { service, caller, mut request, responses, .. } = scope;
-    let response = answer(service.context(), caller, &mut request)?;
-    let response = request.encoder().encode(service.context(), responses, response).await?;
+    let response = answer(service, caller, &mut request)?;
+    let response = request.encoder(service).encode(responses, response).await?;
     Ok(PendingResponse::ready(response))
 }
 
 /// Answers a request, also before a login, and notes the client's library.
 pub(crate) fn answer(
-    context: &Context,
+    service: &Service,
     caller: &mut Caller,
     request: &mut ReceivedRequest,
 ) -> Result<ApiVersionsResponse, CloseConnection> {
-    let level = context.cluster.feature_level();
+    let level = service.feature_level();
     if request.is_unknown_version {
         return Ok(unsupported_version(level));
     }

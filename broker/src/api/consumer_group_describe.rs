@@ -24,7 +24,7 @@ use uuid::Uuid;
 
 use super::Handler;
 use super::consumer_group_heartbeat::by_topic;
-use crate::errors;
+use crate::errors::{self, KafkaError as _};
 use crate::group::limits::LOAD_WAIT;
 use crate::group::{ConsumerGroupDescription, DescribedConsumer, GroupError};
 use crate::request::text::{kafka_text, optional_kafka_text, text};

@@ -21,6 +21,7 @@ use ottla_storage::budget::Reservation;
 use uuid::Uuid;
 
 use super::Handler;
+use crate::errors::KafkaError as _;
 use crate::group::consumer::Assignor;
 use crate::group::{ConsumerEpoch, ConsumerHeartbeat, ConsumerLeave, ConsumerProgress, GroupError};
 use crate::limits::SMALL_RESPONSE_BYTES;

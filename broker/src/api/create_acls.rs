@@ -13,6 +13,7 @@ use ottla_model::{
 };
 
 use super::Handler;
+use crate::errors::KafkaError as _;
 use crate::request::text::text;
 use crate::request::{self, ApiResponse, ErrorCodes};
 use crate::service::{Caller, Service, ServiceError, ServiceErrorKind};

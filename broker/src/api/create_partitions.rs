@@ -18,6 +18,7 @@ use kafka_protocol::messages::{ApiKey, TopicName as WireName};
 use ottla_model::BrokerId;
 
 use super::Handler;
+use crate::errors::KafkaError as _;
 use crate::request::{self, ApiResponse, ErrorCodes, client_timeout};
 use crate::service::{Caller, NewPartitions, Service, ServiceError, TopicChangeOptions};
 

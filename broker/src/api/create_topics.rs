@@ -24,6 +24,7 @@ use uuid::Uuid;
 
 use super::{Handler, list_response};
 use crate::configs::topic::InheritedConfigs;
+use crate::errors::KafkaError as _;
 use crate::request::{
     self, ApiResponse, CloseConnection, ErrorCodes, PendingResponse, RequestContext, client_timeout,
 };
@@ -38,9 +39,8 @@ pub(super) const HANDLER: Handler = Handler {
 /// Answers a request. The response is far longer than the request: its memory is reserved before it is made.
 async fn respond(scope: RequestContext<'_>) -> Result<PendingResponse, CloseConnection> {
     let RequestContext { service, caller, mut request, memory, responses, .. } = scope;
-    let context = service.context();
     let body: CreateTopicsRequest = request.decode()?;
-    let encoder = request.encoder();
+    let encoder = request.encoder(service);
     drop(request);
     let options = TopicChangeOptions {
         validate_only: body.validate_only,
@@ -51,7 +51,7 @@ async fn respond(scope: RequestContext<'_>) -> Result<PendingResponse, CloseConn
     // The rest of the request makes room for the response.
     let names: Vec<_> = body.topics.iter().map(|topic| topic.name.clone()).collect();
     drop(body);
-    let inherited = InheritedConfigs::of(context);
+    let inherited = service.inherited_configs();
     let element = |position: usize| {
         let (at, created) = &created[position];
         let result = match created {
@@ -60,8 +60,7 @@ async fn respond(scope: RequestContext<'_>) -> Result<PendingResponse, CloseConn
         };
         result.with_name(names[*at].clone())
     };
-    let encoded =
-        list_response::encode(&encoder, context, responses, created.len(), element).await?;
+    let encoded = list_response::encode(&encoder, responses, created.len(), element).await?;
     // The topics exist, so an error would mislead.
     let bytes = responses.bytes_max();
     let encoded = encoded.map_err(|_| CloseConnection::NoResponseMemory { bytes })?;

@@ -13,6 +13,7 @@ use ottla_authorizer::{AclFilter, PatternFilter};
 use ottla_model::{AclBinding, AclOperation, AclPermission, PatternType, ResourceType};
 
 use super::Handler;
+use crate::errors::KafkaError as _;
 use crate::request::text::{kafka_text, optional_text};
 use crate::request::{self, ApiResponse, ErrorCodes};
 use crate::service::{Caller, DeletedAcls, Service, ServiceError, ServiceErrorKind};

@@ -13,6 +13,7 @@ use kafka_protocol::messages::{ApiKey, DeleteGroupsRequest, DeleteGroupsResponse
 use ottla_model::GroupId;
 
 use super::Handler;
+use crate::errors::KafkaError as _;
 use crate::request::text::text;
 use crate::request::{self, ApiResponse, ErrorCodes};
 use crate::service::{Caller, GroupService, Service, ServiceError, ServiceErrorKind};

@@ -10,6 +10,7 @@ use ottla_model::GroupId;
 use uuid::Uuid;
 
 use super::Handler;
+use crate::errors::KafkaError as _;
 use crate::request::text::text;
 use crate::request::{self, ApiResponse, ErrorCodes};
 use crate::service::{Caller, PartitionsOf, Service, ServiceError};

@@ -23,6 +23,7 @@ use ottla_model::TopicId;
 use uuid::Uuid;
 
 use super::Handler;
+use crate::errors::KafkaError as _;
 use crate::request::{self, ApiResponse, ErrorCodes, client_timeout};
 use crate::service::{Caller, Service, ServiceError, ServiceErrorKind, TopicDeletion};
 

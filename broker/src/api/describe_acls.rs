@@ -13,6 +13,7 @@ use kafka_protocol::messages::{ApiKey, DescribeAclsRequest, DescribeAclsResponse
 use ottla_model::AclBinding;
 
 use super::{Handler, delete_acls};
+use crate::errors::KafkaError as _;
 use crate::request::text::kafka_text;
 use crate::request::{self, ApiResponse, ErrorCodes};
 use crate::service::{Caller, Service, ServiceError};

@@ -12,6 +12,7 @@ use kafka_protocol::protocol::StrBytes;
 use ottla_control_api::security::{QuotaEntity, Quotas};
 
 use super::Handler;
+use crate::errors::KafkaError as _;
 use crate::request::text::kafka_text;
 use crate::request::{
     self, ApiResponse, CloseConnection, EncodedResponse, ErrorCodes, PendingResponse,
@@ -35,14 +36,14 @@ const ANY: i8 = 2;
 async fn respond(scope: RequestContext<'_>) -> Result<PendingResponse, CloseConnection> {
     let RequestContext { service, caller, mut request, memory, responses, .. } = scope;
     let body: DescribeClientQuotasRequest = request.decode()?;
-    let (context, encoder) = (service.context(), request.encoder());
+    let encoder = request.encoder(service);
     drop(request);
     let found = async { Ok((service.stored_quotas(caller).await?, Filter::new(&body)?)) };
     let (tables, filter) = match found.await {
         Ok(found) => found,
         Err(error) => {
             let response = DescribeClientQuotasResponse::refusal(body, encoder.version, &error);
-            return encoder.encode(context, responses, response).await.map(PendingResponse::ready);
+            return encoder.encode(responses, response).await.map(PendingResponse::ready);
         }
     };
     let matching = || tables.quotas().filter(|(entity, _)| filter.matches(entity));
@@ -50,7 +51,7 @@ async fn respond(scope: RequestContext<'_>) -> Result<PendingResponse, CloseConn
     let reserved = responses.reserve(bytes.min(responses.bytes_max())).await?;
     let entries = matching().map(|(entity, quotas)| entry(entity, quotas)).collect();
     let response = DescribeClientQuotasResponse::default().with_entries(Some(entries));
-    let frame = encoder.frame(context, response)?;
+    let frame = encoder.frame(response)?;
     drop((body, memory));
     let memory = responses.correct(reserved, frame.len()).await?;
     Ok(PendingResponse::ready(EncodedResponse { frame, memory }))

@@ -18,6 +18,7 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::Handler;
 use super::metadata::controller;
+use crate::errors::KafkaError as _;
 use crate::request::{self, ApiResponse, ErrorCodes};
 use crate::service::{Caller, Service, ServiceError};
 
@@ -38,7 +39,6 @@ async fn handle(
     version: i16,
     request: DescribeClusterRequest,
 ) -> DescribeClusterResponse {
-    let context = service.context();
     let refused = match request.endpoint_type {
         _ if version < 1 => None,
         ENDPOINTS_BROKERS => None,
@@ -56,7 +56,7 @@ async fn handle(
             .with_error_message(Some(StrBytes::from_static_str(message)));
     }
     let listener = &*caller.listener;
-    let placement = context.placement(listener);
+    let placement = service.placement(listener);
     let brokers = placement.brokers();
     let operations =
         service.access(caller).cluster_operations(request.include_cluster_authorized_operations);
@@ -70,7 +70,7 @@ async fn handle(
         Some(shown)
     };
     DescribeClusterResponse::default()
-        .with_cluster_id(StrBytes::from(context.cluster.id.to_string()))
+        .with_cluster_id(StrBytes::from(service.cluster_id().to_string()))
         .with_controller_id(controller(brokers))
         .with_brokers(brokers.iter().filter_map(one).collect())
         .with_cluster_authorized_operations(operations)

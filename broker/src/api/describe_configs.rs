@@ -22,6 +22,7 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::{Handler, list_response};
 use crate::configs::values::{LIST, PASSWORD, STRING};
+use crate::errors::KafkaError as _;
 use crate::request::{
     self, ApiResponse, CloseConnection, ErrorCodes, PendingResponse, RequestContext,
 };
@@ -37,9 +38,8 @@ pub(super) const HANDLER: Handler = Handler {
 /// made.
 async fn respond(scope: RequestContext<'_>) -> Result<PendingResponse, CloseConnection> {
     let RequestContext { service, caller, mut request, memory, responses, .. } = scope;
-    let context = service.context();
     let body: DescribeConfigsRequest = request.decode()?;
-    let encoder = request.encoder();
+    let encoder = request.encoder(service);
     drop(request);
     let reader = service.read_configs(caller, body.resources.iter().map(resource).collect()).await;
     let element = |at: usize| {
@@ -47,11 +47,9 @@ async fn respond(scope: RequestContext<'_>) -> Result<PendingResponse, CloseConn
         result(&body, named, describe(&reader, named))
     };
     let encoded =
-        match list_response::encode(&encoder, context, responses, body.resources.len(), element)
-            .await?
-        {
+        match list_response::encode(&encoder, responses, body.resources.len(), element).await? {
             Ok(encoded) => encoded,
-            Err(error) => encoder.encode(context, responses, refused(&body, &error)).await?,
+            Err(error) => encoder.encode(responses, refused(&body, &error)).await?,
         };
     drop(memory);
     Ok(PendingResponse::ready(encoded))
@@ -76,12 +74,12 @@ fn result(
         .with_resource_name(named.resource_name.clone());
     match described {
         Ok(configs) => {
-            let shown = configs.into_iter().map(|config| {
+            let results = configs.into_iter().map(|config| {
                 let text = StrBytes::from_static_str(config.documentation);
                 let text = Some(text).filter(|_| request.include_documentation);
-                config.shown(request.include_synonyms).with_documentation(text)
+                shown(config, request.include_synonyms).with_documentation(text)
             });
-            result.with_configs(shown.collect())
+            result.with_configs(results.collect())
         }
         // A missing topic has an empty text in Kafka.
         Err(error) => {
@@ -115,30 +113,28 @@ impl ErrorCodes for DescribeConfigsResult {
     }
 }
 
-impl DescribedConfig {
-    fn shown(self, synonyms: bool) -> DescribeConfigsResourceResult {
-        let synonym = |(name, (value, source)): (&'static str, (String, i8))| {
-            DescribeConfigsSynonym::default()
-                .with_name(StrBytes::from_static_str(name))
-                .with_value(Some(StrBytes::from(value)))
-                .with_source(source)
-        };
-        let is_set = self.inherited.as_ref().is_some_and(|(_, source)| *source != self.source);
-        let own = is_set.then(|| (self.name, (self.value.clone(), self.source)));
-        let inherited = self.name_of_brokers.zip(self.inherited.clone());
-        let all = own.into_iter().chain(inherited).map(synonym);
-        let synonyms = if synonyms { all.collect() } else { Vec::new() };
-        // A number or a password without a value is null.
-        let has_value = !self.value.is_empty() || [STRING, LIST].contains(&self.value_type);
-        DescribeConfigsResourceResult::default()
-            .with_name(StrBytes::from_static_str(self.name))
-            .with_value(has_value.then(|| StrBytes::from(self.value)))
-            .with_is_sensitive(self.value_type == PASSWORD)
-            .with_read_only(self.inherited.is_none())
-            .with_config_source(self.source)
-            .with_synonyms(synonyms)
-            .with_config_type(self.value_type)
-    }
+fn shown(config: DescribedConfig, synonyms: bool) -> DescribeConfigsResourceResult {
+    let synonym = |(name, (value, source)): (&'static str, (String, i8))| {
+        DescribeConfigsSynonym::default()
+            .with_name(StrBytes::from_static_str(name))
+            .with_value(Some(StrBytes::from(value)))
+            .with_source(source)
+    };
+    let is_set = config.inherited.as_ref().is_some_and(|(_, source)| *source != config.source);
+    let own = is_set.then(|| (config.name, (config.value.clone(), config.source)));
+    let inherited = config.name_of_brokers.zip(config.inherited.clone());
+    let all = own.into_iter().chain(inherited).map(synonym);
+    let synonyms = if synonyms { all.collect() } else { Vec::new() };
+    // A number or a password without a value is null.
+    let has_value = !config.value.is_empty() || [STRING, LIST].contains(&config.value_type);
+    DescribeConfigsResourceResult::default()
+        .with_name(StrBytes::from_static_str(config.name))
+        .with_value(has_value.then(|| StrBytes::from(config.value)))
+        .with_is_sensitive(config.value_type == PASSWORD)
+        .with_read_only(config.inherited.is_none())
+        .with_config_source(config.source)
+        .with_synonyms(synonyms)
+        .with_config_type(config.value_type)
 }
 
 /// The configs of a resource that a request asks for.
@@ -173,7 +169,7 @@ mod tests {
                 value_type: LONG,
                 documentation: "A config.",
             };
-            let synonyms = config.shown(true).synonyms.into_iter();
+            let synonyms = shown(config, true).synonyms.into_iter();
             synonyms.map(|synonym| (synonym.name.to_string(), synonym.source)).collect::<Vec<_>>()
         };
         let named = |name: &str, source: i8| (name.to_owned(), source);

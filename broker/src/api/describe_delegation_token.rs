@@ -13,6 +13,7 @@ use kafka_protocol::messages::{
 
 use super::Handler;
 use super::token_fields::{kind_and_name, principal};
+use crate::errors::KafkaError as _;
 use crate::request::text::kafka_text;
 use crate::request::{self, ApiResponse, ErrorCodes};
 use crate::service::{Caller, IssuedToken, Service, ServiceError};

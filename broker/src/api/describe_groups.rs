@@ -22,7 +22,7 @@ use ottla_storage::budget::Reservation;
 use tokio::time::Instant;
 
 use super::Handler;
-use crate::errors;
+use crate::errors::{self, KafkaError as _};
 use crate::group::classic::ClassicGroupState;
 use crate::group::limits::LOAD_WAIT;
 use crate::group::{GroupDescription, GroupError};

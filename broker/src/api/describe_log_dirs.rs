@@ -17,14 +17,14 @@ use kafka_protocol::messages::{
 };
 
 use super::Handler;
-use crate::context::Context;
+use crate::errors::KafkaError as _;
 use crate::request::text::kafka_text;
 use crate::request::{
     self, ApiResponse, CloseConnection, EncodedResponse, ErrorCodes, PendingResponse,
     RequestContext,
 };
 use crate::routing::client_zone;
-use crate::service::{Caller, PartitionsOf, ServiceError, ServiceErrorKind, TopicSizes};
+use crate::service::{Caller, PartitionsOf, Service, ServiceError, ServiceErrorKind, TopicSizes};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::DescribeLogDirs,
@@ -39,9 +39,8 @@ const UNKNOWN_BYTES: i64 = -1;
 /// sizes are known, and before it is made.
 async fn respond(scope: RequestContext<'_>) -> Result<PendingResponse, CloseConnection> {
     let RequestContext { service, caller, mut request, memory, responses, .. } = scope;
-    let context = service.context();
     let body: DescribeLogDirsRequest = request.decode()?;
-    let encoder = request.encoder();
+    let encoder = request.encoder(service);
     drop(request);
     let requested = body.topics.as_ref().map(|topics| {
         topics
@@ -60,7 +59,7 @@ async fn respond(scope: RequestContext<'_>) -> Result<PendingResponse, CloseConn
     };
     let bytes_max: usize = sizes.iter().flatten().map(bytes_of).sum();
     let reserved = responses.reserve(bytes_max.min(responses.bytes_max())).await?;
-    let frame = encoder.frame(context, response(context, caller, sizes))?;
+    let frame = encoder.frame(response(service, caller, sizes))?;
     drop(memory);
     let memory = responses.correct(reserved, frame.len()).await?;
     Ok(PendingResponse::ready(EncodedResponse { frame, memory }))
@@ -88,16 +87,16 @@ impl ErrorCodes for DescribeLogDirsResponse {
 }
 
 fn response(
-    context: &Context,
+    service: &Service,
     caller: &Caller,
     sizes: Result<Vec<TopicSizes>, ServiceErrorKind>,
 ) -> DescribeLogDirsResponse {
     let directory = DescribeLogDirsResult::default()
-        .with_log_dir(kafka_text(&context.options.log_dir))
+        .with_log_dir(kafka_text(&service.options().log_dir))
         .with_total_bytes(UNKNOWN_BYTES)
         .with_usable_bytes(UNKNOWN_BYTES);
     let directory = match sizes {
-        Ok(sizes) => directory.with_topics(led_topics(context, caller, &sizes)),
+        Ok(sizes) => directory.with_topics(led_topics(service, caller, &sizes)),
         // As in Kafka, versions before 3 show a denial as no directory.
         Err(denial @ ServiceErrorKind::ClusterDenied) => {
             return DescribeLogDirsResponse::default().with_error_code(denial.code());
@@ -109,12 +108,12 @@ fn response(
 
 /// The partitions that this broker leads for the client.
 fn led_topics(
-    context: &Context,
+    service: &Service,
     caller: &Caller,
     sizes: &[TopicSizes],
 ) -> Vec<DescribeLogDirsTopic> {
-    let placement = context.placement(&caller.listener);
-    let zone = client_zone::serving_zone(&context.options, caller, &placement);
+    let placement = service.placement(&caller.listener);
+    let zone = client_zone::serving_zone(service.options(), caller, &placement);
     let topics = sizes.iter().map(|sizes| {
         let ranked = placement.topic(&sizes.topic);
         let is_led = |index| ranked.leader(index, zone) == Some(placement.own());

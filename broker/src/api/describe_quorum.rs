@@ -20,6 +20,7 @@ use ottla_control_api::{CallError, MemberRole, MemberStatus, QuorumStatus};
 use uuid::Uuid;
 
 use super::Handler;
+use crate::errors::KafkaError as _;
 use crate::request::text::kafka_text;
 use crate::request::{self, ApiResponse, ErrorCodes};
 use crate::service::{Caller, Service, ServiceError, ServiceErrorKind};
@@ -50,7 +51,6 @@ async fn handle(
     version: i16,
     request: DescribeQuorumRequest,
 ) -> DescribeQuorumResponse {
-    let context = service.context();
     let mut status = match service.describe_quorum(caller).await {
         Ok(status) => status,
         Err(kind) => return ApiResponse::refusal(request, version, &ServiceError::explained(kind)),
@@ -67,7 +67,7 @@ async fn handle(
         let members = status.iter_mut().flat_map(|status| &mut status.members);
         members.for_each(|member| member.raft_id = 0);
     }
-    let now = context.clock.now().0;
+    let now = service.now().0;
     let topics = request.topics.into_iter().map(|topic| {
         let partitions = vec![log(&status, now)];
         TopicData::default().with_topic_name(topic.topic_name).with_partitions(partitions)

@@ -21,6 +21,7 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::Handler;
+use crate::errors::KafkaError as _;
 use crate::group::GroupError;
 use crate::limits::CHANGE_WAIT_MAX;
 use crate::request::text::{kafka_text, text};

@@ -23,6 +23,7 @@ use uuid::Uuid;
 
 use super::Handler;
 use super::metadata::nodes;
+use crate::errors::KafkaError as _;
 use crate::limits;
 use crate::request::text::kafka_text;
 use crate::request::{self, ApiResponse, ErrorCodes};
@@ -67,7 +68,7 @@ async fn handle(
         .partition(|(_, topic)| matches!(topic, Err(ServiceErrorKind::TopicDenied)));
     let page = Page {
         access: service.access(caller),
-        route: service.context().route(caller),
+        route: service.route(caller),
         left: request.response_partition_limit.clamp(1, limits::DESCRIBED_PARTITIONS_MAX),
     };
     let mut response = page.response(topics, start);

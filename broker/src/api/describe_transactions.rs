@@ -14,6 +14,7 @@ use ottla_storage::budget::Reservation;
 use tokio::time::Instant;
 
 use super::Handler;
+use crate::errors::KafkaError as _;
 use crate::limits;
 use crate::request::text::kafka_text;
 use crate::request::{self, ApiResponse, ErrorCodes};

@@ -16,6 +16,7 @@ use kafka_protocol::protocol::StrBytes;
 use ottla_control_api::security::SecuritySnapshot;
 
 use super::Handler;
+use crate::errors::KafkaError as _;
 use crate::request::text::kafka_text;
 use crate::request::{self, ApiResponse, ErrorCodes};
 use crate::service::{Caller, Service, ServiceError};

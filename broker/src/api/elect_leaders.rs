@@ -15,6 +15,7 @@ use kafka_protocol::protocol::StrBytes;
 use ottla_control_api::view::TopicInfo;
 
 use super::Handler;
+use crate::errors::KafkaError as _;
 use crate::request::{self, ApiResponse, ErrorCodes};
 use crate::routing::client_zone;
 use crate::service::{Caller, PartitionsOf, Service, ServiceError, partition_of};
@@ -54,9 +55,8 @@ async fn handle(
         return ElectLeadersResponse::default().with_error_code(Kafka::InvalidRequest.code());
     }
     let named = request.topic_partitions.unwrap_or_default();
-    let context = service.context();
-    let placement = context.placement(&caller.listener);
-    let zone = client_zone::serving_zone(&context.options, caller, &placement);
+    let placement = service.placement(&caller.listener);
+    let zone = client_zone::serving_zone(service.options(), caller, &placement);
     let lacks_preferred = |topic: &TopicInfo, index| {
         let first = placement.topic(topic).replicas(index, zone).next();
         first.is_some_and(|first| !placement.replicas().serves(first))

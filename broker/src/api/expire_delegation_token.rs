@@ -11,6 +11,7 @@ use kafka_protocol::messages::{
 
 use super::Handler;
 use super::token_fields::period;
+use crate::errors::KafkaError as _;
 use crate::request::{self, ApiResponse, ErrorCodes};
 use crate::service::{Caller, Service, ServiceError};
 

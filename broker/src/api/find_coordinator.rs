@@ -24,11 +24,12 @@ use kafka_protocol::protocol::StrBytes;
 use ottla_model::{AclOperation, GroupId};
 
 use super::Handler;
+use crate::errors::{self, KafkaError as _};
 use crate::group::Coordinators;
+use crate::limits;
 use crate::request::text::{kafka_text, text};
 use crate::request::{self, ApiResponse, ErrorCodes};
 use crate::service::{Caller, GroupService, Service, ServiceError};
-use crate::{errors, limits};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::FindCoordinator,

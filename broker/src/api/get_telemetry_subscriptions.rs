@@ -12,10 +12,11 @@ use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
 use super::Handler;
+use crate::errors::KafkaError as _;
 use crate::limits;
 use crate::pushed_metrics::ClientTraits;
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::service::{Caller, Service, ServiceError, random_id};
+use crate::service::{Caller, Service, ServiceError, random_uuid};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::GetTelemetrySubscriptions,
@@ -33,13 +34,12 @@ async fn handle(
     _version: i16,
     request: GetTelemetrySubscriptionsRequest,
 ) -> GetTelemetrySubscriptionsResponse {
-    let context = service.context();
     let response = GetTelemetrySubscriptionsResponse::default();
     let instance = match request.client_instance_id {
-        none if none.is_nil() => Uuid::from_u128(random_id(context).0),
+        none if none.is_nil() => random_uuid(service.random()),
         known => known,
     };
-    let subscribed = context.pushed_metrics.subscribe(&traits(caller, instance)).await;
+    let subscribed = service.pushed_metrics().subscribe(&traits(caller, instance)).await;
     let subscribed = match subscribed {
         Ok(subscribed) => subscribed,
         Err(error) => return response.with_error_code(error.code()),

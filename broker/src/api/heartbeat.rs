@@ -13,7 +13,7 @@ use kafka_protocol::messages::{ApiKey, HeartbeatRequest, HeartbeatResponse};
 use ottla_model::GroupId;
 
 use super::Handler;
-use crate::errors;
+use crate::errors::{self, KafkaError as _};
 use crate::group::Heartbeat;
 use crate::request::text::{optional_text, text};
 use crate::request::{self, ApiResponse, ErrorCodes};

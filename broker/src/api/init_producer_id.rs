@@ -17,6 +17,7 @@ use kafka_protocol::messages::{ApiKey, InitProducerIdRequest, InitProducerIdResp
 
 use super::Handler;
 use super::transaction_fields::{fenced_as, producer};
+use crate::errors::KafkaError as _;
 use crate::request::{self, ApiResponse, ErrorCodes};
 use crate::service::{Caller, Service, ServiceError, ServiceErrorKind};
 

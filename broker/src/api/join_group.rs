@@ -22,7 +22,7 @@ use kafka_protocol::protocol::StrBytes;
 use ottla_model::GroupId;
 
 use super::Handler;
-use crate::errors;
+use crate::errors::{self, KafkaError as _};
 use crate::group::limits::PROTOCOLS_PER_MEMBER_MAX;
 use crate::group::{JoinGroup, JoinGroupError, JoinedGroup, JoinedMember};
 use crate::request::text::{kafka_text, optional_kafka_text, optional_text, text};

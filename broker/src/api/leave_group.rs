@@ -15,7 +15,7 @@ use kafka_protocol::messages::{ApiKey, LeaveGroupRequest, LeaveGroupResponse};
 use ottla_model::GroupId;
 
 use super::Handler;
-use crate::errors;
+use crate::errors::{self, KafkaError as _};
 use crate::group::limits::MEMBERS_PER_GROUP_MAX;
 use crate::group::{GroupError, LeaveGroup, LeavingMember};
 use crate::request::text::{kafka_text, optional_kafka_text, optional_text, text};

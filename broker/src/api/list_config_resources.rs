@@ -11,6 +11,7 @@ use kafka_protocol::messages::{ApiKey, ListConfigResourcesRequest, ListConfigRes
 use kafka_protocol::protocol::StrBytes;
 
 use super::Handler;
+use crate::errors::KafkaError as _;
 use crate::request::{self, ApiResponse, ErrorCodes};
 use crate::service::{Caller, ResourceKind, Service, ServiceError};
 

@@ -17,7 +17,7 @@ use kafka_protocol::protocol::StrBytes;
 use ottla_storage::budget::Reservation;
 
 use super::Handler;
-use crate::errors;
+use crate::errors::{self, KafkaError as _};
 use crate::group::ListedGroup;
 use crate::request::text::kafka_text;
 use crate::request::{self, ApiResponse, ErrorCodes};

@@ -31,6 +31,7 @@ use ottla_model::{LeaderEpoch, TimestampMs};
 use ottla_storage::read::IsolationLevel;
 
 use super::Handler;
+use crate::errors::KafkaError as _;
 use crate::limits;
 use crate::request::{self, ApiResponse, ErrorCodes};
 use crate::routing::libraries::record_epoch;

@@ -8,6 +8,7 @@ use kafka_protocol::messages::{
 };
 
 use super::Handler;
+use crate::errors::KafkaError as _;
 use crate::request::{self, ApiResponse, ErrorCodes};
 use crate::service::{Caller, Service, ServiceError};
 

@@ -23,7 +23,6 @@ const TOO_LONG: &str = "the response would exceed `kafka.answer_bytes`; name few
 /// Encodes the elements with the positions below `count`. The inner error says that there is no memory for them.
 pub(super) async fn encode<E: Encodable + ErrorCodes>(
     encoder: &ResponseEncoder,
-    context: &Context,
     responses: &ResponseMemory,
     count: usize,
     element: impl Fn(usize) -> E,
@@ -47,7 +46,7 @@ pub(super) async fn encode<E: Encodable + ErrorCodes>(
     for at in 0..count {
         take_turns(at).await;
         let element = element(at);
-        encoder.count_errors(context, &element);
+        encoder.count_errors(&element);
         element.encode(&mut body, encoder.version).map_err(|error| failed(&error))?;
     }
     if is_flexible {

@@ -18,6 +18,7 @@ use ottla_model::TransactionState::{self, CompleteAbort, CompleteCommit, Empty, 
 use ottla_storage::budget::Reservation;
 
 use super::Handler;
+use crate::errors::KafkaError as _;
 use crate::request::text::kafka_text;
 use crate::request::{self, ApiResponse, ErrorCodes};
 use crate::service::{Caller, Service, ServiceError, TransactionFilter};

@@ -34,7 +34,7 @@ use ottla_model::{PartitionId, PartitionIndex, ResourceType, TopicId};
 use uuid::Uuid;
 
 use super::Handler;
-use crate::context::Context;
+use crate::errors::KafkaError as _;
 use crate::limits;
 use crate::request::{
     self, ApiResponse, CloseConnection, EncodedResponse, ErrorCodes, PendingResponse,
@@ -58,20 +58,19 @@ pub(super) const HANDLER: Handler = Handler {
 /// the topics are found, and before it is made.
 async fn respond(scope: RequestContext<'_>) -> Result<PendingResponse, CloseConnection> {
     let RequestContext { service, caller, channel, mut request, memory, responses, .. } = scope;
-    let context = service.context();
     let body = request.decode()?;
-    let encoder = request.encoder();
+    let encoder = request.encoder(service);
     drop(request);
-    let has_aliases = has_aliases(context, caller, channel, &body).await;
+    let has_aliases = has_aliases(service, caller, channel, &body).await;
     let found = find_topics(service, caller, encoder.version, body).await;
     let found = FoundTopics { has_aliases, ..found };
-    let bytes_max = found.response_bytes(context, caller).min(responses.bytes_max());
+    let bytes_max = found.response_bytes(service, caller).min(responses.bytes_max());
     let Ok(reserved) = responses.reserve(bytes_max).await else {
         // Clients treat a response without a broker as a failed update, and repeat the request.
-        let response = encoder.encode(context, responses, MetadataResponse::default()).await?;
+        let response = encoder.encode(responses, MetadataResponse::default()).await?;
         return Ok(PendingResponse::ready(response));
     };
-    let frame = encoder.frame(context, found.response(service, caller))?;
+    let frame = encoder.frame(found.response(service, caller))?;
     drop(memory);
     let memory = responses.correct(reserved, frame.len()).await?;
     Ok(PendingResponse::ready(EncodedResponse { frame, memory }))
@@ -80,7 +79,7 @@ async fn respond(scope: RequestContext<'_>) -> Result<PendingResponse, CloseConn
 /// Whether the response shows aliases. Only producers ask for named topics and allow their creation, so consumers and
 /// admin clients see none, even with the address and client id of a blocked producer.
 async fn has_aliases(
-    context: &Context,
+    service: &Service,
     caller: &Caller,
     channel: &ClientChannel,
     request: &MetadataRequest,
@@ -89,7 +88,7 @@ async fn has_aliases(
         && request.allow_auto_topic_creation
         && request.topics.as_ref().is_some_and(|topics| !topics.is_empty());
     let are_needed = channel.window.lock().needs_aliases();
-    if is_of_producer && let Some(are_shown) = context.has_aliases(caller, are_needed).await {
+    if is_of_producer && let Some(are_shown) = service.has_aliases(caller, are_needed).await {
         channel.window.lock().has_aliases = are_shown;
     }
     channel.window.lock().has_aliases
@@ -164,8 +163,8 @@ pub(crate) async fn find_topics(
 
 impl FoundTopics {
     /// An upper bound on the bytes of the response: encoded, and as a structure when that is large.
-    pub fn response_bytes(&self, context: &Context, caller: &Caller) -> usize {
-        let placement = context.placement(&caller.listener);
+    pub fn response_bytes(&self, service: &Service, caller: &Caller) -> usize {
+        let placement = service.placement(&caller.listener);
         let text = |broker: &BrokerInfo| {
             let address = broker.profile.endpoint(&caller.listener);
             address.map_or(0, |address| address.host.len()) + broker.profile.az.0.len()
@@ -200,10 +199,10 @@ impl FoundTopics {
     /// The response.
     pub fn response(self, service: &Service, caller: &Caller) -> MetadataResponse {
         let Self { version, topics, operations, has_aliases } = self;
-        let (context, access) = (service.context(), service.access(caller));
+        let access = service.access(caller);
         // Read after the topics: a topic that was just created must not miss the broker that serves
         // it.
-        let route = context.route(caller);
+        let route = service.route(caller);
         let aliases = has_aliases.then(|| Aliases::new(&route, &caller.listener));
         let aliases = aliases.unwrap_or_default();
         let topics = topics.into_iter().map(|found| {
@@ -218,7 +217,7 @@ impl FoundTopics {
         MetadataResponse::default()
             .with_topics(topics.collect())
             .with_brokers(with_aliases(shown.collect(), &aliases))
-            .with_cluster_id(Some(StrBytes::from(context.cluster.id.to_string())))
+            .with_cluster_id(Some(StrBytes::from(service.cluster_id().to_string())))
             .with_controller_id(controller(route.placement.brokers()))
             .with_cluster_authorized_operations(access.cluster_operations(operations.on_cluster))
     }

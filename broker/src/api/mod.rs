@@ -208,7 +208,7 @@ pub(crate) async fn answer(
 ) -> Result<Bytes, CloseConnection> {
     let ReceivedRequest { api, version, .. } = request;
     let mut channel = service.open_channel(caller);
-    let budget = service.context().budgets.responses.clone();
+    let budget = service.budgets().responses.clone();
     let responses = ResponseMemory::new(budget, caller.key(), channel.long_polls().clone());
     let scope = RequestContext {
         service,
@@ -218,6 +218,7 @@ pub(crate) async fn answer(
         responses: &responses,
         channel: &mut channel,
         fetch_session: &mut None,
+        fetch_sessions: None,
     };
     match start(scope, refusal).await? {
         PendingResponse::Response(response) => Ok(response.await?.frame.into_body(api, version)),

@@ -14,7 +14,7 @@ use kafka_protocol::messages::{ApiKey, OffsetDeleteRequest, OffsetDeleteResponse
 use ottla_model::GroupId;
 
 use super::Handler;
-use crate::errors;
+use crate::errors::{self, KafkaError as _};
 use crate::request::text::text;
 use crate::request::{self, ApiResponse, ErrorCodes};
 use crate::service::{Caller, GroupService, PartitionsOf, Service, ServiceError, ServiceErrorKind};

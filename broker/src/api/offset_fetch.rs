@@ -43,14 +43,13 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 use ottla_format::command::CommittedOffset;
-use ottla_model::GroupId;
-use ottla_model::{AclOperation, LEADER_EPOCH, LeaderEpoch};
+use ottla_model::{AclOperation, GroupId, LEADER_EPOCH, LeaderEpoch};
 use ottla_storage::budget::Reservation;
 use uuid::Uuid;
 
 use super::Handler;
 use super::offset_commit::topic_id;
-use crate::errors;
+use crate::errors::{self, KafkaError as _};
 use crate::group::{ConsumerEpoch, GroupError};
 use crate::request::text::{kafka_text, text};
 use crate::request::{self, ApiResponse, ErrorCodes};

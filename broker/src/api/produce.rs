@@ -39,6 +39,7 @@ use uuid::Uuid;
 
 use super::Handler;
 use super::transaction_fields::abortable_as;
+use crate::errors::KafkaError as _;
 use crate::limits;
 use crate::request::text::kafka_text;
 use crate::request::{
@@ -100,7 +101,7 @@ async fn start(scope: RequestContext<'_>) -> Result<PendingResponse, CloseConnec
     let (version, arrival) = (request.version, request.arrival);
     let bytes = request.body.len();
     let body: ProduceRequest = request.decode()?;
-    let (encoder, has_response) = (request.encoder(), body.acks != 0);
+    let (encoder, has_response) = (request.encoder(service), body.acks != 0);
     channel.note_produce();
     if channel.producer.is_parting && is_repeated(service, caller, &channel.producer, &body) {
         return Ok(PendingResponse::Silent(Box::pin(std::future::ready(Ok(())))));
@@ -120,21 +121,22 @@ async fn start(scope: RequestContext<'_>) -> Result<PendingResponse, CloseConnec
     if !pending.leaders().is_empty() {
         habits.note_refusal();
     }
-    let counted = || service.context().stop.count_producer();
+    let counted = || service.stop().count_producer();
     // A parting one is counted until its last request is read.
     if !habits.is_parting {
         habits.remaining = remains.then(|| habits.remaining.take().unwrap_or_else(counted));
         habits.may_be_kafkajs = is_held;
-        habits.waits_for_others = service.context().stop.has_reached(StopPhase::Holding);
+        habits.waits_for_others = service.stop().has_reached(StopPhase::Holding);
     }
     for rejection in pending.rejections() {
         let reason = format!("{:?}", rejection.error.kind.kafka());
-        service.context().metrics.produce.rejected.with([&reason]).inc();
+        service.metrics().produce.rejected.with([&reason]).inc();
     }
     // Until the response is encoded: it repeats the names of the request.
     let held = (memory.decoded, names_memory);
     if has_response {
-        let (context, responses) = (service.context().clone(), responses.clone());
+        let farewell = is_held.then(|| service.clone());
+        let responses = responses.clone();
         Ok(PendingResponse::Response(Box::pin(async move {
             let _held = held;
             let leaders = pending.leaders().iter().map(node_endpoint).collect();
@@ -142,10 +144,10 @@ async fn start(scope: RequestContext<'_>) -> Result<PendingResponse, CloseConnec
             if version >= HINTS_FROM {
                 response.node_endpoints = leaders;
             }
-            if is_held && context.may_another_say_farewell() {
+            if farewell.is_some_and(|service| service.may_another_say_farewell()) {
                 ottla_env::delay(limits::FAREWELL_HOLD).await;
             }
-            encoder.encode(&context, &responses, response).await
+            encoder.encode(&responses, response).await
         })))
     } else {
         Ok(PendingResponse::Silent(Box::pin(async move {
@@ -177,13 +179,12 @@ fn has_other_parts(
     habits: &ProducerHabits,
     request: &ProduceRequest,
 ) -> bool {
-    let context = service.context();
-    let placement = context.placement(&caller.listener);
-    let zone = serving_zone(&context.options, caller, &placement);
+    let placement = service.placement(&caller.listener);
+    let zone = serving_zone(service.options(), caller, &placement);
     let is_last_of_zone =
-        !zone.is_empty() && zone == context.options.az.0 && !placement.serves(zone);
+        !zone.is_empty() && zone == service.options().az.0 && !placement.serves(zone);
     // A client that awaits each `send` has paused by then, if other brokers had a part.
-    let never_paused = context.stop.has_reached(StopPhase::Parting) && !habits.overlaps_requests;
+    let never_paused = service.stop().has_reached(StopPhase::Parting) && !habits.overlaps_requests;
     let partitions: usize = request.topic_data.iter().map(|one| one.partition_data.len()).sum();
     let is_whole_topic = matches!(&request.topic_data[..],
         [only] if service.partition_count(caller, &only.name) == Some(partitions));
@@ -236,7 +237,7 @@ fn refuse_produce(scope: RequestContext<'_>, error: ServiceError) -> HandlerFutu
             return Err(FAILED_WITHOUT_ACKS);
         }
         let response = ProduceResponse::refusal(body, request.version, &error);
-        let encoded = request.encoder().encode(service.context(), responses, response).await?;
+        let encoded = request.encoder(service).encode(responses, response).await?;
         drop(memory);
         Ok(PendingResponse::ready(encoded))
     })

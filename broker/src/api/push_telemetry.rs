@@ -10,9 +10,10 @@ use kafka_protocol::messages::{ApiKey, PushTelemetryRequest, PushTelemetryRespon
 
 use super::Handler;
 use super::get_telemetry_subscriptions::traits;
+use crate::errors::KafkaError as _;
 use crate::pushed_metrics::MetricsPush;
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::service::{Caller, Service, ServiceError};
+use crate::service::{Caller, Service, ServiceError, ServiceErrorKind};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::PushTelemetry,
@@ -30,7 +31,6 @@ async fn handle(
     _version: i16,
     request: PushTelemetryRequest,
 ) -> PushTelemetryResponse {
-    let context = service.context();
     let client = traits(caller, request.client_instance_id);
     let push = MetricsPush {
         subscription: request.subscription_id,
@@ -39,8 +39,8 @@ async fn handle(
         payload: request.metrics,
     };
     let pushed = match RESERVED_IDS.contains(&client.instance) {
-        true => Err(Kafka::InvalidRequest),
-        false => context.pushed_metrics.push(&client, push).await,
+        true => Err(ServiceErrorKind::InvalidRequest),
+        false => service.pushed_metrics().push(&client, push).await,
     };
     PushTelemetryResponse::default().with_error_code(pushed.err().map_or(0, |error| error.code()))
 }

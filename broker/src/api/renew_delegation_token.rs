@@ -8,6 +8,7 @@ use kafka_protocol::messages::{ApiKey, RenewDelegationTokenRequest, RenewDelegat
 
 use super::Handler;
 use super::token_fields::period;
+use crate::errors::KafkaError as _;
 use crate::request::{self, ApiResponse, ErrorCodes};
 use crate::service::{Caller, Service, ServiceError};
 

@@ -12,6 +12,7 @@ use kafka_protocol::ResponseError as Kafka;
 use kafka_protocol::messages::{ApiKey, SaslHandshakeRequest, SaslHandshakeResponse};
 
 use super::Handler;
+use crate::errors::KafkaError as _;
 use crate::request::{self, ApiResponse, ErrorCodes};
 use crate::service::{Caller, Service, ServiceError};
 
@@ -28,7 +29,7 @@ async fn handle(
     _version: i16,
     request: SaslHandshakeRequest,
 ) -> SaslHandshakeResponse {
-    let mut listeners = service.context().options.listeners.iter();
+    let mut listeners = service.options().listeners.iter();
     if !listeners.any(|one| *one.name == *caller.listener && one.protocol.has_sasl()) {
         tracing::warn!(
             client = %caller.address, client_id = &*caller.client_id,

@@ -13,6 +13,7 @@ use uuid::Uuid;
 
 use super::Handler;
 use super::share_fields::{RENEWALS_FROM, ShareRequestBuilder, partition_id};
+use crate::errors::KafkaError as _;
 use crate::request::{
     self, ApiResponse, CloseConnection, ErrorCodes, PendingResponse, RequestContext,
 };
@@ -37,9 +38,7 @@ async fn start(scope: RequestContext<'_>) -> Result<PendingResponse, CloseConnec
         Ok(pending) => response(pending.complete().await, version),
         Err(error) => ApiResponse::refusal(body, version, &error),
     };
-    Ok(PendingResponse::ready(
-        request.encoder().encode(service.context(), responses, response).await?,
-    ))
+    Ok(PendingResponse::ready(request.encoder(service).encode(responses, response).await?))
 }
 
 fn translate(

@@ -14,6 +14,7 @@ use ottla_wire::share_fetch_response::{SharedPartitionData, SharedRecords};
 use super::Handler;
 use super::fetch::node;
 use super::share_fields::{RENEWALS_FROM, ShareRequestBuilder, invalid, partition_id};
+use crate::errors::KafkaError as _;
 use crate::request::{
     self, ApiResponse, CloseConnection, EncodedResponse, ErrorCodes, PendingResponse,
     RequestContext, ResponseEncoder, client_timeout,
@@ -31,8 +32,8 @@ pub(super) const HANDLER: Handler = Handler {
 
 async fn start(scope: RequestContext<'_>) -> Result<PendingResponse, CloseConnection> {
     let RequestContext { service, caller, channel, mut request, memory, responses, .. } = scope;
-    let (encoder, context, responses) =
-        (request.encoder(), service.context().clone(), responses.clone());
+    let encoder = request.encoder(service);
+    let responses = responses.clone();
     let translated = translate(&request.decode()?, &encoder);
     drop(request);
     let pending = async { service.begin_share_request(caller, channel, translated?).await }.await;
@@ -49,11 +50,11 @@ async fn start(scope: RequestContext<'_>) -> Result<PendingResponse, CloseConnec
                     encoder.version,
                     &error,
                 );
-                return encoder.encode(&context, &responses, refusal).await;
+                return encoder.encode(&responses, refusal).await;
             }
         };
         let mut memory = reply.memory.take();
-        let frame = encoder.share_fetch_frame(&context, &response(reply))?;
+        let frame = encoder.share_fetch_frame(&response(reply))?;
         match &mut memory {
             // Acquired records wait for nothing more.
             Some(memory) => memory.resize(frame.len()),

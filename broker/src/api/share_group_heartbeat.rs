@@ -12,6 +12,7 @@ use uuid::Uuid;
 
 use super::Handler;
 use super::consumer_group_heartbeat::{by_topic, reserve};
+use crate::errors::KafkaError as _;
 use crate::group::{ConsumerEpoch, ConsumerHeartbeat};
 use crate::request::text::{optional_text, text};
 use crate::request::{self, ApiResponse, ErrorCodes};

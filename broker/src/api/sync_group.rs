@@ -16,7 +16,7 @@ use ottla_model::GroupId;
 use ottla_storage::budget::Reservation;
 
 use super::Handler;
-use crate::errors;
+use crate::errors::{self, KafkaError as _};
 use crate::group::limits::MEMBERS_PER_GROUP_MAX;
 use crate::group::{GroupError, SyncGroup};
 use crate::limits;

@@ -24,6 +24,7 @@ use ottla_model::{GroupId, Offset, TransactionalId};
 
 use super::Handler;
 use super::transaction_fields::{abortable_as, fenced_as, producer};
+use crate::errors::KafkaError as _;
 use crate::group::GroupError;
 use crate::request::text::{optional_text, text};
 use crate::request::{self, ApiResponse, ErrorCodes};

@@ -9,6 +9,7 @@ use kafka_protocol::messages::{ApiKey, UnregisterBrokerRequest, UnregisterBroker
 use ottla_model::BrokerId;
 
 use super::Handler;
+use crate::errors::KafkaError as _;
 use crate::request::{self, ApiResponse, ErrorCodes};
 use crate::service::{Caller, Service, ServiceError};
 

@@ -18,6 +18,7 @@ use ottla_model::FeatureLevel;
 
 use super::Handler;
 use super::api_versions::FEATURES;
+use crate::errors::KafkaError as _;
 use crate::request::{self, ApiResponse, ErrorCodes};
 use crate::service::{Caller, Service, ServiceError, ServiceErrorKind as Kind};
 

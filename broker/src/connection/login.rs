@@ -34,7 +34,7 @@ pub(super) async fn pass_gate(
     };
     tokio::select! {
         biased;
-        () = service.context().until_draining() => return Err(ConnectionEnd::Drained),
+        () = service.until_draining() => return Err(ConnectionEnd::Drained),
         () = ticket.evicted() => return Err(ConnectionEnd::Evicted),
         () = sleep_until(ticket.deadline) => return Err(ConnectionEnd::LoginTimedOut),
         done = exchange => done?,
@@ -59,6 +59,6 @@ async fn write(
         output.flush().await
     };
     let written: std::io::Result<()> = written.await;
-    service.context().metrics.kafka.requests.with([api]).inc();
+    service.metrics().kafka.requests.with([api]).inc();
     end.map_or(written.map_err(ConnectionEnd::Io), Err)
 }

@@ -129,22 +129,24 @@ mod write;
 use std::sync::Arc;
 
 use futures_util::future::{BoxFuture, OptionFuture};
+use login_end::LoginWatch;
 use ottla_env::net::Socket;
 use ottla_telemetry::Metrics;
 use ottla_telemetry::metrics::Gauge;
 use ottla_wire::frame::{FrameError, FrameReader};
 use ottla_wire::limits::READ_AHEAD_BYTES;
+use sasl::SaslSession;
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::time::Instant;
+use unwritten::UnwrittenResponse;
 
+use crate::fetch_sessions::FetchSessions;
 use crate::limits;
 use crate::request::CloseConnection;
 use crate::security::quotas::ConnectionUsage;
 use crate::service::{Caller, LongPolls, Service};
+
 pub(crate) use lobby::{Lobby, LobbyTicket};
-use login_end::LoginWatch;
-use sasl::SaslSession;
-use unwritten::UnwrittenResponse;
 
 /// Why a connection ended.
 #[derive(Debug, thiserror::Error)]
@@ -259,20 +261,23 @@ struct ConnectionInfo {
     session: Option<SaslSession>,
     /// `None` for an anonymous client, and before the login.
     login: Option<Arc<LoginWatch>>,
+    fetch_sessions: FetchSessions,
 }
 
 /// Serves one connection until it ends. One of a listener with SASL brings its place in the lobby.
 pub(crate) async fn serve(
     service: Service,
+    fetch_sessions: FetchSessions,
     socket: Socket,
     caller: Caller,
     ticket: Option<LobbyTicket>,
 ) {
     let caller = Caller { is_metered_by_service: false, ..caller };
-    let mut info = ConnectionInfo { caller, last_request: None, session: None, login: None };
-    let metrics = service.context().metrics.clone();
+    let mut info =
+        ConnectionInfo { caller, last_request: None, session: None, login: None, fetch_sessions };
+    let metrics = service.metrics().clone();
     let _open = OpenGuard::new(&metrics);
-    let _awaited = service.context().stop.count_connection();
+    let _awaited = service.stop().count_connection();
     let end = match socket.set_nodelay(true) {
         Ok(()) => serve_halves(&service, socket, &mut info, ticket).await,
         Err(error) => ConnectionEnd::Io(error),
@@ -329,7 +334,7 @@ async fn serve_halves(
     let usage = Arc::<ConnectionUsage>::default();
     let meter = service.quota_meter(usage.clone());
     let read = read::read_requests(service, input, info, outgoing, channel, meter);
-    let write = write::write_responses(&service.context().metrics.kafka, output, queue);
+    let write = write::write_responses(&service.metrics().kafka, output, queue);
     tokio::pin!(read, write);
     let (mut read, mut write) = (usage.timed(read), usage.timed(write));
     let halves = async {

@@ -16,7 +16,6 @@ use super::timing::ReadTiming;
 use super::unwritten::UnwrittenResponses;
 use super::{ConnectionEnd, ConnectionInfo, Outgoing, ReadyResponse, farewell, throttle};
 use crate::api::stakes;
-use crate::context::Context;
 use crate::fetch_sessions::FetchSession;
 use crate::request::{
     EncodedResponse, HandlerFuture, PendingResponse, ReceivedRequest, RequestContext,
@@ -37,13 +36,12 @@ pub(super) async fn read_requests(
     channel: ClientChannel,
     meter: QuotaMeter,
 ) -> ConnectionEnd {
-    let (context, client) = (service.context(), info.caller.key());
+    let client = info.caller.key();
     let lost_sessions = *service.fence().lost_sessions.borrow();
     let mut session_lost = pin!(service.fence().until_session_lost(lost_sessions));
-    let budget = &context.budgets.responses;
+    let budget = &service.budgets().responses;
     let mut half = ReadingHalf {
         service,
-        context,
         frames,
         timing: ReadTiming { found: Instant::now(), lost_sessions },
         client,
@@ -61,12 +59,12 @@ pub(super) async fn read_requests(
     loop {
         let head = tokio::select! {
             biased;
-            () = context.until_draining() => return ConnectionEnd::Drained,
+            () = service.until_draining() => return ConnectionEnd::Drained,
             () = &mut session_lost => return ConnectionEnd::SessionLost,
-            () = farewell::until_due(&context.stop, &half.channel.producer, &half.in_flight) => {
+            () = farewell::until_due(service.stop(), &half.channel.producer, &half.in_flight) => {
                 break;
             }
-            head = timeout(context.options.edge.idle_max, half.timing.next_head(&mut half.frames)) => head,
+            head = timeout(service.options().edge.idle_max, half.timing.next_head(&mut half.frames)) => head,
         };
         let head = match head {
             // A client that waits for a response, or reads one slowly, is not idle.
@@ -79,7 +77,7 @@ pub(super) async fn read_requests(
         if let Err(end) = half.read_next(head).await {
             return end;
         }
-        if context.should_reconnect(&half.info.caller, half.channel.producer.may_be_kafkajs) {
+        if service.should_reconnect(&half.info.caller, half.channel.producer.may_be_kafkajs) {
             break;
         }
     }
@@ -88,7 +86,7 @@ pub(super) async fn read_requests(
 
 struct ReadingHalf<'a> {
     service: &'a Service,
-    context: &'a Arc<Context>,
+
     frames: FrameReader<SocketReader>,
     timing: ReadTiming,
     client: ClientKey,
@@ -120,7 +118,7 @@ impl ReadingHalf<'_> {
             };
             let head = tokio::select! {
                 biased;
-                () = self.context.until_draining() => break,
+                () = self.service.until_draining() => break,
                 head = self.timing.next_head(&mut self.frames) => head,
                 () = silence => break,
             };
@@ -150,9 +148,9 @@ impl ReadingHalf<'_> {
         let kind = Api::find(head.api_key).map_or(ApiKind::Call, |api| api.kind);
         let in_flight = self.wait_for_others(acquire(&self.in_flight)).await?;
         let fetch_permit = self.wait_for_turn(kind).await?;
-        let Self { context, frames, meter, info, .. } = self;
-        let quotas = throttle::admit(context, frames, meter, &mut info.caller, head).await?;
-        let received = receive::frame(context, frames, self.client, kind, head).await;
+        let Self { service, frames, meter, info, .. } = self;
+        let quotas = throttle::admit(service, frames, meter, &mut info.caller, head).await?;
+        let received = receive::frame(service, frames, self.client, kind, head).await;
         let (frame, reserved) =
             received.inspect_err(|_| throttle::refund(&quotas, frames, head))?;
         if self.outgoing.is_none() && kind != ApiKind::Produce {
@@ -161,12 +159,12 @@ impl ReadingHalf<'_> {
         let arrival = Instant::now();
         let bytes = frame.len() + 4;
 
-        let ConnectionInfo { caller, last_request, login, .. } = &mut *self.info;
+        let ConnectionInfo { caller, last_request, login, fetch_sessions, .. } = &mut *self.info;
         let mut request = ReceivedRequest::parse(frame, arrival, caller, last_request)?;
-        let locality = count_locality(self.context, caller, kind);
-        self.context.metrics.kafka.received_bytes.with([locality]).add(bytes as u64);
+        let locality = count_locality(self.service, caller, kind);
+        self.service.metrics().kafka.received_bytes.with([locality]).add(bytes as u64);
         let memory =
-            receive::memory(self.context, &self.frames, self.client, reserved, &request).await?;
+            receive::memory(self.service, &self.frames, self.client, reserved, &request).await?;
         let api = request.api.name;
         request.quotas = quotas;
         let stake = stakes::stake_of(request.api.key);
@@ -182,6 +180,7 @@ impl ReadingHalf<'_> {
             responses: &self.responses,
             channel: &mut self.channel,
             fetch_session: &mut self.fetch_session,
+            fetch_sessions: Some(fetch_sessions),
         };
         let pending = run_handler(&self.frames, kind, forwarding::start(scope, late)).await?;
         self.channel.traffic.note_request(&self.info.caller);
@@ -219,12 +218,12 @@ impl ReadingHalf<'_> {
             let next = session.answer_next(self.service, &mut self.frames, self.info);
             let reply = tokio::select! {
                 biased;
-                () = self.context.until_draining() => return Err(ConnectionEnd::Drained),
-                reply = timeout(self.context.options.edge.idle_max, next) => reply,
+                () = self.service.until_draining() => return Err(ConnectionEnd::Drained),
+                reply = timeout(self.service.options().edge.idle_max, next) => reply,
             };
             let SaslReply { frame, api, end } = reply.map_err(|_| ConnectionEnd::Idle)??;
             let response = self.unwritten.add(EncodedResponse { frame, memory: None });
-            let locality = count_locality(self.context, &self.info.caller, ApiKind::Call);
+            let locality = count_locality(self.service, &self.info.caller, ApiKind::Call);
             let ready =
                 ReadyResponse { response, api, locality, arrival: Instant::now(), in_flight };
             let outgoing = Outgoing::Response(Box::pin(std::future::ready(Ok(ready))));
@@ -336,15 +335,15 @@ impl Drop for WatchedProduce {
 
 /// Counts a request of a client that its own zone could have served. Returns the locality of the
 /// traffic with the client, as the metrics have it.
-fn count_locality(context: &Context, caller: &Caller, kind: ApiKind) -> &'static str {
-    let own = context.options.az.0.as_str();
-    let placement = context.placement(&caller.listener);
-    match client_zone(&context.options, caller, &placement) {
+fn count_locality(service: &Service, caller: &Caller, kind: ApiKind) -> &'static str {
+    let own = service.options().az.0.as_str();
+    let placement = service.placement(&caller.listener);
+    match client_zone(service.options(), caller, &placement) {
         Some(zone) if zone == own => "same",
         Some(zone) if !own.is_empty() => {
             let has_records = matches!(kind, ApiKind::Produce | ApiKind::Fetch);
             if has_records && placement.serves(zone) {
-                context.metrics.kafka.misplaced_requests.inc();
+                service.metrics().kafka.misplaced_requests.inc();
             }
             "cross"
         }

@@ -38,14 +38,14 @@ use ottla_wire::frame::{FrameError, FrameHead, FrameReader};
 use tokio::time::{Instant, timeout};
 
 use super::ConnectionEnd;
-use crate::context::Context;
 use crate::limits;
 use crate::request::{CloseConnection, ReceivedRequest, RequestMemory};
+use crate::service::Service;
 
 /// Reads the frame that `head` begins. The frame of a Produce, and a large one of any kind, holds
 /// its bytes in a budget.
 pub(super) async fn frame(
-    context: &Context,
+    service: &Service,
     frames: &mut FrameReader<SocketReader>,
     client: ClientKey,
     kind: ApiKind,
@@ -55,16 +55,16 @@ pub(super) async fn frame(
     if kind != ApiKind::Produce && length > limits::OTHER_FRAME_BYTES_MAX {
         return Err(CloseConnection::TooLong { key, length }.into());
     }
-    let idle_max = context.options.edge.idle_max;
+    let idle_max = service.options().edge.idle_max;
     let read_ahead = frames.fill(head, limits::SMALL_FRAME_BYTES);
     timeout(idle_max, read_ahead).await.map_err(|_| FrameError::Stalled(idle_max))??;
     if length > limits::SMALL_FRAME_BYTES {
-        return large_frame(&frame_budget(context, kind), frames, client, head, idle_max).await;
+        return large_frame(&frame_budget(service, kind), frames, client, head, idle_max).await;
     }
     let frame = frames.take(head);
     let reserved = match kind {
         ApiKind::Produce => {
-            let budget = frame_budget(context, kind);
+            let budget = frame_budget(service, kind);
             Some(reserve(&budget, frames.get_ref(), client, length).await?)
         }
         ApiKind::Fetch | ApiKind::Rebalance | ApiKind::Call => None,
@@ -75,7 +75,7 @@ pub(super) async fn frame(
 /// The memory of a request whose frame holds `frame`. A small request holds none, unless it has
 /// very many elements. A call waits for the memory that it takes once it is decoded.
 pub(super) async fn memory(
-    context: &Context,
+    service: &Service,
     frames: &FrameReader<SocketReader>,
     client: ClientKey,
     frame: Option<Reservation>,
@@ -87,9 +87,9 @@ pub(super) async fn memory(
         return Ok(RequestMemory { frame, decoded: None });
     }
     let (budget, frame) = match (request.api.kind, frame) {
-        (ApiKind::Call, frame) => (context.budgets.decoded_calls.clone(), frame),
+        (ApiKind::Call, frame) => (service.budgets().decoded_calls.clone(), frame),
         (_, Some(frame)) => return Ok(RequestMemory::charged_with(frame, request)),
-        (kind, None) => (frame_budget(context, kind), None),
+        (kind, None) => (frame_budget(service, kind), None),
     };
     // A request that is larger than a small budget runs alone.
     let bytes = bytes.min(budget.total());
@@ -98,11 +98,11 @@ pub(super) async fn memory(
 }
 
 /// The budget of the frames of a kind of API.
-fn frame_budget(context: &Context, kind: ApiKind) -> Budget {
+fn frame_budget(service: &Service, kind: ApiKind) -> Budget {
     match kind {
-        ApiKind::Produce => context.writer().budget().clone(),
-        ApiKind::Fetch | ApiKind::Rebalance => context.budgets.requests.clone(),
-        ApiKind::Call => context.budgets.calls.clone(),
+        ApiKind::Produce => service.produce_budget(),
+        ApiKind::Fetch | ApiKind::Rebalance => service.budgets().requests.clone(),
+        ApiKind::Call => service.budgets().calls.clone(),
     }
 }
 

@@ -37,6 +37,7 @@ use tokio::time::{Instant, sleep_until};
 use super::receive::closed_for_long;
 use super::{ConnectionEnd, ConnectionInfo, login_limits as limits};
 use crate::api::api_versions;
+use crate::errors::KafkaError as _;
 use crate::request::{ApiResponse, CloseConnection, ReceivedRequest};
 use crate::service::{Caller, Service};
 
@@ -87,7 +88,7 @@ struct LoginFailure {
 impl SaslSession {
     /// The session of a new connection; `None` when its listener has no SASL.
     pub fn of(service: &Service, caller: &Caller) -> Result<Option<Self>, ConnectionEnd> {
-        let mut listeners = service.context().options.listeners.iter();
+        let mut listeners = service.options().listeners.iter();
         let listener = listeners.find(|listener| *listener.name == *caller.listener);
         let Some(listener) = listener.filter(|one| one.protocol.has_sasl()) else {
             return Ok(None);
@@ -186,7 +187,7 @@ impl SaslSession {
         let out_of_order = || Some(ConnectionEnd::LoginFailed("a request out of order".into()));
         match (request.api.key, self.pending.is_some()) {
             (ApiKey::ApiVersions, false) => {
-                let response = api_versions::answer(service.context(), caller, &mut request)?;
+                let response = api_versions::answer(service, caller, &mut request)?;
                 reply(service, &request, response, None)
             }
             (ApiKey::SaslHandshake, false) => self.handshake(service, caller, request).await,
@@ -291,6 +292,6 @@ fn reply(
     response: impl ApiResponse,
     end: Option<ConnectionEnd>,
 ) -> Result<SaslReply, ConnectionEnd> {
-    let frame = request.encoder().frame(service.context(), response);
+    let frame = request.encoder(service).frame(response);
     Ok(SaslReply { frame: frame.map_err(CloseConnection::from)?, api: request.api.name, end })
 }

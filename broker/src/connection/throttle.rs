@@ -11,11 +11,11 @@ use tokio::time::timeout;
 use super::ConnectionEnd;
 use super::receive::closed_for_long;
 use crate::caller::Caller;
-use crate::context::Context;
 use crate::limits;
 use crate::request::CloseConnection;
 use crate::security::quotas::limits::QUOTA_WAIT_MAX;
 use crate::security::quotas::{QuotaDemand, QuotaMeter, QuotaTicket};
+use crate::service::Service;
 use crate::stop::StopPhase;
 
 /// The beginning of a frame up to the kept part of its client id, and the `acks` of a Produce behind it.
@@ -26,7 +26,7 @@ const HEADER_BYTES: usize = REQUEST_HEAD_BYTES + 2 + limits::CLIENT_ID_BYTES_MAX
 /// The connection ends after [`QUOTA_WAIT_MAX`], and its client repeats the request. Nobody repeats a Produce with
 /// acks=0: it waits until its client has been gone for as long. The end of a stop waits for no quota.
 pub(super) async fn admit(
-    context: &Context,
+    service: &Service,
     frames: &mut FrameReader<SocketReader>,
     meter: &mut QuotaMeter,
     caller: &mut Caller,
@@ -36,7 +36,7 @@ pub(super) async fn admit(
     if !meter.has_quotas() {
         return Ok(None);
     }
-    let idle_max = context.options.edge.idle_max;
+    let idle_max = service.options().edge.idle_max;
     let header = timeout(idle_max, frames.fill(head, HEADER_BYTES));
     header.await.map_err(|_| FrameError::Stalled(idle_max))??;
     // The parser refuses a frame without a header.
@@ -70,7 +70,7 @@ pub(super) async fn admit(
     tokio::select! {
         biased;
         ticket = admitted => Ok(ticket.map(Arc::new)),
-        () = context.stop.until(StopPhase::Parting) => Ok(None),
+        () = service.stop().until(StopPhase::Parting) => Ok(None),
         end = given_up => Err(end),
     }
 }

@@ -29,13 +29,16 @@ use std::sync::Arc;
 use ottla_env::Random;
 use ottla_model::ClientKey;
 use ottla_storage::budget::{Budget, Reservation};
+use ottla_telemetry::Metrics;
 use ottla_telemetry::metrics::{Counter, Gauge};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
+use crate::budgets::shown_as;
 use crate::limits::{FETCH_SESSION_CLIENT_SHARE, FETCH_SESSION_EVICTION_MIN};
+use crate::memory_limits::FETCH_SESSIONS_BYTES;
+use crate::options::EdgeOptions;
 
-pub use partitions::WantedPartition;
 pub(crate) use partitions::{SessionPartitions, TopicReference};
 
 /// The partitions of a session. The sessions and a fetch that runs share them.
@@ -50,6 +53,7 @@ struct SessionsInner {
     sessions_max: usize,
     budget: Budget,
     metrics: SessionMetrics,
+    random: Random,
     table: Mutex<SessionTable>,
 }
 
@@ -95,9 +99,21 @@ pub(crate) struct FetchSession {
 }
 
 impl FetchSessions {
-    /// At most `sessions_max` sessions with the bytes of `budget`.
-    pub fn new(sessions_max: usize, budget: Budget, metrics: SessionMetrics) -> Self {
-        Self(Arc::new(SessionsInner { sessions_max, budget, metrics, table: Mutex::default() }))
+    /// No sessions yet, within these bounds.
+    pub fn new(edge: &EdgeOptions, metrics: &Metrics, random: Random) -> Self {
+        let bytes = FETCH_SESSIONS_BYTES.at(edge.memory);
+        let shown = shown_as(metrics, "fetch_sessions", &metrics.kafka.request_wait);
+        Self(Arc::new(SessionsInner {
+            sessions_max: edge.fetch_sessions_max as usize,
+            budget: Budget::with_client_max(bytes, bytes / FETCH_SESSION_CLIENT_SHARE, shown),
+            metrics: SessionMetrics {
+                sessions: metrics.kafka.fetch_sessions.clone(),
+                partitions: metrics.kafka.fetch_session_partitions.clone(),
+                evictions: metrics.kafka.fetch_session_evictions.clone(),
+            },
+            random,
+            table: Mutex::default(),
+        }))
     }
 
     /// Begins a session of `size` partitions, which follow with its first
@@ -107,7 +123,6 @@ impl FetchSessions {
         client: ClientKey,
         size: usize,
         bytes: usize,
-        random: &Random,
     ) -> Option<(FetchSession, SharedPartitions)> {
         let now = Instant::now();
         let mut table = self.lock();
@@ -121,7 +136,7 @@ impl FetchSessions {
             self.evict(&mut table, evicted);
         }
         let id = loop {
-            let id = 1 + random.below(i32::MAX as u64 - 1) as i32;
+            let id = 1 + self.0.random.below(i32::MAX as u64 - 1) as i32;
             if !table.entries.contains_key(&id) {
                 break id;
             }

@@ -10,23 +10,13 @@ use ottla_wire::limits::REQUEST_ELEMENTS_MAX;
 use uuid::Uuid;
 
 use crate::limits::FETCH_SESSION_TOPIC_BYTES;
+use crate::service::WantedPartition;
 
 /// A topic as a client names it: by name or by id. The other one is empty.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct TopicReference<'a> {
     pub id: Uuid,
     pub name: &'a str,
-}
-
-/// One partition of a fetch, as the caller asks for it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct WantedPartition {
-    /// Its index.
-    pub index: i32,
-    /// The offset of the first requested record.
-    pub offset: i64,
-    /// Record bytes of this partition. The first batch of the result may exceed it.
-    pub max_bytes: i32,
 }
 
 /// The partitions of a session, in the order in which they share the bytes of a response.

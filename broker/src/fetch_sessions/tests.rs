@@ -10,13 +10,12 @@ use tokio::time::advance;
 use uuid::Uuid;
 
 use super::*;
-use crate::budgets::Budgets;
 use crate::options::EdgeOptions;
+use crate::service::WantedPartition;
 
 struct World {
     metrics: Arc<Metrics>,
     sessions: FetchSessions,
-    random: Random,
 }
 
 fn client(number: u8) -> ClientKey {
@@ -34,13 +33,13 @@ impl World {
     fn new(fetch_sessions_max: u32) -> Self {
         let metrics = Metrics::new();
         let edge = EdgeOptions { fetch_sessions_max, ..EdgeOptions::default() };
-        let sessions = Budgets::new(&edge, &metrics).fetch_sessions;
-        Self { metrics, sessions, random: Random::seeded(1) }
+        let sessions = FetchSessions::new(&edge, &metrics, Random::seeded(1));
+        Self { metrics, sessions }
     }
 
     fn begin(&self, of: u8, size: usize) -> Option<FetchSession> {
         let bytes = SessionPartitions::bytes_of(size, 1, size);
-        let (session, content) = self.sessions.begin(client(of), size, bytes, &self.random)?;
+        let (session, content) = self.sessions.begin(client(of), size, bytes)?;
         let size = content.lock().update(partitions(size), std::iter::empty())?;
         session.note_use(size);
         Some(session)
@@ -117,7 +116,7 @@ async fn memory_is_bounded_and_unused_sessions_release_it() {
 fn partitions_with_records_or_an_error_come_last_in_the_next_response() {
     let world = World::new(1);
     let bytes = SessionPartitions::bytes_of(5, 1, 5);
-    let (_session, content) = world.sessions.begin(client(1), 5, bytes, &world.random).unwrap();
+    let (_session, content) = world.sessions.begin(client(1), 5, bytes).unwrap();
     let mut content = content.lock();
     content.update(partitions(5), std::iter::empty()).unwrap();
     let (unreadable, served) = (0, 2);

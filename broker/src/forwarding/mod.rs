@@ -152,7 +152,7 @@ impl Forwarder<'_> {
         let within = within.ok_or_else(|| unsent("the request has timed out"))?;
         let envelope =
             Envelope { caller: self.caller.clone(), api: self.api, version: self.version, body };
-        let own = self.service.context().options.node_id;
+        let own = self.service.options().node_id;
         let Some(other) = coordinator.filter(|broker| broker.author.broker != own) else {
             return Box::pin(answer(self.service, envelope)).await;
         };

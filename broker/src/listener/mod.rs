@@ -25,6 +25,7 @@ use tokio::task::{Id, JoinError, JoinSet};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::connection::{self, Lobby, LobbyTicket};
+use crate::fetch_sessions::FetchSessions;
 use crate::limits;
 use crate::options::ListenerOptions;
 use crate::service::Service;
@@ -71,6 +72,7 @@ struct Connections {
     per_share: BTreeMap<ClientKey, usize>,
     connections_max: usize,
     lobby: Lobby,
+    fetch_sessions: FetchSessions,
     /// The time of the last line in the log about a refused one.
     refusal_logged: Option<Instant>,
 }
@@ -78,9 +80,8 @@ struct Connections {
 /// Accepts connections until the broker stops, then waits for the open ones to end. Those that
 /// have not ended after [`limits::DRAIN_MAX`] are cut.
 pub(crate) async fn serve(listeners: Vec<NamedListener>, service: Service) {
-    let context = service.context();
     let mut connections = Connections::new(service.clone());
-    let mut rate = AcceptRate::new(context.options.edge.connections_rate);
+    let mut rate = AcceptRate::new(service.options().edge.connections_rate);
     let mut turn = 0;
     loop {
         let next = async {
@@ -89,7 +90,7 @@ pub(crate) async fn serve(listeners: Vec<NamedListener>, service: Service) {
         };
         tokio::select! {
             biased;
-            () = context.stop.until(StopPhase::Farewell) => break,
+            () = service.stop().until(StopPhase::Farewell) => break,
             Some(ended) = connections.tasks.join_next_with_id() => connections.ended(ended),
             accepted = next => match accepted {
                 Ok((listener, socket, address)) => {
@@ -117,6 +118,7 @@ pub(crate) async fn serve(listeners: Vec<NamedListener>, service: Service) {
 /// The task of one connection.
 async fn serve_connection(
     service: Service,
+    fetch_sessions: FetchSessions,
     listener: Arc<ListenerOptions>,
     socket: Socket,
     address: SocketAddr,
@@ -126,14 +128,14 @@ async fn serve_connection(
         biased;
         opened = secure::open(&service, &listener, socket, address) => opened,
         Some(()) = OptionFuture::from(ticket.as_ref().map(LobbyTicket::evicted)) => {
-            return service.context().metrics.kafka.connections_closed.with(["evicted"]).inc();
+            return service.metrics().kafka.connections_closed.with(["evicted"]).inc();
         }
     };
     let Some(opened) = opened else { return };
     tokio::select! {
         biased;
         () = secure::until_invalid(&service, opened.tls.as_ref()) => {}
-        () = connection::serve(service.clone(), opened.socket, opened.caller, ticket) => {}
+        () = connection::serve(service.clone(), fetch_sessions, opened.socket, opened.caller, ticket) => {}
     }
 }
 
@@ -193,8 +195,7 @@ impl AcceptRate {
 
 impl Connections {
     fn new(service: Service) -> Self {
-        let context = service.context();
-        let wanted = context.options.edge.connections_max as usize;
+        let wanted = service.options().edge.connections_max as usize;
         let files = ottla_env::raise_open_files_limit().unwrap_or(u64::MAX);
         let possible = usize::try_from(files.saturating_sub(limits::FILES_KEPT).max(1));
         let connections_max = wanted.min(possible.unwrap_or(usize::MAX));
@@ -203,11 +204,16 @@ impl Connections {
                 "at most {connections_max} client connections: the process may open {files} files"
             );
         }
-        let has_tls = context.options.listeners.iter().any(|one| one.protocol.has_tls());
+        let has_tls = service.options().listeners.iter().any(|one| one.protocol.has_tls());
         let of_tls = if has_tls { ottla_tls::CONNECTION_BYTES } else { 0 };
         let bytes = connections_max.saturating_mul(ottla_wire::limits::READ_AHEAD_BYTES + of_tls);
-        context.metrics.memory.bytes_max.with(["connections"]).set_bytes(bytes);
+        service.metrics().memory.bytes_max.with(["connections"]).set_bytes(bytes);
         Self {
+            fetch_sessions: FetchSessions::new(
+                &service.options().edge,
+                service.metrics(),
+                service.random().clone(),
+            ),
             service,
             tasks: JoinSet::new(),
             shares: BTreeMap::new(),
@@ -229,8 +235,7 @@ impl Connections {
         let share = ClientKey::of_address(ip);
         let of_address = self.per_share.get(&share).copied().unwrap_or(0);
         let all = self.tasks.len();
-        let of_address_max =
-            self.service.context().options.edge.connections_per_address_max as usize;
+        let of_address_max = self.service.options().edge.connections_per_address_max as usize;
         let tls = self.service.security().tls.as_ref().filter(|_| listener.protocol.has_tls());
         let no_room = if tls.is_some_and(|tls| tls.acceptor.is_throttling(ip)) {
             Some("tls.handshakes_per_address")
@@ -241,7 +246,7 @@ impl Connections {
                 .then_some("kafka.connections_max")
         };
         if let Some(setting) = no_room {
-            self.service.context().metrics.kafka.connections_closed.with(["too_many"]).inc();
+            self.service.metrics().kafka.connections_closed.with(["too_many"]).inc();
             let is_log_due =
                 |logged: Instant| logged.elapsed() >= limits::CONNECTION_REFUSAL_LOG_INTERVAL;
             if self.refusal_logged.is_none_or(is_log_due) {
@@ -251,14 +256,15 @@ impl Connections {
             return false;
         }
         let Some(wait) = self.service.admit_connection(ip) else { return false };
-        self.service.context().metrics.kafka.connections_accepted.inc();
+        self.service.metrics().kafka.connections_accepted.inc();
         let is_secured = listener.protocol.has_tls() || listener.protocol.has_sasl();
         let (service, ticket) = (self.service.clone(), is_secured.then(|| self.lobby.enter(share)));
+        let fetch_sessions = self.fetch_sessions.clone();
         let task = self.tasks.spawn(async move {
             if !wait.is_zero() {
                 ottla_env::delay(wait).await;
             }
-            serve_connection(service, listener, socket, address, ticket).await;
+            serve_connection(service, fetch_sessions, listener, socket, address, ticket).await;
         });
         self.shares.insert(task.id(), share);
         *self.per_share.entry(share).or_default() += 1;
@@ -270,7 +276,7 @@ impl Connections {
             Ok((id, ())) => id,
             Err(error) => {
                 if error.is_panic() {
-                    self.service.context().metrics.kafka.connections_closed.with(["defect"]).inc();
+                    self.service.metrics().kafka.connections_closed.with(["defect"]).inc();
                     // The process's panic hook has logged the panic with its place.
                     tracing::debug!(%error, "a connection's task panicked; others continue");
                 }

@@ -41,7 +41,6 @@ pub(super) async fn open(
     if !listener.protocol.has_tls() {
         return Some(Opened { socket, caller: caller(), tls: None });
     }
-    let context = service.context();
     let Some(tls) = &service.security().tls else {
         tracing::error!(
             listener = listener.name,
@@ -49,13 +48,13 @@ pub(super) async fn open(
         );
         return None;
     };
-    let memory = context.metrics.memory.bytes.with(["connections"]);
+    let memory = service.metrics().memory.bytes.with(["connections"]);
     memory.add(CONNECTION_BYTES as i64);
     let mut connection = TlsConnection { client, certificate: None, memory };
     let acceptor = tls.acceptor.with_client_auth(listener.client_auth);
     let handshake = tokio::select! {
         biased;
-        () = context.stop.until(StopPhase::Farewell) => return None,
+        () = service.stop().until(StopPhase::Farewell) => return None,
         handshake = acceptor.accept(socket, client.ip()) => handshake,
     };
     let secured = handshake.map_err(|error| refused(service, listener, client, &error)).ok()?;
@@ -66,7 +65,7 @@ pub(super) async fn open(
                 let subject = certificate.subject();
                 let reason = "tls.principal_mapping_rules gives its certificate no principal";
                 tracing::warn!(%client, subject, reason, "closing a connection");
-                context.metrics.kafka.connections_closed.with(["certificate"]).inc();
+                service.metrics().kafka.connections_closed.with(["certificate"]).inc();
                 None
             })?,
             None => Principal::anonymous(),
@@ -108,7 +107,7 @@ fn refused(
         HandshakeError::TimedOut | HandshakeError::Throttled => closing!(error),
         HandshakeError::TooLong | HandshakeError::Protocol(_) => closing!(error),
     }
-    service.context().metrics.kafka.connections_closed.with(["tls"]).inc();
+    service.metrics().kafka.connections_closed.with(["tls"]).inc();
 }
 
 /// Waits until the client's certificate is not trusted any more, and logs that. Pends for ever without one.
@@ -120,7 +119,7 @@ pub(super) async fn until_invalid(service: &Service, connection: Option<&TlsConn
     };
     let reason: Invalidity = tls.acceptor.certificates().until_untrusted(certificate).await;
     tracing::warn!(%client, subject = certificate.subject(), %reason, "closing a connection");
-    service.context().metrics.kafka.connections_closed.with(["certificate"]).inc();
+    service.metrics().kafka.connections_closed.with(["certificate"]).inc();
 }
 
 impl Drop for TlsConnection {

@@ -21,13 +21,8 @@ use std::collections::BTreeMap;
 use std::io::{self, Read};
 use std::sync::Arc;
 use std::time::Duration;
-pub use subscription::{
-    ClientTraits, INTERVAL_DEFAULT, MATCH, METRICS, METRICS_INTERVAL, MetricsSubscription,
-    Subscribed, SubscriptionError, entity, subscription_name,
-};
 
 use bytes::Bytes;
-use kafka_protocol::ResponseError as Kafka;
 use ottla_control_api::ControlPlane;
 use ottla_env::spawn_blocking;
 use ottla_model::{ClientKey, ClusterId};
@@ -43,6 +38,11 @@ use tokio::time::{Instant, timeout};
 
 use self::pacing::Pacing;
 use crate::limits;
+use crate::service_error::ServiceErrorKind as Kind;
+pub use subscription::{
+    ClientTraits, INTERVAL_DEFAULT, MATCH, METRICS, METRICS_INTERVAL, MetricsSubscription,
+    Subscribed, SubscriptionError, entity, subscription_name,
+};
 
 /// Subscriptions, and the metrics of clients.
 pub(crate) struct PushedMetrics {
@@ -88,27 +88,27 @@ impl PushedMetrics {
     }
 
     /// The metrics that a client should push.
-    pub async fn subscribe(&self, client: &ClientTraits) -> Result<Subscribed, Kafka> {
+    pub async fn subscribe(&self, client: &ClientTraits) -> Result<Subscribed, Kind> {
         let subscribed = Subscribed::new(&self.subscriptions(client.share).await, client);
         self.pacing.lock().client(client.instance, &subscribed, Instant::now()).subscribe()?;
         Ok(subscribed)
     }
 
     /// Shows what a client pushes.
-    pub async fn push(&self, client: &ClientTraits, push: MetricsPush) -> Result<(), Kafka> {
+    pub async fn push(&self, client: &ClientTraits, push: MetricsPush) -> Result<(), Kind> {
         let subscribed = Subscribed::new(&self.subscriptions(client.share).await, client);
         self.pacing.lock().client(client.instance, &subscribed, Instant::now()).push(&push)?;
         if push.payload.is_empty() {
             return Ok(());
         }
-        let codec = codec(push.codec).ok_or(Kafka::UnsupportedCompressionType)?;
+        let codec = codec(push.codec).ok_or(Kind::UnsupportedCompression)?;
         let turn = self.decoding.acquire(client.share).await;
         let payload = push.payload;
         let decoded = spawn_blocking(move || {
             let _turn = turn;
             decode(codec, &payload)
         });
-        let (values, skipped) = decoded.await.map_err(|_| Kafka::UnknownServerError)??;
+        let (values, skipped) = decoded.await.map_err(|_| Kind::Internal)??;
         let dropped = self.metrics.clients.values.replace(ClientReport {
             // The same text as in the client's own log.
             instance: ClusterId(client.instance).to_string(),
@@ -169,7 +169,7 @@ fn codec(number: i8) -> Option<Compression> {
 }
 
 /// The values of a payload, and how many are left out.
-fn decode(codec: Compression, payload: &[u8]) -> Result<(BTreeMap<ClientSeries, f64>, u64), Kafka> {
+fn decode(codec: Compression, payload: &[u8]) -> Result<(BTreeMap<ClientSeries, f64>, u64), Kind> {
     let mut plain = Vec::new();
     let read = decompress::plain(codec, payload, OutputLimits::SMALL, &mut Scratch::default())
         .map_err(io::Error::other)
@@ -177,12 +177,12 @@ fn decode(codec: Compression, payload: &[u8]) -> Result<(BTreeMap<ClientSeries, 
     if let Err(error) = read {
         let reason = error.get_ref().and_then(|error| error.downcast_ref());
         return Err(match reason {
-            Some(DecompressError::TooLarge(_)) => Kafka::TelemetryTooLarge,
-            _ => Kafka::InvalidRecord,
+            Some(DecompressError::TooLarge(_)) => Kind::MetricsTooLarge,
+            _ => Kind::InvalidRecord,
         });
     }
     let read = otlp::read_points(&plain, limits::METRICS_PER_PUSH_MAX);
-    let read = read.map_err(|_| Kafka::InvalidRecord)?;
+    let read = read.map_err(|_| Kind::InvalidRecord)?;
     let values = read.points.iter().map(|point| {
         let attributes = point.attributes.iter().map(|(name, value)| (&**name, &**value));
         (ClientSeries::new(&point.metric, attributes), point.value)
@@ -197,9 +197,9 @@ mod tests {
     #[test]
     fn a_payload_that_unpacks_to_too_much_is_told_apart_from_a_damaged_one() {
         let bomb = zstd(&vec![0; OutputLimits::SMALL.bytes_max + 1]);
-        assert_eq!(decode(Compression::Zstd, &bomb), Err(Kafka::TelemetryTooLarge));
-        assert_eq!(decode(Compression::Zstd, &bomb[..9]), Err(Kafka::InvalidRecord));
-        assert_eq!(decode(Compression::None, b"metrics"), Err(Kafka::InvalidRecord));
+        assert_eq!(decode(Compression::Zstd, &bomb), Err(Kind::MetricsTooLarge));
+        assert_eq!(decode(Compression::Zstd, &bomb[..9]), Err(Kind::InvalidRecord));
+        assert_eq!(decode(Compression::None, b"metrics"), Err(Kind::InvalidRecord));
         assert_eq!(decode(Compression::None, b"").unwrap().0.len(), 0);
     }
 

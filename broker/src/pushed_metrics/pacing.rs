@@ -6,11 +6,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use kafka_protocol::ResponseError as Kafka;
 use tokio::time::Instant;
 
 use super::{MetricsPush, Subscribed, codec, life};
 use crate::limits;
+use crate::service_error::ServiceErrorKind as Kind;
 
 /// The pace of all clients, by instance id.
 #[derive(Debug, Default)]
@@ -74,9 +74,9 @@ impl Pacing {
 
 impl PacedRequest<'_> {
     /// The client asks for its subscription.
-    pub fn subscribe(self) -> Result<(), Kafka> {
+    pub fn subscribe(self) -> Result<(), Kind> {
         if !self.has_waited() && !self.pace.must_ask {
-            return Err(Kafka::ThrottlingQuotaExceeded);
+            return Err(Kind::QuotaExceeded);
         }
         self.pace.asked_at = Some(self.now);
         self.pace.must_ask = false;
@@ -84,32 +84,32 @@ impl PacedRequest<'_> {
     }
 
     /// The client pushes metrics.
-    pub fn push(mut self, push: &MetricsPush) -> Result<(), Kafka> {
+    pub fn push(mut self, push: &MetricsPush) -> Result<(), Kind> {
         let checked = self.check(push);
-        let needs_answer = [Kafka::UnknownSubscriptionId, Kafka::UnsupportedCompressionType];
+        let needs_answer = [Kind::UnknownSubscription, Kind::UnsupportedCompression];
         self.pace.must_ask = checked.is_err_and(|error| needs_answer.contains(&error));
         self.pace.is_gone |= push.is_last;
         checked
     }
 
-    fn check(&mut self, push: &MetricsPush) -> Result<(), Kafka> {
+    fn check(&mut self, push: &MetricsPush) -> Result<(), Kind> {
         if self.pace.is_gone {
-            return Err(Kafka::InvalidRequest);
+            return Err(Kind::InvalidRequest);
         }
         // The first push after the subscription comes at a random moment of the interval.
         if self.pace.asked_at > self.pace.pushed_at || self.has_waited() {
             self.pace.pushed_at = Some(self.now);
         } else if !push.is_last {
-            return Err(Kafka::ThrottlingQuotaExceeded);
+            return Err(Kind::QuotaExceeded);
         }
         if push.subscription != self.pace.subscription {
-            return Err(Kafka::UnknownSubscriptionId);
+            return Err(Kind::UnknownSubscription);
         }
         if codec(push.codec).is_none() {
-            return Err(Kafka::UnsupportedCompressionType);
+            return Err(Kind::UnsupportedCompression);
         }
         if push.payload.len() > limits::METRICS_PUSH_BYTES_MAX {
-            return Err(Kafka::TelemetryTooLarge);
+            return Err(Kind::MetricsTooLarge);
         }
         Ok(())
     }
@@ -146,7 +146,7 @@ mod tests {
             "at once after it asked"
         );
         let later = begin + INTERVAL / 2;
-        let throttled = Err(Kafka::ThrottlingQuotaExceeded);
+        let throttled = Err(Kind::QuotaExceeded);
         assert_eq!(pacing.client(7, &to(1), later).push(&push(1)), throttled);
         assert_eq!(pacing.client(7, &to(1), later).subscribe(), throttled);
         assert_eq!(pacing.client(8, &to(1), later).push(&push(1)), Ok(()), "another client");
@@ -157,7 +157,7 @@ mod tests {
     fn a_client_may_ask_at_once_when_its_subscription_has_changed() {
         let (mut pacing, now) = (Pacing::default(), Instant::now());
         pacing.client(7, &to(1), now).subscribe().unwrap();
-        let unknown = Err(Kafka::UnknownSubscriptionId);
+        let unknown = Err(Kind::UnknownSubscription);
         assert_eq!(pacing.client(7, &to(2), now).push(&push(1)), unknown);
         let later = now + Duration::from_millis(1);
         assert_eq!(pacing.client(7, &to(2), later).subscribe(), Ok(()));
@@ -170,13 +170,10 @@ mod tests {
         pacing.client(7, &to(1), now).push(&push(1)).unwrap();
         let last = MetricsPush { is_last: true, ..push(1) };
         assert_eq!(pacing.client(7, &to(1), now).push(&last), Ok(()));
-        assert_eq!(
-            pacing.client(7, &to(1), now + INTERVAL).push(&last),
-            Err(Kafka::InvalidRequest)
-        );
+        assert_eq!(pacing.client(7, &to(1), now + INTERVAL).push(&last), Err(Kind::InvalidRequest));
         assert_eq!(
             pacing.client(7, &to(1), now + 2 * INTERVAL).push(&push(1)),
-            Err(Kafka::InvalidRequest)
+            Err(Kind::InvalidRequest)
         );
     }
 

@@ -28,7 +28,7 @@ use ottla_storage::budget::Reservation;
 use ottla_wire::apis::ApiKind;
 
 use self::response::ErasedResponse;
-use crate::fetch_sessions::FetchSession;
+use crate::fetch_sessions::{FetchSession, FetchSessions};
 use crate::service::{Caller, ClientChannel, Service, ServiceError};
 
 /// A request with all that its handler may use.
@@ -43,6 +43,8 @@ pub(crate) struct RequestContext<'a> {
     pub channel: &'a mut ClientChannel,
     /// The fetch session of the connection.
     pub fetch_session: &'a mut Option<FetchSession>,
+    /// Those of the broker; `None` for a request without a connection, which gets no session.
+    pub fetch_sessions: Option<&'a FetchSessions>,
 }
 
 /// A time-out that a client sets; zero for a negative one.
@@ -83,7 +85,7 @@ impl<'a> RequestContext<'a> {
         let Self { service, caller, mut request, memory, responses, .. } = self;
         Box::pin(async move {
             let handled = handle(service, caller, &mut request)?;
-            let encoder = request.encoder();
+            let encoder = request.encoder(service);
             // The response shares the strings of the request, and its lists are as long. So the memory
             // of the request is held until the response is encoded: `ELEMENT_BYTES` counts both. A
             // member that waits for others holds none, because they may need it.
@@ -92,7 +94,7 @@ impl<'a> RequestContext<'a> {
             // No memory of responses is held while the handler waits for the control plane or the
             // store.
             let (response, reserved) = handled.await;
-            let encoded = encoder.encode_erased(service.context(), responses, response).await?;
+            let encoded = encoder.encode_erased(responses, response).await?;
             drop((memory, reserved));
             Ok(PendingResponse::ready(encoded))
         })
@@ -102,8 +104,7 @@ impl<'a> RequestContext<'a> {
         let Self { service, mut request, memory, responses, .. } = self;
         Box::pin(async move {
             let response = refusal(&mut request, &error)?;
-            let encoded =
-                request.encoder().encode_erased(service.context(), responses, response).await?;
+            let encoded = request.encoder(service).encode_erased(responses, response).await?;
             drop(memory);
             Ok(PendingResponse::ready(encoded))
         })

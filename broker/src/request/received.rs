@@ -16,6 +16,7 @@ use super::response::ResponseEncoder;
 use crate::caller::Caller;
 use crate::limits;
 use crate::security::quotas::QuotaTicket;
+use crate::service::Service;
 
 /// A request of an API and a version that are served. One exception: see `is_unknown_version`.
 pub(crate) struct ReceivedRequest {
@@ -137,8 +138,14 @@ impl ReceivedRequest {
     }
 
     /// The encoder of the response, which outlives the request.
-    pub fn encoder(&self) -> ResponseEncoder {
+    pub fn encoder(&self, service: &Service) -> ResponseEncoder {
         let Self { api, version, correlation_id, .. } = *self;
-        ResponseEncoder { api, version, correlation_id, quotas: self.quotas.clone() }
+        ResponseEncoder {
+            api,
+            version,
+            correlation_id,
+            quotas: self.quotas.clone(),
+            metrics: service.metrics().clone(),
+        }
     }
 }

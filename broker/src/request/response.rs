@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use kafka_protocol::protocol::{Decodable, Encodable};
 use ottla_storage::budget::Reservation;
+use ottla_telemetry::Metrics;
 use ottla_wire::apis::Api;
 use ottla_wire::fetch_response::FetchResponse;
 use ottla_wire::response::{EncodeError, Frame};
@@ -64,11 +65,7 @@ pub(crate) trait ApiResponse: Encodable + ErrorCodes + Send + 'static {
 /// The response of any API.
 pub(super) trait ErasedResponse: Send {
     fn length(&self, encoder: &ResponseEncoder) -> Result<usize, EncodeError>;
-    fn frame(
-        self: Box<Self>,
-        encoder: &ResponseEncoder,
-        context: &Context,
-    ) -> Result<Frame, EncodeError>;
+    fn frame(self: Box<Self>, encoder: &ResponseEncoder) -> Result<Frame, EncodeError>;
 }
 
 impl<A: ApiResponse> ErasedResponse for A {
@@ -76,12 +73,8 @@ impl<A: ApiResponse> ErasedResponse for A {
         Frame::encoded_length(encoder.api, encoder.version, self)
     }
 
-    fn frame(
-        self: Box<Self>,
-        encoder: &ResponseEncoder,
-        context: &Context,
-    ) -> Result<Frame, EncodeError> {
-        encoder.frame(context, *self)
+    fn frame(self: Box<Self>, encoder: &ResponseEncoder) -> Result<Frame, EncodeError> {
+        encoder.frame(*self)
     }
 }
 
@@ -96,6 +89,7 @@ pub(crate) struct ResponseEncoder {
     pub version: i16,
     pub correlation_id: i32,
     pub(super) quotas: Option<Arc<QuotaTicket>>,
+    pub(super) metrics: Arc<Metrics>,
 }
 
 impl ResponseEncoder {
@@ -122,42 +116,32 @@ impl ResponseEncoder {
     /// that do not read would exceed the budget.
     pub async fn encode<A: ApiResponse>(
         &self,
-        context: &Context,
         responses: &ResponseMemory,
         response: A,
     ) -> Result<EncodedResponse, CloseConnection> {
-        self.encode_erased(context, responses, Box::new(response)).await
+        self.encode_erased(responses, Box::new(response)).await
     }
 
     pub(super) async fn encode_erased(
         &self,
-        context: &Context,
         responses: &ResponseMemory,
         response: Box<dyn ErasedResponse>,
     ) -> Result<EncodedResponse, CloseConnection> {
         let memory = responses.reserve(response.length(self)?).await?;
-        Ok(EncodedResponse { frame: response.frame(self, context)?, memory })
+        Ok(EncodedResponse { frame: response.frame(self)?, memory })
     }
 
     /// Encodes a response whose memory is reserved.
-    pub fn frame<A: ApiResponse>(
-        &self,
-        context: &Context,
-        mut response: A,
-    ) -> Result<Frame, EncodeError> {
+    pub fn frame<A: ApiResponse>(&self, mut response: A) -> Result<Frame, EncodeError> {
         if let Some(field) = response.throttle_time_ms() {
             *field = self.throttle_time_ms();
         }
-        self.count_errors(context, &response);
+        self.count_errors(&response);
         Frame::encode(self.api, self.version, self.correlation_id, &response)
     }
 
     /// The same for a Fetch, whose records are not copied. Charges it to its client's quota.
-    pub fn fetch_frame(
-        &self,
-        context: &Context,
-        mut response: FetchResponse,
-    ) -> Result<Frame, EncodeError> {
+    pub fn fetch_frame(&self, mut response: FetchResponse) -> Result<Frame, EncodeError> {
         let mut pieces = response.encode(self.version);
         if let Some(quotas) = &self.quotas {
             quotas.charge_fetch(pieces.iter().map(|piece| piece.len()).sum());
@@ -167,30 +151,26 @@ impl ResponseEncoder {
             response.throttle_time_ms = throttle_time_ms;
             pieces = response.encode(self.version);
         }
-        self.count_errors(context, &response);
+        self.count_errors(&response);
         let flexible = self.api.response_is_flexible(self.version);
         Frame::with_header(self.correlation_id, flexible, pieces)
     }
 
     /// The same for a ShareFetch.
-    pub fn share_fetch_frame(
-        &self,
-        context: &Context,
-        response: &SharedRecords,
-    ) -> Result<Frame, EncodeError> {
+    pub fn share_fetch_frame(&self, response: &SharedRecords) -> Result<Frame, EncodeError> {
         if let Some(quotas) = &self.quotas {
             quotas.charge_fetch(response.encode(0).iter().map(|piece| piece.len()).sum());
         }
-        self.count_errors(context, response);
+        self.count_errors(response);
         Frame::with_header(self.correlation_id, true, response.encode(self.throttle_time_ms()))
     }
 
     /// Counts the errors of a response, or of a part of one, in the metrics.
-    pub fn count_errors(&self, context: &Context, response: &dyn ErrorCodes) {
+    pub fn count_errors(&self, response: &dyn ErrorCodes) {
         response.for_each_code(&mut |code| {
             if code != 0 {
                 let error = errors::label(code);
-                context.metrics.kafka.errors.with([self.api.name, &error]).inc();
+                self.metrics.kafka.errors.with([self.api.name, &error]).inc();
             }
         });
     }

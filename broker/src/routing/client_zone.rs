@@ -109,7 +109,7 @@ mod tests {
     #[tokio::test]
     async fn a_client_id_tells_the_zone_in_the_tags_of_many_systems() {
         let (world, placement) = world().await;
-        let options = &world.broker.context().options;
+        let options = &world.broker.service().context().options;
         let az = |id: &str| serving_zone(options, &client(id), &placement).to_owned();
         assert_eq!(az("ottla_az=eu-1"), "eu-1");
         assert_eq!(az("app,zone=eu-1a,x"), "eu-1a");
@@ -123,7 +123,7 @@ mod tests {
     #[tokio::test]
     async fn the_first_source_that_names_a_served_zone_decides() {
         let (world, placement) = world().await;
-        let options = &world.broker.context().options;
+        let options = &world.broker.service().context().options;
         let zone =
             |client: &Caller| client_zone(options, client, &placement).map(ToOwned::to_owned);
         let mut client = client("app");

@@ -36,6 +36,7 @@
 //! | `users`, `tokens` | SCRAM credentials; delegation tokens |
 //! | `revocation`, `owners` | the end of all that rests on a user; the users of background work |
 //! | `overview` | groups, partitions and transactions of the whole cluster, from any broker |
+//! | `surroundings` | settings, metrics, routes and the stop, for front ends |
 //! | `traffic`, `canary`, `own_records` | counters by connection and topic; a round trip of the broker's own |
 //! | `confirmation` | the wait for the archive after a change that is dangerous to undo |
 //! | `change_turns`, `repeated` | rules for requests with many parts |
@@ -64,6 +65,7 @@ pub(crate) mod repeated;
 mod resolver;
 mod revocation;
 mod share;
+mod surroundings;
 mod tokens;
 mod topics;
 mod traffic;
@@ -79,6 +81,7 @@ pub use configs::{ConfigReader, ConfigResource, OtherConfigs, ResourceKind};
 pub(crate) use fetch::LongPolls;
 pub use fetch::{
     FetchOptions, FetchOutcome, FetchResult, NoResponseMemory, PendingFetch, TopicRecords,
+    WantedPartition,
 };
 pub(crate) use forwarding::ForwardingPort;
 pub use forwarding::{EarlierReleases, is_of_earlier_release};
@@ -102,10 +105,10 @@ pub(crate) use resolver::{AclOperation, is_internal, partition_of};
 pub use revocation::RevokedAccess;
 pub(crate) use share::{ShareFetchOptions, ShareReply, ShareRequest, ShareTopicProgress};
 pub(crate) use tokens::IssuedToken;
-pub(crate) use topics::random_id;
+
 pub use topics::{
     CreatedTopic, DescribedProducer, NewPartitions, NewTopic, TopicChangeOptions, TopicDeletion,
-    TopicResults, TopicSizes,
+    TopicResults, TopicSizes, random_uuid,
 };
 pub use traffic::{ConnectionTraffic, TrafficCounts};
 pub use transactions::{DescribedTransaction, TransactionFilter, TransactionalProducer};
@@ -114,7 +117,7 @@ pub(crate) use users::CredentialChange;
 pub use crate::caller::{Caller, RequestOrigin, Software};
 pub use crate::configs::edits::{ConfigEdit, EditKind};
 pub use crate::configs::values::DescribedConfig;
-pub use crate::fetch_sessions::WantedPartition;
+
 pub use crate::routing::libraries::FollowedRefusals;
 pub use crate::routing::route::{LeaderEndpoint, LeaderHint};
 pub use crate::service_error::{ServiceError, ServiceErrorKind, TokenRefusal};
@@ -138,7 +141,7 @@ use crate::share::ShareDelivery;
 /// The operations of one broker. Cheap to clone.
 #[derive(Clone)]
 pub struct Service {
-    context: Arc<Context>,
+    pub(crate) context: Arc<Context>,
     security: Arc<BrokerSecurity>,
     quotas: Arc<QuotaLedger>,
     /// The number of channels that were opened.
@@ -181,8 +184,9 @@ impl Service {
         &self.security
     }
 
-    /// The parts of the broker, for connections and for requests about the cluster itself.
-    pub(crate) fn context(&self) -> &Arc<Context> {
+    /// The parts of the broker, for tests that wait for one of them or change it.
+    #[cfg(test)]
+    pub fn context(&self) -> &Arc<Context> {
         &self.context
     }
 

@@ -80,7 +80,7 @@ async fn a_full_produce_budget_delays_no_other_api() {
     let mut client = world.client().await;
     assert_round_trip_at_once(&mut client, 1_000).await;
     let _stalled = crowd(&network, &world, 2..10, begun_produce(4_000_000, 3_900_000)).await;
-    assert!(world.broker.context().writer().budget().has_waiters());
+    assert!(world.broker.service().context().writer().budget().has_waiters());
     let others = async {
         create(&mut client, "served").await;
         client.call(4, &HeartbeatRequest::default().with_group_id(GroupId("g".into()))).await;
@@ -106,7 +106,7 @@ async fn unread_responses_behind_long_polls_delay_no_other_client() {
         let echo = ListOffsetsRequest::default().with_topics(topics.collect());
         let frames = [client.frame(12, &fetch("idle", 0, 300_000)), client.frame(1, &echo)];
         let _silent = crowd(&network, &world, hosts, frames.concat()).await;
-        assert!(world.broker.context().budgets.responses.used() >= 900_000);
+        assert!(world.broker.service().context().budgets.responses.used() >= 900_000);
         assert_round_trip_at_once(&mut client, 10).await;
     }
 }
@@ -136,6 +136,6 @@ async fn waiting_joins_and_fetches_delay_no_other_client() {
             .with_protocols(vec![protocol.clone()]);
         waiting.push(crowd(&network, &world, [host], client.frame(2, &join)).await);
     }
-    assert_eq!(world.broker.context().budgets.requests.used(), 0);
+    assert_eq!(world.broker.service().context().budgets.requests.used(), 0);
     assert_round_trip_at_once(&mut client, 100_000).await;
 }

@@ -67,7 +67,7 @@ fn of_kafkajs() -> Bytes {
 async fn publish(world: &World, change: Change) {
     delay(BEFORE_CHANGE).await;
     let applied = world.control.publish_changes(vec![change]);
-    world.broker.context().view.reached(applied).await.unwrap();
+    world.broker.service().context().view.reached(applied).await.unwrap();
 }
 
 /// Drains a broker as an operator does, and waits until it knows.
@@ -75,7 +75,7 @@ async fn drain(world: &World) {
     delay(BEFORE_CHANGE).await;
     let author = *world.broker.author().borrow();
     world.control.drain_broker(author).await.unwrap();
-    world.broker.context().reader.reach_leader().await.unwrap();
+    world.broker.service().context().reader.reach_leader().await.unwrap();
 }
 
 async fn end_of_first_partition(world: &World) -> i64 {
@@ -116,7 +116,7 @@ async fn a_drained_broker_stores_for_producers_that_do_not_follow_and_names_the_
     let nodes = refused.node_endpoints.iter().map(|node| (node.node_id.0, node.port));
     assert_eq!(nodes.collect::<Vec<_>>(), [(2, port)]);
 
-    world.broker.context().placements.is_aside.send_replace(true);
+    world.broker.service().context().placements.is_aside.send_replace(true);
     assert_eq!(codes(&client.call(KAFKAJS, &to_all(-1, &records)).await), [MOVED; 16]);
 }
 
@@ -143,7 +143,8 @@ async fn a_stopping_broker_stores_what_its_producers_will_not_repeat() {
     let _network = TestNetwork::default().enter();
     let world = with_topic(World::start().await).await;
     let other = world.join(2).await;
-    let (address, context) = (world.broker.local_address(), Arc::clone(world.broker.context()));
+    let (address, context) =
+        (world.broker.local_address(), Arc::clone(world.broker.service().context()));
     let (plain, marked) = (batch(&["v"]), of_kafkajs());
     // Each writes a partition of its own, and some of the last ones. The last value: its late request is stored.
     let producers = [
@@ -201,7 +202,7 @@ async fn a_stopping_broker_stores_what_its_producers_will_not_repeat() {
 async fn without_a_rising_epoch_responses_are_held_after_the_hand_over() {
     let world = World::at_feature_level(8).await;
     publish(&world, Change::Broker(BrokerInfo { draining: true, ..broker(2, "") })).await;
-    let context = world.broker.context();
+    let context = world.broker.service().context();
     delay(limits::HAND_OVER_MAX).await;
     assert!(context.may_another_say_farewell());
     delay(limits::FAREWELL_HOLD_WINDOW).await;
@@ -213,7 +214,7 @@ async fn a_broker_holds_its_response_to_kafkajs_when_another_one_leaves() {
     let _network = TestNetwork::default().enter();
     let world = with_topic(World::start().await).await;
     let mut client = world.client().await;
-    let context = world.broker.context();
+    let context = world.broker.service().context();
     context.raise_leader_epoch(&world.broker.service().fence().author, Instant::now() + SOON).await;
     publish(&world, Change::Broker(broker(2, ""))).await;
     assert!(!context.may_another_say_farewell());
@@ -233,7 +234,7 @@ async fn the_clients_of_a_cut_off_broker_leave_and_return_by_rising_epochs() {
     let mut client = world.client().await;
     let mut epoch = async || create(&mut client, "t").await.topics[0].partitions[0].leader_epoch;
     let before = epoch().await;
-    let cut_off = &world.broker.context().placements.cut_off;
+    let cut_off = &world.broker.service().context().placements.cut_off;
     cut_off.set(Some([BrokerInfo { draining: true, ..broker(1, "") }, broker(2, "")].into()));
     let meanwhile = epoch().await;
     assert!(meanwhile > before);
@@ -257,6 +258,7 @@ async fn a_consumer_that_ignores_a_broker_outside_the_replicas_gets_it_as_the_le
         let world = with_replicas(world, factor).await;
         world
             .broker
+            .service()
             .context()
             .raise_leader_epoch(&world.broker.service().fence().author, Instant::now() + SOON)
             .await;
@@ -319,11 +321,11 @@ async fn a_client_without_a_zone_is_not_refused_when_another_broker_leaves() {
     let _network = TestNetwork::default().enter();
     let world = with_topic(World::start().await).await;
     let (_staying, leaving) = (world.join(2).await, world.join(3).await);
-    world.broker.context().reader.reach_leader().await.unwrap();
+    world.broker.service().context().reader.reach_leader().await.unwrap();
     let (mut client, records) = (library(&world, "kgo").await, batch(&["v"]));
     assert_eq!(codes(&client.call(11, &to_all(-1, &records)).await), [0; 16]);
     drain(&leaving).await;
-    world.broker.context().reader.reach_leader().await.unwrap();
+    world.broker.service().context().reader.reach_leader().await.unwrap();
     assert_eq!(codes(&client.call(11, &to_all(-1, &records)).await), [0; 16]);
 }
 

@@ -49,7 +49,7 @@ async fn after_an_overdue_session_writes_are_refused_until_a_commit_passes() {
     let world = World::start().await;
     let mut client = world.client().await;
     create(&mut client, "t").await;
-    let session = &world.broker.context().placements.session;
+    let session = &world.broker.service().context().placements.session;
     world.control.set_unavailable(true);
     session.until_overdue_is(true).await;
     world.control.hold_commits();

@@ -122,7 +122,7 @@ async fn a_producer_leaves_a_broker_that_is_cut_off() {
         delay(Duration::from_millis(5)).await;
     }
     let own = BrokerInfo { draining: true, ..broker(1, "a") };
-    let cut_off = &world.broker.context().placements.cut_off;
+    let cut_off = &world.broker.service().context().placements.cut_off;
     cut_off.set(Some([own, broker(2, "b")].into()));
     let answer = timeout(Duration::from_secs(10), client.receive::<ProduceRequest>(9, sent)).await;
     let code = answer.unwrap().responses[0].partition_responses[0].error_code;
@@ -239,7 +239,7 @@ async fn a_client_moves_to_a_broker_that_joins_in_its_zone() {
     // Only connections that are older than the join are sent away.
     delay(Duration::from_millis(1)).await;
     let joined = world.control.publish_changes(vec![Change::Broker(broker(2, "b"))]);
-    world.broker.context().view.reached(joined).await.unwrap();
+    world.broker.service().context().view.reached(joined).await.unwrap();
     let moved = Kafka::NotLeaderOrFollower.code();
     assert_eq!(produced(&mut client, "t", batch(&["1"])).await.error_code, moved);
     assert_eq!(produced(&mut client, "t", batch(&["2"])).await.error_code, moved, "in order");
@@ -342,7 +342,7 @@ async fn the_offsets_of_a_topic_that_another_broker_created_are_found_and_commit
     let request = ListOffsetsRequest::default().with_topics(vec![topic]);
     assert_eq!(asked_too_early(worlds, "a", request).await, [0]);
 
-    let coordinators = behind.broker.context().groups.coordinators();
+    let coordinators = behind.broker.service().context().groups.coordinators();
     let is_here = |group: &String| {
         coordinators.of(&group.as_str().into()).is_ok_and(|broker| broker.author.broker.0 == 1)
     };
@@ -399,6 +399,6 @@ async fn two_changes_of_a_list_at_different_brokers_both_count() {
     behind.control.release_watch(0);
     let subtracted = client.receive::<IncrementalAlterConfigsRequest>(1, sent).await;
     assert_eq!(subtracted.responses[0].error_code, 0);
-    let topic = behind.broker.context().view.topics().remove(0);
+    let topic = behind.broker.service().context().view.topics().remove(0);
     assert_eq!(topic.configs["cleanup.policy"], "compact");
 }

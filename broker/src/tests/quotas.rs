@@ -107,7 +107,7 @@ async fn a_waiting_produce_holds_no_memory_and_follows_the_removal_of_its_quota(
     assert_eq!(client.call(9, &request).await.throttle_time_ms, 30_000);
     let id = client.send(9, &request).await;
     delay(RUN).await;
-    assert_eq!(world.broker.context().writer().budget().used(), 0);
+    assert_eq!(world.broker.service().context().writer().budget().used(), 0);
     assert_eq!(fetched(&mut admin, "t", 0).await.high_watermark, 1);
     set(&mut admin, "user", "producer_byte_rate", None).await;
     let response = timeout(Duration::from_secs(1), client.receive::<ProduceRequest>(9, id)).await;

@@ -62,7 +62,7 @@ async fn until(mut done: impl FnMut() -> bool) {
 async fn a_waiting_fetch_holds_its_plan_and_nothing_of_its_request() {
     let _network = TestNetwork::default().enter();
     let world = World::start().await;
-    let context = world.broker.context();
+    let context = world.broker.service().context();
     let mut client = world.client().await;
     create_large(&mut client).await;
     client.send(12, &fetch_large(60_000)).await;
@@ -85,7 +85,7 @@ async fn a_waiting_fetch_holds_its_plan_and_nothing_of_its_request() {
 async fn a_request_behind_a_long_poll_holds_no_memory_before_its_turn() {
     let _network = TestNetwork::default().enter();
     let world = World::start().await;
-    let context = world.broker.context();
+    let context = world.broker.service().context();
     let mut client = world.client().await;
     create_large(&mut client).await;
     client.send(12, &fetch_large(60_000)).await;
@@ -99,7 +99,7 @@ async fn a_request_behind_a_long_poll_holds_no_memory_before_its_turn() {
 async fn a_fetch_without_room_to_wait_is_answered_at_once_and_asked_to_pause() {
     let _network = TestNetwork::default().enter();
     let world = World::start().await;
-    let context = world.broker.context();
+    let context = world.broker.service().context();
     let mut client = world.client().await;
     create_large(&mut client).await;
     assert_eq!(produced(&mut client, "large", crate::testing::batch(&["v"])).await.error_code, 0);
@@ -136,7 +136,7 @@ async fn a_waiting_join_holds_nothing_of_its_request() {
     let _network = TestNetwork::default().enter();
     let wait = Duration::from_secs(300);
     let world = World::with(|options| options.groups.initial_rebalance_delay = wait).await;
-    let context = world.broker.context();
+    let context = world.broker.service().context();
     let mut client = world.client().await;
     let protocol = JoinGroupRequestProtocol::default()
         .with_name("range".into())
@@ -192,7 +192,7 @@ fn echo() -> ListOffsetsRequest {
 async fn a_response_is_not_encoded_before_there_is_memory_for_it() {
     let _network = TestNetwork::default().enter();
     let world = World::start().await;
-    let context = world.broker.context();
+    let context = world.broker.service().context();
     let mut client = world.client().await;
     let all = context.budgets.responses.charge(OTHER, context.budgets.responses.total());
     let id = client.send(1, &echo()).await;
@@ -239,7 +239,7 @@ async fn a_small_response_does_not_end_the_long_poll_before_it() {
 async fn a_fetch_stops_waiting_for_memory_when_a_response_behind_it_needs_some() {
     let _network = TestNetwork::default().enter();
     let world = World::start().await;
-    let context = world.broker.context();
+    let context = world.broker.service().context();
     let mut client = world.client().await;
     create(&mut client, "t").await;
     let value = "x".repeat(100_000);
@@ -261,7 +261,7 @@ async fn a_fetch_stops_waiting_for_memory_when_a_response_behind_it_needs_some()
 async fn the_names_in_the_response_to_a_fetch_hold_memory() {
     let _network = TestNetwork::default().enter();
     let world = World::start().await;
-    let context = world.broker.context();
+    let context = world.broker.service().context();
     let mut client = world.client().await;
     let topics = (0..20).map(|n| {
         FetchTopic::default()
@@ -281,7 +281,7 @@ async fn the_names_in_the_response_to_a_fetch_hold_memory() {
 async fn metadata_that_waits_for_a_creation_holds_no_memory_of_responses() {
     let _network = TestNetwork::default().enter();
     let world = World::start().await;
-    let context = world.broker.context();
+    let context = world.broker.service().context();
     let mut client = world.client().await;
     world.control.set_unavailable(true);
     client.send(12, &metadata("new")).await;
@@ -293,7 +293,7 @@ async fn metadata_that_waits_for_a_creation_holds_no_memory_of_responses() {
 async fn a_small_frame_of_very_many_elements_holds_memory_while_its_response_waits() {
     let _network = TestNetwork::default().enter();
     let world = World::start().await;
-    let context = world.broker.context();
+    let context = world.broker.service().context();
     let mut client = world.client().await;
     let all = context.budgets.responses.charge(OTHER, context.budgets.responses.total());
     let key = kafka_protocol::protocol::StrBytes::from_static_str("k");
@@ -312,7 +312,7 @@ async fn a_small_frame_of_very_many_elements_holds_memory_while_its_response_wai
 async fn a_large_request_is_decoded_when_there_is_memory_for_what_it_decodes_to() {
     let _network = TestNetwork::default().enter();
     let world = World::start().await;
-    let context = world.broker.context();
+    let context = world.broker.service().context();
     let mut client = world.client().await;
     let all = context.budgets.decoded_calls.charge(OTHER, context.budgets.decoded_calls.total());
     let key = kafka_protocol::protocol::StrBytes::from_static_str("key");
@@ -329,7 +329,7 @@ async fn a_large_request_is_decoded_when_there_is_memory_for_what_it_decodes_to(
 #[tokio::test]
 async fn a_response_to_metadata_is_no_longer_than_its_reservation() {
     let world = World::start().await;
-    let context = world.broker.context();
+    let context = world.broker.service().context();
     create_large(&mut world.client().await).await;
     let connection = Caller::new(LISTENER_DEFAULT.into(), ([127, 0, 0, 1], 1).into());
     let missing = (0..100).map(|n| {
@@ -359,7 +359,7 @@ async fn a_response_to_metadata_is_no_longer_than_its_reservation() {
 async fn the_names_in_the_response_to_a_produce_hold_memory_until_it_is_encoded() {
     let _network = TestNetwork::default().enter();
     let world = World::start().await;
-    let context = world.broker.context();
+    let context = world.broker.service().context();
     let mut client = world.client().await;
     let all = context.budgets.responses.charge(OTHER, context.budgets.responses.total());
     let mut request = produce("none", -1, &[]);

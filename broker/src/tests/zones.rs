@@ -63,12 +63,12 @@ async fn the_leader_is_in_the_clients_zone_as_soon_as_that_has_a_broker() {
     assert_eq!(misplaced.get(), 0, "no broker is nearer");
 
     let joined = world.control.publish_changes(vec![Change::Broker(broker(2, "b"))]);
-    world.broker.context().view.reached(joined).await.unwrap();
+    world.broker.service().context().view.reached(joined).await.unwrap();
     assert_eq!(leader(create(&mut client, "t").await), 2);
     produced(&mut client, "t", batch(&["v"])).await;
     assert_eq!(misplaced.get(), 1);
     let gone = world.control.publish_changes(vec![Change::BrokerGone(ottla_model::BrokerId(2))]);
-    world.broker.context().view.reached(gone).await.unwrap();
+    world.broker.service().context().view.reached(gone).await.unwrap();
     assert_eq!(leader(create(&mut client, "t").await), 1);
 }
 
@@ -93,7 +93,7 @@ async fn a_consumer_moves_to_its_own_zone_and_is_served_here_until_it_can() {
     create(&mut client, "t").await;
     produced(&mut client, "t", batch(&["v"])).await;
     let joined = world.control.publish_changes(vec![Change::Broker(broker(2, "b"))]);
-    world.broker.context().view.reached(joined).await.unwrap();
+    world.broker.service().context().view.reached(joined).await.unwrap();
 
     let of_zone_b = fetch("t", 0, 0).with_rack_id(StrBytes::from_static_str("b"));
     let redirects = std::iter::repeat_n((2, -1), crate::limits::REDIRECTS_MAX as usize);

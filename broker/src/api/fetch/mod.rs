@@ -32,14 +32,15 @@ use ottla_wire::fetch_response::{FetchNode, FetchResponse, FetchTopic, Partition
 use self::session::SessionFetch;
 use super::Handler;
 use crate::caller::Software;
-use crate::fetch_sessions::{TopicReference, WantedPartition};
+use crate::errors::KafkaError as _;
+use crate::fetch_sessions::TopicReference;
 use crate::request::{
     self, ApiResponse, CloseConnection, EncodedResponse, ErrorCodes, PendingResponse,
     RequestContext, client_timeout, throttle_time_ms,
 };
 use crate::service::{
     Caller, FetchOptions, FetchOutcome, LeaderEndpoint, NoResponseMemory, ResponseSizes, Service,
-    ServiceError, ServiceErrorKind, TopicKey, TopicRecords,
+    ServiceError, ServiceErrorKind, TopicKey, TopicRecords, WantedPartition,
 };
 use crate::service_error::NamedBy;
 
@@ -69,19 +70,19 @@ fn start(scope: RequestContext<'_>) -> Result<PendingResponse, CloseConnection> 
     let RequestContext { service, caller, channel, mut request, memory, responses, .. } = scope;
     let body: FetchRequest = request.decode()?;
     caller.note_rack(&body.rack_id);
-    let encoder = request.encoder();
+    let encoder = request.encoder(service);
     drop(request);
-    let context = service.context().clone();
     if body.replica_id.0 >= 0 || body.replica_state.replica_id.0 >= 0 {
         let response = refuse_replica(service, caller, encoder.version, body)?;
         let responses = responses.clone();
         return Ok(PendingResponse::Response(Box::pin(async move {
             let _held = memory;
-            encoder.encode(&context, &responses, response).await
+            encoder.encode(&responses, response).await
         })));
     }
     let named_by = if encoder.version >= BY_ID_FROM { NamedBy::Id } else { NamedBy::Name };
-    let session = SessionFetch::begin(&context, caller, scope.fetch_session, named_by, &body);
+    let session =
+        SessionFetch::begin(scope.fetch_sessions, caller, scope.fetch_session, named_by, &body);
     let has_session = matches!(session, Ok(Some(_)));
     let mut ignores_refusals = may_be_platformatic(&caller.software, encoder.version, &body);
     if let Some(kept) = scope.fetch_session.as_mut().filter(|_| has_session) {
@@ -117,7 +118,7 @@ fn start(scope: RequestContext<'_>) -> Result<PendingResponse, CloseConnection> 
         if let Ok(Some(session)) = session {
             session.complete(&mut response);
         }
-        let (frame, mut memory) = (encoder.fetch_frame(&context, response)?, fetched.memory);
+        let (frame, mut memory) = (encoder.fetch_frame(response)?, fetched.memory);
         // The response of a session has fewer partitions than memory was reserved for.
         if let Some(memory) = memory.as_mut().filter(|memory| frame.len() < memory.bytes()) {
             memory.resize(frame.len());

@@ -23,9 +23,10 @@ use parking_lot::MutexGuard;
 use crate::caller::Caller;
 use crate::context::Context;
 use crate::fetch_sessions::{
-    FetchSession, SessionPartitions, SharedPartitions, TopicReference, WantedPartition,
+    FetchSession, FetchSessions, SessionPartitions, SharedPartitions, TopicReference,
 };
 use crate::limits;
+use crate::service::WantedPartition;
 use crate::service_error::NamedBy;
 
 /// The epoch of a request that begins a session.
@@ -43,7 +44,7 @@ pub(super) struct SessionFetch {
 impl SessionFetch {
     /// Applies a request to the session of its connection. `None`: the request stands for itself.
     pub fn begin(
-        context: &Context,
+        sessions: Option<&FetchSessions>,
         caller: &Caller,
         session: &mut Option<FetchSession>,
         named_by: NamedBy,
@@ -56,14 +57,16 @@ impl SessionFetch {
             }
             FIRST_EPOCH => {
                 *session = None;
-                Ok(Self::begin_session(context, caller, session, named_by, request))
+                Ok(sessions.and_then(|sessions| {
+                    Self::begin_session(sessions, caller, session, named_by, request)
+                }))
             }
             _ => Self::continue_session(session, named_by, request),
         }
     }
 
     fn begin_session(
-        context: &Context,
+        sessions: &FetchSessions,
         caller: &Caller,
         session: &mut Option<FetchSession>,
         named_by: NamedBy,
@@ -74,8 +77,8 @@ impl SessionFetch {
             return None;
         }
         let bytes = SessionPartitions::bytes_of(size, request.topics.len(), names_bytes(request));
-        let sessions = &context.budgets.fetch_sessions;
-        let (mut begun, partitions) = sessions.begin(caller.key(), size, bytes, &context.random)?;
+
+        let (mut begun, partitions) = sessions.begin(caller.key(), size, bytes)?;
         begun.by_id = named_by == NamedBy::Id;
         let fetch = Self { id: begun.id, partitions, is_full: true };
         let size = fetch.lock().update(wanted(request), std::iter::empty())?;

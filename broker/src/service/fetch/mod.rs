@@ -43,13 +43,23 @@ use self::record_reader::RecordReader;
 use super::metering::FetchMeter;
 use super::{
     AclOperation, Caller, ClientChannel, ResponseSizes, Service, ServiceErrorKind, TopicKey,
-    WantedPartition,
 };
 use crate::context::Context;
 use crate::limits;
 use crate::routing::libraries::record_epoch;
 use crate::routing::route::{ClientRoute, LeaderEndpoint, LeaderHint};
 use crate::security::quotas::QuotaTicket;
+
+/// One partition of a fetch, as the caller asks for it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct WantedPartition {
+    /// Its index.
+    pub index: i32,
+    /// The offset of the first requested record.
+    pub offset: i64,
+    /// Record bytes of this partition. The first batch of the result may exceed it.
+    pub max_bytes: i32,
+}
 
 /// The terms of a fetch.
 #[derive(Clone, Copy, Debug, Default)]

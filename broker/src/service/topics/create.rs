@@ -7,6 +7,7 @@ use ottla_authorizer::AuditEntry;
 use ottla_control_api::topic_configs::{self, REPLICAS, REPLICAS_DECLARED};
 use ottla_control_api::view::TopicInfo;
 use ottla_control_api::{CallErrorKind, ControlPlane, OpError, TopicCommands as _, retry};
+use ottla_env::Random;
 use ottla_format::command::{CreateTopic, CreateTopicRefusal, ReplicaAssignment};
 use ottla_model::{BrokerId, ResourceType, TopicId, TopicName};
 use tokio::time::Instant;
@@ -131,7 +132,7 @@ impl Service {
             }
             lists.clear();
         }
-        let id = random_id(context);
+        let id = TopicId(random_uuid(&context.random).as_u128());
         let command = CreateTopic { id, name, partitions, replication_factor, configs };
         let control = self.control_for(resolver.access.caller());
         let topic = store(context, &control, resolver, command, deadline).await?;
@@ -272,7 +273,7 @@ pub(super) async fn create_automatically(
     }
     let deadline = deadline.min(Instant::now() + limits::CHANGE_WAIT_MAX);
     let command = CreateTopic {
-        id: random_id(context),
+        id: TopicId(random_uuid(&context.random).as_u128()),
         name,
         partitions: context.options.num_partitions,
         replication_factor: context.options.default_replication_factor,
@@ -299,16 +300,7 @@ pub(super) async fn create_automatically(
     topic.ok_or_else(|| Kind::UnknownTopic.into())
 }
 
-/// An id for a new topic. As Kafka's: a random UUID (version 4), never the reserved "no id".
-pub(crate) fn random_id(context: &Context) -> TopicId {
-    loop {
-        let id = Uuid::from_u128(context.random.u128());
-        let id = uuid::Builder::from_u128(id.as_u128())
-            .with_variant(uuid::Variant::RFC4122)
-            .with_version(uuid::Version::Random)
-            .into_uuid();
-        if !id.is_nil() {
-            return TopicId(id.as_u128());
-        }
-    }
+/// An id as Kafka's: a random UUID (version 4), which is never the reserved "no id".
+pub fn random_uuid(random: &Random) -> Uuid {
+    uuid::Builder::from_random_bytes(random.u128().to_be_bytes()).into_uuid()
 }

@@ -9,8 +9,7 @@ mod delete;
 mod describe;
 mod grow;
 
-pub(crate) use create::random_id;
-pub use create::{CreatedTopic, NewTopic};
+pub use create::{CreatedTopic, NewTopic, random_uuid};
 pub use delete::TopicDeletion;
 pub use describe::{DescribedProducer, TopicSizes};
 pub use grow::NewPartitions;

@@ -1,41 +1,38 @@
-//! A broker's life: start, serve, drain.
+//! The life of a broker's service layer: start, serve, drain. It opens no socket.
 //!
 //! # Start
 //!
-//! The ports are bound first: a port in use fails the start before anything else happens, and the registration
-//! can name the port. The broker registers, and from then on clients see it in the metadata of other brokers. So it
-//! listens at once: the system holds connections while the view catches up with the registration. Only then are
-//! they accepted. No response says "no such topic" or "no committed offset" about something that exists.
+//! The broker registers, and from then on clients see it in the metadata of other brokers. Its operations begin when
+//! its view has caught up with the registration. No response says "no such topic" or "no committed offset" about
+//! something that exists.
 //!
 //! # Tasks
 //!
-//! Eight belong to a [`Broker`]. They stop in this order:
+//! Seven belong to a [`RunningService`]. They stop in this order:
 //!
 //! | Task | Module |
 //! | --- | --- |
 //! | loading of groups | `group` |
 //! | refresh of the cluster's settings, which other brokers change, too | `context` |
 //! | fault detection: an overdue session, a cut network, a lost store, a pause | `session`, `routing::cut_off`, `pauses` |
-//! | listener, which owns the tasks of the connections | `listener` |
+//! | (the front ends) | |
 //! | deliveries and dead letters of share groups | `share` |
 //! | writer | `session` |
 //! | session | `session` |
 //! | view | `ottla_storage::view` |
 //!
-//! Read-ahead of the read path ends after the listener, when nobody fetches any more.
+//! Read-ahead of the read path ends after the front ends, when nobody fetches any more.
 //!
 //! # Drain
 //!
 //! The broker leaves the metadata that clients see. If there are others, it serves on for some
 //! seconds: its answers send clients to them. A client that finds it gone instead may see an error.
-//! Then it stops accepting, and parts from the producers that no answer sends away (`connection::farewell`).
+//! Then it stops accepting, and parts from the producers that no answer sends away .
 //! At last it stops reading, flushes its buffer, answers the requests in flight, and leaves. Each
 //! step is bounded; the whole takes seconds.
 
 mod tasks;
 
-use std::io;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -60,11 +57,9 @@ use self::tasks::{detect_faults, load_groups, peer_watches, refresh_settings};
 use crate::budgets::Budgets;
 use crate::cluster_settings::ClusterSettings;
 use crate::context::{Context, CurrentWriter, ProducerServices};
-use crate::forwarding::KafkaForwarding;
 use crate::group::{GroupCoordinator, GroupMemory, GroupSurroundings};
 use crate::limits;
-use crate::listener::{self, BoundListener, NamedListener};
-use crate::options::{BrokerOptions, ListenerOptions};
+use crate::options::BrokerOptions;
 use crate::partition_reader::PartitionReader;
 use crate::producer_ids::ProducerIds;
 use crate::pushed_metrics::PushedMetrics;
@@ -72,7 +67,7 @@ use crate::record_check::RecordCheck;
 use crate::registration::{self, AuthorSource, RegisterError};
 use crate::routing::placement::{self, Placements};
 use crate::security::BrokerSecurity;
-use crate::service::{ForwardingPort, Service};
+use crate::service::{EarlierReleases, ForwardingPort, Service};
 use crate::session::{BrokerEnd, HeldSession, SessionHolder, SessionWriter};
 use crate::stop::{StopPhase, StopProgress};
 
@@ -100,17 +95,9 @@ pub struct BrokerParts {
     pub security: BrokerSecurity,
 }
 
-/// Why a broker did not start.
+/// Why the service layer of a broker did not start.
 #[derive(Debug, thiserror::Error)]
-pub enum BrokerStartError {
-    /// The address cannot be listened on.
-    #[error("cannot listen on {address} for Kafka clients: {error}")]
-    Listen {
-        /// The address.
-        address: SocketAddr,
-        /// The system's error.
-        error: io::Error,
-    },
+pub enum ServiceStartError {
     /// It could not register.
     #[error(transparent)]
     Register(#[from] RegisterError),
@@ -127,15 +114,24 @@ pub enum BrokerStartError {
     View(#[from] ViewEnded),
 }
 
-/// A running broker. Dropping it ends its tasks at once; [`Broker::drain`] is the orderly way.
-pub struct Broker {
+/// A broker that is registered, and serves nobody yet.
+pub struct RegisteredService {
+    options: BrokerOptions,
+    parts: BrokerParts,
+    store: Arc<StoreAccess>,
+    view: Arc<View>,
+    view_task: ViewTask,
+    reader: Arc<Reader>,
+    request: RegisterBroker,
+    registration: Registration,
+}
+
+/// The service layer of a broker, with its tasks. Dropping it ends them at once; [`Self::drain`] is the orderly way.
+pub struct RunningService {
     service: Arc<Service>,
-    /// In the order of the listeners.
-    local_addresses: Vec<SocketAddr>,
     phase: watch::Sender<StopPhase>,
     group_loading: JoinHandle<()>,
     settings_refresh: JoinHandle<()>,
-    listener: JoinHandle<()>,
     share_groups: StoppableTask,
     session: HeldSession,
     view: ViewTask,
@@ -143,15 +139,12 @@ pub struct Broker {
     vital: VitalTasks,
 }
 
-impl Broker {
-    /// Starts a broker. Returns when clients can connect.
-    pub async fn start(
-        mut options: BrokerOptions,
+impl RegisteredService {
+    /// Registers a broker. The ports of its listeners must be known.
+    pub async fn new(
+        options: BrokerOptions,
         mut parts: BrokerParts,
-    ) -> Result<Self, BrokerStartError> {
-        let bound = bind(&mut options.listeners)?;
-        let local_addresses: Vec<_> = bound.iter().map(|bound| bound.local_address).collect();
-
+    ) -> Result<Self, ServiceStartError> {
         let store =
             StoreAccess::new(parts.store, parts.cluster, options.node_id, parts.random.clone());
         parts.store = store.clone();
@@ -163,9 +156,17 @@ impl Broker {
         let registration = registration::register(&*parts.control, &parts.random, &request).await?;
         if registration.cluster != parts.cluster {
             let (ours, theirs) = (parts.cluster, registration.cluster);
-            return Err(BrokerStartError::Cluster { ours, theirs });
+            return Err(ServiceStartError::Cluster { ours, theirs });
         }
-        let listening = listen(bound)?;
+        Ok(Self { options, parts, store, view, view_task, reader, request, registration })
+    }
+
+    /// Catches up with the cluster, and starts the tasks.
+    pub async fn start(
+        self,
+        earlier_releases: &'static dyn EarlierReleases,
+    ) -> Result<RunningService, ServiceStartError> {
+        let Self { options, parts, store, view, view_task, reader, request, registration } = self;
         view.reached(registration.applied).await?;
 
         let write_parts = write_parts(&parts, &registration, request.nonce);
@@ -197,7 +198,7 @@ impl Broker {
         let settings_refresh = vital.spawn("the cluster config refresh", refresh);
         let peers = parts.zone.as_ref().map(|member| member.peers.clone());
         let service =
-            Arc::new(Service::new(context, parts.security, peers, &KafkaForwarding, fence));
+            Arc::new(Service::new(context, parts.security, peers, earlier_releases, fence));
         parts.zone.inspect(|member| {
             member.services.offer_groups(Arc::new(ForwardingPort(Arc::downgrade(&service))))
         });
@@ -205,28 +206,20 @@ impl Broker {
             "the share groups",
             Service::clone(&service).run_share_groups(session.author.clone()),
         );
-        let listener = listener::serve(listening, Service::clone(&service));
-        let listener = vital.spawn("the listener", listener);
-        tracing::info!(addresses = ?local_addresses, "serving Kafka clients");
-        Ok(Self {
+        Ok(RunningService {
             service,
-            local_addresses,
             phase,
             group_loading,
             settings_refresh,
-            listener,
             share_groups,
             session,
             view: view_task,
             vital,
         })
     }
+}
 
-    #[cfg(test)]
-    pub(crate) fn context(&self) -> &Arc<Context> {
-        self.service.context()
-    }
-
+impl RunningService {
     /// Its operations, for callers in this process. The drain does not wait for these callers.
     pub fn service(&self) -> &Service {
         &self.service
@@ -244,17 +237,7 @@ impl Broker {
 
     /// Whether it has stepped aside, because it cannot write to the store while others can.
     pub fn is_aside(&self) -> watch::Receiver<bool> {
-        self.service.context().placements.is_aside.subscribe()
-    }
-
-    /// The address of its first listener.
-    pub fn local_address(&self) -> SocketAddr {
-        self.local_addresses[0]
-    }
-
-    /// The addresses of its listeners, in the order of the options.
-    pub fn local_addresses(&self) -> &[SocketAddr] {
-        &self.local_addresses
+        self.service.context.placements.is_aside.subscribe()
     }
 
     /// Waits until the broker has ended by itself. The process should then drain and end.
@@ -268,9 +251,9 @@ impl Broker {
         }
     }
 
-    /// Stops in order; see the module. Takes seconds, at most [`limits::DRAIN_MAX`] and a little.
-    pub async fn drain(self) {
-        let context = self.service.context();
+    /// Stops in order. Front ends follow [`Service::stop`]. Takes seconds, at most [`limits::DRAIN_MAX`] and a little.
+    pub async fn drain(self, front_ends_ended: impl Future<Output = ()>) {
+        let context = &self.service.context;
         let author = self.session.author.author();
         // Clients look for another broker before this one stops answering.
         let left = timeout(limits::LEAVE_MAX, context.control.drain_broker(author)).await;
@@ -304,9 +287,7 @@ impl Broker {
         if let Err(error) = self.settings_refresh.await {
             tracing::error!(%error, "the cluster config refresh failed");
         }
-        if let Err(error) = self.listener.await {
-            tracing::error!(%error, "the listener task failed");
-        }
+        front_ends_ended.await;
         self.share_groups.stop().await;
         context.reader.stop().await;
         self.session.leave().await;
@@ -315,7 +296,7 @@ impl Broker {
 
     /// Closes the listeners, and then the connections of the remaining producers.
     async fn part_from_producers(&self) {
-        let context = self.service.context();
+        let context = &self.service.context;
         let (stop, deadline) = (&context.stop, Instant::now() + limits::FAREWELL_MAX);
         self.phase.send_replace(StopPhase::Farewell);
         tokio::select! {
@@ -330,23 +311,6 @@ impl Broker {
         self.phase.send_replace(StopPhase::Parting);
         let _ = timeout(limits::PARTING_MAX, stop.until_producers_left()).await;
     }
-}
-
-/// Reserves the addresses of all listeners.
-fn bind(listeners: &mut [ListenerOptions]) -> Result<Vec<BoundListener>, BrokerStartError> {
-    let bound = listeners.iter_mut().map(|listener| {
-        let address = listener.listen;
-        BoundListener::new(listener).map_err(|error| BrokerStartError::Listen { address, error })
-    });
-    bound.collect()
-}
-
-fn listen(bound: Vec<BoundListener>) -> Result<Vec<NamedListener>, BrokerStartError> {
-    let listening = bound.into_iter().map(|listener| {
-        let address = listener.local_address;
-        listener.listen().map_err(|error| BrokerStartError::Listen { address, error })
-    });
-    listening.collect()
 }
 
 fn register_request(options: &BrokerOptions, random: &Random) -> RegisterBroker {
