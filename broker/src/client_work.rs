@@ -11,12 +11,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_env::spawn_blocking;
-use ottla_model::ClientKey;
+use ottla_model::{ClientKey, Principal};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
-
-use crate::caller::Caller;
 
 /// The fewest users that work at once. Beyond the cores, the operating system shares the time between them.
 const WORKERS_MIN: usize = 8;
@@ -83,10 +81,10 @@ impl Default for WorkAccount {
 
 impl WorkAccount {
     /// The account of a caller, in the same turns. Anonymous callers have one for each address.
-    pub fn of(&self, caller: &Caller, time: RequestTime) -> Self {
-        let user = match caller.principal.is_anonymous() {
-            true => caller.key(),
-            false => ClientKey::NONE.with_principal(&caller.principal),
+    pub fn of(&self, principal: &Principal, client: ClientKey, time: RequestTime) -> Self {
+        let user = match principal.is_anonymous() {
+            true => client,
+            false => ClientKey::NONE.with_principal(principal),
         };
         Self { turns: Arc::clone(&self.turns), user, time }
     }
@@ -148,7 +146,6 @@ mod tests {
     use std::sync::mpsc;
 
     use futures_util::FutureExt as _;
-    use ottla_model::Principal;
 
     use super::*;
 
@@ -156,17 +153,17 @@ mod tests {
     async fn a_user_waits_for_its_own_work_from_any_address_and_another_does_not() {
         let own = WorkAccount::default();
         let account = |user: &str, address: &str| {
-            let caller = Caller::new("".into(), address.parse().unwrap());
-            own.of(&Caller { principal: Principal::user(user), ..caller }, RequestTime::default())
+            let client = ClientKey::of_address(address.parse().unwrap());
+            own.of(&Principal::user(user), client, RequestTime::default())
         };
         let (release, released) = mpsc::channel::<()>();
-        let first = account("busy", "10.0.0.1:1");
+        let first = account("busy", "10.0.0.1");
         // Begun, and then given up by its caller.
         assert!(first.run(move || released.recv()).now_or_never().is_none());
-        let again = account("busy", "10.0.0.2:1");
+        let again = account("busy", "10.0.0.2");
         let mut second = Box::pin(again.run(|| 2));
         assert!((&mut second).now_or_never().is_none());
-        assert_eq!(account("other", "10.0.0.1:1").run(|| 3).await, 3);
+        assert_eq!(account("other", "10.0.0.1").run(|| 3).await, 3);
         assert!((&mut second).now_or_never().is_none());
         drop(release);
         assert_eq!(second.await, 2);

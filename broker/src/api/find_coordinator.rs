@@ -178,8 +178,8 @@ mod tests {
     use ottla_test_kit::MemoryControl;
 
     use super::*;
-    use crate::group::tests::coordinator_over;
     use crate::testing::caller;
+    use crate::testing::coordinator_over;
     use crate::tests::groups::ALL_TOPICS;
 
     #[tokio::test(start_paused = true)]

@@ -123,7 +123,7 @@ mod validation;
 mod writes;
 
 #[cfg(test)]
-pub(crate) mod tests;
+mod tests;
 
 pub use budget::{Charge, GroupBudget, GroupMemory, MemoryLimit, MemoryPriority};
 pub use configs::GroupConfigs;

@@ -53,7 +53,7 @@ impl GroupCoordinator {
             return;
         }
         let mut topics = self.cluster.topics.topics();
-        topics.push(crate::offsets_topic::topic());
+        topics.push(ottla_control_api::initial_offsets_topic());
         let names: BTreeMap<TopicId, &TopicName> =
             topics.iter().map(|topic| (topic.id, &topic.name)).collect();
         for (group, partitions) in partitions {

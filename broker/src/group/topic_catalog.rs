@@ -6,12 +6,12 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use ottla_authorizer::{Authorizer, Requester};
+use ottla_control_api::initial_offsets_topic;
 use ottla_control_api::view::TopicInfo;
 use ottla_model::{AclOperation, PartitionId, PartitionIndex, Principal, ResourceType, TopicName};
 use ottla_storage::view::View;
 
 use super::embedded::NamedPartitions;
-use crate::offsets_topic;
 
 /// The topics that this broker knows: a look-up in memory.
 pub trait TopicCatalog: Send + Sync {
@@ -29,7 +29,8 @@ impl TopicCatalog for View {
     }
 
     fn topic(&self, name: &TopicName) -> Option<Arc<TopicInfo>> {
-        self.topic_by_name(name).or_else(|| offsets_topic::named(name))
+        self.topic_by_name(name)
+            .or_else(|| Some(initial_offsets_topic()).filter(|topic| topic.name == *name))
     }
 
     fn topics(&self) -> Vec<Arc<TopicInfo>> {

@@ -86,18 +86,18 @@ mod tests {
 
     use super::*;
     use crate::routing::placement::Placements;
-    use crate::testing::World;
 
     /// A broker in zone eu-2, which sees brokers in three zones.
-    async fn world() -> (World, Arc<Placement>) {
+    fn world() -> (BrokerOptions, Arc<Placement>) {
         let client_zones: ClientZones = "OUTSIDE=eu-1,10.1.0.0/16=eu-1a".parse().unwrap();
-        let world = World::with(|options| {
-            options.az.0 = "eu-2".to_owned();
-            options.client_zones = client_zones;
-        });
+        let options = BrokerOptions {
+            az: ottla_model::Az("eu-2".to_owned()),
+            client_zones,
+            ..BrokerOptions::default()
+        };
         let registered = [broker(1, "eu-1"), broker(2, "eu-1a"), broker(3, "eu-2")];
         let placements = Placements::new(broker(3, "eu-2"));
-        (world.await, placements.current(registered.into(), [].into(), LISTENER))
+        (options, placements.current(registered.into(), [].into(), LISTENER))
     }
 
     fn client(client_id: &str) -> Caller {
@@ -106,11 +106,10 @@ mod tests {
         client
     }
 
-    #[tokio::test]
-    async fn a_client_id_tells_the_zone_in_the_tags_of_many_systems() {
-        let (world, placement) = world().await;
-        let options = &world.broker.service().context().options;
-        let az = |id: &str| serving_zone(options, &client(id), &placement).to_owned();
+    #[test]
+    fn a_client_id_tells_the_zone_in_the_tags_of_many_systems() {
+        let (options, placement) = &world();
+        let az = |id: &str| serving_zone(options, &client(id), placement).to_owned();
         assert_eq!(az("ottla_az=eu-1"), "eu-1");
         assert_eq!(az("app,zone=eu-1a,x"), "eu-1a");
         assert_eq!(az("ws_az=eu-1-configs"), "eu-1");
@@ -120,12 +119,10 @@ mod tests {
         assert_eq!(az(""), "", "not the zone of the broker that is asked");
     }
 
-    #[tokio::test]
-    async fn the_first_source_that_names_a_served_zone_decides() {
-        let (world, placement) = world().await;
-        let options = &world.broker.service().context().options;
-        let zone =
-            |client: &Caller| client_zone(options, client, &placement).map(ToOwned::to_owned);
+    #[test]
+    fn the_first_source_that_names_a_served_zone_decides() {
+        let (options, placement) = &world();
+        let zone = |client: &Caller| client_zone(options, client, placement).map(ToOwned::to_owned);
         let mut client = client("app");
         assert_eq!(zone(&client), None);
         client.address = ([10, 1, 0, 7], 5_000).into();

@@ -78,7 +78,11 @@ impl Service {
     }
 
     pub(super) fn work_account(&self, caller: &Caller) -> WorkAccount {
-        self.context.groups.work().of(caller, self.quotas.request_time(caller))
+        self.context.groups.work().of(
+            &caller.principal,
+            caller.key(),
+            self.quotas.request_time(caller),
+        )
     }
 
     /// Waits until the caller may produce these bytes, and charges them.

@@ -2,8 +2,10 @@
 
 mod authors;
 mod client;
+mod coordinator;
 
 pub use client::{Client, batch, batch_with};
+pub use coordinator::{coordinator_over, coordinator_with};
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -281,7 +281,9 @@ impl Node {
                 let sessions = Arc::clone(&control);
                 let session =
                     JobSession::start(sessions, self.node_id(), profile, context.random.clone());
-                self.job_session.insert(session.await.map_err(BrokerStartError::from)?).author()
+                self.job_session
+                    .insert(session.await.map_err(|error| BrokerStartError::Service(error.into()))?)
+                    .author()
             }
         };
         let merge = MergeParts {

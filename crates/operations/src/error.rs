@@ -1,6 +1,6 @@
 //! The error of an operation on an open cluster.
 
-use ottla_broker::BrokerStartError;
+use ottla_broker::ServiceStartError;
 use ottla_control_api::{CallError, NotArchived, OpError};
 use ottla_format::command::{LeaseRefusal, TextTooLong};
 use ottla_model::AppliedIndex;
@@ -22,7 +22,7 @@ pub enum OperationError {
     Refused(String),
     /// This process cannot register as a compactor.
     #[error(transparent)]
-    Register(BrokerStartError),
+    Register(ServiceStartError),
     /// A compactor acquired the job's lease again each time that it was released.
     #[error("cannot acquire the job's lease from the compactor: try again")]
     LeaseHeld,

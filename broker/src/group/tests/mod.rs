@@ -47,26 +47,6 @@ fn author(epoch: u64) -> BrokerAuthor {
     BrokerAuthor { broker: BrokerId(1), epoch: BrokerEpoch(epoch) }
 }
 
-/// The coordinator of broker 1, the only broker, over a new control plane. That gets the topics 1 and 2.
-pub(crate) fn coordinator_over(control: &MemoryControl) -> GroupCoordinator {
-    coordinator_with(control, PARTITIONS)
-}
-
-/// The same in a cluster whose topic `t` has this many partitions.
-pub(crate) fn coordinator_with(control: &MemoryControl, partitions: i32) -> GroupCoordinator {
-    control.add_topic(topic(1, "t", partitions));
-    control.add_topic(topic(2, "u", partitions));
-    let topics = topics(partitions);
-    GroupCoordinator::new(
-        Arc::new(control.clone()),
-        AuthorSource::fixed(control.register(BrokerId(1))),
-        GroupSurroundings { brokers: Arc::new(|| vec![broker(1, "")]), topics },
-        Random::seeded(7),
-        GroupOptions::default(),
-        GroupMemory::new(Default::default(), &Metrics::new()),
-    )
-}
-
 /// The topic `t`.
 fn topics(partitions: i32) -> Arc<TestTopics> {
     let topics = TestTopics::default();

@@ -60,7 +60,11 @@ impl Books {
 
 fn client(user: &str, client_id: &str) -> Caller {
     let (principal, client_id) = (Principal::user(user), client_id.into());
-    Caller { principal, client_id, ..crate::testing::caller() }
+    Caller {
+        principal,
+        client_id,
+        ..Caller::new(crate::LISTENER_DEFAULT.into(), ([127, 0, 0, 1], 5_000).into())
+    }
 }
 
 /// Clients that send as fast as they can.

@@ -58,7 +58,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_consumer_is_logged_once_and_a_tool_every_time() {
         let commits = RecentCommits::default();
-        let consumer = crate::testing::caller();
+        let consumer = Caller::new(crate::LISTENER_DEFAULT.into(), ([127, 0, 0, 1], 5_000).into());
         let tool = Caller { client_id: "adminclient-1".into(), ..consumer.clone() };
         let mut logged = Vec::new();
         for (caller, seconds) in

@@ -316,15 +316,15 @@ fn stored(outcome: AppendResult, named_by: NamedBy) -> Result<AcknowledgedBatch,
 mod tests {
     use ottla_control_api::topic_configs::WriteClass;
     use ottla_model::{PartitionIndex, TopicId};
+    use ottla_test_kit::batch::of_values;
     use ottla_wire::decompress::{OutputLimits, Scratch};
     use ottla_wire::verify::{ReceivedBatch, RecordRules};
 
     use super::*;
-    use crate::testing::batch;
 
     /// A frame with a batch between other bytes, and the batch as a slice of it.
     fn frame(around: usize) -> (Bytes, AppendBatch) {
-        let batch = batch(&["value"]);
+        let batch = of_values(&[b"value"], 0);
         let frame: Bytes = [&vec![0; around][..], &batch, &vec![0; around]].concat().into();
         let received = ReceivedBatch::read(frame.slice(around..around + batch.len())).unwrap();
         let scratch = &mut Scratch::default();

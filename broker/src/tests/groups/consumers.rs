@@ -12,14 +12,15 @@ use kafka_protocol::messages::{
 };
 use ottla_control_api::view::TopicInfo;
 use ottla_model::{TopicId, TopicName};
-use ottla_test_kit::{MemoryControl, values::topic};
+use ottla_test_kit::MemoryControl;
+use ottla_test_kit::values::topic;
 use uuid::Uuid;
 
 use super::{CALLER, group, over_the_wire, service, text};
 use crate::api::{consumer_group_describe, consumer_group_heartbeat, list_groups, offset_fetch};
 use crate::group::GroupCoordinator;
-use crate::group::tests::{coordinator_over, coordinator_with};
 use crate::service::{GroupService, TopicLookup};
+use crate::testing::{coordinator_over, coordinator_with};
 
 /// The topic of the coordinator's tests.
 struct OneTopic;

@@ -13,7 +13,7 @@ use super::offsets::{commit, committed};
 use super::{group, join, over_the_wire, service, text};
 use crate::api::{delete_groups, offset_delete};
 use crate::group::GroupCoordinator;
-use crate::group::tests::coordinator_over;
+use crate::testing::coordinator_over;
 
 async fn delete_offsets(
     groups: &GroupCoordinator,

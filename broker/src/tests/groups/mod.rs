@@ -21,18 +21,19 @@ use kafka_protocol::messages::{
     OffsetFetchRequest, SyncGroupRequest, TopicName as KafkaName,
 };
 use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
-use ottla_test_kit::{MemoryControl, values::LISTENER};
+use ottla_test_kit::MemoryControl;
+use ottla_test_kit::values::LISTENER;
 
-pub use self::offsets::ALL_TOPICS;
 use self::offsets::committed;
 use crate::api::{
     describe_groups, find_coordinator, heartbeat, join_group, leave_group, list_groups,
     offset_commit, offset_fetch, sync_group,
 };
 use crate::group::GroupCoordinator;
-use crate::group::tests::coordinator_over;
 use crate::service::{Caller, GroupService};
-use crate::testing::caller;
+use crate::testing::{caller, coordinator_over};
+
+pub use self::offsets::ALL_TOPICS;
 
 static CALLER: LazyLock<Caller> =
     LazyLock::new(|| Caller { listener: LISTENER.into(), ..caller() });

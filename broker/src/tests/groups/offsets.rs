@@ -23,8 +23,8 @@ use ottla_test_kit::MemoryControl;
 use super::{CALLER, group, over_the_wire, service, text};
 use crate::api::{offset_commit, offset_fetch};
 use crate::group::GroupCoordinator;
-use crate::group::tests::coordinator_over;
 use crate::service::{GroupService, TopicLookup};
+use crate::testing::coordinator_over;
 
 /// The topics `orders` and `late`, with 3 partitions each; the broker may not know `late` yet.
 pub struct KnownTopics {
