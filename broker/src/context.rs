@@ -4,10 +4,11 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use ottla_control_api::{
-    BrokerInfo, CallError, ControlPlane, InlineConfigs, TopicCommands as _, retry,
+    AuthorSource, BrokerInfo, CallError, ControlPlane, InlineConfigs, TopicCommands as _, retry,
 };
 use ottla_env::{Clock, Random, delay};
 use ottla_format::feature_level::INLINE_FROM;
+use ottla_groups::GroupCoordinator;
 use ottla_model::{BrokerAuthor, LEADER_EPOCH};
 use ottla_storage::view::View;
 use ottla_storage::write::BatchWriter;
@@ -19,7 +20,6 @@ use crate::budgets::Budgets;
 use crate::caller::Caller;
 use crate::cluster_settings::ClusterSettings;
 use crate::denied_sequences::DeniedSequences;
-use crate::group::GroupCoordinator;
 use crate::inline_terms::InlineTerms;
 use crate::late_requests::FencedControl;
 use crate::limits;
@@ -28,7 +28,6 @@ use crate::partition_reader::PartitionReader;
 use crate::producer_ids::ProducerIds;
 use crate::pushed_metrics::PushedMetrics;
 use crate::record_check::RecordCheck;
-use crate::registration::AuthorSource;
 use crate::routing::aliases::client_hash;
 use crate::routing::departures::Departures;
 use crate::routing::placement::{Placement, Placements};

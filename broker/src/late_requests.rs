@@ -19,7 +19,9 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use ottla_control_api::watch::{Watch, WatchStart};
-use ottla_control_api::{AppliedCommand, CallError, CallFuture, ControlPlane, Query, QueryResult};
+use ottla_control_api::{
+    AppliedCommand, AuthorSource, CallError, CallFuture, ControlPlane, Query, QueryResult,
+};
 use ottla_format::command::{CommandBody, CommandReply};
 use ottla_format::feature_level::ENVELOPES_FROM;
 use ottla_model::{BrokerAuthor, FeatureLevel};
@@ -29,7 +31,6 @@ use tokio::sync::watch;
 use crate::caller::{RequestOrigin, Stake};
 use crate::limits::CHANGE_WAIT_MAX;
 use crate::pauses::Pauses;
-use crate::registration::AuthorSource;
 
 /// The facts about a broker that make requests late.
 #[derive(Clone, Debug)]

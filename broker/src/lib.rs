@@ -37,7 +37,7 @@ mod api;
 pub mod broker;
 mod budgets;
 mod caller;
-mod client_work;
+
 mod cluster_settings;
 mod configs;
 mod connection;
@@ -46,13 +46,13 @@ mod denied_sequences;
 mod errors;
 mod fetch_sessions;
 mod forwarding;
-pub mod group;
+
 mod inline_terms;
 mod late_requests;
 pub mod limits;
 mod listener;
 pub mod memory_limits;
-mod name_pattern;
+
 mod offsets_topic;
 pub mod options;
 mod partition_reader;
@@ -68,7 +68,7 @@ mod security;
 pub mod service;
 mod service_error;
 mod session;
-mod session_status;
+
 mod share;
 mod stop;
 
@@ -81,8 +81,7 @@ pub use api::rights::reference_page as rights_page;
 pub use broker::{Broker, BrokerStartError};
 pub use configs::broker::reference_page as broker_configs_page;
 pub use options::{
-    ADMIN_LISTEN_CONFIG, BrokerOptions, ConsumerGroupOptions, EdgeOptions, LISTENER_DEFAULT,
-    ListenerOptions,
+    ADMIN_LISTEN_CONFIG, BrokerOptions, EdgeOptions, LISTENER_DEFAULT, ListenerOptions,
 };
 pub use routing::placement::balanced::is_virtual;
 pub use running::{BrokerParts, ServiceStartError};

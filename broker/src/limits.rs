@@ -1,11 +1,8 @@
-//! Every bound of this crate, with its reason. The bounds of groups are in [`crate::group::limits`].
+//! Every bound of this crate, with its reason. The bounds of groups are in [`ottla_groups::limits`].
 
 use std::time::Duration;
 
-/// Members of one group that `GroupOptions::default` allows, and pending member ids of one group.
-/// Kafka has no default limit. A rebalance sends the metadata of all members to the leader, which
-/// becomes impractical long before this number.
-pub const MEMBERS_PER_GROUP_MAX: usize = 10_000;
+pub use ottla_groups::limits::CLIENT_ID_BYTES_MAX;
 
 /// The interval at which a broker reads the configs of groups and of all brokers: that of heartbeats, with which
 /// members learn of theirs.
@@ -103,10 +100,6 @@ pub const PRESSED_RESPONSE_BYTES: usize = 1024 * 1024;
 /// Requests of one connection that were read and not answered; reading pauses at this number.
 /// Kafka's own clients keep five in flight, librdkafka more when its idempotence is off.
 pub const IN_FLIGHT_MAX: usize = 64;
-
-/// The kept and logged part of a client id, and of the name and version of a client library. They
-/// are for people, and for zones.
-pub const CLIENT_ID_BYTES_MAX: usize = 256;
 
 /// The time-out of a Produce with acks=0 or acks=1, which has none in Kafka: the time that Kafka's
 /// own clients wait for a response. A Produce without a response closes its connection then.
@@ -375,9 +368,6 @@ pub const RENEWALS_PER_SESSION: u32 = 3;
 /// A failed renewal is repeated after this part of the time between two renewals.
 pub const RENEWAL_RETRIES_PER_PERIOD: u32 = 10;
 
-/// A session is overdue no earlier than this after its renewal, however short it is: an election alone makes none so.
-pub const SESSION_OVERDUE_MIN: Duration = Duration::from_secs(6);
-
 /// A broker notes at this interval that it runs.
 pub const PULSE_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -389,9 +379,6 @@ pub const IDEMPOTENT_PAUSE_MAX: Duration = Duration::from_secs(2);
 
 /// A request that is found within this time after a pause may have arrived during it.
 pub const PAUSE_BACKLOG: Duration = Duration::from_millis(250);
-
-/// The time for one more renewal after the end of a session. Requests about groups wait meanwhile.
-pub const SESSION_GRACE: Duration = Duration::from_millis(500);
 
 /// The pause between two looks at the access to the store, and between the probes of a broker that has lost it.
 pub const PROBE_INTERVAL: Duration = Duration::from_secs(1);

@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use ottla_control_api::{CallError, OpError, ProducerIdAllocation, retry};
+use ottla_control_api::{AuthorSource, CallError, OpError, ProducerIdAllocation, retry};
 use ottla_env::Random;
 use ottla_format::command::{AllocateProducerIds, Fenced, SkipSequences, SkippedSequences};
 use ottla_model::ProducerId;
@@ -11,7 +11,6 @@ use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 
 use crate::limits;
-use crate::registration::AuthorSource;
 
 /// Why no id could be assigned.
 #[derive(Debug, thiserror::Error)]

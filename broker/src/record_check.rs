@@ -24,6 +24,7 @@ use std::num::NonZero;
 use std::sync::Arc;
 
 use ottla_model::ClientKey;
+use ottla_storage::client_work::{RequestTime, off_the_serving_threads};
 use ottla_storage::fair_semaphore::FairSemaphore;
 use ottla_wire::batch::Compression;
 use ottla_wire::batch_error::BatchError;
@@ -32,7 +33,6 @@ use ottla_wire::verify::{ReceivedBatch, RecordRules, VerifiedBatch};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::client_work::{RequestTime, off_the_serving_threads};
 use crate::limits;
 
 /// Checks batches; of compressed ones, a few at a time.

@@ -20,8 +20,7 @@
 //! an older copy and accepted the loss. The process may know topics, offsets and groups that were given up, and its
 //! view would get no changes before the control plane has as many log entries again. A new process knows nothing.
 
-use std::future::Future;
-use std::future::pending;
+use std::future::{Future, pending};
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -35,41 +34,6 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
 use crate::limits;
-
-/// The broker's current registration; cheap to clone. A fenced broker gets another one, so every command
-/// reads it here instead of keeping a copy.
-#[derive(Clone, Debug)]
-pub struct AuthorSource(watch::Receiver<BrokerAuthor>);
-
-impl AuthorSource {
-    /// Follows a registration.
-    pub fn new(current: watch::Receiver<BrokerAuthor>) -> Self {
-        Self(current)
-    }
-
-    /// A registration that never changes.
-    pub fn fixed(author: BrokerAuthor) -> Self {
-        Self(watch::channel(author).1)
-    }
-
-    /// Follows the registration, for parts that do not know this crate.
-    pub fn subscribe(&self) -> watch::Receiver<BrokerAuthor> {
-        self.0.clone()
-    }
-
-    /// The registration to put into commands now.
-    pub fn author(&self) -> BrokerAuthor {
-        *self.0.borrow()
-    }
-
-    /// Waits until the broker has another registration than `author`; for ever when it gets none.
-    pub async fn replaced(&self, author: BrokerAuthor) {
-        let mut current = self.0.clone();
-        if current.wait_for(|current| *current != author).await.is_err() {
-            std::future::pending::<()>().await;
-        }
-    }
-}
 
 /// Why a broker cannot register.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

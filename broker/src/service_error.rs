@@ -12,13 +12,13 @@ use ottla_control_api::{CallError, CallErrorKind};
 use ottla_format::command::{
     BatchRefusal, CreatePartitionsRefusal, CreateTopicRefusal, ShareRefusal, TransactionRefusal,
 };
+use ottla_groups::GroupError;
 use ottla_model::NameError;
 use ottla_storage::read::ReadError;
 use ottla_storage::write::AppendError;
 use ottla_wire::batch_error::{BatchError, BatchErrorKind};
 
 use self::ServiceErrorKind as Kind;
-use crate::group::GroupError;
 use crate::producer_ids::ProducerIdError;
 
 /// The reason why an operation failed.

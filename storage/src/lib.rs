@@ -11,6 +11,7 @@
 //! * [`sweep`]: deletes objects that no extent refers to any more.
 //! * [`budget`]: bounds on the memory that clients may hold, here and in the broker.
 //! * [`fair_semaphore`]: permits for work that takes a core, fair between client addresses.
+//! * [`client_work`]: work whose cost a client chooses, off the serving threads.
 //! * [`limits`]: every bound of this crate, with its reason.
 //!
 //! This crate keeps nothing on disk (I-NODISK) and knows no Kafka request. It reaches the control plane
@@ -18,6 +19,7 @@
 
 pub mod budget;
 pub mod cache;
+pub mod client_work;
 pub mod fair_semaphore;
 pub mod limits;
 pub mod merge;

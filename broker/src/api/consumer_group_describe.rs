@@ -17,6 +17,8 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 use ottla_format::command::GroupKind;
+use ottla_groups::limits::LOAD_WAIT;
+use ottla_groups::{ConsumerGroupDescription, DescribedConsumer, GroupError};
 use ottla_model::{GroupId, PartitionId, ResourceType};
 use ottla_storage::budget::Reservation;
 use tokio::time::Instant;
@@ -25,8 +27,6 @@ use uuid::Uuid;
 use super::Handler;
 use super::consumer_group_heartbeat::by_topic;
 use crate::errors::{self, KafkaError as _};
-use crate::group::limits::LOAD_WAIT;
-use crate::group::{ConsumerGroupDescription, DescribedConsumer, GroupError};
 use crate::request::text::{kafka_text, optional_kafka_text, text};
 use crate::request::{self, ApiResponse, ErrorCodes};
 use crate::service::{Caller, GroupService, Service, ServiceError, TopicKey};

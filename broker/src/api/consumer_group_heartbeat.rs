@@ -16,14 +16,14 @@ use kafka_protocol::messages::{
     ApiKey, ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse,
 };
 use kafka_protocol::protocol::StrBytes;
+use ottla_groups::consumer::Assignor;
+use ottla_groups::{ConsumerEpoch, ConsumerHeartbeat, ConsumerLeave, ConsumerProgress, GroupError};
 use ottla_model::{GroupId, PartitionId, PartitionIndex, TopicId};
 use ottla_storage::budget::Reservation;
 use uuid::Uuid;
 
 use super::Handler;
 use crate::errors::KafkaError as _;
-use crate::group::consumer::Assignor;
-use crate::group::{ConsumerEpoch, ConsumerHeartbeat, ConsumerLeave, ConsumerProgress, GroupError};
 use crate::limits::SMALL_RESPONSE_BYTES;
 use crate::request::text::{kafka_text, optional_text, text};
 use crate::request::{self, ApiResponse, ErrorCodes};

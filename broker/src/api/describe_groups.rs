@@ -17,15 +17,15 @@
 use kafka_protocol::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
 use kafka_protocol::messages::{ApiKey, DescribeGroupsRequest, DescribeGroupsResponse};
 use ottla_format::command::GroupMember;
+use ottla_groups::classic::ClassicGroupState;
+use ottla_groups::limits::LOAD_WAIT;
+use ottla_groups::{GroupDescription, GroupError};
 use ottla_model::{GroupId, ResourceType};
 use ottla_storage::budget::Reservation;
 use tokio::time::Instant;
 
 use super::Handler;
 use crate::errors::{self, KafkaError as _};
-use crate::group::classic::ClassicGroupState;
-use crate::group::limits::LOAD_WAIT;
-use crate::group::{GroupDescription, GroupError};
 use crate::request::text::{kafka_text, optional_kafka_text, text};
 use crate::request::{self, ApiResponse, ErrorCodes};
 use crate::service::{Caller, GroupService, Service, ServiceError};

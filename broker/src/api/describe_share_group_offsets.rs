@@ -14,6 +14,7 @@ use kafka_protocol::messages::describe_share_group_offsets_response::{
 use kafka_protocol::messages::{
     ApiKey, DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse,
 };
+use ottla_groups::GroupError;
 use ottla_model::GroupId;
 use ottla_storage::budget::Reservation;
 use ottla_wire::codec::{DELIVERY_COUNTS, LAG, WANTS_COUNTS};
@@ -22,7 +23,6 @@ use uuid::Uuid;
 
 use super::Handler;
 use crate::errors::KafkaError as _;
-use crate::group::GroupError;
 use crate::limits::CHANGE_WAIT_MAX;
 use crate::request::text::{kafka_text, text};
 use crate::request::{self, ApiResponse, ErrorCodes};

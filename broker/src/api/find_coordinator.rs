@@ -21,11 +21,11 @@ use kafka_protocol::ResponseError as Kafka;
 use kafka_protocol::messages::find_coordinator_response::Coordinator;
 use kafka_protocol::messages::{ApiKey, BrokerId, FindCoordinatorRequest, FindCoordinatorResponse};
 use kafka_protocol::protocol::StrBytes;
+use ottla_groups::Coordinators;
 use ottla_model::{AclOperation, GroupId};
 
 use super::Handler;
 use crate::errors::{self, KafkaError as _};
-use crate::group::Coordinators;
 use crate::limits;
 use crate::request::text::{kafka_text, text};
 use crate::request::{self, ApiResponse, ErrorCodes};

@@ -10,11 +10,11 @@
 //! Source: `HeartbeatRequest.json`, `GroupMetadataManager.classicGroupHeartbeat`.
 
 use kafka_protocol::messages::{ApiKey, HeartbeatRequest, HeartbeatResponse};
+use ottla_groups::Heartbeat;
 use ottla_model::GroupId;
 
 use super::Handler;
 use crate::errors::{self, KafkaError as _};
-use crate::group::Heartbeat;
 use crate::request::text::{optional_text, text};
 use crate::request::{self, ApiResponse, ErrorCodes};
 use crate::service::{Caller, GroupService, Service, ServiceError};

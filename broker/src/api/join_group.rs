@@ -19,12 +19,12 @@
 use kafka_protocol::messages::join_group_response::JoinGroupResponseMember;
 use kafka_protocol::messages::{ApiKey, JoinGroupRequest, JoinGroupResponse};
 use kafka_protocol::protocol::StrBytes;
+use ottla_groups::limits::PROTOCOLS_PER_MEMBER_MAX;
+use ottla_groups::{JoinGroup, JoinGroupError, JoinedGroup, JoinedMember};
 use ottla_model::GroupId;
 
 use super::Handler;
 use crate::errors::{self, KafkaError as _};
-use crate::group::limits::PROTOCOLS_PER_MEMBER_MAX;
-use crate::group::{JoinGroup, JoinGroupError, JoinedGroup, JoinedMember};
 use crate::request::text::{kafka_text, optional_kafka_text, optional_text, text};
 use crate::request::{self, ApiResponse, ErrorCodes};
 use crate::service::{Caller, GroupService, Service, ServiceError};

@@ -12,12 +12,12 @@
 use kafka_protocol::messages::leave_group_request::MemberIdentity;
 use kafka_protocol::messages::leave_group_response::MemberResponse;
 use kafka_protocol::messages::{ApiKey, LeaveGroupRequest, LeaveGroupResponse};
+use ottla_groups::limits::MEMBERS_PER_GROUP_MAX;
+use ottla_groups::{GroupError, LeaveGroup, LeavingMember};
 use ottla_model::GroupId;
 
 use super::Handler;
 use crate::errors::{self, KafkaError as _};
-use crate::group::limits::MEMBERS_PER_GROUP_MAX;
-use crate::group::{GroupError, LeaveGroup, LeavingMember};
 use crate::request::text::{kafka_text, optional_kafka_text, optional_text, text};
 use crate::request::{self, ApiResponse, ErrorCodes};
 use crate::service::{Caller, GroupService, Service, ServiceError};

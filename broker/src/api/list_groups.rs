@@ -14,11 +14,11 @@ use std::collections::BTreeSet;
 use kafka_protocol::messages::list_groups_response::ListedGroup as KafkaListedGroup;
 use kafka_protocol::messages::{ApiKey, GroupId, ListGroupsRequest, ListGroupsResponse};
 use kafka_protocol::protocol::StrBytes;
+use ottla_groups::ListedGroup;
 use ottla_storage::budget::Reservation;
 
 use super::Handler;
 use crate::errors::{self, KafkaError as _};
-use crate::group::ListedGroup;
 use crate::request::text::kafka_text;
 use crate::request::{self, ApiResponse, ErrorCodes};
 use crate::service::{Caller, GroupService, Service, ServiceError};

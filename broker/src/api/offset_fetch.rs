@@ -43,6 +43,7 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 use ottla_format::command::CommittedOffset;
+use ottla_groups::{ConsumerEpoch, GroupError};
 use ottla_model::{AclOperation, GroupId, LEADER_EPOCH, LeaderEpoch};
 use ottla_storage::budget::Reservation;
 use uuid::Uuid;
@@ -50,7 +51,6 @@ use uuid::Uuid;
 use super::Handler;
 use super::offset_commit::topic_id;
 use crate::errors::{self, KafkaError as _};
-use crate::group::{ConsumerEpoch, GroupError};
 use crate::request::text::{kafka_text, text};
 use crate::request::{self, ApiResponse, ErrorCodes};
 use crate::routing::libraries::{record_epoch, unstable_offset};

@@ -7,6 +7,8 @@ use kafka_protocol::messages::share_group_describe_response::{
 };
 use kafka_protocol::messages::{ApiKey, ShareGroupDescribeRequest, ShareGroupDescribeResponse};
 use ottla_format::command::GroupKind;
+use ottla_groups::limits::LOAD_WAIT;
+use ottla_groups::{DescribedConsumer, GroupError};
 use ottla_model::{GroupId, ResourceType};
 use ottla_storage::budget::Reservation;
 use tokio::time::Instant;
@@ -16,8 +18,6 @@ use super::Handler;
 use super::consumer_group_describe::message;
 use super::consumer_group_heartbeat::by_topic;
 use crate::errors::{self, KafkaError as _};
-use crate::group::limits::LOAD_WAIT;
-use crate::group::{DescribedConsumer, GroupError};
 use crate::request::text::{kafka_text, optional_kafka_text, text};
 use crate::request::{self, ApiResponse, ErrorCodes};
 use crate::service::{Caller, GroupService, Service, ServiceError, TopicKey};

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 
 use kafka_protocol::messages::share_group_heartbeat_response::{Assignment, TopicPartitions};
 use kafka_protocol::messages::{ApiKey, ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
+use ottla_groups::{ConsumerEpoch, ConsumerHeartbeat};
 use ottla_model::GroupId;
 use ottla_storage::budget::Reservation;
 use uuid::Uuid;
@@ -13,7 +14,6 @@ use uuid::Uuid;
 use super::Handler;
 use super::consumer_group_heartbeat::{by_topic, reserve};
 use crate::errors::KafkaError as _;
-use crate::group::{ConsumerEpoch, ConsumerHeartbeat};
 use crate::request::text::{optional_text, text};
 use crate::request::{self, ApiResponse, ErrorCodes};
 use crate::service::{Caller, Service, ServiceError, ServiceErrorKind};

@@ -1,9 +1,9 @@
 //! The harm that a request of each API can do when it is late, and the error that it gets then.
 
 use kafka_protocol::messages::ApiKey;
+use ottla_groups::GroupError;
 
 use crate::caller::Stake;
-use crate::group::GroupError;
 use crate::service::{ServiceError, ServiceErrorKind as Kind};
 
 /// An API changes state unless it is listed as one that does not.

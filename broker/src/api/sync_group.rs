@@ -12,13 +12,13 @@
 //! Source: `SyncGroupRequest.json`, `GroupMetadataManager.classicGroupSync`.
 
 use kafka_protocol::messages::{ApiKey, SyncGroupRequest, SyncGroupResponse};
+use ottla_groups::limits::MEMBERS_PER_GROUP_MAX;
+use ottla_groups::{GroupError, SyncGroup};
 use ottla_model::GroupId;
 use ottla_storage::budget::Reservation;
 
 use super::Handler;
 use crate::errors::{self, KafkaError as _};
-use crate::group::limits::MEMBERS_PER_GROUP_MAX;
-use crate::group::{GroupError, SyncGroup};
 use crate::limits;
 use crate::request::text::{optional_kafka_text, optional_text, text};
 use crate::request::{self, ApiResponse, ErrorCodes};

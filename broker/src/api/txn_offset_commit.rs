@@ -20,12 +20,12 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 use ottla_format::command::{CommittedOffset, OffsetsTransaction, TransactionRefusal};
+use ottla_groups::GroupError;
 use ottla_model::{GroupId, Offset, TransactionalId};
 
 use super::Handler;
 use super::transaction_fields::{abortable_as, fenced_as, producer};
 use crate::errors::KafkaError as _;
-use crate::group::GroupError;
 use crate::request::text::{optional_text, text};
 use crate::request::{self, ApiResponse, ErrorCodes};
 use crate::service::{

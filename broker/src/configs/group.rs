@@ -10,6 +10,8 @@ use std::time::Duration;
 
 use ottla_control_api::ShareConfigs;
 use ottla_format::feature_level::SHARE_GROUPS_FROM;
+use ottla_groups::ConsumerGroupOptions;
+use ottla_groups::configs::{HEARTBEAT_INTERVAL, SESSION_TIMEOUT};
 
 use super::share;
 use super::topic::has_level;
@@ -17,8 +19,6 @@ use super::values::{
     ConfigChanges, DescribedConfig, INT, SOURCE_BROKER, SOURCE_DEFAULT, SOURCE_GROUP,
 };
 use crate::context::Context;
-use crate::group::configs::{HEARTBEAT_INTERVAL, SESSION_TIMEOUT};
-use crate::options::ConsumerGroupOptions;
 use crate::service_error::{ServiceError, ServiceErrorKind as Kind};
 
 /// A config, with the broker's value for groups without it, and the bounds.

@@ -85,7 +85,7 @@
 //! | FindCoordinator | keys of the request, and a host name each | the same; entries of a broker share its host name |
 //! | CreateTopics | the request, and the configs of [`limits::CHANGES_PER_REQUEST_MAX`] topics | as `responses`; one topic at a time is a structure |
 //! | OffsetFetch | all offsets of the groups it names | as `group_requests`, within the address' share; more is answered COORDINATOR_LOAD_IN_PROGRESS |
-//! | JoinGroup, SyncGroup | the stored group, [`crate::group::limits::GROUP_METADATA_BYTES_MAX`] | with the group, whose bytes it shares |
+//! | JoinGroup, SyncGroup | the stored group, [`ottla_groups::limits::GROUP_METADATA_BYTES_MAX`] | with the group, whose bytes it shares |
 //! | DescribeConfigs | the whole of `responses` | as `responses`; one resource at a time is a structure |
 //! | AlterConfigs, IncrementalAlterConfigs, DeleteRecords, DeleteGroups, OffsetDelete, ElectLeaders, AlterPartitionReassignments, AlterReplicaLogDirs, AlterClientQuotas, and those about ACLs and credentials | the names and elements of the request, and a sentence for each | with the request |
 //! | DescribeLogDirs | all partitions | as `responses`, by the partitions found, before the structure is made |

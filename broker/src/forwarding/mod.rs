@@ -17,6 +17,8 @@ use kafka_protocol::messages::{
     ShareGroupHeartbeatResponse, SyncGroupResponse, TxnOffsetCommitResponse,
 };
 use ottla_control_api::BrokerInfo;
+use ottla_groups::limits::{LOOKUPS_AT_ONCE, REBALANCE_TIMEOUT_MAX};
+use ottla_groups::{Coordinators, GroupError};
 use ottla_model::GroupId;
 use ottla_rpc::RpcError;
 use ottla_storage::budget::Reservation;
@@ -27,8 +29,6 @@ use tokio::time::Instant;
 use self::envelope::Envelope;
 use self::parts::AboutGroups;
 use crate::api::{self, stakes};
-use crate::group::limits::{LOOKUPS_AT_ONCE, REBALANCE_TIMEOUT_MAX};
-use crate::group::{Coordinators, GroupError};
 use crate::limits;
 use crate::request::text::text;
 use crate::request::{HandlerFuture, RequestContext};

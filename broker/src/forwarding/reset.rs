@@ -6,11 +6,11 @@ use kafka_protocol::messages::offset_commit_request::{
 };
 use kafka_protocol::messages::{ApiKey, OffsetCommitRequest, OffsetCommitResponse};
 use kafka_protocol::protocol::StrBytes;
+use ottla_groups::GroupError;
 use ottla_wire::apis::Api;
 use tokio::time::Instant;
 
 use super::Forwarder;
-use crate::group::GroupError;
 use crate::limits;
 use crate::service::{Caller, PartitionsOf, Service, ServiceError, ServiceErrorKind as Kind};
 

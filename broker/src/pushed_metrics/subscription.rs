@@ -6,12 +6,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_format::command::{ConfigEntity, EntityConfigs, EntityKind};
+use ottla_groups::name_pattern::is_affordable_as_ascii;
 use ottla_model::{ClientKey, ClusterId};
 use regex::bytes::{Regex, RegexBuilder};
 use thiserror::Error;
 
 use crate::limits;
-use crate::name_pattern::is_affordable_as_ascii;
 
 /// The config with the beginnings of names, separated by commas.
 pub const METRICS: &str = "metrics";

@@ -21,7 +21,7 @@
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
-use ottla_control_api::BrokerInfo;
+use ottla_control_api::{BrokerInfo, SessionStatus};
 use ottla_model::HostPort;
 use ottla_storage::view::View;
 use ottla_storage::zone::ZoneMember;
@@ -30,7 +30,6 @@ use tokio::sync::watch;
 use super::placement::serving;
 use super::witnesses::choose_witnesses;
 use crate::limits::{CUT_OFF_ASKED_MAX, CUT_OFF_PAUSE, CUT_OFF_SILENCE};
-use crate::session_status::SessionStatus;
 
 /// The brokers as the clients of a cut-off broker see them. Clones share them.
 #[derive(Clone, Default)]

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_control_api::AuthorSource;
 use ottla_storage::witness::StoreAccess;
 use ottla_storage::zone::ZoneMember;
 use tokio::sync::watch;
@@ -10,7 +11,6 @@ use tokio::time::Instant;
 
 use crate::context::Context;
 use crate::late_requests::RequestFence;
-use crate::registration::AuthorSource;
 use crate::routing::cut_off::CutOffWatch;
 use crate::routing::placement::Placements;
 use crate::session::{AsideWatch, OverdueEffects};

@@ -9,10 +9,10 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use ottla_authorizer::{AuditEntry, Authorizer};
+use ottla_groups::{GroupError, TopicViewer, ViewingClient};
 use ottla_model::{AclOperation, AclResource, ResourceType};
 
 use super::{Caller, Service};
-use crate::group::{GroupError, TopicViewer, ViewingClient};
 use crate::security::BrokerSecurity;
 use crate::security::authorized_operations::{NOT_ASKED, all_operations};
 use crate::service_error::ServiceErrorKind as Kind;

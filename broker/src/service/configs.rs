@@ -10,6 +10,7 @@ use ottla_control_api::topic_configs::REPLICAS;
 use ottla_control_api::view::TopicInfo;
 use ottla_control_api::{ConfigsRefusal, ControlPlane, OpError, TopicCommands as _, retry};
 use ottla_format::command::ChangeTopicConfigs;
+use ottla_groups::configs::StoredConfigs;
 use ottla_model::{AclResource, ResourceType, TopicName};
 use tokio::time::Instant;
 
@@ -24,7 +25,6 @@ use crate::configs::topic::{self, ASSIGNMENTS_FROM, TopicChange};
 use crate::configs::values::{ConfigChanges, DescribedConfig};
 use crate::configs::{broker, client_metrics, entity, group};
 use crate::context::Context;
-use crate::group::configs::StoredConfigs;
 use crate::service_error::{ServiceError, ServiceErrorKind as Kind};
 use crate::{limits, pushed_metrics};
 

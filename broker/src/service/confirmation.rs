@@ -7,10 +7,10 @@
 //! that timed out, and its client would take the answer for the confirmation.
 
 use ottla_control_api::{NotArchived, confirm_archived};
+use ottla_groups::GroupError;
 use tokio::time::Instant;
 
 use super::Service;
-use crate::group::GroupError;
 use crate::service_error::{ServiceError, ServiceErrorKind as Kind, TokenRefusal};
 
 const ABSENCE_NOT_ARCHIVED: &str = "it does not exist, but its deletion may not yet be archived in \

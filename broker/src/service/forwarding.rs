@@ -20,13 +20,13 @@ use ottla_control_api::BrokerInfo;
 use ottla_format::codec::{ByteReader, DecodeError};
 use ottla_format::feature_level::GROUP_REQUESTS_FROM;
 use ottla_format::wire_value::{WireValue, wire_struct};
+use ottla_groups::limits::{FORWARDED_SENT_WITHIN, REBALANCE_TIMEOUT_MAX};
+use ottla_groups::{GroupError, GroupRelay, GroupRequest, GroupResponse};
 use ottla_model::{GroupId, Principal};
 use ottla_rpc::{GroupsService, Method, RpcError};
 use tokio::time::Instant;
 
 use super::{Caller, PartitionsOf, Service, ServiceError};
-use crate::group::limits::{FORWARDED_SENT_WITHIN, REBALANCE_TIMEOUT_MAX};
-use crate::group::{GroupError, GroupRelay, GroupRequest, GroupResponse};
 use crate::limits::REQUEST_WAIT_MAX;
 
 /// The first byte of a [`ForwardedRequest`]. Earlier releases send lower ones.
@@ -39,7 +39,13 @@ pub trait EarlierReleases: Send + Sync {
     async fn answer(&self, service: &Service, request: Bytes) -> Result<Bytes, RpcError>;
 
     /// Commits offsets without membership at such a coordinator.
-    async fn commit(&self, service: &Service, caller: &Caller, group: &str, offsets: Vec<PartitionsOf<String, i64>>) -> Result<(), ServiceError>;
+    async fn commit(
+        &self,
+        service: &Service,
+        caller: &Caller,
+        group: &str,
+        offsets: Vec<PartitionsOf<String, i64>>,
+    ) -> Result<(), ServiceError>;
 }
 
 /// Whether a coordinator takes only Kafka's messages.
@@ -78,11 +84,26 @@ pub(super) struct CallerRelay {
 
 #[async_trait]
 impl GroupRelay for CallerRelay {
-    async fn relay(&self, to: &BrokerInfo, group: &GroupId, request: GroupRequest) -> ForwardedReply {
+    async fn relay(
+        &self,
+        to: &BrokerInfo,
+        group: &GroupId,
+        request: GroupRequest,
+    ) -> ForwardedReply {
         let Caller { principal, groups, client_id, address, listener, .. } = self.caller.clone();
-        let within = if request.is_part_of_rebalance() { REBALANCE_TIMEOUT_MAX } else { REQUEST_WAIT_MAX };
+        let within =
+            if request.is_part_of_rebalance() { REBALANCE_TIMEOUT_MAX } else { REQUEST_WAIT_MAX };
         let mut bytes = vec![VERSION];
-        ForwardedRequest { principal, groups, client_id, address: address.to_string(), listener, group: group.clone(), request }.put(&mut bytes);
+        ForwardedRequest {
+            principal,
+            groups,
+            client_id,
+            address: address.to_string(),
+            listener,
+            group: group.clone(),
+            request,
+        }
+        .put(&mut bytes);
         let unavailable = |error: RpcError| {
             tracing::warn!(%group, client = %address, %error, "cannot forward a request to its group's coordinator");
             GroupError::NotAvailable
@@ -99,7 +120,13 @@ impl GroupRelay for CallerRelay {
 
 impl Service {
     /// Sends an encoded request to the coordinator on another broker, and returns its reply.
-    pub async fn call_coordinator(&self, caller: &Caller, to: &BrokerInfo, request: Bytes, within: Duration) -> Result<Bytes, RpcError> {
+    pub async fn call_coordinator(
+        &self,
+        caller: &Caller,
+        to: &BrokerInfo,
+        request: Bytes,
+        within: Duration,
+    ) -> Result<Bytes, RpcError> {
         let unsent = |reason: &str| RpcError::Unreachable(reason.to_owned());
         let memory = self.groups(caller).reserve(request.len());
         let memory = memory.ok_or_else(|| unsent("the memory for group requests is full"))?;
@@ -119,7 +146,15 @@ impl Service {
     }
 
     async fn answer_forwarded(&self, forwarded: ForwardedRequest) -> ForwardedReply {
-        let ForwardedRequest { principal, groups, client_id, address, listener, group, mut request } = forwarded;
+        let ForwardedRequest {
+            principal,
+            groups,
+            client_id,
+            address,
+            listener,
+            group,
+            mut request,
+        } = forwarded;
         // The sender cannot tell that its caller has left, so any pause makes the request late.
         if !request.is_harmless() && self.fence.pauses.of_request(Instant::now()).is_some() {
             return Err(GroupError::NotAvailable);

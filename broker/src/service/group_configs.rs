@@ -6,6 +6,7 @@ use ottla_control_api::ShareConfigs;
 use ottla_control_api::security::{GroupConfigEdit, SecurityChange, SecurityEntry};
 use ottla_format::command::{ChangeEntityConfigs, EntityKind};
 use ottla_format::feature_level::GROUP_CONFIG_TABLE_FROM;
+use ottla_groups::configs::StoredConfigs;
 use ottla_model::{GroupId, ResourceType};
 
 use super::configs::with_changes;
@@ -14,7 +15,6 @@ use crate::configs::entity::{change_entity, set_configs};
 use crate::configs::group;
 use crate::configs::topic::has_level;
 use crate::configs::values::ConfigChanges;
-use crate::group::configs::StoredConfigs;
 
 /// The group of a resource with configs.
 pub(super) fn group_of(name: &str) -> Result<GroupId, ServiceError> {

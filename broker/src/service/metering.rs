@@ -9,10 +9,10 @@ use std::pin::pin;
 use std::time::Duration;
 
 use ottla_control_api::security::QuotaKind;
+use ottla_storage::client_work::WorkAccount;
 use tokio::time::timeout;
 
 use super::{Caller, Service};
-use crate::client_work::WorkAccount;
 use crate::security::quotas::{QuotaDemand, QuotaMeter, QuotaTicket};
 
 /// The least time that a fetch waits for its quota. The running fetches of its user may delay it for half of that.

@@ -9,13 +9,13 @@ use std::sync::Arc;
 use ottla_control_api::view::TopicInfo;
 use ottla_control_api::{PartitionBounds, ShareProgress, SurveyedOffset, TransactionSummary};
 use ottla_format::command::{ConsumerAssignment, GroupKind, GroupMember};
+use ottla_groups::{CONSUMER, EmbeddedAssignment, GroupError};
 use ottla_model::{GroupId, Principal, ResourceType, TimestampMs, TopicName};
 
 use super::{
     AclOperation, Caller, GroupService, Service, ServiceError, ServiceErrorKind as Kind, TopicKey,
     is_internal,
 };
-use crate::group::{CONSUMER, EmbeddedAssignment, GroupError};
 use crate::options::LISTENER_DEFAULT;
 
 /// A group after its last rebalance, with the topics that the caller may describe.

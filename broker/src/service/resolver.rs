@@ -15,16 +15,17 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use ottla_control_api::view::TopicInfo;
-pub(crate) use ottla_model::AclOperation;
+use ottla_groups::GroupError;
 use ottla_model::{GroupId, PartitionId, PartitionIndex, ResourceType, TopicId, TopicName};
 
 use super::PartitionsOf;
 use super::access::{Access, AnyTopicMemo};
 use crate::context::Context;
-use crate::group::GroupError;
 use crate::limits::VIEW_REFRESH_MAX;
 use crate::offsets_topic;
 use crate::service_error::{NamedBy, ServiceError, ServiceErrorKind as Kind};
+
+pub(crate) use ottla_model::AclOperation;
 
 /// A topic as a caller names it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

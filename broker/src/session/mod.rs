@@ -33,7 +33,7 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_control_api::{BrokerSessions, Registration, retry};
+use ottla_control_api::{AuthorSource, BrokerSessions, Registration, retry};
 use ottla_env::{Random, StoppableTask};
 use ottla_format::command::RegisterBroker;
 use ottla_model::BrokerAuthor;
@@ -43,7 +43,7 @@ use tokio::time::{Instant, timeout};
 use crate::late_requests::RequestFence;
 use crate::limits;
 use crate::pauses::Pauses;
-use crate::registration::{self, AuthorSource, RegisterError};
+use crate::registration::{self, RegisterError};
 
 pub(crate) use aside::AsideWatch;
 pub use job::JobSession;

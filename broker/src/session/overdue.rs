@@ -6,14 +6,12 @@
 //! once, and commits only when it has proved that it owns the bucket, which can take seconds. The oldest records of a
 //! producer expire meanwhile, so it sends the others again and again, each time under a new producer epoch.
 
-use ottla_control_api::ObjectCommits;
+use ottla_control_api::{AuthorSource, ObjectCommits, SessionStatus};
 use ottla_env::Random;
 use ottla_storage::write::until_commits_pass;
 use ottla_telemetry::{FaultKind, Metrics};
 
 use crate::context::CurrentWriter;
-use crate::registration::AuthorSource;
-use crate::session_status::SessionStatus;
 
 /// See the module.
 pub(crate) struct OverdueEffects<'a> {

@@ -19,6 +19,7 @@ mod sessions;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
+use ottla_control_api::AuthorSource;
 use ottla_control_api::view::MovedCursor;
 use ottla_format::command::{ShareOperation, ShareResult};
 use ottla_model::{GroupId, PartitionId};
@@ -28,7 +29,6 @@ use tokio::time::interval;
 
 use self::queue::OperationQueue;
 use crate::context::Context;
-use crate::registration::AuthorSource;
 use crate::service_error::ServiceErrorKind;
 
 pub(crate) use batches::{BatchQuery, OfferedBatches, read_from};

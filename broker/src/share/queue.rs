@@ -5,7 +5,7 @@
 
 use std::sync::{Arc, Weak};
 
-use ottla_control_api::{OpError, retry};
+use ottla_control_api::{AuthorSource, OpError, retry};
 use ottla_format::command::{ChangeDeliveries, Fenced, ShareOperation, ShareResult};
 use ottla_model::{AppliedIndex, GroupId};
 use tokio::sync::{Mutex, mpsc, oneshot};
@@ -14,7 +14,6 @@ use tokio::time::timeout;
 use super::limits::{COMMAND_ITEMS, OPERATIONS_WAITING};
 use crate::context::Context;
 use crate::limits::REQUEST_WAIT_MAX;
-use crate::registration::AuthorSource;
 use crate::service_error::ServiceErrorKind as Kind;
 
 type OperationReply = Result<(AppliedIndex, ShareResult), Kind>;

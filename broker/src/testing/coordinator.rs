@@ -2,24 +2,29 @@
 
 use std::sync::Arc;
 
+use ottla_control_api::AuthorSource;
 use ottla_control_api::view::TopicInfo;
 use ottla_env::Random;
+use ottla_groups::{GroupCoordinator, GroupMemory, GroupOptions, GroupSurroundings, TopicCatalog};
 use ottla_model::{BrokerId, TopicName};
 use ottla_telemetry::Metrics;
 use ottla_test_kit::MemoryControl;
 use ottla_test_kit::values::{broker, topic};
 
-use crate::group::{GroupCoordinator, GroupMemory, GroupOptions, GroupSurroundings, TopicCatalog};
-use crate::registration::AuthorSource;
-
 struct OnlyTopic(Arc<TopicInfo>);
 
 impl TopicCatalog for OnlyTopic {
-    fn revision(&self) -> u64 { 1 }
+    fn revision(&self) -> u64 {
+        1
+    }
 
-    fn topic(&self, name: &TopicName) -> Option<Arc<TopicInfo>> { (self.0.name == *name).then(|| self.0.clone()) }
+    fn topic(&self, name: &TopicName) -> Option<Arc<TopicInfo>> {
+        (self.0.name == *name).then(|| self.0.clone())
+    }
 
-    fn topics(&self) -> Vec<Arc<TopicInfo>> { vec![self.0.clone()] }
+    fn topics(&self) -> Vec<Arc<TopicInfo>> {
+        vec![self.0.clone()]
+    }
 }
 
 /// The coordinator of broker 1, the only broker, over a new control plane. That gets the topics 1 and 2.

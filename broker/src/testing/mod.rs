@@ -11,6 +11,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use ottla_env::{Clock, Random};
+use ottla_groups::GroupOptions;
 use ottla_model::{BrokerId, ClusterId, TimestampMs};
 use ottla_object_io::Store;
 use ottla_storage::cache::Cache;
@@ -18,7 +19,6 @@ use ottla_storage::write::WriteOptions;
 use ottla_telemetry::Metrics;
 use ottla_test_kit::MemoryControl;
 
-use crate::group::GroupOptions;
 use crate::service::Caller;
 use crate::{Broker, BrokerOptions, BrokerParts, LISTENER_DEFAULT, ListenerOptions};
 

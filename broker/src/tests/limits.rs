@@ -11,11 +11,11 @@ use kafka_protocol::messages::{
     IncrementalAlterConfigsRequest,
 };
 use ottla_format::limits as format;
+use ottla_groups::limits as group;
 use ottla_wire::limits as wire;
 
 use super::replicas::{edit, own_configs};
 use super::*;
-use crate::group::limits as group;
 use crate::limits;
 use crate::testing::World;
 

@@ -403,7 +403,7 @@ async fn the_offsets_of_many_groups_are_limited_by_the_share_of_an_address() {
         OffsetFetchRequest::default().with_groups(vec![named.clone().with_topics(None); groups])
     };
     let answer = client.call(8, &request(60)).await;
-    let share = crate::group::limits::REQUESTS_BYTES_MAX / crate::group::limits::CLIENT_SHARE;
+    let share = ottla_groups::limits::REQUESTS_BYTES_MAX / ottla_groups::limits::CLIENT_SHARE;
     let whole = answer.groups.iter().filter(|group| group.error_code == 0);
     let bytes = whole.map(|group| group.topics[0].partitions.len() * 4_000).sum::<usize>();
     assert!((share / 2..=share).contains(&bytes), "{bytes} of {share}");

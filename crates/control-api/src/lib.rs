@@ -35,6 +35,7 @@
 //! replies. A broker pipelines its commits in seal order that way.
 
 mod archived;
+mod author;
 mod bounded_table;
 pub mod codec;
 mod error;
@@ -53,6 +54,7 @@ mod query;
 pub mod remote;
 mod retry;
 pub mod security;
+mod session_status;
 mod sessions;
 mod share;
 mod storage;
@@ -65,6 +67,7 @@ pub mod view;
 pub mod watch;
 
 pub use archived::{CONFIRMATION_WAIT_MAX, NotArchived, confirm_archived};
+pub use author::AuthorSource;
 pub use bounded_table::{BoundedTable, CrowdedTable};
 pub use error::{CallError, CallErrorKind, OpError};
 pub use extents::{ExtentPage, ExtentQueries, FindExtents, PartitionBounds, TimestampQuery};
@@ -91,6 +94,7 @@ pub use plane::{AppliedCommand, CallFuture, ControlPlane, TypedCalls};
 pub use producer_ids::ProducerIdAllocation;
 pub use query::{Query, QueryResult, queries};
 pub use retry::{BackOff, Retriable, retry};
+pub use session_status::{SESSION_GRACE, SESSION_OVERDUE_MIN, SessionStatus};
 pub use sessions::{Absence, AbsentBroker, BrokerInfo, BrokerSessions, Registration, Session};
 pub use share::{
     DueLetters, SHARE_PAGE, ShareConfigs, ShareControl, ShareCursors, ShareNumber, ShareProgress,

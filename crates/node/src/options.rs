@@ -3,11 +3,11 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use ottla_broker::group::GroupOptions;
-use ottla_broker::{BrokerOptions, ConsumerGroupOptions, EdgeOptions};
+use ottla_broker::{BrokerOptions, EdgeOptions};
 use ottla_config::Config;
 use ottla_control_plane::limits::ARCHIVE_TAIL_PIECES_MAX;
 use ottla_format::limits::AZ_BYTES_MAX;
+use ottla_groups::{ConsumerGroupOptions, GroupOptions};
 use ottla_model::{AppliedIndex, Az};
 use ottla_object_io::{
     Encryption, S3Credentials, S3Options, Store, StoreOptions, StoreUrl, check_endpoint,

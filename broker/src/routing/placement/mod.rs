@@ -17,8 +17,8 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ottla_control_api::BrokerInfo;
 use ottla_control_api::view::TopicInfo;
+use ottla_control_api::{BrokerInfo, SessionStatus};
 use ottla_model::{Az, BrokerId, TopicId};
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -26,7 +26,6 @@ use tokio::sync::watch;
 use super::cut_off::CutOffBrokers;
 use crate::limits::PLACED_REPLICAS_MAX;
 use crate::options::ListenerOptions;
-use crate::session_status::SessionStatus;
 
 pub(crate) use self::ranks::{RankedBrokers, RankedTopic};
 

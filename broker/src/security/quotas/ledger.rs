@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_control_api::security::{QuotaEntity, QuotaKind, SecuritySnapshot, SecurityWatch};
+use ottla_storage::client_work::RequestTime;
 use ottla_telemetry::Metrics;
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -18,7 +19,6 @@ use super::account::{QuotaAccount, QuotaLimit};
 use super::limits;
 use super::rules::{self, QuotaSharers};
 use crate::caller::Caller;
-use crate::client_work::RequestTime;
 
 /// The quotas of one broker. It enforces none before the tables are loaded, for which a broker's start waits.
 pub(crate) struct QuotaLedger {

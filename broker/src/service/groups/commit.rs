@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use ottla_authorizer::AuditEntry;
 use ottla_format::command::{CommittedOffset, OffsetsTransaction};
+use ottla_groups::limits::{OFFSET_COMMIT_BYTES_MAX, OFFSET_METADATA_LENGTH_MAX};
+use ottla_groups::{GroupDeletion, GroupError, OffsetCommit};
 use ottla_model::{GroupId, PartitionId, ResourceType, TopicName};
 
 use super::GroupService;
-use crate::group::limits::{OFFSET_COMMIT_BYTES_MAX, OFFSET_METADATA_LENGTH_MAX};
-use crate::group::{GroupDeletion, GroupError, OffsetCommit};
 use crate::service::transactions::transactional_id;
 use crate::service::{
     AclOperation, PartitionsOf, ServiceErrorKind as Kind, TopicKey, partition_of,

@@ -1,6 +1,6 @@
 //! Groups: their members, and their committed offsets.
 //!
-//! Every group id passes the resolver before it reaches the coordinator ([`crate::group`]), which has the protocols.
+//! Every group id passes the resolver before it reaches the coordinator ([`ottla_groups`]), which has the protocols.
 
 mod commit;
 mod read_offsets;
@@ -22,6 +22,13 @@ use futures_util::{StreamExt as _, stream};
 use ottla_control_api::BrokerInfo;
 use ottla_control_api::view::TopicInfo;
 use ottla_format::command::GroupKind;
+use ottla_groups::limits::LOAD_WAIT;
+use ottla_groups::{
+    ConsumerGroupDescription, ConsumerHeartbeat, ConsumerLeave, ConsumerProgress, Coordinators,
+    GroupCoordinator, GroupDeletion, GroupDescription, GroupError, Heartbeat, JoinGroup,
+    JoinGroupError, JoinedGroup, LeaveGroup, LeaveResults, ListedGroup, MemberAssignment,
+    SyncGroup,
+};
 use ottla_model::{BrokerId, GroupId, HostPort, ResourceType, TopicId};
 use ottla_storage::budget::Reservation;
 use tokio::time::Instant;
@@ -30,13 +37,6 @@ use super::forwarding::CallerRelay;
 use super::resolver::{AclOperation, Resolver};
 use super::{Access, Caller, Service, ServiceErrorKind, TopicKey};
 use crate::context::Context;
-use crate::group::limits::LOAD_WAIT;
-use crate::group::{
-    ConsumerGroupDescription, ConsumerHeartbeat, ConsumerLeave, ConsumerProgress, Coordinators,
-    GroupCoordinator, GroupDeletion, GroupDescription, GroupError, Heartbeat, JoinGroup,
-    JoinGroupError, JoinedGroup, LeaveGroup, LeaveResults, ListedGroup, MemberAssignment,
-    SyncGroup,
-};
 
 /// The operations on groups, on behalf of one caller.
 #[derive(Clone, Copy)]

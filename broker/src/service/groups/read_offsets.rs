@@ -6,14 +6,14 @@
 use std::collections::BTreeMap;
 
 use ottla_format::command::CommittedOffset;
+use ottla_groups::limits::LOAD_WAIT;
+use ottla_groups::{ConsumerEpoch, GroupError};
 use ottla_model::{GroupId, PartitionId, PartitionIndex, TopicId};
 use ottla_storage::budget::Reservation;
 use tokio::time::Instant;
 
 use super::GroupService;
 use super::commit::TOPIC_BYTES;
-use crate::group::limits::LOAD_WAIT;
-use crate::group::{ConsumerEpoch, GroupError};
 use crate::service::{
     AclOperation, PartitionsOf, ResponseSizes, ServiceErrorKind as Kind, TopicKey,
 };

@@ -17,18 +17,18 @@ mod request;
 
 use std::time::Duration;
 
+use ottla_control_api::AuthorSource;
 use ottla_format::feature_level::SHARE_GROUPS_FROM;
 use ottla_format::limits::{GROUP_ID_BYTES_MAX, SHARE_MEMBER_BYTES_MAX};
+use ottla_groups::{ConsumerHeartbeat, ConsumerProgress, GroupError};
 use ottla_model::GroupId;
+
+use super::{AclOperation, Caller, Service, ServiceError, ServiceErrorKind as Kind};
+use crate::configs::topic::has_level;
 
 pub(crate) use exchange::ShareReply;
 pub(crate) use offsets::ShareTopicProgress;
 pub(crate) use request::{ShareFetchOptions, ShareRequest};
-
-use super::{AclOperation, Caller, Service, ServiceError, ServiceErrorKind as Kind};
-use crate::configs::topic::has_level;
-use crate::group::{ConsumerHeartbeat, ConsumerProgress, GroupError};
-use crate::registration::AuthorSource;
 
 const fn invalid(message: &'static str) -> ServiceError {
     ServiceError::fixed(Kind::InvalidRequest, message)

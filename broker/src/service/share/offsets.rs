@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use ottla_control_api::{SHARE_PAGE, ShareConfigs, ShareProgress, TimestampQuery, retry};
 use ottla_format::command::{ShareOperation, ShareRefusal};
+use ottla_groups::GroupError;
 use ottla_model::{GroupId, Offset, PartitionId, ResourceType, TimestampMs, TopicId};
 use ottla_storage::budget::Reservation;
 use tokio::time::Instant;
 
 use crate::configs::share::OffsetReset;
-use crate::group::GroupError;
 use crate::limits::CHANGE_WAIT_MAX;
 use crate::service::{
     AclOperation, Caller, IsolationLevel, PartitionsOf, Service, ServiceError,

@@ -7,6 +7,8 @@ use ottla_control_api::{
     TransactionDescription, TransactionSummary, offsets_partition, retry,
 };
 use ottla_format::command::TransactionRefusal;
+use ottla_groups::GroupError;
+use ottla_groups::name_pattern::{Alphabet, InvalidPattern, NamePattern};
 use ottla_model::{
     PartitionId, ProducerId, ProducerIdAndEpoch, ResourceType, TimestampMs, TopicId, TopicName,
     TransactionState,
@@ -15,9 +17,7 @@ use ottla_storage::budget::Reservation;
 use tokio::time::{Instant, timeout_at};
 
 use super::{TransactionalProducer, each_partition, transactional_id, unavailable};
-use crate::group::GroupError;
 use crate::limits;
-use crate::name_pattern::{Alphabet, InvalidPattern, NamePattern};
 use crate::service::resolver::AclOperation;
 use crate::service::{Access, Caller, PartitionsOf, Service, ServiceError, TopicKey};
 use crate::service_error::ServiceErrorKind as Kind;

@@ -25,6 +25,7 @@ use ottla_format::command::{
 };
 use ottla_format::feature_level::TRANSACTIONS_FROM;
 use ottla_format::limits::TRANSACTIONAL_ID_BYTES_MAX;
+use ottla_groups::GroupError;
 use ottla_model::{
     AppliedIndex, GroupId, PartitionId, ProducerIdAndEpoch, ResourceType, TransactionState,
     TransactionalId,
@@ -34,7 +35,6 @@ use tokio::time::{Instant, timeout_at};
 use super::resolver::{AclOperation, is_internal, partition_of};
 use super::{Access, Caller, PartitionsOf, Service};
 use crate::configs::topic::has_level;
-use crate::group::GroupError;
 use crate::limits;
 use crate::service_error::ServiceErrorKind as Kind;
 

@@ -25,7 +25,7 @@ mod tests;
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
-use ottla_control_api::{BrokerInfo, BrokerSessions, Retriable as _};
+use ottla_control_api::{AuthorSource, BrokerInfo, BrokerSessions, Retriable as _};
 use ottla_env::delay;
 use ottla_object_io::StoreError;
 use ottla_storage::view::View;
@@ -37,7 +37,6 @@ use tokio::time::{Instant, timeout};
 use crate::limits::{
     ASIDE_COMMAND_MAX, ASIDE_RELAPSE_WITHIN, PROBE_INTERVAL, RETURN_PROBES_MAX, RETURN_PROBES_MIN,
 };
-use crate::registration::AuthorSource;
 use crate::routing::witnesses::choose_witnesses;
 
 /// Asks brokers whether one of them can write to the store.

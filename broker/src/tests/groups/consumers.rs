@@ -11,6 +11,7 @@ use kafka_protocol::messages::{
     GroupId, ListGroupsRequest, OffsetFetchRequest, TopicName as KafkaName,
 };
 use ottla_control_api::view::TopicInfo;
+use ottla_groups::GroupCoordinator;
 use ottla_model::{TopicId, TopicName};
 use ottla_test_kit::MemoryControl;
 use ottla_test_kit::values::topic;
@@ -18,7 +19,6 @@ use uuid::Uuid;
 
 use super::{CALLER, group, over_the_wire, service, text};
 use crate::api::{consumer_group_describe, consumer_group_heartbeat, list_groups, offset_fetch};
-use crate::group::GroupCoordinator;
 use crate::service::{GroupService, TopicLookup};
 use crate::testing::{coordinator_over, coordinator_with};
 

@@ -7,12 +7,12 @@ use kafka_protocol::messages::offset_delete_request::{
 use kafka_protocol::messages::{
     DeleteGroupsRequest, GroupId, OffsetDeleteRequest, OffsetDeleteResponse, TopicName as KafkaName,
 };
+use ottla_groups::GroupCoordinator;
 use ottla_test_kit::MemoryControl;
 
 use super::offsets::{commit, committed};
 use super::{group, join, over_the_wire, service, text};
 use crate::api::{delete_groups, offset_delete};
-use crate::group::GroupCoordinator;
 use crate::testing::coordinator_over;
 
 async fn delete_offsets(

@@ -21,6 +21,7 @@ use kafka_protocol::messages::{
     OffsetFetchRequest, SyncGroupRequest, TopicName as KafkaName,
 };
 use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
+use ottla_groups::GroupCoordinator;
 use ottla_test_kit::MemoryControl;
 use ottla_test_kit::values::LISTENER;
 
@@ -29,7 +30,6 @@ use crate::api::{
     describe_groups, find_coordinator, heartbeat, join_group, leave_group, list_groups,
     offset_commit, offset_fetch, sync_group,
 };
-use crate::group::GroupCoordinator;
 use crate::service::{Caller, GroupService};
 use crate::testing::{caller, coordinator_over};
 

@@ -17,12 +17,12 @@ use kafka_protocol::messages::{
     TopicName as KafkaName,
 };
 use ottla_control_api::view::TopicInfo;
+use ottla_groups::GroupCoordinator;
 use ottla_model::{TopicId, TopicName};
 use ottla_test_kit::MemoryControl;
 
 use super::{CALLER, group, over_the_wire, service, text};
 use crate::api::{offset_commit, offset_fetch};
-use crate::group::GroupCoordinator;
 use crate::service::{GroupService, TopicLookup};
 use crate::testing::coordinator_over;
 

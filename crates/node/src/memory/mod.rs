@@ -12,10 +12,10 @@ mod tests;
 
 use std::fmt;
 
-use ottla_broker::group::limits::group_budgets_bytes;
 use ottla_broker::limits::SMALL_FRAME_BYTES;
 use ottla_broker::memory_limits::{CONNECTIONS, RESPONSES_BYTES, request_budgets_bytes};
 use ottla_config::{ByteSize, LoadedConfig, Role};
+use ottla_groups::limits::group_budgets_bytes;
 use ottla_storage::budget::MemoryScale;
 use ottla_storage::limits::{
     CACHE_BYTES_DEFAULT, PRODUCE_BYTES, fetch_blocks_bytes, merge_bytes, other_blocks_bytes,
@@ -24,6 +24,7 @@ use ottla_storage::limits::{
 use crate::limits::{
     ALLOCATOR_SHARE, CACHE_BYTES_MIN, CACHE_SHARE, CONTROLLER_RESERVE_BYTES, PROCESS_RESERVE_BYTES,
 };
+
 pub use machine::MachineMemory;
 
 const MIB: u64 = 1 << 20;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use axum::http::StatusCode;
-use ottla_broker::group::GroupError;
 use ottla_broker::service::{PartitionsOf, ServiceErrorKind as Kind};
+use ottla_groups::GroupError;
 use ottla_model::{AclOperation, GroupId, ResourceType};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

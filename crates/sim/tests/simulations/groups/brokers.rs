@@ -2,14 +2,11 @@
 
 use std::sync::{Arc, Mutex};
 
-use ottla_broker::group::{
-    GroupCoordinator, GroupMemory, GroupOptions, GroupSurroundings, TopicCatalog,
-};
-use ottla_broker::registration::AuthorSource;
-use ottla_control_api::BrokerInfo;
 use ottla_control_api::view::TopicInfo;
+use ottla_control_api::{AuthorSource, BrokerInfo};
 use ottla_env::Random;
 use ottla_format::command::{CommandBody, CommandReply, RegisterBroker};
+use ottla_groups::{GroupCoordinator, GroupMemory, GroupOptions, GroupSurroundings, TopicCatalog};
 use ottla_model::{BrokerAuthor, BrokerId, GroupId, ProcessNonce, TopicName};
 use ottla_telemetry::Metrics;
 use ottla_test_kit::values::{broker, topic};

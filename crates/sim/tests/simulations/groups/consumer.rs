@@ -7,12 +7,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use ottla_broker::group::{
+use ottla_env::{Random, delay};
+use ottla_format::command::CommittedOffset;
+use ottla_groups::{
     GroupCoordinator, GroupError, Heartbeat, JoinGroup, JoinedGroup, LeaveGroup, LeavingMember,
     OffsetCommit, SyncGroup,
 };
-use ottla_env::{Random, delay};
-use ottla_format::command::CommittedOffset;
 use ottla_model::{ClientKey, GroupId, Offset, PartitionId, PartitionIndex, TopicId};
 use tokio::time::{Instant, timeout};
 

@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_broker::group::{
+use ottla_env::{Random, delay};
+use ottla_format::command::CommittedOffset;
+use ottla_groups::{
     ConsumerEpoch, ConsumerHeartbeat, ConsumerLeave, ConsumerProgress, GroupCoordinator,
     GroupError, OffsetCommit,
 };
-use ottla_env::{Random, delay};
-use ottla_format::command::CommittedOffset;
 use ottla_model::{GroupId, Offset, PartitionId};
 use tokio::time::Instant;
 
