@@ -9,13 +9,14 @@ use std::net::SocketAddr;
 use std::ops::Deref;
 
 use ottla_env::VitalTasks;
+use ottla_service::{
+    BrokerEnd, BrokerOptions, BrokerParts, ListenerOptions, RegisteredService, RunningService,
+    ServiceStartError,
+};
 use tokio::task::JoinHandle;
 
 use crate::forwarding::KafkaForwarding;
 use crate::listener::{self, BoundListener, NamedListener};
-use crate::options::{BrokerOptions, ListenerOptions};
-use crate::running::{BrokerParts, RegisteredService, RunningService, ServiceStartError};
-use crate::session::BrokerEnd;
 
 /// Why a broker did not start.
 #[derive(Debug, thiserror::Error)]
@@ -53,14 +54,18 @@ impl Deref for Broker {
 
 impl Broker {
     /// Starts a broker. Returns when clients can connect.
-    pub async fn start(mut options: BrokerOptions, parts: BrokerParts) -> Result<Self, BrokerStartError> {
+    pub async fn start(
+        mut options: BrokerOptions,
+        parts: BrokerParts,
+    ) -> Result<Self, BrokerStartError> {
         let bound = bind(&mut options.listeners)?;
         let local_addresses: Vec<_> = bound.iter().map(|bound| bound.local_address).collect();
         let registered = RegisteredService::new(options, parts).await?;
         let listening = listen(bound)?;
         let running = registered.start(&KafkaForwarding).await?;
         let vital = VitalTasks::default();
-        let listener = vital.spawn("the listener", listener::serve(listening, running.service().clone()));
+        let listener =
+            vital.spawn("the listener", listener::serve(listening, running.service().clone()));
         tracing::info!(addresses = ?local_addresses, "serving Kafka clients");
         Ok(Self { running, local_addresses, listener, vital })
     }

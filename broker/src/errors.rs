@@ -8,8 +8,7 @@ use kafka_protocol::ResponseError as Kafka;
 use kafka_protocol::protocol::StrBytes;
 use ottla_format::command::TransactionRefusal;
 use ottla_groups::GroupError;
-
-use crate::service_error::{ServiceError, ServiceErrorKind, TokenRefusal};
+use ottla_service::{ServiceError, ServiceErrorKind, TokenRefusal};
 
 /// An error of the service layer, as a response has it.
 pub(crate) trait KafkaError {

@@ -9,13 +9,13 @@
 
 use kafka_protocol::messages::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse, ApiKey};
 use ottla_model::GroupId;
+use ottla_service::{Caller, Service, ServiceError};
 
 use super::Handler;
 use super::transaction_fields::{fenced_as, sender};
 use crate::errors::KafkaError as _;
 use crate::request::text::text;
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::service::{Caller, Service, ServiceError};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::AddOffsetsToTxn,

@@ -19,6 +19,7 @@ use kafka_protocol::messages::add_partitions_to_txn_response::{
 };
 use kafka_protocol::messages::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse, ApiKey};
 use ottla_model::AclOperation;
+use ottla_service::{Caller, PartitionsOf, Service, ServiceError, ServiceErrorKind as Kind};
 use tokio::time::Instant;
 
 use super::Handler;
@@ -26,7 +27,6 @@ use super::transaction_fields::{fenced_as, sender};
 use crate::errors::KafkaError as _;
 use crate::limits;
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::service::{Caller, PartitionsOf, Service, ServiceError, ServiceErrorKind as Kind};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::AddPartitionsToTxn,

@@ -14,14 +14,14 @@ use kafka_protocol::messages::alter_client_quotas_response::{
 };
 use kafka_protocol::messages::{AlterClientQuotasRequest, AlterClientQuotasResponse, ApiKey};
 use kafka_protocol::protocol::StrBytes;
+use ottla_service::change_turns::ChangeTurns;
+use ottla_service::repeated::repeated;
+use ottla_service::security::quotas::entities;
+use ottla_service::{Caller, QuotaAlteration, Service, ServiceError};
 
 use super::Handler;
 use crate::errors::KafkaError as _;
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::security::quotas::entities;
-use crate::service::change_turns::ChangeTurns;
-use crate::service::repeated::repeated;
-use crate::service::{Caller, QuotaAlteration, Service, ServiceError};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::AlterClientQuotas,

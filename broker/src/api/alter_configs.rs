@@ -16,13 +16,13 @@
 use std::iter::repeat;
 
 use kafka_protocol::messages::{self, ApiKey};
+use ottla_service::{
+    Caller, ConfigEdit, ConfigResource, EditKind, OtherConfigs, ResourceKind, Service, ServiceError,
+};
 
 use super::Handler;
 use crate::errors::KafkaError as _;
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::service::{
-    Caller, ConfigEdit, ConfigResource, EditKind, OtherConfigs, ResourceKind, Service, ServiceError,
-};
 
 /// The messages of both APIs have the same fields, but for the kind of an edit.
 macro_rules! handler {

@@ -1,7 +1,7 @@
 //! AlterPartitionReassignments (key 45), versions 0–1.
 //!
 //! Every broker serves every partition, so a reassignment moves nothing: from now on clients see the named
-//! brokers as the partition's replicas, and one of them as its leader ([`crate::routing::placement`]). Nothing is
+//! brokers as the partition's replicas, and one of them as its leader ([`ottla_service::routing::placement`]). Nothing is
 //! ever in progress, so nothing can be cancelled.
 //!
 //! - v1: another number of replicas can be ruled out (KIP-860).
@@ -19,11 +19,11 @@ use kafka_protocol::messages::{
     AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse, ApiKey,
 };
 use ottla_model::BrokerId;
+use ottla_service::{Caller, PartitionsOf, Service, ServiceError};
 
 use super::Handler;
 use crate::errors::KafkaError as _;
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::service::{Caller, PartitionsOf, Service, ServiceError};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::AlterPartitionReassignments,

@@ -13,11 +13,11 @@ use kafka_protocol::messages::alter_replica_log_dirs_response::{
     AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult,
 };
 use kafka_protocol::messages::{AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse, ApiKey};
+use ottla_service::{Caller, PartitionsOf, Service, ServiceError, partition_of};
 
 use super::Handler;
 use crate::errors::KafkaError as _;
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::service::{Caller, PartitionsOf, Service, ServiceError, ServiceErrorKind, partition_of};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::AlterReplicaLogDirs,
@@ -46,7 +46,7 @@ async fn handle(
         for (topic, found) in dir.topics.into_iter().zip(&mut found) {
             results.push(topic_result(topic, |index| match &found {
                 _ if !is_known => Kafka::LogDirNotFound.code(),
-                Ok(found) => partition_of(found, index).err().map_or(0, ServiceErrorKind::code),
+                Ok(found) => partition_of(found, index).err().map_or(0, |kind| kind.code()),
                 Err(unknown) => unknown.code(),
             }));
         }

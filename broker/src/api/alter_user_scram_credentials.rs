@@ -12,12 +12,12 @@ use kafka_protocol::messages::{
     AlterUserScramCredentialsRequest, AlterUserScramCredentialsResponse, ApiKey,
 };
 use kafka_protocol::protocol::StrBytes;
+use ottla_service::security::scram;
+use ottla_service::{Caller, CredentialChange, Service, ServiceError, ServiceErrorKind as Kind};
 
 use super::Handler;
 use crate::errors::KafkaError as _;
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::security::scram;
-use crate::service::{Caller, CredentialChange, Service, ServiceError, ServiceErrorKind as Kind};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::AlterUserScramCredentials,

@@ -20,18 +20,18 @@ use kafka_protocol::messages::{ApiKey, ApiVersionsRequest};
 use kafka_protocol::protocol::StrBytes;
 use ottla_format::feature_level::{NEWEST, SHARE_GROUPS_FROM, TRANSACTIONS_FROM};
 use ottla_model::FeatureLevel;
+use ottla_service::cluster_settings::CONSUMER_GROUPS_FROM;
+use ottla_service::routing::libraries::JAVA_CLIENT;
+use ottla_service::{Caller, Service, ServiceError, Software};
 use ottla_wire::apis::APIS;
 
 use super::Handler;
-use crate::cluster_settings::CONSUMER_GROUPS_FROM;
 use crate::errors::KafkaError as _;
 use crate::limits::CLIENT_ID_BYTES_MAX;
 use crate::request::{
     self, ApiResponse, CloseConnection, ErrorCodes, PendingResponse, ReceivedRequest,
     RequestContext,
 };
-use crate::routing::libraries::JAVA_CLIENT;
-use crate::service::{Caller, Service, ServiceError, Software};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::ApiVersions,
@@ -209,7 +209,7 @@ fn api_keys(level: FeatureLevel) -> Vec<ApiVersion> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cluster_settings::metadata_version_name;
+    use ottla_service::cluster_settings::metadata_version_name;
 
     #[test]
     fn the_name_of_the_metadata_version_belongs_to_its_level() {

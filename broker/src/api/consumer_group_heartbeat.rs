@@ -19,6 +19,7 @@ use kafka_protocol::protocol::StrBytes;
 use ottla_groups::consumer::Assignor;
 use ottla_groups::{ConsumerEpoch, ConsumerHeartbeat, ConsumerLeave, ConsumerProgress, GroupError};
 use ottla_model::{GroupId, PartitionId, PartitionIndex, TopicId};
+use ottla_service::{Caller, GroupService, Service, ServiceError, ServiceErrorKind as Kind};
 use ottla_storage::budget::Reservation;
 use uuid::Uuid;
 
@@ -27,7 +28,6 @@ use crate::errors::KafkaError as _;
 use crate::limits::SMALL_RESPONSE_BYTES;
 use crate::request::text::{kafka_text, optional_text, text};
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::service::{Caller, GroupService, Service, ServiceError, ServiceErrorKind as Kind};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::ConsumerGroupHeartbeat,

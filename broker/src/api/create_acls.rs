@@ -11,12 +11,12 @@ use kafka_protocol::messages::{ApiKey, CreateAclsRequest, CreateAclsResponse};
 use ottla_model::{
     AclBinding, AclOperation, AclPermission, AclResource, PatternType, Principal, ResourceType,
 };
+use ottla_service::{Caller, Service, ServiceError, ServiceErrorKind};
 
 use super::Handler;
 use crate::errors::KafkaError as _;
 use crate::request::text::text;
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::service::{Caller, Service, ServiceError, ServiceErrorKind};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::CreateAcls,

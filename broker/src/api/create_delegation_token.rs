@@ -7,13 +7,13 @@
 use kafka_protocol::messages::{
     ApiKey, CreateDelegationTokenRequest, CreateDelegationTokenResponse,
 };
+use ottla_service::{Caller, IssuedToken, Service, ServiceError};
 
 use super::Handler;
 use super::token_fields::{kind_and_name, period, principal};
 use crate::errors::KafkaError as _;
 use crate::request::text::kafka_text;
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::service::{Caller, IssuedToken, Service, ServiceError};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::CreateDelegationToken,

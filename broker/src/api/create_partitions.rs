@@ -16,11 +16,11 @@ use kafka_protocol::messages::create_partitions_response::{
 };
 use kafka_protocol::messages::{ApiKey, TopicName as WireName};
 use ottla_model::BrokerId;
+use ottla_service::{Caller, NewPartitions, Service, ServiceError, TopicChangeOptions};
 
 use super::Handler;
 use crate::errors::KafkaError as _;
 use crate::request::{self, ApiResponse, ErrorCodes, client_timeout};
-use crate::service::{Caller, NewPartitions, Service, ServiceError, TopicChangeOptions};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::CreatePartitions,

@@ -20,15 +20,15 @@ use kafka_protocol::messages::create_topics_response::{
 use kafka_protocol::protocol::StrBytes;
 use ottla_control_api::topic_configs;
 use ottla_model::BrokerId;
+use ottla_service::configs::topic::InheritedConfigs;
+use ottla_service::{CreatedTopic, NewTopic, ServiceError, ServiceErrorKind, TopicChangeOptions};
 use uuid::Uuid;
 
 use super::{Handler, list_response};
-use crate::configs::topic::InheritedConfigs;
 use crate::errors::KafkaError as _;
 use crate::request::{
     self, ApiResponse, CloseConnection, ErrorCodes, PendingResponse, RequestContext, client_timeout,
 };
-use crate::service::{CreatedTopic, NewTopic, ServiceError, ServiceErrorKind, TopicChangeOptions};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::CreateTopics,

@@ -11,12 +11,12 @@ use kafka_protocol::messages::delete_acls_response::{
 use kafka_protocol::messages::{ApiKey, DeleteAclsRequest, DeleteAclsResponse};
 use ottla_authorizer::{AclFilter, PatternFilter};
 use ottla_model::{AclBinding, AclOperation, AclPermission, PatternType, ResourceType};
+use ottla_service::{Caller, DeletedAcls, Service, ServiceError, ServiceErrorKind};
 
 use super::Handler;
 use crate::errors::KafkaError as _;
 use crate::request::text::{kafka_text, optional_text};
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::service::{Caller, DeletedAcls, Service, ServiceError, ServiceErrorKind};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::DeleteAcls,

@@ -11,12 +11,12 @@
 use kafka_protocol::messages::delete_groups_response::DeletableGroupResult;
 use kafka_protocol::messages::{ApiKey, DeleteGroupsRequest, DeleteGroupsResponse};
 use ottla_model::GroupId;
+use ottla_service::{Caller, GroupService, Service, ServiceError};
 
 use super::Handler;
 use crate::errors::KafkaError as _;
 use crate::request::text::text;
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::service::{Caller, GroupService, Service, ServiceError, ServiceErrorKind};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::DeleteGroups,
@@ -62,7 +62,7 @@ pub(crate) async fn respond(
     let ids = request.groups_names.iter().map(|id| GroupId(text(&id.0))).collect();
     let deleted = groups.delete_groups(ids).await;
     let results = request.groups_names.into_iter().zip(deleted).map(|(id, deleted)| {
-        let code = deleted.err().map_or(0, ServiceErrorKind::code);
+        let code = deleted.err().map_or(0, |kind| kind.code());
         DeletableGroupResult::default().with_group_id(id).with_error_code(code)
     });
     DeleteGroupsResponse::default().with_results(results.collect())

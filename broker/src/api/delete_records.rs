@@ -16,10 +16,11 @@ use kafka_protocol::messages::delete_records_response::{
     DeleteRecordsPartitionResult, DeleteRecordsResponse, DeleteRecordsTopicResult,
 };
 use ottla_model::Offset;
+use ottla_service::{Caller, PartitionsOf, Service, ServiceError, ServiceErrorKind};
 
 use super::Handler;
+use crate::errors::KafkaError as _;
 use crate::request::{self, ApiResponse, ErrorCodes, client_timeout};
-use crate::service::{Caller, PartitionsOf, Service, ServiceError, ServiceErrorKind};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::DeleteRecords,
@@ -79,7 +80,7 @@ fn response(
             DeleteRecordsPartitionResult::default()
                 .with_partition_index(partition.partition_index)
                 .with_low_watermark(log_start.map_or(-1, |log_start| log_start.0))
-                .with_error_code(log_start.err().map_or(0, ServiceErrorKind::code))
+                .with_error_code(log_start.err().map_or(0, |kind| kind.code()))
         });
         DeleteRecordsTopicResult::default()
             .with_partitions(partitions.collect())

@@ -7,13 +7,13 @@ use kafka_protocol::messages::{
     ApiKey, DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse,
 };
 use ottla_model::GroupId;
+use ottla_service::{Caller, PartitionsOf, Service, ServiceError};
 use uuid::Uuid;
 
 use super::Handler;
 use crate::errors::KafkaError as _;
 use crate::request::text::text;
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::service::{Caller, PartitionsOf, Service, ServiceError};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::DeleteShareGroupOffsets,

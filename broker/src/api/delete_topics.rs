@@ -20,12 +20,12 @@ use kafka_protocol::messages::{ApiKey, TopicName as WireName};
 use kafka_protocol::protocol::StrBytes;
 use ottla_control_api::view::TopicInfo;
 use ottla_model::TopicId;
+use ottla_service::{Caller, Service, ServiceError, ServiceErrorKind, TopicDeletion};
 use uuid::Uuid;
 
 use super::Handler;
 use crate::errors::KafkaError as _;
 use crate::request::{self, ApiResponse, ErrorCodes, client_timeout};
-use crate::service::{Caller, Service, ServiceError, ServiceErrorKind, TopicDeletion};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::DeleteTopics,

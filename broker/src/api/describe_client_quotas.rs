@@ -10,6 +10,8 @@ use kafka_protocol::messages::describe_client_quotas_response::{EntityData, Entr
 use kafka_protocol::messages::{ApiKey, DescribeClientQuotasRequest, DescribeClientQuotasResponse};
 use kafka_protocol::protocol::StrBytes;
 use ottla_control_api::security::{QuotaEntity, Quotas};
+use ottla_service::security::quotas::entities;
+use ottla_service::{ServiceError, ServiceErrorKind as Kind};
 
 use super::Handler;
 use crate::errors::KafkaError as _;
@@ -18,8 +20,6 @@ use crate::request::{
     self, ApiResponse, CloseConnection, EncodedResponse, ErrorCodes, PendingResponse,
     RequestContext,
 };
-use crate::security::quotas::entities;
-use crate::service::{ServiceError, ServiceErrorKind as Kind};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::DescribeClientQuotas,

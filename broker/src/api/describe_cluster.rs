@@ -15,12 +15,12 @@ use kafka_protocol::messages::describe_cluster_response::{
 };
 use kafka_protocol::messages::{ApiKey, BrokerId, DescribeClusterRequest};
 use kafka_protocol::protocol::StrBytes;
+use ottla_service::{Caller, Service, ServiceError};
 
 use super::Handler;
 use super::metadata::controller;
 use crate::errors::KafkaError as _;
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::service::{Caller, Service, ServiceError};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::DescribeCluster,

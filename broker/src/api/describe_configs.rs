@@ -19,14 +19,14 @@ use kafka_protocol::messages::describe_configs_response::{
     DescribeConfigsSynonym,
 };
 use kafka_protocol::protocol::StrBytes;
+use ottla_service::configs::values::{LIST, PASSWORD, STRING};
+use ottla_service::{ConfigReader, ConfigResource, DescribedConfig, ResourceKind, ServiceError};
 
 use super::{Handler, list_response};
-use crate::configs::values::{LIST, PASSWORD, STRING};
 use crate::errors::KafkaError as _;
 use crate::request::{
     self, ApiResponse, CloseConnection, ErrorCodes, PendingResponse, RequestContext,
 };
-use crate::service::{ConfigReader, ConfigResource, DescribedConfig, ResourceKind, ServiceError};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::DescribeConfigs,
@@ -154,8 +154,8 @@ fn describe(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::configs::topic::name_of_brokers;
-    use crate::configs::values::{LONG, SOURCE_DEFAULT, SOURCE_TOPIC};
+    use ottla_service::configs::topic::name_of_brokers;
+    use ottla_service::configs::values::{LONG, SOURCE_DEFAULT, SOURCE_TOPIC};
 
     #[test]
     fn defaults_of_topics_have_the_names_that_brokers_have_for_them() {

@@ -10,13 +10,13 @@ use kafka_protocol::messages::describe_delegation_token_response::{
 use kafka_protocol::messages::{
     ApiKey, DescribeDelegationTokenRequest, DescribeDelegationTokenResponse,
 };
+use ottla_service::{Caller, IssuedToken, Service, ServiceError};
 
 use super::Handler;
 use super::token_fields::{kind_and_name, principal};
 use crate::errors::KafkaError as _;
 use crate::request::text::kafka_text;
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::service::{Caller, IssuedToken, Service, ServiceError};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::DescribeDelegationToken,

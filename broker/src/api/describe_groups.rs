@@ -21,6 +21,7 @@ use ottla_groups::classic::ClassicGroupState;
 use ottla_groups::limits::LOAD_WAIT;
 use ottla_groups::{GroupDescription, GroupError};
 use ottla_model::{GroupId, ResourceType};
+use ottla_service::{Caller, GroupService, Service, ServiceError};
 use ottla_storage::budget::Reservation;
 use tokio::time::Instant;
 
@@ -28,7 +29,6 @@ use super::Handler;
 use crate::errors::{self, KafkaError as _};
 use crate::request::text::{kafka_text, optional_kafka_text, text};
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::service::{Caller, GroupService, Service, ServiceError};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::DescribeGroups,

@@ -15,6 +15,8 @@ use kafka_protocol::messages::describe_log_dirs_response::{
 use kafka_protocol::messages::{
     ApiKey, DescribeLogDirsRequest, DescribeLogDirsResponse, TopicName as WireName,
 };
+use ottla_service::routing::client_zone;
+use ottla_service::{Caller, PartitionsOf, Service, ServiceError, ServiceErrorKind, TopicSizes};
 
 use super::Handler;
 use crate::errors::KafkaError as _;
@@ -23,8 +25,6 @@ use crate::request::{
     self, ApiResponse, CloseConnection, EncodedResponse, ErrorCodes, PendingResponse,
     RequestContext,
 };
-use crate::routing::client_zone;
-use crate::service::{Caller, PartitionsOf, Service, ServiceError, ServiceErrorKind, TopicSizes};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::DescribeLogDirs,

@@ -13,11 +13,11 @@ use kafka_protocol::messages::describe_producers_response::{
 use kafka_protocol::messages::{
     ApiKey, DescribeProducersRequest, DescribeProducersResponse, ProducerId as WireId,
 };
+use ottla_service::{Caller, DescribedProducer, PartitionsOf, Service, ServiceError};
 
 use super::Handler;
 use crate::errors::KafkaError as _;
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::service::{Caller, DescribedProducer, PartitionsOf, Service, ServiceError};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::DescribeProducers,

@@ -17,13 +17,13 @@ use kafka_protocol::messages::describe_quorum_response::{
 use kafka_protocol::messages::{ApiKey, BrokerId, DescribeQuorumRequest, DescribeQuorumResponse};
 use kafka_protocol::protocol::StrBytes;
 use ottla_control_api::{CallError, MemberRole, MemberStatus, QuorumStatus};
+use ottla_service::{Caller, Service, ServiceError, ServiceErrorKind};
 use uuid::Uuid;
 
 use super::Handler;
 use crate::errors::KafkaError as _;
 use crate::request::text::kafka_text;
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::service::{Caller, Service, ServiceError, ServiceErrorKind};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::DescribeQuorum,

@@ -16,6 +16,9 @@ use kafka_protocol::messages::{
 };
 use ottla_groups::GroupError;
 use ottla_model::GroupId;
+use ottla_service::{
+    Caller, PartitionsOf, Service, ServiceError, ServiceErrorKind as Kind, ShareTopicProgress,
+};
 use ottla_storage::budget::Reservation;
 use ottla_wire::codec::{DELIVERY_COUNTS, LAG, WANTS_COUNTS};
 use tokio::time::Instant;
@@ -26,9 +29,6 @@ use crate::errors::KafkaError as _;
 use crate::limits::CHANGE_WAIT_MAX;
 use crate::request::text::{kafka_text, text};
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::service::{
-    Caller, PartitionsOf, Service, ServiceError, ServiceErrorKind as Kind, ShareTopicProgress,
-};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::DescribeShareGroupOffsets,
@@ -87,7 +87,7 @@ fn topic(
     version: i16,
     wants_counts: bool,
 ) -> TopicResult {
-    let code = id.err().filter(|kind| *kind != Kind::UnknownTopic).map_or(0, Kind::code);
+    let code = id.err().filter(|kind| *kind != Kind::UnknownTopic).map_or(0, |kind| kind.code());
     let partitions = partitions.into_iter().map(|(index, progress)| {
         let mut result =
             PartitionResult::default().with_partition_index(index).with_error_code(code);

@@ -19,6 +19,10 @@ use kafka_protocol::messages::{
 };
 use ottla_control_api::view::TopicInfo;
 use ottla_model::ResourceType;
+use ottla_service::routing::route::ClientRoute;
+use ottla_service::{
+    Access, Caller, Service, ServiceError, ServiceErrorKind, TopicKey, is_internal,
+};
 use uuid::Uuid;
 
 use super::Handler;
@@ -27,10 +31,6 @@ use crate::errors::KafkaError as _;
 use crate::limits;
 use crate::request::text::kafka_text;
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::routing::route::ClientRoute;
-use crate::service::{
-    Access, Caller, Service, ServiceError, ServiceErrorKind, TopicKey, is_internal,
-};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::DescribeTopicPartitions,

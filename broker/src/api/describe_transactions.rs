@@ -10,6 +10,9 @@ use kafka_protocol::messages::{
     TransactionalId,
 };
 use kafka_protocol::protocol::StrBytes;
+use ottla_service::{
+    Caller, DescribedTransaction, Service, ServiceError, ServiceErrorKind as Kind,
+};
 use ottla_storage::budget::Reservation;
 use tokio::time::Instant;
 
@@ -18,9 +21,6 @@ use crate::errors::KafkaError as _;
 use crate::limits;
 use crate::request::text::kafka_text;
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::service::{
-    Caller, DescribedTransaction, Service, ServiceError, ServiceErrorKind as Kind,
-};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::DescribeTransactions,

@@ -13,12 +13,12 @@ use kafka_protocol::messages::elect_leaders_response::{PartitionResult, ReplicaE
 use kafka_protocol::messages::{ApiKey, ElectLeadersRequest, ElectLeadersResponse};
 use kafka_protocol::protocol::StrBytes;
 use ottla_control_api::view::TopicInfo;
+use ottla_service::routing::client_zone;
+use ottla_service::{Caller, PartitionsOf, Service, ServiceError, partition_of};
 
 use super::Handler;
 use crate::errors::KafkaError as _;
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::routing::client_zone;
-use crate::service::{Caller, PartitionsOf, Service, ServiceError, partition_of};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::ElectLeaders,

@@ -12,12 +12,12 @@
 //! Sources: `EndTxnRequest.json`, `TransactionCoordinator.endTransaction`.
 
 use kafka_protocol::messages::{ApiKey, EndTxnRequest, EndTxnResponse, ProducerId};
+use ottla_service::{Caller, Service, ServiceError};
 
 use super::Handler;
 use super::transaction_fields::{fenced_as, sender};
 use crate::errors::KafkaError as _;
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::service::{Caller, Service, ServiceError};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::EndTxn,

@@ -8,12 +8,12 @@
 use kafka_protocol::messages::{
     ApiKey, ExpireDelegationTokenRequest, ExpireDelegationTokenResponse,
 };
+use ottla_service::{Caller, Service, ServiceError};
 
 use super::Handler;
 use super::token_fields::period;
 use crate::errors::KafkaError as _;
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::service::{Caller, Service, ServiceError};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::ExpireDelegationToken,

@@ -23,13 +23,13 @@ use kafka_protocol::messages::{ApiKey, BrokerId, FindCoordinatorRequest, FindCoo
 use kafka_protocol::protocol::StrBytes;
 use ottla_groups::Coordinators;
 use ottla_model::{AclOperation, GroupId};
+use ottla_service::{Caller, GroupService, Service, ServiceError};
 
 use super::Handler;
 use crate::errors::{self, KafkaError as _};
 use crate::limits;
 use crate::request::text::{kafka_text, text};
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::service::{Caller, GroupService, Service, ServiceError};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::FindCoordinator,

@@ -9,14 +9,14 @@ use kafka_protocol::messages::{
     ApiKey, GetTelemetrySubscriptionsRequest, GetTelemetrySubscriptionsResponse,
 };
 use kafka_protocol::protocol::StrBytes;
+use ottla_service::pushed_metrics::ClientTraits;
+use ottla_service::{Caller, Service, ServiceError, random_uuid};
 use uuid::Uuid;
 
 use super::Handler;
 use crate::errors::KafkaError as _;
 use crate::limits;
-use crate::pushed_metrics::ClientTraits;
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::service::{Caller, Service, ServiceError, random_uuid};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::GetTelemetrySubscriptions,

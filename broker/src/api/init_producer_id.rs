@@ -14,12 +14,12 @@
 //! Sources: Kafka's `InitProducerIdRequest.json`, `TransactionCoordinator.handleInitProducerId`.
 
 use kafka_protocol::messages::{ApiKey, InitProducerIdRequest, InitProducerIdResponse, ProducerId};
+use ottla_service::{Caller, Service, ServiceError, ServiceErrorKind};
 
 use super::Handler;
 use super::transaction_fields::{fenced_as, producer};
 use crate::errors::KafkaError as _;
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::service::{Caller, Service, ServiceError, ServiceErrorKind};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::InitProducerId,

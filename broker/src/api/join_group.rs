@@ -22,12 +22,12 @@ use kafka_protocol::protocol::StrBytes;
 use ottla_groups::limits::PROTOCOLS_PER_MEMBER_MAX;
 use ottla_groups::{JoinGroup, JoinGroupError, JoinedGroup, JoinedMember};
 use ottla_model::GroupId;
+use ottla_service::{Caller, GroupService, Service, ServiceError};
 
 use super::Handler;
 use crate::errors::{self, KafkaError as _};
 use crate::request::text::{kafka_text, optional_kafka_text, optional_text, text};
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::service::{Caller, GroupService, Service, ServiceError};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::JoinGroup,

@@ -15,12 +15,12 @@ use kafka_protocol::messages::{ApiKey, LeaveGroupRequest, LeaveGroupResponse};
 use ottla_groups::limits::MEMBERS_PER_GROUP_MAX;
 use ottla_groups::{GroupError, LeaveGroup, LeavingMember};
 use ottla_model::GroupId;
+use ottla_service::{Caller, GroupService, Service, ServiceError};
 
 use super::Handler;
 use crate::errors::{self, KafkaError as _};
 use crate::request::text::{kafka_text, optional_kafka_text, optional_text, text};
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::service::{Caller, GroupService, Service, ServiceError};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::LeaveGroup,

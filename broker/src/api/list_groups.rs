@@ -15,13 +15,13 @@ use kafka_protocol::messages::list_groups_response::ListedGroup as KafkaListedGr
 use kafka_protocol::messages::{ApiKey, GroupId, ListGroupsRequest, ListGroupsResponse};
 use kafka_protocol::protocol::StrBytes;
 use ottla_groups::ListedGroup;
+use ottla_service::{Caller, GroupService, Service, ServiceError};
 use ottla_storage::budget::Reservation;
 
 use super::Handler;
 use crate::errors::{self, KafkaError as _};
 use crate::request::text::kafka_text;
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::service::{Caller, GroupService, Service, ServiceError};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::ListGroups,

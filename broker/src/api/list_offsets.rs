@@ -28,16 +28,16 @@ use kafka_protocol::messages::list_offsets_response::{
 };
 use ottla_control_api::TimestampQuery;
 use ottla_model::{LeaderEpoch, TimestampMs};
+use ottla_service::routing::libraries::record_epoch;
+use ottla_service::{
+    Caller, FoundOffset, OffsetTarget, PartitionsOf, Service, ServiceError, ServiceErrorKind,
+};
 use ottla_storage::read::IsolationLevel;
 
 use super::Handler;
 use crate::errors::KafkaError as _;
 use crate::limits;
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::routing::libraries::record_epoch;
-use crate::service::{
-    Caller, FoundOffset, OffsetTarget, PartitionsOf, Service, ServiceError, ServiceErrorKind,
-};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::ListOffsets,

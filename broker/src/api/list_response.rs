@@ -6,14 +6,13 @@
 use bytes::{BufMut, BytesMut};
 use kafka_protocol::protocol::Encodable;
 use ottla_model::varint;
+use ottla_service::{ServiceError, ServiceErrorKind as Kind};
 use ottla_wire::response::{EncodeError, Frame};
 
-use crate::context::Context;
 use crate::limits;
 use crate::request::{
     CloseConnection, EncodedResponse, ErrorCodes, ResponseEncoder, ResponseMemory,
 };
-use crate::service::{ServiceError, ServiceErrorKind as Kind};
 
 /// The most bytes of frame header, throttle time, count and tagged fields.
 const FIELDS_BYTES: usize = 32;

@@ -15,13 +15,13 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 use ottla_model::ProducerId;
 use ottla_model::TransactionState::{self, CompleteAbort, CompleteCommit, Empty, Ongoing};
+use ottla_service::{Caller, Service, ServiceError, TransactionFilter};
 use ottla_storage::budget::Reservation;
 
 use super::Handler;
 use crate::errors::KafkaError as _;
 use crate::request::text::kafka_text;
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::service::{Caller, Service, ServiceError, TransactionFilter};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::ListTransactions,

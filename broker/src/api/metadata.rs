@@ -1,17 +1,17 @@
 //! Metadata (key 3), versions 0–13.
 //!
 //! Lists the brokers, and for each partition the broker that this client should use (see
-//! [`crate::routing::placement`]). Every existing topic has a leader: LEADER_NOT_AVAILABLE, which makes some
+//! [`ottla_service::routing::placement`]). Every existing topic has a leader: LEADER_NOT_AVAILABLE, which makes some
 //! clients repeat the request without a pause, is never sent. A missing topic is created when the
 //! broker and the request allow it, and the response waits until it exists. One request creates a
 //! bounded number of topics, and the next one the rest.
 //!
-//! A blocked librdkafka producer also sees [aliases](crate::routing::aliases) of its leaders.
+//! A blocked librdkafka producer also sees [aliases](ottla_service::routing::aliases) of its leaders.
 //!
 //! - v1: all topics by null instead of an empty list; controller id, rack, internal flag.
 //! - v2: cluster id. v3: throttle time.
 //! - v4: a flag in the request allows the creation of topics.
-//! - v5: offline replicas. v7: leader epoch (KIP-320), which rises when leaders move ([`crate::routing::route`]).
+//! - v5: offline replicas. v7: leader epoch (KIP-320), which rises when leaders move ([`ottla_service::routing::route`]).
 //! - v8: authorized operations (KIP-430).
 //! - v9: flexible versions. v10: topic ids (KIP-516). v11: cluster operations went to
 //!   DescribeCluster. v12: topics by id.
@@ -31,6 +31,15 @@ use kafka_protocol::protocol::StrBytes;
 use ottla_control_api::BrokerInfo;
 use ottla_control_api::view::TopicInfo;
 use ottla_model::{PartitionId, PartitionIndex, ResourceType, TopicId};
+use ottla_service::routing::aliases::Aliases;
+use ottla_service::routing::libraries::{
+    is_librdkafka, needs_fallback, needs_previous_coordinator,
+};
+use ottla_service::routing::placement::{Placement, RankedTopic};
+use ottla_service::routing::route::ClientRoute;
+use ottla_service::{
+    Caller, ClientChannel, Service, ServiceError, ServiceErrorKind, TopicKey, is_internal,
+};
 use uuid::Uuid;
 
 use super::Handler;
@@ -39,13 +48,6 @@ use crate::limits;
 use crate::request::{
     self, ApiResponse, CloseConnection, EncodedResponse, ErrorCodes, PendingResponse,
     RequestContext,
-};
-use crate::routing::aliases::Aliases;
-use crate::routing::libraries::{is_librdkafka, needs_fallback, needs_previous_coordinator};
-use crate::routing::placement::{Placement, RankedTopic};
-use crate::routing::route::ClientRoute;
-use crate::service::{
-    Caller, ClientChannel, Service, ServiceError, ServiceErrorKind, TopicKey, is_internal,
 };
 
 pub(super) const HANDLER: Handler = Handler {

@@ -4,7 +4,7 @@
 //! A file registers its handler as `HANDLER`, and its line in [`HANDLERS`] puts it into service.
 //! The [table of APIs](ottla_wire::apis) has the versions, the kind and the shape of the request.
 //!
-//! A handler translates between Kafka's messages and an operation of [`crate::service`], which has the rules.
+//! A handler translates between Kafka's messages and an operation of [`ottla_service`], which has the rules.
 //! Most are plain functions: `handle(service, caller, version, request) -> response`.
 //! They never fail as a whole: an error has its place in the response, per topic or partition where
 //! possible. The few requests that Kafka answers by closing return a
@@ -87,13 +87,13 @@ mod write_txn_markers;
 
 use bytes::Bytes;
 use kafka_protocol::messages::ApiKey;
+use ottla_service::{Caller, Service, ServiceError};
 use ottla_wire::apis::APIS;
 
 use crate::request::{
     CloseConnection, HandlerFuture, PendingResponse, ReceivedRequest, RequestContext,
     RequestMemory, ResponseMemory,
 };
-use crate::service::{Caller, Service, ServiceError};
 
 /// The handler of an API.
 struct Handler {

@@ -25,15 +25,16 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 use ottla_format::command::CommittedOffset;
 use ottla_model::{AclOperation, GroupId, Offset, ResourceType, TopicId};
+use ottla_service::{
+    Caller, CommitAuthor, GroupService, PartitionsOf, Service, ServiceError, ServiceErrorKind,
+};
 use ottla_wire::codec::{TOPIC_ID, TaggedFields};
 use uuid::Uuid;
 
 use super::Handler;
+use crate::errors::KafkaError as _;
 use crate::request::text::{kafka_text, optional_text, text};
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::service::{
-    Caller, CommitAuthor, GroupService, PartitionsOf, Service, ServiceError, ServiceErrorKind,
-};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::OffsetCommit,
@@ -168,7 +169,7 @@ fn topic_response(
     let partitions = results.into_iter().map(|(index, result)| {
         OffsetCommitResponsePartition::default()
             .with_partition_index(index)
-            .with_error_code(result.err().map_or(0, ServiceErrorKind::code))
+            .with_error_code(result.err().map_or(0, |kind| kind.code()))
     });
     OffsetCommitResponseTopic::default().with_name(name).with_partitions(partitions.collect())
 }

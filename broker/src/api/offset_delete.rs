@@ -12,12 +12,12 @@ use kafka_protocol::messages::offset_delete_response::{
 };
 use kafka_protocol::messages::{ApiKey, OffsetDeleteRequest, OffsetDeleteResponse};
 use ottla_model::GroupId;
+use ottla_service::{Caller, GroupService, PartitionsOf, Service, ServiceError};
 
 use super::Handler;
 use crate::errors::{self, KafkaError as _};
 use crate::request::text::text;
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::service::{Caller, GroupService, PartitionsOf, Service, ServiceError, ServiceErrorKind};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::OffsetDelete,
@@ -78,7 +78,7 @@ pub(crate) async fn respond(
         let partitions = named.partitions.iter().zip(results).map(|(partition, result)| {
             OffsetDeleteResponsePartition::default()
                 .with_partition_index(partition.partition_index)
-                .with_error_code(result.err().map_or(0, ServiceErrorKind::code))
+                .with_error_code(result.err().map_or(0, |kind| kind.code()))
         });
         OffsetDeleteResponseTopic::default()
             .with_partitions(partitions.collect())

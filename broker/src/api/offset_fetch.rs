@@ -45,6 +45,11 @@ use kafka_protocol::protocol::StrBytes;
 use ottla_format::command::CommittedOffset;
 use ottla_groups::{ConsumerEpoch, GroupError};
 use ottla_model::{AclOperation, GroupId, LEADER_EPOCH, LeaderEpoch};
+use ottla_service::routing::libraries::{record_epoch, unstable_offset};
+use ottla_service::{
+    Caller, GroupOffsetsFailure, GroupOffsetsRequest, GroupOffsetsResult, GroupService,
+    PartitionsOf, ResponseSizes, Service, ServiceError, ServiceErrorKind, TopicKey, TopicOffsets,
+};
 use ottla_storage::budget::Reservation;
 use uuid::Uuid;
 
@@ -53,11 +58,6 @@ use super::offset_commit::topic_id;
 use crate::errors::{self, KafkaError as _};
 use crate::request::text::{kafka_text, text};
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::routing::libraries::{record_epoch, unstable_offset};
-use crate::service::{
-    Caller, GroupOffsetsFailure, GroupOffsetsRequest, GroupOffsetsResult, GroupService,
-    PartitionsOf, ResponseSizes, Service, ServiceError, ServiceErrorKind, TopicKey, TopicOffsets,
-};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::OffsetFetch,

@@ -20,10 +20,11 @@ use kafka_protocol::messages::offset_for_leader_epoch_request::{
 use kafka_protocol::messages::offset_for_leader_epoch_response::{
     EpochEndOffset, OffsetForLeaderEpochResponse, OffsetForLeaderTopicResult,
 };
+use ottla_service::{Caller, PartitionsOf, Service, ServiceError, ServiceErrorKind};
 
 use super::Handler;
+use crate::errors::KafkaError as _;
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::service::{Caller, PartitionsOf, Service, ServiceError, ServiceErrorKind};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::OffsetForLeaderEpoch,
@@ -75,7 +76,7 @@ fn response(
             let (epoch, offset) = end.unwrap_or((-1, -1));
             EpochEndOffset::default()
                 .with_partition(partition.partition)
-                .with_error_code(end.err().map_or(0, ServiceErrorKind::code))
+                .with_error_code(end.err().map_or(0, |kind| kind.code()))
                 .with_leader_epoch(epoch)
                 .with_end_offset(offset)
         });

@@ -7,7 +7,7 @@
 //! applied. The time-out counts with −1 only, as in Kafka, and a short one is extended
 //! ([`ottla_storage::write::AppendTicket`]). acks=0 has no response; an error closes the connection.
 //!
-//! A partition that has moved is refused only if the producer follows the refusal ([`crate::routing::libraries`]).
+//! A partition that has moved is refused only if the producer follows the refusal ([`ottla_service::routing::libraries`]).
 //!
 //! Differences from Kafka: the timestamp type LogAppendTime in a batch is refused on every topic; a
 //! partition named twice in one request is refused.
@@ -33,6 +33,14 @@ use kafka_protocol::messages::produce_response::{
 use kafka_protocol::messages::{ApiKey, BrokerId, ProduceRequest, TopicName};
 use kafka_protocol::protocol::StrBytes;
 use ottla_model::{TimestampMs, TopicId};
+use ottla_service::routing::client_zone::serving_zone;
+use ottla_service::routing::libraries::{is_plain_kafkajs_batch, may_be_kafkajs};
+use ottla_service::stop::StopPhase;
+use ottla_service::{
+    BatchRejection, Caller, ClientChannel, FollowedRefusals, LeaderEndpoint, LeaderHint,
+    PartitionsOf, PendingProduce, ProduceOutcome, ProduceParams, ProducerHabits, Service,
+    ServiceError, TopicKey,
+};
 use ottla_storage::budget::Reservation;
 use tokio::time::Instant;
 use uuid::Uuid;
@@ -46,14 +54,6 @@ use crate::request::{
     ApiResponse, CloseConnection, ErrorCodes, HandlerFuture, PendingResponse, RequestContext,
     client_timeout,
 };
-use crate::routing::client_zone::serving_zone;
-use crate::routing::libraries::{is_plain_kafkajs_batch, may_be_kafkajs};
-use crate::service::{
-    BatchRejection, Caller, ClientChannel, FollowedRefusals, LeaderEndpoint, LeaderHint,
-    PartitionsOf, PendingProduce, ProduceOutcome, ProduceParams, ProducerHabits, Service,
-    ServiceError, TopicKey,
-};
-use crate::stop::StopPhase;
 
 /// The first version whose clients know zstd.
 const ZSTD_FROM: i16 = 7;

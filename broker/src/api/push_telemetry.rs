@@ -5,15 +5,14 @@
 //!
 //! Sources: KIP-714, Kafka's `PushTelemetryRequest.json`, `ClientMetricsManager`.
 
-use kafka_protocol::ResponseError as Kafka;
 use kafka_protocol::messages::{ApiKey, PushTelemetryRequest, PushTelemetryResponse};
+use ottla_service::pushed_metrics::MetricsPush;
+use ottla_service::{Caller, Service, ServiceError, ServiceErrorKind};
 
 use super::Handler;
 use super::get_telemetry_subscriptions::traits;
 use crate::errors::KafkaError as _;
-use crate::pushed_metrics::MetricsPush;
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::service::{Caller, Service, ServiceError, ServiceErrorKind};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::PushTelemetry,

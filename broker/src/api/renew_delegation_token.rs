@@ -5,12 +5,12 @@
 //! Sources: KIP-48, Kafka's `RenewDelegationTokenRequest.json`, `DelegationTokenControlManager`.
 
 use kafka_protocol::messages::{ApiKey, RenewDelegationTokenRequest, RenewDelegationTokenResponse};
+use ottla_service::{Caller, Service, ServiceError};
 
 use super::Handler;
 use super::token_fields::period;
 use crate::errors::KafkaError as _;
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::service::{Caller, Service, ServiceError};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::RenewDelegationToken,

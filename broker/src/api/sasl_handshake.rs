@@ -10,11 +10,11 @@
 
 use kafka_protocol::ResponseError as Kafka;
 use kafka_protocol::messages::{ApiKey, SaslHandshakeRequest, SaslHandshakeResponse};
+use ottla_service::{Caller, Service, ServiceError};
 
 use super::Handler;
 use crate::errors::KafkaError as _;
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::service::{Caller, Service, ServiceError};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::SaslHandshake,

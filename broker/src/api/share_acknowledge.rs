@@ -8,6 +8,7 @@ use kafka_protocol::messages::share_acknowledge_response::{
     PartitionData, ShareAcknowledgeTopicResponse,
 };
 use kafka_protocol::messages::{ApiKey, ShareAcknowledgeRequest, ShareAcknowledgeResponse};
+use ottla_service::{ServiceError, ServiceErrorKind, ShareReply, ShareRequest};
 use ottla_wire::codec::{IS_RENEWAL, LOCK_MS};
 use uuid::Uuid;
 
@@ -17,7 +18,6 @@ use crate::errors::KafkaError as _;
 use crate::request::{
     self, ApiResponse, CloseConnection, ErrorCodes, PendingResponse, RequestContext,
 };
-use crate::service::{ServiceError, ServiceErrorKind, ShareReply, ShareRequest};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::ShareAcknowledge,

@@ -8,6 +8,10 @@
 //! Sources: `ShareFetchRequest.json`, `KafkaApis.handleShareFetchRequest`.
 
 use kafka_protocol::messages::{ApiKey, ShareFetchRequest, ShareFetchResponse};
+use ottla_service::share::limits::RETRY_PAUSE;
+use ottla_service::{
+    FetchOptions, ServiceError, ServiceErrorKind, ShareFetchOptions, ShareReply, ShareRequest,
+};
 use ottla_wire::codec::{ACQUIRE_MODE, IS_RENEWAL};
 use ottla_wire::share_fetch_response::{SharedPartitionData, SharedRecords};
 
@@ -19,10 +23,6 @@ use crate::request::{
     self, ApiResponse, CloseConnection, EncodedResponse, ErrorCodes, PendingResponse,
     RequestContext, ResponseEncoder, client_timeout,
 };
-use crate::service::{
-    FetchOptions, ServiceError, ServiceErrorKind, ShareFetchOptions, ShareReply, ShareRequest,
-};
-use crate::share::limits::RETRY_PAUSE;
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::ShareFetch,

@@ -6,11 +6,11 @@ use kafka_protocol::messages::GroupId as KafkaGroupId;
 use kafka_protocol::protocol::StrBytes;
 use ottla_format::command::{AcknowledgeType, Acknowledgement};
 use ottla_model::{GroupId, Offset, PartitionId, PartitionIndex, TopicId};
+use ottla_service::share::limits::ACKNOWLEDGED_RANGES_MAX;
+use ottla_service::{ServiceError, ServiceErrorKind, ShareRequest};
 use uuid::Uuid;
 
 use crate::request::text::{optional_text, text};
-use crate::service::{ServiceError, ServiceErrorKind, ShareRequest};
-use crate::share::limits::ACKNOWLEDGED_RANGES_MAX;
 
 /// The first version that renews locks, and has a strict record limit.
 pub(super) const RENEWALS_FROM: i16 = 2;

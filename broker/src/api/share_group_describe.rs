@@ -10,6 +10,7 @@ use ottla_format::command::GroupKind;
 use ottla_groups::limits::LOAD_WAIT;
 use ottla_groups::{DescribedConsumer, GroupError};
 use ottla_model::{GroupId, ResourceType};
+use ottla_service::{Caller, GroupService, Service, ServiceError, TopicKey};
 use ottla_storage::budget::Reservation;
 use tokio::time::Instant;
 use uuid::Uuid;
@@ -20,7 +21,6 @@ use super::consumer_group_heartbeat::by_topic;
 use crate::errors::{self, KafkaError as _};
 use crate::request::text::{kafka_text, optional_kafka_text, text};
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::service::{Caller, GroupService, Service, ServiceError, TopicKey};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::ShareGroupDescribe,

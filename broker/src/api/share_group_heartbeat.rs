@@ -8,6 +8,7 @@ use kafka_protocol::messages::share_group_heartbeat_response::{Assignment, Topic
 use kafka_protocol::messages::{ApiKey, ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
 use ottla_groups::{ConsumerEpoch, ConsumerHeartbeat};
 use ottla_model::GroupId;
+use ottla_service::{Caller, Service, ServiceError, ServiceErrorKind};
 use ottla_storage::budget::Reservation;
 use uuid::Uuid;
 
@@ -16,7 +17,6 @@ use super::consumer_group_heartbeat::{by_topic, reserve};
 use crate::errors::KafkaError as _;
 use crate::request::text::{optional_text, text};
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::service::{Caller, Service, ServiceError, ServiceErrorKind};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::ShareGroupHeartbeat,

@@ -2,9 +2,7 @@
 
 use kafka_protocol::messages::ApiKey;
 use ottla_groups::GroupError;
-
-use crate::caller::Stake;
-use crate::service::{ServiceError, ServiceErrorKind as Kind};
+use ottla_service::{ServiceError, ServiceErrorKind as Kind, Stake};
 
 /// An API changes state unless it is listed as one that does not.
 pub(crate) fn stake_of(key: ApiKey) -> Stake {

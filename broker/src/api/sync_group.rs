@@ -15,6 +15,7 @@ use kafka_protocol::messages::{ApiKey, SyncGroupRequest, SyncGroupResponse};
 use ottla_groups::limits::MEMBERS_PER_GROUP_MAX;
 use ottla_groups::{GroupError, SyncGroup};
 use ottla_model::GroupId;
+use ottla_service::{Caller, GroupService, Service, ServiceError};
 use ottla_storage::budget::Reservation;
 
 use super::Handler;
@@ -22,7 +23,6 @@ use crate::errors::{self, KafkaError as _};
 use crate::limits;
 use crate::request::text::{optional_kafka_text, optional_text, text};
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::service::{Caller, GroupService, Service, ServiceError};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::SyncGroup,

@@ -3,8 +3,7 @@
 use kafka_protocol::messages::{ProducerId as WireId, TransactionalId};
 use ottla_format::command::TransactionRefusal;
 use ottla_model::{ProducerEpoch, ProducerId, ProducerIdAndEpoch};
-
-use crate::service::{ServiceErrorKind as Kind, TransactionalProducer};
+use ottla_service::{ServiceErrorKind as Kind, TransactionalProducer};
 
 pub(super) fn producer(id: WireId, epoch: i16) -> ProducerIdAndEpoch {
     ProducerIdAndEpoch { id: ProducerId(id.0), epoch: ProducerEpoch(epoch) }

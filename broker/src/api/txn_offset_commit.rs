@@ -22,15 +22,15 @@ use kafka_protocol::protocol::StrBytes;
 use ottla_format::command::{CommittedOffset, OffsetsTransaction, TransactionRefusal};
 use ottla_groups::GroupError;
 use ottla_model::{GroupId, Offset, TransactionalId};
+use ottla_service::{
+    Caller, CommitAuthor, PartitionsOf, Service, ServiceError, ServiceErrorKind as Kind,
+};
 
 use super::Handler;
 use super::transaction_fields::{abortable_as, fenced_as, producer};
 use crate::errors::KafkaError as _;
 use crate::request::text::{optional_text, text};
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::service::{
-    Caller, CommitAuthor, PartitionsOf, Service, ServiceError, ServiceErrorKind as Kind,
-};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::TxnOffsetCommit,

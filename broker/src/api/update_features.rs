@@ -15,12 +15,12 @@ use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::messages::update_features_response::UpdatableFeatureResult;
 use kafka_protocol::messages::{ApiKey, UpdateFeaturesRequest, UpdateFeaturesResponse};
 use ottla_model::FeatureLevel;
+use ottla_service::{Caller, Service, ServiceError, ServiceErrorKind as Kind};
 
 use super::Handler;
 use super::api_versions::FEATURES;
 use crate::errors::KafkaError as _;
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::service::{Caller, Service, ServiceError, ServiceErrorKind as Kind};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::UpdateFeatures,

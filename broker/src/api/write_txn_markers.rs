@@ -12,13 +12,14 @@ use kafka_protocol::messages::write_txn_markers_response::{
     WritableTxnMarkerPartitionResult, WritableTxnMarkerResult, WritableTxnMarkerTopicResult,
 };
 use kafka_protocol::messages::{ApiKey, WriteTxnMarkersRequest, WriteTxnMarkersResponse};
+use ottla_service::{Caller, PartitionsOf, Service, ServiceError, ServiceErrorKind as Kind};
 use tokio::time::Instant;
 
 use super::Handler;
 use super::transaction_fields::producer;
+use crate::errors::KafkaError as _;
 use crate::limits;
 use crate::request::{self, ApiResponse, ErrorCodes};
-use crate::service::{Caller, PartitionsOf, Service, ServiceError, ServiceErrorKind as Kind};
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::WriteTxnMarkers,
@@ -62,7 +63,7 @@ fn marker_result(
         let partitions = topic.partition_indexes.into_iter().zip(results).map(|(index, result)| {
             WritableTxnMarkerPartitionResult::default()
                 .with_partition_index(index)
-                .with_error_code(result.err().map_or(0, Kind::code))
+                .with_error_code(result.err().map_or(0, |kind| kind.code()))
         });
         WritableTxnMarkerTopicResult::default()
             .with_name(topic.name)

@@ -1,7 +1,7 @@
 //! The end of a producer's connection when its broker stops, and others stay.
 //!
 //! A producer that follows refusals has left during the hand-over. The others remain: the broker stores their records
-//! ([`crate::routing::libraries`]), and only a closed connection or their periodic refresh moves them.
+//! ([`ottla_service::routing::libraries`]), and only a closed connection or their periodic refresh moves them.
 //!
 //! | Producer | Its connection closes | Reason |
 //! | --- | --- | --- |
@@ -22,11 +22,11 @@
 
 use std::future::pending;
 
+use ottla_service::ProducerHabits;
+use ottla_service::stop::{StopPhase, StopProgress};
 use tokio::sync::Semaphore;
 
 use crate::limits;
-use crate::service::ProducerHabits;
-use crate::stop::{StopPhase, StopProgress};
 
 /// Waits until the connection of a remaining producer should close; for ever for any other. `in_flight` has the
 /// permits of its requests. Cancel safe, and each call waits for a whole pause.

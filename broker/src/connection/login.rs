@@ -4,13 +4,13 @@
 //! is bounded, and it may lose its place to another (`lobby`).
 
 use ottla_env::net::{SocketReader, SocketWriter};
+use ottla_service::Service;
 use ottla_wire::frame::FrameReader;
 use tokio::io::AsyncWriteExt;
 use tokio::time::sleep_until;
 
 use super::sasl::{SaslReply, SaslSession};
 use super::{ConnectionEnd, ConnectionInfo, LobbyTicket, login_limits as limits};
-use crate::service::Service;
 
 /// Authenticates the client, if its listener has SASL. The place in the lobby is free afterwards.
 pub(super) async fn pass_gate(

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use kafka_protocol::messages::ApiKey;
 use ottla_sasl::{Login, LoginSource, LoginStanding};
+use ottla_service::Service;
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::ConnectionEnd;
-use crate::service::Service;
 
 /// The pause between two checks. Every change of the tables wakes all connections, and an operator may make thousands
 /// in a row. A login by a delegation token is checked at this interval, because it also ends without such a change.

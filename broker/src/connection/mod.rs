@@ -131,6 +131,8 @@ use std::sync::Arc;
 use futures_util::future::{BoxFuture, OptionFuture};
 use login_end::LoginWatch;
 use ottla_env::net::Socket;
+use ottla_service::security::quotas::ConnectionUsage;
+use ottla_service::{Caller, LongPolls, Service};
 use ottla_telemetry::Metrics;
 use ottla_telemetry::metrics::Gauge;
 use ottla_wire::frame::{FrameError, FrameReader};
@@ -143,8 +145,6 @@ use unwritten::UnwrittenResponse;
 use crate::fetch_sessions::FetchSessions;
 use crate::limits;
 use crate::request::CloseConnection;
-use crate::security::quotas::ConnectionUsage;
-use crate::service::{Caller, LongPolls, Service};
 
 pub(crate) use lobby::{Lobby, LobbyTicket};
 

@@ -5,6 +5,9 @@ use std::sync::Arc;
 
 use ottla_env::net::SocketReader;
 use ottla_model::ClientKey;
+use ottla_service::routing::client_zone::client_zone;
+use ottla_service::security::quotas::QuotaMeter;
+use ottla_service::{Caller, ClientChannel, Service};
 use ottla_wire::apis::{Api, ApiKind};
 use ottla_wire::frame::{FrameHead, FrameReader};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
@@ -21,9 +24,6 @@ use crate::request::{
     EncodedResponse, HandlerFuture, PendingResponse, ReceivedRequest, RequestContext,
     ResponseMemory,
 };
-use crate::routing::client_zone::client_zone;
-use crate::security::quotas::QuotaMeter;
-use crate::service::{Caller, ClientChannel, Service};
 use crate::{forwarding, limits};
 
 /// Reads and starts requests until the connection ends; returns why. The writing half then has the

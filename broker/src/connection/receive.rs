@@ -32,6 +32,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use ottla_env::net::SocketReader;
 use ottla_model::ClientKey;
+use ottla_service::Service;
 use ottla_storage::budget::{Budget, BudgetError, Reservation};
 use ottla_wire::apis::ApiKind;
 use ottla_wire::frame::{FrameError, FrameHead, FrameReader};
@@ -40,7 +41,6 @@ use tokio::time::{Instant, timeout};
 use super::ConnectionEnd;
 use crate::limits;
 use crate::request::{CloseConnection, ReceivedRequest, RequestMemory};
-use crate::service::Service;
 
 /// Reads the frame that `head` begins. The frame of a Produce, and a large one of any kind, holds
 /// its bytes in a budget.
@@ -220,8 +220,8 @@ mod tests {
     use tokio::time::Instant;
 
     use super::*;
-    use crate::budgets::Budgets;
-    use crate::options::EdgeOptions;
+    use ottla_service::EdgeOptions;
+    use ottla_service::budgets::Budgets;
 
     const FRAME_BYTES: usize = 1 << 20;
 

@@ -29,6 +29,7 @@ use ottla_sasl::limits::FAILURE_DELAY;
 use ottla_sasl::{
     Authenticator, Login, LoginError, LoginSource, LoginStanding, ServerExchange, ServerStep,
 };
+use ottla_service::{Caller, Service};
 use ottla_wire::frame::FrameReader;
 use ottla_wire::request::RequestHead;
 use ottla_wire::response::Frame;
@@ -37,9 +38,7 @@ use tokio::time::{Instant, sleep_until};
 use super::receive::closed_for_long;
 use super::{ConnectionEnd, ConnectionInfo, login_limits as limits};
 use crate::api::api_versions;
-use crate::errors::KafkaError as _;
 use crate::request::{ApiResponse, CloseConnection, ReceivedRequest};
-use crate::service::{Caller, Service};
 
 /// The requests of a login.
 const LOGIN_APIS: [ApiKey; 3] =

@@ -4,19 +4,18 @@ use std::sync::Arc;
 
 use kafka_protocol::messages::ApiKey;
 use ottla_env::net::SocketReader;
+use ottla_service::security::quotas::limits::QUOTA_WAIT_MAX;
+use ottla_service::security::quotas::{QuotaDemand, QuotaMeter, QuotaTicket};
+use ottla_service::stop::StopPhase;
+use ottla_service::{Caller, Service};
 use ottla_wire::frame::{FrameError, FrameHead, FrameReader};
 use ottla_wire::limits::REQUEST_HEAD_BYTES;
 use tokio::time::timeout;
 
 use super::ConnectionEnd;
 use super::receive::closed_for_long;
-use crate::caller::Caller;
 use crate::limits;
 use crate::request::CloseConnection;
-use crate::security::quotas::limits::QUOTA_WAIT_MAX;
-use crate::security::quotas::{QuotaDemand, QuotaMeter, QuotaTicket};
-use crate::service::Service;
-use crate::stop::StopPhase;
 
 /// The beginning of a frame up to the kept part of its client id, and the `acks` of a Produce behind it.
 const HEADER_BYTES: usize = REQUEST_HEAD_BYTES + 2 + limits::CLIENT_ID_BYTES_MAX + 4;

@@ -5,14 +5,12 @@ use std::pin::pin;
 
 use futures_util::FutureExt as _;
 use ottla_env::net::SocketReader;
+use ottla_service::{Caller, RequestOrigin, Service, ServiceError, Stake, late_requests};
 use ottla_wire::frame::{FrameError, FrameHead, FrameReader};
 use tokio::time::Instant;
 
 use super::ConnectionEnd;
 use crate::api::stakes;
-use crate::caller::{Caller, RequestOrigin, Stake};
-use crate::late_requests;
-use crate::service::{Service, ServiceError};
 
 /// The facts about a connection that tell the age of its requests.
 pub(super) struct ReadTiming {

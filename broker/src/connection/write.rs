@@ -165,9 +165,9 @@ mod tests {
 
     use super::super::unwritten::UnwrittenResponses;
     use super::*;
-    use crate::budgets::Budgets;
-    use crate::options::EdgeOptions;
     use crate::request::EncodedResponse;
+    use ottla_service::EdgeOptions;
+    use ottla_service::budgets::Budgets;
 
     const CLIENT: ClientKey = ClientKey::of_address(IpAddr::V4(Ipv4Addr::LOCALHOST));
     const SMALL: usize = 100;

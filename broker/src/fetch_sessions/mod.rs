@@ -28,16 +28,16 @@ use std::sync::Arc;
 
 use ottla_env::Random;
 use ottla_model::ClientKey;
+use ottla_service::EdgeOptions;
+use ottla_service::budgets::shown_as;
+use ottla_service::memory_limits::FETCH_SESSIONS_BYTES;
 use ottla_storage::budget::{Budget, Reservation};
 use ottla_telemetry::Metrics;
 use ottla_telemetry::metrics::{Counter, Gauge};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
-use crate::budgets::shown_as;
 use crate::limits::{FETCH_SESSION_CLIENT_SHARE, FETCH_SESSION_EVICTION_MIN};
-use crate::memory_limits::FETCH_SESSIONS_BYTES;
-use crate::options::EdgeOptions;
 
 pub(crate) use partitions::{SessionPartitions, TopicReference};
 

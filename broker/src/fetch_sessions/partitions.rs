@@ -4,13 +4,13 @@ use std::cmp::Ordering;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use ottla_service::WantedPartition;
 use ottla_storage::budget::Reservation;
 use ottla_wire::fetch_response::{FetchTopic, PartitionResponse};
 use ottla_wire::limits::REQUEST_ELEMENTS_MAX;
 use uuid::Uuid;
 
 use crate::limits::FETCH_SESSION_TOPIC_BYTES;
-use crate::service::WantedPartition;
 
 /// A topic as a client names it: by name or by id. The other one is empty.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

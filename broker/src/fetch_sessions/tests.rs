@@ -4,14 +4,13 @@ use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use bytes::Bytes;
+use ottla_service::{EdgeOptions, WantedPartition};
 use ottla_telemetry::Metrics;
 use ottla_wire::fetch_response::{FetchTopic, PartitionResponse};
 use tokio::time::advance;
 use uuid::Uuid;
 
 use super::*;
-use crate::options::EdgeOptions;
-use crate::service::WantedPartition;
 
 struct World {
     metrics: Arc<Metrics>,

@@ -20,9 +20,9 @@ use ottla_format::codec::{self, ByteReader, DecodeError};
 use ottla_format::wire_value::WireValue;
 use ottla_model::Principal;
 use ottla_rpc::RpcError;
+use ottla_service::Caller;
 use ottla_wire::apis::Api;
 
-use crate::caller::Caller;
 use crate::request::ReceivedRequest;
 
 const VERSION: u8 = 2;

@@ -21,6 +21,10 @@ use ottla_groups::limits::{LOOKUPS_AT_ONCE, REBALANCE_TIMEOUT_MAX};
 use ottla_groups::{Coordinators, GroupError};
 use ottla_model::GroupId;
 use ottla_rpc::RpcError;
+use ottla_service::{
+    Caller, EarlierReleases, PartitionsOf, Service, ServiceError, ServiceErrorKind,
+    is_of_earlier_release,
+};
 use ottla_storage::budget::Reservation;
 use ottla_wire::apis::{Api, ApiKind};
 use ottla_wire::codec::MessageCodec;
@@ -32,10 +36,6 @@ use crate::api::{self, stakes};
 use crate::limits;
 use crate::request::text::text;
 use crate::request::{HandlerFuture, RequestContext};
-use crate::service::{
-    Caller, EarlierReleases, PartitionsOf, Service, ServiceError, ServiceErrorKind,
-    is_of_earlier_release,
-};
 
 /// Starts a request: at its groups' coordinators if they need Kafka's messages, and otherwise here.
 pub(crate) fn start(scope: RequestContext<'_>, refusal: Option<ServiceError>) -> HandlerFuture<'_> {

@@ -7,12 +7,12 @@ use kafka_protocol::messages::offset_commit_request::{
 use kafka_protocol::messages::{ApiKey, OffsetCommitRequest, OffsetCommitResponse};
 use kafka_protocol::protocol::StrBytes;
 use ottla_groups::GroupError;
+use ottla_service::{Caller, PartitionsOf, Service, ServiceError, ServiceErrorKind as Kind};
 use ottla_wire::apis::Api;
 use tokio::time::Instant;
 
 use super::Forwarder;
 use crate::limits;
-use crate::service::{Caller, PartitionsOf, Service, ServiceError, ServiceErrorKind as Kind};
 
 const VERSION: i16 = 8;
 

@@ -21,15 +21,14 @@ use std::time::Duration;
 use futures_util::future::{OptionFuture, select_all};
 use ottla_env::net::{Bound, Listener, Socket};
 use ottla_model::ClientKey;
+use ottla_service::stop::StopPhase;
+use ottla_service::{ListenerOptions, Service};
 use tokio::task::{Id, JoinError, JoinSet};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::connection::{self, Lobby, LobbyTicket};
 use crate::fetch_sessions::FetchSessions;
 use crate::limits;
-use crate::options::ListenerOptions;
-use crate::service::Service;
-use crate::stop::StopPhase;
 
 /// A listener whose address is reserved: nobody can connect yet.
 pub(crate) struct BoundListener {
@@ -307,8 +306,8 @@ mod tests {
     use tokio::time::timeout;
 
     use super::*;
-    use crate::BrokerOptions;
     use crate::testing::World;
+    use ottla_service::BrokerOptions;
 
     #[test]
     fn an_address_has_a_limit_of_connections_and_loopback_has_none() {

@@ -5,12 +5,10 @@ use std::sync::Arc;
 
 use ottla_env::net::Socket;
 use ottla_model::{Principal, SecurityProtocol};
+use ottla_service::stop::StopPhase;
+use ottla_service::{Caller, ListenerOptions, Service};
 use ottla_telemetry::metrics::Gauge;
 use ottla_tls::{CONNECTION_BYTES, HandshakeError, Invalidity, PeerCertificate};
-
-use crate::options::ListenerOptions;
-use crate::service::{Caller, Service};
-use crate::stop::StopPhase;
 
 /// A connection that is ready for its first request.
 pub(super) struct Opened {

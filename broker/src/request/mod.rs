@@ -24,12 +24,12 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
+use ottla_service::{Caller, ClientChannel, Service, ServiceError};
 use ottla_storage::budget::Reservation;
 use ottla_wire::apis::ApiKind;
 
 use self::response::ErasedResponse;
 use crate::fetch_sessions::{FetchSession, FetchSessions};
-use crate::service::{Caller, ClientChannel, Service, ServiceError};
 
 /// A request with all that its handler may use.
 pub(crate) struct RequestContext<'a> {

@@ -5,6 +5,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use kafka_protocol::messages::ApiKey;
 use kafka_protocol::protocol::Decodable;
+use ottla_service::security::quotas::QuotaTicket;
+use ottla_service::{Caller, Service};
 use ottla_wire::apis::Api;
 use ottla_wire::codec::MessageCodec;
 use ottla_wire::limits::ELEMENT_BYTES;
@@ -13,10 +15,7 @@ use tokio::time::Instant;
 
 use super::CloseConnection;
 use super::response::ResponseEncoder;
-use crate::caller::Caller;
 use crate::limits;
-use crate::security::quotas::QuotaTicket;
-use crate::service::Service;
 
 /// A request of an API and a version that are served. One exception: see `is_unknown_version`.
 pub(crate) struct ReceivedRequest {

@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use kafka_protocol::protocol::{Decodable, Encodable};
+use ottla_service::security::quotas::QuotaTicket;
+use ottla_service::{Caller, FetchOptions, ServiceError};
 use ottla_storage::budget::Reservation;
 use ottla_telemetry::Metrics;
 use ottla_wire::apis::Api;
@@ -13,10 +15,7 @@ use ottla_wire::response::{EncodeError, Frame};
 use ottla_wire::share_fetch_response::SharedRecords;
 
 use super::{CloseConnection, ResponseMemory};
-use crate::context::Context;
 use crate::errors;
-use crate::security::quotas::QuotaTicket;
-use crate::service::{Caller, FetchOptions, ServiceError};
 
 /// The response to a request that was started. The requests behind it may start.
 pub(crate) enum PendingResponse {

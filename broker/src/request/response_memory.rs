@@ -2,12 +2,12 @@
 //! read it.
 
 use ottla_model::ClientKey;
+use ottla_service::LongPolls;
 use ottla_storage::budget::{Budget, Reservation};
 use tokio::time::timeout;
 
 use super::CloseConnection;
 use crate::limits;
-use crate::service::LongPolls;
 
 /// The memory for the responses of one connection. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -74,8 +74,8 @@ mod tests {
     use tokio::time::Instant;
 
     use super::*;
-    use crate::budgets::Budgets;
-    use crate::options::EdgeOptions;
+    use ottla_service::EdgeOptions;
+    use ottla_service::budgets::Budgets;
 
     const CLIENT: ClientKey = ClientKey::of_address(IpAddr::V4(Ipv4Addr::LOCALHOST));
     const LARGE: usize = limits::SMALL_RESPONSE_BYTES + 1;
@@ -83,7 +83,7 @@ mod tests {
     fn memory(total: usize) -> (Budget, ResponseMemory) {
         let edge = EdgeOptions { responses_bytes: total, ..EdgeOptions::default() };
         let budget = Budgets::new(&edge, &Metrics::new()).responses;
-        (budget.clone(), ResponseMemory::new(budget, CLIENT, LongPolls::new()))
+        (budget.clone(), ResponseMemory::new(budget, CLIENT, LongPolls::default()))
     }
 
     #[tokio::test(start_paused = true)]

@@ -14,13 +14,13 @@ use ottla_env::{Clock, Random};
 use ottla_groups::GroupOptions;
 use ottla_model::{BrokerId, ClusterId, TimestampMs};
 use ottla_object_io::Store;
+use ottla_service::{BrokerOptions, BrokerParts, Caller, LISTENER_DEFAULT, ListenerOptions};
 use ottla_storage::cache::Cache;
 use ottla_storage::write::WriteOptions;
 use ottla_telemetry::Metrics;
 use ottla_test_kit::MemoryControl;
 
-use crate::service::Caller;
-use crate::{Broker, BrokerOptions, BrokerParts, LISTENER_DEFAULT, ListenerOptions};
+use crate::Broker;
 
 /// The wall clock of tests.
 pub const NOW: TimestampMs = TimestampMs(1_000_000_000);
@@ -105,7 +105,7 @@ impl World {
             clock: Clock::manual(NOW),
             random: Random::seeded(1),
             metrics: metrics.clone(),
-            security: crate::BrokerSecurity::default(),
+            security: ottla_service::BrokerSecurity::default(),
         };
         change(&mut options, &mut parts);
         tokio::spawn(parts.security.store.follow(parts.control.clone(), Random::seeded(2)));

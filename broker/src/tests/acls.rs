@@ -11,10 +11,10 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 use ottla_authorizer::{Authorizer, AuthorizerOptions};
 use ottla_model::{AclOperation, Principal, ResourceType};
+use ottla_service::Caller;
 use ottla_test_kit::MemoryControl;
 
 use crate::limits::CHANGES_PER_REQUEST_MAX;
-use crate::service::Caller;
 use crate::testing::{Client, World, caller};
 
 const ANY: i8 = 1;

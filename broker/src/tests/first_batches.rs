@@ -3,10 +3,10 @@
 use bytes::Bytes;
 use kafka_protocol::ResponseError as Kafka;
 use kafka_protocol::messages::{ApiVersionsRequest, InitProducerIdRequest};
+use ottla_service::routing::libraries::JAVA_CLIENT;
 use ottla_test_kit::TestNetwork;
 
 use super::{create, produce, produced};
-use crate::routing::libraries::JAVA_CLIENT;
 use crate::testing::{Client, NOW, World, batch_with};
 
 /// Builds a batch from a producer id and a sequence.

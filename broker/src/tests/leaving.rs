@@ -9,13 +9,13 @@ use kafka_protocol::messages::{ApiVersionsRequest, CreateTopicsRequest, ProduceR
 use ottla_control_api::view::Change;
 use ottla_control_api::{BrokerInfo, BrokerSessions as _};
 use ottla_env::delay;
+use ottla_service::stop::StopPhase;
 use ottla_test_kit::TestNetwork;
 use ottla_test_kit::values::broker;
 use tokio::time::{Instant, timeout};
 
 use super::*;
 use crate::limits;
-use crate::stop::StopPhase;
 use crate::testing::{NOW, World, batch, batch_with};
 
 const PARTITIONS: i32 = 16;
@@ -202,11 +202,10 @@ async fn a_stopping_broker_stores_what_its_producers_will_not_repeat() {
 async fn without_a_rising_epoch_responses_are_held_after_the_hand_over() {
     let world = World::at_feature_level(8).await;
     publish(&world, Change::Broker(BrokerInfo { draining: true, ..broker(2, "") })).await;
-    let context = world.broker.service().context();
     delay(limits::HAND_OVER_MAX).await;
-    assert!(context.may_another_say_farewell());
+    assert!(world.broker.service().may_another_say_farewell());
     delay(limits::FAREWELL_HOLD_WINDOW).await;
-    assert!(!context.may_another_say_farewell());
+    assert!(!world.broker.service().may_another_say_farewell());
 }
 
 #[tokio::test(start_paused = true)]
@@ -217,13 +216,13 @@ async fn a_broker_holds_its_response_to_kafkajs_when_another_one_leaves() {
     let context = world.broker.service().context();
     context.raise_leader_epoch(&world.broker.service().fence().author, Instant::now() + SOON).await;
     publish(&world, Change::Broker(broker(2, ""))).await;
-    assert!(!context.may_another_say_farewell());
+    assert!(!world.broker.service().may_another_say_farewell());
     let began = Instant::now();
     publish(&world, Change::Broker(BrokerInfo { draining: true, ..broker(2, "") })).await;
     assert_eq!(codes(&client.call(KAFKAJS, &to_all(-1, &of_kafkajs())).await), [0; 16]);
     assert!(began.elapsed() >= limits::FAREWELL_HOLD);
     delay(limits::FAREWELL_HOLD_WINDOW).await;
-    assert!(!context.may_another_say_farewell());
+    assert!(!world.broker.service().may_another_say_farewell());
 }
 
 #[tokio::test(start_paused = true)]

@@ -8,6 +8,8 @@ use kafka_protocol::messages::offset_commit_request::{
 use kafka_protocol::messages::{GroupId, OffsetCommitRequest, OffsetFetchRequest};
 use ottla_env::{Clock, Random, delay};
 use ottla_model::ClusterId;
+use ottla_service::registration::RegisterError;
+use ottla_service::{BrokerEnd, BrokerOptions, BrokerParts, ListenerOptions};
 use ottla_storage::cache::Cache;
 use ottla_storage::write::WriteOptions;
 use ottla_telemetry::Metrics;
@@ -15,9 +17,8 @@ use ottla_test_kit::{Fault, MemoryControl, TestNetwork};
 use tokio::time::timeout;
 
 use super::*;
-use crate::registration::RegisterError;
 use crate::testing::{World, batch};
-use crate::{Broker, BrokerEnd, BrokerOptions, BrokerParts, BrokerStartError, ListenerOptions};
+use crate::{Broker, BrokerStartError};
 
 #[tokio::test(start_paused = true)]
 async fn a_fenced_broker_registers_again_and_continues() {
@@ -207,7 +208,7 @@ async fn the_error_of_a_port_in_use_names_the_address() {
     let listen = taken.local_addr().unwrap();
     let (metrics, store) = (Metrics::new(), ottla_object_io::memory());
     let parts = BrokerParts {
-        security: crate::BrokerSecurity::default(),
+        security: ottla_service::BrokerSecurity::default(),
         control: std::sync::Arc::new(MemoryControl::default()),
         zone: None,
         cache: Cache::with_default_size(&metrics),

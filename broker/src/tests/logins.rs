@@ -14,12 +14,12 @@ use ottla_model::{Principal, SaslMechanism, ScramMechanism, SecurityProtocol};
 use ottla_sasl::{
     Authenticator, AuthenticatorOptions, BootstrapUser, ClientCredentials, ClientExchange,
 };
+use ottla_service::{BrokerOptions, StoredCredentials};
 use ottla_test_kit::MemoryControl;
 use tokio::time::{Instant, timeout};
 
 use super::*;
 use crate::testing::{NOW, World};
-use crate::{BrokerOptions, StoredCredentials};
 
 /// A broker with SASL and ACLs, whose bootstrap user is root. Returns its clock with it.
 pub(super) async fn secured(

@@ -10,12 +10,12 @@ use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::*;
 use ottla_env::delay;
+use ottla_service::security::quotas::limits::QUOTA_WAIT_MAX;
 use ottla_test_kit::TestNetwork;
 use tokio::time::{Instant, timeout};
 
 use super::{create, fetch, fetched, metadata, name, produce};
 use crate::request::text::kafka_text;
-use crate::security::quotas::limits::QUOTA_WAIT_MAX;
 use crate::testing::{Client, World, batch};
 
 const RATE: f64 = 100_000.0;

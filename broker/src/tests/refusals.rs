@@ -7,13 +7,13 @@ use bytes::Bytes;
 use kafka_protocol::ResponseError as Kafka;
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::Request;
+use ottla_service::{ServiceError, ServiceErrorKind};
 use ottla_wire::apis::{APIS, Api};
 use ottla_wire::codec::MessageCodec;
 
 use super::{create, fetch, fetched, metadata, name, produce};
 use crate::api;
 use crate::request::{ApiResponse, CloseConnection, ErrorCodes, ReceivedRequest};
-use crate::service::{ServiceError, ServiceErrorKind};
 use crate::testing::{World, batch, caller};
 
 async fn refuse<Q: Request>(

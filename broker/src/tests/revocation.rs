@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use kafka_protocol::messages::*;
 use ottla_model::Principal;
+use ottla_service::{Caller, ServiceErrorKind};
 use ottla_test_kit::MemoryControl;
 use tokio::time::timeout;
 
 use super::logins::{add_user, client_of, delete_user, is_served, secured};
-use crate::service::{Caller, ServiceErrorKind};
 use crate::testing::{Client, World, caller};
 
 /// Whether the broker closes a connection that sends nothing.

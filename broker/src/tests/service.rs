@@ -5,14 +5,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use ottla_format::command::CommittedOffset;
 use ottla_model::{GroupId, Offset};
-use ottla_storage::read::IsolationLevel;
-use tokio::time::Instant;
-
-use crate::service::{
+use ottla_service::{
     CommitAuthor, FetchOptions, FetchOutcome, FollowedRefusals, GroupOffsetsRequest, NewTopic,
     OffsetTarget, PartitionsOf, PendingFetch, ProduceParams, ResponseSizes, Service,
     ServiceErrorKind, TopicChangeOptions, TopicKey, WantedPartition,
 };
+use ottla_storage::read::IsolationLevel;
+use tokio::time::Instant;
+
 use crate::testing::{World, batch, caller};
 
 async fn create(service: &Service, name: &str) -> TopicKey<'static> {

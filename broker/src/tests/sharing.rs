@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use kafka_protocol::ResponseError as Kafka;
+use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::join_group_request::JoinGroupRequestProtocol;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::offset_commit_request::{
@@ -11,17 +12,16 @@ use kafka_protocol::messages::offset_commit_request::{
 use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
 use kafka_protocol::messages::{
     CreateTopicsRequest, GroupId, JoinGroupRequest, ListOffsetsRequest, OffsetCommitRequest,
-    OffsetFetchRequest, create_topics_request::CreatableTopic,
+    OffsetFetchRequest,
 };
 use ottla_env::delay;
 use ottla_model::ClientKey;
+use ottla_service::{Caller, LISTENER_DEFAULT};
 use ottla_test_kit::TestNetwork;
 use ottla_wire::response::Frame;
 use tokio::time::{Instant, timeout};
 
 use super::*;
-use crate::LISTENER_DEFAULT;
-use crate::caller::Caller;
 use crate::limits;
 use crate::testing::World;
 
@@ -329,7 +329,6 @@ async fn a_large_request_is_decoded_when_there_is_memory_for_what_it_decodes_to(
 #[tokio::test]
 async fn a_response_to_metadata_is_no_longer_than_its_reservation() {
     let world = World::start().await;
-    let context = world.broker.service().context();
     create_large(&mut world.client().await).await;
     let connection = Caller::new(LISTENER_DEFAULT.into(), ([127, 0, 0, 1], 1).into());
     let missing = (0..100).map(|n| {
@@ -347,7 +346,7 @@ async fn a_response_to_metadata_is_no_longer_than_its_reservation() {
                 request,
             )
             .await;
-            let reserved = found.response_bytes(context, &connection);
+            let reserved = found.response_bytes(world.broker.service(), &connection);
             let response = found.response(world.broker.service(), &connection);
             let encoded = Frame::encoded_length(api, version, &response).unwrap();
             assert!(encoded <= reserved, "{encoded} of {reserved} in version {version}");

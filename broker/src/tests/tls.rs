@@ -6,13 +6,13 @@ use std::time::Duration;
 use ottla_env::Clock;
 use ottla_env::net::{self, Socket};
 use ottla_model::{ClientAuth, SecurityProtocol, TimestampMs};
+use ottla_service::ListenerTls;
 use ottla_test_kit::MemoryControl;
 use ottla_tls::testing::{TestAuthority, TestSubject};
 use ottla_tls::{AcceptOptions, Acceptor, Certificates, Connector, ServerCheck};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
-use crate::ListenerTls;
 use crate::testing::World;
 
 /// ApiVersions 0 without a client id.

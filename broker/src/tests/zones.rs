@@ -3,10 +3,10 @@
 use kafka_protocol::messages::{DescribeClusterRequest, FindCoordinatorRequest};
 use ottla_control_api::view::Change;
 use ottla_model::HostPort;
+use ottla_service::BrokerOptions;
 use ottla_test_kit::values::broker;
 
 use super::*;
-use crate::options::BrokerOptions;
 use crate::testing::{World, batch, listener};
 
 /// Puts the broker into zone `a`, and clients on this machine into `clients`.

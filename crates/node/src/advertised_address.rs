@@ -2,9 +2,9 @@
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
-use ottla_broker::ListenerOptions;
 use ottla_config::Role;
 use ottla_model::HostPort;
+use ottla_service::ListenerOptions;
 
 use crate::options::NodeOptions;
 use crate::options_error::{OptionsError, require};

@@ -2,10 +2,10 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use ottla_broker::ListenerOptions;
 use ottla_config::{Config, KafkaAddressing};
 use ottla_format::limits::{ENDPOINTS_BYTES_MAX, HOST_BYTES_MAX};
 use ottla_model::HostPort;
+use ottla_service::ListenerOptions;
 
 use crate::advertised_address::advertise;
 use crate::listener_security::secure;

@@ -2,10 +2,10 @@
 //!
 //! A setting that would have no effect is refused: its author expects a protection.
 
-use ottla_broker::ListenerOptions;
 use ottla_config::{Config, KafkaSecurity, Role, is_secure_scheme};
 use ottla_env::Clock;
 use ottla_model::{ClientAuth, SecurityProtocol};
+use ottla_service::ListenerOptions;
 use ottla_tls::{Certificates, TlsFiles};
 
 use crate::options_error::{OptionsError, require};
@@ -158,7 +158,7 @@ mod tests {
         };
         let environment = settings.split_whitespace().map(variable).collect();
         let config = Sources { environment, ..Sources::default() }.load().unwrap().config;
-        let show = |one: &ottla_broker::ListenerOptions| {
+        let show = |one: &ottla_service::ListenerOptions| {
             let mechanisms: Vec<_> =
                 one.mechanisms.iter().map(|mechanism| mechanism.name()).collect();
             format!("{} {} {} [{}]", one.name, one.protocol, one.client_auth, mechanisms.join(" "))

@@ -4,7 +4,7 @@ use std::future::pending;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use ottla_broker::{Broker, BrokerParts, BrokerStartError, JobSession};
+use ottla_broker::{Broker, BrokerStartError};
 use ottla_config::Role;
 use ottla_control_api::ControlPlane;
 use ottla_control_plane::controller::{Controller, IncompleteArchive};
@@ -13,6 +13,7 @@ use ottla_env::{Random, StoppableTask, net};
 use ottla_http::{Admin, Phase};
 use ottla_model::{BrokerId, BrokerProfile, ClusterId};
 use ottla_object_io::Store;
+use ottla_service::{BrokerParts, JobSession};
 use ottla_storage::cache::Cache;
 use ottla_storage::merge::{MergeParts, start_merging, start_moving};
 use ottla_storage::sweep::{SweepParts, start_sweeping};

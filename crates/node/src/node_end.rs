@@ -1,6 +1,6 @@
 //! The reasons why a running node ends by itself.
 
-use ottla_broker::BrokerEnd;
+use ottla_service::BrokerEnd;
 
 /// The part of a node that ended by itself.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

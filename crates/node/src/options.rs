@@ -3,7 +3,6 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use ottla_broker::{BrokerOptions, EdgeOptions};
 use ottla_config::Config;
 use ottla_control_plane::limits::ARCHIVE_TAIL_PIECES_MAX;
 use ottla_format::limits::AZ_BYTES_MAX;
@@ -12,6 +11,7 @@ use ottla_model::{AppliedIndex, Az};
 use ottla_object_io::{
     Encryption, S3Credentials, S3Options, Store, StoreOptions, StoreUrl, check_endpoint,
 };
+use ottla_service::{BrokerOptions, EdgeOptions};
 use ottla_storage::budget::MemoryScale;
 use ottla_storage::merge::MergeOptions;
 use ottla_storage::sweep::SweepOptions;

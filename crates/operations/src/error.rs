@@ -1,10 +1,10 @@
 //! The error of an operation on an open cluster.
 
-use ottla_broker::ServiceStartError;
 use ottla_control_api::{CallError, NotArchived, OpError};
 use ottla_format::command::{LeaseRefusal, TextTooLong};
 use ottla_model::AppliedIndex;
 use ottla_object_io::{ClaimError, StoreError};
+use ottla_service::ServiceStartError;
 use ottla_storage::merge::MergeError;
 use ottla_storage::sweep::SweepError;
 

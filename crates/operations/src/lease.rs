@@ -3,10 +3,10 @@
 //! A lease lets one process of the cluster do a job. The command registers for a moment, takes the lease from
 //! the compactor that holds it, and gives it back with its registration.
 
-use ottla_broker::JobSession;
 use ottla_control_api::{CallError, ControlPlane, TypedCalls as _, queries};
 use ottla_format::command::ReleaseLease;
 use ottla_model::{BrokerAuthor, BrokerId, BrokerProfile, JobId};
+use ottla_service::JobSession;
 
 use crate::access::ClusterAccess;
 use crate::error::OperationError;

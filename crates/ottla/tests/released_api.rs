@@ -21,7 +21,6 @@ use ottla::{
     Recommitted, RestoreReport, RestoredDirectory, StaleCopyCheck, WriteSettings, back_up,
     object_store, parse_time, restore, utc,
 };
-use ottla_broker::{BrokerEnd, BrokerOptions};
 use ottla_config::{Config, Roles, Sources};
 use ottla_control_api::ControlPlane;
 use ottla_control_plane::archive::ArchivedState;
@@ -33,6 +32,7 @@ use ottla_format::feature_level::FeatureLevel;
 use ottla_model::{AppliedIndex, BrokerId, ClusterId, HostPort, TimestampMs};
 use ottla_object_io::faults::FaultStore;
 use ottla_object_io::{ClaimError, Store, StoreAt, StoreError, StoreOptions, StoreUrl, UrlError};
+use ottla_service::{BrokerEnd, BrokerOptions};
 use ottla_storage::merge::MergeOptions;
 use ottla_storage::sweep::SweepOptions;
 use ottla_storage::write::WriteOptions;

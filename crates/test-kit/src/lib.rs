@@ -16,9 +16,11 @@ mod faulty_control;
 pub mod key_history;
 pub mod keyed;
 mod network;
+mod session;
 pub mod share;
 pub mod values;
 
 pub use control::{APPEND_TIME, DecidedObjects, Fault, MemoryControl};
 pub use faulty_control::{CallFaults, FaultyControlPlane};
 pub use network::TestNetwork;
+pub use session::followed_session;

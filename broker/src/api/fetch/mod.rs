@@ -1,7 +1,7 @@
 //! Fetch (key 1), versions 4–18.
 //!
 //! Reads whole record batches from the requested offsets on, and waits for more as long as the
-//! client allows ([`crate::service::Service::fetch`]).
+//! client allows ([`ottla_service::Service::fetch`]).
 //! The response names topics as the request did. Every known partition has its high
 //! watermark, last stable offset and log start in the response, also without records.
 //!
@@ -26,23 +26,21 @@ use kafka_protocol::ResponseError as Kafka;
 use kafka_protocol::messages::fetch_response::{FetchableTopicResponse, PartitionData};
 use kafka_protocol::messages::{ApiKey, FetchRequest, FetchResponse as RefusedFetch};
 use ottla_model::TopicId;
+use ottla_service::{
+    Caller, FetchOptions, FetchOutcome, LeaderEndpoint, NamedBy, NoResponseMemory, ResponseSizes,
+    Service, ServiceError, ServiceErrorKind, Software, TopicKey, TopicRecords, WantedPartition,
+};
 use ottla_storage::read::IsolationLevel;
 use ottla_wire::fetch_response::{FetchNode, FetchResponse, FetchTopic, PartitionResponse};
 
 use self::session::SessionFetch;
 use super::Handler;
-use crate::caller::Software;
 use crate::errors::KafkaError as _;
 use crate::fetch_sessions::TopicReference;
 use crate::request::{
     self, ApiResponse, CloseConnection, EncodedResponse, ErrorCodes, PendingResponse,
     RequestContext, client_timeout, throttle_time_ms,
 };
-use crate::service::{
-    Caller, FetchOptions, FetchOutcome, LeaderEndpoint, NoResponseMemory, ResponseSizes, Service,
-    ServiceError, ServiceErrorKind, TopicKey, TopicRecords, WantedPartition,
-};
-use crate::service_error::NamedBy;
 
 pub(super) const HANDLER: Handler = Handler {
     key: ApiKey::Fetch,

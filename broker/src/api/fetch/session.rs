@@ -17,17 +17,14 @@
 
 use kafka_protocol::ResponseError as Kafka;
 use kafka_protocol::messages::FetchRequest;
+use ottla_service::{Caller, NamedBy, WantedPartition};
 use ottla_wire::fetch_response::FetchResponse;
 use parking_lot::MutexGuard;
 
-use crate::caller::Caller;
-use crate::context::Context;
 use crate::fetch_sessions::{
     FetchSession, FetchSessions, SessionPartitions, SharedPartitions, TopicReference,
 };
 use crate::limits;
-use crate::service::WantedPartition;
-use crate::service_error::NamedBy;
 
 /// The epoch of a request that begins a session.
 const FIRST_EPOCH: i32 = 0;

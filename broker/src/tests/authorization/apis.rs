@@ -6,10 +6,11 @@ use std::fmt::Debug;
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::Request;
 use ottla_model::AclOperation::{
-    All, Alter, AlterConfigs, Create, Delete, Describe, DescribeConfigs, IdempotentWrite, Read,
-    Write,
+    self, All, Alter, AlterConfigs, Create, Delete, Describe, DescribeConfigs, IdempotentWrite,
+    Read, Write,
 };
-use ottla_model::{AclBinding, AclOperation, ResourceType};
+use ottla_model::{AclBinding, ResourceType};
+use ottla_service::security::audit::AUDITED;
 use ottla_test_kit::share::requests::{self, SessionRequests};
 use ottla_wire::apis::{APIS, Api};
 use ottla_wire::codec::TOPIC_ID;
@@ -22,7 +23,6 @@ use super::{
 };
 use crate::api::rights::RIGHTS;
 use crate::request::ErrorCodes;
-use crate::security::audit::AUDITED;
 use crate::testing::batch;
 use crate::tests::{fetch, metadata, produce};
 

@@ -4,9 +4,9 @@ use kafka_protocol::messages::*;
 use ottla_format::command::CommittedOffset;
 use ottla_model::AclOperation::{Describe, Read};
 use ottla_model::Offset;
+use ottla_service::{CommitAuthor, PartitionsOf};
 
 use super::{GuardedWorld, TOPIC_DENIED, add, admin, bits, on_cluster, on_group, on_topic, text};
-use crate::service::{CommitAuthor, PartitionsOf};
 
 /// Commits an offset in the first partition of a topic.
 pub(super) async fn commit_as_admin(guarded: &GuardedWorld, group: &str, topic: &str) {

@@ -16,12 +16,12 @@ use ottla_control_api::security::{SecurityChange, SecurityEntry, SecurityKey, Se
 use ottla_model::{
     AclBinding, AclOperation, AclPermission, AclResource, PatternType, Principal, ResourceType,
 };
+use ottla_service::{Caller, NewTopic, TopicChangeOptions, TopicKey};
 use ottla_test_kit::MemoryControl;
 use tokio::sync::watch;
 use uuid::Uuid;
 
 use crate::request::ErrorCodes;
-use crate::service::{Caller, NewTopic, TopicChangeOptions, TopicKey};
 use crate::testing::{Client, World, caller};
 
 const TOPIC_DENIED: i16 = 29;

@@ -6,13 +6,13 @@ use kafka_protocol::ResponseError as Kafka;
 use kafka_protocol::messages::*;
 use ottla_model::AclOperation::{ClusterAction, Read, Write};
 use ottla_model::ResourceType;
+use ottla_service::{FetchOptions, FetchOutcome, ServiceErrorKind, TopicKey, WantedPartition};
 use ottla_test_kit::TestNetwork;
 use tokio::time::timeout;
 
 use super::{
     GuardedWorld, TOPIC_DENIED, TRANSACTION_DENIED, allow, errors, on_cluster, on_topic, text,
 };
-use crate::service::{FetchOptions, FetchOutcome, ServiceErrorKind, TopicKey, WantedPartition};
 use crate::testing::{batch, batch_with, caller};
 use crate::tests::first_batches::{new_producer, sent};
 use crate::tests::{fetch, fetched, produce, produced};

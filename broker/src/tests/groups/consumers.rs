@@ -13,13 +13,13 @@ use kafka_protocol::messages::{
 use ottla_control_api::view::TopicInfo;
 use ottla_groups::GroupCoordinator;
 use ottla_model::{TopicId, TopicName};
+use ottla_service::{GroupService, TopicLookup};
 use ottla_test_kit::MemoryControl;
 use ottla_test_kit::values::topic;
 use uuid::Uuid;
 
 use super::{CALLER, group, over_the_wire, service, text};
 use crate::api::{consumer_group_describe, consumer_group_heartbeat, list_groups, offset_fetch};
-use crate::service::{GroupService, TopicLookup};
 use crate::testing::{coordinator_over, coordinator_with};
 
 /// The topic of the coordinator's tests.

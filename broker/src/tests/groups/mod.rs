@@ -22,6 +22,7 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
 use ottla_groups::GroupCoordinator;
+use ottla_service::{Caller, GroupService};
 use ottla_test_kit::MemoryControl;
 use ottla_test_kit::values::LISTENER;
 
@@ -30,7 +31,6 @@ use crate::api::{
     describe_groups, find_coordinator, heartbeat, join_group, leave_group, list_groups,
     offset_commit, offset_fetch, sync_group,
 };
-use crate::service::{Caller, GroupService};
 use crate::testing::{caller, coordinator_over};
 
 pub use self::offsets::ALL_TOPICS;

@@ -19,11 +19,11 @@ use kafka_protocol::messages::{
 use ottla_control_api::view::TopicInfo;
 use ottla_groups::GroupCoordinator;
 use ottla_model::{TopicId, TopicName};
+use ottla_service::{GroupService, TopicLookup};
 use ottla_test_kit::MemoryControl;
 
 use super::{CALLER, group, over_the_wire, service, text};
 use crate::api::{offset_commit, offset_fetch};
-use crate::service::{GroupService, TopicLookup};
 use crate::testing::coordinator_over;
 
 /// The topics `orders` and `late`, with 3 partitions each; the broker may not know `late` yet.

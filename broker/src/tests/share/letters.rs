@@ -7,6 +7,7 @@ use ottla_control_api::security::{SecurityChange, SecurityEntry};
 use ottla_model::{
     AclBinding, AclOperation, AclPermission, AclResource, PatternType, Principal, ResourceType,
 };
+use ottla_service::Caller;
 use ottla_test_kit::MemoryControl;
 use ottla_test_kit::keyed::{self, KeyedRecord};
 use ottla_wire::batch::Compression;
@@ -15,7 +16,6 @@ use ottla_wire::decompress::Scratch;
 use ottla_wire::fetched::{FetchedRecord, PlainBatch};
 
 use super::*;
-use crate::service::Caller;
 use crate::testing::caller;
 use crate::tests::logins::{add_user, client_of, delete_user, secured};
 

@@ -29,26 +29,26 @@ use std::sync::{Arc, OnceLock, Weak};
 
 use axum::http::StatusCode;
 use futures_util::future::{OptionFuture, join3};
-use ottla_broker::service::Service;
 use ottla_env::VitalTasks;
 use ottla_env::net::Listener;
-use ottla_monitor::ClusterReporter;
-use ottla_monitor::ControllerRoll;
 use ottla_monitor::observer::Observer;
+use ottla_monitor::{ClusterReporter, ControllerRoll};
+use ottla_service::Service;
 use ottla_telemetry::Metrics;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
+
+use self::connections::{AdminPort, PortPurpose};
+use self::gate::AdminGate;
+use self::tunnel::Tunnels;
 
 pub use self::api::{
     ApiList, ClientList, LogFilterChange, LogFilterOutcome, NodeList, Revocation,
     RevocationOutcome, openapi,
 };
-use self::connections::{AdminPort, PortPurpose};
-use self::gate::AdminGate;
 pub use self::gate::{AdminLogin, AdminSecurity, AdminTls};
 pub use self::hosts::AllowedHosts;
 pub use self::routes::realm_of;
-use self::tunnel::Tunnels;
 
 /// The name by which `log.filter` selects these lines.
 const LOG_TARGET: &str = "ottla::admin";

@@ -4,7 +4,6 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use ottla_broker::service::Service;
 use ottla_config::Role;
 use ottla_model::SOFTWARE_VERSION;
 use ottla_monitor::activity::{ActivitySampler, NodeActivity};
@@ -16,6 +15,7 @@ use ottla_monitor::limits::LISTED_CLIENTS_MAX;
 use ottla_monitor::observer::Observer;
 use ottla_object_io::{STORE_FAULTS, Store, known_remedy};
 use ottla_rpc::LocalNode;
+use ottla_service::Service;
 use ottla_telemetry::{ActiveFault, FaultKind, Metrics, Program, logs};
 use parking_lot::Mutex;
 

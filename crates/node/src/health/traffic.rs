@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use ottla_broker::service::{ConnectionTraffic, Service};
 use ottla_monitor::activity::{ConnectedClient, NodeActivity};
 use ottla_monitor::limits::NOTABLE_CLIENTS_MAX;
 use ottla_monitor::observer::is_notable;
+use ottla_service::{ConnectionTraffic, Service};
 
 /// The connections by client, the busiest first.
 pub fn clients(service: &Service, broker: i32) -> Vec<ConnectedClient> {

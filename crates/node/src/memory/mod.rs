@@ -13,9 +13,9 @@ mod tests;
 use std::fmt;
 
 use ottla_broker::limits::SMALL_FRAME_BYTES;
-use ottla_broker::memory_limits::{CONNECTIONS, RESPONSES_BYTES, request_budgets_bytes};
 use ottla_config::{ByteSize, LoadedConfig, Role};
 use ottla_groups::limits::group_budgets_bytes;
+use ottla_service::memory_limits::{CONNECTIONS, RESPONSES_BYTES, request_budgets_bytes};
 use ottla_storage::budget::MemoryScale;
 use ottla_storage::limits::{
     CACHE_BYTES_DEFAULT, PRODUCE_BYTES, fetch_blocks_bytes, merge_bytes, other_blocks_bytes,

@@ -2,10 +2,10 @@
 
 use std::net::SocketAddr;
 
-use ottla_broker::ListenerOptions;
 use ottla_config::{Config, Console, Secret};
 use ottla_http::AllowedHosts;
 use ottla_sasl::OidcClient;
+use ottla_service::ListenerOptions;
 
 use crate::cluster_options::ClusterOptions;
 use crate::options_error::{OptionsError, require};

@@ -22,7 +22,6 @@ use std::sync::Arc;
 
 use futures_util::future::{join_all, select_all};
 use ottla_authorizer::{Authorizer, AuthorizerOptions};
-use ottla_broker::{BrokerSecurity, ListenerOptions};
 use ottla_config::Config;
 use ottla_control_api::ControlPlane;
 use ottla_control_api::remote::ControlPlaneService;
@@ -32,19 +31,21 @@ use ottla_http::{AdminLogin, AdminSecurity, AdminTls};
 use ottla_model::Principal;
 use ottla_monitor::health::Finding;
 use ottla_rpc::{ControlService, NodeTransport};
+use ottla_service::{BrokerSecurity, ListenerOptions};
 use ottla_telemetry::Metrics;
 use ottla_tls::Certificates;
 
 use self::admin_port::AdminOptions;
 use self::command_audit::AuditedControl;
 use self::rpc_port::NodeTlsOptions;
-pub use self::rpc_port::node_transport;
 use self::sasl::SaslSettings;
 use self::tls::TlsOptions;
-pub(crate) use self::warnings::lockouts;
 use crate::cluster_options::ClusterOptions;
 use crate::options::NodeOptions;
 use crate::options_error::OptionsError;
+
+pub use self::rpc_port::node_transport;
+pub(crate) use self::warnings::lockouts;
 
 /// The settings of a node's security.
 #[derive(Clone, Debug)]

@@ -4,7 +4,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_broker::StoredCredentials;
 use ottla_config::{Config, Oauth, Secret, read_secret, read_text};
 use ottla_control_api::security::SecurityStore;
 use ottla_env::{Clock, StoppableTask};
@@ -12,6 +11,7 @@ use ottla_model::{Principal, SaslMechanism};
 use ottla_sasl::{
     Authenticator, AuthenticatorOptions, BootstrapUser, OauthOptions, TokenLifetimes, TokenSecret,
 };
+use ottla_service::StoredCredentials;
 use ottla_telemetry::Metrics;
 
 /// The interval at which the file of the bootstrap password is read.

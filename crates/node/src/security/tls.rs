@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_broker::ListenerTls;
 use ottla_config::Config;
 use ottla_env::Clock;
+use ottla_service::ListenerTls;
 use ottla_telemetry::Metrics;
 use ottla_tls::{
     AcceptOptions, Acceptor, CertificateError, Certificates, PrincipalRules, TlsFiles,

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use ottla_broker::is_virtual;
 use ottla_env::delay;
 use ottla_model::{BrokerId, HostPort};
 use ottla_monitor::{BrokerReport, ClusterReport};
 use ottla_operations::progress;
+use ottla_service::is_virtual;
 use tokio::time::{Instant, timeout};
 
 use crate::cli::args::{DURATION, NodeArgs, duration, wait_time};

@@ -6,11 +6,11 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use ottla_authorizer::{is_matchable_host, supported_operations};
-use ottla_broker::limits::CLIENT_ID_BYTES_MAX;
 use ottla_model::{
     AclBinding, AclOperation, AclPermission, AclResource, NameError, PatternType, Principal,
     ResourceType, TopicName,
 };
+use ottla_service::limits::CLIENT_ID_BYTES_MAX;
 
 use crate::client::quotas::EntityParts;
 use crate::output::{print_error, printable};

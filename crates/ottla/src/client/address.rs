@@ -8,11 +8,11 @@ use std::net::SocketAddr;
 
 use kafka_protocol::messages::DescribeConfigsRequest;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
-use ottla_broker::ADMIN_LISTEN_CONFIG;
 use ottla_config::{is_secure_scheme, parse_address};
 use ottla_http::realm_of;
 use ottla_model::HostPort;
 use ottla_monitor::ClusterReport;
+use ottla_service::ADMIN_LISTEN_CONFIG;
 
 use crate::client::admin::NodeClient;
 use crate::client::cluster::check_code;

@@ -5,11 +5,11 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::Result;
-use ottla_broker::BrokerOptions;
 use ottla_config::Config;
 use ottla_model::AppliedIndex;
 use ottla_node::{ClusterOptions, ControllerBounds, OperatorOptions, SecurityOptions};
 use ottla_object_io::{Store, StoreOptions, StoreUrl};
+use ottla_service::BrokerOptions;
 use ottla_storage::merge::MergeOptions;
 use ottla_storage::sweep::SweepOptions;
 use ottla_storage::write::WriteOptions;

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use ottla_broker::service::{ServiceError, ServiceErrorKind as Kind};
 use ottla_groups::GroupError;
+use ottla_service::{ServiceError, ServiceErrorKind as Kind};
 use schemars::JsonSchema;
 use serde::Serialize;
 

@@ -3,10 +3,10 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use ottla_broker::service::MemberOverview;
 use ottla_model::{AclOperation, GroupId, ResourceType};
 use ottla_monitor::inspection::ObservedPart;
 use ottla_monitor::observer::{GroupFigures, GroupPast, LagPoint, seconds_since};
+use ottla_service::MemberOverview;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

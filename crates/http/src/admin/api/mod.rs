@@ -29,9 +29,9 @@ use axum::extract::Request;
 use axum::http::{HeaderMap, Method, StatusCode, header};
 use axum::response::{IntoResponse as _, Response};
 use ottla_authorizer::AuditEntry;
-use ottla_broker::service::{Caller, FairSemaphore, QuotaUse, Service};
 use ottla_model::ClientKey;
 use ottla_monitor::ClusterReporter;
+use ottla_service::{Caller, FairSemaphore, QuotaUse, Service};
 use tokio::time::timeout;
 
 use self::error::{ApiError, ApiResult};

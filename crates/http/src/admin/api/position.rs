@@ -1,8 +1,8 @@
 //! Positions in the partitions of a topic, for reads and for resets.
 
-use ottla_broker::service::{Caller, IsolationLevel, OffsetTarget, PartitionsOf, Service};
 use ottla_control_api::{PartitionBounds, TimestampQuery};
 use ottla_model::TimestampMs;
+use ottla_service::{Caller, IsolationLevel, OffsetTarget, PartitionsOf, Service};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

@@ -3,7 +3,7 @@
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use memchr::memmem::Finder;
-use ottla_broker::service::FetchedRecords;
+use ottla_service::FetchedRecords;
 use ottla_wire::batch;
 use ottla_wire::decompress::Scratch;
 use ottla_wire::fetched::{AbortedProducers, FetchedRecord, PlainBatch, end_of};

@@ -6,12 +6,12 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
-use ottla_broker::service::{
+use ottla_control_api::PartitionBounds;
+use ottla_model::{AclOperation, ResourceType};
+use ottla_service::{
     Caller, FetchOptions, FetchOutcome, FetchedRecords, IsolationLevel, Service,
     ServiceErrorKind as Kind, TopicKey, WantedPartition,
 };
-use ottla_control_api::PartitionBounds;
-use ottla_model::{AclOperation, ResourceType};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use tokio::time::Instant;

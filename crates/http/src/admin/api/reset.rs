@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use axum::http::StatusCode;
-use ottla_broker::service::{PartitionsOf, ServiceErrorKind as Kind};
 use ottla_groups::GroupError;
 use ottla_model::{AclOperation, GroupId, ResourceType};
+use ottla_service::{PartitionsOf, ServiceErrorKind as Kind};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -117,7 +117,7 @@ pub(super) async fn apply_reset(call: &ApiCall, change: ResetChange) -> ApiResul
     Ok(NoFields {})
 }
 
-fn committed_in(group: &ottla_broker::service::GroupOverview, topic: &str) -> BTreeMap<i32, i64> {
+fn committed_in(group: &ottla_service::GroupOverview, topic: &str) -> BTreeMap<i32, i64> {
     let offsets = group.offsets.iter().filter(|(name, _)| name.as_str() == topic);
     offsets.map(|(_, one)| (one.partition.index.0, one.committed.0)).collect()
 }

@@ -1,9 +1,9 @@
 //! Users, ACLs, quotas and open transactions.
 
 use ottla_authorizer::AclFilter;
-use ottla_broker::service::RevokedAccess;
 use ottla_model::Principal;
 use ottla_sasl::limits::PRINCIPAL_BYTES_MAX;
+use ottla_service::RevokedAccess;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

@@ -1,9 +1,9 @@
 //! Topics: their names from the broker's view, their figures from the observer.
 
-use ottla_broker::service::{ConfigResource, ResourceKind};
 use ottla_monitor::inspection::ObservedPart;
 use ottla_monitor::observer::TopicFigures;
 use ottla_monitor::prices;
+use ottla_service::{ConfigResource, ResourceKind};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 

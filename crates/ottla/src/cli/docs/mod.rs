@@ -28,7 +28,7 @@ fn pages(root: Command) -> Vec<(&'static str, String)> {
         ("metrics.md", metrics_page()),
         ("kafka-api.md", ottla_wire::apis::reference_page()),
         ("topic-configs.md", ottla_control_api::topic_configs::reference_page()),
-        ("broker-configs.md", ottla_broker::broker_configs_page()),
+        ("broker-configs.md", ottla_service::broker_configs_page()),
         ("rights.md", ottla_broker::rights_page()),
         ("cli.md", cli_page(root)),
     ]

@@ -1,0 +1,146 @@
+//! The identity of a client, which every operation of the service layer takes.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use ottla_env::net::PeerClose;
+use ottla_model::{BrokerAuthor, ClientKey, Principal};
+use ottla_sasl::{Login, LoginSource};
+use tokio::time::Instant;
+
+use crate::limits;
+
+/// The client on whose behalf an operation runs.
+#[derive(Clone, Debug)]
+pub struct Caller {
+    /// The authenticated identity.
+    pub principal: Principal,
+    /// The groups that its token names. Their ACLs apply to it.
+    pub groups: Arc<[Principal]>,
+    /// Its login at this node; `None` for an anonymous client, a forwarded request and background work.
+    pub login: Option<Arc<Login>>,
+    /// Whether it has authenticated by a delegation token.
+    pub has_delegation_token: bool,
+    /// The client id of the last request, at most [`limits::CLIENT_ID_BYTES_MAX`] of it; empty when
+    /// it has none.
+    pub client_id: Arc<str>,
+    /// The name of the API of the last request; empty for code in the same process.
+    pub api: &'static str,
+    /// The client's address.
+    pub address: SocketAddr,
+    /// The zone that the client names as its own (a consumer's `client.rack`); empty when it names none. A tag in
+    /// the client id overrides it. The listener and the address decide without either.
+    pub zone: Arc<str>,
+    /// The name of the listener that it came by. The client sees the brokers' endpoints of this listener.
+    pub listener: Arc<str>,
+    /// The client's library.
+    pub software: Software,
+    /// The time when it connected. A client may not know of later changes of the brokers.
+    pub connected: Instant,
+    /// Whether its last request changes topics in a version before KIP-599. Such a request waits for its quota, and is
+    /// never refused.
+    pub may_overdraw: bool,
+    /// Whether the service charges its records to its quotas. A connection does that itself, and the broker has none.
+    pub is_metered_by_service: bool,
+    /// Whether it cannot choose its broker, so that its requests about groups are forwarded to their coordinators.
+    pub needs_forwarding: bool,
+    /// Its last request on a connection; `None` for code in the same process.
+    pub request: Option<RequestOrigin>,
+}
+
+/// The facts about a request that tell whether its client has given it up.
+#[derive(Clone, Debug)]
+pub struct RequestOrigin {
+    /// The last time at which its connection had nothing to read. It arrived then or later, unless the broker was paused.
+    pub found: Instant,
+    /// Whether its client has closed the connection.
+    pub peer_close: PeerClose,
+    /// The broker's registration when it was read.
+    pub author: BrokerAuthor,
+    /// The state that it changes.
+    pub stake: Stake,
+}
+
+/// The state that a request changes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Stake {
+    /// Nothing.
+    None,
+    /// Records.
+    Records,
+    /// In the older protocol, a late request cannot be told from one of the next transaction.
+    Transaction,
+    /// Clients leave a group behind a request that waits, and close.
+    Departure,
+    /// A group's members or offsets.
+    Group,
+    /// Any other state.
+    Change,
+}
+
+impl Caller {
+    /// An anonymous client that connects now.
+    pub fn new(listener: Arc<str>, address: SocketAddr) -> Self {
+        Self {
+            principal: Principal::anonymous(),
+            groups: Arc::default(),
+            login: None,
+            is_metered_by_service: true,
+            has_delegation_token: false,
+            client_id: "".into(),
+            api: "",
+            address,
+            zone: "".into(),
+            listener,
+            software: Software::default(),
+            connected: Instant::now(),
+            may_overdraw: false,
+            needs_forwarding: false,
+            request: None,
+        }
+    }
+
+    /// Continues as the user of a login.
+    pub fn log_in(&mut self, login: Arc<Login>) {
+        self.principal = login.principal.clone();
+        self.groups = Arc::clone(&login.groups);
+        self.has_delegation_token = matches!(login.source, LoginSource::DelegationToken { .. });
+        self.login = Some(login);
+    }
+
+    /// The key of the client's shares: of budgets, turns and groups' memory.
+    pub fn key(&self) -> ClientKey {
+        ClientKey::of_address(self.address.ip()).with_principal(&self.principal)
+    }
+
+    /// Keeps the beginning of a client id, as Kafka reads it: the bytes need not be UTF-8.
+    pub fn note_client_id(&mut self, sent: &[u8]) {
+        let client_id = String::from_utf8_lossy(sent);
+        let client_id = &client_id[..client_id.floor_char_boundary(limits::CLIENT_ID_BYTES_MAX)];
+        if *self.client_id != *client_id {
+            self.client_id = client_id.into();
+        }
+    }
+
+    /// Keeps the beginning of a consumer's `client.rack`.
+    pub fn note_rack(&mut self, sent: &str) {
+        let rack = &sent[..sent.floor_char_boundary(limits::CLIENT_ID_BYTES_MAX)];
+        if *self.zone != *rack {
+            self.zone = rack.into();
+        }
+    }
+
+    /// The client's host as Kafka shows it: an address after a slash.
+    pub fn client_host(&self) -> String {
+        format!("/{}", self.address.ip())
+    }
+}
+
+/// Name and version of a client library (KIP-511); empty when the client sent none.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Software {
+    /// For example `apache-kafka-java`.
+    pub name: Arc<str>,
+    /// For example `4.3.1`.
+    pub version: Arc<str>,
+}

@@ -1,0 +1,258 @@
+//! The configs of brokers. Most are settings of the node under Kafka's names, and no request changes
+//! them. Requests change the defaults of topic configs, for all brokers together. Other configs that operators of
+//! Kafka change while a broker runs mean nothing here, such as numbers of threads and limits of replication:
+//! tools can set them, for one broker or for all, and find them again.
+//!
+//! In Kafka, one broker can have a default of its own, for the partitions that it leads. Here every broker serves
+//! every partition: such a value would hold for some records of a topic and not for others. So it is refused, with
+//! the command to type instead.
+
+mod config;
+mod page;
+mod security;
+mod table;
+
+pub use page::reference_page;
+
+use ottla_control_api::topic_configs::TopicDefaults;
+use ottla_control_api::{ControlPlane, InlineConfigs, MergeConfigs, ShareConfigs, ShareNumber};
+use ottla_format::command::{ChangeEntityConfigs, ConfigEntity, EntityConfigs, EntityKind};
+use ottla_format::feature_level::INLINE_FROM;
+use ottla_model::{BrokerId, FeatureLevel};
+
+use self::config::{BrokerConfig, ConfigOrigin};
+pub(crate) use self::security::NodeProtections;
+pub(crate) use self::table::BROKER_CONFIGS;
+use super::entity::{change_entity, set_configs};
+use super::share::check_session;
+use super::topic::has_level;
+use super::values::{
+    ConfigChanges, DescribedConfig, INT, LONG, SOURCE_ALL_BROKERS, SOURCE_BROKER, SOURCE_DEFAULT,
+};
+use crate::context::Context;
+use crate::options::BrokerOptions;
+use crate::routing::placement::balanced::virtual_id;
+use crate::service_error::{ServiceError, ServiceErrorKind as Kind};
+
+/// The first feature level whose controllers heed the defaults of topic configs.
+const TOPIC_DEFAULTS_FROM: FeatureLevel = FeatureLevel(6);
+
+/// Kafka's number for a value that is set for one broker.
+const SOURCE_ONE_BROKER: i8 = 2;
+
+/// One broker, or all of them without a name.
+pub fn entity(name: &str) -> ConfigEntity {
+    [(EntityKind::Broker, (!name.is_empty()).then(|| name.to_owned()))].into()
+}
+
+/// The configs of a broker; with an empty name those that are set for all brokers. `set` has the configs
+/// that were set.
+pub fn describe(
+    context: &Context,
+    protections: NodeProtections<'_>,
+    set: &EntityConfigs,
+    name: &str,
+) -> Result<Vec<DescribedConfig>, ServiceError> {
+    let own = context.options.node_id;
+    let mut virtual_ids = context.options.shared_addresses().map(virtual_id);
+    let is_own = |id| id == own || virtual_ids.any(|one| one == id);
+    if !name.is_empty() && !name.parse().map(BrokerId).is_ok_and(is_own) {
+        let message = format!(
+            "broker {own} can only describe or alter its own configs, not those of {name:?}"
+        );
+        return Err(ServiceError::new(Kind::InvalidRequest, message));
+    }
+    let level = context.cluster.feature_level();
+    let defaults = BrokerOptions::default();
+    let all = BROKER_CONFIGS.iter().map(|config| {
+        let is_live = config.is_live();
+        let value = match config.origin {
+            ConfigOrigin::Protection(_, value) => value(protections),
+            _ => config.initial_value(&context.options, level),
+        };
+        let is_changed = value != config.initial_value(&defaults, level);
+        let default = (value, if is_changed { SOURCE_BROKER } else { SOURCE_DEFAULT });
+        let set_for = |name, source| {
+            let value = set.get(&entity(name))?.get(config.name)?;
+            is_live.then(|| (value.clone(), source))
+        };
+        let of_one = set_for(name, SOURCE_ONE_BROKER).filter(|_| !name.is_empty());
+        let (value, source) =
+            of_one.or_else(|| set_for("", SOURCE_ALL_BROKERS)).unwrap_or_else(|| default.clone());
+        DescribedConfig {
+            name: config.name,
+            value,
+            source,
+            inherited: is_live.then_some(default),
+            name_of_brokers: Some(config.name),
+            value_type: config.value_type,
+            documentation: config.doc,
+        }
+    });
+    // All brokers together have only what was set for them.
+    Ok(all.filter(|config| !name.is_empty() || config.source == SOURCE_ALL_BROKERS).collect())
+}
+
+/// Changes configs of one broker, or of all with an empty name.
+pub async fn change(
+    context: &Context,
+    control: &dyn ControlPlane,
+    name: &str,
+    mut changes: ConfigChanges,
+    validate_only: bool,
+) -> Result<(), ServiceError> {
+    if !name.is_empty() && name.parse::<i32>().is_err() {
+        let message = format!("Node id must be an integer, but it is: {name}");
+        return Err(ServiceError::new(Kind::InvalidRequest, message));
+    }
+    for (config, value) in &mut changes {
+        if let Some(value) = value {
+            check(config, value, name)?;
+            // As in Kafka. The state machine compares some values byte by byte.
+            *value = value.trim().to_owned();
+        }
+    }
+    if changes.keys().any(|config| TopicDefaults::config(config).is_some()) {
+        check_level(context).await?;
+    }
+    let turns_inline_on =
+        changes.get(InlineConfigs::ENABLE).and_then(Option::as_deref) == Some("true");
+    if turns_inline_on && !has_level(context, INLINE_FROM).await? {
+        let message = format!(
+            "{} needs feature level {}: run `ottla cluster upgrade finalize`",
+            InlineConfigs::ENABLE,
+            INLINE_FROM.0
+        );
+        return Err(ServiceError::new(Kind::InvalidConfig, message));
+    }
+    // Tools remove configs that were never set: that changes nothing.
+    let mut set = set_configs(context).await?.remove(&entity(name)).unwrap_or_default();
+    changes.retain(|config, value| value.is_some() || set.contains_key(config));
+    set.extend(
+        changes.iter().map(|(config, value)| (config.clone(), value.clone().unwrap_or_default())),
+    );
+    check_session(ShareConfigs { own: None, of_brokers: Some(&set) })
+        .map_err(|message| ServiceError::new(Kind::InvalidConfig, message))?;
+    if validate_only || changes.is_empty() {
+        return Ok(());
+    }
+    change_entity(context, control, ChangeEntityConfigs { entity: entity(name), changes }).await?;
+    // Otherwise the next look has it.
+    let _ = context.read_cluster_settings().await;
+    Ok(())
+}
+
+/// Refuses defaults of topic configs while a controller of an older version may lead: it would not heed them, and
+/// delete records too early.
+async fn check_level(context: &Context) -> Result<(), ServiceError> {
+    if context.cluster.feature_level() < TOPIC_DEFAULTS_FROM {
+        let _ = context.read_cluster_settings().await;
+    }
+    let level = context.cluster.feature_level();
+    if level >= TOPIC_DEFAULTS_FROM {
+        return Ok(());
+    }
+    let message = format!(
+        "cluster-wide defaults for topic configs need feature level {}, but the cluster has {}",
+        TOPIC_DEFAULTS_FROM.0, level.0
+    );
+    Err(ServiceError::new(Kind::Unsupported, message))
+}
+
+/// Checks a config of one broker, or of all with an empty name.
+fn check(name: &str, value: &str, broker: &str) -> Result<(), ServiceError> {
+    let refuse = |message: String| Err(ServiceError::new(Kind::InvalidConfig, message));
+    let check_range = |min: i64, max: i64| match value.trim().parse() {
+        Ok(number) if (min..=max).contains(&number) => Ok(()),
+        _ => refuse(format!("{name} must be a number from {min} to {max}, not {value}")),
+    };
+    let known = BROKER_CONFIGS.iter().find(|config| config.name == name);
+    if !broker.is_empty() && known.is_some_and(BrokerConfig::is_cluster_wide) {
+        return refuse(format!(
+            "{name} has one value for all brokers, and cannot be set for broker {broker} alone. To \
+             set it: kafka-configs --entity-type brokers --entity-default --alter --add-config \
+             {name}=..."
+        ));
+    }
+    let value_type = match known.map(|config| (config.origin, config.value_type)) {
+        Some((ConfigOrigin::Accepted(_), value_type)) => value_type,
+        Some((ConfigOrigin::Live(_), LONG)) => {
+            let (min, max) = match name {
+                MergeConfigs::LARGE_FROM => (0, i64::MAX),
+                MergeConfigs::PURGE_DEADLINE => (MergeConfigs::PURGE_DEADLINE_MS_MIN, i64::MAX),
+                _ => (0, InlineConfigs::RATE_MAX.cast_signed()),
+            };
+            return check_range(min, max);
+        }
+        Some((ConfigOrigin::Live(_), INT)) => {
+            let of_share_groups =
+                ShareNumber::ALL.iter().find(|config| config.of_brokers.contains(&name));
+            let (min, max) = of_share_groups.map_or((1, i32::MAX), |config| config.bounds);
+            return check_range(min.into(), max.into());
+        }
+        Some((ConfigOrigin::Live(_), _)) => {
+            return match value {
+                "true" | "false" => Ok(()),
+                _ => refuse(format!("{name} must be true or false, not {value}")),
+            };
+        }
+        Some((ConfigOrigin::TopicDefault(config), _)) => {
+            return config.check(value).or_else(refuse);
+        }
+        Some((ConfigOrigin::Setting(setting, _) | ConfigOrigin::Protection(setting, _), _)) => {
+            let message = format!(
+                "{name} cannot be changed dynamically: change the node setting `{setting}` and \
+                 restart"
+            );
+            return Err(ServiceError::new(Kind::InvalidRequest, message));
+        }
+        Some((ConfigOrigin::Fixed(_) | ConfigOrigin::Level(_), _)) | None => {
+            let message = format!(
+                "{name} cannot be changed dynamically: see the node settings in `ottla config \
+                 reference`"
+            );
+            return Err(ServiceError::new(Kind::InvalidRequest, message));
+        }
+    };
+    let is_valid = match value_type {
+        INT => value.trim().parse::<i32>().is_ok(),
+        LONG => value.trim().parse::<i64>().is_ok(),
+        _ => value.trim().parse::<f64>().is_ok(),
+    };
+    if is_valid {
+        Ok(())
+    } else {
+        refuse(format!("Invalid value {value} for configuration {name}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_setting_of_the_cluster_is_refused_for_one_broker_with_the_right_command() {
+        let refused = check("log.retention.ms", "5", "1").unwrap_err();
+        assert_eq!(refused.kind, Kind::InvalidConfig);
+        let command = "--entity-default --alter --add-config log.retention.ms=";
+        assert!(refused.message().contains(command), "{}", refused.message());
+        assert_eq!(check("log.retention.ms", "5", ""), Ok(()));
+        assert_eq!(check("log.flush.interval.ms", "5", "1"), Ok(()), "it has no effect");
+    }
+
+    #[test]
+    fn an_inline_rate_is_a_number_within_its_bounds() {
+        for (rate, is_valid) in
+            [("0", true), (" 33554432", true), ("33554433", false), ("-1", false), ("true", false)]
+        {
+            assert_eq!(check(InlineConfigs::BROKER_RATE, rate, "").is_ok(), is_valid, "{rate}");
+        }
+    }
+
+    #[test]
+    fn the_refusal_of_a_nodes_setting_names_it() {
+        let refused = check("max.connections", "5", "").unwrap_err();
+        assert_eq!(refused.kind, Kind::InvalidRequest);
+        assert!(refused.message().contains("`kafka.connections_max`"), "{}", refused.message());
+    }
+}

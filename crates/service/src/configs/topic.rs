@@ -1,0 +1,175 @@
+//! The configs of topics: the values that they inherit, and the check of a change.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ottla_control_api::topic_configs::{
+    self, LINGER, REPLICAS, REPLICAS_DECLARED, TopicConfig, TopicDefaults, WRITE_CLASS, WriteClass,
+};
+use ottla_control_api::view::TopicInfo;
+use ottla_control_api::{CallErrorKind, retry};
+use ottla_format::limits::{CONFIG_VALUE_BYTES_MAX, CONFIGS_BYTES_MAX};
+use ottla_model::FeatureLevel;
+use tokio::time::Instant;
+
+use super::values::{
+    ConfigChanges, DescribedConfig, SOURCE_ALL_BROKERS, SOURCE_BROKER, SOURCE_DEFAULT,
+    SOURCE_TOPIC, number_of,
+};
+use crate::context::Context;
+use crate::limits;
+use crate::service_error::{ServiceError, ServiceErrorKind as Kind};
+
+/// The first feature level at which the state keeps assignments, long configs, and both for the offsets topic.
+pub(crate) const ASSIGNMENTS_FROM: FeatureLevel = FeatureLevel(9);
+
+/// The values that topics have without configs of their own.
+pub struct InheritedConfigs {
+    /// The broker's.
+    linger: Duration,
+    of_all_brokers: Arc<TopicDefaults>,
+}
+
+impl InheritedConfigs {
+    pub(crate) fn of(context: &Context) -> Self {
+        Self { linger: context.writer().linger(), of_all_brokers: context.cluster.topic_defaults() }
+    }
+
+    /// The value that a topic has without a config of its own, with its source.
+    pub fn value(&self, topic: &str, config: &TopicConfig) -> (String, i8) {
+        if config.name == WRITE_CLASS {
+            return (WriteClass::default_of(topic).name().to_owned(), SOURCE_DEFAULT);
+        }
+        if let Some(value) = self.of_all_brokers.get(config.name) {
+            return (value.to_owned(), SOURCE_ALL_BROKERS);
+        }
+        let linger = self.linger.as_millis().to_string();
+        if config.name == LINGER && linger != config.default {
+            return (linger, SOURCE_BROKER);
+        }
+        (config.default.to_owned(), SOURCE_DEFAULT)
+    }
+
+    /// The value of a topic's config, with its source. `set` has the topic's own.
+    pub fn value_in(
+        &self,
+        topic: &str,
+        set: &BTreeMap<String, String>,
+        config: &TopicConfig,
+    ) -> (String, i8) {
+        match set.get(config.name) {
+            Some(value) => (value.clone(), SOURCE_TOPIC),
+            None => self.value(topic, config),
+        }
+    }
+}
+
+/// New values of a topic's configs.
+#[derive(Debug, Default)]
+pub(crate) struct TopicChange {
+    pub changes: ConfigChanges,
+    /// The present values from which they were computed.
+    pub expected: ConfigChanges,
+}
+
+impl TopicChange {
+    /// Checks a client's change, and the configs that the topic would have. Returns the change as it is stored.
+    pub fn checked(self, topic: &TopicInfo) -> Result<Self, ServiceError> {
+        let refuse = |message| ServiceError::new(Kind::InvalidConfig, message);
+        let Self { mut changes, expected } = self;
+        let set =
+            changes.iter().filter_map(|(name, value)| Some((&**name, Some(value.as_deref()?))));
+        let checked = topic_configs::check(set).map_err(refuse)?;
+        changes.extend(checked.into_iter().map(|(name, value)| (name, Some(value))));
+        if let Some(replicas) = changes.get(REPLICAS) {
+            let declared = replicas.as_ref().map(|_| true.to_string());
+            changes.insert(REPLICAS_DECLARED.to_owned(), declared);
+        }
+        let change = Self { changes, expected };
+        topic_configs::check_together(&change.applied_to(topic)).map_err(refuse)?;
+        Ok(change)
+    }
+
+    /// The configs that a topic has after this change.
+    pub fn applied_to(&self, topic: &TopicInfo) -> BTreeMap<String, String> {
+        let mut after = topic.configs.clone();
+        for (name, value) in &self.changes {
+            match value {
+                Some(value) => _ = after.insert(name.clone(), value.clone()),
+                None => _ = after.remove(name),
+            }
+        }
+        after
+    }
+}
+
+/// Whether the cluster has this feature level. This broker's own knowledge may be seconds old.
+pub(crate) async fn has_level(
+    context: &Context,
+    wanted: FeatureLevel,
+) -> Result<bool, ServiceError> {
+    if context.cluster.feature_level() >= wanted {
+        return Ok(true);
+    }
+    let deadline = Instant::now() + limits::CHANGE_WAIT_MAX;
+    match retry(&context.random, Some(deadline), || context.control.feature_level()).await {
+        Ok(level) => Ok(level >= wanted),
+        // The leader is too old to know the query.
+        Err(error) if error.kind() == CallErrorKind::Internal => Ok(false),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// Refuses configs of a topic that are too long for the cluster's feature level.
+pub(crate) async fn check_level(
+    context: &Context,
+    configs: &BTreeMap<String, String>,
+) -> Result<(), ServiceError> {
+    let is_long = topic_configs::bytes(configs) > CONFIGS_BYTES_MAX
+        || configs.values().any(|value| value.len() > CONFIG_VALUE_BYTES_MAX);
+    if !is_long || has_level(context, ASSIGNMENTS_FROM).await? {
+        return Ok(());
+    }
+    let message = format!(
+        "below feature level {}, a config value is limited to {CONFIG_VALUE_BYTES_MAX} bytes, and \
+         all configs of a topic to {CONFIGS_BYTES_MAX}: run `ottla cluster upgrade finalize`",
+        ASSIGNMENTS_FROM.0
+    );
+    Err(ServiceError::new(Kind::InvalidConfig, message))
+}
+
+/// All configs of a topic.
+pub fn describe(context: &Context, topic: &TopicInfo) -> Vec<DescribedConfig> {
+    let inherited = InheritedConfigs::of(context);
+    let configs = topic_configs::shown(&topic.configs).map(|config| {
+        let (value, source) = inherited.value_in(topic.name.as_str(), &topic.configs, config);
+        DescribedConfig {
+            name: config.name,
+            value,
+            source,
+            inherited: Some(inherited.value(topic.name.as_str(), config)),
+            name_of_brokers: name_of_brokers(config.name),
+            value_type: number_of(config.value_type),
+            documentation: config.doc,
+        }
+    });
+    configs.collect()
+}
+
+/// The name under which brokers have the default of a topic config.
+pub fn name_of_brokers(name: &'static str) -> Option<&'static str> {
+    match name {
+        "follower.replication.throttled.replicas"
+        | "leader.replication.throttled.replicas"
+        | "remote.log.copy.disable"
+        | "remote.log.delete.on.disable"
+        | "remote.storage.enable" => None,
+        "local.retention.bytes" => Some("log.local.retention.bytes"),
+        "local.retention.ms" => Some("log.local.retention.ms"),
+        _ => {
+            let default = TopicDefaults::NAMES.iter().find(|(_, of_topics)| *of_topics == name);
+            Some(default.map_or(name, |(of_brokers, _)| *of_brokers))
+        }
+    }
+}

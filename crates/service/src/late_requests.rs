@@ -1,0 +1,114 @@
+//! No request that a client has given up acts later (I-LATE).
+//!
+//! A client that times out closes its connection and continues elsewhere. Its request may still be in a socket, behind
+//! another request, or in a handler that repeats a command. So the test here runs before a request starts, and again
+//! before each of its commands. A late request gets an error after which clients retry.
+//!
+//! | [`Stake`] | Late when the client has closed its connection | Late after a pause of the broker |
+//! | --- | --- | --- |
+//! | transaction | always | any pause |
+//! | departure from a group | after a pause only | never by itself |
+//! | any other change | unless it closed right after sending | as long as [`CHANGE_WAIT_MAX`] |
+//!
+//! A pause that this process does not see, such as a suspended machine, ends its session. Each command therefore carries the
+//! broker epoch under which its request was read, and the connections from before a lost session are closed unread.
+//!
+//! The write path has the rules for batches, and the leader those for commands that are delayed on their way to it.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use ottla_control_api::watch::{Watch, WatchStart};
+use ottla_control_api::{
+    AppliedCommand, AuthorSource, CallError, CallFuture, ControlPlane, Query, QueryResult,
+};
+use ottla_format::command::{CommandBody, CommandReply};
+use ottla_format::feature_level::ENVELOPES_FROM;
+use ottla_model::{BrokerAuthor, FeatureLevel};
+use ottla_storage::write::has_given_up;
+use tokio::sync::watch;
+
+use crate::caller::{RequestOrigin, Stake};
+use crate::limits::CHANGE_WAIT_MAX;
+use crate::pauses::Pauses;
+
+/// The facts about a broker that make requests late.
+#[derive(Clone, Debug)]
+pub struct RequestFence {
+    /// Its registration.
+    pub author: AuthorSource,
+    /// The number of sessions that it has lost. It rises before `author` changes.
+    pub lost_sessions: watch::Receiver<u64>,
+    /// The pauses of its process.
+    pub pauses: Pauses,
+}
+
+impl RequestFence {
+    /// Waits until the broker has lost more sessions than `known`.
+    pub async fn until_session_lost(&self, known: u64) {
+        if self.lost_sessions.clone().wait_for(|lost| *lost > known).await.is_err() {
+            std::future::pending::<()>().await;
+        }
+    }
+}
+
+/// Whether the client may have given up a request. See the module's table.
+pub fn is_late(request: &RequestOrigin, pauses: &Pauses) -> bool {
+    let pause = pauses.of_request(request.found);
+    let sent = pause.map_or(request.found, |pause| pause.began.min(request.found));
+    let is_given_up = has_given_up(&request.peer_close, sent);
+    match request.stake {
+        Stake::Transaction => pause.is_some() || request.peer_close.noted_at().is_some(),
+        Stake::Departure => pause.is_some() && is_given_up,
+        Stake::None | Stake::Records | Stake::Group | Stake::Change => {
+            is_given_up || pause.is_some_and(|pause| pause.length >= CHANGE_WAIT_MAX)
+        }
+    }
+}
+
+/// The control plane for commands that have no author of their own.
+pub(crate) struct FencedControl {
+    inner: Arc<dyn ControlPlane>,
+    /// `None` while the cluster's feature level has no envelopes.
+    author: Option<BrokerAuthor>,
+    /// `None`: the commands are the broker's own.
+    request: Option<(RequestOrigin, Pauses)>,
+}
+
+impl FencedControl {
+    /// For the commands of a broker epoch.
+    pub fn new(inner: Arc<dyn ControlPlane>, author: BrokerAuthor, level: FeatureLevel) -> Self {
+        Self { inner, author: (level >= ENVELOPES_FROM).then_some(author), request: None }
+    }
+
+    /// Proposes nothing once this request is late.
+    pub fn for_request(self, request: RequestOrigin, pauses: Pauses) -> Self {
+        Self { request: Some((request, pauses)), ..self }
+    }
+}
+
+#[async_trait]
+impl ControlPlane for FencedControl {
+    fn propose(&self, command: CommandBody) -> CallFuture<AppliedCommand> {
+        if self.request.as_ref().is_some_and(|(request, pauses)| is_late(request, pauses)) {
+            return Box::pin(std::future::ready(Err(CallError::Withdrawn)));
+        }
+        let Some(author) = self.author else { return self.inner.propose(command) };
+        let applied = self.inner.propose(command.authored_by(author));
+        Box::pin(async move {
+            let applied = applied.await?;
+            match applied.reply {
+                CommandReply::AuthorFenced => Err(CallError::Withdrawn),
+                _ => Ok(applied),
+            }
+        })
+    }
+
+    async fn query(&self, query: Query) -> Result<QueryResult, CallError> {
+        self.inner.query(query).await
+    }
+
+    fn watch(&self, start: WatchStart) -> Box<dyn Watch> {
+        self.inner.watch(start)
+    }
+}

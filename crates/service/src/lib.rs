@@ -1,0 +1,64 @@
+//! The service layer of a broker: its operations, for every front end.
+//!
+//! A broker owns no durable state. Records go through `ottla-storage`, and everything else that must outlive a process
+//! through the control plane. This crate has the callers with their names, rights and quotas. It knows no Kafka message
+//! and no socket: `ottla-broker` translates those. Begin with [`Service`].
+//!
+//! The modules in reading order. Each uses those below it and none above:
+//!
+//! | Module | Task |
+//! | --- | --- |
+//! | `running` | start and drain |
+//! | `session` | the registration of a node, renewed and replaced; a broker that steps aside; a node without clients |
+//! | `service` | the operations on records, offsets, topics, configs and groups |
+//! | [`security`], [`configs`] | stored credentials and quotas; the configs of each kind of resource |
+//! | [`share`] | sessions, cursors and offers of share groups |
+//! | `context`, [`cluster_settings`], `inline_terms`, [`budgets`] | the parts of a broker; defaults of topic configs; the use of the inline route; the memory of requests and responses |
+//! | [`pushed_metrics`] | metrics of clients |
+//! | `service_error` | the errors of operations |
+//! | `partition_reader` | the reads of operations, over all topics |
+//! | `offsets_topic` | `__consumer_offsets`, made from the committed offsets |
+//! | [`routing`] | the broker that a client should use |
+//! | [`late_requests`], `pauses` | requests that their clients have given up; pauses of this process |
+//! | `producer_ids`, `denied_sequences`, `record_check`, [`registration`] | services with one task each |
+//! | [`stop`] | the phases of a stop |
+//! | `caller`, `options`, [`memory_limits`], [`limits`] | the identity of a client; settings; bounds |
+
+pub mod budgets;
+mod caller;
+pub mod cluster_settings;
+pub mod configs;
+mod context;
+mod denied_sequences;
+mod inline_terms;
+pub mod late_requests;
+pub mod limits;
+pub mod memory_limits;
+mod offsets_topic;
+mod options;
+mod partition_reader;
+mod pauses;
+mod producer_ids;
+pub mod pushed_metrics;
+mod record_check;
+pub mod registration;
+pub mod routing;
+mod running;
+pub mod security;
+mod service;
+mod service_error;
+mod session;
+pub mod share;
+pub mod stop;
+
+pub use caller::Stake;
+pub use configs::broker::reference_page as broker_configs_page;
+pub use options::{ADMIN_LISTEN_CONFIG, BrokerOptions, EdgeOptions, LISTENER_DEFAULT, ListenerOptions};
+pub use routing::placement::balanced::is_virtual;
+pub use running::{BrokerParts, RegisteredService, RunningService, ServiceStartError};
+pub use security::BrokerSecurity;
+pub use security::credentials::StoredCredentials;
+pub use security::tls::ListenerTls;
+pub use service::*;
+pub use service_error::NamedBy;
+pub use session::{BrokerEnd, JobSession};

@@ -1,0 +1,73 @@
+//! Further ids of a broker, for a producer that needs more requests in flight.
+//!
+//! An idempotent librdkafka producer sends one partition per request, and five requests per broker id. With many
+//! partitions on the object route, its records queue for seconds. Such a client sees each leader under several ids at one
+//! address, and opens a connection to each. [`super::producer_window`] recognises it.
+//!
+//! librdkafka asks for metadata on every new connection, and drops the brokers that a response lacks. So all brokers
+//! must agree before they have seen a produce: they ask the control plane's leader. Aliases do not change the leader
+//! epoch. A response without them therefore only takes the client back to the real ids.
+
+use std::collections::BTreeMap;
+
+use ottla_control_api::BrokerInfo;
+use ottla_model::{BrokerId, PartitionId, RendezvousKey};
+
+use super::placement::balanced::numbered_id;
+use super::route::ClientRoute;
+use crate::caller::Caller;
+use crate::limits::{IDS_OF_BROKER_MAX, IDS_OF_LEADERS_MAX};
+
+/// The aliases of one client's leaders. The default has none.
+#[derive(Debug, Default)]
+pub struct Aliases {
+    /// The ids of each broker; the first is its own.
+    ids: BTreeMap<BrokerId, Vec<BrokerId>>,
+}
+
+impl Aliases {
+    /// Those of the brokers in the client's zone, or of all brokers.
+    pub fn new(route: &ClientRoute, listener: &str) -> Self {
+        let count = ids_per_broker(route) as i32;
+        let ids = leaders(route).filter_map(|broker| {
+            let (own, address) = (broker.author.broker, broker.profile.endpoint(listener)?);
+            let aliases = (1..count).map(|number| numbered_id(address, number));
+            Some((own, std::iter::once(own).chain(aliases).collect()))
+        });
+        Self { ids: ids.collect() }
+    }
+
+    /// The aliases of a broker, without its own id.
+    pub fn of(&self, broker: BrokerId) -> &[BrokerId] {
+        self.ids.get(&broker).map_or(&[], |ids| &ids[1..])
+    }
+
+    /// The id under which a broker leads a partition.
+    pub fn leader(&self, broker: BrokerId, partition: PartitionId) -> BrokerId {
+        self.ids.get(&broker).map_or(broker, |ids| ids[position(partition, ids.len())])
+    }
+}
+
+fn leaders(route: &ClientRoute) -> impl Iterator<Item = &BrokerInfo> {
+    let has_zone = route.placement.serves(&route.zone);
+    let brokers = route.placement.brokers().iter();
+    brokers.filter(move |broker| !has_zone || broker.profile.az.0 == route.zone)
+}
+
+/// The number of ids that each of a client's leaders has with aliases; at least 1.
+pub(crate) fn ids_per_broker(route: &ClientRoute) -> usize {
+    (IDS_OF_LEADERS_MAX / leaders(route).count().max(1)).clamp(1, IDS_OF_BROKER_MAX)
+}
+
+/// The position of a partition's leader among the ids of its broker.
+pub fn position(partition: PartitionId, ids: usize) -> usize {
+    let number = partition.topic.0.wrapping_add(partition.index.0 as u128);
+    (number % ids as u128) as usize
+}
+
+/// A hash of all that a broker knows of a new connection's client: its address, principal, client id and library.
+pub(crate) fn client_hash(caller: &Caller) -> u64 {
+    let Caller { address, principal, client_id, software, .. } = caller;
+    let identity = format!("{}\0{principal}\0{client_id}\0{}", address.ip(), software.name);
+    RendezvousKey::new(identity.into_bytes()).weight(BrokerId(0))
+}

@@ -1,0 +1,267 @@
+//! The quotas of one connection: the wait before each request, and the pause in its response.
+
+use std::future::{pending, poll_fn};
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::Duration;
+
+use ottla_control_api::security::{QuotaKind, SecurityWatch};
+use ottla_model::Principal;
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+use super::account::{ExpectedCost, QuotaLimit, QuotaTurn};
+use super::ledger::QuotaLedger;
+use super::limits;
+use crate::caller::Caller;
+use crate::limits::THROTTLE_MAX;
+
+/// The quota that a request uses besides `request_percentage`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum QuotaDemand {
+    /// A produce of this many bytes.
+    Produce(usize),
+    /// A fetch, whose response is charged.
+    Fetch,
+    /// A change of topics, which charges itself.
+    Mutation,
+    /// None.
+    Other,
+}
+
+/// Admits the requests of one connection.
+pub struct QuotaMeter {
+    ledger: Arc<QuotaLedger>,
+    tables: SecurityWatch,
+    /// The revision of the quotas; `None` while there are none.
+    revision: Option<u64>,
+    /// The limits at that revision; `None` until a request needs them.
+    limits: Option<ClientLimits>,
+    usage: Arc<ConnectionUsage>,
+}
+
+struct ClientLimits {
+    principal: Principal,
+    client_id: Arc<str>,
+    request: Option<QuotaLimit>,
+    produce: Option<QuotaLimit>,
+    fetch: Option<QuotaLimit>,
+    mutation: Option<QuotaLimit>,
+}
+
+impl QuotaMeter {
+    pub(crate) fn new(ledger: Arc<QuotaLedger>, usage: Arc<ConnectionUsage>) -> Self {
+        let tables = ledger.tables.clone();
+        let mut meter = Self { ledger, tables, revision: None, limits: None, usage };
+        meter.read_tables();
+        meter
+    }
+
+    /// Whether the cluster has any quota. Without one, this is all that a request costs: one atomic load.
+    pub fn has_quotas(&mut self) -> bool {
+        if self.tables.has_changed().unwrap_or(false) {
+            self.read_tables();
+        }
+        self.revision.is_some()
+    }
+
+    /// Waits until the caller's quotas allow a request. Returns `None` when none applies to it. Cancel safe.
+    pub async fn admit(&mut self, caller: &Caller, demand: QuotaDemand) -> Option<QuotaTicket> {
+        while self.has_quotas() {
+            let mut ticket = self.ticket(caller, demand)?;
+            tokio::select! {
+                biased;
+                () = ticket.wait(demand, caller.may_overdraw) => return Some(ticket),
+                () = self.until_changed() => {}
+            }
+        }
+        None
+    }
+
+    /// Returns whether the quotas have changed.
+    fn read_tables(&mut self) -> bool {
+        let tables = self.tables.borrow_and_update();
+        let with_quotas = tables.as_ref().filter(|tables| tables.has_quotas());
+        let revision = with_quotas.map(|tables| tables.revisions().quotas);
+        let has_changed = revision != self.revision;
+        if has_changed {
+            (self.revision, self.limits) = (revision, None);
+            self.usage.charge_to(None);
+        }
+        has_changed
+    }
+
+    /// Waits for a change of the quotas. A change of other tables must not cost a request its place in the queue.
+    async fn until_changed(&mut self) {
+        while self.tables.changed().await.is_ok() {
+            if self.read_tables() {
+                return;
+            }
+        }
+        pending().await
+    }
+
+    fn ticket(&mut self, caller: &Caller, demand: QuotaDemand) -> Option<QuotaTicket> {
+        self.limits.take_if(|limits| {
+            limits.principal != caller.principal || limits.client_id != caller.client_id
+        });
+        let limits = self.limits.get_or_insert_with(|| {
+            let request = self.ledger.limit_of(caller, QuotaKind::RequestPercentage);
+            self.usage.charge_to(request.clone());
+            ClientLimits {
+                principal: caller.principal.clone(),
+                client_id: caller.client_id.clone(),
+                request,
+                produce: self.ledger.limit_of(caller, QuotaKind::ProducerByteRate),
+                fetch: self.ledger.limit_of(caller, QuotaKind::ConsumerByteRate),
+                mutation: self.ledger.limit_of(caller, QuotaKind::ControllerMutationRate),
+            }
+        });
+        let demanded = match demand {
+            QuotaDemand::Produce(_) => limits.produce.clone(),
+            QuotaDemand::Fetch => limits.fetch.clone(),
+            QuotaDemand::Mutation => limits.mutation.clone(),
+            QuotaDemand::Other => None,
+        };
+        (limits.request.is_some() || demanded.is_some()).then(|| QuotaTicket {
+            ledger: self.ledger.clone(),
+            usage: self.usage.clone(),
+            request: limits.request.clone(),
+            demanded,
+            admitted: Instant::now(),
+            has_waited: false,
+            expected: None,
+        })
+    }
+}
+
+/// The quotas of one admitted request, until its response is encoded.
+pub struct QuotaTicket {
+    ledger: Arc<QuotaLedger>,
+    usage: Arc<ConnectionUsage>,
+    /// Its `request_percentage`.
+    request: Option<QuotaLimit>,
+    /// The quota of its [`QuotaDemand`].
+    demanded: Option<QuotaLimit>,
+    admitted: Instant,
+    /// The metrics have counted it.
+    has_waited: bool,
+    expected: Option<ExpectedCost>,
+}
+
+impl QuotaTicket {
+    /// The most record bytes of a fetch, unless its first batch is longer.
+    pub fn fetch_bytes_max(&self) -> Option<usize> {
+        self.demanded.as_ref().map(QuotaLimit::fetch_bytes_max)
+    }
+
+    /// Charges the response to a fetch.
+    pub fn charge_fetch(&self, bytes: usize) {
+        if let Some(limit) = &self.demanded {
+            limit.charge(bytes as f64, self.admitted);
+            self.usage.fetched_bytes.store(bytes, Ordering::Relaxed);
+        }
+    }
+
+    /// Refunds the bytes of a Produce of this length that never arrived.
+    pub fn refund_produce(&self, length: usize, received: usize) {
+        if let Some(limit) = &self.demanded {
+            debug_assert_eq!(limit.kind(), QuotaKind::ProducerByteRate);
+            limit.refund(length as f64, (length - received) as f64, self.admitted);
+        }
+    }
+
+    /// The pause that the response asks of the client: the longest of its quotas.
+    pub fn pause(&self) -> Duration {
+        self.usage.charge_so_far();
+        let pauses = self.request.iter().chain(&self.demanded).map(|one| (one.pause(), one.kind()));
+        let Some((pause, kind)) = pauses.max() else { return Duration::ZERO };
+        let pause = pause.min(THROTTLE_MAX);
+        if !pause.is_zero() && !self.has_waited {
+            self.ledger.count_throttle(kind, pause);
+        }
+        pause
+    }
+
+    async fn wait(&mut self, demand: QuotaDemand, may_overdraw: bool) {
+        let Self { ledger, usage, request, demanded, admitted, has_waited, expected } = self;
+        let mut note = |limit: &QuotaLimit, turn: &QuotaTurn<'_>| {
+            let began = std::mem::replace(admitted, Instant::now());
+            if turn.has_waited {
+                *has_waited = true;
+                ledger.count_throttle(limit.kind(), began.elapsed());
+            }
+        };
+        if let Some(limit) = request {
+            usage.charge_so_far();
+            note(limit, &limit.turn().await);
+        }
+        // A client that knows KIP-599 is refused instead.
+        let waits = demand != QuotaDemand::Mutation || may_overdraw;
+        let Some(limit) = demanded.as_ref().filter(|_| waits) else { return };
+        let turn = limit.turn().await;
+        note(limit, &turn);
+        match demand {
+            QuotaDemand::Produce(bytes) => limit.charge(bytes as f64, Instant::now()),
+            QuotaDemand::Fetch => {
+                *expected = usage.fetch_cost(limit).map(|cost| limit.expect(cost))
+            }
+            QuotaDemand::Mutation => *expected = Some(limit.expect(limits::UNKNOWN_COST_MAX)),
+            QuotaDemand::Other => {}
+        }
+    }
+}
+
+/// The measurements of one connection, which both of its halves make.
+#[derive(Debug, Default)]
+pub struct ConnectionUsage {
+    /// The length of its last fetch response; 0 before the first.
+    fetched_bytes: AtomicUsize,
+    /// Whether `timer` has a limit.
+    is_timed: AtomicBool,
+    /// Its `request_percentage`, and the time since which its task has run without a charge.
+    timer: Mutex<Option<(QuotaLimit, Instant)>>,
+}
+
+impl ConnectionUsage {
+    /// Charges the time that threads spend in `work` to the connection's `request_percentage`. Waits are free.
+    pub fn timed<F: Future + Unpin>(&self, mut work: F) -> impl Future<Output = F::Output> + Unpin {
+        poll_fn(move |context| {
+            if self.is_timed.load(Ordering::Relaxed)
+                && let Some((_, since)) = &mut *self.timer.lock()
+            {
+                *since = Instant::now();
+            }
+            let polled = Pin::new(&mut work).poll(context);
+            self.charge_so_far();
+            polled
+        })
+    }
+
+    fn charge_to(&self, limit: Option<QuotaLimit>) {
+        self.charge_so_far();
+        self.is_timed.store(limit.is_some(), Ordering::Relaxed);
+        *self.timer.lock() = limit.map(|limit| (limit, Instant::now()));
+    }
+
+    /// Charges the running poll of [`Self::timed`] up to now.
+    fn charge_so_far(&self) {
+        if self.is_timed.load(Ordering::Relaxed)
+            && let Some((limit, since)) = &mut *self.timer.lock()
+        {
+            let now = Instant::now();
+            let percent_seconds = 100.0 * (now - std::mem::replace(since, now)).as_secs_f64();
+            limit.charge(percent_seconds, now);
+        }
+    }
+
+    /// The expected cost of the next fetch. Without it, all connections of an account would read at once. An idle
+    /// consumer expects next to nothing, and one within its quota delays nobody.
+    fn fetch_cost(&self, limit: &QuotaLimit) -> Option<Duration> {
+        match self.fetched_bytes.load(Ordering::Relaxed) {
+            0 => Some(limit.cost(limits::FIRST_FETCH_BYTES as f64).min(limits::UNKNOWN_COST_MAX)),
+            bytes => limit.is_strict().then(|| limit.cost(bytes as f64).min(limits::FETCH_SLICE)),
+        }
+    }
+}

@@ -1,0 +1,72 @@
+//! Operations on the cluster itself: its quorum, its brokers and its features.
+
+use ottla_control_api::{BrokerInfo, BrokerSessions as _, CallError, QuorumStatus, retry};
+use ottla_model::{AclResource, BrokerId, FeatureLevel, ResourceType};
+use tokio::time::Instant;
+
+use super::{AclOperation, Caller, Service};
+use crate::limits;
+use crate::service_error::{ServiceError, ServiceErrorKind as Kind};
+
+impl Service {
+    /// The controllers and their log. The outer error is a denial.
+    pub async fn describe_quorum(
+        &self,
+        caller: &Caller,
+    ) -> Result<Result<QuorumStatus, CallError>, Kind> {
+        self.access(caller).cluster(AclOperation::Describe)?;
+        let (context, deadline) = (&self.context, Instant::now() + limits::CHANGE_WAIT_MAX);
+        Ok(retry(&context.random, Some(deadline), || context.control.quorum()).await)
+    }
+
+    /// Ends the registration of a broker, or forgets an absent one.
+    pub async fn unregister_broker(
+        &self,
+        caller: &Caller,
+        id: BrokerId,
+    ) -> Result<(), ServiceError> {
+        let (context, access) = (&self.context, self.access(caller));
+        access.cluster(AclOperation::Alter).map_err(ServiceError::explained)?;
+        let find = |brokers: &[BrokerInfo]| {
+            brokers.iter().map(|one| one.author).find(|author| author.broker == id)
+        };
+        let registered = find(&context.view.brokers());
+        let Some(author) = registered.or_else(|| find(&context.view.absent_brokers())) else {
+            let message = format!("Broker ID {id} is not currently registered");
+            return Err(ServiceError::new(Kind::UnknownBroker, message));
+        };
+        let entry =
+            access.audit("UnregisterBroker", ResourceType::Cluster, AclResource::CLUSTER_NAME);
+        let entry = entry.with("broker", id);
+        let deadline = Some(Instant::now() + limits::CHANGE_WAIT_MAX);
+        let control = self.control_for(caller);
+        let done = match registered {
+            Some(_) => retry(&context.random, deadline, || control.fence_broker(author)).await,
+            None => retry(&context.random, deadline, || control.forget_broker(author)).await,
+        };
+        entry.finish(&done);
+        done.map_err(ServiceError::from)
+    }
+
+    /// Confirms levels of features. They follow from the cluster's feature level, so `check` accepts only the present
+    /// level of each.
+    pub fn update_features(
+        &self,
+        caller: &Caller,
+        levels: &[(&str, i16)],
+        validate_only: bool,
+        check: impl Fn(&str, i16, FeatureLevel) -> Result<(), ServiceError>,
+    ) -> Result<(), ServiceError> {
+        let (access, of_cluster) = (self.access(caller), self.context.cluster.feature_level());
+        access.cluster(AclOperation::Alter).map_err(ServiceError::explained)?;
+        let checked = levels.iter().try_for_each(|(name, level)| check(name, *level, of_cluster));
+        if !validate_only {
+            let levels = levels.iter().map(|(name, level)| (*name, Some(level.to_string())));
+            access
+                .audit("UpdateFeatures", ResourceType::Cluster, AclResource::CLUSTER_NAME)
+                .with_configs("features", levels)
+                .finish(&checked);
+        }
+        checked
+    }
+}

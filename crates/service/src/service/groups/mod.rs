@@ -1,0 +1,348 @@
+//! Groups: their members, and their committed offsets.
+//!
+//! Every group id passes the resolver before it reaches the coordinator ([`ottla_groups`]), which has the protocols.
+
+mod commit;
+mod read_offsets;
+mod recent_commits;
+mod reset;
+
+pub use commit::CommitAuthor;
+pub use read_offsets::{
+    GroupOffsetsFailure, GroupOffsetsRequest, GroupOffsetsResult, TopicOffsets,
+};
+pub(super) use recent_commits::RecentCommits;
+
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::{StreamExt as _, stream};
+use ottla_control_api::BrokerInfo;
+use ottla_control_api::view::TopicInfo;
+use ottla_format::command::GroupKind;
+use ottla_groups::limits::LOAD_WAIT;
+use ottla_groups::{
+    ConsumerGroupDescription, ConsumerHeartbeat, ConsumerLeave, ConsumerProgress, Coordinators,
+    GroupCoordinator, GroupDeletion, GroupDescription, GroupError, Heartbeat, JoinGroup,
+    JoinGroupError, JoinedGroup, LeaveGroup, LeaveResults, ListedGroup, MemberAssignment,
+    SyncGroup,
+};
+use ottla_model::{BrokerId, GroupId, HostPort, ResourceType, TopicId};
+use ottla_storage::budget::Reservation;
+use tokio::time::Instant;
+
+use super::forwarding::CallerRelay;
+use super::resolver::{AclOperation, Resolver};
+use super::{Access, Caller, Service, ServiceErrorKind, TopicKey};
+use crate::context::Context;
+
+/// The operations on groups, on behalf of one caller.
+#[derive(Clone, Copy)]
+pub struct GroupService<'a> {
+    coordinator: &'a GroupCoordinator,
+    resolver: Resolver<'a>,
+    /// Set for a caller behind a load balancer, which sees virtual brokers as coordinators.
+    balanced: Option<&'a Context>,
+    /// Confirms deletions. A coordinator without a broker has no archive.
+    service: Option<&'a Service>,
+}
+
+impl<'a> GroupService<'a> {
+    pub(super) fn of(
+        coordinator: &'a GroupCoordinator,
+        resolver: Resolver<'a>,
+        balanced: Option<&'a Context>,
+    ) -> Self {
+        Self { coordinator, resolver, balanced, service: None }
+    }
+
+    /// The same, with deletions that wait for the archive.
+    pub(super) fn confirming(self, service: &'a Service) -> Self {
+        Self { service: Some(service), ..self }
+    }
+
+    /// The operations of a broker without security.
+    #[cfg(feature = "testing")]
+    pub fn new(
+        coordinator: &'a GroupCoordinator,
+        topics: &'a dyn super::TopicLookup,
+        caller: &'a Caller,
+    ) -> Self {
+        use std::sync::LazyLock;
+        static OPEN: LazyLock<crate::security::BrokerSecurity> = LazyLock::new(Default::default);
+        Self::of(coordinator, Resolver { topics, access: Access::new(&OPEN, caller) }, None)
+    }
+
+    /// The caller.
+    pub fn caller(self) -> &'a Caller {
+        self.access().caller()
+    }
+
+    /// The caller's checks.
+    pub fn access(self) -> Access<'a> {
+        self.resolver.access
+    }
+
+    /// Reserves memory for a result that may wait until it is sent. `None` when the caller, or all callers, use too much.
+    pub fn reserve(self, bytes: usize) -> Option<Reservation> {
+        self.coordinator.reserve(self.caller().key(), bytes)
+    }
+
+    /// The brokers that the caller sees as coordinators at this moment.
+    pub fn coordinators(self) -> Coordinators {
+        self.virtual_coordinators().map_or_else(|| self.coordinator.coordinators(), |shown| shown.0)
+    }
+
+    /// The brokers that coordinate groups, which a load balancer may hide from the caller.
+    pub fn real_coordinators(self) -> Coordinators {
+        self.coordinator.coordinators()
+    }
+
+    /// The brokers that the caller sees as coordinators, with the one that this broker is or is part of.
+    pub(crate) fn coordinators_and_own(self) -> (Coordinators, BrokerId) {
+        let real = || (self.coordinator.coordinators(), self.coordinator.own());
+        self.virtual_coordinators().unwrap_or_else(real)
+    }
+
+    /// For a caller behind a load balancer: the virtual brokers, and the one that this broker is part of.
+    fn virtual_coordinators(self) -> Option<(Coordinators, BrokerId)> {
+        let placement = self.balanced?.placement(&self.caller().listener);
+        Some((Coordinators::among(placement.brokers().to_vec()), placement.own()))
+    }
+
+    /// The coordinator of a group, with its endpoint for the caller's listener.
+    pub fn find_coordinator(
+        self,
+        among: &Coordinators,
+        group: GroupId,
+    ) -> Result<(BrokerId, &HostPort), GroupError> {
+        let broker = among.of(&self.resolver.group(AclOperation::Describe, group)?)?;
+        self.endpoint_of(broker)
+    }
+
+    /// The coordinator of a transactional id, with its endpoint for the caller's listener.
+    pub fn find_transaction_coordinator<'c>(
+        self,
+        among: &'c Coordinators,
+        id: &str,
+    ) -> Result<(BrokerId, &'c HostPort), ServiceErrorKind> {
+        self.access().require(AclOperation::Describe, ResourceType::TransactionalId, id)?;
+        among
+            .of_key(id)
+            .and_then(|broker| self.endpoint_of(broker))
+            .map_err(ServiceErrorKind::Group)
+    }
+
+    fn endpoint_of(self, broker: &BrokerInfo) -> Result<(BrokerId, &HostPort), GroupError> {
+        // Kafka's response when the coordinator lacks the client's listener.
+        let address =
+            broker.profile.endpoint(&self.caller().listener).ok_or(GroupError::NotAvailable)?;
+        Ok((broker.author.broker, address))
+    }
+
+    /// Joins a classic group. Returns when the next generation begins.
+    pub async fn join_group(
+        self,
+        group: GroupId,
+        join: JoinGroup,
+    ) -> Result<JoinedGroup, JoinGroupError> {
+        match self.resolver.group(AclOperation::Read, group) {
+            Ok(group) => {
+                let viewer = self.access().viewer();
+                let coordinator = self.paid_coordinator();
+                let joined = coordinator.join_group(&group, JoinGroup { viewer, ..join });
+                let denied = |error| Err(JoinGroupError { error, member_id: "".into() });
+                self.while_allowed(&group, joined).await.unwrap_or_else(denied)
+            }
+            Err(error) => Err(JoinGroupError { error, member_id: "".into() }),
+        }
+    }
+
+    /// Returns a member's assignment when the leader's is stored.
+    pub async fn sync_group(
+        self,
+        group: GroupId,
+        sync: SyncGroup,
+    ) -> Result<MemberAssignment, GroupError> {
+        let group = self.resolver.group(AclOperation::Read, group)?;
+        self.while_allowed(&group, self.coordinator().sync_group(&group, sync)).await?
+    }
+
+    /// Waits for other members as long as the caller may be one.
+    async fn while_allowed<T>(
+        self,
+        group: &GroupId,
+        wait: impl Future<Output = T>,
+    ) -> Result<T, GroupError> {
+        let denied =
+            self.access().until_denied(AclOperation::Read, ResourceType::Group, group.as_str());
+        tokio::select! {
+            biased;
+            result = wait => Ok(result),
+            () = Box::pin(denied) => Err(GroupError::Denied),
+        }
+    }
+
+    /// The coordinator of the caller's requests, which forwards them if the caller cannot choose its broker.
+    fn coordinator(self) -> Cow<'a, GroupCoordinator> {
+        let Some(service) = self.service.filter(|_| self.caller().needs_forwarding) else {
+            return Cow::Borrowed(self.coordinator);
+        };
+        let relay = CallerRelay { service: service.clone(), caller: self.caller().clone() };
+        Cow::Owned(self.coordinator.clone().relaying(Arc::new(relay)))
+    }
+
+    /// The same, which charges long steps of the group to the caller.
+    pub(super) fn paid_coordinator(self) -> GroupCoordinator {
+        match self.service {
+            Some(service) => self.coordinator().paid_by(service.work_account(self.caller())),
+            None => self.coordinator.clone(),
+        }
+    }
+
+    /// Renews the session of a member of a classic group.
+    pub async fn heartbeat(self, group: GroupId, heartbeat: Heartbeat) -> Result<(), GroupError> {
+        let group = self.resolver.group(AclOperation::Read, group)?;
+        self.coordinator().heartbeat(&group, heartbeat).await
+    }
+
+    /// Removes members from a classic group.
+    pub async fn leave_group(
+        self,
+        group: GroupId,
+        leave: LeaveGroup,
+    ) -> Result<LeaveResults, GroupError> {
+        let group = self.resolver.group(AclOperation::Read, group)?;
+        self.coordinator().leave_group(&group, leave).await
+    }
+
+    /// Removes a member from a consumer group.
+    pub async fn consumer_leave(
+        self,
+        group: GroupId,
+        leave: ConsumerLeave,
+    ) -> Result<(), GroupError> {
+        let group = self.resolver.group(AclOperation::Read, group)?;
+        self.coordinator().consumer_leave(&group, leave).await
+    }
+
+    /// An id for a new member of a consumer group that has none.
+    pub fn new_consumer_id(self) -> Arc<str> {
+        self.coordinator.new_consumer_id()
+    }
+
+    /// Joins a consumer group, or renews the session in it. Returns the member's progress when it is stored, and the
+    /// interval of its heartbeats.
+    pub async fn consumer_heartbeat(
+        self,
+        group: GroupId,
+        heartbeat: ConsumerHeartbeat,
+    ) -> Result<(ConsumerProgress, Duration), GroupError> {
+        let names = heartbeat.topics.iter().flatten().map(|name| &**name);
+        let group = self.authorize_consumer(group, names)?;
+        let heartbeat = ConsumerHeartbeat { viewer: self.access().viewer(), ..heartbeat };
+        let progress = self.paid_coordinator().consumer_heartbeat(&group, heartbeat).await?;
+        Ok((progress, self.coordinator.consumer_heartbeat_interval(&group)))
+    }
+
+    /// Checks that the caller may be a member of a group, and describe the topics that it names.
+    pub fn authorize_consumer<'n>(
+        self,
+        group: GroupId,
+        mut topics: impl Iterator<Item = &'n str>,
+    ) -> Result<GroupId, GroupError> {
+        let group = self.resolver.group(AclOperation::Read, group)?;
+        let allowed =
+            topics.try_for_each(|name| self.resolver.authorize(AclOperation::Describe, name));
+        allowed.map(|()| group).map_err(|_| GroupError::TopicDenied)
+    }
+
+    /// Describes a classic group. `memory` and `deadline` are those of the request, which may name many groups.
+    pub async fn describe(
+        self,
+        group: GroupId,
+        memory: &mut Reservation,
+        deadline: Instant,
+    ) -> Result<GroupDescription, GroupError> {
+        let group = self.resolver.group(AclOperation::Describe, group)?;
+        self.coordinator().describe(&group, memory, deadline).await
+    }
+
+    /// Describes a consumer or share group, if the caller may describe all its assigned topics. `memory` and `deadline` are
+    /// those of the request, which may name many groups.
+    pub async fn describe_consumers(
+        self,
+        (group, kind): (GroupId, GroupKind),
+        memory: &mut Reservation,
+        deadline: Instant,
+    ) -> Result<ConsumerGroupDescription, GroupError> {
+        let group = self.resolver.group(AclOperation::Describe, group)?;
+        let description =
+            self.coordinator().describe_consumers((&group, kind), memory, deadline).await?;
+        let members = description.members.iter();
+        let assigned = members.flat_map(|one| one.assignment.assigned.iter().chain(&one.target));
+        for id in assigned.map(|partition| partition.topic).collect::<BTreeSet<_>>() {
+            // A deleted topic is not shown.
+            let stored = self.resolver.granted().topic(AclOperation::Describe, TopicKey::Id(id));
+            let Ok(topic) = stored else { continue };
+            let allowed = self.resolver.authorize(AclOperation::Describe, topic.name.as_str());
+            allowed.map_err(|_| GroupError::TopicDenied)?;
+        }
+        Ok(description)
+    }
+
+    /// The groups that this broker coordinates and the caller may describe, with their memory. As in Kafka, the
+    /// right to describe the cluster shows all of them.
+    pub async fn list(self) -> Result<(Vec<ListedGroup>, Reservation), GroupError> {
+        let deadline = Instant::now() + LOAD_WAIT;
+        let client = self.caller().key();
+        let (mut groups, memory) = match self.virtual_coordinators() {
+            Some(shown) => self.coordinator.list_of(shown, client, deadline).await?,
+            None => self.coordinator.list(client, deadline).await?,
+        };
+        let access = self.resolver.or_cluster(AclOperation::Describe).access;
+        groups.retain(|one| {
+            access.permits(AclOperation::Describe, ResourceType::Group, one.id.as_str())
+        });
+        Ok((groups, memory))
+    }
+
+    /// Deletes groups without members, with their offsets. Returns the result of each, in order.
+    pub async fn delete_groups(self, groups: Vec<GroupId>) -> Vec<Result<(), ServiceErrorKind>> {
+        let delete =
+            |group| async move { self.delete_group(group).await.map_err(ServiceErrorKind::Group) };
+        let deletions = stream::iter(groups).map(delete).buffered(crate::limits::LOOKUPS_AT_ONCE);
+        let mut results: Vec<_> = deletions.collect().await;
+        if let Some(service) = self.service {
+            service.confirm_deletions(results.iter_mut().collect(), None).await;
+        }
+        results
+    }
+
+    async fn delete_group(self, group: GroupId) -> Result<(), GroupError> {
+        let group = self.resolver.group(AclOperation::Delete, group)?;
+        let entry = self.access().audit("DeleteGroups", ResourceType::Group, group.as_str());
+        let deleted = self.coordinator().delete(&group, GroupDeletion::Group).await.map(drop);
+        entry.finish(&deleted);
+        deleted
+    }
+
+    /// The topics that a request names by id.
+    pub async fn topics_by_id(
+        self,
+        operation: AclOperation,
+        ids: Vec<TopicId>,
+    ) -> Vec<Result<Arc<TopicInfo>, ServiceErrorKind>> {
+        let memo = Default::default();
+        let resolver = self.resolver.remembering(&memo);
+        resolver.catch_up(ids.iter().any(|id| resolver.lacks(operation, TopicKey::Id(*id)))).await;
+        ids.into_iter().map(|id| resolver.topic(operation, TopicKey::Id(id))).collect()
+    }
+
+    /// A topic in which a group has offsets or partitions, if the caller may describe it.
+    pub fn described_topic(self, key: TopicKey<'_>) -> Option<Arc<TopicInfo>> {
+        self.resolver.quiet().topic(AclOperation::Describe, key).ok()
+    }
+}

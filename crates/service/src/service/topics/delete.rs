@@ -1,0 +1,113 @@
+//! The deletion of topics.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use ottla_control_api::view::TopicInfo;
+use ottla_control_api::{TopicCommands as _, retry};
+use ottla_model::{ResourceType, TopicId};
+use tokio::time::Instant;
+
+use super::{TopicResults, change_deadline, change_each, refuse_repeated, wait_for};
+use crate::service::access::AnyTopicMemo;
+use crate::service::resolver::{Resolver, check_changeable};
+use crate::service::{AclOperation, Caller, Service, TopicKey};
+use crate::service_error::{NamedBy, ServiceError, ServiceErrorKind as Kind};
+
+/// A topic to delete, by its name or by its id. Both, or neither, is an error.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct TopicDeletion<'a> {
+    /// Its name.
+    pub name: Option<&'a str>,
+    /// Its id; zero for none.
+    pub id: TopicId,
+}
+
+impl Service {
+    /// Deletes topics, and returns them. Their records are gone at once. A zero `timeout` stands for the default.
+    pub async fn delete_topics(
+        &self,
+        caller: &Caller,
+        requested: Vec<TopicDeletion<'_>>,
+        timeout: Duration,
+    ) -> TopicResults<Arc<TopicInfo>> {
+        let (deadline, memo) = (change_deadline(timeout), AnyTopicMemo::new());
+        let resolver = self.resolver(caller).remembering(&memo).or_cluster(AclOperation::Delete);
+        let (mut results, others) = refuse_repeated(&requested, |topic| *topic);
+        let is_missing = others.iter().any(|at| {
+            let TopicDeletion { name, id } = requested[*at];
+            match name {
+                Some(name) => resolver.lacks(AclOperation::Describe, TopicKey::Name(name)),
+                None => resolver.lacks(AclOperation::Delete, TopicKey::Id(id)),
+            }
+        });
+        resolver.catch_up(is_missing).await;
+        let delete = |at: usize| self.delete_topic(resolver, requested[at], deadline);
+        results.extend(change_each(others, deadline, delete).await);
+        let deletions = results.iter_mut().map(|(_, result)| result).collect();
+        self.confirm_deletions(deletions, (!timeout.is_zero()).then_some(deadline)).await;
+        results
+    }
+
+    /// The name of a topic that the caller may describe.
+    pub fn visible_name(&self, caller: &Caller, id: TopicId) -> Option<String> {
+        let resolver = self.resolver(caller);
+        let topic = resolver.granted().topic(AclOperation::Describe, TopicKey::Id(id)).ok()?;
+        resolver
+            .permits(AclOperation::Describe, topic.name.as_str())
+            .then(|| topic.name.to_string())
+    }
+
+    async fn delete_topic(
+        &self,
+        resolver: Resolver<'_>,
+        TopicDeletion { name, id }: TopicDeletion<'_>,
+        deadline: Instant,
+    ) -> Result<Arc<TopicInfo>, ServiceError> {
+        let context = &*self.context;
+        let (topic, named_by) = match name {
+            Some(_) if id != TopicId::ZERO => {
+                let message = "specify a topic by name or by id, not both";
+                return Err(ServiceError::new(Kind::InvalidRequest, message));
+            }
+            // As in Kafka, the right to describe a topic is enough to learn that it does not exist.
+            Some(name) => {
+                let topic = resolver.named_topic(AclOperation::Describe, name)?;
+                resolver.authorize(AclOperation::Delete, name).map_err(ServiceError::explained)?;
+                (topic, NamedBy::Name)
+            }
+            None if id == TopicId::ZERO => {
+                let message = "neither a topic name nor a topic id is specified";
+                return Err(ServiceError::new(Kind::InvalidRequest, message));
+            }
+            None => {
+                let topic = resolver.topic(AclOperation::Delete, TopicKey::Id(id));
+                (topic.map_err(ServiceError::explained)?, NamedBy::Id)
+            }
+        };
+        check_changeable(&topic)?;
+        self.admit_mutation(resolver.access.caller(), topic.partitions)?;
+        let entry = resolver.access.audit("DeleteTopics", ResourceType::Topic, topic.name.as_str());
+        let entry = entry.with("id", topic.id);
+        let control = self.control_for(resolver.access.caller());
+        let mut first_try = true;
+        let existed = retry(&context.random, Some(deadline), || {
+            // A repeated call finds nothing when the first took effect.
+            let repeated = !std::mem::take(&mut first_try);
+            let call = control.delete_topic(topic.id);
+            async move { call.await.map(|existed| existed || repeated) }
+        });
+        let deleted = match existed.await {
+            Ok(true) => Ok(()),
+            Ok(false) => Err(ServiceError::from(Kind::unknown_topic(named_by))),
+            Err(error) => Err(error.into()),
+        };
+        entry.finish(&deleted);
+        deleted?;
+        let gone = || context.view.topic(topic.id).is_none().then_some(());
+        match wait_for(&context.view, deadline, gone).await {
+            Some(()) => Ok(topic),
+            None => Err(Kind::TimedOut.into()),
+        }
+    }
+}

@@ -1,0 +1,204 @@
+//! The traffic of each connection and topic, for operators.
+//!
+//! Requests only add to counters. Rates are computed when somebody asks, so an unobserved broker runs no timer.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ottla_control_api::topic_configs::WriteClass;
+use ottla_format::state::{EXTENT_INLINE_BYTES_MAX, EXTENT_INLINE_OVERHEAD_BYTES};
+use ottla_model::TopicId;
+use ottla_storage::write::{AppendBatch, ConnectionId};
+use parking_lot::Mutex;
+use tokio::time::Instant;
+
+use super::{Caller, ClientChannel, Service};
+use crate::routing::client_zone::client_zone;
+use crate::routing::libraries::known_defect;
+
+/// The shortest time over which the rates of a connection are measured, unless it is younger.
+const RATE_WINDOW_MIN: Duration = Duration::from_secs(5);
+
+/// The topics that are counted between two collections. Further ones count under [`TopicId::ZERO`].
+const COUNTED_TOPICS_MAX: usize = 50_000;
+
+/// Amounts of traffic.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct TrafficCounts {
+    /// Requests of any API. Topics have none.
+    pub requests: u64,
+    /// Batches that reached the buffer.
+    pub batches: u64,
+    /// Their records.
+    pub records: u64,
+    /// Their bytes.
+    pub produced_bytes: u64,
+    /// The part of the inline budget that they would need.
+    pub inline_demand: u64,
+    /// Bytes of fetched batches.
+    pub fetched_bytes: u64,
+}
+
+impl TrafficCounts {
+    fn combine(&mut self, other: &Self, apply: impl Fn(u64, u64) -> u64) {
+        self.requests = apply(self.requests, other.requests);
+        self.batches = apply(self.batches, other.batches);
+        self.records = apply(self.records, other.records);
+        self.produced_bytes = apply(self.produced_bytes, other.produced_bytes);
+        self.inline_demand = apply(self.inline_demand, other.inline_demand);
+        self.fetched_bytes = apply(self.fetched_bytes, other.fetched_bytes);
+    }
+}
+
+/// An open connection with its recent traffic.
+#[derive(Clone, Debug)]
+pub struct ConnectionTraffic {
+    /// Its client.
+    pub caller: Caller,
+    /// The client's zone; empty if nothing names one.
+    pub zone: String,
+    /// The known defect of the client's library, with its remedy.
+    pub defect: Option<&'static str>,
+    /// The traffic during `window`.
+    pub counts: TrafficCounts,
+    /// The time up to now that `counts` covers.
+    pub window: Duration,
+}
+
+/// The counters of one broker.
+#[derive(Debug, Default)]
+pub(super) struct BrokerTraffic {
+    topics: Mutex<BTreeMap<TopicId, TrafficCounts>>,
+    connections: Mutex<BTreeMap<ConnectionId, Arc<Mutex<ChannelCounts>>>>,
+}
+
+#[derive(Debug)]
+struct ChannelCounts {
+    caller: Caller,
+    total: TrafficCounts,
+    /// The totals at two earlier times. Rates are measured from the first.
+    marks: [(Instant, TrafficCounts); 2],
+}
+
+/// Counts the traffic of one channel. Cheap to clone.
+#[derive(Clone, Debug)]
+pub struct TrafficMeter {
+    own: Arc<Mutex<ChannelCounts>>,
+    broker: Arc<BrokerTraffic>,
+}
+
+/// Lists a channel as a connection until it is dropped.
+pub struct ListedConnection(Arc<BrokerTraffic>, ConnectionId);
+
+impl Drop for ListedConnection {
+    fn drop(&mut self) {
+        self.0.connections.lock().remove(&self.1);
+    }
+}
+
+impl TrafficMeter {
+    pub(super) fn new(broker: Arc<BrokerTraffic>, caller: &Caller) -> Self {
+        let total = TrafficCounts::default();
+        let counts =
+            ChannelCounts { caller: caller.clone(), total, marks: [(Instant::now(), total); 2] };
+        Self { own: Arc::new(Mutex::new(counts)), broker }
+    }
+
+    /// Counts a request, which may have told more about its client.
+    pub fn note_request(&self, caller: &Caller) {
+        let mut own = self.own.lock();
+        own.total.requests += 1;
+        let known = &own.caller;
+        if (&known.client_id, &known.zone, &known.software)
+            != (&caller.client_id, &caller.zone, &caller.software)
+        {
+            own.caller = caller.clone();
+        }
+    }
+
+    pub(super) fn note_produced(&self, batches: &[AppendBatch]) {
+        self.add(batches.iter().map(|AppendBatch { partition, batch, class, .. }| {
+            let length = batch.bytes().len();
+            let is_small = length <= EXTENT_INLINE_BYTES_MAX && *class != WriteClass::Bulk;
+            let counts = TrafficCounts {
+                batches: 1,
+                records: batch.record_count().into(),
+                produced_bytes: length as u64,
+                inline_demand: if is_small {
+                    (length + EXTENT_INLINE_OVERHEAD_BYTES) as u64
+                } else {
+                    0
+                },
+                ..TrafficCounts::default()
+            };
+            (partition.topic, counts)
+        }));
+    }
+
+    pub(super) fn note_fetched(&self, partitions: impl Iterator<Item = (TopicId, usize)>) {
+        self.add(partitions.filter(|(_, bytes)| *bytes > 0).map(|(topic, bytes)| {
+            (topic, TrafficCounts { fetched_bytes: bytes as u64, ..TrafficCounts::default() })
+        }));
+    }
+
+    fn add(&self, parts: impl Iterator<Item = (TopicId, TrafficCounts)>) {
+        let mut parts = parts.peekable();
+        if parts.peek().is_none() {
+            return;
+        }
+        let (mut own, mut topics) = (self.own.lock(), self.broker.topics.lock());
+        for (topic, counts) in parts {
+            let fits = topics.len() < COUNTED_TOPICS_MAX || topics.contains_key(&topic);
+            let of_topic = topics.entry(if fits { topic } else { TopicId::ZERO }).or_default();
+            of_topic.combine(&counts, u64::saturating_add);
+            own.total.combine(&counts, u64::saturating_add);
+        }
+    }
+}
+
+impl ChannelCounts {
+    fn recent(&mut self, now: Instant) -> (Caller, TrafficCounts, Duration) {
+        if now - self.marks[1].0 >= RATE_WINDOW_MIN {
+            self.marks = [self.marks[1], (now, self.total)];
+        }
+        let ((since, earlier), mut counts) = (self.marks[0], self.total);
+        counts.combine(&earlier, u64::saturating_sub);
+        (self.caller.clone(), counts, now - since)
+    }
+}
+
+/// These operations have no caller: they are for the node itself.
+impl Service {
+    /// Shows a channel among the connections.
+    pub fn list_connection(&self, channel: &ClientChannel) -> ListedConnection {
+        let replaced =
+            self.traffic.connections.lock().insert(channel.id, Arc::clone(&channel.traffic.own));
+        assert!(replaced.is_none(), "a channel belongs to one connection");
+        ListedConnection(Arc::clone(&self.traffic), channel.id)
+    }
+
+    /// The connections that have logged in.
+    pub fn connections(&self) -> impl Iterator<Item = ConnectionTraffic> {
+        let all: Vec<_> = self.traffic.connections.lock().values().cloned().collect();
+        let (context, now) = (&self.context, Instant::now());
+        all.into_iter().map(move |counts| {
+            let (caller, counts, window) = counts.lock().recent(now);
+            let placement = context.placement(&caller.listener);
+            let zone =
+                client_zone(&context.options, &caller, &placement).unwrap_or_default().to_owned();
+            let defect = known_defect(&caller.software, context.cluster.feature_level());
+            ConnectionTraffic { caller, zone, defect, counts, window }
+        })
+    }
+
+    /// The traffic of topics since the previous call.
+    pub fn take_topic_traffic(&self) -> BTreeMap<TopicId, TrafficCounts> {
+        std::mem::take(&mut self.traffic.topics.lock())
+    }
+
+    /// This broker's inline budget, in bytes per second.
+    pub fn inline_budget(&self) -> u64 {
+        self.context.cluster.inline_terms().rate
+    }
+}

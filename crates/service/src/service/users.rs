@@ -1,0 +1,130 @@
+//! The SCRAM credentials of users (KIP-554).
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use ottla_control_api::security::{
+    DelegationToken, ScramCredential, SecurityChange, SecurityEntry, SecurityKey, SecuritySnapshot,
+};
+use ottla_model::{AclOperation, Principal, ResourceType, ScramMechanism};
+
+use super::owners::work_owners;
+use super::{Caller, Service, ServiceError, ServiceErrorKind as Kind};
+
+/// The change of one credential.
+pub struct CredentialChange {
+    /// Its user.
+    pub user: Arc<str>,
+    /// Its mechanism.
+    pub mechanism: ScramMechanism,
+    /// `None` deletes it.
+    pub credential: Option<ScramCredential>,
+}
+
+impl Service {
+    /// The tables with the users, including every acknowledged change.
+    pub async fn describe_users(
+        &self,
+        caller: &Caller,
+    ) -> Result<Arc<SecuritySnapshot>, ServiceError> {
+        self.access(caller).cluster(AclOperation::Describe).map_err(ServiceError::explained)?;
+        Ok(self.security().store.current().await?)
+    }
+
+    /// Stores and deletes credentials. A change that the caller has found invalid keeps its error.
+    ///
+    /// The delegation tokens of a user end before its credential is replaced or deleted, so a repeated request misses none.
+    pub async fn alter_users(
+        &self,
+        caller: &Caller,
+        changes: Vec<Result<CredentialChange, ServiceError>>,
+    ) -> Result<Vec<Result<(), ServiceError>>, ServiceError> {
+        let (access, store) = (self.access(caller), &self.security().store);
+        access.cluster(AclOperation::Alter).map_err(ServiceError::explained)?;
+        let tables = store.current().await?;
+        let (mut results, mut accepted, mut audits) = (Vec::new(), Vec::new(), Vec::new());
+        let mut replaced = BTreeSet::new();
+        for change in changes {
+            let change = change.and_then(|change| deletes_nothing_missing(&tables, change));
+            let change = change.and_then(|change| self.spares_bootstrap_user(change));
+            results.push(change.map(|CredentialChange { user, mechanism, credential }| {
+                if tables
+                    .credential(&user, mechanism)
+                    .is_some_and(|old| Some(&**old) != credential.as_ref())
+                {
+                    replaced.insert(Principal::user(&user));
+                }
+                let audit = access.audit("AlterUserScramCredentials", ResourceType::User, &user);
+                let action = if credential.is_some() { "set" } else { "delete" };
+                audits.push(audit.with("mechanism", mechanism).with("credential", action));
+                accepted.push(match credential.map(Arc::new) {
+                    Some(credential) => SecurityChange::Put(SecurityEntry::Credential {
+                        user,
+                        mechanism,
+                        credential,
+                    }),
+                    None => SecurityChange::Remove(SecurityKey::Credential { user, mechanism }),
+                });
+            }));
+        }
+        let is_ended = |token: &DelegationToken| {
+            replaced.contains(&token.owner) || replaced.contains(&token.requester)
+        };
+        let namesakes = namesakes_of_owners(&tables, &accepted);
+        accepted.extend(namesakes.into_iter().map(|user| self.revocation(&tables, user)));
+        self.remove_tokens(caller, is_ended).await?;
+        let outcomes =
+            self.change_security(access.caller(), accepted).await.into_iter().zip(audits);
+        let places = results.iter_mut().filter(|result| result.is_ok());
+        for (result, (outcome, audit)) in places.zip(outcomes) {
+            audit.finish(&outcome);
+            *result = outcome.map(drop).map_err(ServiceError::from);
+        }
+        self.remove_tokens(caller, is_ended).await?;
+        self.confirm_deletions(results.iter_mut().collect(), None).await;
+        Ok(results)
+    }
+
+    /// Whether this is the name of the bootstrap user.
+    pub(super) fn is_bootstrap_user(&self, name: &str) -> bool {
+        self.security().authenticator.as_ref().is_some_and(|logins| logins.is_bootstrap_user(name))
+    }
+
+    /// A stored credential of the bootstrap user would never log in.
+    fn spares_bootstrap_user(
+        &self,
+        change: CredentialChange,
+    ) -> Result<CredentialChange, ServiceError> {
+        if change.credential.is_some() && self.is_bootstrap_user(&change.user) {
+            let message = "This is the bootstrap user; its password is security.bootstrap_password";
+            return Err(ServiceError::fixed(Kind::UnacceptableCredential, message));
+        }
+        Ok(change)
+    }
+}
+
+/// The new users that have the name of a deleted owner of background work. A revocation keeps that work from them.
+fn namesakes_of_owners<'a>(
+    tables: &'a SecuritySnapshot,
+    changes: &[SecurityChange],
+) -> BTreeSet<&'a Principal> {
+    let stored = changes.iter().filter_map(|change| match change {
+        SecurityChange::Put(SecurityEntry::Credential { user, .. }) => Some(&**user),
+        _ => None,
+    });
+    let new: BTreeSet<&str> =
+        stored.filter(|user| tables.credentials_of(user).next().is_none()).collect();
+    let owners = work_owners(tables).filter(|owner| owner.is_stored_user);
+    owners.map(|owner| &owner.principal).filter(|user| new.contains(user.name())).collect()
+}
+
+fn deletes_nothing_missing(
+    tables: &SecuritySnapshot,
+    change: CredentialChange,
+) -> Result<CredentialChange, ServiceError> {
+    if change.credential.is_none() && tables.credential(&change.user, change.mechanism).is_none() {
+        let message = "Attempt to delete a user credential that does not exist";
+        return Err(ServiceError::fixed(Kind::ResourceNotFound, message));
+    }
+    Ok(change)
+}
