@@ -38,7 +38,7 @@ pub enum LostChange {
     DeletedGroups,
     /// Start offsets of share groups that an operator sets.
     ShareOffsets,
-    /// Configs of topics, brokers, groups and clients, and the pauses of jobs.
+    /// Configs of topics, brokers, groups and clients, and the definitions and pauses of jobs.
     Configs,
     /// Users, ACLs, quotas and delegation tokens.
     Security,
@@ -80,7 +80,7 @@ impl LostChange {
             Kind::StepTime | Kind::CountDowntime => &[Self::ClockSteps],
             Kind::DeleteTopic => &[Self::DeletedTopics],
             Kind::DeleteOffsets | Kind::DeleteGroup => &[Self::DeletedGroups],
-            Kind::ChangeTopicConfigs | Kind::ChangeEntityConfigs => &[Self::Configs],
+            Kind::ChangeTopicConfigs | Kind::ChangeEntityConfigs | Kind::ChangeJob => &[Self::Configs],
             Kind::ChangeSecurity => &[Self::Security],
             Kind::RaiseFeatureLevel => &[Self::FeatureLevel],
             // A loss ends all registrations, leases and memberships, and skips all epochs and producer ids.
@@ -105,6 +105,7 @@ impl LostChange {
             | Kind::CommitMove
             | Kind::ConfirmCondemned
             | Kind::ForgetObjects
+            | Kind::ReportJob
             | Kind::RecordCatchUp => &[],
         }
     }

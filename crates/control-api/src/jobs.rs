@@ -1,15 +1,14 @@
 //! Leases of background jobs: one process of the cluster runs a job at a time.
 
-use async_trait::async_trait;
-use ottla_format::command::{
-    AcquireLease, ConfigEntity, EntityKind, LeaseRefusal, ReleaseLease,
-};
-use ottla_format::wire_value::wire_struct;
-use ottla_model::{BrokerAuthor, JobId, LeaseEpoch};
+use std::sync::Arc;
 
-use crate::{
-    CallError, ControlPlane, OpError, TypedCalls as _, commands, queries,
-};
+use async_trait::async_trait;
+use ottla_format::command::{AcquireLease, ConfigEntity, EntityKind, LeaseRefusal, ReleaseLease};
+use ottla_format::state::JobEntry;
+use ottla_format::wire_value::wire_struct;
+use ottla_model::{BrokerAuthor, JobId, LeaseEpoch, Principal};
+
+use crate::{CallError, ControlPlane, OpError, TypedCalls as _, commands, queries};
 
 /// A lease that a process holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,6 +20,34 @@ pub struct HeldLease {
 }
 
 wire_struct!(HeldLease { epoch, holder });
+
+/// A stored job in the list of all.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct JobSummary {
+    /// Its number.
+    pub job: JobId,
+    /// Its kind.
+    pub kind: Arc<str>,
+    /// Its name.
+    pub name: Arc<str>,
+    /// Its owner, if that is a user with stored credentials.
+    pub stored_user: Option<Principal>,
+    /// No process gets its lease.
+    pub is_paused: bool,
+}
+
+wire_struct!(JobSummary { job, kind, name, stored_user, is_paused });
+
+/// All that the control plane knows of a stored job.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct JobStatus {
+    /// Its definition and its progress.
+    pub entry: JobEntry,
+    /// `None`: no process runs it.
+    pub lease: Option<HeldLease>,
+}
+
+wire_struct!(JobStatus { entry, lease });
 
 /// The config of all brokers that pauses a job while it is `true`.
 pub fn pause_config(job: JobId) -> Option<&'static str> {
@@ -47,6 +74,9 @@ pub trait JobLeases: Send + Sync + 'static {
     /// Releases a lease before its holder's broker epoch ends, so that another process can continue.
     async fn release_lease(&self, command: ReleaseLease) -> Result<(), CallError>;
 
+    /// The lease of a job, if a process holds it.
+    async fn held_lease(&self, job: JobId) -> Result<Option<HeldLease>, CallError>;
+
     /// Whether an operator has paused a job, with its [config](pause_config).
     async fn is_paused(&self, job: JobId) -> Result<bool, CallError>;
 }
@@ -57,7 +87,7 @@ impl<C: ControlPlane> JobLeases for C {
         &self,
         command: AcquireLease,
     ) -> Result<LeaseEpoch, OpError<LeaseRefusal>> {
-        match self.ask(queries::lease(command.job)).await? {
+        match self.held_lease(command.job).await? {
             Some(lease) if lease.holder != command.author => {
                 return Err(OpError::Refused(LeaseRefusal::Held(lease.holder)));
             }
@@ -70,6 +100,10 @@ impl<C: ControlPlane> JobLeases for C {
 
     async fn release_lease(&self, command: ReleaseLease) -> Result<(), CallError> {
         self.apply(commands::release_lease(command)).await.map(drop)
+    }
+
+    async fn held_lease(&self, job: JobId) -> Result<Option<HeldLease>, CallError> {
+        self.ask(queries::lease(job)).await
     }
 
     async fn is_paused(&self, job: JobId) -> Result<bool, CallError> {

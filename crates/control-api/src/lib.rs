@@ -74,7 +74,7 @@ pub use extents::{ExtentPage, ExtentQueries, FindExtents, PartitionBounds, Times
 pub use groups::{GroupState, GroupStore, GroupSummary, OFFSET_PAGE, OldOffsets};
 pub use inline::{InlineConfigs, InlineExtent, InlinePage, MoveControl};
 pub use inspection::{Inspection, MemberRole, MemberStatus, ProducerStatus, QuorumStatus};
-pub use jobs::{HeldLease, JobLeases, pause_config};
+pub use jobs::{HeldLease, JobLeases, JobStatus, JobSummary, pause_config};
 pub use lost_records::{retain_unmoved, trims_behind};
 pub use merge::{
     AssignMerge, LARGE_OBJECT_BYTES, MERGED_EXTENT_BYTES, MERGED_OBJECT_BYTES,

@@ -16,12 +16,12 @@ use ottla_model::{
 
 use crate::{
     AbsentBroker, AssignMerge, BrokerInfo, BucketHour, CondemnedPage, CrowdedTable, DueLetters,
-    ExtentPage, FindExtents, GroupState, GroupSummary, HeldLease, InlinePage, KnownObject,
-    MergeAssignment, MergeCursors, MergeOverview, MergePlan, MergeStep, ObjectStanding,
-    OffsetsTopicPage, OffsetsTopicRead, OldOffsets, OpenRange, PartitionBounds, PartitionCleanup,
-    PlanMerge, ProducerStatus, PurgeBacklog, PurgeProgress, QuorumStatus, Session, ShareCursors,
-    ShareProgress, SurveyedGroup, SurveyedObjects, SurveyedTopic, TimestampQuery, TopicStorage,
-    TransactionDescription, TransactionSummary,
+    ExtentPage, FindExtents, GroupState, GroupSummary, HeldLease, InlinePage, JobStatus,
+    JobSummary, KnownObject, MergeAssignment, MergeCursors, MergeOverview, MergePlan, MergeStep,
+    ObjectStanding, OffsetsTopicPage, OffsetsTopicRead, OldOffsets, OpenRange, PartitionBounds,
+    PartitionCleanup, PlanMerge, ProducerStatus, PurgeBacklog, PurgeProgress, QuorumStatus,
+    Session, ShareCursors, ShareProgress, SurveyedGroup, SurveyedObjects, SurveyedTopic,
+    TimestampQuery, TopicStorage, TransactionDescription, TransactionSummary,
 };
 
 /// Defines [`Query`] with its encoding, and the module [`queries`].
@@ -309,6 +309,12 @@ queries! {
 
     /// [`Surveys::crowded_tables`](crate::Surveys::crowded_tables).
     57 CrowdedTables as crowded_tables -> CrowdedTables;
+
+    /// All stored jobs, the oldest first.
+    58 Jobs as jobs -> Jobs;
+
+    /// A stored job.
+    59 Job(job: JobId) as job -> Job;
 }
 
 wire_replies! {
@@ -413,4 +419,8 @@ wire_replies! {
     48 PurgeBacklog(backlog: PurgeBacklog);
     /// To [`Query::CrowdedTables`].
     49 CrowdedTables(tables: Vec<CrowdedTable>);
+    /// To [`Query::Jobs`].
+    50 Jobs(jobs: Vec<JobSummary>);
+    /// To [`Query::Job`]; `None`: no such job.
+    51 Job(status: Option<JobStatus>);
 }

@@ -103,6 +103,9 @@ pub const GROUP_CONFIG_TABLE_FROM: FeatureLevel = FeatureLevel(15);
 /// A node that knows this level takes forwarded requests about groups in the coordinator's own terms.
 pub const GROUP_REQUESTS_FROM: FeatureLevel = FeatureLevel(15);
 
+/// From this level on, the state has definitions of jobs.
+pub const STORED_JOBS_FROM: FeatureLevel = FeatureLevel(15);
+
 /// From this level on, an operator can end all logins of a user.
 pub const REVOCATIONS_FROM: FeatureLevel = FeatureLevel(15);
 

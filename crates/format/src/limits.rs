@@ -102,3 +102,15 @@ pub const TRANSACTIONAL_ID_BYTES_MAX: usize = 1_024;
 
 /// The longest member id in a share group: a UUID, as in Kafka.
 pub const SHARE_MEMBER_BYTES_MAX: usize = 36;
+
+/// The stored jobs of a cluster. Every compactor lists all of them again and again.
+pub const STORED_JOBS_MAX: usize = 1_000;
+
+/// The longest kind and the longest name of a stored job, in bytes.
+pub const JOB_NAME_BYTES_MAX: usize = 255;
+
+/// The largest specification and the largest checkpoint of a stored job. A job keeps more in a topic or an object.
+pub const JOB_DATA_BYTES_MAX: usize = 32 * 1024;
+
+/// The longest text about the failure of a stored job, in bytes.
+pub const JOB_FAILURE_BYTES_MAX: usize = 1_024;

@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use crate::AppliedIndex;
+
 /// The control plane's number of a job. It is assigned once, unless the control plane was rolled
 /// back to an older copy: then the numbers after the copy are assigned again, with other leases.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -14,6 +16,19 @@ impl JobId {
     pub const MERGE: Self = Self(1);
     /// The move of inline records into objects. There is one per cluster, and its job never ends.
     pub const MOVE: Self = Self(2);
+
+    /// The numbers of stored jobs begin here. Those below are built in.
+    const STORED_FROM: u64 = 1 << 32;
+
+    /// The job whose definition this log entry stores.
+    pub fn stored_at(entry: AppliedIndex) -> Self {
+        Self(Self::STORED_FROM.saturating_add(entry.0))
+    }
+
+    /// Whether the job has a stored definition, and ends with it.
+    pub fn is_stored(self) -> bool {
+        self.0 >= Self::STORED_FROM
+    }
 
     /// The jobs of the further compactors that merge while the holder of [`Self::MERGE`] is busy.
     pub fn assistants() -> impl Iterator<Item = Self> {

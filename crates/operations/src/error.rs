@@ -77,7 +77,7 @@ impl From<OpError<LeaseRefusal>> for OperationError {
         match error {
             OpError::Call(error) => Self::Control(error),
             OpError::Refused(LeaseRefusal::Held(_)) => Self::LeaseHeld,
-            OpError::Refused(LeaseRefusal::Fenced) => Self::Refused(
+            OpError::Refused(LeaseRefusal::Fenced | LeaseRefusal::Stopped) => Self::Refused(
                 "this command has lost its session, or another one has taken over its job: try again"
                     .to_owned(),
             ),

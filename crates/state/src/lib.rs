@@ -55,6 +55,7 @@ mod fullness;
 pub mod grace;
 mod inline;
 pub mod invariants;
+mod jobs;
 mod leader_epoch;
 pub mod limits;
 pub mod load;

@@ -8,14 +8,13 @@ use std::sync::Arc;
 
 use ottla_control_api::view::{ClusterView, Extent, ObjectRef, PartitionSnapshot, TopicInfo};
 use ottla_control_api::{
-    BrokerInfo, ExtentPage, FindExtents, GroupState, GroupSummary, HeldLease, OFFSETS_TOPIC_ID,
-    OldOffsets, PartitionBounds, ProducerStatus, Query, QueryResult, TimestampQuery,
+    BrokerInfo, ExtentPage, FindExtents, GroupState, GroupSummary, OFFSETS_TOPIC_ID, OldOffsets,
+    PartitionBounds, ProducerStatus, Query, QueryResult, TimestampQuery,
 };
 use ottla_format::command::{CommittedOffset, EntityConfigs};
 use ottla_format::state::{ExtentEntry, ProducerEntry};
 use ottla_model::{
-    BrokerAuthor, BrokerEpoch, GroupId, JobId, ObjectId, PartitionId, ProducerId, TimestampMs,
-    TopicId,
+    BrokerAuthor, BrokerEpoch, GroupId, ObjectId, PartitionId, ProducerId, TimestampMs, TopicId,
 };
 
 use super::State;
@@ -155,6 +154,8 @@ impl State {
                 QueryResult::DueLetters(self.due_letters(groups, *after))
             }
             Query::Lease(job) => QueryResult::Lease(self.lease(*job)),
+            Query::Jobs => QueryResult::Jobs(self.job_summaries()),
+            Query::Job(job) => QueryResult::Job(self.job_status(*job)),
             Query::EntityConfigs => QueryResult::EntityConfigs(self.entity_configs()),
             Query::TopicSizes(topics) => QueryResult::TopicSizes(self.topic_sizes(topics)),
             Query::PartitionProducers { partition, max } => {
@@ -408,12 +409,6 @@ impl State {
     /// The epoch that the next registration gets. No object of this state has it.
     pub fn next_broker_epoch(&self) -> BrokerEpoch {
         self.tracker.counters.next_broker_epoch
-    }
-
-    /// The lease of a job; `None` when it was released, or its holder's broker epoch is over.
-    pub fn lease(&self, job: JobId) -> Option<HeldLease> {
-        let lease = self.leases.get(job).filter(|lease| !self.is_fenced(lease.holder))?;
-        Some(HeldLease { epoch: lease.epoch, holder: lease.holder })
     }
 
     /// Whether producers may have been last used at `until` or earlier. Checked before a command

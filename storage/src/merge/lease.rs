@@ -2,7 +2,7 @@
 
 use ottla_control_api::{AssignMerge, CallError, JobLeases, MergeMode, OpError, PlanMerge};
 use ottla_env::Random;
-use ottla_format::command::{AcquireLease, LeaseRefusal, ReleaseLease};
+use ottla_format::command::{AcquireLease, ReleaseLease};
 use ottla_model::{BrokerAuthor, JobId, JobOutput, LeaseEpoch, LeaseNonce};
 
 /// A lease, with the names that its objects get.
@@ -48,8 +48,9 @@ impl MergeLease {
         let command = AcquireLease { author, job, nonce: Some(nonce) };
         match leases.acquire_lease(command).await {
             Ok(epoch) => Ok(Some(Self { job, author, epoch, nonce, next: JobOutput(0) })),
-            Err(OpError::Refused(LeaseRefusal::Fenced | LeaseRefusal::Held(_)))
-            | Err(OpError::Call(CallError::FeatureLevel { .. })) => Ok(None),
+            Err(OpError::Refused(_)) | Err(OpError::Call(CallError::FeatureLevel { .. })) => {
+                Ok(None)
+            }
             Err(OpError::Call(error)) => Err(error),
         }
     }

@@ -5,7 +5,7 @@
 //! it: another process may reach the store.
 
 use ottla_control_api::{CallError, JobLeases, OpError};
-use ottla_format::command::{AcquireLease, LeaseRefusal, ReleaseLease};
+use ottla_format::command::{AcquireLease, ReleaseLease};
 use ottla_model::{BrokerAuthor, JobId, LeaseEpoch};
 
 /// The answer to a process that wants to sweep.
@@ -26,9 +26,7 @@ impl SweepLease {
     ) -> Result<Self, CallError> {
         match leases.acquire_lease(AcquireLease { author, job: JobId::SWEEP, nonce: None }).await {
             Ok(lease) => Ok(Self::Held(Some(lease))),
-            Err(OpError::Refused(LeaseRefusal::Fenced | LeaseRefusal::Held(_))) => {
-                Ok(Self::NotHeld)
-            }
+            Err(OpError::Refused(_)) => Ok(Self::NotHeld),
             Err(OpError::Call(CallError::FeatureLevel { .. })) => Ok(Self::Held(None)),
             Err(OpError::Call(error)) => Err(error),
         }

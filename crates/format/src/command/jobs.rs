@@ -46,11 +46,14 @@ pub enum LeaseRefusal {
     Fenced,
     /// Another process holds the lease.
     Held(BrokerAuthor),
+    /// The job is a stored one that is paused or deleted.
+    Stopped,
 }
 
 wire_enum!(LeaseRefusal, "refusal of a lease", {
     1 Fenced,
     2 Held(holder),
+    3 Stopped,
 });
 
 /// See [`CommandBody::ReleaseLease`](super::CommandBody::ReleaseLease).

@@ -40,6 +40,7 @@ mod outcomes;
 mod security;
 mod sequences;
 mod share;
+mod stored_jobs;
 mod table;
 #[cfg(test)]
 mod tests;
@@ -70,6 +71,7 @@ pub use outcomes::*;
 pub use security::*;
 pub use sequences::*;
 pub use share::*;
+pub use stored_jobs::*;
 pub use table::*;
 pub use texts::TextTooLong;
 pub use topics::*;

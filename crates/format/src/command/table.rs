@@ -32,10 +32,10 @@ use super::{
     CommitMerge, CommitObjects, CommitOffsets, CommitPendingOffsets, CompactedPartition,
     CreatePartitions, CreatePartitionsRefusal, CreateTopic, CreateTopicRefusal, DeleteGroup,
     DeleteOffsets, EndSession, EndTransaction, ExpiredLocks, Fenced, ForgetObjects, FromBroker,
-    InitTransactions, LeaseRefusal, LevelRefusal, MergeOutcome, ObjectOutcome, PartitionTrim,
-    PutGroup, RegisterBroker, RegisterRefusal, ReleaseLease, SecurityChange, SecurityRefusal,
-    ShareResult, SkippedSequences, StepTime, TextTooLong, TransactionRef, TransactionRefusal,
-    TrimRefusal,
+    InitTransactions, JobChange, JobRefusal, JobUpdate, LeaseRefusal, LevelRefusal, MergeOutcome,
+    ObjectOutcome, PartitionTrim, PutGroup, RegisterBroker, RegisterRefusal, ReleaseLease,
+    SecurityChange, SecurityRefusal, ShareResult, SkippedSequences, StepTime, TextTooLong,
+    TransactionRef, TransactionRefusal, TrimRefusal,
 };
 use crate::codec::{ByteReader, DecodeError};
 use crate::wire_value::{ReplyKind, TypedRequest, wire_replies};
@@ -282,6 +282,19 @@ commands! {
         /// The wall-clock time at the command's replicated time.
         wall: TimestampMs,
     } as count_downtime -> Done, levels [15];
+
+    /// Creates, pauses, resumes or deletes a stored job.
+    55 ChangeJob(change: JobChange) as change_job -> JobChanged, levels [15];
+
+    /// Stores the checkpoint or the failure of a stored job.
+    56 ReportJob(report: ReportJob {
+        /// The job.
+        job: JobId,
+        /// Its lease.
+        lease: LeaseEpoch,
+        /// The news.
+        update: JobUpdate,
+    }) as report_job -> JobReported, levels [15];
 }
 
 wire_replies! {
@@ -342,6 +355,10 @@ wire_replies! {
     26 AuthorFenced;
     /// The sequences are skipped where a new producer has stored nothing.
     27 SequencesSkipped(skipped: Result<(), Fenced>);
+    /// The number of the job.
+    28 JobChanged(job: Result<JobId, JobRefusal>);
+    /// The report is stored, or a newer checkpoint is.
+    29 JobReported(stored: Result<(), Fenced>);
 }
 
 /// The replies that rows name.

@@ -36,6 +36,7 @@ mod departure;
 mod entity_configs;
 mod extent;
 mod group;
+mod job;
 mod key;
 mod leader_moves;
 mod lease;
@@ -72,6 +73,7 @@ pub use extent::{
     EXTENT_INLINE_BYTES_MAX, EXTENT_INLINE_OVERHEAD_BYTES, ExtentEntry, ExtentLocation,
 };
 pub use group::{GroupEntry, StoredOffset};
+pub use job::JobEntry;
 pub use key::KeyPart;
 pub use leader_moves::LeaderMovesEntry;
 pub use lease::{LeaseEntry, LeaseOutputs};
@@ -203,4 +205,6 @@ records! {
     34 Delivery(group: GroupNumber, partition: PartitionId) => DeliveryEntry, "the state of deliveries", levels [14, 15];
     /// The reply to a broker's last change of deliveries.
     35 ShareReply(broker: BrokerId) => ShareReplyEntry, "the last change of deliveries", levels [14];
+    /// A stored job.
+    36 Job(job: JobId) => JobEntry, "a stored job", levels [15];
 }

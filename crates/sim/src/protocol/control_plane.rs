@@ -5,8 +5,8 @@ use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
 use ottla_control_api::{
-    BucketHour, CallError, CondemnedPage, JobLeases, KnownObject, ObjectStanding, OpError,
-    SweepControl,
+    BucketHour, CallError, CondemnedPage, HeldLease, JobLeases, KnownObject, ObjectStanding,
+    OpError, SweepControl,
 };
 use ottla_control_plane::state::{State, invariants};
 use ottla_env::Random;
@@ -246,6 +246,10 @@ impl JobLeases for SweepControlPlane {
 
     async fn release_lease(&self, _: ReleaseLease) -> Result<(), CallError> {
         Ok(())
+    }
+
+    async fn held_lease(&self, _: JobId) -> Result<Option<HeldLease>, CallError> {
+        Ok(None)
     }
 
     async fn is_paused(&self, _: JobId) -> Result<bool, CallError> {

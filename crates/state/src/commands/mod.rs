@@ -11,7 +11,7 @@
 //! | `topics` | create, grow, configure, assign and delete topics; raise their leader epoch |
 //! | `producers` | allocate producer ids, skip refused sequences, expire producers |
 //! | `groups` | take a group, commit its offsets, store its metadata; delete and expire groups |
-//! | `jobs` | grant and release the lease of a background job |
+//! | `jobs` | grant and release the lease of a background job; change stored jobs and their progress |
 //! | `cluster` | accept a loss, step the time, raise the feature level, configure brokers and clients |
 //! | `partitions` | trim partitions, merge their extents, move inline ones |
 //! | `security` | change credentials, ACLs, quotas and delegation tokens; expire tokens |

@@ -86,7 +86,12 @@ impl Leases {
     }
 
     /// Replaces the lease of a job. `None` removes it.
-    fn set(&mut self, job: JobId, lease: Option<LeaseEntry>, tracker: &mut ChangeTracker) {
+    pub(crate) fn set(
+        &mut self,
+        job: JobId,
+        lease: Option<LeaseEntry>,
+        tracker: &mut ChangeTracker,
+    ) {
         if let Some(before) = self.0.remove(&job) {
             tracker.removed(StateKey::Lease(job), &before);
         }

@@ -12,6 +12,7 @@ pub mod entity_configs;
 pub mod expiry_delays;
 pub mod extents;
 pub mod groups;
+pub mod jobs;
 pub mod leader_moves;
 pub mod leases;
 pub mod object_index;
@@ -143,4 +144,6 @@ tables! {
     compactions: compactions::Compactions,
     /// The deliveries of share groups.
     deliveries: deliveries::Deliveries,
+    /// The definitions and the progress of stored jobs.
+    jobs: jobs::JobEntries,
 }

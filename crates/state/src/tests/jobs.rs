@@ -1,4 +1,4 @@
-//! Leases of background jobs.
+//! Leases of background jobs, and the stored jobs.
 
 use ottla_format::command::*;
 use ottla_model::*;
@@ -66,4 +66,87 @@ fn a_released_lease_is_free_and_a_late_release_ends_no_other() {
     let second = acquire(&mut fixture, author(2, 2)).unwrap();
     fixture.apply(release);
     assert_eq!(fixture.state.lease(JobId::SWEEP).map(|lease| lease.epoch), Some(second));
+}
+
+fn change(fixture: &mut Fixture, change: JobChange) -> Result<JobId, JobRefusal> {
+    let CommandReply::JobChanged(result) = fixture.apply(CommandBody::ChangeJob(change)) else {
+        panic!("another reply");
+    };
+    fixture.reload();
+    result
+}
+
+fn creation(name: &str, spec: &'static str) -> JobChange {
+    let spec = spec.into();
+    JobChange::Create(
+        JobDefinition { kind: "mirror".into(), name: name.into(), spec, owner: None }.into(),
+    )
+}
+
+fn lease_of(fixture: &mut Fixture, job: JobId) -> Result<LeaseEpoch, LeaseRefusal> {
+    let acquire = AcquireLease { author: fixture.author, job, nonce: None };
+    match fixture.apply(CommandBody::AcquireLease(acquire)) {
+        CommandReply::LeaseGranted(result) => result,
+        other => panic!("{other:?}"),
+    }
+}
+
+/// Whether the report was accepted.
+fn report(fixture: &mut Fixture, job: JobId, lease: LeaseEpoch, update: JobUpdate) -> bool {
+    fixture.apply(CommandBody::ReportJob(ReportJob { job, lease, update }))
+        == CommandReply::JobReported(Ok(()))
+}
+
+fn checkpoint(revision: u64) -> JobUpdate {
+    JobUpdate::Checkpoint(JobCheckpoint { revision, bytes: revision.to_string().into() })
+}
+
+/// The life of a stored job, with a check of each step.
+pub(super) fn stored_jobs_log() -> Vec<Command> {
+    let mut fixture = Fixture::new();
+    fixture.apply(CommandBody::RegisterBroker(register_with_level(1, 13, 15)));
+    fixture.author.epoch = BrokerEpoch(2);
+    fixture.apply(CommandBody::RaiseFeatureLevel { to: FeatureLevel(15) });
+    let job = change(&mut fixture, creation("orders", "a")).unwrap();
+    assert_eq!(change(&mut fixture, creation("orders", "a")), Ok(job));
+    assert_eq!(change(&mut fixture, creation("orders", "b")), Err(JobRefusal::Exists));
+    let entry = |fixture: &Fixture| fixture.state.job_status(job).unwrap().entry;
+
+    let first = lease_of(&mut fixture, job).unwrap();
+    assert!(report(&mut fixture, job, first, checkpoint(2)));
+    assert!(report(&mut fixture, job, first, JobUpdate::Failure(Some("denied".into()))));
+    assert!(report(&mut fixture, job, first, checkpoint(1)));
+    assert_eq!(entry(&fixture).checkpoint.bytes, "2", "a late checkpoint");
+    assert_eq!(entry(&fixture).failure.as_deref(), Some("denied"));
+
+    change(&mut fixture, JobChange::Pause(job)).unwrap();
+    assert!(!report(&mut fixture, job, first, checkpoint(3)));
+    assert_eq!(lease_of(&mut fixture, job), Err(LeaseRefusal::Stopped));
+    change(&mut fixture, JobChange::Resume(job)).unwrap();
+    let second = lease_of(&mut fixture, job).unwrap();
+    assert!(!report(&mut fixture, job, first, checkpoint(3)));
+    assert!(report(&mut fixture, job, second, checkpoint(3)));
+    assert_eq!(entry(&fixture).failure, None);
+
+    change(&mut fixture, JobChange::Delete(job)).unwrap();
+    assert_eq!(change(&mut fixture, JobChange::Delete(job)), Err(JobRefusal::Unknown));
+    assert!(!report(&mut fixture, job, second, checkpoint(4)));
+    assert_eq!(lease_of(&mut fixture, job), Err(LeaseRefusal::Stopped));
+    assert_ne!(change(&mut fixture, creation("orders", "b")).unwrap(), job);
+    fixture.log
+}
+
+#[test]
+fn a_stored_job_takes_reports_only_under_its_present_lease() {
+    assert!(!stored_jobs_log().is_empty());
+}
+
+#[test]
+fn the_number_of_stored_jobs_has_a_limit() {
+    let mut fixture = Fixture::new();
+    for number in 0..crate::semantics::STORED_JOBS_MAX {
+        fixture.apply_unchecked(CommandBody::ChangeJob(creation(&number.to_string(), "")));
+    }
+    assert_eq!(change(&mut fixture, creation("another", "")), Err(JobRefusal::Full));
+    assert!(change(&mut fixture, creation("0", "")).is_ok(), "a repetition");
 }

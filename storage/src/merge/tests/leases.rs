@@ -47,6 +47,10 @@ impl JobLeases for SameMerge {
         Ok(())
     }
 
+    async fn held_lease(&self, _: JobId) -> Result<Option<HeldLease>, CallError> {
+        Ok(None)
+    }
+
     async fn is_paused(&self, _: JobId) -> Result<bool, CallError> {
         Ok(false)
     }

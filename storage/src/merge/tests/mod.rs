@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures_util::FutureExt as _;
 use ottla_control_api::view::ObjectRef;
 use ottla_control_api::{
-    AssignMerge, JobLeases, MERGED_EXTENT_BYTES, MERGED_OBJECT_BYTES, MergeAssignment,
+    AssignMerge, HeldLease, JobLeases, MERGED_EXTENT_BYTES, MERGED_OBJECT_BYTES, MergeAssignment,
     MergeOverview, MergePlan, PlanMerge, PlannedExtent,
 };
 use ottla_format::command::{
@@ -94,6 +94,10 @@ impl JobLeases for RecordedCommits {
 
     async fn release_lease(&self, _: ReleaseLease) -> Result<(), CallError> {
         Ok(())
+    }
+
+    async fn held_lease(&self, _: JobId) -> Result<Option<HeldLease>, CallError> {
+        Ok(None)
     }
 
     async fn is_paused(&self, _: JobId) -> Result<bool, CallError> {

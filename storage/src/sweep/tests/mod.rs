@@ -7,8 +7,8 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use ottla_control_api::{
-    BucketHour, CallError, CondemnedObject, CondemnedPage, JobLeases, KnownObject, ObjectStanding,
-    OpError, SweepControl, SweepMark,
+    BucketHour, CallError, CondemnedObject, CondemnedPage, HeldLease, JobLeases, KnownObject,
+    ObjectStanding, OpError, SweepControl, SweepMark,
 };
 use ottla_env::{Clock, Random, StoppableTask};
 use ottla_format::command::{
@@ -164,6 +164,10 @@ impl JobLeases for ScriptedControl {
         let mut state = self.lock();
         state.lease = state.lease.filter(|(_, epoch)| *epoch != command.lease);
         Ok(())
+    }
+
+    async fn held_lease(&self, _: JobId) -> Result<Option<HeldLease>, CallError> {
+        Ok(self.lock().lease.map(|(holder, epoch)| HeldLease { epoch, holder }))
     }
 
     async fn is_paused(&self, _: JobId) -> Result<bool, CallError> {

@@ -3,6 +3,7 @@
 mod encoding;
 mod errors;
 mod golden;
+mod jobs;
 mod merges;
 mod security;
 mod share;
@@ -122,6 +123,7 @@ fn queries() -> Vec<Query> {
     .chain(merges::queries())
     .chain(surveys::queries())
     .chain(share::queries())
+    .chain(jobs::queries())
     .collect::<Vec<_>>()
 }
 
@@ -296,7 +298,7 @@ fn results() -> Vec<QueryResult> {
     ];
     results.extend(group_results());
     results.extend(transactions::results().into_iter().chain(merges::results()));
-    results.extend(surveys::results().into_iter().chain(share::results()));
+    results.extend(surveys::results().into_iter().chain(share::results()).chain(jobs::results()));
     results
 }
 
@@ -425,7 +427,7 @@ fn replies() -> Vec<AppliedCommand> {
     let applied = |reply| AppliedCommand { index: AppliedIndex(1 << 40), reply };
     let later = transactions::replies().into_iter().chain([CommandReply::MergeFinished(Ok(()))]);
     let later = later.chain(share::replies()).chain([CommandReply::SequencesSkipped(Ok(()))]);
-    replies.into_iter().chain(later).map(applied).collect()
+    replies.into_iter().chain(later).chain(jobs::replies()).map(applied).collect()
 }
 
 fn broker() -> BrokerInfo {

@@ -28,7 +28,7 @@ pub struct WorkOwner {
 wire_struct!(WorkOwner { principal, groups, host, is_stored_user, revoked });
 
 impl WorkOwner {
-    fn text_bytes(&self) -> usize {
+    pub(crate) fn text_bytes(&self) -> usize {
         let principals = self.groups.iter().chain([&self.principal]);
         self.host.len() + principals.map(|one| one.as_str().len()).sum::<usize>()
     }

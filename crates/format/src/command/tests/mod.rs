@@ -4,6 +4,7 @@ mod catch_up;
 mod encoding;
 mod from_broker;
 mod share;
+mod stored_jobs;
 mod texts;
 mod transactions;
 
@@ -89,6 +90,7 @@ fn samples() -> Vec<Command> {
         from_broker::samples(),
         catch_up::samples(),
         timed(vec![CommandBody::ChangeSecurity(sample_owned_changes())]),
+        stored_jobs::samples(),
     ]
     .concat()
 }

@@ -347,8 +347,32 @@ fn samples() -> Vec<StateRecord> {
     samples.extend(transaction_samples());
     samples.extend(rewrite_samples());
     samples.extend(share::samples());
+    samples.push(job_sample());
     samples.sort_by_key(|sample| sample.key().to_bytes());
     samples
+}
+
+fn job_sample() -> StateRecord {
+    let owner = crate::command::WorkOwner {
+        principal: ottla_model::Principal::user("ada"),
+        groups: [].into(),
+        host: "10.0.0.7".into(),
+        is_stored_user: true,
+        revoked: None,
+    };
+    let definition = crate::command::JobDefinition {
+        kind: "mirror".into(),
+        name: "orders".into(),
+        spec: "topic=orders".into(),
+        owner: Some(owner),
+    };
+    let entry = JobEntry {
+        definition: Arc::new(definition),
+        is_paused: true,
+        checkpoint: crate::command::JobCheckpoint { revision: 300, bytes: "7".into() },
+        failure: Some("no such topic".into()),
+    };
+    StateRecord::Job(JobId((1 << 32) + 300), entry)
 }
 
 fn transaction_samples() -> Vec<StateRecord> {

@@ -251,7 +251,10 @@ impl Model {
             | CommandBody::ExpireTransactionalIds { .. } => {
                 unreachable!("transactions have a model of their own")
             }
-            CommandBody::SkipSequences(_) | CommandBody::CountDowntime { .. } => {
+            CommandBody::SkipSequences(_)
+            | CommandBody::CountDowntime { .. }
+            | CommandBody::ChangeJob(_)
+            | CommandBody::ReportJob(_) => {
                 unreachable!("these commands have directed tests")
             }
             CommandBody::ChangeDeliveries(_) | CommandBody::ExpireLocks(_) => {
