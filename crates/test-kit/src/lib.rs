@@ -12,7 +12,9 @@
 
 pub mod batch;
 mod control;
+pub mod counting_job;
 mod faulty_control;
+mod job_host;
 pub mod key_history;
 pub mod keyed;
 mod network;
@@ -22,5 +24,6 @@ pub mod values;
 
 pub use control::{APPEND_TIME, DecidedObjects, Fault, MemoryControl};
 pub use faulty_control::{CallFaults, FaultyControlPlane};
+pub use job_host::job_host;
 pub use network::TestNetwork;
 pub use session::followed_session;

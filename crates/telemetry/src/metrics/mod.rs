@@ -22,6 +22,7 @@ mod fault;
 mod fetch;
 mod handle;
 mod inline;
+mod jobs;
 mod kafka;
 mod memory;
 mod merge;
@@ -49,6 +50,7 @@ pub use handle::{
     SecondsCounter,
 };
 pub use inline::InlineMetrics;
+pub use jobs::JobMetrics;
 pub use kafka::KafkaMetrics;
 pub use memory::MemoryMetrics;
 pub use merge::MergeMetrics;
@@ -110,6 +112,7 @@ pub struct Metrics {
 #[derive(Debug)]
 struct PrivateMetrics {
     inline: InlineMetrics,
+    jobs: JobMetrics,
     security: SecurityMetrics,
     monitor: MonitorMetrics,
     share: ShareMetrics,
@@ -138,6 +141,7 @@ impl Metrics {
             faults: Faults::new(FaultMetrics::register(&registry).active),
             rest: PrivateMetrics {
                 inline: InlineMetrics::register(&registry),
+                jobs: JobMetrics::register(&registry),
                 security: SecurityMetrics::register(&registry),
                 monitor: MonitorMetrics::register(&registry),
                 share: ShareMetrics::register(&registry),
@@ -150,6 +154,11 @@ impl Metrics {
     /// Share groups.
     pub fn share(&self) -> &ShareMetrics {
         &self.rest.share
+    }
+
+    /// Background jobs.
+    pub fn jobs(&self) -> &JobMetrics {
+        &self.rest.jobs
     }
 
     /// The inline route.
@@ -188,6 +197,7 @@ impl Metrics {
         let groups = [
             ProduceMetrics::inventory(),
             InlineMetrics::inventory(),
+            JobMetrics::inventory(),
             ShareMetrics::inventory(),
             FetchMetrics::inventory(),
             ObjectStoreMetrics::inventory(),
