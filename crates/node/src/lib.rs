@@ -14,7 +14,7 @@
 //! 5. The controller serves other nodes. It may lead since it takes part in elections.
 //! 6. The leader claims the object store; other nodes prove that theirs is the same (`bucket`). It gets a height of this start (`stale_copy`).
 //! 7. The broker claims its id (`node_id`), registers, catches up with the metadata, and opens its listener.
-//! 8. The sweep starts, and the node is ready.
+//! 8. The jobs start (`jobs`), and the node is ready.
 //!
 //! A node skips the steps of roles that it does not have. One with all of them is the smallest cluster.
 //!
@@ -28,6 +28,7 @@
 //!
 //! A part ends by itself when the node is fenced or has a defect. The node does not restart the
 //! part: [`Node::ended`] reports it, and the process ends. A restart is safe at any moment.
+//! The worker of a background job is the exception: its supervisor replaces it.
 
 mod advertised_address;
 mod bucket;
@@ -38,7 +39,7 @@ mod environment;
 mod fence_check;
 mod find_cluster;
 mod health;
-mod job_leases;
+mod jobs;
 mod limits;
 mod listener_options;
 mod listener_security;
@@ -70,6 +71,7 @@ pub use cluster_options::ClusterOptions;
 pub use controller::controller_settings;
 pub use environment::{ControllerObserver, NodeEnvironment, Wrapper};
 pub use fence_check::require_fence;
+pub use jobs::{JobOptions, JobSurroundings, StoredKind};
 pub use limits::DRAIN_MAX;
 pub use memory::{MachineMemory, MemoryPlan};
 pub use node::Node;

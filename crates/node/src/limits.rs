@@ -70,9 +70,6 @@ const _: () =
 /// The pause between two looks at the feature level, while a broker cannot declare its offsets retention.
 pub const DECLARATION_PAUSE: Duration = Duration::from_secs(2);
 
-/// The interval at which a node with jobs looks whether its broker has stepped aside.
-pub const JOB_LEASE_STEP: Duration = Duration::from_secs(1);
-
 /// Memory of every process outside its bounds: code, threads, the view, logs and metrics. An idle node has 58 MiB.
 pub const PROCESS_RESERVE_BYTES: u64 = 64 << 20;
 

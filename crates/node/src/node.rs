@@ -4,19 +4,17 @@ use std::future::pending;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use ottla_broker::{Broker, BrokerStartError};
+use ottla_broker::Broker;
 use ottla_config::Role;
 use ottla_control_api::ControlPlane;
 use ottla_control_plane::controller::{Controller, IncompleteArchive};
 use ottla_env::disk::{Disk, LocalDisk};
 use ottla_env::{Random, StoppableTask, net};
 use ottla_http::{Admin, Phase};
-use ottla_model::{BrokerId, BrokerProfile, ClusterId};
+use ottla_model::{BrokerId, ClusterId};
 use ottla_object_io::Store;
-use ottla_service::{BrokerParts, JobSession};
+use ottla_service::BrokerParts;
 use ottla_storage::cache::Cache;
-use ottla_storage::merge::{MergeParts, start_merging, start_moving};
-use ottla_storage::sweep::{SweepParts, start_sweeping};
 use ottla_telemetry::Metrics;
 use tokio::time::Instant;
 
@@ -28,7 +26,7 @@ use crate::controller::{
 use crate::environment::{NodeEnvironment, Wrapper};
 use crate::find_cluster::find_cluster;
 use crate::health::{OwnHealth, start_health, start_reporting};
-use crate::job_leases::start_job_leases;
+use crate::jobs::NodeJobs;
 use crate::limits::{DRAIN_MAX, DRAIN_RESERVE};
 use crate::lone_rpc::{StartRpc, start_rpc_anywhere};
 use crate::node_end::NodeEnd;
@@ -54,13 +52,7 @@ pub struct Node {
     declaration: Option<StoppableTask>,
     /// `None` without a canary and without a receiver of metrics.
     reporting: Option<StoppableTask>,
-    /// `None` with a broker: its session holds the leases of this node's jobs.
-    job_session: Option<JobSession>,
-    /// `None` without a broker.
-    job_leases: Option<StoppableTask>,
-    sweep: Option<StoppableTask>,
-    merge: Option<StoppableTask>,
-    inline_move: Option<StoppableTask>,
+    jobs: Option<NodeJobs>,
     metrics: Arc<Metrics>,
     random: Random,
 }
@@ -114,11 +106,7 @@ impl Node {
             broker: None,
             declaration: None,
             reporting: None,
-            job_session: None,
-            job_leases: None,
-            sweep: None,
-            merge: None,
-            inline_move: None,
+            jobs: None,
             metrics,
             random: context.random.clone(),
         };
@@ -218,7 +206,11 @@ impl Node {
             self.admin.iter().for_each(|admin| admin.set_service(broker.weak_service()));
         }
         self.reporting = start_reporting(context, &self.rpc, &own);
-        self.start_jobs(context, store, control).await
+        if context.options.cluster.roles.has(Role::Compactor) {
+            let jobs = NodeJobs::start(context, &self.rpc, self.broker.as_ref(), store, control);
+            self.jobs = Some(jobs.await?);
+        }
+        Ok(())
     }
 
     async fn start_broker(
@@ -252,60 +244,6 @@ impl Node {
         let declaration =
             RetentionDeclaration { control, author, retention, random: context.random.clone() };
         self.declaration = Some(declaration.start().await?);
-        Ok(())
-    }
-
-    /// Starts the work of a compactor.
-    async fn start_jobs(
-        &mut self,
-        context: &StartContext<'_>,
-        store: Arc<dyn Store>,
-        control: Arc<dyn ControlPlane>,
-    ) -> Result<(), NodeStartError> {
-        if !context.options.cluster.roles.has(Role::Compactor) {
-            return Ok(());
-        }
-        let author = match &self.broker {
-            Some(broker) => {
-                let (holder, task) =
-                    start_job_leases(Arc::clone(&control), broker.author(), broker.is_aside());
-                self.job_leases = Some(task);
-                holder
-            }
-            None => {
-                let options = &context.options.broker;
-                let profile = BrokerProfile {
-                    endpoints: [].into(),
-                    internal: self.rpc.address.clone(),
-                    ..options.profile()
-                };
-                let sessions = Arc::clone(&control);
-                let session =
-                    JobSession::start(sessions, self.node_id(), profile, context.random.clone());
-                self.job_session
-                    .insert(session.await.map_err(|error| BrokerStartError::Service(error.into()))?)
-                    .author()
-            }
-        };
-        let merge = MergeParts {
-            cluster: self.cluster_id(),
-            store: Arc::clone(&store),
-            control: Arc::clone(&control) as Arc<_>,
-            random: context.random.clone(),
-            memory: context.options.broker.edge.memory,
-            metrics: Arc::clone(&self.metrics),
-        };
-        let moves = start_moving(merge.clone(), Arc::clone(&control) as Arc<_>, author.clone());
-        self.inline_move = Some(moves);
-        self.merge = Some(start_merging(merge, author.clone(), context.options.merge));
-        let parts = SweepParts {
-            cluster: self.cluster_id(),
-            store,
-            control,
-            clock: context.clock.clone(),
-            metrics: Arc::clone(&self.metrics),
-        };
-        self.sweep = Some(start_sweeping(parts, author, context.options.sweep));
         Ok(())
     }
 
@@ -352,16 +290,12 @@ impl Node {
         tokio::select! {
             biased;
             end = if_some(self.broker.as_ref().map(Broker::ended)) => NodeEnd::Broker(end),
-            end = if_some(self.job_session.as_ref().map(JobSession::ended)) => NodeEnd::Broker(end),
+            end = if_some(self.jobs.as_ref().map(NodeJobs::ended)) => end,
             reason = if_some(self.controller.as_ref().map(Controller::failed)) => {
                 NodeEnd::Controller(reason)
             }
-            task = if_some(self.sweep.as_ref().map(StoppableTask::failed)) => NodeEnd::Task(task),
-            task = if_some(self.merge.as_ref().map(StoppableTask::failed)) => NodeEnd::Task(task),
-            task = if_some(self.inline_move.as_ref().map(StoppableTask::failed)) => NodeEnd::Task(task),
             task = if_some(self.health.as_ref().map(StoppableTask::failed)) => NodeEnd::Task(task),
             task = if_some(self.declaration.as_ref().map(StoppableTask::failed)) => NodeEnd::Task(task),
-            task = if_some(self.job_leases.as_ref().map(StoppableTask::failed)) => NodeEnd::Task(task),
             task = if_some(self.reporting.as_ref().map(StoppableTask::failed)) => NodeEnd::Task(task),
             task = self.security.failed() => NodeEnd::Task(task),
             task = self.rpc.failed() => NodeEnd::Task(task),
@@ -391,13 +325,8 @@ impl Node {
         if let Some(broker) = self.broker {
             broker.drain().await;
         }
-        for task in
-            [self.sweep, self.merge, self.inline_move, self.job_leases].into_iter().flatten()
-        {
-            task.stop().await;
-        }
-        if let Some(session) = self.job_session {
-            session.leave().await;
+        if let Some(jobs) = self.jobs {
+            jobs.stop().await;
         }
         if let Some(health) = self.health {
             health.stop().await;
@@ -428,7 +357,7 @@ impl Node {
 }
 
 /// Waits for a part that this node may not have.
-async fn if_some<T>(part: Option<impl Future<Output = T>>) -> T {
+pub(crate) async fn if_some<T>(part: Option<impl Future<Output = T>>) -> T {
     match part {
         Some(part) => part.await,
         None => pending().await,

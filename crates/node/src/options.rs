@@ -18,6 +18,7 @@ use ottla_storage::sweep::SweepOptions;
 use ottla_storage::write::WriteOptions;
 
 use crate::cluster_options::ClusterOptions;
+use crate::jobs::JobOptions;
 use crate::listener_options::listeners;
 use crate::operator_options::OperatorOptions;
 use crate::options_error::{OptionsError, require};
@@ -43,10 +44,8 @@ pub struct NodeOptions {
     pub write: WriteSettings,
     /// Memory for cached object data.
     pub cache_bytes: usize,
-    /// The merge.
-    pub merge: MergeOptions,
-    /// The sweep.
-    pub sweep: SweepOptions,
+    /// The jobs of a compactor.
+    pub jobs: JobOptions,
     /// The control plane's files.
     pub controller: ottla_config::Controller,
     /// The bounds of a controller that are no settings.
@@ -121,8 +120,11 @@ impl NodeOptions {
             store,
             write: WriteSettings(config.produce.clone()),
             cache_bytes: config.cache.bytes.as_usize(),
-            merge: MergeOptions { interval: config.merge.interval, age: config.merge.age },
-            sweep: sweep_options(config),
+            jobs: JobOptions {
+                merge: MergeOptions { interval: config.merge.interval, age: config.merge.age },
+                sweep: sweep_options(config),
+                stored_kinds: Vec::new(),
+            },
             controller: config.controller.clone(),
             bounds: ControllerBounds {
                 archive_tail_pieces_max: ARCHIVE_TAIL_PIECES_MAX,

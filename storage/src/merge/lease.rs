@@ -1,8 +1,9 @@
 //! The lease of the merge, or of the move: of all processes that could run the job, one does.
 
-use ottla_control_api::{AssignMerge, CallError, JobLeases, MergeMode, OpError, PlanMerge};
+use ottla_control_api::{AssignMerge, CallError, JobLeases, MergeMode, PlanMerge};
 use ottla_env::Random;
-use ottla_format::command::{AcquireLease, ReleaseLease};
+use ottla_format::command::AcquireLease;
+use ottla_jobs::{JobLease, JobRun};
 use ottla_model::{BrokerAuthor, JobId, JobOutput, LeaseEpoch, LeaseNonce};
 
 /// A lease, with the names that its objects get.
@@ -44,15 +45,22 @@ impl MergeLease {
         author: BrokerAuthor,
         random: &Random,
     ) -> Result<Option<Self>, CallError> {
-        let nonce = LeaseNonce(random.u64());
-        let command = AcquireLease { author, job, nonce: Some(nonce) };
-        match leases.acquire_lease(command).await {
-            Ok(epoch) => Ok(Some(Self { job, author, epoch, nonce, next: JobOutput(0) })),
-            Err(OpError::Refused(_)) | Err(OpError::Call(CallError::FeatureLevel { .. })) => {
-                Ok(None)
-            }
-            Err(OpError::Call(error)) => Err(error),
+        let request = AcquireLease { author, job, nonce: Some(LeaseNonce(random.u64())) };
+        Ok(JobLease::acquire(leases, request).await?.lease().and_then(Self::new))
+    }
+
+    fn new(lease: JobLease) -> Option<Self> {
+        let JobLease { job, author, epoch, nonce } = lease;
+        Some(Self { job, author, epoch, nonce: nonce?, next: JobOutput(0) })
+    }
+
+    /// The present lease of a worker. `known` keeps the numbers of its objects between steps.
+    pub(super) fn of_run<'a>(run: &JobRun, known: &'a mut Option<Self>) -> Option<&'a mut Self> {
+        let present = run.lease().and_then(Self::new);
+        if known.map(|lease| lease.nonce) != present.map(|lease| lease.nonce) {
+            *known = present;
         }
+        known.as_mut()
     }
 
     /// The request for the next merge, when the earlier ones are finished.
@@ -72,13 +80,5 @@ impl MergeLease {
         let output = self.next;
         self.next = JobOutput(output.0.saturating_add(1));
         output
-    }
-
-    /// Releases the lease, so that another process can merge.
-    pub(super) async fn release(self, leases: &(impl JobLeases + ?Sized)) {
-        let release = ReleaseLease { job: self.job, lease: self.epoch };
-        if let Err(error) = leases.release_lease(release).await {
-            tracing::debug!(%error, job = %self.job, "a lease was not released");
-        }
     }
 }

@@ -3,6 +3,7 @@
 use ottla_control_api::{MergeAssignment, PlannedExtent, retry};
 use ottla_env::spawn_blocking;
 use ottla_format::command::{CompactedPartition, FinishMerge};
+use ottla_jobs::JobProgress;
 use ottla_model::{JobOutput, Offset};
 use tokio::time::Instant;
 
@@ -23,6 +24,7 @@ use crate::limits::{
 pub struct Merger {
     pub(super) parts: MergeParts,
     pub(crate) key_map_bytes: usize,
+    pub(super) progress: JobProgress,
 }
 
 /// What a merge has done.
@@ -45,7 +47,11 @@ pub struct MergeResult {
 impl Merger {
     /// A merger; nothing runs until it is called.
     pub fn new(parts: MergeParts) -> Self {
-        Self { key_map_bytes: KEY_MAP_BYTES.at(parts.memory), parts }
+        Self {
+            key_map_bytes: KEY_MAP_BYTES.at(parts.memory),
+            parts,
+            progress: JobProgress::default(),
+        }
     }
 
     /// Reads the planned extents, and commits objects in their place.
@@ -135,6 +141,7 @@ impl Merger {
         let mut inputs = Inputs::new(&self.parts, plan, &dirty);
         for mut rest in dirty {
             while let Some((slice, batches)) = inputs.next_slice(&mut rest).await? {
+                self.progress.note();
                 if !off_thread(editor, move |editor| editor.note_keys(slice.partition, &batches))
                     .await?
                 {
@@ -166,6 +173,7 @@ impl Merger {
             let object = outputs.for_extent(planned, layout.retention_class).await?;
             editor.growth_left = EXTENT_GROWTH_BYTES_MAX;
             while let Some((mut slice, mut batches)) = inputs.next_slice(&mut rest).await? {
+                self.progress.note();
                 if is_compaction || layout.codec.is_some() || slice.base_offset < log_start {
                     let edit = BatchEdit { partition, log_start, layout };
                     let edit_all = move |editor: &mut BatchEditor| {

@@ -67,6 +67,7 @@ use std::time::Duration;
 use ottla_control_api::{CallError, MergeControl, MergePlan, OpError, PlannedExtent};
 use ottla_env::Random;
 use ottla_format::command::Fenced;
+use ottla_jobs::JobError;
 use ottla_model::{ClusterId, ObjectId};
 use ottla_object_io::{Store, StoreError, StoreErrorKind};
 use ottla_telemetry::Metrics;
@@ -78,10 +79,10 @@ use crate::limits::{MERGE_AGE_DEFAULT, MERGE_INTERVAL_DEFAULT};
 
 pub use lease::MergeLease;
 pub use merger::{MergeResult, Merger};
-pub use mover::{move_all, start_moving};
+pub use mover::{move_all, move_job};
 pub use remains::CompactionRemains;
 pub use replacement::SalvagedPart;
-pub use task::start_merging;
+pub use task::merge_job;
 pub use verification::DamagedExtent;
 
 /// The settings of the merge.
@@ -172,6 +173,16 @@ fn joined<T>(task: Result<T, JoinError>) -> Result<T, MergeError> {
 /// Whether the error tells of the object, not of the way to it.
 fn is_damage(error: &StoreError) -> bool {
     matches!(error.kind(), StoreErrorKind::NotFound | StoreErrorKind::Corrupt)
+}
+
+impl From<MergeError> for JobError {
+    fn from(error: MergeError) -> Self {
+        match error {
+            MergeError::LeaseOver => Self::LeaseOver,
+            MergeError::Input { .. } => Self::BadInput(error.to_string()),
+            _ => Self::Failed(error.to_string()),
+        }
+    }
 }
 
 impl From<OpError<Fenced>> for MergeError {

@@ -1,105 +1,76 @@
 //! The move: inline records go from the controllers into objects.
 //!
 //! It is a merge whose inputs come from the state. Its objects have level 0, so the next merge joins their extents with
-//! their neighbours in brokers' objects. It has a lease and a task of its own, and no pause: a merge can take minutes,
+//! their neighbours in brokers' objects. It is a job of its own, without a pause: a merge can take minutes,
 //! and the controllers hold few inline bytes.
 
 use std::sync::Arc;
 
+use async_trait::async_trait;
 use ottla_control_api::{
     InlineExtent, MERGED_OBJECT_BYTES, MoveControl, OutputLimit, PlannedExtent, retry,
 };
-use ottla_env::{StoppableTask, delay};
-use ottla_format::command::ReleaseLease;
-use ottla_model::{BrokerAuthor, BytePosition, JobId};
-use tokio::sync::watch;
+use ottla_jobs::{Job, JobError, JobKind, JobRun, JobStep, JobTerms};
+use ottla_model::BytePosition;
 use tokio::time::Instant;
 
 use super::output::MergedObject;
 use super::uploads::upload_output;
 use super::{MergeError, MergeLease, MergeParts, Merger};
-use crate::limits::{MERGE_COMMIT_TIME, MOVE_INTERVAL, MOVE_LEASE_MIN};
+use crate::limits::{JOB_STALL_MAX, MERGE_COMMIT_TIME, MOVE_INTERVAL, MOVE_LEASE_MIN};
 
-/// Starts the task that moves. `author` is this process's present registration, which holds the lease.
-///
-/// Without the task in any process, the controllers fill with inline records, and then decline further ones.
-pub fn start_moving(
-    parts: MergeParts,
-    control: Arc<dyn MoveControl>,
-    author: watch::Receiver<BrokerAuthor>,
-) -> StoppableTask {
-    let mut mover = Mover { merger: Merger::new(parts), control, lease: None, has_failed: false };
-    let moves = async move {
-        loop {
-            delay(MOVE_INTERVAL).await;
-            let author = *author.borrow();
-            mover.step(author).await;
-        }
+/// The move. Without it on any node, the controllers fill with inline records, and then decline further ones.
+pub fn move_job(parts: MergeParts, control: Arc<dyn MoveControl>) -> JobKind {
+    let terms = JobTerms {
+        back_off_max: 2 * MOVE_INTERVAL,
+        stall_max: JOB_STALL_MAX,
+        lease_min: MOVE_LEASE_MIN,
+        writes_objects: true,
+        ..JobTerms::new("move", MOVE_INTERVAL)
     };
-    StoppableTask::start("the move of inline records", |stopped| async move {
-        tokio::select! {
-            biased;
-            // Also when the sender was dropped.
-            _ = stopped => {}
-            () = moves => {}
-        }
+    JobKind::new(terms, move |progress| MoveJob {
+        merger: Merger { progress, ..Merger::new(parts.clone()) },
+        control: Arc::clone(&control),
+        lease: None,
+        has_failed: false,
     })
 }
 
-struct Mover {
+struct MoveJob {
     merger: Merger,
     control: Arc<dyn MoveControl>,
-    /// With the time at which it was acquired.
-    lease: Option<(MergeLease, Instant)>,
+    lease: Option<MergeLease>,
     /// The last move failed, and may have left an upload.
     has_failed: bool,
 }
 
-impl Mover {
-    /// Moves all inline records, unless there are none or another process holds the lease.
-    async fn step(&mut self, author: BrokerAuthor) {
+#[async_trait]
+impl Job for MoveJob {
+    /// Takes no lease while there are no inline records.
+    async fn acquire(&mut self, run: &mut JobRun) -> Result<bool, JobError> {
         match self.control.inline_extents(None, 0).await {
-            Ok(page) if page.has_more => {}
-            Ok(_) => return self.release_after_failure().await,
+            Ok(page) if page.has_more => {
+                return Ok(run.acquire(run.job()).await?.lease().is_some());
+            }
+            // No further move decides the upload of the failed one. The sweep can delete it once the lease is over.
+            Ok(_) if self.has_failed => self.has_failed = run.release().await.is_err(),
+            Ok(_) => {}
             // A leader of an earlier version has no such query, and the session reports one that is away.
-            Err(error) => return tracing::debug!(%error, "cannot look for inline records"),
+            Err(error) => tracing::debug!(%error, "cannot look for inline records"),
         }
-        let moved = self.move_under_lease(author).await;
+        Ok(false)
+    }
+
+    async fn step(&mut self, run: &mut JobRun) -> Result<JobStep, JobError> {
+        let lease = MergeLease::of_run(run, &mut self.lease).ok_or(JobError::LeaseOver)?;
+        let moved = move_all(&self.merger, &*self.control, lease).await;
         self.has_failed = moved.is_err();
-        let Err(error) = moved else { return };
+        Ok(moved.map(|()| JobStep::Idle)?)
+    }
+
+    fn failed(&mut self, _: &JobRun, error: &JobError) {
         self.merger.parts.metrics.inline().move_failures.inc();
         tracing::warn!(%error, "cannot move inline records into an object; retrying");
-        if error == MergeError::LeaseOver {
-            self.lease = None;
-        } else if let Some((lease, _)) =
-            self.lease.take_if(|(_, at)| at.elapsed() >= MOVE_LEASE_MIN)
-        {
-            lease.release(&*self.control).await;
-            // Another process gets its turn.
-            delay(MOVE_INTERVAL).await;
-        }
-    }
-
-    /// Ends the lease when no further move decides the upload of a failed one. The sweep can then delete that.
-    async fn release_after_failure(&mut self) {
-        let Some((lease, _)) = self.lease.filter(|_| self.has_failed) else { return };
-        let release = ReleaseLease { job: lease.job, lease: lease.epoch };
-        if self.control.release_lease(release).await.is_ok() {
-            (self.lease, self.has_failed) = (None, false);
-        }
-    }
-
-    async fn move_under_lease(&mut self, author: BrokerAuthor) -> Result<(), MergeError> {
-        let Self { merger, control, lease, .. } = self;
-        if lease.is_none_or(|(lease, _)| lease.author != author) {
-            let random = &merger.parts.random;
-            let acquired = MergeLease::acquire_of(JobId::MOVE, &**control, author, random).await?;
-            *lease = acquired.map(|lease| (lease, Instant::now()));
-        }
-        match lease {
-            Some((lease, _)) => move_all(merger, &**control, lease).await,
-            None => Ok(()),
-        }
     }
 }
 
@@ -166,5 +137,6 @@ async fn commit(
     let deadline = Instant::now() + MERGE_COMMIT_TIME;
     retry(&merger.parts.random, Some(deadline), || control.commit_move(command.clone())).await?;
     merger.parts.metrics.inline().moved_bytes.add(bytes);
+    merger.progress.note();
     Ok(())
 }

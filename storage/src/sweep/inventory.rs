@@ -143,6 +143,7 @@ impl Sweeper {
             let mut unlisted = merged.await?;
             let mut folders = FolderListing::new(&*self.parts.store, folders);
             while let Some(entries) = folders.next().await? {
+                self.progress.note();
                 unlisted.remove_listed(cluster, &entries);
             }
             let missing = self.still_live(unlisted.ids().collect()).await?;
@@ -178,6 +179,7 @@ impl Sweeper {
         self.inventory().missing = live.iter().map(|object| (object.id, *object)).collect();
         let faults = &self.parts.metrics.faults;
         for object in live.iter().rev().take(MISSING_READS_PER_PASS) {
+            self.progress.note();
             let key = keys::object(self.parts.cluster, &object.name);
             let last_byte = object.size.saturating_sub(1)..object.size;
             let read = self.parts.store.get_range(&key, last_byte, ReadCause::Inspect).await;

@@ -160,6 +160,7 @@ impl Sweeper {
         });
         let mut looks = stream::iter(looks).buffer_unordered(MISSING_LOOKS_AT_ONCE);
         while let Some((id, name, found)) = looks.next().await {
+            self.progress.note();
             match found {
                 Ok(_) => drop(missing.objects.remove(&id)),
                 Err(error) if error.kind() == StoreErrorKind::NotFound => {
@@ -190,6 +191,7 @@ impl Sweeper {
         let known = live.ids().count();
         let mut folders = FolderListing::new(&*parts.store, keys::object_folders(parts.cluster));
         while let Some(mut entries) = folders.next().await? {
+            self.progress.note();
             // A truncated object is not given up.
             entries.iter_mut().for_each(|entry| entry.size = u64::MAX);
             live.remove_listed(parts.cluster, &entries);

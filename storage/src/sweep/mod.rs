@@ -15,7 +15,7 @@
 //! # Lease
 //!
 //! One process of the cluster sweeps: the holder of a lease. Its commands carry the lease, and are
-//! refused when it is over.
+//! refused when it is over. Below feature level 2 there are no leases, and every process sweeps.
 //!
 //! # Order
 //!
@@ -59,7 +59,7 @@
 //!
 //! # Stop and crash
 //!
-//! Every step may be repeated, so a pass may end anywhere. A stop of the task ends it where it
+//! Every step may be repeated, so a pass may end anywhere. A stop of the node ends it where it
 //! waits.
 //!
 //! # Not here
@@ -70,7 +70,7 @@ mod deletion_log;
 mod error;
 mod foreign;
 mod inventory;
-mod lease;
+
 mod missing;
 mod pass;
 mod plan;
@@ -96,7 +96,7 @@ use crate::limits::{
 pub use error::SweepError;
 pub use foreign::{ForeignObjects, ForeignPass};
 pub use pass::{CondemnedPass, OrphanPass, Sweeper};
-pub use task::start_sweeping;
+pub use task::sweep_job;
 
 /// The settings of the sweep.
 #[derive(Clone, Copy, Debug)]

@@ -6,6 +6,7 @@ use std::time::Duration;
 use ottla_control_api::{CondemnedObject, KnownObject, ObjectStanding, SweepMark};
 use ottla_env::delay;
 use ottla_format::command::ForgetObjects;
+use ottla_jobs::JobProgress;
 use ottla_model::{AppliedIndex, LeaseEpoch, ObjectId, ObjectName};
 use ottla_object_io::{FolderListing, StoreError, keys, read_heights, write_height};
 use parking_lot::Mutex;
@@ -28,6 +29,7 @@ pub struct Sweeper {
     pub(super) options: SweepOptions,
     shrinkage: Mutex<Shrinkage>,
     pub(super) inventory: Mutex<Inventory>,
+    pub(super) progress: JobProgress,
 }
 
 /// The result of a pass over condemned objects.
@@ -77,7 +79,13 @@ impl Sweeper {
     /// A sweeper; nothing runs until a pass is called.
     pub fn new(parts: SweepParts, options: SweepOptions) -> Self {
         let shrinkage = Mutex::new(Shrinkage::new(options.share_percent));
-        Self { parts, options, shrinkage, inventory: Mutex::default() }
+        Self {
+            parts,
+            options,
+            shrinkage,
+            inventory: Mutex::default(),
+            progress: JobProgress::default(),
+        }
     }
 
     /// The lease is a new one: another process may have swept before.
@@ -248,6 +256,7 @@ impl Sweeper {
         let mut unlisted = self.live_objects().await?;
         let mut folders = FolderListing::new(&**store, keys::object_folders(*cluster));
         while let Some(entries) = folders.next().await? {
+            self.progress.note();
             unlisted.remove_listed(*cluster, &entries);
             listing.add(*cluster, &entries, clock.now(), self.options.orphan_age);
             if listing.names.len() >= SWEEP_NAMES_AT_ONCE {
@@ -335,6 +344,7 @@ impl Sweeper {
     /// gone. Those that are gone go into the log.
     pub(super) async fn delete(&self, names: &[ObjectName], log: &mut DeletionLog) -> Vec<bool> {
         let SweepParts { cluster, store, metrics, .. } = &self.parts;
+        self.progress.note();
         let began = Instant::now();
         let keys: Vec<String> = names.iter().map(|name| keys::object(*cluster, name)).collect();
         let (gone, error) = match store.delete_many(&keys).await {

@@ -1,31 +1,36 @@
-//! The task that runs a pass whenever one is due.
+//! The job that runs a pass whenever one is due.
 
+use async_trait::async_trait;
 use ottla_control_api::KnownObject;
-use ottla_env::StoppableTask;
-use ottla_model::{AppliedIndex, BrokerAuthor, JobId, LeaseEpoch};
+use ottla_jobs::{Job, JobError, JobKind, JobRun, JobStep, JobTerms, LeaseAnswer};
+use ottla_model::{AppliedIndex, JobId, LeaseEpoch};
 use ottla_object_io::StoreError;
-use tokio::sync::{oneshot, watch};
-use tokio::time::{Instant, MissedTickBehavior, interval_at};
+use tokio::time::Instant;
 
-use super::lease::{SweepLease, release};
 use super::missing::MissingObjects;
 use super::pass::Sweeper;
 use super::plan::ListingSchedule;
 use super::{SweepError, SweepOptions, SweepParts};
-use crate::limits::MISSING_OBJECTS_TRACKED_MAX;
+use crate::limits::{JOB_STALL_MAX, MISSING_OBJECTS_TRACKED_MAX};
 
-/// Starts the task that sweeps. The first pass runs after one interval. `author` is this process's present
-/// registration, which holds the lease.
-///
-/// Without the task, the bucket only grows. A stop ends it in the middle of a pass, if there is one: the next
-/// process continues.
-pub fn start_sweeping(
-    parts: SweepParts,
-    author: watch::Receiver<BrokerAuthor>,
-    options: SweepOptions,
-) -> StoppableTask {
-    let sweeper = Sweeper::new(parts, options);
-    StoppableTask::start("the sweep", |stopped| run(sweeper, author, options, stopped))
+/// The sweep. Without it on any node, the bucket only grows.
+pub fn sweep_job(parts: SweepParts, options: SweepOptions) -> JobKind {
+    let terms = JobTerms {
+        back_off_max: options.interval,
+        stall_max: JOB_STALL_MAX,
+        runs_while_paused: true,
+        ..JobTerms::new("sweep", options.interval)
+    };
+    JobKind::new(terms, move |progress| {
+        let mut sweeper = Sweeper::new(parts.clone(), options);
+        sweeper.progress = progress;
+        SweepJob { sweeper, progress: LeaseProgress::new(None) }
+    })
+}
+
+struct SweepJob {
+    sweeper: Sweeper,
+    progress: LeaseProgress,
 }
 
 /// The progress of a lease. Another holder continues from the bucket and the control plane, and looks for missing
@@ -56,73 +61,51 @@ impl LeaseProgress {
     }
 }
 
-async fn run(
-    sweeper: Sweeper,
-    author: watch::Receiver<BrokerAuthor>,
-    options: SweepOptions,
-    stopped: oneshot::Receiver<()>,
-) {
-    run_passes(&sweeper, author, options, stopped).await;
-    sweeper.clear_inventory();
-}
-
-async fn run_passes(
-    sweeper: &Sweeper,
-    author: watch::Receiver<BrokerAuthor>,
-    options: SweepOptions,
-    mut stopped: oneshot::Receiver<()>,
-) {
-    let mut progress = LeaseProgress::new(None);
-    let mut passes = interval_at(Instant::now() + options.interval, options.interval);
-    passes.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    loop {
-        tokio::select! {
-            biased;
-            // Also when the sender was dropped.
-            _ = &mut stopped => return,
-            _ = passes.tick() => {}
-        }
-        let author = *author.borrow();
-        let done = tokio::select! {
-            biased;
-            _ = &mut stopped => return,
-            done = pass_with_lease(sweeper, author, &options, &mut progress) => done,
+#[async_trait]
+impl Job for SweepJob {
+    async fn acquire(&mut self, run: &mut JobRun) -> Result<bool, JobError> {
+        let lease = match run.acquire(run.job()).await? {
+            LeaseAnswer::Granted(lease) => Some(lease.epoch),
+            LeaseAnswer::Unsupported => None,
+            LeaseAnswer::Refused => return Ok(false),
         };
-        if let Err(error) = done {
-            tracing::warn!(%error, "a sweep pass failed; the next pass retries");
+        if self.progress.lease != lease {
+            tracing::info!("this node holds the sweep lease and deletes unused objects");
+            // A failed pass ends the lease. The time of the missing objects goes on.
+            let missing = std::mem::take(&mut self.progress.missing);
+            let reported = std::mem::take(&mut self.progress.reported);
+            self.progress = LeaseProgress { reported, missing, ..LeaseProgress::new(lease) };
+            self.sweeper.begin_lease();
         }
+        Ok(true)
+    }
+
+    async fn step(&mut self, _: &mut JobRun) -> Result<JobStep, JobError> {
+        match run_pass(&self.sweeper, &self.sweeper.options, &mut self.progress).await {
+            Ok(()) => Ok(JobStep::Idle),
+            Err(SweepError::LeaseOver) => Err(JobError::LeaseOver),
+            Err(error) => Err(JobError::Failed(error.to_string())),
+        }
+    }
+
+    /// Another process counts the missing objects and the leftovers.
+    fn stand_by(&mut self) {
+        self.progress.reported = Vec::new();
+        self.progress.missing = MissingObjects::default();
+        self.sweeper.parts.metrics.sweep.missing.set(0);
+        self.sweeper.report_leftover(None);
+        self.sweeper.clear_inventory();
+    }
+
+    fn failed(&mut self, _: &JobRun, error: &JobError) {
+        tracing::warn!(%error, "a sweep pass failed; the next pass retries");
     }
 }
 
-/// Makes a pass, unless another process sweeps.
-async fn pass_with_lease(
-    sweeper: &Sweeper,
-    author: BrokerAuthor,
-    options: &SweepOptions,
-    progress: &mut LeaseProgress,
-) -> Result<(), SweepError> {
-    let control = &*sweeper.parts.control;
-    let SweepLease::Held(lease) = SweepLease::acquire(control, author).await? else {
-        // Another process counts them.
-        (progress.reported, progress.missing) = (Vec::new(), MissingObjects::default());
-        sweeper.parts.metrics.sweep.missing.set(0);
-        sweeper.report_leftover(None);
-        sweeper.clear_inventory();
-        return Ok(());
-    };
-    if progress.lease != lease {
-        tracing::info!("this node holds the sweep lease and deletes unused objects");
-        // A failed pass ends the lease. The time of the missing objects goes on.
-        let missing = std::mem::take(&mut progress.missing);
-        let reported = std::mem::take(&mut progress.reported);
-        *progress = LeaseProgress { reported, missing, ..LeaseProgress::new(lease) };
-        sweeper.begin_lease();
+impl Drop for SweepJob {
+    fn drop(&mut self) {
+        self.sweeper.clear_inventory();
     }
-    let swept = run_pass(sweeper, options, progress).await;
-    if let (Err(_), Some(lease)) = (&swept, lease) {
-        release(control, lease).await;
-    }
-    swept
 }
 
 async fn run_pass(

@@ -105,9 +105,9 @@ impl OwnHealth {
             add_traffic(&mut activity, &service, (self.local.id().0, &options.broker.az.0));
         }
         if options.cluster.roles.has(Role::Compactor) {
-            activity.merge_delay = (options.merge.age + options.merge.interval).as_secs();
+            activity.merge_delay = (options.jobs.merge.age + options.jobs.merge.interval).as_secs();
         }
-        activity.sweep_delay = (options.condemned_delay + options.sweep.interval).as_secs();
+        activity.sweep_delay = (options.condemned_delay + options.jobs.sweep.interval).as_secs();
         activity
     }
 

@@ -23,6 +23,7 @@ use ottla_rpc::{LocalNode, Peers};
 use ottla_telemetry::{FaultKind, Faults};
 
 use super::limits::{COMPARISON_PAUSE_FIRST, COMPARISON_PAUSE_MAX};
+use crate::jobs::JobOptions;
 use crate::options::NodeOptions;
 
 /// The shared settings of this node's roles, by name. Equal values have equal texts.
@@ -67,7 +68,8 @@ fn of_controller(options: &NodeOptions) -> Vec<(&'static str, String)> {
     ]
 }
 
-fn of_compactor(NodeOptions { merge, sweep, .. }: &NodeOptions) -> Vec<(&'static str, String)> {
+fn of_compactor(options: &NodeOptions) -> Vec<(&'static str, String)> {
+    let JobOptions { merge, sweep, .. } = &options.jobs;
     vec![
         ("merge.interval", show_duration(merge.interval)),
         ("merge.age", show_duration(merge.age)),

@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::Result;
 use ottla_config::Config;
 use ottla_model::AppliedIndex;
-use ottla_node::{ClusterOptions, ControllerBounds, OperatorOptions, SecurityOptions};
+use ottla_node::{ClusterOptions, ControllerBounds, JobOptions, OperatorOptions, SecurityOptions};
 use ottla_object_io::{Store, StoreOptions, StoreUrl};
 use ottla_service::BrokerOptions;
 use ottla_storage::merge::MergeOptions;
@@ -58,6 +58,7 @@ pub struct WriteSettings {
     write: ottla_node::WriteSettings,
     security: SecurityOptions,
     operator: OperatorOptions,
+    jobs: JobOptions,
 }
 
 impl WriteSettings {
@@ -84,10 +85,11 @@ impl NodeOptions {
                 write: options.write,
                 security: options.security,
                 operator: options.operator,
+                jobs: options.jobs.clone(),
             },
             cache_bytes: options.cache_bytes,
-            merge: options.merge,
-            sweep: options.sweep,
+            merge: options.jobs.merge,
+            sweep: options.jobs.sweep,
             controller: options.controller,
             archive_tail_pieces_max: options.bounds.archive_tail_pieces_max,
             offsets_retention: options.offsets_retention,
@@ -109,11 +111,10 @@ impl NodeOptions {
             operator: self.write.operator,
             store_url: self.store_url,
             store: self.store,
+            jobs: JobOptions { merge: self.merge, sweep: self.sweep, ..self.write.jobs },
             write: self.write.write,
             security: self.write.security,
             cache_bytes: self.cache_bytes,
-            merge: self.merge,
-            sweep: self.sweep,
             controller: self.controller,
             bounds: ControllerBounds {
                 archive_tail_pieces_max: self.archive_tail_pieces_max,

@@ -20,7 +20,7 @@ use ottla_model::{
     PartitionIndex, ProcessNonce, TimestampMs, TopicId, TopicName,
 };
 use ottla_object_io::{Payload, Store, StoreOptions, keys};
-use ottla_storage::sweep::{SweepOptions, SweepParts, start_sweeping};
+use ottla_storage::sweep::{SweepOptions, SweepParts, sweep_job};
 use ottla_telemetry::Metrics;
 use tokio::sync::watch;
 
@@ -64,7 +64,8 @@ impl Node {
         let request =
             RegisterBroker { broker: SWEEPER, nonce: ProcessNonce(1), profile: Default::default() };
         let author = controller.api().register_broker(request).await.unwrap().author;
-        let sweep = start_sweeping(parts, watch::channel(author).1, OPTIONS);
+        let sweep = ottla_test_kit::job_host(controller.api(), author)
+            .start(ottla_model::JobId::SWEEP, sweep_job(parts, OPTIONS));
         Self { controller, store, sweep }
     }
 

@@ -72,8 +72,8 @@ async fn merges_that_fail_for_hours_take_few_leases() {
         memory: MemoryScale::FULL,
         metrics: Metrics::new(),
     };
-    let (_author, authors) = tokio::sync::watch::channel(AUTHOR);
-    let task = start_merging(parts, authors, MergeOptions::default());
+    let job = merge_job(parts, MergeOptions::default());
+    let task = ottla_test_kit::job_host(control.clone(), AUTHOR).start(JobId::MERGE, job);
     ottla_env::delay(Duration::from_secs(4 * 3_600)).await;
     task.stop().await;
     let leases = control.leases.load(Ordering::SeqCst);

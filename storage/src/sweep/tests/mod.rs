@@ -23,7 +23,6 @@ use ottla_object_io::{Payload, Store as _, keys, read_heights};
 use ottla_telemetry::Metrics;
 use ottla_test_kit::values::{merged_name, object_name};
 use parking_lot::{Mutex, MutexGuard};
-use tokio::sync::watch;
 
 use super::*;
 use crate::limits::SWEEP_BATCH;
@@ -211,7 +210,8 @@ impl World {
 
     /// Starts the sweep of broker 1.
     fn start(&self) -> StoppableTask {
-        start_sweeping(self.parts(), watch::channel(author(1)).1, self.options)
+        let job = sweep_job(self.parts(), self.options);
+        ottla_test_kit::job_host(self.control.clone(), author(1)).start(JobId::SWEEP, job)
     }
 
     fn sweeper(&self) -> Sweeper {

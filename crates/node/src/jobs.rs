@@ -1,0 +1,136 @@
+//! The background jobs of a compactor.
+
+use std::sync::{Arc, Weak};
+
+use futures_util::future::select_all;
+use ottla_broker::{Broker, BrokerStartError};
+use ottla_control_api::ControlPlane;
+use ottla_env::StoppableTask;
+use ottla_jobs::{JobHost, JobKind};
+use ottla_model::{BrokerProfile, JobId};
+use ottla_object_io::Store;
+use ottla_service::{JobSession, Service};
+use ottla_storage::merge::{MergeOptions, MergeParts, merge_job, move_job};
+use ottla_storage::sweep::{SweepOptions, SweepParts, sweep_job};
+
+use crate::node::if_some;
+use crate::node_end::NodeEnd;
+use crate::node_rpc::NodeRpc;
+use crate::start_context::StartContext;
+use crate::start_error::NodeStartError;
+
+/// The options of a compactor's jobs.
+#[derive(Clone, Debug)]
+pub struct JobOptions {
+    /// The merge.
+    pub merge: MergeOptions,
+    /// The sweep.
+    pub sweep: SweepOptions,
+    /// The kinds of stored jobs that the node runs. Without any, it does not look for such jobs.
+    pub stored_kinds: Vec<StoredKind>,
+}
+
+/// Makes a kind of stored jobs; `None` when the node lacks a part that the kind needs.
+pub type StoredKind = fn(&JobSurroundings) -> Option<JobKind>;
+
+/// The parts of a node that stored jobs work with.
+#[derive(Clone)]
+pub struct JobSurroundings {
+    /// The object store.
+    pub store: Arc<dyn Store>,
+    /// The operations of the node's broker; `None` without that role.
+    pub service: Option<Weak<Service>>,
+}
+
+/// The running jobs.
+pub(crate) struct NodeJobs {
+    /// `None` with a broker: its session holds the leases.
+    session: Option<JobSession>,
+    tasks: Vec<StoppableTask>,
+}
+
+impl NodeJobs {
+    pub async fn start(
+        context: &StartContext<'_>,
+        rpc: &NodeRpc,
+        broker: Option<&Broker>,
+        store: Arc<dyn Store>,
+        control: Arc<dyn ControlPlane>,
+    ) -> Result<Self, NodeStartError> {
+        let StartContext { options, clock, random, metrics, .. } = context;
+        let mut session = None;
+        let author = match broker {
+            Some(broker) => broker.author(),
+            None => session.insert(start_session(context, rpc, &control).await?).author(),
+        };
+        let host = JobHost {
+            leases: Arc::clone(&control) as Arc<_>,
+            author,
+            is_aside: broker.map(|broker| broker.is_aside()),
+            random: random.clone(),
+            metrics: Arc::clone(metrics),
+        };
+        let merge = MergeParts {
+            cluster: rpc.cluster_id(),
+            store: Arc::clone(&store),
+            control: Arc::clone(&control) as Arc<_>,
+            random: random.clone(),
+            memory: options.broker.edge.memory,
+            metrics: Arc::clone(metrics),
+        };
+        let sweep = SweepParts {
+            cluster: rpc.cluster_id(),
+            store: Arc::clone(&store),
+            control: Arc::clone(&control) as Arc<_>,
+            clock: clock.clone(),
+            metrics: Arc::clone(metrics),
+        };
+        let mut tasks = vec![
+            host.start(JobId::MOVE, move_job(merge.clone(), Arc::clone(&control) as Arc<_>)),
+            host.start(JobId::MERGE, merge_job(merge, options.jobs.merge)),
+            host.start(JobId::SWEEP, sweep_job(sweep, options.jobs.sweep)),
+        ];
+        let surroundings =
+            JobSurroundings { store, service: broker.map(|broker| broker.weak_service()) };
+        let kinds: Vec<JobKind> =
+            options.jobs.stored_kinds.iter().filter_map(|kind| kind(&surroundings)).collect();
+        if !kinds.is_empty() {
+            tasks.push(host.start_stored(control, kinds));
+        }
+        Ok(Self { session, tasks })
+    }
+
+    /// Waits until the session or a supervisor ends by itself.
+    pub async fn ended(&self) -> NodeEnd {
+        let failed = select_all(self.tasks.iter().map(|task| Box::pin(task.failed())));
+        tokio::select! {
+            biased;
+            end = if_some(self.session.as_ref().map(JobSession::ended)) => NodeEnd::Broker(end),
+            (task, ..) = failed => NodeEnd::Task(task),
+        }
+    }
+
+    pub async fn stop(self) {
+        for task in self.tasks {
+            task.stop().await;
+        }
+        if let Some(session) = self.session {
+            session.leave().await;
+        }
+    }
+}
+
+async fn start_session(
+    context: &StartContext<'_>,
+    rpc: &NodeRpc,
+    control: &Arc<dyn ControlPlane>,
+) -> Result<JobSession, BrokerStartError> {
+    let profile = BrokerProfile {
+        endpoints: [].into(),
+        internal: rpc.address.clone(),
+        ..context.options.broker.profile()
+    };
+    let sessions = Arc::clone(control);
+    let session = JobSession::start(sessions, rpc.local.id(), profile, context.random.clone());
+    session.await.map_err(|error| BrokerStartError::Service(error.into()))
+}
