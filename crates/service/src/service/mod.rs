@@ -35,6 +35,7 @@
 //! | `transactions` | begins, ends, lists and describes transactions |
 //! | `users`, `tokens` | SCRAM credentials; delegation tokens |
 //! | `revocation`, `owners` | the end of all that rests on a user; the users of background work |
+//! | `jobs` | creates, pauses, deletes and describes stored jobs |
 //! | `overview` | groups, partitions and transactions of the whole cluster, from any broker |
 //! | `surroundings` | settings, metrics, routes and the stop, for front ends |
 //! | `traffic`, `canary`, `own_records` | counters by connection and topic; a round trip of the broker's own |
@@ -54,6 +55,7 @@ mod fetch;
 mod forwarding;
 mod group_configs;
 mod groups;
+mod jobs;
 mod metering;
 mod offsets;
 mod overview;

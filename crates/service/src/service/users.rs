@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use ottla_control_api::JobSummary;
 use ottla_control_api::security::{
     DelegationToken, ScramCredential, SecurityChange, SecurityEntry, SecurityKey, SecuritySnapshot,
 };
@@ -70,7 +71,8 @@ impl Service {
         let is_ended = |token: &DelegationToken| {
             replaced.contains(&token.owner) || replaced.contains(&token.requester)
         };
-        let namesakes = namesakes_of_owners(&tables, &accepted);
+        let jobs = self.stored_jobs().await?;
+        let namesakes = namesakes_of_owners(&tables, &jobs, &accepted);
         accepted.extend(namesakes.into_iter().map(|user| self.revocation(&tables, user)));
         self.remove_tokens(caller, is_ended).await?;
         let outcomes =
@@ -106,6 +108,7 @@ impl Service {
 /// The new users that have the name of a deleted owner of background work. A revocation keeps that work from them.
 fn namesakes_of_owners<'a>(
     tables: &'a SecuritySnapshot,
+    jobs: &'a [JobSummary],
     changes: &[SecurityChange],
 ) -> BTreeSet<&'a Principal> {
     let stored = changes.iter().filter_map(|change| match change {
@@ -115,7 +118,12 @@ fn namesakes_of_owners<'a>(
     let new: BTreeSet<&str> =
         stored.filter(|user| tables.credentials_of(user).next().is_none()).collect();
     let owners = work_owners(tables).filter(|owner| owner.is_stored_user);
-    owners.map(|owner| &owner.principal).filter(|user| new.contains(user.name())).collect()
+    let of_jobs = jobs.iter().filter_map(|job| job.stored_user.as_ref());
+    owners
+        .map(|owner| &owner.principal)
+        .chain(of_jobs)
+        .filter(|user| new.contains(user.name()))
+        .collect()
 }
 
 fn deletes_nothing_missing(
