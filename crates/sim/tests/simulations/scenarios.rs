@@ -86,3 +86,8 @@ fn nodes_start_on_a_full_store_and_stop_on_a_slow_one_without_a_loss() {
 fn time_catches_up_after_a_stop_and_ignores_one_wrong_clock() {
     assert_rules_hold(Subject::Clocks);
 }
+
+#[test]
+fn a_stored_job_moves_after_a_hang_and_a_kill_and_its_old_workers_are_fenced() {
+    assert_rules_hold(Subject::Jobs);
+}

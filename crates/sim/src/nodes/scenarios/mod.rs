@@ -18,6 +18,7 @@ mod copies;
 mod half_broken;
 mod identities;
 mod inline;
+mod jobs;
 mod late_requests;
 mod merges;
 mod observer;
@@ -86,6 +87,8 @@ pub enum Subject {
     Stores,
     /// Downtime, and wrong clocks.
     Clocks,
+    /// Stored jobs.
+    Jobs,
 }
 
 struct Scenario {
@@ -97,7 +100,7 @@ struct Scenario {
 }
 
 impl Subject {
-    const ALL: [Self; 17] = [
+    const ALL: [Self; 18] = [
         Self::Copies,
         Self::Restores,
         Self::HalfBroken,
@@ -115,6 +118,7 @@ impl Subject {
         Self::LateRequests,
         Self::Stores,
         Self::Clocks,
+        Self::Jobs,
     ];
 
     fn scenarios(self) -> &'static [Scenario] {
@@ -136,6 +140,7 @@ impl Subject {
             Self::LateRequests => late_requests::SCENARIOS,
             Self::Stores => stores::SCENARIOS,
             Self::Clocks => clocks::SCENARIOS,
+            Self::Jobs => jobs::SCENARIOS,
         }
     }
 }

@@ -323,6 +323,11 @@ impl Server {
         self.options.controller.accept_clock_step_at = Some(at.0.unsigned_abs() / 1_000);
     }
 
+    /// From its next start on, the node runs the stored jobs of this kind.
+    pub fn add_job_kind(&mut self, kind: ottla_node::StoredKind) {
+        self.options.jobs.stored_kinds.push(kind);
+    }
+
     /// Accepts the loss of the log up to an entry, or none, from the next start on.
     pub fn accept_loss(&mut self, up_to: Option<u64>) {
         self.options.controller.accept_loss_up_to = up_to;
