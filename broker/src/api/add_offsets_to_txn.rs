@@ -9,7 +9,7 @@
 
 use kafka_protocol::messages::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse, ApiKey};
 use ottla_model::GroupId;
-use ottla_service::{Caller, Service, ServiceError};
+use ottla_service::{Caller, ClientName, Service, ServiceError};
 
 use super::Handler;
 use super::transaction_fields::{fenced_as, sender};
@@ -34,7 +34,7 @@ async fn handle(
     request: AddOffsetsToTxnRequest,
 ) -> AddOffsetsToTxnResponse {
     let sender = sender(&request.transactional_id, request.producer_id, request.producer_epoch);
-    let added = service.add_offsets(caller, sender, GroupId(text(&request.group_id.0))).await;
+    let added = service.add_offsets(caller, sender, ClientName(text(&request.group_id.0))).await;
     let code = added.err().map_or(0, |kind| fenced_as(kind, version >= FENCED_FROM).code());
     AddOffsetsToTxnResponse::default().with_error_code(code)
 }

@@ -12,7 +12,7 @@ use kafka_protocol::messages::{
     AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse, ApiKey,
 };
 use ottla_model::GroupId;
-use ottla_service::{Caller, PartitionsOf, Service, ServiceError};
+use ottla_service::{Caller, ClientName, PartitionsOf, Service, ServiceError};
 use uuid::Uuid;
 
 use super::Handler;
@@ -43,7 +43,7 @@ async fn handle(
         })
         .collect();
     let results = match service
-        .alter_share_offsets(caller, GroupId(text(&request.group_id.0)), &requested)
+        .alter_share_offsets(caller, ClientName(text(&request.group_id.0)), &requested)
         .await
     {
         Ok(results) => results,

@@ -20,7 +20,7 @@ use ottla_format::command::GroupKind;
 use ottla_groups::limits::LOAD_WAIT;
 use ottla_groups::{ConsumerGroupDescription, DescribedConsumer, GroupError};
 use ottla_model::{GroupId, PartitionId, ResourceType};
-use ottla_service::{Caller, GroupService, Service, ServiceError, TopicKey};
+use ottla_service::{Caller, ClientName, GroupService, Service, ServiceError, TopicKey};
 use ottla_storage::budget::Reservation;
 use tokio::time::Instant;
 use uuid::Uuid;
@@ -87,7 +87,7 @@ pub(crate) async fn respond(
     let mut memory = groups.reserve(0);
     let mut described = Vec::with_capacity(request.group_ids.len());
     for id in request.group_ids {
-        let group = GroupId(text(&id.0));
+        let group = ClientName(text(&id.0));
         let result = match &mut memory {
             Some(memory) => {
                 groups.describe_consumers((group, GroupKind::Consumer), memory, deadline).await

@@ -19,7 +19,9 @@ use kafka_protocol::protocol::StrBytes;
 use ottla_groups::consumer::Assignor;
 use ottla_groups::{ConsumerEpoch, ConsumerHeartbeat, ConsumerLeave, ConsumerProgress, GroupError};
 use ottla_model::{GroupId, PartitionId, PartitionIndex, TopicId};
-use ottla_service::{Caller, GroupService, Service, ServiceError, ServiceErrorKind as Kind};
+use ottla_service::{
+    Caller, ClientName, GroupService, Service, ServiceError, ServiceErrorKind as Kind,
+};
 use ottla_storage::budget::Reservation;
 use uuid::Uuid;
 
@@ -80,7 +82,7 @@ pub(crate) async fn respond(
     version: i16,
     request: ConsumerGroupHeartbeatRequest,
 ) -> (ConsumerGroupHeartbeatResponse, Option<Reservation>) {
-    let group = GroupId(text(&request.group_id.0));
+    let group = ClientName(text(&request.group_id.0));
     if let Err(error) = check(version, &request) {
         // A denial comes first.
         let names = request.subscribed_topic_names.iter().flatten().map(|name| name.as_str());

@@ -11,7 +11,7 @@
 use kafka_protocol::messages::delete_groups_response::DeletableGroupResult;
 use kafka_protocol::messages::{ApiKey, DeleteGroupsRequest, DeleteGroupsResponse};
 use ottla_model::GroupId;
-use ottla_service::{Caller, GroupService, Service, ServiceError};
+use ottla_service::{Caller, ClientName, GroupService, Service, ServiceError};
 
 use super::Handler;
 use crate::errors::KafkaError as _;
@@ -59,7 +59,7 @@ pub(crate) async fn respond(
     groups: GroupService<'_>,
     request: DeleteGroupsRequest,
 ) -> DeleteGroupsResponse {
-    let ids = request.groups_names.iter().map(|id| GroupId(text(&id.0))).collect();
+    let ids = request.groups_names.iter().map(|id| ClientName(text(&id.0))).collect();
     let deleted = groups.delete_groups(ids).await;
     let results = request.groups_names.into_iter().zip(deleted).map(|(id, deleted)| {
         let code = deleted.err().map_or(0, |kind| kind.code());

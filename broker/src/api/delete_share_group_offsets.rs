@@ -7,7 +7,7 @@ use kafka_protocol::messages::{
     ApiKey, DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse,
 };
 use ottla_model::GroupId;
-use ottla_service::{Caller, PartitionsOf, Service, ServiceError};
+use ottla_service::{Caller, ClientName, PartitionsOf, Service, ServiceError};
 use uuid::Uuid;
 
 use super::Handler;
@@ -33,7 +33,7 @@ async fn handle(
         .map(|topic| PartitionsOf::indexed(topic.topic_name.as_str(), []))
         .collect();
     let results = match service
-        .delete_share_offsets(caller, GroupId(text(&request.group_id.0)), &requested)
+        .delete_share_offsets(caller, ClientName(text(&request.group_id.0)), &requested)
         .await
     {
         Ok(results) => results,

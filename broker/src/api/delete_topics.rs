@@ -20,7 +20,7 @@ use kafka_protocol::messages::{ApiKey, TopicName as WireName};
 use kafka_protocol::protocol::StrBytes;
 use ottla_control_api::view::TopicInfo;
 use ottla_model::TopicId;
-use ottla_service::{Caller, Service, ServiceError, ServiceErrorKind, TopicDeletion};
+use ottla_service::{Caller, Service, ServiceError, ServiceErrorKind, Topic, TopicDeletion};
 use uuid::Uuid;
 
 use super::Handler;
@@ -93,7 +93,7 @@ fn named_topics(request: DeleteTopicsRequest, version: i16) -> Vec<(Option<WireN
 }
 
 fn result(
-    deleted: Result<Arc<TopicInfo>, ServiceError>,
+    deleted: Result<Topic, ServiceError>,
     name: Option<WireName>,
     id: Uuid,
     version: i16,

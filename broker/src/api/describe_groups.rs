@@ -21,7 +21,7 @@ use ottla_groups::classic::ClassicGroupState;
 use ottla_groups::limits::LOAD_WAIT;
 use ottla_groups::{GroupDescription, GroupError};
 use ottla_model::{GroupId, ResourceType};
-use ottla_service::{Caller, GroupService, Service, ServiceError};
+use ottla_service::{Caller, ClientName, GroupService, Service, ServiceError};
 use ottla_storage::budget::Reservation;
 use tokio::time::Instant;
 
@@ -88,7 +88,7 @@ pub(crate) async fn respond(
     let mut memory = groups.reserve(0);
     let mut described = Vec::with_capacity(request.groups.len());
     for id in request.groups {
-        let group = GroupId(text(&id.0));
+        let group = ClientName(text(&id.0));
         let result = match &mut memory {
             Some(memory) => groups.describe(group, memory, deadline).await,
             None => Err(GroupError::NotAvailable),

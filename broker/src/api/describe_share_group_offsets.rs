@@ -17,7 +17,8 @@ use kafka_protocol::messages::{
 use ottla_groups::GroupError;
 use ottla_model::GroupId;
 use ottla_service::{
-    Caller, PartitionsOf, Service, ServiceError, ServiceErrorKind as Kind, ShareTopicProgress,
+    Caller, ClientName, PartitionsOf, Service, ServiceError, ServiceErrorKind as Kind,
+    ShareTopicProgress,
 };
 use ottla_storage::budget::Reservation;
 use ottla_wire::codec::{DELIVERY_COUNTS, LAG, WANTS_COUNTS};
@@ -59,7 +60,7 @@ async fn handle(
                 service
                     .describe_share_offsets(
                         caller,
-                        GroupId(text(&group.group_id.0)),
+                        ClientName(text(&group.group_id.0)),
                         requested,
                         memory,
                     )

@@ -21,7 +21,7 @@ use ottla_control_api::view::TopicInfo;
 use ottla_model::ResourceType;
 use ottla_service::routing::route::ClientRoute;
 use ottla_service::{
-    Access, Caller, Service, ServiceError, ServiceErrorKind, TopicKey, is_internal,
+    Access, Caller, Service, ServiceError, ServiceErrorKind, Topic, TopicKey, is_internal,
 };
 use uuid::Uuid;
 
@@ -112,7 +112,7 @@ impl Page<'_> {
     /// `start` is the first partition.
     fn response(
         mut self,
-        topics: Vec<(WireName, Result<Arc<TopicInfo>, ServiceErrorKind>)>,
+        topics: Vec<(WireName, Result<Topic, ServiceErrorKind>)>,
         start: Option<(WireName, i32)>,
     ) -> DescribeTopicPartitionsResponse {
         let (first_topic, first_partition) = start.unwrap_or_default();
@@ -146,7 +146,7 @@ impl Page<'_> {
 
     fn topic(
         &self,
-        topic: &TopicInfo,
+        topic: &Topic,
         partitions: std::ops::Range<i32>,
     ) -> DescribeTopicPartitionsResponseTopic {
         let ranked = self.route.placement.topic(topic);

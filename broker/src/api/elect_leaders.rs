@@ -14,7 +14,7 @@ use kafka_protocol::messages::{ApiKey, ElectLeadersRequest, ElectLeadersResponse
 use kafka_protocol::protocol::StrBytes;
 use ottla_control_api::view::TopicInfo;
 use ottla_service::routing::client_zone;
-use ottla_service::{Caller, PartitionsOf, Service, ServiceError, partition_of};
+use ottla_service::{Caller, PartitionsOf, Service, ServiceError, Topic, partition_of};
 
 use super::Handler;
 use crate::errors::KafkaError as _;
@@ -57,7 +57,7 @@ async fn handle(
     let named = request.topic_partitions.unwrap_or_default();
     let placement = service.placement(&caller.listener);
     let zone = client_zone::serving_zone(service.options(), caller, &placement);
-    let lacks_preferred = |topic: &TopicInfo, index| {
+    let lacks_preferred = |topic: &Topic, index| {
         let first = placement.topic(topic).replicas(index, zone).next();
         first.is_some_and(|first| !placement.replicas().serves(first))
     };

@@ -23,7 +23,7 @@ use kafka_protocol::messages::{ApiKey, BrokerId, FindCoordinatorRequest, FindCoo
 use kafka_protocol::protocol::StrBytes;
 use ottla_groups::Coordinators;
 use ottla_model::{AclOperation, GroupId};
-use ottla_service::{Caller, GroupService, Service, ServiceError};
+use ottla_service::{Caller, ClientName, GroupService, Service, ServiceError};
 
 use super::Handler;
 use crate::errors::{self, KafkaError as _};
@@ -139,7 +139,7 @@ impl<'a> Finder<'a> {
         let found = match self.key_type {
             GROUP => self
                 .groups
-                .find_coordinator(&self.coordinators, GroupId(text(key)))
+                .find_coordinator(&self.coordinators, ClientName(text(key)))
                 .map_err(errors::group),
             TRANSACTION => self
                 .groups

@@ -12,7 +12,7 @@
 use kafka_protocol::messages::{ApiKey, HeartbeatRequest, HeartbeatResponse};
 use ottla_groups::Heartbeat;
 use ottla_model::GroupId;
-use ottla_service::{Caller, GroupService, Service, ServiceError};
+use ottla_service::{Caller, ClientName, GroupService, Service, ServiceError};
 
 use super::Handler;
 use crate::errors::{self, KafkaError as _};
@@ -57,7 +57,7 @@ pub(crate) async fn respond(
     groups: GroupService<'_>,
     request: HeartbeatRequest,
 ) -> HeartbeatResponse {
-    let group = GroupId(text(&request.group_id.0));
+    let group = ClientName(text(&request.group_id.0));
     let heartbeat = Heartbeat {
         member_id: text(&request.member_id),
         instance_id: optional_text(&request.group_instance_id),

@@ -22,7 +22,7 @@ use kafka_protocol::protocol::StrBytes;
 use ottla_groups::limits::PROTOCOLS_PER_MEMBER_MAX;
 use ottla_groups::{JoinGroup, JoinGroupError, JoinedGroup, JoinedMember};
 use ottla_model::GroupId;
-use ottla_service::{Caller, GroupService, Service, ServiceError};
+use ottla_service::{Caller, ClientName, GroupService, Service, ServiceError};
 
 use super::Handler;
 use crate::errors::{self, KafkaError as _};
@@ -81,7 +81,7 @@ pub(crate) async fn respond(
     version: i16,
     request: JoinGroupRequest,
 ) -> JoinGroupResponse {
-    let group = GroupId(text(&request.group_id.0));
+    let group = ClientName(text(&request.group_id.0));
     let join = join_of(groups.caller(), version, &request);
     // The wait for the generation does not keep the frame.
     drop(request);

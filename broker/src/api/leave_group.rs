@@ -15,7 +15,7 @@ use kafka_protocol::messages::{ApiKey, LeaveGroupRequest, LeaveGroupResponse};
 use ottla_groups::limits::MEMBERS_PER_GROUP_MAX;
 use ottla_groups::{GroupError, LeaveGroup, LeavingMember};
 use ottla_model::GroupId;
-use ottla_service::{Caller, GroupService, Service, ServiceError};
+use ottla_service::{Caller, ClientName, GroupService, Service, ServiceError};
 
 use super::Handler;
 use crate::errors::{self, KafkaError as _};
@@ -65,7 +65,7 @@ pub(crate) async fn respond(
     version: i16,
     request: LeaveGroupRequest,
 ) -> LeaveGroupResponse {
-    let group = GroupId(text(&request.group_id.0));
+    let group = ClientName(text(&request.group_id.0));
     let leave =
         LeaveGroup { members: leaving_members(version, request), client: groups.caller().key() };
     let members = if version >= MEMBER_LIST { leave.members.clone() } else { Vec::new() };

@@ -15,7 +15,7 @@ use kafka_protocol::messages::list_groups_response::ListedGroup as KafkaListedGr
 use kafka_protocol::messages::{ApiKey, GroupId, ListGroupsRequest, ListGroupsResponse};
 use kafka_protocol::protocol::StrBytes;
 use ottla_groups::ListedGroup;
-use ottla_service::{Caller, GroupService, Service, ServiceError};
+use ottla_service::{Caller, ClientName, GroupService, Service, ServiceError};
 use ottla_storage::budget::Reservation;
 
 use super::Handler;
@@ -75,7 +75,7 @@ pub(crate) async fn respond(
         }
     };
     let (states, types) = (filter(&request.states_filter), filter(&request.types_filter));
-    let is_wanted = |group: &ListedGroup| {
+    let is_wanted = |group: &ListedGroup<ClientName>| {
         passes(&states, group.phase.name()) && passes(&types, group.phase.type_name())
     };
     let listed = groups.into_iter().filter(is_wanted).map(|group| {

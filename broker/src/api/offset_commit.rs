@@ -26,7 +26,8 @@ use kafka_protocol::protocol::StrBytes;
 use ottla_format::command::CommittedOffset;
 use ottla_model::{AclOperation, GroupId, Offset, ResourceType, TopicId};
 use ottla_service::{
-    Caller, CommitAuthor, GroupService, PartitionsOf, Service, ServiceError, ServiceErrorKind,
+    Caller, ClientName, CommitAuthor, GroupService, PartitionsOf, Service, ServiceError,
+    ServiceErrorKind,
 };
 use ottla_wire::codec::{TOPIC_ID, TaggedFields};
 use uuid::Uuid;
@@ -131,7 +132,7 @@ pub(crate) async fn respond(
     version: i16,
     request: OffsetCommitRequest,
 ) -> OffsetCommitResponse {
-    let group = GroupId(text(&request.group_id.0));
+    let group = ClientName(text(&request.group_id.0));
     let author = CommitAuthor {
         member_id: text(&request.member_id),
         instance_id: optional_text(&request.group_instance_id),

@@ -12,7 +12,7 @@ use kafka_protocol::messages::offset_delete_response::{
 };
 use kafka_protocol::messages::{ApiKey, OffsetDeleteRequest, OffsetDeleteResponse};
 use ottla_model::GroupId;
-use ottla_service::{Caller, GroupService, PartitionsOf, Service, ServiceError};
+use ottla_service::{Caller, ClientName, GroupService, PartitionsOf, Service, ServiceError};
 
 use super::Handler;
 use crate::errors::{self, KafkaError as _};
@@ -66,7 +66,7 @@ pub(crate) async fn respond(
         )
     });
     let results = match groups
-        .delete_offsets(GroupId(text(&request.group_id.0)), requested.collect())
+        .delete_offsets(ClientName(text(&request.group_id.0)), requested.collect())
         .await
     {
         Ok(results) => results,

@@ -47,7 +47,7 @@ use ottla_groups::{ConsumerEpoch, GroupError};
 use ottla_model::{AclOperation, GroupId, LEADER_EPOCH, LeaderEpoch};
 use ottla_service::routing::libraries::{record_epoch, unstable_offset};
 use ottla_service::{
-    Caller, GroupOffsetsFailure, GroupOffsetsRequest, GroupOffsetsResult, GroupService,
+    Caller, ClientName, GroupOffsetsFailure, GroupOffsetsRequest, GroupOffsetsResult, GroupService,
     PartitionsOf, ResponseSizes, Service, ServiceError, ServiceErrorKind, TopicKey, TopicOffsets,
 };
 use ottla_storage::budget::Reservation;
@@ -219,7 +219,7 @@ fn coded(fetched: GroupOffsetsResult) -> CodedOffsets {
 
 fn response(
     version: i16,
-    mut results: impl Iterator<Item = (GroupId, CodedOffsets)>,
+    mut results: impl Iterator<Item = (ClientName, CodedOffsets)>,
 ) -> OffsetFetchResponse {
     if version < GROUP_LIST {
         let (_, fetched) = results.next().expect("such a request names exactly one group");
@@ -240,7 +240,7 @@ fn requested_groups(version: i16, request: OffsetFetchRequest) -> Vec<GroupOffse
         let topics = topics.map(|topics| {
             topics.into_iter().map(|topic| named(&topic.name, topic.partition_indexes)).collect()
         });
-        let group = GroupId(text(&request.group_id.0));
+        let group = ClientName(text(&request.group_id.0));
         return vec![GroupOffsetsRequest { group, member: None, topics, requires_stable }];
     }
     let groups = request.groups.into_iter().map(|group| {
@@ -254,7 +254,7 @@ fn requested_groups(version: i16, request: OffsetFetchRequest) -> Vec<GroupOffse
             epoch: group.member_epoch,
         });
         GroupOffsetsRequest {
-            group: GroupId(text(&group.group_id.0)),
+            group: ClientName(text(&group.group_id.0)),
             member,
             topics,
             requires_stable,

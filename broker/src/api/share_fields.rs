@@ -7,7 +7,7 @@ use kafka_protocol::protocol::StrBytes;
 use ottla_format::command::{AcknowledgeType, Acknowledgement};
 use ottla_model::{GroupId, Offset, PartitionId, PartitionIndex, TopicId};
 use ottla_service::share::limits::ACKNOWLEDGED_RANGES_MAX;
-use ottla_service::{ServiceError, ServiceErrorKind, ShareRequest};
+use ottla_service::{ClientName, ServiceError, ServiceErrorKind, ShareRequest};
 use uuid::Uuid;
 
 use crate::request::text::{optional_text, text};
@@ -38,7 +38,9 @@ impl ShareRequestBuilder {
         may_renew: bool,
     ) -> Result<Self, ServiceError> {
         let request = ShareRequest {
-            group: GroupId(text(&group.as_ref().ok_or(invalid("The request has no group id."))?.0)),
+            group: ClientName(text(
+                &group.as_ref().ok_or(invalid("The request has no group id."))?.0,
+            )),
             member: optional_text(member).unwrap_or_default(),
             epoch,
             partitions: BTreeMap::new(),

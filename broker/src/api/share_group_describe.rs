@@ -10,7 +10,7 @@ use ottla_format::command::GroupKind;
 use ottla_groups::limits::LOAD_WAIT;
 use ottla_groups::{DescribedConsumer, GroupError};
 use ottla_model::{GroupId, ResourceType};
-use ottla_service::{Caller, GroupService, Service, ServiceError, TopicKey};
+use ottla_service::{Caller, ClientName, GroupService, Service, ServiceError, TopicKey};
 use ottla_storage::budget::Reservation;
 use tokio::time::Instant;
 use uuid::Uuid;
@@ -40,7 +40,11 @@ async fn handle(
         let result = match &mut memory {
             Some(memory) => {
                 groups
-                    .describe_consumers((GroupId(text(&id.0)), GroupKind::Share), memory, deadline)
+                    .describe_consumers(
+                        (ClientName(text(&id.0)), GroupKind::Share),
+                        memory,
+                        deadline,
+                    )
                     .await
             }
             None => Err(GroupError::NotAvailable),

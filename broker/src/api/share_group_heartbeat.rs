@@ -8,7 +8,7 @@ use kafka_protocol::messages::share_group_heartbeat_response::{Assignment, Topic
 use kafka_protocol::messages::{ApiKey, ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
 use ottla_groups::{ConsumerEpoch, ConsumerHeartbeat};
 use ottla_model::GroupId;
-use ottla_service::{Caller, Service, ServiceError, ServiceErrorKind};
+use ottla_service::{Caller, ClientName, Service, ServiceError, ServiceErrorKind};
 use ottla_storage::budget::Reservation;
 use uuid::Uuid;
 
@@ -49,7 +49,7 @@ async fn handle(
         viewer: None,
     };
     let result =
-        service.share_heartbeat(caller, GroupId(text(&request.group_id.0)), heartbeat).await;
+        service.share_heartbeat(caller, ClientName(text(&request.group_id.0)), heartbeat).await;
     let reserved = result.and_then(|(progress, interval)| {
         Ok((
             reserve(service.groups(caller), &progress).map_err(ServiceErrorKind::Group)?,

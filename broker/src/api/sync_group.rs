@@ -15,7 +15,7 @@ use kafka_protocol::messages::{ApiKey, SyncGroupRequest, SyncGroupResponse};
 use ottla_groups::limits::MEMBERS_PER_GROUP_MAX;
 use ottla_groups::{GroupError, SyncGroup};
 use ottla_model::GroupId;
-use ottla_service::{Caller, GroupService, Service, ServiceError};
+use ottla_service::{Caller, ClientName, GroupService, Service, ServiceError};
 use ottla_storage::budget::Reservation;
 
 use super::Handler;
@@ -84,7 +84,7 @@ pub(crate) async fn respond(
     if version >= PROTOCOL_REQUIRED && !names_protocol {
         return refuse(GroupError::InconsistentProtocol);
     }
-    let group = GroupId(text(&request.group_id.0));
+    let group = ClientName(text(&request.group_id.0));
     let sync = sync_of(groups.caller(), &request);
     // The wait for the assignment does not keep the frame.
     drop(request);

@@ -19,11 +19,12 @@ use kafka_protocol::messages::{
     ApiKey, TopicName, TxnOffsetCommitRequest, TxnOffsetCommitResponse,
 };
 use kafka_protocol::protocol::StrBytes;
-use ottla_format::command::{CommittedOffset, OffsetsTransaction, TransactionRefusal};
+use ottla_format::command::{CommittedOffset, TransactionRefusal};
 use ottla_groups::GroupError;
 use ottla_model::{GroupId, Offset, TransactionalId};
 use ottla_service::{
-    Caller, CommitAuthor, PartitionsOf, Service, ServiceError, ServiceErrorKind as Kind,
+    Caller, ClientName, CommitAuthor, CommitTransaction, PartitionsOf, Service, ServiceError,
+    ServiceErrorKind as Kind,
 };
 
 use super::Handler;
@@ -50,14 +51,14 @@ async fn handle(
     version: i16,
     request: TxnOffsetCommitRequest,
 ) -> TxnOffsetCommitResponse {
-    let group = GroupId(text(&request.group_id.0));
+    let group = ClientName(text(&request.group_id.0));
     let author = CommitAuthor {
         member_id: text(&request.member_id),
         instance_id: optional_text(&request.group_instance_id),
         generation: request.generation_id,
         supports_group_id_not_found: false,
-        transaction: Some(OffsetsTransaction {
-            id: TransactionalId(text(&request.transactional_id.0)),
+        transaction: Some(CommitTransaction {
+            id: ClientName(text(&request.transactional_id.0)),
             producer: producer(request.producer_id, request.producer_epoch),
             adds_group: version >= ADDS_GROUP_FROM,
         }),

@@ -22,7 +22,7 @@ use ottla_groups::{Coordinators, GroupError};
 use ottla_model::GroupId;
 use ottla_rpc::RpcError;
 use ottla_service::{
-    Caller, EarlierReleases, PartitionsOf, Service, ServiceError, ServiceErrorKind,
+    Caller, ClientName, EarlierReleases, PartitionsOf, Service, ServiceError, ServiceErrorKind,
     is_of_earlier_release,
 };
 use ottla_storage::budget::Reservation;
@@ -72,8 +72,10 @@ fn route<A: AboutGroups>(scope: RequestContext<'_>) -> HandlerFuture<'_> {
     let api = scope.request.api;
     let coordinators = scope.service.groups(scope.caller).real_coordinators();
     let is_elsewhere = |request: &A::Request| {
-        let mut groups = A::groups(request).map(|group| coordinators.of(&GroupId(text(group))));
-        groups.any(|found| found.is_ok_and(is_of_earlier_release))
+        let groups = scope.service.groups(scope.caller);
+        let mut found = A::groups(request)
+            .map(|group| groups.route_to(&coordinators, &ClientName(text(group))));
+        found.any(|found| found.is_some_and(is_of_earlier_release))
     };
     // The handler reports a request that cannot be decoded.
     if !scope.request.peek().is_some_and(|request| is_elsewhere(&request)) {
@@ -124,8 +126,9 @@ impl Forwarder<'_> {
 
     /// The bodies of the refusal of a part with one group, and of its response. Nothing of the part is kept meanwhile.
     async fn one<A: AboutGroups>(&self, part: A::Request) -> (Bytes, Option<Bytes>) {
-        let group = A::groups(&part).next().map(|group| GroupId(text(group)));
-        let coordinator = group.and_then(|group| self.coordinators.of(&group).ok());
+        let group = A::groups(&part).next().map(|group| ClientName(text(group)));
+        let groups = self.service.groups(self.caller);
+        let coordinator = group.and_then(|group| groups.route_to(&self.coordinators, &group));
         let body = MessageCodec::request(self.api.key, self.version).encode(&part);
         let refusal = MessageCodec::response(self.api.key, self.version)
             .encode(&self.unavailable::<A>(part))

@@ -131,7 +131,7 @@ async fn offsets_are_committed_and_read_without_a_socket() {
     let world = World::start().await;
     let (service, caller) = (world.broker.service(), caller());
     create(service, "orders").await;
-    let (groups, group) = (service.groups(&caller), GroupId("g".into()));
+    let (groups, group) = (service.groups(&caller), ottla_service::ClientName::from("g"));
     let author = CommitAuthor {
         member_id: "".into(),
         instance_id: None,

@@ -46,6 +46,7 @@ mod inspection;
 mod jobs;
 mod lost_records;
 mod merge;
+pub mod names;
 mod objects;
 mod offsets_topic;
 mod plane;

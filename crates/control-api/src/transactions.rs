@@ -2,8 +2,7 @@
 
 use async_trait::async_trait;
 use ottla_format::command::{
-    CommandBody, EntityConfigs, EntityKind, TransactionRef, TransactionRefusal,
-    replies,
+    CommandBody, EntityConfigs, EntityKind, TransactionRef, TransactionRefusal, replies,
 };
 use ottla_format::wire_value::{TypedRequest, wire_struct};
 use ottla_model::{
@@ -47,9 +46,9 @@ impl TransactionConfigs {
 
 /// A transactional id in a list.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TransactionSummary {
+pub struct TransactionSummary<N = TransactionalId> {
     /// The id.
-    pub id: TransactionalId,
+    pub id: N,
     /// Its current producer.
     pub producer: ProducerIdAndEpoch,
     /// Its state.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ottla_format::command::{CommittedOffset, GroupKind, GroupMetadata, OffsetsTransaction};
-use ottla_model::{PartitionId, TimestampMs, TopicName};
+use ottla_model::{ClientName, PartitionId, TimestampMs};
 
 use super::request::{OffsetCommit, RequestId};
 use super::response::{GroupResponse, LeaveResults};
@@ -42,7 +42,7 @@ pub enum StoredDeletion {
         /// Their partitions.
         partitions: Vec<PartitionId>,
         /// The topics of the request whose offsets stay.
-        kept: Vec<TopicName>,
+        kept: Vec<ClientName>,
         /// Offsets that were committed later stay, too.
         committed_until: Option<TimestampMs>,
     },

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_control_api::names::NameScopes;
 use ottla_control_api::{AuthorSource, BrokerInfo, GroupStore, OFFSET_PAGE, SessionStatus};
 use ottla_env::Random;
 use ottla_format::command::{CommittedOffset, EntityConfigs};
-use ottla_model::{BrokerId, ClientKey, GroupId, PartitionId, TopicName};
+use ottla_model::{BrokerId, ClientKey, ClientName, GroupId, PartitionId};
 use ottla_storage::budget::Reservation;
 use ottla_storage::client_work::WorkAccount;
 use tokio::sync::{Semaphore, watch};
@@ -41,6 +42,8 @@ pub struct GroupSurroundings {
     pub brokers: ServingBrokers,
     /// The topics that members can subscribe to.
     pub topics: Arc<dyn TopicCatalog>,
+    /// The scopes in which they name them.
+    pub names: NameScopes,
 }
 
 /// The group coordinator of one broker. Clones are cheap and share its groups.
@@ -252,7 +255,7 @@ impl GroupCoordinator {
         &self,
         group: &GroupId,
         deletion: GroupDeletion,
-    ) -> Result<Vec<TopicName>, GroupError> {
+    ) -> Result<Vec<ClientName>, GroupError> {
         match self.request(group, GroupRequest::Delete(deletion)).await? {
             GroupResponse::Delete(result) => result,
             _ => Err(GroupError::Internal),

@@ -35,6 +35,7 @@ use super::machine::{GroupMachine, GroupParts};
 use super::request::{GroupRequest, RequestId};
 use super::response::GroupResponse;
 use super::task::{GroupTask, QueuedRequest, TaskEnd, WaitingRequests};
+use super::topic_catalog::GroupTopics;
 use super::writes::{GroupWriter, WriteQueue};
 use super::{limits, sizes, validation};
 
@@ -201,7 +202,10 @@ impl GroupCoordinator {
             id: group.clone(),
             options: self.options,
             budget: self.memory.groups.clone(),
-            catalog: self.cluster.topics.clone(),
+            catalog: GroupTopics {
+                catalog: self.cluster.topics.clone(),
+                scope: self.cluster.names.of_group(group),
+            },
         }
     }
 

@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 use ottla_control_api::GroupState;
 use ottla_format::command::{GroupKind, GroupMetadata};
-use ottla_model::{GroupId, TopicName};
+use ottla_model::GroupId;
 use tokio::time::Instant;
 use tracing::info;
 
@@ -31,7 +31,7 @@ use super::limits::LARGE_ASSIGNMENT_PARTITIONS;
 use super::migration;
 use super::request::{ConsumerHeartbeat, GroupRequest, RequestId};
 use super::response::{GroupPhase, GroupResponse, JoinGroupError};
-use super::topic_catalog::TopicCatalog;
+use super::topic_catalog::GroupTopics;
 use crate::options::GroupOptions;
 
 /// The things that a group of either protocol needs.
@@ -41,7 +41,7 @@ pub(super) struct GroupParts {
     pub options: GroupOptions,
     pub configs: Arc<GroupConfigs>,
     pub budget: GroupBudget,
-    pub catalog: Arc<dyn TopicCatalog>,
+    pub catalog: GroupTopics,
 }
 
 /// See the module. It has the contract of [`ClassicGroup`].
@@ -82,7 +82,7 @@ impl GroupParts {
             group = %self.id,
             "converting a consumer group to a classic group: only classic members are left"
         );
-        let metadata = Some(migration::to_classic(consumers, &*self.catalog));
+        let metadata = Some(migration::to_classic(consumers, &self.catalog));
         let mut group = self.classic(GroupState { metadata, ..GroupState::default() }, now);
         group.prepare_rebalance(now, "the group has changed its protocol");
         group
@@ -173,8 +173,7 @@ impl GroupMachine {
     /// Whether a member subscribes to an expression, or to very many partitions.
     fn is_wide(&self, heartbeat: &ConsumerHeartbeat) -> bool {
         let partitions_of = |name: &Arc<str>| {
-            let topic = TopicName::new(name).ok().and_then(|name| self.parts.catalog.topic(&name));
-            topic.map_or(1, |topic| topic.partitions as usize)
+            self.parts.catalog.topic(name).map_or(1, |topic| topic.partitions as usize)
         };
         let named = heartbeat.topics.iter().flatten().take(LARGE_ASSIGNMENT_PARTITIONS);
         heartbeat.regex.as_ref().is_some_and(|regex| !regex.is_empty())
@@ -198,7 +197,7 @@ impl GroupMachine {
         let mut group = self.parts.consumer(former.is_stored());
         let with_members = (!former.is_empty()).then(|| former.metadata());
         if let Some(members) = with_members.clone() {
-            let metadata = migration::to_consumers(members, &*self.parts.catalog);
+            let metadata = migration::to_consumers(members, &self.parts.catalog);
             let Some(metadata) = metadata else { return refuse(GroupError::GroupNotFound) };
             group =
                 group.load(GroupState { metadata: Some(metadata), ..GroupState::default() }, now);

@@ -11,7 +11,7 @@ use ottla_format::command::{ConsumerAssignment, ConsumerSubscription, GroupMembe
 use ottla_model::PartitionId;
 
 use super::embedded::{CONSUMER, EmbeddedAssignment, EmbeddedSubscription};
-use super::topic_catalog::{self, TopicCatalog};
+use super::topic_catalog::{self, GroupTopics};
 
 /// Kafka's own assignors. They need the bytes that they add to an assignment for themselves alone. The
 /// bytes of other assignors may mean something to the application, which would lose them.
@@ -22,10 +22,7 @@ const KNOWN_ASSIGNORS: [&str; 4] = ["range", "roundrobin", "sticky", "cooperativ
 ///
 /// A cooperative member keeps partitions while it joins a generation. Until it has its assignment, it has
 /// those. Afterwards it gives up the ones that nobody has in this generation.
-pub(super) fn to_consumers(
-    classic: GroupMetadata,
-    catalog: &dyn TopicCatalog,
-) -> Option<GroupMetadata> {
+pub(super) fn to_consumers(classic: GroupMetadata, catalog: &GroupTopics) -> Option<GroupMetadata> {
     if *classic.protocol_type != *CONSUMER {
         return None;
     }
@@ -79,7 +76,7 @@ fn is_known_assignor(name: &str) -> bool {
 }
 
 /// A consumer group whose members all speak the classic protocol as a classic group.
-pub(super) fn to_classic(consumers: GroupMetadata, catalog: &dyn TopicCatalog) -> GroupMetadata {
+pub(super) fn to_classic(consumers: GroupMetadata, catalog: &GroupTopics) -> GroupMetadata {
     let classic = |member: GroupMember| {
         let mut protocols = member.protocols.into_iter();
         let (_, subscription) = protocols.next().unwrap_or_default();

@@ -10,7 +10,7 @@
 use std::collections::BTreeMap;
 
 use ottla_control_api::{CallError, OldOffsets};
-use ottla_model::{GroupId, PartitionId, TopicId, TopicName};
+use ottla_model::{ClientName, GroupId, PartitionId, TopicId, TopicName};
 use tracing::debug;
 
 use super::coordinator::GroupCoordinator;
@@ -57,11 +57,12 @@ impl GroupCoordinator {
         let names: BTreeMap<TopicId, &TopicName> =
             topics.iter().map(|topic| (topic.id, &topic.name)).collect();
         for (group, partitions) in partitions {
-            let mut topics: BTreeMap<TopicName, Vec<PartitionId>> = BTreeMap::new();
+            let scope = self.cluster.names.of_group(&group);
+            let mut topics: BTreeMap<ClientName, Vec<PartitionId>> = BTreeMap::new();
             for partition in partitions {
                 // The next round has those of a topic that this broker does not know yet.
                 let Some(name) = names.get(&partition.topic) else { continue };
-                topics.entry((*name).clone()).or_default().push(partition);
+                topics.entry(scope.subscribed_name(name)).or_default().push(partition);
             }
             let deletion = GroupDeletion::OldOffsets { topics, committed_until: until };
             if let Err(error) = self.delete(&group, deletion).await {

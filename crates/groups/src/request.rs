@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use ottla_format::command::OffsetsTransaction;
 use ottla_format::command::{CommittedOffset, GroupKind};
-use ottla_model::{ClientKey, PartitionId, TimestampMs, TopicName};
+use ottla_model::{ClientKey, ClientName, PartitionId, TimestampMs};
 
 use super::consumer::Assignor;
 use super::topic_catalog::TopicViewer;
@@ -226,12 +226,12 @@ impl OffsetCommit {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum GroupDeletion {
     /// The offsets of these partitions. Those of topics that members consume stay.
-    Offsets(BTreeMap<TopicName, Vec<PartitionId>>),
+    Offsets(BTreeMap<ClientName, Vec<PartitionId>>),
     /// Offsets that nobody has renewed for long. Offsets of topics that members
     /// consume stay, and all of a group whose last member has left: these expire together.
     OldOffsets {
         /// Their partitions.
-        topics: BTreeMap<TopicName, Vec<PartitionId>>,
+        topics: BTreeMap<ClientName, Vec<PartitionId>>,
         /// Offsets that were committed later stay.
         committed_until: TimestampMs,
     },

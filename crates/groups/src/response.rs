@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ottla_format::command::{ConsumerAssignment, ConsumerSubscription, GroupKind, GroupMetadata};
-use ottla_model::{GroupId, PartitionId, TopicName};
+use ottla_model::{ClientName, GroupId, PartitionId};
 
 use super::classic::ClassicGroupState;
 use super::consumer::{Assignor, ConsumerGroupState};
@@ -35,7 +35,7 @@ pub enum GroupResponse {
     /// The state and the members of a consumer group.
     DescribeConsumers(Result<ConsumerGroupDescription, GroupError>),
     /// The topics whose offsets stay, because members consume them.
-    Delete(Result<Vec<TopicName>, GroupError>),
+    Delete(Result<Vec<ClientName>, GroupError>),
 }
 
 /// A group as an operator sees it.
@@ -150,9 +150,9 @@ impl GroupPhase {
 
 /// A group in a list.
 #[derive(Clone, Debug, PartialEq)]
-pub struct ListedGroup {
+pub struct ListedGroup<N = GroupId> {
     /// Its id.
-    pub id: GroupId,
+    pub id: N,
     /// Its state.
     pub phase: GroupPhase,
     /// The type of its protocol; empty if it never had a member.

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use ottla_authorizer::{Authorizer, Requester};
 use ottla_control_api::initial_offsets_topic;
+use ottla_control_api::names::{NameScope, Topic};
 use ottla_control_api::view::TopicInfo;
 use ottla_model::{AclOperation, PartitionId, PartitionIndex, Principal, ResourceType, TopicName};
 use ottla_storage::view::View;
@@ -38,6 +39,31 @@ impl TopicCatalog for View {
     }
 }
 
+/// The topics as the members of one group name them. Cheap to clone.
+#[derive(Clone)]
+pub(super) struct GroupTopics {
+    pub catalog: Arc<dyn TopicCatalog>,
+    /// That of the group.
+    pub scope: NameScope,
+}
+
+impl GroupTopics {
+    /// An existing topic.
+    pub fn topic(&self, name: &str) -> Option<Topic> {
+        self.scope.topic(self.catalog.topic(&self.scope.topic_name(name).ok()?)?)
+    }
+
+    /// The topics that a pattern can match.
+    pub fn all(&self) -> Vec<Topic> {
+        self.catalog.topics().into_iter().filter_map(|topic| self.scope.topic(topic)).collect()
+    }
+
+    /// Whether a member may describe a topic, which need not exist.
+    pub fn is_visible(&self, viewer: &TopicViewer, name: &str) -> bool {
+        viewer.sees(&self.scope.stored(ResourceType::Topic, name))
+    }
+}
+
 /// The facts about a member that decide its rights.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ViewingClient {
@@ -60,7 +86,7 @@ pub struct TopicViewer {
 }
 
 impl TopicViewer {
-    /// Whether the member may describe a topic.
+    /// Whether the member may describe the topic with this stored name.
     pub(super) fn sees(&self, topic: &str) -> bool {
         let ViewingClient { principal, groups, host } = &self.client;
         // Only the audit log reads the other fields.
@@ -77,13 +103,9 @@ impl fmt::Debug for TopicViewer {
 }
 
 /// Partitions of existing topics by the names of these.
-pub(super) fn by_id(
-    catalog: &dyn TopicCatalog,
-    named: &[NamedPartitions],
-) -> BTreeSet<PartitionId> {
+pub(super) fn by_id(catalog: &GroupTopics, named: &[NamedPartitions]) -> BTreeSet<PartitionId> {
     let of_topic = |(name, indexes): &NamedPartitions| {
-        let topic = TopicName::new(name).ok().and_then(|name| catalog.topic(&name));
-        let id = topic.map(|topic| topic.id);
+        let id = catalog.topic(name).map(|topic| topic.id);
         let partition =
             move |index: &i32| Some(PartitionId { topic: id?, index: PartitionIndex(*index) });
         indexes.iter().filter_map(partition).collect::<Vec<_>>()
@@ -93,7 +115,7 @@ pub(super) fn by_id(
 
 /// The partitions that belong to one of these topics, with its name.
 pub(super) fn by_name(
-    catalog: &dyn TopicCatalog,
+    catalog: &GroupTopics,
     topics: &BTreeSet<Arc<str>>,
     partitions: &BTreeSet<PartitionId>,
 ) -> Vec<NamedPartitions> {
@@ -102,7 +124,7 @@ pub(super) fn by_name(
         indexes.entry(partition.topic).or_default().push(partition.index.0);
     }
     let of_topic = |name: &Arc<str>| {
-        let topic = catalog.topic(&TopicName::new(name).ok()?)?;
+        let topic = catalog.topic(name)?;
         Some((name.clone(), indexes.remove(&topic.id)?))
     };
     topics.iter().filter_map(of_topic).collect()

@@ -40,7 +40,7 @@ pub use feature_level::FeatureLevel;
 pub use group_migration::GroupMigration;
 pub use job::{JobId, JobOutput, LeaseEpoch, LeaseNonce};
 pub use member_address::MemberAddress;
-pub use name::{GroupEpoch, GroupId, GroupNumber, NameError, TopicName};
+pub use name::{ClientName, GroupEpoch, GroupId, GroupNumber, NameError, TopicName};
 pub use object::{Attempt, ObjectId, ObjectName, ObjectOrigin, ObjectSeq};
 pub use offset::{AppliedIndex, BytePosition, LEADER_EPOCH, LeaderEpoch, Offset};
 pub use partition::{PartitionId, PartitionIndex, TopicId};

@@ -47,6 +47,11 @@ impl TopicName {
         Ok(Self(name.into()))
     }
 
+    /// The name's text, without a copy.
+    pub fn to_shared(&self) -> Arc<str> {
+        Arc::clone(&self.0)
+    }
+
     /// The name's text.
     pub fn as_str(&self) -> &str {
         &self.0
@@ -72,6 +77,32 @@ impl fmt::Display for TopicName {
 impl fmt::Debug for TopicName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.fmt(f)
+    }
+}
+
+/// The name of a topic, a group or a transactional id as a client types and sees it. Any text.
+///
+/// [`TopicName`], [`GroupId`] and [`TransactionalId`](crate::TransactionalId) are the stored names. Only
+/// `ottla_control_api::names` converts between the two.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct ClientName(pub Arc<str>);
+
+impl ClientName {
+    /// The name's text.
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+}
+
+impl From<&str> for ClientName {
+    fn from(name: &str) -> Self {
+        Self(name.into())
+    }
+}
+
+impl fmt::Display for ClientName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
     }
 }
 

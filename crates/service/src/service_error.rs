@@ -344,9 +344,9 @@ impl From<CreateTopicRefusal> for ServiceError {
             CreateTopicRefusal::Exists(_) => {
                 ServiceError::new(Kind::TopicExists, "A topic with this name already exists.")
             }
-            CreateTopicRefusal::Collides(other) => ServiceError::new(
+            CreateTopicRefusal::Collides(_) => ServiceError::fixed(
                 Kind::InvalidTopic,
-                format!("the name collides with {other}: they differ only by '.' and '_'"),
+                "the name is not available: choose another one",
             ),
             CreateTopicRefusal::TooManyPartitions => ServiceError::new(
                 Kind::PolicyViolation,

@@ -5,12 +5,14 @@ use std::fmt::Debug;
 
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::Request;
+use ottla_control_api::names::NameScopes;
 use ottla_model::AclOperation::{
     self, All, Alter, AlterConfigs, Create, Delete, Describe, DescribeConfigs, IdempotentWrite,
     Read, Write,
 };
 use ottla_model::{AclBinding, ResourceType};
 use ottla_service::security::audit::AUDITED;
+use ottla_test_kit::prefixed_names::{self, PREFIX};
 use ottla_test_kit::share::requests::{self, SessionRequests};
 use ottla_wire::apis::{APIS, Api};
 use ottla_wire::codec::TOPIC_ID;
@@ -52,6 +54,8 @@ impl Subject {
 struct RightsProbe {
     guarded: GuardedWorld,
     checked: BTreeSet<i16>,
+    /// The errors of each request that had its rights.
+    outcomes: Vec<(String, BTreeSet<i16>)>,
 }
 
 impl RightsProbe {
@@ -85,6 +89,7 @@ impl RightsProbe {
                 let response = format!("{response:?}").replace(&subject.id.to_string(), "ID");
                 shown.push(response.replace(subject.name, "NAME"));
             }
+            assert!(!shown[0].contains(PREFIX), "{case}: {}", shown[0]);
             assert_eq!(shown[0], shown[1], "{case} tells what exists");
             // Before version 3, DescribeLogDirs has no place for the error.
             let has_code = api.key != ApiKey::DescribeLogDirs || version >= 3;
@@ -98,6 +103,8 @@ impl RightsProbe {
                 let response = guarded.client.call(version, &request(present)).await;
                 let denials = [TOPIC_DENIED, GROUP_DENIED, CLUSTER_DENIED, TRANSACTION_DENIED];
                 assert!(errors(&response).is_disjoint(&denials.into()), "{case}: {response:?}");
+                assert!(!format!("{response:?}").contains(PREFIX), "{case}: {response:?}");
+                self.outcomes.push((case.clone(), errors(&response)));
             }
         }
         self.checked.extend(is_row.then_some(Q::KEY));
@@ -326,7 +333,7 @@ async fn check_offsets(probe: &mut RightsProbe) {
 
 async fn check_share_groups(probe: &mut RightsProbe) {
     // The name is free for a share group only in a new cluster.
-    probe.guarded = GuardedWorld::start().await;
+    probe.guarded = GuardedWorld::with_names(probe.guarded.names.clone()).await;
     let (id, consume) = (probe.guarded.topic(PRESENT).await, [group(Read), topic(Read)]);
     probe.guarded.set(&consume.clone().map(|right| right.0));
     probe.guarded.client.call(0, &requests::reset(PRESENT, PRESENT, 0..1, 0)).await;
@@ -407,12 +414,11 @@ async fn check_security(probe: &mut RightsProbe) {
     probe.check(&[cluster(Alter)], fill).await;
 }
 
-#[tokio::test]
-async fn every_api_needs_its_rights_tells_nothing_without_them_and_audits_its_changes() {
-    let guarded = GuardedWorld::start().await;
+async fn check_all(names: NameScopes) -> RightsProbe {
+    let guarded = GuardedWorld::with_names(names).await;
     guarded.topic(PRESENT).await;
     commit_as_admin(&guarded, PRESENT, PRESENT).await;
-    let mut probe = RightsProbe { guarded, checked: BTreeSet::new() };
+    let mut probe = RightsProbe { guarded, checked: BTreeSet::new(), outcomes: Vec::new() };
     check_members(&mut probe).await;
     check_offsets(&mut probe).await;
     check_records(&mut probe).await;
@@ -423,6 +429,20 @@ async fn every_api_needs_its_rights_tells_nothing_without_them_and_audits_its_ch
     check_topics(&mut probe).await;
     assert_eq!(probe.guarded.topic_names().await, [""; 0], "a denied request created a topic");
     check_share_groups(&mut probe).await;
+    probe
+}
+
+#[tokio::test]
+async fn every_api_has_the_same_outcome_behind_a_prefix_and_never_shows_it() {
+    let plain = check_all(NameScopes::default()).await.outcomes;
+    let prefixed = check_all(prefixed_names::scopes()).await.outcomes;
+    assert_eq!(plain.len(), prefixed.len());
+    plain.iter().zip(&prefixed).for_each(|(plain, prefixed)| assert_eq!(plain, prefixed));
+}
+
+#[tokio::test]
+async fn every_api_needs_its_rights_tells_nothing_without_them_and_audits_its_changes() {
+    let mut probe = check_all(NameScopes::default()).await;
 
     probe.guarded.set(&[]);
     let subscribed =

@@ -12,6 +12,7 @@ use std::sync::Arc;
 
 use kafka_protocol::protocol::StrBytes;
 use ottla_authorizer::{Authorizer, AuthorizerOptions};
+use ottla_control_api::names::NameScopes;
 use ottla_control_api::security::{SecurityChange, SecurityEntry, SecurityKey, SecuritySnapshot};
 use ottla_model::{
     AclBinding, AclOperation, AclPermission, AclResource, PatternType, Principal, ResourceType,
@@ -30,6 +31,7 @@ const CLUSTER_DENIED: i16 = 31;
 const TRANSACTION_DENIED: i16 = 53;
 
 struct GuardedWorld {
+    names: NameScopes,
     world: World,
     client: Client,
     tables: watch::Sender<Option<Arc<SecuritySnapshot>>>,
@@ -38,6 +40,10 @@ struct GuardedWorld {
 impl GuardedWorld {
     /// A broker without ACLs.
     async fn start() -> Self {
+        Self::with_names(NameScopes::default()).await
+    }
+
+    async fn with_names(names: NameScopes) -> Self {
         let (tables, watched) = watch::channel(Some(Arc::default()));
         let (control, store) = (MemoryControl::default(), ottla_object_io::memory());
         let world = World::assemble(control, store, |_, parts| {
@@ -45,9 +51,10 @@ impl GuardedWorld {
             let options = AuthorizerOptions { super_users, ..AuthorizerOptions::default() };
             let authorizer = Authorizer::new(options, watched, &parts.metrics);
             parts.security.authorizer = Some(Arc::new(authorizer));
+            parts.security.names = names.clone();
         })
         .await;
-        Self { client: world.client().await, world, tables }
+        Self { client: world.client().await, world, tables, names }
     }
 
     /// Replaces all ACLs.
@@ -58,7 +65,8 @@ impl GuardedWorld {
                 tables.apply(&SecurityChange::Remove(SecurityKey::Acl(old)));
             }
             for new in acls {
-                tables.apply(&SecurityChange::Put(SecurityEntry::Acl(new.clone())));
+                let stored = self.names.of_user(&new.principal).stored_acl(new);
+                tables.apply(&SecurityChange::Put(SecurityEntry::Acl(stored)));
             }
         });
     }

@@ -17,16 +17,17 @@ use std::sync::Arc;
 use bytes::Bytes;
 use ottla_model::{
     AbortedRange, AppliedIndex, Attempt, Az, BrokerAuthor, BrokerEpoch, BrokerId, BrokerProfile,
-    BytePosition, ClusterId, Endpoint, ExtentFlags, FeatureLevel, GroupEpoch, GroupId, HostPort,
-    JobId, JobOutput, LeaderEpoch, LeaseEpoch, LeaseNonce, ObjectId, ObjectName, ObjectOrigin,
-    ObjectSeq, Offset, PartitionId, PartitionIndex, ProcessNonce, ProducerEpoch, ProducerId,
-    ProducerIdAndEpoch, Sequence, TimestampMs, TopicId, TopicName, TransactionState,
+    BytePosition, ClientName, ClusterId, Endpoint, ExtentFlags, FeatureLevel, GroupEpoch, GroupId,
+    HostPort, JobId, JobOutput, LeaderEpoch, LeaseEpoch, LeaseNonce, ObjectId, ObjectName,
+    ObjectOrigin, ObjectSeq, Offset, PartitionId, PartitionIndex, ProcessNonce, ProducerEpoch,
+    ProducerId, ProducerIdAndEpoch, Sequence, TimestampMs, TopicId, TopicName, TransactionState,
     TransactionalId,
 };
 
 use crate::codec::{
     ByteReader, DecodeError, Result, put_bytes, put_flag, put_text, put_varint, put_zigzag,
 };
+
 pub use macros::{wire_enum, wire_messages, wire_replies, wire_struct};
 pub use typed::{ReplyKind, TypedRequest};
 
@@ -94,6 +95,7 @@ wire_newtypes!(
     BrokerEpoch,
     BrokerId,
     BytePosition,
+    ClientName,
     ClusterId,
     FeatureLevel,
     GroupEpoch,

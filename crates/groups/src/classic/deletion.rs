@@ -9,7 +9,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use ottla_model::TopicName;
+use ottla_model::ClientName;
 
 use super::group::{ClassicGroup, ClassicGroupState, Existence, Generation};
 use crate::action::{GroupAction, StoredDeletion};
@@ -27,7 +27,7 @@ enum ConsumedTopics {
 }
 
 impl ConsumedTopics {
-    fn contain(&self, topic: &TopicName) -> bool {
+    fn contain(&self, topic: &ClientName) -> bool {
         match self {
             Self::These(topics) => topics.contains(topic.as_str()),
             Self::Unknown => true,

@@ -98,7 +98,7 @@ impl ConsumerGroup {
         let session_timeout = join.session_timeout();
         let has_id = !join.member_id.is_empty();
         let member_id = if has_id { join.member_id } else { join.new_member_id };
-        let owned = topic_catalog::by_id(&*self.subscriptions.catalog, &subscription.owned);
+        let owned = topic_catalog::by_id(&self.subscriptions.catalog, &subscription.owned);
         ConsumerHeartbeat {
             member: ConsumerEpoch { member_id, epoch: 0 },
             instance_id: join.instance_id,
@@ -198,7 +198,7 @@ impl ConsumerGroup {
             return Err(GroupError::RebalanceInProgress);
         }
         let (topics, assigned) = (&member.subscription.topics, &member.assignment.assigned);
-        let named = topic_catalog::by_name(&*self.subscriptions.catalog, topics, assigned);
+        let named = topic_catalog::by_name(&self.subscriptions.catalog, topics, assigned);
         let version = EmbeddedSubscription::read(metadata.clone()).map_or(0, |read| read.version);
         let assignment = MemberAssignment {
             protocol_type: Some(CONSUMER.into()),

@@ -16,7 +16,7 @@ use crate::error::GroupError;
 use crate::options::{ConsumerGroupOptions, GroupOptions};
 use crate::request::{GroupRequest, RequestId};
 use crate::response::{ConsumerGroupDescription, DescribedConsumer, GroupResponse};
-use crate::topic_catalog::TopicCatalog;
+use crate::topic_catalog::GroupTopics;
 
 /// The state of a consumer group, with Kafka's names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,11 +70,11 @@ pub struct ConsumerGroup {
 
 impl ConsumerGroup {
     /// A group without members. `is_stored`: the control plane has something of it.
-    pub fn new(
+    pub(crate) fn new(
         id: GroupId,
         options: GroupOptions,
         budget: GroupBudget,
-        catalog: Arc<dyn TopicCatalog>,
+        catalog: GroupTopics,
         is_stored: bool,
     ) -> Self {
         Self {

@@ -2,7 +2,7 @@
 //!
 //! Sources: `ConsumerGroup.validateOffsetCommit`, `validateOffsetFetch`, `isSubscribedToTopic`.
 
-use ottla_model::TopicName;
+use ottla_model::ClientName;
 
 use super::group::ConsumerGroup;
 use super::members::ConsumerMember;
@@ -89,7 +89,7 @@ impl ConsumerGroup {
         self.actions.push(GroupAction::Delete(request, deletion));
     }
 
-    fn is_subscribed(&self, topic: &TopicName) -> bool {
+    fn is_subscribed(&self, topic: &ClientName) -> bool {
         let is_named = self.members.iter().any(|m| m.subscription.topics.contains(topic.as_str()));
         is_named || self.subscriptions.has_pattern_for(topic)
     }

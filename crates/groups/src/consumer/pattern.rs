@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ottla_control_api::view::TopicInfo;
+use ottla_control_api::names::Topic;
 use ottla_model::TopicId;
 
 use crate::topic_catalog::{TopicViewer, ViewingClient};
@@ -14,13 +14,13 @@ pub(super) type VisibleTopics = Arc<BTreeSet<TopicId>>;
 /// See the module.
 pub(super) struct MatchedPattern {
     /// The topics that match the expression.
-    pub topics: Vec<Arc<TopicInfo>>,
+    pub topics: Vec<Topic>,
     /// By client. `None` stands for the members without a [`TopicViewer`].
     visible: BTreeMap<Option<ViewingClient>, VisibleTopics>,
 }
 
 impl MatchedPattern {
-    pub fn new(topics: Vec<Arc<TopicInfo>>) -> Self {
+    pub fn new(topics: Vec<Topic>) -> Self {
         Self { topics, visible: BTreeMap::new() }
     }
 
@@ -39,8 +39,8 @@ impl MatchedPattern {
         if self.visible_to(viewer).is_some() {
             return;
         }
-        let is_visible = |topic: &&Arc<TopicInfo>| match viewer {
-            Some(viewer) => viewer.sees(topic.name.as_str()),
+        let is_visible = |topic: &&Topic| match viewer {
+            Some(viewer) => viewer.sees(topic.stored_name().as_str()),
             None => assumed.is_none_or(|assumed| assumed.contains(&topic.id)),
         };
         let ids: BTreeSet<_> = self.topics.iter().filter(is_visible).map(|one| one.id).collect();

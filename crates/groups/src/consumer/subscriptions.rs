@@ -14,9 +14,10 @@ use std::fmt;
 use std::sync::Arc;
 
 use ottla_authorizer::Authorizer;
+use ottla_control_api::names::Topic;
 use ottla_control_api::view::TopicInfo;
 use ottla_format::command::ConsumerSubscription;
-use ottla_model::{TopicId, TopicName};
+use ottla_model::{ClientName, TopicId};
 use tokio::time::Instant;
 
 use super::members::Consumers;
@@ -24,11 +25,11 @@ use super::pattern::{MatchedPattern, VisibleTopics};
 use crate::error::GroupError;
 use crate::limits::{REGEXES_PER_GROUP_MAX, TOPICS_INTERVAL};
 use crate::name_pattern::{Alphabet, InvalidPattern, NamePattern};
-use crate::topic_catalog::{TopicCatalog, TopicViewer};
+use crate::topic_catalog::{GroupTopics, TopicViewer};
 
 /// See the module.
 pub(super) struct Subscriptions {
-    pub catalog: Arc<dyn TopicCatalog>,
+    pub catalog: GroupTopics,
     /// The broker's authorizer, once a member has brought it.
     authorizer: Option<Arc<Authorizer>>,
     /// The revisions of the topics and of the ACLs at the last look, and its time; `None` after a load.
@@ -62,7 +63,7 @@ impl fmt::Debug for Subscriptions {
 
 impl Subscriptions {
     /// Without any expression.
-    pub fn new(catalog: Arc<dyn TopicCatalog>) -> Self {
+    pub fn new(catalog: GroupTopics) -> Self {
         Self { catalog, authorizer: None, seen: None, patterns: BTreeMap::new() }
     }
 
@@ -72,7 +73,7 @@ impl Subscriptions {
     }
 
     fn revision(&self) -> (u64, u64) {
-        (self.catalog.revision(), self.authorizer.as_ref().map_or(0, |one| one.version()))
+        (self.catalog.catalog.revision(), self.authorizer.as_ref().map_or(0, |one| one.version()))
     }
 
     /// Whether topics may have changed since the last look, and another one is due.
@@ -93,7 +94,7 @@ impl Subscriptions {
             return Err(GroupError::InvalidRegex);
         }
         let topics =
-            matching(expression, &self.catalog.topics()).map_err(|_| GroupError::InvalidRegex)?;
+            matching(expression, &self.catalog.all()).map_err(|_| GroupError::InvalidRegex)?;
         self.patterns.insert(expression.clone(), MatchedPattern::new(topics));
         Ok(())
     }
@@ -120,11 +121,11 @@ impl Subscriptions {
         if self.patterns.is_empty() {
             return;
         }
-        let topics = self.catalog.topics();
+        let topics = self.catalog.all();
         for (expression, matched) in &mut self.patterns {
             let found = matching(expression, &topics).unwrap_or_else(|InvalidPattern| {
                 tracing::warn!(%expression, "a subscription's regular expression is too costly, and gets no new topics");
-                let exists = |topic: &Arc<TopicInfo>| self.catalog.topic(&topic.name);
+                let exists = |topic: &Topic| self.catalog.topic(topic.name.as_str());
                 matched.topics.iter().filter_map(exists).collect()
             });
             *matched = MatchedPattern::new(found);
@@ -137,7 +138,7 @@ impl Subscriptions {
     }
 
     /// Whether an expression matches an existing topic.
-    pub fn has_pattern_for(&self, topic: &TopicName) -> bool {
+    pub fn has_pattern_for(&self, topic: &ClientName) -> bool {
         self.patterns
             .values()
             .flat_map(|pattern| &pattern.topics)
@@ -180,7 +181,7 @@ impl Subscriptions {
         viewer: &TopicViewer,
     ) -> bool {
         let pattern = subscription.regex.as_ref().and_then(|regex| self.patterns.get_mut(regex));
-        subscription.topics.iter().all(|name| viewer.sees(name))
+        subscription.topics.iter().all(|name| self.catalog.is_visible(viewer, name))
             && pattern.is_none_or(|pattern| {
                 pattern.show(Some(viewer), None);
                 pattern.visible_to(Some(viewer)) == pattern.visible_to(None)
@@ -217,13 +218,15 @@ impl Subscriptions {
         known: &mut SubscribedTopics,
     ) -> BTreeSet<TopicId> {
         let mut topics = BTreeSet::new();
-        for name in
-            subscription.topics.iter().filter(|name| viewer.is_none_or(|one| one.sees(name)))
+        for name in subscription
+            .topics
+            .iter()
+            .filter(|name| viewer.is_none_or(|viewer| self.catalog.is_visible(viewer, name)))
         {
             let topic = match known.named.get(name) {
                 Some(topic) => *topic,
                 None => {
-                    let topic = TopicName::new(name).ok().and_then(|n| self.catalog.topic(&n));
+                    let topic = self.catalog.topic(name);
                     known.named.insert(name.clone(), topic.as_ref().map(|topic| topic.id));
                     topic.map(|topic| known.add(&topic))
                 }
@@ -246,15 +249,12 @@ pub(super) fn place_of(places: &[&VisibleTopics], visible: &VisibleTopics) -> Op
     places.iter().position(|known| Arc::ptr_eq(known, visible))
 }
 
-fn matching(
-    expression: &str,
-    topics: &[Arc<TopicInfo>],
-) -> Result<Vec<Arc<TopicInfo>>, InvalidPattern> {
+fn matching(expression: &str, topics: &[Topic]) -> Result<Vec<Topic>, InvalidPattern> {
     let mut pattern = NamePattern::new(expression, Alphabet::Ascii)?;
     let mut found = Vec::new();
     for topic in topics {
         if pattern.matches(topic.name.as_str())? {
-            found.push(Arc::clone(topic));
+            found.push(topic.clone());
         }
     }
     Ok(found)

@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::{BufMut, Bytes};
-use ottla_model::TopicName;
+use ottla_model::ClientName;
 
 use super::{MemoryControl, PARTITIONS, TestCoordinator, group, offset_commit, partition};
 use crate::classic::tests::harness::{member, sync};
 use crate::{GroupDeletion, GroupError, JoinGroup, SyncGroup};
 
-fn topic(name: &str) -> TopicName {
-    TopicName::new(name).unwrap()
+fn topic(name: &str) -> ClientName {
+    name.into()
 }
 
 fn offsets(topics: &[(&str, i32)]) -> GroupDeletion {
@@ -35,7 +35,7 @@ pub fn subscription(topics: &[&str]) -> Bytes {
 }
 
 impl TestCoordinator {
-    async fn delete(&self, deletion: GroupDeletion) -> Result<Vec<TopicName>, GroupError> {
+    async fn delete(&self, deletion: GroupDeletion) -> Result<Vec<ClientName>, GroupError> {
         self.groups.delete(&group(), deletion).await
     }
 

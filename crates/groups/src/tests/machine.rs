@@ -39,6 +39,7 @@ impl TestMachine {
         catalog.set(1, "t", PARTITIONS);
         let budget = budget(limits::GROUPS_BYTES_MAX);
         let configs = Arc::new(GroupConfigs::new(options.consumers));
+        let catalog = crate::topic_catalog::GroupTopics { catalog, scope: Default::default() };
         let parts = GroupParts { id: GroupId::from("g"), options, configs, budget, catalog };
         let now = Instant::now();
         Self {

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use axum::http::{HeaderMap, StatusCode, header};
 use ottla_authorizer::{AuditEntry, Authorizer, AuthorizerOptions, Requester};
+use ottla_control_api::names::NameScopes;
 use ottla_env::delay;
 use ottla_model::{AclOperation, AclResource, Principal, ResourceType};
 use ottla_monitor::health::Finding;
@@ -28,6 +29,8 @@ use super::{COMMAND_HEADER, HttpRefusal, LOG_TARGET};
 /// The protections of the admin listener. The default checks only hosts and origins.
 #[derive(Clone, Default)]
 pub struct AdminSecurity {
+    /// The scopes of names. A user with one sees no text that may have a name of another.
+    pub names: NameScopes,
     /// `None`: no HTTPS.
     pub tls: Option<AdminTls>,
     /// `None`: requests need no credential.
@@ -208,8 +211,16 @@ impl AdminGate {
         }
     }
 
-    /// Removes the transactional ids that a user may not describe from findings.
+    /// Whether a user names things in another scope than the root.
+    pub fn is_scoped(&self, user: &AdminUser) -> bool {
+        !user.is_node && !self.security.names.of_user(&user.principal).is_root()
+    }
+
+    /// Removes the names that a user may not see from findings.
     pub fn redact(&self, user: &AdminUser, client: &AdminClient, findings: &mut [Finding]) {
+        if self.is_scoped(user) {
+            return findings.iter_mut().for_each(Finding::hide_details);
+        }
         let authorizer = self.security.login.as_ref().and_then(|login| login.authorizer.as_ref());
         let Some(authorizer) = authorizer.filter(|_| !user.is_node) else { return };
         let request = AdminRequest { client, headers: &HeaderMap::new(), line: "" };
@@ -225,12 +236,17 @@ impl AdminGate {
         if client.port == PortPurpose::Monitoring || self.check_browser(headers).is_err() {
             return false;
         }
-        let Some(login) = &self.security.login else { return true };
+        let Some(login) = &self.security.login else {
+            return !self.is_scoped(&AdminUser::anonymous());
+        };
         if !headers.contains_key(header::AUTHORIZATION) && client.certificate.is_none() {
             return false;
         }
         let request = AdminRequest { client, headers, line: "GET /metrics" };
         let Ok(user) = self.authenticate(login, request).await else { return false };
+        if self.is_scoped(&user) {
+            return false;
+        }
         let may_describe = |authorizer: &Arc<Authorizer>| {
             authorizer.allows_cluster(request.by(&user), AclOperation::Describe)
         };

@@ -24,6 +24,7 @@ use futures_util::future::{join_all, select_all};
 use ottla_authorizer::{Authorizer, AuthorizerOptions};
 use ottla_config::Config;
 use ottla_control_api::ControlPlane;
+use ottla_control_api::names::NameScopes;
 use ottla_control_api::remote::ControlPlaneService;
 use ottla_control_api::security::SecurityStore;
 use ottla_env::{Clock, Random, StoppableTask};
@@ -50,6 +51,8 @@ pub(crate) use self::warnings::lockouts;
 /// The settings of a node's security.
 #[derive(Clone, Debug)]
 pub struct SecurityOptions {
+    /// The scopes in which users name things. No setting changes the default.
+    pub names: NameScopes,
     /// Whether any setting turns security on.
     is_on: bool,
     tls: Option<TlsOptions>,
@@ -90,7 +93,16 @@ impl SecurityOptions {
             || security.authorization
             || config.admin.authentication == Some(true);
         let admin = AdminOptions::of(config, (cluster, listeners), is_on)?;
-        Ok(Self { is_on, tls, sasl, super_users, authorizer, nodes, admin })
+        Ok(Self {
+            names: NameScopes::default(),
+            is_on,
+            tls,
+            sasl,
+            super_users,
+            authorizer,
+            nodes,
+            admin,
+        })
     }
 
     /// The address of the listener for probes and metrics alone.
@@ -189,6 +201,7 @@ impl NodeSecurity {
             oidc: options.admin.oidc_client().map(Arc::new),
         });
         let admin = AdminSecurity {
+            names: options.names.clone(),
             tls: tls.clone().map(|(tls, certificates)| AdminTls {
                 certificates,
                 accept: tls.accept_options("admin"),
@@ -202,7 +215,8 @@ impl NodeSecurity {
             has_console: options.admin.console.enabled,
         };
         let tls = tls.map(|(tls, certificates)| tls.for_broker(certificates, Arc::clone(metrics)));
-        let broker = BrokerSecurity { tls, authenticator, authorizer, store };
+        let broker =
+            BrokerSecurity { tls, authenticator, authorizer, store, names: options.names.clone() };
         let unsecured = warnings::unsecured_listeners(node);
         let warnings = SecurityWarnings { unsecured, certificates, clock: clock.clone() };
         for Finding { id, message, remedy, .. } in warnings.current() {

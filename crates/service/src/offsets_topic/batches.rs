@@ -27,7 +27,7 @@ use ottla_control_api::{OffsetRecord, OffsetRecordContent, time_of_offset};
 use ottla_format::command::{CommittedOffset, GroupMetadata};
 use ottla_model::{LEADER_EPOCH, Offset};
 
-const OFFSET_VERSION: i16 = 1;
+pub(super) const OFFSET_VERSION: i16 = 1;
 const GROUP_KEY_VERSION: i16 = 2;
 const GROUP_VALUE_VERSION: i16 = 3;
 /// The expiry time of an offset that has none of its own.

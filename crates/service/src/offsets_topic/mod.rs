@@ -13,12 +13,14 @@
 //! | `reader` | fetches and look-ups of this topic; [`partition_reader`](crate::partition_reader) is for all topics |
 //! | `polls` | the queries for records: one a second, for all readers |
 //! | `ends` | the queries for the current ends: one at a time |
+//! | `scope` | the records of one scope of names |
 //! | `batches` | offsets, groups and tombstones as record batches |
 
 mod batches;
 mod ends;
 mod polls;
 mod reader;
+mod scope;
 #[cfg(test)]
 mod tests;
 
@@ -30,6 +32,7 @@ use ottla_model::{TopicId, TopicName};
 pub(crate) use ottla_control_api::OFFSETS_TOPIC_ID;
 pub use ottla_control_api::initial_offsets_topic as topic;
 pub(crate) use reader::OffsetsTopicReader;
+pub(crate) use scope::narrow_to_scope;
 
 /// The topic with its initial configs, if this is its name.
 pub fn named(name: &TopicName) -> Option<Arc<TopicInfo>> {

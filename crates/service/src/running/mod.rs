@@ -370,6 +370,7 @@ fn context(
         GroupSurroundings {
             brokers: Arc::new(move || placement::serving(&cut_off.or(seen.brokers()))),
             topics: view.clone(),
+            names: parts.security.names.clone(),
         },
         parts.random.clone(),
         options.groups,

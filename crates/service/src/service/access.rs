@@ -3,14 +3,17 @@
 //! Without an authorizer every caller may do everything, and a check costs one branch. A denial is audited when the
 //! caller named the resource. Filters of lists and probes use [`Access::quiet`].
 //!
+//! Names are those that the caller types. ACLs and the audit log have the stored ones.
+//!
 //! Source: Kafka's `AuthHelper`.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use ottla_authorizer::{AuditEntry, Authorizer};
+use ottla_control_api::names::NameScope;
 use ottla_groups::{GroupError, TopicViewer, ViewingClient};
-use ottla_model::{AclOperation, AclResource, ResourceType};
+use ottla_model::{AclOperation, AclResource, GroupId, ResourceType};
 
 use super::{Caller, Service};
 use crate::security::BrokerSecurity;
@@ -29,6 +32,8 @@ pub struct Access<'a> {
     /// `None`: every check passes.
     authorizer: Option<&'a Arc<Authorizer>>,
     audits_denials: bool,
+    /// Whether names are the stored ones, not the caller's.
+    has_stored_names: bool,
     any_topic: Option<&'a AnyTopicMemo>,
 }
 
@@ -51,12 +56,37 @@ impl Service {
 impl<'a> Access<'a> {
     pub(super) fn new(security: &'a BrokerSecurity, caller: &'a Caller) -> Self {
         let authorizer = security.authorizer.as_ref();
-        Self { caller, security, authorizer, audits_denials: true, any_topic: None }
+        Self {
+            caller,
+            security,
+            authorizer,
+            audits_denials: true,
+            has_stored_names: false,
+            any_topic: None,
+        }
     }
 
     /// The caller.
     pub fn caller(self) -> &'a Caller {
         self.caller
+    }
+
+    /// The scope of the caller's names.
+    pub fn scope(self) -> NameScope {
+        match self.has_stored_names {
+            true => NameScope::ROOT,
+            false => self.security.names.of_user(&self.caller.principal),
+        }
+    }
+
+    /// The same checks, for names that the broker has resolved or read from the state.
+    pub(super) fn of_stored(self) -> Self {
+        Self { has_stored_names: true, ..self }
+    }
+
+    /// The scope in which the members of a group name topics.
+    pub(super) fn scope_of_group(self, group: &GroupId) -> NameScope {
+        self.security.names.of_group(group)
     }
 
     /// The same checks, whose denials are not audited.
@@ -83,6 +113,7 @@ impl<'a> Access<'a> {
     ) -> Result<(), Kind> {
         let Some(authorizer) = self.authorizer else { return Ok(()) };
         let who = self.caller.requester();
+        let name = &*self.scope().stored(kind, name);
         let is_allowed = match self.audits_denials {
             true => authorizer.authorize(who, operation, kind, name),
             false => authorizer.allows(who, operation, kind, name),
@@ -158,7 +189,8 @@ impl<'a> Access<'a> {
         match self.authorizer {
             _ if !is_asked => NOT_ASKED,
             Some(authorizer) => {
-                authorizer.authorized_operations(self.caller.requester(), kind, name)
+                let stored = self.scope().stored(kind, name);
+                authorizer.authorized_operations(self.caller.requester(), kind, &stored)
             }
             None => all_operations(kind),
         }
@@ -186,7 +218,7 @@ impl<'a> Access<'a> {
 
     /// Begins the audit of a change. `action` is the name of Kafka's API.
     pub fn audit(self, action: &'static str, kind: ResourceType, name: &str) -> AuditEntry {
-        self.security.audit(self.caller, action).resource(kind, name)
+        self.security.audit(self.caller, action).resource(kind, &*self.scope().stored(kind, name))
     }
 }
 

@@ -6,10 +6,10 @@
 //! Sources: Kafka's `AclApis`, `AclControlManager`.
 
 use std::collections::BTreeMap;
-
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use ottla_authorizer::{AclFilter, AuditEntry, PatternFilter};
+use ottla_control_api::names::NameScope;
 use ottla_control_api::security::{
     DelegationToken, SecurityChange, SecurityEntry, SecurityError, SecurityKey, SecuritySnapshot,
 };
@@ -41,7 +41,7 @@ impl Service {
             Ok(Ok(snapshot)) => snapshot,
             Ok(Err(_)) | Err(_) => store.snapshot().ok_or(Kind::TimedOut)?,
         };
-        let mut acls: Vec<_> = selected(&snapshot, filter).cloned().collect();
+        let mut acls: Vec<_> = selected(&snapshot, filter, &self.access(caller).scope()).collect();
         acls.sort();
         Ok(acls)
     }
@@ -77,6 +77,7 @@ impl Service {
     ) -> Result<Vec<Result<DeletedAcls, ServiceError>>, ServiceError> {
         self.check_acl_access(caller, AclOperation::Alter)?;
         let snapshot = self.security().store.current().await?;
+        let scope = self.access(caller).scope();
         let mut turns = ChangeTurns::new();
         // The result of each distinct ACL.
         let mut deletions = BTreeMap::new();
@@ -84,7 +85,7 @@ impl Service {
         for filter in filters {
             turns.next().await?;
             let acls: Result<Vec<_>, _> = filter.map(|filter| {
-                selected(&snapshot, &filter).take(CHANGES_PER_REQUEST_MAX + 1).cloned().collect()
+                selected(&snapshot, &filter, &scope).take(CHANGES_PER_REQUEST_MAX + 1).collect()
             });
             listed += acls.as_ref().map_or(0, Vec::len);
             deletions.extend(acls.iter().flatten().map(|acl| (acl.clone(), Ok(()))));
@@ -135,8 +136,10 @@ impl Service {
         acls: Vec<&AclBinding>,
         change: fn(AclBinding) -> SecurityChange,
     ) -> Vec<Result<(), ServiceError>> {
+        let scope = self.access(caller).scope();
+        let acls: Vec<AclBinding> = acls.into_iter().map(|acl| scope.stored_acl(acl)).collect();
         let entries: Vec<_> = acls.iter().map(|acl| self.audit_acl(caller, action, acl)).collect();
-        let changes = acls.iter().map(|acl| change(AclBinding::clone(acl))).collect();
+        let changes = acls.iter().cloned().map(change).collect();
         let results = self.change_security(caller, changes).await;
         let of_users: Vec<_> =
             acls.iter().filter(|acl| acl.resource.kind == ResourceType::User).collect();
@@ -175,6 +178,7 @@ impl Service {
 
     fn audit_acl(&self, caller: &Caller, action: &'static str, acl: &AclBinding) -> AuditEntry {
         self.access(caller)
+            .of_stored()
             .audit(action, acl.resource.kind, &acl.resource.name)
             .with("pattern_type", acl.resource.pattern)
             .with("acl_principal", &acl.principal)
@@ -200,12 +204,16 @@ fn check_new(acl: AclBinding) -> Result<AclBinding, ServiceError> {
 fn selected<'a>(
     snapshot: &'a SecuritySnapshot,
     filter: &'a AclFilter,
-) -> impl Iterator<Item = &'a AclBinding> {
+    scope: &'a NameScope,
+) -> impl Iterator<Item = AclBinding> {
     let (of_pattern, all) = match (filter.kind, filter.pattern, &filter.name) {
-        (Some(kind), PatternFilter::Exact(pattern), Some(name)) => {
+        (Some(kind), PatternFilter::Exact(pattern), Some(name)) if scope.is_root() => {
             (snapshot.acls_of(kind, pattern, name), None)
         }
         _ => (&[][..], Some(snapshot.acls())),
     };
-    of_pattern.iter().chain(all.into_iter().flatten()).filter(|acl| filter.matches(acl))
+    let stored = of_pattern.iter().chain(all.into_iter().flatten());
+    // In the root scope, only the selected ones are copied.
+    let candidates = stored.filter(|acl| !scope.is_root() || filter.matches(acl));
+    candidates.filter_map(|acl| scope.shown_acl(acl)).filter(|acl| filter.matches(acl))
 }

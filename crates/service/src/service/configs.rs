@@ -8,14 +8,16 @@ use std::sync::Arc;
 use ottla_authorizer::AuditEntry;
 use ottla_control_api::topic_configs::REPLICAS;
 use ottla_control_api::view::TopicInfo;
-use ottla_control_api::{ConfigsRefusal, ControlPlane, OpError, TopicCommands as _, retry};
+use ottla_control_api::{
+    ConfigsRefusal, ControlPlane, OpError, ShareConfigs, TopicCommands as _, retry,
+};
 use ottla_format::command::ChangeTopicConfigs;
 use ottla_groups::configs::StoredConfigs;
 use ottla_model::{AclResource, ResourceType, TopicName};
 use tokio::time::Instant;
 
 use super::change_turns::ChangeTurns;
-use super::group_configs::group_of;
+use super::group_configs::{group_of, shown_configs};
 use super::repeated::repeated;
 use super::resolver::{AclOperation, Resolver, check_changeable};
 use super::topics::wait_for;
@@ -111,8 +113,11 @@ impl ConfigReader<'_> {
         }
         let set = || self.set.as_ref().map_err(|kind| *kind);
         if resource.kind == ResourceKind::GROUP {
-            let id = group_of(resource.name)?;
-            return Ok(group::describe(self.context, set()?.of_group(&id)));
+            let scope = self.resolver.access.scope();
+            let id = group_of(&scope, resource.name)?;
+            let stored = set()?.of_group(&id);
+            let own = stored.own.map(|own| shown_configs(&scope, own));
+            return Ok(group::describe(self.context, ShareConfigs { own: own.as_ref(), ..stored }));
         }
         match NamedEntity::of(resource)? {
             NamedEntity::Broker(name) => {
@@ -216,7 +221,10 @@ impl Service {
         if kinds.contains(&ResourceKind::GROUP) || kinds.contains(&ResourceKind::CLIENT_METRICS) {
             let set = self.current_configs().await?;
             let groups = set.groups();
-            let groups = groups.iter().map(|id| (ResourceKind::GROUP, id.as_str()));
+            let scope = resolver.access.scope();
+            let groups =
+                groups.iter().filter_map(|id| scope.shown(ResourceType::Group, id.as_str()));
+            let groups = groups.map(|name| (ResourceKind::GROUP, name));
             let subscriptions = client_metrics::names(&set.entities)
                 .map(|name| (ResourceKind::CLIENT_METRICS, name));
             let wanted = groups.chain(subscriptions).filter(|(kind, _)| kinds.contains(kind));
@@ -306,7 +314,7 @@ impl Service {
         compute: impl FnOnce(Vec<String>) -> Result<ConfigChanges, ServiceError>,
     ) -> Result<(), ServiceError> {
         if resource.kind == ResourceKind::GROUP {
-            let id = group_of(resource.name)?;
+            let id = group_of(&self.access(caller).scope(), resource.name)?;
             return self.alter_group(caller, action, id, validate_only, compute).await;
         }
         let entity = NamedEntity::of(resource)?;

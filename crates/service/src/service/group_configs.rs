@@ -1,8 +1,10 @@
 //! The change of a group's configs. The user that directs dead letters becomes their owner.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ottla_control_api::ShareConfigs;
+use ottla_control_api::names::NameScope;
 use ottla_control_api::security::{GroupConfigEdit, SecurityChange, SecurityEntry};
 use ottla_format::command::{ChangeEntityConfigs, EntityKind};
 use ottla_format::feature_level::GROUP_CONFIG_TABLE_FROM;
@@ -17,14 +19,24 @@ use crate::configs::topic::has_level;
 use crate::configs::values::ConfigChanges;
 
 /// The group of a resource with configs.
-pub(super) fn group_of(name: &str) -> Result<GroupId, ServiceError> {
-    match name {
-        "" => Err(ServiceError::fixed(
-            Kind::InvalidRequest,
-            "Default group resources are not allowed.",
-        )),
-        _ => Ok(name.into()),
-    }
+pub(super) fn group_of(scope: &NameScope, name: &str) -> Result<GroupId, ServiceError> {
+    let id = scope.group(&name.into()).filter(|_| !name.is_empty());
+    id.ok_or(ServiceError::fixed(Kind::InvalidRequest, "Default group resources are not allowed."))
+}
+
+/// The configs of a group as a caller sees them. A dead-letter topic outside its scope is left out.
+pub(super) fn shown_configs(
+    scope: &NameScope,
+    stored: &BTreeMap<String, String>,
+) -> BTreeMap<String, String> {
+    let shown = stored.iter().filter_map(|(name, value)| {
+        let value = match name.as_str() {
+            ShareConfigs::LETTER_TOPIC => scope.shown(ResourceType::Topic, value)?,
+            _ => value,
+        };
+        Some((name.clone(), value.to_owned()))
+    });
+    shown.collect()
 }
 
 impl Service {
@@ -51,16 +63,24 @@ impl Service {
         let before = set.own.cloned().unwrap_or_default();
         let changes = compute(before.keys().cloned().collect())?;
         // A refused config may be a secret of Kafka's, so only a valid change reaches the audit log.
-        let changes = group::checked(&self.context, set, changes).await?;
+        let mut changes = group::checked(&self.context, set, changes).await?;
+        let resolver = self.resolver(caller);
+        let scope = resolver.access.scope();
+        if let Some(Some(name)) = changes.get_mut(ShareConfigs::LETTER_TOPIC)
+            && !name.is_empty()
+        {
+            *name = scope.stored(ResourceType::Topic, name).into_owned();
+        }
         let letter_topic = directed_letters(set, &changes);
-        if let Some(name) = letter_topic {
-            self.resolver(caller).refresh(true).await;
-            self.letter_topic(caller, name)?;
+        if let Some(stored) = letter_topic {
+            let name = scope.shown(ResourceType::Topic, stored).ok_or(Kind::TopicDenied)?;
+            resolver.refresh(true).await;
+            self.letter_topic(resolver, name)?;
         }
         if validate_only || changes.is_empty() {
             return Ok(());
         }
-        let entry = self.access(caller).audit(action, ResourceType::Group, id.as_str());
+        let entry = resolver.access.of_stored().audit(action, ResourceType::Group, id.as_str());
         let entry = with_changes(entry, &before, &changes);
         let edit = GroupConfigEdit {
             group: id,

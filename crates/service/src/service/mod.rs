@@ -2,10 +2,11 @@
 //!
 //! An operation is a method of [`Service`] or [`GroupService`]. It takes a [`Caller`], has the rules of the
 //! operation, and fails with a [`ServiceError`] or its kind. It knows no Kafka message and no socket.
-//! [`Broker::service`](crate::Broker::service) returns the service of a started broker.
+//! [`RunningService`](crate::RunningService) has the service of a started broker.
 //!
 //! # Contract
 //!
+//! * Arguments and results have the names that the caller types, never the stored ones.
 //! * A client's name or id becomes a topic or a group only in the resolver, which has the caller and the
 //!   operation, and authorizes it. Lists of all topics and all groups pass through it, too.
 //! * An operation on many topics or partitions has one result for each, in the order of the request. One
@@ -88,11 +89,13 @@ pub use fetch::{
 pub(crate) use forwarding::ForwardingPort;
 pub use forwarding::{EarlierReleases, is_of_earlier_release};
 pub use groups::{
-    CommitAuthor, GroupOffsetsFailure, GroupOffsetsRequest, GroupOffsetsResult, GroupService,
-    TopicOffsets,
+    CommitAuthor, CommitTransaction, GroupOffsetsFailure, GroupOffsetsRequest, GroupOffsetsResult,
+    GroupService, TopicOffsets,
 };
 pub use metering::QuotaUse;
 pub use offsets::{FoundOffset, OffsetTarget};
+pub use ottla_control_api::names::Topic;
+pub use ottla_model::ClientName;
 pub use ottla_storage::fair_semaphore::FairSemaphore;
 pub use ottla_storage::read::{FetchedRecords, IsolationLevel};
 pub use overview::{GroupOverview, MemberOverview};

@@ -3,12 +3,11 @@
 //! Offsets come from the leader of the control plane, not from this broker's view.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
 use ottla_authorizer::AuditEntry;
-use ottla_control_api::view::TopicInfo;
+use ottla_control_api::names::Topic;
 use ottla_control_api::{ControlPlane, PartitionBounds, TimestampQuery, retry};
 use ottla_format::command::{PartitionTrim, TrimRefusal};
 use ottla_model::{ClientKey, LEADER_EPOCH, Offset, PartitionId, ResourceType, TimestampMs};
@@ -118,7 +117,7 @@ impl Service {
         let mut trims: BTreeMap<PartitionId, Result<Offset, Kind>> = BTreeMap::new();
         for (named, topic) in requested.iter().zip(&topics) {
             let Ok(topic) = topic else { continue };
-            let resolve = |(index, offset)| resolve(context, Arc::clone(topic), index, offset);
+            let resolve = |(index, offset)| resolve(context, topic.clone(), index, offset);
             // By value: over references the compiler cannot prove that the future is `Send`.
             let resolved = stream::iter(named.partitions.clone()).map(resolve);
             let resolved: Vec<_> = resolved.buffered(limits::LOOKUPS_AT_ONCE).collect().await;
@@ -147,7 +146,7 @@ impl Service {
 /// Begins the audit of each topic that loses records. Returns the entries with their partitions.
 fn audit_trims(
     access: Access<'_>,
-    topics: &[Result<Arc<TopicInfo>, Kind>],
+    topics: &[Result<Topic, Kind>],
     trims: &BTreeMap<PartitionId, Result<Offset, Kind>>,
 ) -> Vec<(AuditEntry, Vec<PartitionId>)> {
     let names: BTreeMap<_, _> = topics.iter().flatten().map(|one| (one.id, &one.name)).collect();
@@ -213,7 +212,7 @@ fn epoch_end(bounds: &PartitionBounds, asked: i32, library: &str) -> (i32, i64) 
 /// must not delete what was written since.
 async fn resolve(
     context: &Context,
-    topic: Arc<TopicInfo>,
+    topic: Topic,
     index: i32,
     offset: Option<Offset>,
 ) -> Option<(PartitionId, Result<Offset, Kind>)> {

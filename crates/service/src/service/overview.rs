@@ -4,14 +4,14 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::Arc;
 
-use ottla_control_api::view::TopicInfo;
+use ottla_control_api::names::Topic;
 use ottla_control_api::{PartitionBounds, ShareProgress, SurveyedOffset, TransactionSummary};
 use ottla_format::command::{ConsumerAssignment, GroupKind, GroupMember};
 use ottla_groups::{CONSUMER, EmbeddedAssignment, GroupError};
-use ottla_model::{GroupId, Principal, ResourceType, TimestampMs, TopicName};
+use ottla_model::{ClientName, Principal, ResourceType, TimestampMs};
 
+use super::transactions::described_summary;
 use super::{
     AclOperation, Caller, GroupService, Service, ServiceError, ServiceErrorKind as Kind, TopicKey,
     is_internal,
@@ -26,7 +26,7 @@ pub struct GroupOverview {
     /// In the order of their ids.
     pub members: Vec<MemberOverview>,
     /// Its committed offsets.
-    pub offsets: Vec<(TopicName, SurveyedOffset)>,
+    pub offsets: Vec<(ClientName, SurveyedOffset)>,
     /// The progress of a share group, by partition. Its start offsets are also among `offsets`.
     pub deliveries: Vec<ShareProgress>,
     /// Whether it has offsets in further topics.
@@ -78,7 +78,7 @@ impl Service {
         &self,
         caller: &Caller,
         name: &str,
-    ) -> Result<(Arc<TopicInfo>, Vec<(PartitionBounds, u64)>), ServiceError> {
+    ) -> Result<(Topic, Vec<(PartitionBounds, u64)>), ServiceError> {
         let found = self.describe_topics(caller, vec![TopicKey::Name(name)], false).await.pop();
         let topic = found.expect("a name has a result")?;
         if is_internal(&topic) {
@@ -98,7 +98,7 @@ impl Service {
     pub async fn group_overview(
         &self,
         caller: &Caller,
-        group: GroupId,
+        group: ClientName,
     ) -> Result<GroupOverview, ServiceError> {
         let (control, groups) = (&self.context.control, self.groups(caller));
         let group =
@@ -138,17 +138,12 @@ impl Service {
     pub async fn open_transactions(
         &self,
         caller: &Caller,
-    ) -> Result<Vec<TransactionSummary>, ServiceError> {
-        let mut open = self.context.control.transactions(None, true).await?;
-        open.retain(|one| {
-            self.permits(
-                caller,
-                AclOperation::Describe,
-                ResourceType::TransactionalId,
-                one.id.as_str(),
-            )
-        });
-        Ok(open)
+    ) -> Result<Vec<TransactionSummary<ClientName>>, ServiceError> {
+        let open = self.context.control.transactions(None, true).await?;
+        Ok(open
+            .into_iter()
+            .filter_map(|open| described_summary(self.access(caller), open))
+            .collect())
     }
 }
 

@@ -1,4 +1,4 @@
-//! Records that the broker writes itself. On its own behalf it is no user, and has no ACL and no quota.
+//! Records that the broker writes itself. On its own behalf it is no user, and has no ACL, no quota and no scope.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -16,7 +16,11 @@ use crate::security::BrokerSecurity;
 
 impl Service {
     pub(super) fn without_acls(&self) -> Self {
-        let security = BrokerSecurity { authorizer: None, ..self.security().clone() };
+        let security = BrokerSecurity {
+            authorizer: None,
+            names: Default::default(),
+            ..self.security().clone()
+        };
         Self { security: Arc::new(security), ..self.clone() }
     }
 

@@ -1,4 +1,6 @@
-//! The only way from a client's name or id to a topic or a group.
+//! The only way from a client's name or id to a topic, a group or a transactional id.
+//!
+//! [`ottla_control_api::names`] converts the names. Anything outside the caller's scope does not exist for it.
 //!
 //! Every function has the caller and the operation, and authorizes before it tells whether something exists:
 //!
@@ -9,14 +11,19 @@
 //! | an unknown id | a denial if the caller has the right on no topic; otherwise "unknown", which clients retry |
 //! | all topics | the topic is left out |
 //!
-//! A group's coordinator matches stored subscriptions by itself, with the rights of each member (`group::TopicViewer`).
+//! A group's coordinator matches stored subscriptions by itself, with the rights of each member (`TopicViewer`).
 
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
+use ottla_control_api::names::Topic;
 use ottla_control_api::view::TopicInfo;
+use ottla_format::limits::TRANSACTIONAL_ID_BYTES_MAX;
 use ottla_groups::GroupError;
-use ottla_model::{GroupId, PartitionId, PartitionIndex, ResourceType, TopicId, TopicName};
+use ottla_model::{
+    ClientName, GroupId, PartitionId, PartitionIndex, ResourceType, TopicId, TopicName,
+    TransactionalId,
+};
 
 use super::PartitionsOf;
 use super::access::{Access, AnyTopicMemo};
@@ -97,6 +104,11 @@ impl<'a> Resolver<'a> {
         Self { access: self.access.quiet(), ..self }
     }
 
+    /// The same for names that the broker has read from the state.
+    pub fn of_stored(self) -> Self {
+        Self { access: self.access.of_stored(), ..self }
+    }
+
     /// The same without checks, for the rest of an operation that is authorized.
     pub fn granted(self) -> Self {
         Self { access: self.access.granted(), ..self }
@@ -123,7 +135,7 @@ impl<'a> Resolver<'a> {
     }
 
     /// The existing topic of a name or an id.
-    pub fn topic(self, operation: AclOperation, key: TopicKey<'_>) -> Result<Arc<TopicInfo>, Kind> {
+    pub fn topic(self, operation: AclOperation, key: TopicKey<'_>) -> Result<Topic, Kind> {
         match (key, self.stored(key)) {
             (TopicKey::Name(name), topic) => {
                 self.authorize(operation, name).and(topic.ok_or(Kind::UnknownTopic))
@@ -138,21 +150,27 @@ impl<'a> Resolver<'a> {
         }
     }
 
-    fn stored(self, key: TopicKey<'_>) -> Option<Arc<TopicInfo>> {
-        match key {
-            TopicKey::Name(name) => TopicName::new(name).ok().and_then(|name| {
+    fn stored(self, key: TopicKey<'_>) -> Option<Topic> {
+        let scope = self.access.scope();
+        let stored = match key {
+            TopicKey::Name(name) => scope.topic_name(name).ok().and_then(|name| {
                 let offsets = || offsets_topic::named(&name).map(|_| self.offsets_topic());
                 self.topics.by_name(&name).or_else(offsets)
             }),
             TopicKey::Id(id) => self.topics.by_id(id).or_else(|| offsets_topic::with_id(id)),
-        }
+        };
+        scope.topic(stored?)
     }
 
     /// All topics on which the caller has a right, in order of their names.
-    pub fn all_topics(self, operation: AclOperation) -> Vec<Arc<TopicInfo>> {
-        let (mut topics, offsets) = (self.topics.all(), self.offsets_topic());
-        if let Err(at) = topics.binary_search_by(|topic| topic.name.cmp(&offsets.name)) {
-            topics.insert(at, offsets);
+    pub fn all_topics(self, operation: AclOperation) -> Vec<Topic> {
+        let scope = self.access.scope();
+        let visible = self.topics.all().into_iter().filter_map(|topic| scope.topic(topic));
+        let mut topics: Vec<Topic> = visible.collect();
+        if let Some(offsets) = scope.topic(self.offsets_topic())
+            && !topics.iter().any(|topic| topic.name == offsets.name)
+        {
+            topics.insert(topics.partition_point(|topic| topic.name < offsets.name), offsets);
         }
         topics.retain(|topic| self.permits(operation, topic.name.as_str()));
         topics
@@ -163,10 +181,11 @@ impl<'a> Resolver<'a> {
         self.topics.by_id(offsets_topic::OFFSETS_TOPIC_ID).unwrap_or_else(offsets_topic::topic)
     }
 
-    /// The group of an id. It need not exist.
-    pub fn group(self, operation: AclOperation, id: GroupId) -> Result<GroupId, GroupError> {
-        let allowed = self.access.require(operation, ResourceType::Group, id.as_str());
-        allowed.map(|()| id).map_err(|_| GroupError::Denied)
+    /// The group of a name. It need not exist.
+    pub fn group(self, operation: AclOperation, name: ClientName) -> Result<GroupId, GroupError> {
+        let allowed = self.access.require(operation, ResourceType::Group, name.as_str());
+        allowed.map_err(|_| GroupError::Denied)?;
+        self.access.scope().group(&name).ok_or(GroupError::InvalidGroupId)
     }
 
     /// The gate of operations on the cluster itself.
@@ -175,11 +194,7 @@ impl<'a> Resolver<'a> {
     }
 
     /// [`Self::topic`] by name, for errors with a text.
-    pub fn named_topic(
-        self,
-        operation: AclOperation,
-        name: &str,
-    ) -> Result<Arc<TopicInfo>, ServiceError> {
+    pub fn named_topic(self, operation: AclOperation, name: &str) -> Result<Topic, ServiceError> {
         self.topic(operation, TopicKey::Name(name)).map_err(|kind| match kind {
             Kind::UnknownTopic => {
                 ServiceError::new(kind, format!("The topic '{name}' does not exist."))
@@ -189,11 +204,7 @@ impl<'a> Resolver<'a> {
     }
 
     /// [`Self::topic`] by name, which tells an illegal name from an unknown one.
-    pub fn legal_topic(
-        self,
-        operation: AclOperation,
-        name: &str,
-    ) -> Result<Arc<TopicInfo>, ServiceError> {
+    pub fn legal_topic(self, operation: AclOperation, name: &str) -> Result<Topic, ServiceError> {
         TopicName::new(name)?;
         self.topic(operation, TopicKey::Name(name)).map_err(ServiceError::explained)
     }
@@ -241,7 +252,7 @@ impl<'a> Resolver<'a> {
         self,
         operation: AclOperation,
         requested: &[PartitionsOf<&str, P>],
-    ) -> Vec<Result<Arc<TopicInfo>, Kind>> {
+    ) -> Vec<Result<Topic, Kind>> {
         self.catch_up(self.lacks_partitions(operation, requested)).await;
         requested.iter().map(|named| self.topic(operation, TopicKey::Name(named.topic))).collect()
     }
@@ -254,6 +265,20 @@ impl<'a> Resolver<'a> {
         } else {
             let _ = tokio::time::timeout(VIEW_REFRESH_MAX, self.topics.catch_up()).await;
         }
+    }
+}
+
+/// The stored form of a transactional id, after a check of a right on it and of its length.
+pub(super) fn transactional_id(
+    access: Access<'_>,
+    operation: AclOperation,
+    name: &str,
+) -> Result<TransactionalId, Kind> {
+    access.require(operation, ResourceType::TransactionalId, name)?;
+    let stored = access.scope().stored(ResourceType::TransactionalId, name);
+    match name.is_empty() || stored.len() > TRANSACTIONAL_ID_BYTES_MAX {
+        true => Err(Kind::InvalidRequest),
+        false => Ok((*stored).into()),
     }
 }
 

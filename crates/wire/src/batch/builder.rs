@@ -3,9 +3,9 @@
 use std::io;
 
 use bytes::Bytes;
-use ottla_model::{ProducerIdAndEpoch, TimestampMs, varint};
+use ottla_model::{BatchProducer, ProducerIdAndEpoch, Sequence, TimestampMs, varint};
 
-use super::{BATCH_HEADER_BYTES, BatchHeader, Compression};
+use super::{ATTRIBUTE_TRANSACTIONAL, BATCH_HEADER_BYTES, BatchHeader, Compression};
 use crate::compress::compress;
 use crate::fetched::FetchedRecord;
 
@@ -18,9 +18,41 @@ pub struct BatchBuilder {
     codec: Option<Compression>,
 }
 
+/// The distances of a record from the first offset and the first timestamp of its batch.
+#[derive(Clone, Copy, Debug)]
+pub struct RecordDeltas {
+    /// In offsets.
+    pub offset: i64,
+    /// In milliseconds.
+    pub time_ms: i64,
+}
+
+/// The producer's fields of a new batch.
+#[derive(Clone, Copy, Debug)]
+pub struct BatchStamp {
+    /// Its producer, and the sequence of its first record.
+    pub producer: BatchProducer,
+    /// Whether it belongs to a transaction.
+    pub is_transactional: bool,
+    /// The timestamp from which those of its records count.
+    pub base_time: TimestampMs,
+    /// The latest timestamp of its records.
+    pub max_time: TimestampMs,
+}
+
 impl BatchBuilder {
     /// Appends the key, the value and the headers of a record, unless the batch would exceed `bytes_max`.
     pub fn push(&mut self, record: &FetchedRecord<'_>, bytes_max: usize) -> bool {
+        self.push_at(record, RecordDeltas { offset: self.count.into(), time_ms: 0 }, bytes_max)
+    }
+
+    /// The same for a record with an offset and a timestamp of its own.
+    pub fn push_at(
+        &mut self,
+        record: &FetchedRecord<'_>,
+        deltas: RecordDeltas,
+        bytes_max: usize,
+    ) -> bool {
         assert!(self.codec.is_none(), "a compressed batch takes no more records");
         let content_bytes = [record.key, record.value].into_iter().flatten().map(<[u8]>::len);
         if self.bytes() + content_bytes.sum::<usize>() > bytes_max {
@@ -28,9 +60,10 @@ impl BatchBuilder {
         }
         let before = self.body.len();
         let body = &mut self.body;
-        // Attributes and timestamp delta.
-        body.extend([0, 0]);
-        varint::put_signed(body, self.count.into());
+        // Attributes.
+        body.push(0);
+        varint::put_signed(body, deltas.time_ms);
+        varint::put_signed(body, deltas.offset);
         put_nullable(record.key, body);
         put_nullable(record.value, body);
         varint::put_signed(body, record.headers.len() as i64);
@@ -63,20 +96,38 @@ impl BatchBuilder {
 
     /// The first batch of a producer epoch, whose records all have one timestamp.
     pub fn finish(self, producer: ProducerIdAndEpoch, time: TimestampMs) -> Bytes {
+        let producer =
+            BatchProducer { id: producer.id, epoch: producer.epoch, base_sequence: Sequence::ZERO };
+        self.finish_stamped(BatchStamp {
+            producer,
+            is_transactional: false,
+            base_time: time,
+            max_time: time,
+        })
+    }
+
+    /// Any batch of an idempotent producer.
+    pub fn finish_stamped(self, stamp: BatchStamp) -> Bytes {
         let header = BatchHeader {
             base_offset: 0,
             length: 0,
             leader_epoch: -1,
             crc: 0,
-            attributes: 0,
+            attributes: if stamp.is_transactional { ATTRIBUTE_TRANSACTIONAL } else { 0 },
             last_offset_delta: self.count.cast_signed() - 1,
-            base_timestamp: time.0,
-            max_timestamp: time.0,
-            producer_id: producer.id.0,
-            producer_epoch: producer.epoch.0,
-            base_sequence: 0,
-            record_count: self.count.cast_signed(),
+            base_timestamp: stamp.base_time.0,
+            max_timestamp: stamp.max_time.0,
+            producer_id: stamp.producer.id.0,
+            producer_epoch: stamp.producer.epoch.0,
+            base_sequence: stamp.producer.base_sequence.0,
+            record_count: 0,
         };
+        self.finish_as(header)
+    }
+
+    /// The batch with the offsets, the times and the producer of a header.
+    pub fn finish_as(self, header: BatchHeader) -> Bytes {
+        let header = BatchHeader { record_count: self.count.cast_signed(), ..header };
         let codec = self.codec.unwrap_or(Compression::None);
         [&header.for_body(codec, &self.body)[..], &self.body].concat().into()
     }

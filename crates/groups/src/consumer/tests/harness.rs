@@ -15,6 +15,7 @@ use tokio::time::Instant;
 use crate::action::GroupAction;
 use crate::classic::tests::harness::{CLIENT, budget};
 use crate::consumer::ConsumerGroup;
+use crate::topic_catalog::GroupTopics;
 use crate::{
     ConsumerEpoch, ConsumerHeartbeat, ConsumerLeave, ConsumerProgress, GroupError, GroupOptions,
     GroupRequest, GroupResponse, RequestId, TopicCatalog, limits,
@@ -72,7 +73,13 @@ pub struct TestConsumers {
 
 fn machine(topics: &Arc<TestTopics>, options: GroupOptions) -> ConsumerGroup {
     let budget = budget(limits::GROUPS_BYTES_MAX);
-    ConsumerGroup::new(GroupId::from("g"), options, budget, topics.clone(), false)
+    ConsumerGroup::new(
+        GroupId::from("g"),
+        options,
+        budget,
+        GroupTopics { catalog: topics.clone(), scope: Default::default() },
+        false,
+    )
 }
 
 impl TestConsumers {

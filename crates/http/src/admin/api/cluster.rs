@@ -170,6 +170,11 @@ pub(super) async fn get_diagnostics(
     call: &ApiCall,
     query: DiagnosticsQuery,
 ) -> ApiResult<NodeDiagnostics> {
+    if call.shared.gate.is_scoped(&call.user) {
+        let message =
+            "a node's log has the names of all users; ask an operator of the whole cluster";
+        return Err(ApiError::new(StatusCode::FORBIDDEN, message));
+    }
     let reporter = call.reporter().await?;
     // A request cannot make this node connect anywhere else.
     let Some(node) = reporter.nodes().await.0.remove(&query.address) else {

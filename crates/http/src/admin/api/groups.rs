@@ -3,10 +3,10 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use ottla_model::{AclOperation, GroupId, ResourceType};
+use ottla_model::{AclOperation, ResourceType};
 use ottla_monitor::inspection::ObservedPart;
 use ottla_monitor::observer::{GroupFigures, GroupPast, LagPoint, seconds_since};
-use ottla_service::MemberOverview;
+use ottla_service::{ClientName, MemberOverview};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -100,21 +100,24 @@ pub(super) async fn list_groups(
     query: ListQuery,
 ) -> ApiResult<ApiList<GroupStanding>> {
     let (service, caller) = call.caller()?;
-    let may_describe =
-        |kind, name: &str| service.permits(&caller, AclOperation::Describe, kind, name);
+    let scope = service.access(&caller).scope();
+    let described = |kind, stored: &str| {
+        let name = scope.shown(kind, stored)?;
+        service.permits(&caller, AclOperation::Describe, kind, name).then(|| name.to_owned())
+    };
     let observed: Vec<GroupFigures> =
         call.reporter().await?.observed_list(ObservedPart::Groups).await?;
-    let visible = observed.into_iter().filter(|group| may_describe(ResourceType::Group, &group.id));
-    let standings = visible.map(|GroupFigures { id, members, mut topics }| {
-        topics.retain(|one| may_describe(ResourceType::Topic, &one.topic));
-        GroupStanding {
+    let standings = observed.into_iter().filter_map(|GroupFigures { id, members, mut topics }| {
+        let id = described(ResourceType::Group, &id)?;
+        topics.retain(|figures| described(ResourceType::Topic, &figures.topic).is_some());
+        Some(GroupStanding {
             id,
             members,
             topics: topics.len(),
             lag: topics.iter().map(|one| one.lag).fold(0, i64::saturating_add),
             lag_seconds: topics.iter().map(|one| one.lag_seconds).max().unwrap_or(0),
             is_stalled: topics.iter().any(|one| one.is_stalled),
-        }
+        })
     });
     let mut standings: Vec<GroupStanding> = standings.collect();
     standings.sort_by_key(|group| Reverse((group.is_stalled, group.lag)));
@@ -123,8 +126,10 @@ pub(super) async fn list_groups(
 
 pub(super) async fn get_group(call: &ApiCall, query: GroupQuery) -> ApiResult<GroupDetail> {
     let (service, caller) = call.caller()?;
-    let group = service.group_overview(&caller, GroupId::from(&*query.group)).await?;
-    let past: GroupPast = call.reporter().await?.observed(ObservedPart::Group(query.group)).await?;
+    let group = service.group_overview(&caller, ClientName::from(&*query.group)).await?;
+    let stored =
+        service.access(&caller).scope().stored(ResourceType::Group, &query.group).into_owned();
+    let past: GroupPast = call.reporter().await?.observed(ObservedPart::Group(stored)).await?;
     let offsets = group.offsets.iter().map(|(topic, one)| {
         let key = (one.partition.topic.0, one.partition.index.0, one.committed.0);
         let known = past.unread_since_ms.binary_search_by_key(&key, |(key, _)| *key);

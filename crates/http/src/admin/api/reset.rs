@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use axum::http::StatusCode;
 use ottla_groups::GroupError;
-use ottla_model::{AclOperation, GroupId, ResourceType};
-use ottla_service::{PartitionsOf, ServiceErrorKind as Kind};
+use ottla_model::{AclOperation, ResourceType};
+use ottla_service::{ClientName, PartitionsOf, ServiceErrorKind as Kind};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -58,7 +58,7 @@ struct PreviewedOffset {
 pub(super) async fn preview_reset(call: &ApiCall, query: ResetQuery) -> ApiResult<ResetPreview> {
     let ((service, caller), ResetQuery { group, topic, partition, to, at }) =
         (call.caller()?, query);
-    let stored = service.group_overview(&caller, GroupId::from(&*group)).await?;
+    let stored = service.group_overview(&caller, ClientName::from(&*group)).await?;
     let (_, all) = service.topic_overview(&caller, &topic).await?;
     let all = (0..).zip(all).map(|(index, (bounds, _))| (index, bounds));
     let partitions: Vec<_> =
@@ -96,7 +96,7 @@ pub(super) async fn preview_reset(call: &ApiCall, query: ResetQuery) -> ApiResul
 
 pub(super) async fn apply_reset(call: &ApiCall, change: ResetChange) -> ApiResult<NoFields> {
     let ((service, caller), ResetChange { group, topic, offsets }) = (call.caller()?, change);
-    let stored = service.group_overview(&caller, GroupId::from(&*group)).await?;
+    let stored = service.group_overview(&caller, ClientName::from(&*group)).await?;
     let ((_, partitions), mut committed) =
         (service.topic_overview(&caller, &topic).await?, committed_in(&stored, &topic));
     for PreviewedOffset { partition, from, to } in &offsets {

@@ -3,7 +3,7 @@
 use ottla_monitor::inspection::ObservedPart;
 use ottla_monitor::observer::TopicFigures;
 use ottla_monitor::prices;
-use ottla_service::{ConfigResource, ResourceKind};
+use ottla_service::{ConfigResource, ResourceKind, Topic};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -83,8 +83,7 @@ pub(super) async fn list_topics(
     let observed: Vec<TopicFigures> =
         call.reporter().await?.observed_list(ObservedPart::Topics).await?;
     let topics = service.list_topics(&caller).await;
-    let figures =
-        topics.iter().map(|topic| figures_of(&observed, topic.name.as_str(), topic.partitions));
+    let figures = topics.iter().map(|topic| figures_of(&observed, topic));
     let mut figures: Vec<TopicFigures> = figures.collect();
     let key = |topic: &TopicFigures| match sort {
         TopicOrder::Name => f64::from(!topic.name.starts_with("__")),
@@ -99,8 +98,11 @@ pub(super) async fn list_topics(
 pub(super) async fn get_topic(call: &ApiCall, query: TopicQuery) -> ApiResult<TopicDetail> {
     let ((service, caller), name) = (call.caller()?, &query.topic);
     let (topic, partitions) = service.topic_overview(&caller, name).await?;
-    let observed: Option<TopicFigures> =
-        call.reporter().await?.observed(ObservedPart::Topic(name.clone())).await?;
+    let observed: Option<TopicFigures> = call
+        .reporter()
+        .await?
+        .observed(ObservedPart::Topic(topic.stored_name().to_string()))
+        .await?;
     let bytes = partitions.iter().map(|(_, bytes)| bytes).sum();
     // The offsets of `__consumer_offsets` are times.
     let stored = partitions.iter().filter(|(_, bytes)| *bytes > 0);
@@ -110,7 +112,7 @@ pub(super) async fn get_topic(call: &ApiCall, query: TopicQuery) -> ApiResult<To
             .map(|(one, _)| one.high_watermark.0 - one.log_start.0)
             .fold(0, i64::saturating_add),
         storage_dollars_per_month: prices::of_storage(bytes),
-        ..figures_of(observed.as_slice(), name, topic.partitions)
+        ..figures_of(observed.as_slice(), &topic)
     };
     let resource = ConfigResource { kind: ResourceKind::TOPIC, name };
     let configs =
@@ -137,12 +139,13 @@ pub(super) async fn get_topic(call: &ApiCall, query: TopicQuery) -> ApiResult<To
     })
 }
 
-fn figures_of(observed: &[TopicFigures], name: &str, partitions: i32) -> TopicFigures {
+fn figures_of(observed: &[TopicFigures], topic: &Topic) -> TopicFigures {
+    let name = topic.stored_name().as_str();
     let known =
         observed.binary_search_by_key(&name, |one| &one.name).map(|at| observed[at].clone());
     TopicFigures {
-        name: name.to_owned(),
-        partitions: partitions.unsigned_abs(),
+        name: topic.name.to_string(),
+        partitions: topic.partitions.unsigned_abs(),
         ..known.unwrap_or_default()
     }
 }

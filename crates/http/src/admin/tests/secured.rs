@@ -81,6 +81,7 @@ impl SecuredAdmin {
         };
         let (tls, login, hosts) = (Some(tls), Some(login), AllowedHosts::default());
         let security = AdminSecurity {
+            names: Default::default(),
             tls,
             login,
             hosts,

@@ -30,6 +30,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ottla_control_api::PartitionBounds;
+use ottla_control_api::names::NameScope;
 use ottla_model::{BrokerId, ClientKey, TopicId};
 use ottla_storage::budget::Reservation;
 use ottla_storage::read::{
@@ -47,6 +48,7 @@ use super::{
 };
 use crate::context::Context;
 use crate::limits;
+use crate::offsets_topic::{self, OFFSETS_TOPIC_ID};
 use crate::routing::libraries::record_epoch;
 use crate::routing::route::{ClientRoute, LeaderEndpoint, LeaderHint};
 use crate::security::quotas::QuotaTicket;
@@ -145,6 +147,8 @@ pub struct PendingFetch {
     positions: FetchPositions,
     topics: ResponseTopics,
     rights: ReadRights,
+    /// Set when the caller reads the offsets topic in a scope.
+    offsets_scope: Option<NameScope>,
     meter: Option<Box<FetchMeter>>,
     /// Bytes of the response besides its records.
     overhead_bytes: usize,
@@ -211,7 +215,10 @@ impl Service {
         };
         let routes = moved.iter().chain(preferred.iter().map(|preferred| &preferred.route));
         let endpoints_bytes: usize = routes.map(ClientRoute::endpoints_bytes).sum();
+        let scope = self.access(caller).scope();
         PendingFetch {
+            offsets_scope: (!scope.is_root() && read.partitions.has_topic(OFFSETS_TOPIC_ID))
+                .then_some(scope),
             context: Arc::clone(context),
             client,
             long_poll: channel.long_polls.begin(),
@@ -307,7 +314,7 @@ impl PendingFetch {
                 true => Ok(()),
                 false => self.context.reader.reach_leader().await,
             };
-        let (fetched, memory) = match is_current {
+        let (mut fetched, memory) = match is_current {
             Ok(()) if self.preferred.is_some() || admitted.is_err() => {
                 (without_offsets(&requested, None), reader.reserve_overhead().await?)
             }
@@ -317,6 +324,9 @@ impl PendingFetch {
             }
         };
         self.rights.check(&mut self.topics);
+        if let Some(scope) = &self.offsets_scope {
+            offsets_topic::narrow_to_scope(scope, &requested, &mut fetched);
+        }
         self.positions.advance(&requested, &fetched);
         let lengths = fetched.iter().map(|partition| partition.records.length);
         admitted.iter().flatten().for_each(|ticket| ticket.charge_fetch(lengths.clone().sum()));

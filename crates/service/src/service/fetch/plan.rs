@@ -2,9 +2,9 @@
 //! an error instead of records. None of them borrows from the request.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use bytes::Bytes;
+use ottla_control_api::names::Topic;
 use ottla_control_api::view::TopicInfo;
 use ottla_model::{Offset, TopicId};
 use ottla_storage::read::{FetchPartition, FetchPartitions, FetchedPartition};
@@ -36,13 +36,13 @@ struct NamedTopic {
 }
 
 enum ResolvedTopic {
-    Known(Arc<TopicInfo>),
+    Known(Topic),
     /// Name or id, as in the request.
     Unknown(Box<(Bytes, TopicId)>),
 }
 
 impl ResolvedTopic {
-    fn known(&self) -> Option<&Arc<TopicInfo>> {
+    fn known(&self) -> Option<&Topic> {
         match self {
             Self::Known(topic) => Some(topic),
             Self::Unknown(_) => None,
@@ -81,14 +81,10 @@ impl ResponseTopics {
     }
 
     /// Adds a topic without partitions, and looks it up.
-    fn add_topic(
-        &mut self,
-        resolver: Resolver<'_>,
-        key: TopicKey<'_>,
-    ) -> Result<Arc<TopicInfo>, Kind> {
+    fn add_topic(&mut self, resolver: Resolver<'_>, key: TopicKey<'_>) -> Result<Topic, Kind> {
         let topic = resolver.topic(AclOperation::Read, key);
         let name = match (&topic, key) {
-            (Ok(topic), _) => ResolvedTopic::Known(Arc::clone(topic)),
+            (Ok(topic), _) => ResolvedTopic::Known(topic.clone()),
             (Err(_), TopicKey::Name(name)) => ResolvedTopic::Unknown(Box::new((
                 Bytes::copy_from_slice(name.as_bytes()),
                 TopicId::ZERO,
@@ -104,11 +100,12 @@ impl ResponseTopics {
         topic
     }
 
-    /// Denies the known topics that fail a check of their name. Returns whether there are further ones.
+    /// Denies the known topics that fail a check of their stored name. Returns whether there are further ones.
     pub fn deny_unless(&mut self, is_allowed: impl Fn(&str) -> bool) -> bool {
         let mut has_denied = false;
         for topic in self.topics.iter_mut().filter(|topic| !topic.is_denied) {
-            topic.is_denied = topic.name.known().is_some_and(|one| !is_allowed(one.name.as_str()));
+            topic.is_denied =
+                topic.name.known().is_some_and(|one| !is_allowed(one.stored_name().as_str()));
             has_denied |= topic.is_denied;
         }
         has_denied
@@ -189,14 +186,14 @@ impl ResponseTopics {
                 }
                 if let Some((_, index, kind)) = refusal {
                     let route = moved.filter(|_| kind == Kind::WrongBroker);
-                    let hint = route.and_then(|route| route.other_leader(known.as_ref()?, index));
+                    let hint = route.and_then(|route| route.other_leader(known.as_deref()?, index));
                     let outcome = hint.map_or(FetchOutcome::Refused(kind), FetchOutcome::Moved);
                     return Some(convert(index, outcome));
                 }
                 let (index, FetchedPartition { bounds, records, error }) = fetched.next()?;
                 let outcome = match (error, preferred) {
                     (Some(error), _) => FetchOutcome::Failed(Kind::of_read(&error, topic.named_by)),
-                    (None, Some(preferred)) => preferred.outcome(known.as_ref()?, index),
+                    (None, Some(preferred)) => preferred.outcome(known.as_deref()?, index),
                     (None, None) => FetchOutcome::Read { bounds, records },
                 };
                 Some(convert(index, outcome))

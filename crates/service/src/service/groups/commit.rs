@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ottla_authorizer::AuditEntry;
+use ottla_control_api::names::Topic;
 use ottla_format::command::{CommittedOffset, OffsetsTransaction};
 use ottla_groups::limits::{OFFSET_COMMIT_BYTES_MAX, OFFSET_METADATA_LENGTH_MAX};
 use ottla_groups::{GroupDeletion, GroupError, OffsetCommit};
-use ottla_model::{GroupId, PartitionId, ResourceType, TopicName};
+use ottla_model::{ClientName, GroupId, PartitionId, ProducerIdAndEpoch, ResourceType};
 
 use super::GroupService;
-use crate::service::transactions::transactional_id;
+use crate::service::resolver::transactional_id;
 use crate::service::{
     AclOperation, PartitionsOf, ServiceErrorKind as Kind, TopicKey, partition_of,
 };
@@ -30,7 +31,18 @@ pub struct CommitAuthor {
     /// Whether the caller understands [`GroupError::GroupNotFound`].
     pub supports_group_id_not_found: bool,
     /// The transaction with which the offsets take effect; `None`: at once.
-    pub transaction: Option<OffsetsTransaction>,
+    pub transaction: Option<CommitTransaction>,
+}
+
+/// The transaction of a commit.
+#[derive(Clone, Debug)]
+pub struct CommitTransaction {
+    /// Its transactional id.
+    pub id: ClientName,
+    /// Its producer.
+    pub producer: ProducerIdAndEpoch,
+    /// Whether the commit adds the group to the transaction (KIP-890).
+    pub adds_group: bool,
 }
 
 /// The offset to store for one partition, or the error of the partition.
@@ -41,15 +53,23 @@ impl GroupService<'_> {
     /// exist, or whose metadata is too long, fails alone.
     pub async fn commit_offsets(
         self,
-        group: GroupId,
+        group: ClientName,
         author: CommitAuthor,
         requested: Vec<PartitionsOf<String, CommittedOffset>>,
     ) -> Vec<PartitionsOf<String, Result<(), Kind>>> {
-        if let Some(OffsetsTransaction { id, .. }) = &author.transaction
-            && let Err(kind) = transactional_id(self.access(), AclOperation::Write, id.as_str())
-        {
-            return map_partitions(requested, |_| Err(kind));
-        }
+        let stored =
+            author.transaction.as_ref().map(|CommitTransaction { id, producer, adds_group }| {
+                let id = transactional_id(self.access(), AclOperation::Write, id.as_str())?;
+                Ok(Box::new(OffsetsTransaction {
+                    id,
+                    producer: *producer,
+                    adds_group: *adds_group,
+                }))
+            });
+        let transaction = match stored.transpose() {
+            Ok(transaction) => transaction,
+            Err(kind) => return map_partitions(requested, |_| Err(kind)),
+        };
         let response_bytes = response_bytes(&requested);
         let group = match self.resolver.group(AclOperation::Read, group) {
             Ok(_) if response_bytes > OFFSET_COMMIT_BYTES_MAX => Err(GroupError::CommitTooLarge),
@@ -75,7 +95,7 @@ impl GroupService<'_> {
                 generation: author.generation,
                 supports_group_id_not_found: author.supports_group_id_not_found,
                 offsets,
-                transaction: author.transaction.map(Box::new),
+                transaction,
                 response_bytes,
                 client: self.caller().key(),
             };
@@ -110,7 +130,8 @@ impl GroupService<'_> {
                 accepted.map(|(id, to)| format!("{}:{}", id.index.0, to.offset.0)).collect();
             (&topic.topic, Some(offsets.join(",")))
         });
-        let entry = self.access().audit("OffsetCommit", ResourceType::Group, group.as_str());
+        let entry =
+            self.access().of_stored().audit("OffsetCommit", ResourceType::Group, group.as_str());
         entry.with_configs("offsets", listed)
     }
 
@@ -138,29 +159,32 @@ impl GroupService<'_> {
     /// no error.
     pub async fn delete_offsets(
         self,
-        group: GroupId,
+        group: ClientName,
         requested: Vec<PartitionsOf<&str, ()>>,
     ) -> Result<Vec<Vec<Result<(), Kind>>>, GroupError> {
         let group = self.resolver.group(AclOperation::Delete, group)?;
         let topics = self.resolver.find_topics(AclOperation::Read, &requested).await;
-        let mut existing: BTreeMap<TopicName, BTreeSet<PartitionId>> = BTreeMap::new();
+        let scope = self.access().scope_of_group(&group);
+        let name_in_group = |topic: &Topic| scope.subscribed_name(topic.stored_name());
+        let mut existing: BTreeMap<ClientName, BTreeSet<PartitionId>> = BTreeMap::new();
         for (named, topic) in requested.iter().zip(&topics) {
             let Ok(topic) = topic else { continue };
             let partitions = named.indexes().filter_map(|index| partition_of(topic, index).ok());
-            existing.entry(topic.name.clone()).or_default().extend(partitions);
+            existing.entry(name_in_group(topic)).or_default().extend(partitions);
         }
-        let entry = self.access().audit("OffsetDelete", ResourceType::Group, group.as_str());
+        let entry =
+            self.access().of_stored().audit("OffsetDelete", ResourceType::Group, group.as_str());
         let entry = entry.with_configs("partitions", existing.iter().map(listed_partitions));
         let deleted = existing
             .into_iter()
             .map(|(topic, partitions)| (topic, partitions.into_iter().collect()));
         let deletion = GroupDeletion::Offsets(deleted.collect());
         let kept = self.coordinator().delete(&group, deletion).await;
-        let names: Vec<_> = kept.iter().flatten().map(TopicName::as_str).collect();
+        let names: Vec<_> = kept.iter().flatten().map(ClientName::as_str).collect();
         entry.with("kept", names.join(",")).finish(&kept);
         let kept = kept?;
         let results = requested.iter().zip(topics).map(|(named, topic)| {
-            let is_kept = topic.as_ref().is_ok_and(|topic| kept.contains(&topic.name));
+            let is_kept = topic.as_ref().is_ok_and(|topic| kept.contains(&name_in_group(topic)));
             let result = |index| {
                 partition_of(topic.as_ref().map_err(|kind| *kind)?, index)?;
                 if is_kept { Err(Kind::TopicSubscribed) } else { Ok(()) }
@@ -177,7 +201,7 @@ impl GroupService<'_> {
 
 /// The name of a topic with the indexes of its partitions, for the audit log.
 fn listed_partitions<'a>(
-    (topic, partitions): (&'a TopicName, &BTreeSet<PartitionId>),
+    (topic, partitions): (&'a ClientName, &BTreeSet<PartitionId>),
 ) -> (&'a str, Option<String>) {
     let indexes: Vec<_> = partitions.iter().map(|one| one.index.0.to_string()).collect();
     (topic.as_str(), Some(indexes.join(",")))

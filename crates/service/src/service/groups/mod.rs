@@ -7,7 +7,7 @@ mod read_offsets;
 mod recent_commits;
 mod reset;
 
-pub use commit::CommitAuthor;
+pub use commit::{CommitAuthor, CommitTransaction};
 pub use read_offsets::{
     GroupOffsetsFailure, GroupOffsetsRequest, GroupOffsetsResult, TopicOffsets,
 };
@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
 use ottla_control_api::BrokerInfo;
-use ottla_control_api::view::TopicInfo;
+use ottla_control_api::names::Topic;
 use ottla_format::command::GroupKind;
 use ottla_groups::limits::LOAD_WAIT;
 use ottla_groups::{
@@ -29,7 +29,7 @@ use ottla_groups::{
     JoinGroupError, JoinedGroup, LeaveGroup, LeaveResults, ListedGroup, MemberAssignment,
     SyncGroup,
 };
-use ottla_model::{BrokerId, GroupId, HostPort, ResourceType, TopicId};
+use ottla_model::{BrokerId, ClientName, GroupId, HostPort, ResourceType, TopicId};
 use ottla_storage::budget::Reservation;
 use tokio::time::Instant;
 
@@ -116,10 +116,19 @@ impl<'a> GroupService<'a> {
     pub fn find_coordinator(
         self,
         among: &Coordinators,
-        group: GroupId,
+        group: ClientName,
     ) -> Result<(BrokerId, &HostPort), GroupError> {
         let broker = among.of(&self.resolver.group(AclOperation::Describe, group)?)?;
         self.endpoint_of(broker)
+    }
+
+    /// The broker that a request about a group has to reach. The operation itself checks the caller's rights there.
+    pub fn route_to<'c>(
+        self,
+        among: &'c Coordinators,
+        group: &ClientName,
+    ) -> Option<&'c BrokerInfo> {
+        among.of(&self.access().scope().group(group)?).ok()
     }
 
     /// The coordinator of a transactional id, with its endpoint for the caller's listener.
@@ -130,7 +139,7 @@ impl<'a> GroupService<'a> {
     ) -> Result<(BrokerId, &'c HostPort), ServiceErrorKind> {
         self.access().require(AclOperation::Describe, ResourceType::TransactionalId, id)?;
         among
-            .of_key(id)
+            .of_key(&self.access().scope().stored(ResourceType::TransactionalId, id))
             .and_then(|broker| self.endpoint_of(broker))
             .map_err(ServiceErrorKind::Group)
     }
@@ -145,7 +154,7 @@ impl<'a> GroupService<'a> {
     /// Joins a classic group. Returns when the next generation begins.
     pub async fn join_group(
         self,
-        group: GroupId,
+        group: ClientName,
         join: JoinGroup,
     ) -> Result<JoinedGroup, JoinGroupError> {
         match self.resolver.group(AclOperation::Read, group) {
@@ -163,7 +172,7 @@ impl<'a> GroupService<'a> {
     /// Returns a member's assignment when the leader's is stored.
     pub async fn sync_group(
         self,
-        group: GroupId,
+        group: ClientName,
         sync: SyncGroup,
     ) -> Result<MemberAssignment, GroupError> {
         let group = self.resolver.group(AclOperation::Read, group)?;
@@ -176,8 +185,11 @@ impl<'a> GroupService<'a> {
         group: &GroupId,
         wait: impl Future<Output = T>,
     ) -> Result<T, GroupError> {
-        let denied =
-            self.access().until_denied(AclOperation::Read, ResourceType::Group, group.as_str());
+        let denied = self.access().of_stored().until_denied(
+            AclOperation::Read,
+            ResourceType::Group,
+            group.as_str(),
+        );
         tokio::select! {
             biased;
             result = wait => Ok(result),
@@ -203,7 +215,11 @@ impl<'a> GroupService<'a> {
     }
 
     /// Renews the session of a member of a classic group.
-    pub async fn heartbeat(self, group: GroupId, heartbeat: Heartbeat) -> Result<(), GroupError> {
+    pub async fn heartbeat(
+        self,
+        group: ClientName,
+        heartbeat: Heartbeat,
+    ) -> Result<(), GroupError> {
         let group = self.resolver.group(AclOperation::Read, group)?;
         self.coordinator().heartbeat(&group, heartbeat).await
     }
@@ -211,7 +227,7 @@ impl<'a> GroupService<'a> {
     /// Removes members from a classic group.
     pub async fn leave_group(
         self,
-        group: GroupId,
+        group: ClientName,
         leave: LeaveGroup,
     ) -> Result<LeaveResults, GroupError> {
         let group = self.resolver.group(AclOperation::Read, group)?;
@@ -221,7 +237,7 @@ impl<'a> GroupService<'a> {
     /// Removes a member from a consumer group.
     pub async fn consumer_leave(
         self,
-        group: GroupId,
+        group: ClientName,
         leave: ConsumerLeave,
     ) -> Result<(), GroupError> {
         let group = self.resolver.group(AclOperation::Read, group)?;
@@ -237,11 +253,12 @@ impl<'a> GroupService<'a> {
     /// interval of its heartbeats.
     pub async fn consumer_heartbeat(
         self,
-        group: GroupId,
+        group: ClientName,
         heartbeat: ConsumerHeartbeat,
     ) -> Result<(ConsumerProgress, Duration), GroupError> {
         let names = heartbeat.topics.iter().flatten().map(|name| &**name);
-        let group = self.authorize_consumer(group, names)?;
+        self.authorize_consumer(group.clone(), names)?;
+        let group = self.resolver.granted().group(AclOperation::Read, group)?;
         let heartbeat = ConsumerHeartbeat { viewer: self.access().viewer(), ..heartbeat };
         let progress = self.paid_coordinator().consumer_heartbeat(&group, heartbeat).await?;
         Ok((progress, self.coordinator.consumer_heartbeat_interval(&group)))
@@ -250,19 +267,19 @@ impl<'a> GroupService<'a> {
     /// Checks that the caller may be a member of a group, and describe the topics that it names.
     pub fn authorize_consumer<'n>(
         self,
-        group: GroupId,
+        group: ClientName,
         mut topics: impl Iterator<Item = &'n str>,
-    ) -> Result<GroupId, GroupError> {
-        let group = self.resolver.group(AclOperation::Read, group)?;
+    ) -> Result<(), GroupError> {
+        self.resolver.group(AclOperation::Read, group)?;
         let allowed =
             topics.try_for_each(|name| self.resolver.authorize(AclOperation::Describe, name));
-        allowed.map(|()| group).map_err(|_| GroupError::TopicDenied)
+        allowed.map_err(|_| GroupError::TopicDenied)
     }
 
     /// Describes a classic group. `memory` and `deadline` are those of the request, which may name many groups.
     pub async fn describe(
         self,
-        group: GroupId,
+        group: ClientName,
         memory: &mut Reservation,
         deadline: Instant,
     ) -> Result<GroupDescription, GroupError> {
@@ -274,7 +291,7 @@ impl<'a> GroupService<'a> {
     /// those of the request, which may name many groups.
     pub async fn describe_consumers(
         self,
-        (group, kind): (GroupId, GroupKind),
+        (group, kind): (ClientName, GroupKind),
         memory: &mut Reservation,
         deadline: Instant,
     ) -> Result<ConsumerGroupDescription, GroupError> {
@@ -295,22 +312,25 @@ impl<'a> GroupService<'a> {
 
     /// The groups that this broker coordinates and the caller may describe, with their memory. As in Kafka, the
     /// right to describe the cluster shows all of them.
-    pub async fn list(self) -> Result<(Vec<ListedGroup>, Reservation), GroupError> {
+    pub async fn list(self) -> Result<(Vec<ListedGroup<ClientName>>, Reservation), GroupError> {
         let deadline = Instant::now() + LOAD_WAIT;
         let client = self.caller().key();
-        let (mut groups, memory) = match self.virtual_coordinators() {
+        let (groups, memory) = match self.virtual_coordinators() {
             Some(shown) => self.coordinator.list_of(shown, client, deadline).await?,
             None => self.coordinator.list(client, deadline).await?,
         };
         let access = self.resolver.or_cluster(AclOperation::Describe).access;
-        groups.retain(|one| {
-            access.permits(AclOperation::Describe, ResourceType::Group, one.id.as_str())
+        let scope = access.scope();
+        let shown = groups.into_iter().filter_map(|ListedGroup { id, phase, protocol_type }| {
+            let name = scope.shown(ResourceType::Group, id.as_str())?;
+            let is_allowed = access.permits(AclOperation::Describe, ResourceType::Group, name);
+            is_allowed.then(|| ListedGroup { id: name.into(), phase, protocol_type })
         });
-        Ok((groups, memory))
+        Ok((shown.collect(), memory))
     }
 
     /// Deletes groups without members, with their offsets. Returns the result of each, in order.
-    pub async fn delete_groups(self, groups: Vec<GroupId>) -> Vec<Result<(), ServiceErrorKind>> {
+    pub async fn delete_groups(self, groups: Vec<ClientName>) -> Vec<Result<(), ServiceErrorKind>> {
         let delete =
             |group| async move { self.delete_group(group).await.map_err(ServiceErrorKind::Group) };
         let deletions = stream::iter(groups).map(delete).buffered(crate::limits::LOOKUPS_AT_ONCE);
@@ -321,9 +341,10 @@ impl<'a> GroupService<'a> {
         results
     }
 
-    async fn delete_group(self, group: GroupId) -> Result<(), GroupError> {
+    async fn delete_group(self, group: ClientName) -> Result<(), GroupError> {
         let group = self.resolver.group(AclOperation::Delete, group)?;
-        let entry = self.access().audit("DeleteGroups", ResourceType::Group, group.as_str());
+        let entry =
+            self.access().of_stored().audit("DeleteGroups", ResourceType::Group, group.as_str());
         let deleted = self.coordinator().delete(&group, GroupDeletion::Group).await.map(drop);
         entry.finish(&deleted);
         deleted
@@ -334,7 +355,7 @@ impl<'a> GroupService<'a> {
         self,
         operation: AclOperation,
         ids: Vec<TopicId>,
-    ) -> Vec<Result<Arc<TopicInfo>, ServiceErrorKind>> {
+    ) -> Vec<Result<Topic, ServiceErrorKind>> {
         let memo = Default::default();
         let resolver = self.resolver.remembering(&memo);
         resolver.catch_up(ids.iter().any(|id| resolver.lacks(operation, TopicKey::Id(*id)))).await;
@@ -342,7 +363,7 @@ impl<'a> GroupService<'a> {
     }
 
     /// A topic in which a group has offsets or partitions, if the caller may describe it.
-    pub fn described_topic(self, key: TopicKey<'_>) -> Option<Arc<TopicInfo>> {
+    pub fn described_topic(self, key: TopicKey<'_>) -> Option<Topic> {
         self.resolver.quiet().topic(AclOperation::Describe, key).ok()
     }
 }

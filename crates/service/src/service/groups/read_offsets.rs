@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use ottla_format::command::CommittedOffset;
 use ottla_groups::limits::LOAD_WAIT;
 use ottla_groups::{ConsumerEpoch, GroupError};
-use ottla_model::{GroupId, PartitionId, PartitionIndex, TopicId};
+use ottla_model::{ClientName, GroupId, PartitionId, PartitionIndex, TopicId};
 use ottla_storage::budget::Reservation;
 use tokio::time::Instant;
 
@@ -22,7 +22,7 @@ use crate::service::{
 #[derive(Clone, Debug)]
 pub struct GroupOffsetsRequest {
     /// The group.
-    pub group: GroupId,
+    pub group: ClientName,
     /// The sender, if it is a member of a consumer group. Its epoch is checked first, which only the coordinator can.
     pub member: Option<ConsumerEpoch>,
     /// The partitions; `None`: all that have an offset, of the topics that the caller may describe.
@@ -63,7 +63,7 @@ impl GroupService<'_> {
         self,
         requested: Vec<GroupOffsetsRequest>,
         sizes: ResponseSizes,
-    ) -> (Vec<(GroupId, GroupOffsetsResult)>, Option<Reservation>) {
+    ) -> (Vec<(ClientName, GroupOffsetsResult)>, Option<Reservation>) {
         let mut memory = self.reserve(requested_bytes(&requested, sizes));
         let deadline = Instant::now() + LOAD_WAIT;
         let mut results = Vec::with_capacity(requested.len());
@@ -94,7 +94,7 @@ impl GroupService<'_> {
 
     async fn readable_group(
         self,
-        group: GroupId,
+        group: ClientName,
         member: Option<ConsumerEpoch>,
     ) -> Result<GroupId, GroupError> {
         let group = self.resolver.group(AclOperation::Describe, group)?;

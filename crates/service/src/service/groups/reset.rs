@@ -2,7 +2,7 @@
 
 use ottla_format::command::{CommittedOffset, GroupKind};
 use ottla_groups::GroupError;
-use ottla_model::{GroupId, Offset, ResourceType};
+use ottla_model::{ClientName, Offset, ResourceType};
 
 use super::CommitAuthor;
 use crate::service::{
@@ -42,7 +42,7 @@ impl Service {
         }
         let listed =
             offsets.iter().map(|named| (&named.topic, Some(format!("{:?}", named.partitions))));
-        let entry = resolver.access.audit("ResetOffsets", ResourceType::Group, id.as_str());
+        let entry = resolver.access.audit("ResetOffsets", ResourceType::Group, group);
         let entry = entry.with_configs("offsets", listed);
         let result =
             match self.context.groups.coordinators().of(&id).is_ok_and(is_of_earlier_release) {
@@ -56,7 +56,7 @@ impl Service {
     async fn commit_without_membership(
         &self,
         caller: &Caller,
-        group: GroupId,
+        group: ClientName,
         offsets: Vec<PartitionsOf<String, i64>>,
     ) -> Result<(), ServiceError> {
         let committed = |offset| CommittedOffset {

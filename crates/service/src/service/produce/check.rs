@@ -98,9 +98,10 @@ pub(super) async fn check_transaction(
     let has_any = || topics.iter().flat_map(|topic| &topic.partitions).any(is_transactional);
     let Some(id) = transactional_id.filter(|_| has_any()) else { return Ok(None) };
     service.access(caller).require(AclOperation::Write, ResourceType::TransactionalId, id)?;
+    let id = service.access(caller).scope().stored(ResourceType::TransactionalId, id);
     // Below the level, the commit would be refused with all other batches in it.
     match service.check_transactions_enabled().await {
-        Ok(()) => Ok(Some(BatchTransaction { id: IdFingerprint::of(id), adds_partition })),
+        Ok(()) => Ok(Some(BatchTransaction { id: IdFingerprint::of(&id), adds_partition })),
         Err(Kind::TransactionUnavailable) => Err(Kind::NotStored),
         Err(kind) => Err(kind),
     }

@@ -10,7 +10,7 @@ use ottla_format::command::{
     AcknowledgeType, Acknowledgement, AcquiredRange, RecordExchange, ShareOperation, ShareOutcome,
     ShareRefusal,
 };
-use ottla_model::{Offset, PartitionId};
+use ottla_model::{Offset, PartitionId, ResourceType};
 use ottla_storage::budget::Reservation;
 use ottla_storage::read::{FetchPartition, FetchPartitions};
 use tokio::time::{Instant, sleep_until, timeout};
@@ -163,12 +163,16 @@ impl PendingExchange {
     fn deny_without_rights(&mut self) -> bool {
         let OfferSource { service, caller, session, wanted, .. } = &self.source;
         let resolver = service.resolver(caller);
-        let of_group = resolver.group(AclOperation::Read, session.member.0.clone());
+        let of_group = resolver.access.of_stored().require(
+            AclOperation::Read,
+            ResourceType::Group,
+            session.member.0.as_str(),
+        );
         let mut is_denied = false;
         for partition in wanted {
             let topic = resolver.topic(AclOperation::Read, TopicKey::Id(partition.id.topic));
             let denial = match (&of_group, topic) {
-                (Err(error), _) => Kind::Group(*error),
+                (Err(denial), _) => *denial,
                 (Ok(_), Err(Kind::TopicDenied)) => Kind::TopicDenied,
                 _ => continue,
             };

@@ -10,18 +10,16 @@
 //! Letters are written as their owner, who needs WRITE on their topic, and READ on the source for copies. Without these
 //! rights, and beyond the owner's quotas, the records wait.
 
-use std::sync::Arc;
-
 use futures_util::{StreamExt, stream};
-use ottla_control_api::view::TopicInfo;
+use ottla_control_api::names::Topic;
 use ottla_control_api::{DueLetters, ShareConfigs};
 use ottla_format::command::ShareOperation;
-use ottla_model::{GroupId, Offset, PartitionId};
+use ottla_model::{GroupId, Offset, PartitionId, ResourceType};
 use ottla_storage::read::ReadError;
 use tokio::sync::Mutex;
 
 use super::letter_batch::{LetterBatch, LetterOrigin, Omission};
-use crate::service::resolver::check_changeable;
+use crate::service::resolver::{Resolver, check_changeable};
 use crate::service::{
     AclOperation, Caller, IsolationLevel, QuotaUse, Service, ServiceError,
     ServiceErrorKind as Kind, TopicKey, partition_of,
@@ -36,16 +34,16 @@ impl Service {
     /// The topic with this name, if the caller may direct dead letters to it.
     pub(in crate::service) fn letter_topic(
         &self,
-        caller: &Caller,
+        resolver: Resolver<'_>,
         name: &str,
-    ) -> Result<Arc<TopicInfo>, ServiceError> {
+    ) -> Result<Topic, ServiceError> {
         let refusal = |reason: &str| {
             ServiceError::new(
                 Kind::InvalidConfig,
                 format!("The dead-letter topic {name:?} {reason}."),
             )
         };
-        let topic = match self.resolver(caller).topic(AclOperation::Write, TopicKey::Name(name)) {
+        let topic = match resolver.topic(AclOperation::Write, TopicKey::Name(name)) {
             Err(Kind::UnknownTopic) => return Err(refusal("does not exist: create it")),
             found => found.map_err(ServiceError::explained)?,
         };
@@ -151,16 +149,19 @@ impl Service {
         decompression: &Mutex<()>,
     ) -> Result<bool, ServiceError> {
         let (context, source) = (&*self.context, due.source);
-        let topic = self.letter_topic(caller, &due.topic)?;
+        let topic = self.letter_topic(self.resolver(caller).of_stored(), &due.topic)?;
         let origin = context.view.topic(source.topic).ok_or(Kind::UnknownTopicId)?;
         let planned = due.planned.filter(|target| target.topic == topic.id);
         let target =
             planned.map_or_else(|| partition_of(&topic, source.index.0 % topic.partitions), Ok)?;
+        let scope = self.access(caller).scope_of_group(&due.group);
+        let group =
+            scope.shown(ResourceType::Group, due.group.as_str()).unwrap_or(due.group.as_str());
         let empty = || {
             let origin = LetterOrigin {
-                topic: origin.name.to_string(),
+                topic: scope.subscribed_name(&origin.name).to_string(),
                 partition: source.index.0.to_string(),
-                group: due.group.as_str().to_owned(),
+                group: group.to_owned(),
             };
             LetterBatch::new(origin, &due.ranges, context.cluster.of_topic(&topic).batch_bytes_max)
         };

@@ -21,7 +21,7 @@ use ottla_control_api::AuthorSource;
 use ottla_format::feature_level::SHARE_GROUPS_FROM;
 use ottla_format::limits::{GROUP_ID_BYTES_MAX, SHARE_MEMBER_BYTES_MAX};
 use ottla_groups::{ConsumerHeartbeat, ConsumerProgress, GroupError};
-use ottla_model::GroupId;
+use ottla_model::{ClientName, GroupId};
 
 use super::{AclOperation, Caller, Service, ServiceError, ServiceErrorKind as Kind};
 use crate::configs::topic::has_level;
@@ -52,9 +52,9 @@ impl Service {
         &self,
         caller: &Caller,
         operation: AclOperation,
-        id: GroupId,
+        name: ClientName,
     ) -> Result<GroupId, ServiceError> {
-        let id = self.resolver(caller).group(operation, id).map_err(Kind::Group)?;
+        let id = self.resolver(caller).group(operation, name).map_err(Kind::Group)?;
         if id.as_str().len() > GROUP_ID_BYTES_MAX {
             return Err(Kind::Group(GroupError::InvalidGroupId).into());
         }
@@ -73,10 +73,10 @@ impl Service {
     pub async fn share_heartbeat(
         &self,
         caller: &Caller,
-        group: GroupId,
+        name: ClientName,
         heartbeat: ConsumerHeartbeat,
     ) -> Result<(ConsumerProgress, Duration), ServiceError> {
-        let group = self.share_group(caller, AclOperation::Read, group).await?;
+        let group = self.share_group(caller, AclOperation::Read, name.clone()).await?;
         check_member_id(&heartbeat.member.member_id)?;
         let (resolver, groups) = (self.resolver(caller), &self.context.groups);
         heartbeat
@@ -101,7 +101,7 @@ impl Service {
             paid.share_heartbeat(&group, heartbeat).await.map_err(|error| match error {
                 GroupError::GroupNotFound => ServiceError::new(
                     Kind::Group(error),
-                    format!("Group {group} is not a share group."),
+                    format!("Group {name} is not a share group."),
                 ),
                 _ => ServiceError::new(Kind::Group(error), error.to_string()),
             })?;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use ottla_control_api::{SHARE_PAGE, ShareConfigs, ShareProgress, TimestampQuery, retry};
 use ottla_format::command::{ShareOperation, ShareRefusal};
 use ottla_groups::GroupError;
-use ottla_model::{GroupId, Offset, PartitionId, ResourceType, TimestampMs, TopicId};
+use ottla_model::{ClientName, GroupId, Offset, PartitionId, ResourceType, TimestampMs, TopicId};
 use ottla_storage::budget::Reservation;
 use tokio::time::Instant;
 
@@ -143,7 +143,7 @@ impl Service {
     pub async fn describe_share_offsets(
         &self,
         caller: &Caller,
-        group: GroupId,
+        group: ClientName,
         requested: Option<Vec<PartitionsOf<&str, ()>>>,
         memory: &mut Reservation,
     ) -> Result<Vec<ShareTopicProgress>, ServiceError> {
@@ -190,7 +190,7 @@ impl Service {
     pub async fn alter_share_offsets(
         &self,
         caller: &Caller,
-        group: GroupId,
+        group: ClientName,
         requested: &[PartitionsOf<&str, i64>],
     ) -> Result<Vec<ChangedTopic<Vec<Result<(), Kind>>>>, ServiceError> {
         let group = self.share_group(caller, AclOperation::Read, group).await?;
@@ -221,7 +221,7 @@ impl Service {
     pub async fn delete_share_offsets(
         &self,
         caller: &Caller,
-        group: GroupId,
+        group: ClientName,
         requested: &[PartitionsOf<&str, ()>],
     ) -> Result<Vec<ChangedTopic<Result<(), ServiceError>>>, ServiceError> {
         let group = self.share_group(caller, AclOperation::Delete, group).await?;
@@ -259,7 +259,8 @@ impl Service {
         if group.as_str().is_empty() {
             return Err(Kind::Group(GroupError::InvalidGroupId).into());
         }
-        let entry = self.access(caller).audit(action, ResourceType::Group, group.as_str());
+        let entry =
+            self.access(caller).of_stored().audit(action, ResourceType::Group, group.as_str());
         let reset = ShareOperation::Reset(starts.iter().map(|(id, start)| (*id, *start)).collect());
         let result = match self.share.operate(group, reset).await {
             Ok(result) => result.map_err(ServiceError::from),

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ottla_control_api::ShareNumber;
-use ottla_control_api::view::TopicInfo;
+use ottla_control_api::names::Topic;
 use ottla_format::command::Acknowledgement;
-use ottla_model::{GroupId, PartitionId};
+use ottla_model::{ClientName, PartitionId};
 use tokio::time::timeout;
 
 use super::exchange::{PendingExchange, ShareReply};
@@ -25,7 +25,7 @@ use crate::share::{FINAL_EPOCH, LocalPartition, ShareSession};
 /// A request in a share session.
 pub struct ShareRequest {
     /// The group.
-    pub group: GroupId,
+    pub group: ClientName,
     /// The member's id.
     pub member: Arc<str>,
     /// 0 opens the session, and −1 closes it.
@@ -50,10 +50,7 @@ pub struct ShareFetchOptions {
 }
 
 /// The topic of a partition that the caller may consume.
-pub(super) fn readable(
-    resolver: Resolver<'_>,
-    id: PartitionId,
-) -> Result<Arc<TopicInfo>, ServiceError> {
+pub(super) fn readable(resolver: Resolver<'_>, id: PartitionId) -> Result<Topic, ServiceError> {
     let topic = resolver.topic(AclOperation::Read, TopicKey::Id(id.topic))?;
     partition_of(&topic, id.index.0)?;
     match is_internal(&topic) {
@@ -93,7 +90,7 @@ impl Service {
             )?;
         }
         let configs = self.context.groups.configs().stored();
-        let lock_ms = configs.of_group(&request.group).number(ShareNumber::LOCK);
+        let lock_ms = configs.of_group(&session.member.0).number(ShareNumber::LOCK);
         let mut reply = ShareReply { lock_ms, ..ShareReply::default() };
         let memo = Default::default();
         let resolver = self.resolver(caller).remembering(&memo);

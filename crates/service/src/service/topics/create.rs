@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ottla_authorizer::AuditEntry;
+use ottla_control_api::names::Topic;
 use ottla_control_api::topic_configs::{self, REPLICAS, REPLICAS_DECLARED};
 use ottla_control_api::view::TopicInfo;
 use ottla_control_api::{CallErrorKind, ControlPlane, OpError, TopicCommands as _, retry};
@@ -90,9 +91,9 @@ impl Service {
         deadline: Instant,
     ) -> Result<CreatedTopic, ServiceError> {
         let (context, resolver) = (&*self.context, self.resolver(caller));
-        let name = TopicName::new(topic.name)?;
+        let name = resolver.access.scope().topic_name(topic.name)?;
         if exists(resolver, topic.name) {
-            let message = format!("Topic '{name}' already exists.");
+            let message = format!("Topic '{}' already exists.", topic.name);
             return Err(ServiceError::new(Kind::TopicExists, message));
         }
         let placement = context.placement(&caller.listener);
@@ -158,10 +159,16 @@ fn check_collision(resolver: Resolver<'_>, name: &TopicName) -> Result<(), Servi
         return Ok(());
     }
     let topics = resolver.all_topics(AclOperation::Describe);
-    match topics.iter().find(|other| !is_internal(other) && name.collides_with(&other.name)) {
-        Some(other) => Err(CreateTopicRefusal::Collides(other.name.clone()).into()),
+    match topics.iter().find(|other| !is_internal(other) && name.collides_with(other.stored_name()))
+    {
+        Some(other) => Err(collision(other.name.as_str())),
         None => Ok(()),
     }
+}
+
+fn collision(other: &str) -> ServiceError {
+    let message = format!("the name collides with {other}: they differ only by '.' and '_'");
+    ServiceError::new(Kind::InvalidTopic, message)
 }
 
 /// Number of partitions and replication factor.
@@ -234,11 +241,12 @@ async fn store(
     entry.finish(&created);
     let id = match created {
         Ok(id) => id,
-        Err(OpError::Refused(CreateTopicRefusal::Collides(other)))
-            if !resolver.permits(AclOperation::Describe, other.as_str()) =>
+        Err(OpError::Refused(CreateTopicRefusal::Collides(ref other)))
+            if let Some(other) =
+                resolver.access.scope().shown(ResourceType::Topic, other.as_str())
+                && resolver.permits(AclOperation::Describe, other) =>
         {
-            let message = "the name is not available: choose another one";
-            return Err(ServiceError::fixed(Kind::InvalidTopic, message));
+            return Err(collision(other));
         }
         Err(OpError::Refused(refusal)) => return Err(refusal.into()),
         Err(OpError::Call(error)) => {
@@ -251,7 +259,11 @@ async fn store(
 
 fn audit(resolver: Resolver<'_>, command: &CreateTopic) -> AuditEntry {
     let configs = command.configs.iter().map(|(name, value)| (name, Some(value)));
-    let entry = resolver.access.audit("CreateTopics", ResourceType::Topic, command.name.as_str());
+    let entry = resolver.access.of_stored().audit(
+        "CreateTopics",
+        ResourceType::Topic,
+        command.name.as_str(),
+    );
     entry.with("partitions", command.partitions).with_configs("configs", configs)
 }
 
@@ -267,10 +279,12 @@ pub(super) async fn create_automatically(
     resolver: Resolver<'_>,
     name: TopicName,
     deadline: Instant,
-) -> Result<Arc<TopicInfo>, ServiceError> {
+) -> Result<Topic, ServiceError> {
     if INTERNAL_TO_KAFKA.contains(&name.as_str()) {
         return Err(Kind::UnknownTopic.into());
     }
+    let scope = resolver.access.scope();
+    let name = scope.topic_name(name.as_str())?;
     let deadline = deadline.min(Instant::now() + limits::CHANGE_WAIT_MAX);
     let command = CreateTopic {
         id: TopicId(random_uuid(&context.random).as_u128()),
@@ -297,7 +311,7 @@ pub(super) async fn create_automatically(
         },
     };
     let topic = wait_for(&context.view, deadline, || context.view.topic(id)).await;
-    topic.ok_or_else(|| Kind::UnknownTopic.into())
+    topic.and_then(|topic| scope.topic(topic)).ok_or_else(|| Kind::UnknownTopic.into())
 }
 
 /// An id as Kafka's: a random UUID (version 4), which is never the reserved "no id".

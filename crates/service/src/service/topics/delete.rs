@@ -1,9 +1,8 @@
 //! The deletion of topics.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_control_api::view::TopicInfo;
+use ottla_control_api::names::Topic;
 use ottla_control_api::{TopicCommands as _, retry};
 use ottla_model::{ResourceType, TopicId};
 use tokio::time::Instant;
@@ -30,7 +29,7 @@ impl Service {
         caller: &Caller,
         requested: Vec<TopicDeletion<'_>>,
         timeout: Duration,
-    ) -> TopicResults<Arc<TopicInfo>> {
+    ) -> TopicResults<Topic> {
         let (deadline, memo) = (change_deadline(timeout), AnyTopicMemo::new());
         let resolver = self.resolver(caller).remembering(&memo).or_cluster(AclOperation::Delete);
         let (mut results, others) = refuse_repeated(&requested, |topic| *topic);
@@ -63,7 +62,7 @@ impl Service {
         resolver: Resolver<'_>,
         TopicDeletion { name, id }: TopicDeletion<'_>,
         deadline: Instant,
-    ) -> Result<Arc<TopicInfo>, ServiceError> {
+    ) -> Result<Topic, ServiceError> {
         let context = &*self.context;
         let (topic, named_by) = match name {
             Some(_) if id != TopicId::ZERO => {

@@ -2,12 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter::repeat;
-use std::sync::Arc;
 
+use ottla_control_api::names::Topic;
 use ottla_control_api::view::TopicInfo;
 use ottla_control_api::{ProducerStatus, retry};
-use ottla_model::Offset;
-use ottla_model::{TopicId, TopicName};
+use ottla_model::{Offset, TopicId, TopicName};
 use tokio::time::Instant;
 
 use super::create::create_automatically;
@@ -23,7 +22,7 @@ use crate::service_error::{ServiceError, ServiceErrorKind as Kind};
 #[derive(Clone, Debug)]
 pub struct TopicSizes {
     /// The topic.
-    pub topic: Arc<TopicInfo>,
+    pub topic: Topic,
     /// The partitions that the caller asked for; `None`: all.
     wanted: Option<BTreeSet<i32>>,
     /// By index.
@@ -47,7 +46,7 @@ impl TopicSizes {
 
 impl Service {
     /// All topics that the caller may describe, in order of their names.
-    pub async fn list_topics(&self, caller: &Caller) -> Vec<Arc<TopicInfo>> {
+    pub async fn list_topics(&self, caller: &Caller) -> Vec<Topic> {
         let resolver = self.resolver(caller);
         resolver.refresh(false).await;
         resolver.all_topics(AclOperation::Describe)
@@ -60,7 +59,7 @@ impl Service {
         caller: &Caller,
         requested: Vec<TopicKey<'_>>,
         may_create: bool,
-    ) -> Vec<Result<Arc<TopicInfo>, Kind>> {
+    ) -> Vec<Result<Topic, Kind>> {
         let memo = AnyTopicMemo::new();
         let resolver = self.resolver(caller).remembering(&memo);
         let is_missing = requested.iter().any(|key| resolver.lacks(AclOperation::Describe, *key));
@@ -102,7 +101,7 @@ impl Service {
         &self,
         caller: &Caller,
         requested: &[PartitionsOf<&str, P>],
-    ) -> Result<Vec<Result<Arc<TopicInfo>, Kind>>, Kind> {
+    ) -> Result<Vec<Result<Topic, Kind>>, Kind> {
         let resolver = self.resolver(caller).for_cluster(AclOperation::Alter)?;
         Ok(resolver.find_topics(AclOperation::Alter, requested).await)
     }

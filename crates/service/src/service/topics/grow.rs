@@ -1,7 +1,6 @@
 //! More partitions for a topic.
 
-use std::sync::Arc;
-
+use ottla_control_api::names::Topic;
 use ottla_control_api::view::TopicInfo;
 use ottla_control_api::{ControlPlane, OpError, retry};
 use ottla_format::command::{CreatePartitions, ReplicaAssignment};
@@ -93,7 +92,7 @@ fn check(
     service: &Service,
     caller: &Caller,
     requested: &NewPartitions<'_>,
-) -> Result<Arc<TopicInfo>, ServiceError> {
+) -> Result<Topic, ServiceError> {
     let topic =
         service.resolver(caller).topic(AclOperation::Alter, TopicKey::Name(requested.name))?;
     check_changeable(&topic)?;

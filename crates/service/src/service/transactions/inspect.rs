@@ -10,7 +10,7 @@ use ottla_format::command::TransactionRefusal;
 use ottla_groups::GroupError;
 use ottla_groups::name_pattern::{Alphabet, InvalidPattern, NamePattern};
 use ottla_model::{
-    PartitionId, ProducerId, ProducerIdAndEpoch, ResourceType, TimestampMs, TopicId, TopicName,
+    ClientName, PartitionId, ProducerId, ProducerIdAndEpoch, ResourceType, TimestampMs, TopicId,
     TransactionState,
 };
 use ottla_storage::budget::Reservation;
@@ -46,10 +46,25 @@ impl TransactionFilter {
     }
 }
 
+/// A transactional id as a caller sees it; `None` if it may not describe it.
+pub(in crate::service) fn described_summary(
+    access: Access<'_>,
+    stored: TransactionSummary,
+) -> Option<TransactionSummary<ClientName>> {
+    let name = access.scope().shown(ResourceType::TransactionalId, stored.id.as_str())?;
+    let is_allowed = access.permits(AclOperation::Describe, ResourceType::TransactionalId, name);
+    is_allowed.then(|| named_summary(name, &stored))
+}
+
+fn named_summary(name: &str, stored: &TransactionSummary) -> TransactionSummary<ClientName> {
+    let TransactionSummary { producer, state, timeout_ms, started, .. } = *stored;
+    TransactionSummary { id: name.into(), producer, state, timeout_ms, started }
+}
+
 fn matching(
     pattern: &mut NamePattern,
-    page: Vec<TransactionSummary>,
-) -> Result<Vec<TransactionSummary>, InvalidPattern> {
+    page: Vec<TransactionSummary<ClientName>>,
+) -> Result<Vec<TransactionSummary<ClientName>>, InvalidPattern> {
     let mut found = Vec::new();
     for one in page {
         if pattern.matches(one.id.as_str())? {
@@ -63,9 +78,9 @@ fn matching(
 #[derive(Clone, Debug)]
 pub struct DescribedTransaction {
     /// The id and its state.
-    pub summary: TransactionSummary,
+    pub summary: TransactionSummary<ClientName>,
     /// The topics that the caller may describe. A group stands as its partition of the offsets topic.
-    pub topics: Vec<PartitionsOf<TopicName, ()>>,
+    pub topics: Vec<PartitionsOf<ClientName, ()>>,
 }
 
 impl Service {
@@ -74,7 +89,7 @@ impl Service {
         &self,
         caller: &Caller,
         filter: &TransactionFilter,
-    ) -> Result<(Vec<TransactionSummary>, Reservation), Kind> {
+    ) -> Result<(Vec<TransactionSummary<ClientName>>, Reservation), Kind> {
         let (groups, access) = (self.groups(caller), self.access(caller));
         let mut memory = groups.reserve(0).ok_or(Kind::TransactionUnavailable)?;
         let mut listed = Vec::new();
@@ -92,16 +107,17 @@ impl Service {
             let id = one.id.as_str();
             coordinators.of_key(id).is_ok_and(|broker| broker.author.broker == own)
                 && filter.passes(one, now)
-                && access.permits(AclOperation::Describe, ResourceType::TransactionalId, id)
         };
         let only_open = filter.states.as_deref() == Some(&[TransactionState::Ongoing]);
         let (mut after, deadline) = (None, Instant::now() + limits::REQUEST_WAIT_MAX);
         loop {
             let read = || self.context.control.transactions(after.clone(), only_open);
-            let mut page = self.in_time(deadline, read).await?;
+            let page = self.in_time(deadline, read).await?;
             after =
                 page.last().filter(|_| page.len() == TRANSACTION_PAGE).map(|last| last.id.clone());
-            page.retain(is_wanted);
+            let wanted = page.into_iter().filter(is_wanted);
+            let mut page: Vec<_> =
+                wanted.filter_map(|stored| described_summary(access, stored)).collect();
             if let Some(mut compiled) = pattern.take_if(|_| !page.is_empty()) {
                 let work = move || (matching(&mut compiled, page), compiled);
                 let (matched, compiled) = self.work_for(caller, work).await;
@@ -147,7 +163,7 @@ impl Service {
             }
             topics.push(PartitionsOf::indexed(topic.name.clone(), indexes));
         }
-        Ok(DescribedTransaction { summary, topics })
+        Ok(DescribedTransaction { summary: named_summary(id, &summary), topics })
     }
 
     pub(super) async fn find_transaction(

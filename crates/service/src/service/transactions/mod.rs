@@ -11,6 +11,7 @@
 
 mod inspect;
 
+pub(super) use inspect::described_summary;
 pub use inspect::{DescribedTransaction, TransactionFilter};
 
 use std::sync::atomic::Ordering;
@@ -24,15 +25,14 @@ use ottla_format::command::{
     AddToTransaction, EndTransaction, InitTransactions, TransactionRefusal,
 };
 use ottla_format::feature_level::TRANSACTIONS_FROM;
-use ottla_format::limits::TRANSACTIONAL_ID_BYTES_MAX;
 use ottla_groups::GroupError;
 use ottla_model::{
-    AppliedIndex, GroupId, PartitionId, ProducerIdAndEpoch, ResourceType, TransactionState,
+    AppliedIndex, ClientName, PartitionId, ProducerIdAndEpoch, ResourceType, TransactionState,
     TransactionalId,
 };
 use tokio::time::{Instant, timeout_at};
 
-use super::resolver::{AclOperation, is_internal, partition_of};
+use super::resolver::{AclOperation, is_internal, partition_of, transactional_id};
 use super::{Access, Caller, PartitionsOf, Service};
 use crate::configs::topic::has_level;
 use crate::limits;
@@ -45,19 +45,6 @@ pub struct TransactionalProducer<'a> {
     pub id: &'a str,
     /// Its producer id and epoch.
     pub producer: ProducerIdAndEpoch,
-}
-
-/// Checks a right on a transactional id, and its length.
-pub(super) fn transactional_id(
-    access: Access<'_>,
-    operation: AclOperation,
-    id: &str,
-) -> Result<TransactionalId, Kind> {
-    access.require(operation, ResourceType::TransactionalId, id)?;
-    match id.len() {
-        1..=TRANSACTIONAL_ID_BYTES_MAX => Ok(id.into()),
-        _ => Err(Kind::InvalidRequest),
-    }
 }
 
 /// A call failed. Clients retry at any coordinator.
@@ -102,7 +89,7 @@ impl Service {
 
     /// Begins the audit of a new epoch that aborts a transaction. Operators' tools abort in this way.
     async fn audit_abort(&self, caller: &Caller, id: &TransactionalId) -> Result<AuditEntry, Kind> {
-        let access = self.access(caller);
+        let access = self.access(caller).of_stored();
         if !access.is_audited() {
             return Ok(AuditEntry::disabled());
         }
@@ -206,7 +193,7 @@ impl Service {
         &self,
         caller: &Caller,
         TransactionalProducer { id, producer }: TransactionalProducer<'_>,
-        group: GroupId,
+        group: ClientName,
     ) -> Result<(), Kind> {
         let id = transactional_id(self.access(caller), AclOperation::Write, id)?;
         let group = self.resolver(caller).group(AclOperation::Read, group).map_err(Kind::Group)?;
