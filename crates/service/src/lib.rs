@@ -8,6 +8,7 @@
 //!
 //! | Module | Task |
 //! | --- | --- |
+//! | [`records`] | a producer and consumers of plain records, for code in this process |
 //! | `running` | start and drain |
 //! | `session` | the registration of a node, renewed and replaced; a broker that steps aside; a node without clients |
 //! | `service` | the operations on records, offsets, topics, configs and groups |
@@ -41,6 +42,7 @@ mod pauses;
 mod producer_ids;
 pub mod pushed_metrics;
 mod record_check;
+pub mod records;
 pub mod registration;
 pub mod routing;
 mod running;
@@ -53,7 +55,9 @@ pub mod stop;
 
 pub use caller::Stake;
 pub use configs::broker::reference_page as broker_configs_page;
-pub use options::{ADMIN_LISTEN_CONFIG, BrokerOptions, EdgeOptions, LISTENER_DEFAULT, ListenerOptions};
+pub use options::{
+    ADMIN_LISTEN_CONFIG, BrokerOptions, EdgeOptions, LISTENER_DEFAULT, ListenerOptions,
+};
 pub use routing::placement::balanced::is_virtual;
 pub use running::{BrokerParts, RegisteredService, RunningService, ServiceStartError};
 pub use security::BrokerSecurity;

@@ -26,6 +26,7 @@ pub mod decompress;
 pub mod fetch_response;
 pub mod fetched;
 pub mod frame;
+pub mod key_hash;
 pub mod limits;
 mod lz4_frame;
 pub mod otlp;

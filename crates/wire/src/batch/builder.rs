@@ -10,7 +10,7 @@ use crate::compress::compress;
 use crate::fetched::FetchedRecord;
 
 /// See the module.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct BatchBuilder {
     body: Vec<u8>,
     count: u32,

@@ -11,6 +11,7 @@ use anyhow::Context as _;
 use bytes::Bytes;
 use clap::Args;
 use ottla_wire::batch::BATCH_HEADER_BYTES;
+use ottla_wire::key_hash::java_hash;
 use ottla_wire::limits::FRAME_BYTES_MAX;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
@@ -94,7 +95,7 @@ pub async fn produce(args: &ProduceArgs) -> Result<(), Failure> {
         }
         let (mut records, mut count) = (PartitionedRecords::new(), 0);
         for (key, value) in lines.iter().map_while(|line| split(line, separator)) {
-            let spread = key.as_deref().map_or(turn, |key| hash(key) as usize & 0x7fff_ffff);
+            let spread = key.as_deref().map_or(turn, |key| java_hash(key) as usize);
             let partition = spread.checked_rem(partitions.len()).map_or(0, |at| partitions[at]);
             records.entry(partition).or_default().push((key, value));
             count += 1;
@@ -228,45 +229,9 @@ fn split(line: &Bytes, separator: Option<&str>) -> Option<(Option<Bytes>, Bytes)
     Some((Some(line.slice(..at)), line.slice(at + separator.len()..)))
 }
 
-/// The hash that chooses the partition of a key in Kafka's clients: MurmurHash2 with the seed of
-/// `org.apache.kafka.common.utils.Utils.murmur2`.
-fn hash(key: &[u8]) -> u32 {
-    const MULTIPLIER: u32 = 0x5bd1_e995;
-    let mut hash = 0x9747_b28c ^ key.len() as u32;
-    let (words, rest) = key.as_chunks::<4>();
-    for word in words {
-        let word = u32::from_le_bytes(*word).wrapping_mul(MULTIPLIER);
-        let word = (word ^ (word >> 24)).wrapping_mul(MULTIPLIER);
-        hash = hash.wrapping_mul(MULTIPLIER) ^ word;
-    }
-    if !rest.is_empty() {
-        for (at, byte) in rest.iter().enumerate() {
-            hash ^= u32::from(*byte) << (8 * at);
-        }
-        hash = hash.wrapping_mul(MULTIPLIER);
-    }
-    hash = (hash ^ (hash >> 13)).wrapping_mul(MULTIPLIER);
-    hash ^ (hash >> 15)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    /// The values are those of Kafka's own test, `UtilsTest.testMurmur2`.
-    #[test]
-    fn keys_have_the_hash_of_other_clients() {
-        for (key, expected) in [
-            ("21", -973_932_308),
-            ("foobar", -790_332_482),
-            ("a-little-bit-long-string", -985_981_536),
-            ("a-little-bit-longer-string", -1_486_304_829),
-            ("lkjh234lh9fiuh90y23oiuhsafujhadof229phr9h19h89h8", -58_897_971),
-            ("abc", 479_470_107),
-        ] {
-            assert_eq!(hash(key.as_bytes()) as i32, expected, "{key}");
-        }
-    }
 
     #[test]
     fn lines_are_divided_at_the_first_separator() {

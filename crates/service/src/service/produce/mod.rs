@@ -26,7 +26,7 @@ use ottla_storage::write::{
 };
 use tokio::time::Instant;
 
-use super::{AclOperation, Caller, ClientChannel, PartitionsOf, Service, TopicKey};
+use super::{AclOperation, Caller, ClientChannel, PartitionsOf, Service, Topic, TopicKey};
 use crate::limits;
 use crate::routing::cut_off::CutOffBrokers;
 use crate::routing::libraries::{FollowedRefusals, is_librdkafka};
@@ -217,11 +217,14 @@ impl Service {
         }
     }
 
+    /// An existing topic that the caller may write. A denial is not audited.
+    pub(crate) fn writable_topic(&self, caller: &Caller, name: &str) -> Option<Topic> {
+        self.resolver(caller).quiet().topic(AclOperation::Write, TopicKey::Name(name)).ok()
+    }
+
     /// The number of partitions of a topic that the caller writes, if it exists.
     pub fn partition_count(&self, caller: &Caller, name: &str) -> Option<usize> {
-        let topic =
-            self.resolver(caller).quiet().topic(AclOperation::Write, TopicKey::Name(name)).ok()?;
-        usize::try_from(topic.partitions).ok()
+        usize::try_from(self.writable_topic(caller, name)?.partitions).ok()
     }
 
     /// Checks that the caller may get the id of an idempotent producer, or of a transactional one.

@@ -1,0 +1,140 @@
+//! Records without their batches.
+
+use bytes::Bytes;
+use ottla_model::{ClientName, Offset, PartitionId, TimestampMs};
+use ottla_wire::batch::{self, BatchHeader};
+use ottla_wire::decompress::Scratch;
+use ottla_wire::fetched::{FetchedRecord, PlainBatch, end_of};
+
+use crate::{ServiceError, ServiceErrorKind as Kind};
+
+/// The bytes of batches that one poll fetches, unless its first batch has more.
+pub(super) const POLL_BYTES: usize = 1 << 20;
+
+/// The most headers of a record that is read. A compressed batch could have so many that they fill the memory.
+const HEADERS_MAX: usize = 100_000;
+
+/// The name and the value of a header. A name may repeat.
+pub type RecordHeader = (Bytes, Option<Bytes>);
+
+/// A record to write.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct NewRecord {
+    /// `None` is null.
+    pub key: Option<Bytes>,
+    /// `None` is a tombstone.
+    pub value: Option<Bytes>,
+    /// Its headers, in order.
+    pub headers: Vec<RecordHeader>,
+    /// `None`: the present time.
+    pub timestamp: Option<TimestampMs>,
+    /// `None`: the partitioner chooses one.
+    pub partition: Option<i32>,
+}
+
+/// A record that was read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ConsumedRecord {
+    /// The name of its topic.
+    pub topic: ClientName,
+    /// Its partition.
+    pub partition: PartitionId,
+    /// Its offset.
+    pub offset: Offset,
+    /// Its timestamp; −1 for none.
+    pub timestamp: TimestampMs,
+    /// `None` is null.
+    pub key: Option<Bytes>,
+    /// `None` is a tombstone.
+    pub value: Option<Bytes>,
+    /// Its headers, in order.
+    pub headers: Vec<RecordHeader>,
+}
+
+impl NewRecord {
+    pub(super) fn content(&self) -> FetchedRecord<'_> {
+        FetchedRecord {
+            key: self.key.as_deref(),
+            value: self.value.as_deref(),
+            headers: self
+                .headers
+                .iter()
+                .map(|(name, value)| (&name[..], value.as_deref()))
+                .collect(),
+            ..FetchedRecord::default()
+        }
+    }
+}
+
+/// The fetched batches of one partition.
+pub(super) struct PartitionBatches {
+    pub topic: ClientName,
+    pub partition: PartitionId,
+    pub bytes: Vec<u8>,
+}
+
+/// The records of one poll, while they are decoded.
+#[derive(Default)]
+pub(super) struct DecodedRecords {
+    pub records: Vec<ConsumedRecord>,
+    /// Their memory.
+    pub bytes: usize,
+    scratch: Scratch,
+}
+
+impl PartitionBatches {
+    /// Its batches with the offset behind each.
+    pub fn walk(&self) -> impl Iterator<Item = Result<(BatchHeader, &[u8], Offset), ServiceError>> {
+        batch::walk(&self.bytes).map(|batch| {
+            let (header, bytes) = batch.map_err(|error| self.damage(&error))?;
+            Ok((header, bytes, Offset(end_of(&header))))
+        })
+    }
+
+    fn damage(&self, reason: &dyn std::fmt::Display) -> ServiceError {
+        let Self { topic, partition, .. } = self;
+        let index = partition.index.0;
+        let message = format!("topic {topic}, partition {index}: cannot read a batch: {reason}");
+        ServiceError::new(Kind::Corrupt, message)
+    }
+}
+
+impl DecodedRecords {
+    /// Adds the wanted records of one batch of a partition.
+    pub fn add(
+        &mut self,
+        source: &PartitionBatches,
+        batch: &[u8],
+        is_wanted: impl Fn(Offset) -> bool,
+    ) -> Result<(), ServiceError> {
+        let plain =
+            PlainBatch::new(batch, &mut self.scratch).map_err(|error| source.damage(&error))?;
+        self.bytes += plain.plain_bytes();
+        for record in plain.records_within(HEADERS_MAX + 1) {
+            let record = record.ok_or_else(|| source.damage(&"a record is malformed"))?;
+            if !is_wanted(Offset(record.offset)) {
+                continue;
+            }
+            if record.headers.len() > HEADERS_MAX {
+                return Err(source.damage(&format!("a record has more than {HEADERS_MAX} headers")));
+            }
+            self.bytes +=
+                size_of::<ConsumedRecord>() + record.headers.len() * size_of::<RecordHeader>();
+            let copy = Bytes::copy_from_slice;
+            self.records.push(ConsumedRecord {
+                topic: source.topic.clone(),
+                partition: source.partition,
+                offset: Offset(record.offset),
+                timestamp: TimestampMs(record.timestamp),
+                key: record.key.map(copy),
+                value: record.value.map(copy),
+                headers: record
+                    .headers
+                    .iter()
+                    .map(|(name, value)| (copy(name), value.map(copy)))
+                    .collect(),
+            });
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,233 @@
+//! A member of a share group.
+//!
+//! A poll locks its records. Those that are not acknowledged within the group's lock duration are delivered again.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use ottla_format::command::{AcknowledgeType, Acknowledgement, AcquiredRange, GroupKind};
+use ottla_model::{Offset, PartitionId};
+use tokio::time::Instant;
+
+use super::ConsumedRecord;
+use super::member::LocalMember;
+use super::record::{DecodedRecords, POLL_BYTES, PartitionBatches};
+use super::retry::{RETRY_PAUSE, is_transient};
+use crate::{
+    Caller, ClientChannel, FetchOptions, Service, ServiceError, ServiceErrorKind as Kind,
+    ShareFetchOptions, ShareReply, ShareRequest,
+};
+
+/// The epochs of the first and the last request of a session.
+const OPENS: i32 = 0;
+const CLOSES: i32 = -1;
+
+type Acknowledgements = BTreeMap<PartitionId, Vec<Acknowledgement>>;
+
+/// A record that a member has acquired.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SharedRecord {
+    /// The record.
+    pub record: ConsumedRecord,
+    /// The number of this delivery, from 1.
+    pub delivery_count: u16,
+}
+
+/// Acquires and acknowledges records. The group's configs say where it starts, and which records it sees.
+pub struct ShareConsumer {
+    member: LocalMember,
+    channel: ClientChannel,
+    /// That of the next request in its session.
+    epoch: i32,
+    in_session: BTreeSet<PartitionId>,
+    /// Acquired offsets without a record. The next request accepts them.
+    gaps: Acknowledgements,
+}
+
+impl ShareConsumer {
+    /// A consumer of topics. It joins the group with its first poll.
+    pub fn new(service: &Service, caller: Caller, group: &str, topics: &[&str]) -> Self {
+        Self {
+            channel: service.open_channel(&caller),
+            member: LocalMember::new(service, caller, GroupKind::Share, group, topics),
+            epoch: OPENS,
+            in_session: BTreeSet::new(),
+            gaps: Acknowledgements::new(),
+        }
+    }
+
+    /// Acquires at most `records_max` records, or none after `wait`.
+    ///
+    /// # Errors
+    /// Without a right, or for a damaged batch.
+    pub async fn poll(
+        &mut self,
+        records_max: u32,
+        wait: Duration,
+    ) -> Result<Vec<SharedRecord>, ServiceError> {
+        let deadline = Instant::now() + wait;
+        loop {
+            let records = match self.poll_once(records_max, deadline).await {
+                Err(error) if is_transient(error.kind) || is_session_lost(error.kind) => {
+                    ottla_env::delay(RETRY_PAUSE).await;
+                    Vec::new()
+                }
+                polled => polled?,
+            };
+            if !records.is_empty() || Instant::now() >= deadline {
+                return Ok(records);
+            }
+        }
+    }
+
+    /// Stores verdicts on acquired records.
+    ///
+    /// # Errors
+    /// When one may not be stored, for example because its lock has ended. That record may be delivered again.
+    pub async fn acknowledge(
+        &mut self,
+        verdicts: &[(&SharedRecord, AcknowledgeType)],
+    ) -> Result<(), ServiceError> {
+        let by_place = verdicts.iter().map(|(SharedRecord { record, .. }, verdict)| {
+            ((record.partition, record.offset), *verdict)
+        });
+        let mut sent = Acknowledgements::new();
+        for ((partition, offset), verdict) in BTreeMap::from_iter(by_place) {
+            let ranges = sent.entry(partition).or_default();
+            match ranges.last_mut().filter(|last| (last.0.end, last.1) == (offset, verdict)) {
+                Some((offsets, _)) => offsets.end = offset.plus(1),
+                None => ranges.push((offset..offset.plus(1), verdict)),
+            }
+        }
+        if sent.is_empty() {
+            return Ok(());
+        }
+        let reply = self.exchange(self.epoch, sent, None).await?;
+        reply
+            .partitions
+            .into_values()
+            .find_map(|result| result.acknowledge_error)
+            .map_or(Ok(()), Err)
+    }
+
+    /// Releases its records, and leaves the group.
+    ///
+    /// # Errors
+    /// When the coordinator does not answer.
+    pub async fn close(mut self) -> Result<(), ServiceError> {
+        if self.epoch != OPENS {
+            let gaps = std::mem::take(&mut self.gaps);
+            // Otherwise the locks expire.
+            drop(self.exchange(CLOSES, gaps, None).await);
+        }
+        self.member.leave().await
+    }
+
+    async fn poll_once(
+        &mut self,
+        records_max: u32,
+        deadline: Instant,
+    ) -> Result<Vec<SharedRecord>, ServiceError> {
+        self.member.keep_up().await?;
+        let max_wait =
+            deadline.min(self.member.next_heartbeat).saturating_duration_since(Instant::now());
+        if self.member.assigned.is_empty() || records_max == 0 {
+            ottla_env::delay(max_wait).await;
+            return Ok(Vec::new());
+        }
+        let mut named = std::mem::take(&mut self.gaps);
+        for partition in self.member.assigned.keys() {
+            named.entry(*partition).or_default();
+        }
+        let limits = FetchOptions {
+            max_wait,
+            min_bytes: 1,
+            max_bytes: POLL_BYTES,
+            ..FetchOptions::default()
+        };
+        let fetch = ShareFetchOptions { limits, records_max, is_strict: true };
+        let reply = self.exchange(self.epoch, named, Some(fetch)).await?;
+        let mut acquired = Vec::new();
+        let mut failure = None;
+        for (partition, result) in reply.partitions {
+            failure = failure.or(result.error.filter(|error| error.kind != Kind::UnknownTopicId));
+            if let Some(topic) = self.member.assigned.get(&partition).cloned()
+                && !result.acquired.is_empty()
+            {
+                let source = PartitionBatches { topic, partition, bytes: result.records.concat() };
+                acquired.push((source, result.acquired));
+            }
+        }
+        if acquired.is_empty() {
+            return failure.map_or(Ok(Vec::new()), Err);
+        }
+        let LocalMember { service, caller, .. } = &self.member;
+        let (records, gaps) = service.work_for(caller, move || decode(acquired)).await?;
+        self.gaps = gaps;
+        Ok(records)
+    }
+
+    async fn exchange(
+        &mut self,
+        epoch: i32,
+        named: Acknowledgements,
+        fetch: Option<ShareFetchOptions>,
+    ) -> Result<ShareReply, ServiceError> {
+        let LocalMember { service, caller, group, identity, assigned, .. } = &mut self.member;
+        if fetch.is_some() {
+            self.in_session.extend(named.keys());
+        }
+        let revoked = self.in_session.iter().filter(|partition| !assigned.contains_key(partition));
+        let forgotten: Vec<PartitionId> = revoked.copied().filter(|_| fetch.is_some()).collect();
+        self.in_session.retain(|partition| !forgotten.contains(partition));
+        let request = ShareRequest {
+            group: group.clone(),
+            member: identity.member_id.clone(),
+            epoch,
+            partitions: named.into_iter().map(|(partition, sent)| (partition, Ok(sent))).collect(),
+            forgotten,
+            fetch,
+        };
+        // After a failure or a cancellation, the next request opens another session.
+        self.epoch = OPENS;
+        let pending = service.begin_share_request(caller, &mut self.channel, request).await;
+        let pending = pending.inspect_err(|_| self.gaps.clear())?;
+        self.epoch = epoch.checked_add(1).unwrap_or(1);
+        Ok(pending.complete().await)
+    }
+}
+
+fn is_session_lost(kind: Kind) -> bool {
+    matches!(kind, Kind::ShareSessionNotFound | Kind::InvalidShareSessionEpoch)
+}
+
+/// The acquired records, and the acquired offsets without one.
+fn decode(
+    acquired: Vec<(PartitionBatches, Vec<AcquiredRange>)>,
+) -> Result<(Vec<SharedRecord>, Acknowledgements), ServiceError> {
+    let mut records = Vec::new();
+    let mut gaps = Acknowledgements::new();
+    for (source, ranges) in acquired {
+        let mut decoded = DecodedRecords::default();
+        let is_acquired =
+            |offset: Offset| ranges.iter().any(|(offsets, _)| offsets.contains(&offset));
+        for batch in source.walk() {
+            decoded.add(&source, batch?.1, is_acquired)?;
+        }
+        let mut found = decoded.records.into_iter().peekable();
+        for (offsets, delivery_count) in ranges {
+            let mut next = offsets.start;
+            let mut missing = Vec::new();
+            while let Some(record) = found.next_if(|record| record.offset < offsets.end) {
+                missing.push(next..record.offset);
+                next = record.offset.plus(1);
+                records.push(SharedRecord { record, delivery_count });
+            }
+            missing.push(next..offsets.end);
+            for gap in missing.into_iter().filter(|gap| !gap.is_empty()) {
+                gaps.entry(source.partition).or_default().push((gap, AcknowledgeType::Accept));
+            }
+        }
+    }
+    Ok((records, gaps))
+}
