@@ -8,7 +8,6 @@
 //! Sources: `AddOffsetsToTxnRequest.json`, `KafkaApis.handleAddOffsetsToTxnRequest`.
 
 use kafka_protocol::messages::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse, ApiKey};
-use ottla_model::GroupId;
 use ottla_service::{Caller, ClientName, Service, ServiceError};
 
 use super::Handler;

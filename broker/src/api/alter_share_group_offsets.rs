@@ -11,7 +11,6 @@ use kafka_protocol::messages::alter_share_group_offsets_response::{
 use kafka_protocol::messages::{
     AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse, ApiKey,
 };
-use ottla_model::GroupId;
 use ottla_service::{Caller, ClientName, PartitionsOf, Service, ServiceError};
 use uuid::Uuid;
 

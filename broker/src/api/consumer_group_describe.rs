@@ -19,7 +19,7 @@ use kafka_protocol::protocol::StrBytes;
 use ottla_format::command::GroupKind;
 use ottla_groups::limits::LOAD_WAIT;
 use ottla_groups::{ConsumerGroupDescription, DescribedConsumer, GroupError};
-use ottla_model::{GroupId, PartitionId, ResourceType};
+use ottla_model::{PartitionId, ResourceType};
 use ottla_service::{Caller, ClientName, GroupService, Service, ServiceError, TopicKey};
 use ottla_storage::budget::Reservation;
 use tokio::time::Instant;

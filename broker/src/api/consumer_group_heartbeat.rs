@@ -18,7 +18,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 use ottla_groups::consumer::Assignor;
 use ottla_groups::{ConsumerEpoch, ConsumerHeartbeat, ConsumerLeave, ConsumerProgress, GroupError};
-use ottla_model::{GroupId, PartitionId, PartitionIndex, TopicId};
+use ottla_model::{PartitionId, PartitionIndex, TopicId};
 use ottla_service::{
     Caller, ClientName, GroupService, Service, ServiceError, ServiceErrorKind as Kind,
 };

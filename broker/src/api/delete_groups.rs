@@ -10,7 +10,6 @@
 
 use kafka_protocol::messages::delete_groups_response::DeletableGroupResult;
 use kafka_protocol::messages::{ApiKey, DeleteGroupsRequest, DeleteGroupsResponse};
-use ottla_model::GroupId;
 use ottla_service::{Caller, ClientName, GroupService, Service, ServiceError};
 
 use super::Handler;

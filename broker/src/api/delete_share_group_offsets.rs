@@ -6,7 +6,6 @@ use kafka_protocol::messages::delete_share_group_offsets_response::DeleteShareGr
 use kafka_protocol::messages::{
     ApiKey, DeleteShareGroupOffsetsRequest, DeleteShareGroupOffsetsResponse,
 };
-use ottla_model::GroupId;
 use ottla_service::{Caller, ClientName, PartitionsOf, Service, ServiceError};
 use uuid::Uuid;
 

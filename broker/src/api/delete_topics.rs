@@ -10,15 +10,12 @@
 //!
 //! Sources: Kafka's `DeleteTopicsRequest.json`, `ControllerApis.deleteTopics`.
 
-use std::sync::Arc;
-
 use kafka_protocol::messages::delete_topics_request::{DeleteTopicState, DeleteTopicsRequest};
 use kafka_protocol::messages::delete_topics_response::{
     DeletableTopicResult, DeleteTopicsResponse,
 };
 use kafka_protocol::messages::{ApiKey, TopicName as WireName};
 use kafka_protocol::protocol::StrBytes;
-use ottla_control_api::view::TopicInfo;
 use ottla_model::TopicId;
 use ottla_service::{Caller, Service, ServiceError, ServiceErrorKind, Topic, TopicDeletion};
 use uuid::Uuid;

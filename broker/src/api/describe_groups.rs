@@ -20,7 +20,7 @@ use ottla_format::command::GroupMember;
 use ottla_groups::classic::ClassicGroupState;
 use ottla_groups::limits::LOAD_WAIT;
 use ottla_groups::{GroupDescription, GroupError};
-use ottla_model::{GroupId, ResourceType};
+use ottla_model::ResourceType;
 use ottla_service::{Caller, ClientName, GroupService, Service, ServiceError};
 use ottla_storage::budget::Reservation;
 use tokio::time::Instant;

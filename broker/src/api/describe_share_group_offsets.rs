@@ -15,7 +15,6 @@ use kafka_protocol::messages::{
     ApiKey, DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsResponse,
 };
 use ottla_groups::GroupError;
-use ottla_model::GroupId;
 use ottla_service::{
     Caller, ClientName, PartitionsOf, Service, ServiceError, ServiceErrorKind as Kind,
     ShareTopicProgress,

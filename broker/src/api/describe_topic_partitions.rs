@@ -8,7 +8,6 @@
 //! `DescribeTopicPartitionsRequestHandler`, `KRaftMetadataCache.describeTopicResponse`.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use kafka_protocol::messages::describe_topic_partitions_response::{
     Cursor, DescribeTopicPartitionsResponsePartition, DescribeTopicPartitionsResponseTopic,
@@ -17,7 +16,6 @@ use kafka_protocol::messages::{
     ApiKey, BrokerId, DescribeTopicPartitionsRequest, DescribeTopicPartitionsResponse,
     TopicName as WireName,
 };
-use ottla_control_api::view::TopicInfo;
 use ottla_model::ResourceType;
 use ottla_service::routing::route::ClientRoute;
 use ottla_service::{

@@ -12,7 +12,6 @@ use kafka_protocol::ResponseError as Kafka;
 use kafka_protocol::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
 use kafka_protocol::messages::{ApiKey, ElectLeadersRequest, ElectLeadersResponse};
 use kafka_protocol::protocol::StrBytes;
-use ottla_control_api::view::TopicInfo;
 use ottla_service::routing::client_zone;
 use ottla_service::{Caller, PartitionsOf, Service, ServiceError, Topic, partition_of};
 

@@ -22,7 +22,7 @@ use kafka_protocol::messages::find_coordinator_response::Coordinator;
 use kafka_protocol::messages::{ApiKey, BrokerId, FindCoordinatorRequest, FindCoordinatorResponse};
 use kafka_protocol::protocol::StrBytes;
 use ottla_groups::Coordinators;
-use ottla_model::{AclOperation, GroupId};
+use ottla_model::AclOperation;
 use ottla_service::{Caller, ClientName, GroupService, Service, ServiceError};
 
 use super::Handler;

@@ -11,7 +11,6 @@
 
 use kafka_protocol::messages::{ApiKey, HeartbeatRequest, HeartbeatResponse};
 use ottla_groups::Heartbeat;
-use ottla_model::GroupId;
 use ottla_service::{Caller, ClientName, GroupService, Service, ServiceError};
 
 use super::Handler;

@@ -21,7 +21,6 @@ use kafka_protocol::messages::{ApiKey, JoinGroupRequest, JoinGroupResponse};
 use kafka_protocol::protocol::StrBytes;
 use ottla_groups::limits::PROTOCOLS_PER_MEMBER_MAX;
 use ottla_groups::{JoinGroup, JoinGroupError, JoinedGroup, JoinedMember};
-use ottla_model::GroupId;
 use ottla_service::{Caller, ClientName, GroupService, Service, ServiceError};
 
 use super::Handler;

@@ -14,7 +14,6 @@ use kafka_protocol::messages::leave_group_response::MemberResponse;
 use kafka_protocol::messages::{ApiKey, LeaveGroupRequest, LeaveGroupResponse};
 use ottla_groups::limits::MEMBERS_PER_GROUP_MAX;
 use ottla_groups::{GroupError, LeaveGroup, LeavingMember};
-use ottla_model::GroupId;
 use ottla_service::{Caller, ClientName, GroupService, Service, ServiceError};
 
 use super::Handler;

@@ -20,7 +20,6 @@
 //! Sources: Kafka's `MetadataRequest.json`, `KafkaApis.handleTopicMetadataRequest`.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use kafka_protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
 use kafka_protocol::messages::metadata_response::{
@@ -29,7 +28,6 @@ use kafka_protocol::messages::metadata_response::{
 use kafka_protocol::messages::{ApiKey, BrokerId, TopicName as WireName};
 use kafka_protocol::protocol::StrBytes;
 use ottla_control_api::BrokerInfo;
-use ottla_control_api::view::TopicInfo;
 use ottla_model::{PartitionId, PartitionIndex, ResourceType, TopicId};
 use ottla_service::routing::aliases::Aliases;
 use ottla_service::routing::libraries::{

@@ -24,7 +24,7 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 use ottla_format::command::CommittedOffset;
-use ottla_model::{AclOperation, GroupId, Offset, ResourceType, TopicId};
+use ottla_model::{AclOperation, Offset, ResourceType, TopicId};
 use ottla_service::{
     Caller, ClientName, CommitAuthor, GroupService, PartitionsOf, Service, ServiceError,
     ServiceErrorKind,

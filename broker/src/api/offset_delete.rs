@@ -11,7 +11,6 @@ use kafka_protocol::messages::offset_delete_response::{
     OffsetDeleteResponsePartition, OffsetDeleteResponseTopic,
 };
 use kafka_protocol::messages::{ApiKey, OffsetDeleteRequest, OffsetDeleteResponse};
-use ottla_model::GroupId;
 use ottla_service::{Caller, ClientName, GroupService, PartitionsOf, Service, ServiceError};
 
 use super::Handler;

@@ -44,7 +44,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 use ottla_format::command::CommittedOffset;
 use ottla_groups::{ConsumerEpoch, GroupError};
-use ottla_model::{AclOperation, GroupId, LEADER_EPOCH, LeaderEpoch};
+use ottla_model::{AclOperation, LEADER_EPOCH, LeaderEpoch};
 use ottla_service::routing::libraries::{record_epoch, unstable_offset};
 use ottla_service::{
     Caller, ClientName, GroupOffsetsFailure, GroupOffsetsRequest, GroupOffsetsResult, GroupService,

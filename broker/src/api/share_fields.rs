@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use kafka_protocol::messages::GroupId as KafkaGroupId;
 use kafka_protocol::protocol::StrBytes;
 use ottla_format::command::{AcknowledgeType, Acknowledgement};
-use ottla_model::{GroupId, Offset, PartitionId, PartitionIndex, TopicId};
+use ottla_model::{Offset, PartitionId, PartitionIndex, TopicId};
 use ottla_service::share::limits::ACKNOWLEDGED_RANGES_MAX;
 use ottla_service::{ClientName, ServiceError, ServiceErrorKind, ShareRequest};
 use uuid::Uuid;

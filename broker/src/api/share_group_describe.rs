@@ -9,7 +9,7 @@ use kafka_protocol::messages::{ApiKey, ShareGroupDescribeRequest, ShareGroupDesc
 use ottla_format::command::GroupKind;
 use ottla_groups::limits::LOAD_WAIT;
 use ottla_groups::{DescribedConsumer, GroupError};
-use ottla_model::{GroupId, ResourceType};
+use ottla_model::ResourceType;
 use ottla_service::{Caller, ClientName, GroupService, Service, ServiceError, TopicKey};
 use ottla_storage::budget::Reservation;
 use tokio::time::Instant;

@@ -7,7 +7,6 @@ use std::collections::BTreeSet;
 use kafka_protocol::messages::share_group_heartbeat_response::{Assignment, TopicPartitions};
 use kafka_protocol::messages::{ApiKey, ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
 use ottla_groups::{ConsumerEpoch, ConsumerHeartbeat};
-use ottla_model::GroupId;
 use ottla_service::{Caller, ClientName, Service, ServiceError, ServiceErrorKind};
 use ottla_storage::budget::Reservation;
 use uuid::Uuid;

@@ -21,7 +21,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 use ottla_format::command::{CommittedOffset, TransactionRefusal};
 use ottla_groups::GroupError;
-use ottla_model::{GroupId, Offset, TransactionalId};
+use ottla_model::Offset;
 use ottla_service::{
     Caller, ClientName, CommitAuthor, CommitTransaction, PartitionsOf, Service, ServiceError,
     ServiceErrorKind as Kind,

@@ -19,7 +19,6 @@ use kafka_protocol::messages::{
 use ottla_control_api::BrokerInfo;
 use ottla_groups::limits::{LOOKUPS_AT_ONCE, REBALANCE_TIMEOUT_MAX};
 use ottla_groups::{Coordinators, GroupError};
-use ottla_model::GroupId;
 use ottla_rpc::RpcError;
 use ottla_service::{
     Caller, ClientName, EarlierReleases, PartitionsOf, Service, ServiceError, ServiceErrorKind,

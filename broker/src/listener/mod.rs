@@ -195,7 +195,7 @@ impl AcceptRate {
 impl Connections {
     fn new(service: Service) -> Self {
         let wanted = service.options().edge.connections_max as usize;
-        let files = ottla_env::raise_open_files_limit().unwrap_or(u64::MAX);
+        let files = ottla_env::open_files_limit().unwrap_or(u64::MAX);
         let possible = usize::try_from(files.saturating_sub(limits::FILES_KEPT).max(1));
         let connections_max = wanted.min(possible.unwrap_or(usize::MAX));
         if connections_max < wanted {

@@ -14,6 +14,11 @@ const FILE_WAIT_MAX: Duration = Duration::from_secs(30);
 /// The pause between two attempts: short beside the wait of an acknowledgement, long beside a call.
 const FILE_PAUSE: Duration = Duration::from_millis(20);
 
+/// The files that the process may open now; `None`: no limit.
+pub fn open_files_limit() -> Option<u64> {
+    getrlimit(Resource::Nofile).current
+}
+
 /// Raises the soft limit on open files to the hard one and returns what holds then; `None`: no
 /// limit. Many systems give a process 1,024 unless it asks.
 pub fn raise_open_files_limit() -> Option<u64> {

@@ -24,7 +24,7 @@ pub use blocking::{block_thread, spawn_blocking};
 pub use clock::Clock;
 pub use directories::{make_durable_below, make_durable_directory, sync_directory};
 pub use disk_turns::{DiskTurns, SyncTurn};
-pub use files::{is_out_of_files, open_patiently, raise_open_files_limit};
+pub use files::{is_out_of_files, open_files_limit, open_patiently, raise_open_files_limit};
 pub use random::Random;
 pub use stoppable_task::StoppableTask;
 pub use vital::VitalTasks;

@@ -18,8 +18,8 @@
 //!
 //! A node skips the steps of roles that it does not have. One with all of them is the smallest cluster.
 //!
-//! Settings always give a node its listeners. A program that embeds one can remove the admin listener
-//! and the Kafka listeners from its [`NodeOptions`]. The listener for other nodes always opens.
+//! Settings always give a node its listeners. A program that embeds one can remove each from its [`NodeOptions`], and
+//! use [`Node::service`]. A node changes nothing in its process: no limit, no signal and no log.
 //!
 //! A stop begins with the broker, which drains while the controller still commits for it. The other
 //! parts follow, the listeners last.

@@ -11,9 +11,9 @@ use ottla_control_plane::controller::{Controller, IncompleteArchive};
 use ottla_env::disk::{Disk, LocalDisk};
 use ottla_env::{Random, StoppableTask, net};
 use ottla_http::{Admin, Phase};
-use ottla_model::{BrokerId, ClusterId};
+use ottla_model::{BrokerId, ClusterId, HostPort};
 use ottla_object_io::Store;
-use ottla_service::BrokerParts;
+use ottla_service::{BrokerParts, Service};
 use ottla_storage::cache::Cache;
 use ottla_telemetry::Metrics;
 use tokio::time::Instant;
@@ -252,6 +252,16 @@ impl Node {
         self.broker.as_ref()?.local_addresses().first().copied()
     }
 
+    /// The operations of the broker, for code in this process; `None` without that role.
+    pub fn service(&self) -> Option<&Service> {
+        self.broker.as_ref().map(|broker| broker.service())
+    }
+
+    /// The address for other nodes.
+    pub fn rpc_address(&self) -> &HostPort {
+        &self.rpc.address
+    }
+
     /// The address of the admin listener; `None` without one.
     pub fn admin_address(&self) -> Option<SocketAddr> {
         self.admin.as_ref().map(Admin::address)
@@ -379,6 +389,7 @@ fn open_listeners(
         net::listen(address).map_err(|source| NodeStartError::MonitoringListen { address, source })
     };
     let monitoring = options.security.monitoring_listen().map(monitor).transpose()?;
+    let start_rpc = if options.has_rpc_listener { start_rpc } else { NodeRpc::without_listener };
     let rpc = start_rpc(&options.cluster, &security.transport, random, metrics)?;
     let serve = |(address, socket)| {
         Admin::start((socket, monitoring), security.admin.clone(), Arc::clone(metrics))

@@ -6,7 +6,7 @@ use ottla_control_api::ControlPlane;
 use ottla_control_api::remote::{
     ClusterControlPlane, ControlPlaneClients, KnownControllers, LocalController,
 };
-use ottla_env::net::Bound;
+use ottla_env::net::{Bound, Listener};
 use ottla_env::{Random, VitalTasks};
 use ottla_model::{Az, ClusterId, HostPort};
 use ottla_monitor::health::NodeReporter;
@@ -54,6 +54,32 @@ impl NodeRpc {
         if address.port == 0 {
             address.port = listener.local_addr().map_err(failed)?.port();
         }
+        Ok(Self::new(options, Some(listener), address, transport, random, metrics))
+    }
+
+    /// The same without a socket, for a cluster of one node. Nothing can connect to its address, whose port is 0.
+    pub fn without_listener(
+        options: &ClusterOptions,
+        transport: &NodeTransport,
+        random: &Random,
+        metrics: &Arc<Metrics>,
+    ) -> Result<Self, NodeStartError> {
+        if !options.controllers.is_empty() {
+            let source = std::io::Error::other("a node with a list of controllers needs this port");
+            return Err(NodeStartError::RpcListen { address: options.listen, source });
+        }
+        let address = HostPort { port: 0, ..options.advertise.clone() };
+        Ok(Self::new(options, None, address, transport, random, metrics))
+    }
+
+    fn new(
+        options: &ClusterOptions,
+        listener: Option<Listener>,
+        address: HostPort,
+        transport: &NodeTransport,
+        random: &Random,
+        metrics: &Arc<Metrics>,
+    ) -> Self {
         let listed = options.controllers.iter().map(|(_, address)| address.clone());
         // A node without a list is its own controller.
         let own = options.controllers.is_empty().then(|| address.clone());
@@ -69,14 +95,15 @@ impl NodeRpc {
             tasks: vital.clone(),
         };
         let (stop, stopped) = oneshot::channel();
-        let serving = server.serve(listener, async {
+        let serving = async move {
+            let Some(listener) = listener else { return };
             // An error means that the node is gone.
-            let _ = stopped.await;
-        });
+            server.serve(listener, async { drop(stopped.await) }).await;
+        };
         let task = vital.spawn("the listener for other nodes", serving);
         let peers = Peers::new(local.clone(), Arc::clone(metrics), vital.clone(), random.clone());
         peers.list_controllers(&options.controllers);
-        Ok(Self { local, services, peers, address, controllers, stop, task, vital })
+        Self { local, services, peers, address, controllers, stop, task, vital }
     }
 
     /// Serves and calls the nodes of this cluster, and refuses those of others.

@@ -32,6 +32,8 @@ const OBJECTS: &str = "objects";
 pub struct NodeOptions {
     /// Its place in the cluster.
     pub cluster: ClusterOptions,
+    /// Whether it opens the port for other nodes. Only a cluster of one node can do without.
+    pub has_rpc_listener: bool,
     /// The absolute path of the node's files.
     pub data_dir: PathBuf,
     /// The admin listener and monitoring.
@@ -114,6 +116,7 @@ impl NodeOptions {
             security: SecurityOptions::new(config, &cluster, &broker.listeners)?,
             broker,
             cluster,
+            has_rpc_listener: true,
             data_dir,
             operator: OperatorOptions::new(config)?,
             store_url,

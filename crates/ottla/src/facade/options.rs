@@ -107,6 +107,7 @@ impl NodeOptions {
         self.write.operator.admin_listen = Some(self.admin_listen);
         ottla_node::NodeOptions {
             cluster: self.cluster,
+            has_rpc_listener: true,
             data_dir: self.data_dir,
             operator: self.write.operator,
             store_url: self.store_url,

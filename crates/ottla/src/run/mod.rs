@@ -47,6 +47,7 @@ pub fn run(settings: &mut LoadedConfig) -> Result<(), Failure> {
     for problem in checked.problems.iter().chain(&checked.warnings) {
         tracing::warn!("{problem}");
     }
+    ottla_env::raise_open_files_limit();
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .thread_name("ottla")
