@@ -9,12 +9,15 @@
 
 mod cli;
 mod client;
+mod connection;
 mod credentials;
 mod deadline;
 mod exit;
 mod output;
+mod profiles;
 mod program;
 mod progress;
+mod prompts;
 mod run;
 mod runtime;
 
@@ -24,6 +27,6 @@ fn main() -> ExitCode {
     program::THIS.install();
     match cli::run(cli::parse().command) {
         Ok(()) => ExitCode::SUCCESS,
-        Err(failure) => failure.report(),
+        Err(failure) => exit::report(&failure),
     }
 }

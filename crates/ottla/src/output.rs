@@ -2,19 +2,19 @@
 //! waits for a reader.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::io::{self, BufRead, ErrorKind, Write};
-use std::thread;
+use std::{fmt, thread};
 
 use anyhow::Context as _;
 use clap::ValueEnum;
 use ottla_model::acts_on_terminal;
-pub use ottla_model::{human_bytes, printable, quoted, shell_word};
 use ottla_telemetry::logs;
 use serde::Serialize;
 
-use crate::deadline;
-use crate::exit::Failure;
+use crate::client::failure::Failure;
+use crate::deadline::DEADLINE;
+
+pub use ottla_model::{human_bytes, printable, quoted, shell_word};
 
 /// The form of a command's output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -60,7 +60,7 @@ pub fn print_in_background(text: String) {
 pub fn confirm(question: &str, name: &str, refused: &str) -> Result<(), Failure> {
     print_error(&printable(&format!("{question} Type {name} to confirm:")));
     let mut line = String::new();
-    let read = deadline::excluding(|| io::stdin().lock().read_line(&mut line));
+    let read = DEADLINE.excluding(|| io::stdin().lock().read_line(&mut line));
     if read.is_err() || line.trim() != name {
         return Err(Failure::new(format!("not confirmed: {refused} (--yes skips the prompt)")));
     }

@@ -3,8 +3,8 @@
 use anyhow::Context as _;
 use tokio::runtime::Builder;
 
+use crate::client::failure::Failure;
 use crate::deadline;
-use crate::exit::Failure;
 
 /// Waits for the answer of a node.
 pub fn block_on<T>(answer: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {

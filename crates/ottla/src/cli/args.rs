@@ -9,8 +9,8 @@ use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
 use ottla_config::{Config, LoadedConfig, SettingInfo, Sources, parse_duration, settings};
 
 use crate::cli::target::NodeAddress;
-use crate::deadline;
-use crate::exit::Failure;
+use crate::client::failure::Failure;
+use crate::deadline::DEADLINE;
 use crate::output::{OutputFormat, print_error, printable};
 
 /// The node that is asked, and the form of the answer.
@@ -41,8 +41,8 @@ pub fn duration(text: &str) -> Result<Duration, String> {
 
 /// The time of a `--wait`, which `--timeout` bounds. Without a value it is the timeout, as in kubectl, or `default`.
 pub fn wait_time(given: Option<Duration>, default: Duration) -> Duration {
-    let wait = given.or_else(deadline::timeout).unwrap_or(default);
-    deadline::left().map_or(wait, |left| wait.min(left))
+    let wait = given.or_else(|| DEADLINE.timeout()).unwrap_or(default);
+    DEADLINE.left().map_or(wait, |left| wait.min(left))
 }
 
 /// The settings file and the flags that are settings.

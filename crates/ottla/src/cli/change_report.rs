@@ -5,8 +5,8 @@ use std::fmt;
 use serde::Serialize;
 
 use crate::client::cluster::ClusterClient;
+use crate::client::failure::Failure;
 use crate::client::topic_changes::confirm_earlier_changes;
-use crate::exit::Failure;
 use crate::output::{OutputFormat, print, print_json, printable};
 
 /// A change that was made, or only looked at.

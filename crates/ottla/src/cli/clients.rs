@@ -6,8 +6,8 @@ use ottla_monitor::activity::ConnectedClient;
 
 use crate::cli::args::NodeArgs;
 use crate::cli::examples::Examples;
+use crate::client::failure::Failure;
 use crate::client::http::percent_encoded;
-use crate::exit::Failure;
 use crate::output::{OutputFormat, human_bytes, print_error, print_json, print_rows};
 use crate::runtime::block_on;
 

@@ -3,7 +3,7 @@
 use ottla_monitor::{BrokerReport, ClusterReport, ControllerReport};
 
 use crate::cli::args::NodeArgs;
-use crate::exit::Failure;
+use crate::client::failure::Failure;
 use crate::output::table;
 use crate::runtime::block_on;
 

@@ -6,7 +6,7 @@ use ottla_object_io::CloudAccess;
 
 use crate::cli::args::SettingArgs;
 use crate::cli::examples::Examples;
-use crate::exit::Failure;
+use crate::client::failure::Failure;
 use crate::output::{print, print_error, printable};
 use crate::run;
 

@@ -7,8 +7,8 @@ use crate::cli::args::NodeArgs;
 use crate::cli::cluster::no_answer;
 use crate::cli::examples::Examples;
 use crate::client::admin::NodeClient;
-use crate::deadline;
-use crate::exit::{Failure, TIMED_OUT, UNHEALTHY};
+use crate::client::failure::{Failure, FailureKind};
+use crate::deadline::DEADLINE;
 use crate::output::{OutputFormat, counted, print, print_json_with, printable};
 use crate::runtime::block_on;
 
@@ -34,10 +34,10 @@ pub fn run_doctor(node: &NodeArgs) -> Result<(), Failure> {
         count => {
             let summary =
                 format!("{}; begin with {}", counted(count, "problem"), printable(&findings[0].id));
-            Err(Failure::new(summary).with_code(if deadline::is_over() {
-                TIMED_OUT
+            Err(Failure::new(summary).with_kind(if DEADLINE.is_over() {
+                FailureKind::TimedOut
             } else {
-                UNHEALTHY
+                FailureKind::Unhealthy
             }))
         }
     }

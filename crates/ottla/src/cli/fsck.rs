@@ -8,7 +8,7 @@ use ottla_operations::{BucketSettings, ClusterAccess, Intent};
 use crate::cli::examples::Examples;
 use crate::cli::storage::with_access;
 use crate::cli::target::TargetArgs;
-use crate::exit::{Failure, UNHEALTHY};
+use crate::client::failure::{Failure, FailureKind};
 use crate::output::{OutputFormat, confirm, print, print_json, printable};
 use crate::progress::with_progress;
 
@@ -80,13 +80,13 @@ async fn check_and_repair(
     if errors.is_empty() {
         return Ok(());
     }
-    let failure = Failure::of_lines(&errors).with_code(UNHEALTHY);
+    let failure = Failure::of_lines(&errors).with_kind(FailureKind::Unhealthy);
     if !args.repair
         || (damaged.is_empty() && findings.unsound.is_empty() && findings.marker.is_none())
     {
         return Err(failure);
     }
-    failure.report();
+    crate::exit::report(&failure);
     let lost = findings.lost_records();
     if lost > 0 && !args.yes {
         let question = format!(
@@ -97,7 +97,11 @@ async fn check_and_repair(
     }
     print(&repair_text(with_progress(repair(access, damaged, &findings.unsound)).await?))?;
     let left = findings.unrepairable();
-    if left.is_empty() { Ok(()) } else { Err(Failure::of_lines(&left).with_code(UNHEALTHY)) }
+    if left.is_empty() {
+        Ok(())
+    } else {
+        Err(Failure::of_lines(&left).with_kind(FailureKind::Unhealthy))
+    }
 }
 
 fn counts_text(findings: &Findings) -> String {

@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use crate::cli::change_report::ChangeReport;
 use crate::cli::storage::{StorageArgs, with_control};
-use crate::exit::{Failure, PARTLY_DONE};
+use crate::client::failure::{Failure, FailureKind};
 use crate::output::{OutputFormat, human_bytes, print, print_error, print_json, print_rows};
 
 /// The commands about any job.
@@ -60,7 +60,7 @@ pub fn print_run<T: Serialize>(
     if failures.is_empty() {
         Ok(())
     } else {
-        Err(Failure::of_lines(&failures).with_code(PARTLY_DONE))
+        Err(Failure::of_lines(&failures).with_kind(FailureKind::Partial))
     }
 }
 

@@ -8,7 +8,7 @@ use ottla_operations::{ControlAccess, Intent};
 use crate::cli::examples::Examples;
 use crate::cli::job::{JobCommand, node_text, pause, print_objects, print_run, row};
 use crate::cli::storage::{StorageArgs, with_access, with_control};
-use crate::exit::Failure;
+use crate::client::failure::Failure;
 use crate::output::{OutputFormat, human_bytes, print, print_json, table};
 use crate::progress::with_progress;
 

@@ -38,16 +38,12 @@ mod user;
 
 use std::path::PathBuf;
 
-use clap::{Command, CommandFactory, FromArgMatches, Parser, Subcommand};
-use clap_complete::Shell;
-
-use crate::exit::Failure;
-use crate::output::{print, print_bytes};
-use crate::{deadline, program};
 use acl::AclCommand;
 use apply::{ApplyArgs, ExportArgs};
 use args::{NodeArgs, SettingArgs};
 use bench::BenchCommand;
+use clap::{Command, CommandFactory, FromArgMatches, Parser, Subcommand};
+use clap_complete::Shell;
 use clients::ClientCommand;
 use cluster::ClusterCommand;
 use config::ConfigCommand;
@@ -68,6 +64,11 @@ use sweep::SweepCommand;
 use topic::TopicCommand;
 use txn::TxnCommand;
 use user::UserCommand;
+
+use crate::client::failure::Failure;
+use crate::deadline::DEADLINE;
+use crate::output::{print, print_bytes};
+use crate::program;
 
 /// The examples of the commands that have no module.
 const EXAMPLES: &[Examples] = &[
@@ -268,7 +269,7 @@ pub fn parse() -> Cli {
         .try_get_matches_from_mut(&words)
         .unwrap_or_else(|error| conventions::without_hidden_tip(error, &command, &words).exit());
     if let Some((timeout, scope)) = timeout_of(&matches) {
-        deadline::start(timeout, scope);
+        DEADLINE.start(timeout, scope);
     }
     Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit())
 }

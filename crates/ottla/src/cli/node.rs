@@ -16,8 +16,9 @@ use crate::cli::cluster_report::{brokers_table, report_of};
 use crate::cli::examples::Examples;
 use crate::cli::target::NodeAddress;
 use crate::client::admin::NodeClient;
+use crate::client::failure::{Failure, FailureKind};
 use crate::client::kafka::KafkaClient;
-use crate::exit::{Failure, NOT_FOUND, TIMED_OUT, UNHEALTHY};
+use crate::connection::context;
 use crate::output::{OutputFormat, confirm, print, print_json};
 use crate::progress::with_progress;
 use crate::runtime::block_on;
@@ -118,9 +119,9 @@ async fn check_ready(address: &NodeAddress, wait: Option<Option<Duration>>) -> R
             (Err(failure), _) if failure.is_denied() || failure.is_wrong_port() => {
                 return Err(failure);
             }
-            (Err(failure), None) => return Err(failure.with_code(UNHEALTHY)),
+            (Err(failure), None) => return Err(failure.with_kind(FailureKind::Unhealthy)),
             (Err(failure), Some(deadline)) if Instant::now() + READY_PAUSE >= deadline => {
-                return Err(failure.with_code(TIMED_OUT));
+                return Err(failure.with_kind(FailureKind::TimedOut));
             }
             (Err(_), Some(_)) => delay(READY_PAUSE).await,
         }
@@ -151,7 +152,8 @@ pub fn run_node(command: &NodeCommand) -> Result<(), Failure> {
         sent_away.unwrap_or_else(|_| {
             let reason =
                 "timed out waiting for the drain; check that another broker serves clients";
-            Err(Failure::new(format!("broker {}: {reason}", broker.node)).with_code(TIMED_OUT))
+            Err(Failure::new(format!("broker {}: {reason}", broker.node))
+                .with_kind(FailureKind::TimedOut))
         })
     })?;
     let change = match before.and_then(|before| needless(order, broker.node, &before)) {
@@ -208,7 +210,7 @@ fn is_absent(asked: &NodeArgs, node: i32) -> Result<bool, Failure> {
 fn without_broker(report: &ClusterReport, node: i32) -> Result<String, Failure> {
     let missing = || {
         Failure::new(format!("broker {node} is not registered; see `ottla cluster nodes`"))
-            .with_code(NOT_FOUND)
+            .with_kind(FailureKind::NotFound)
     };
     let broker = report.brokers.iter().find(|one| one.node == node).ok_or_else(missing)?;
     let serves = |one: &&BrokerReport| one.state == "serving" && !one.endpoints.is_empty();
@@ -231,7 +233,7 @@ async fn until_drained(node: &NodeClient, broker: i32) -> Result<(), Failure> {
     if listeners.is_empty() {
         return Ok(());
     }
-    let mut client = KafkaClient::connect_to_suitable(&listeners).await?;
+    let mut client = KafkaClient::connect_to_suitable(&context(), &listeners).await?;
     loop {
         let metadata = client.brokers().await?;
         let is_drained =

@@ -11,7 +11,7 @@ use ottla_operations::{ClusterAccess, ControlAccess, Intent};
 
 use crate::cli::examples::Examples;
 use crate::cli::storage::{StorageArgs, with_access, with_control};
-use crate::exit::{Failure, UNHEALTHY};
+use crate::client::failure::{Failure, FailureKind};
 use crate::output::{OutputFormat, human_bytes, print, print_json, print_rows, table};
 use crate::progress::with_progress;
 use crate::runtime::block_on_threads;
@@ -194,7 +194,7 @@ async fn verify(
     damaged.push(format!(
         "{count} record ranges (extents) are damaged: run `ottla fsck --deep` for their offsets"
     ));
-    Err(Failure::of_lines(&damaged).with_code(UNHEALTHY))
+    Err(Failure::of_lines(&damaged).with_kind(FailureKind::Unhealthy))
 }
 
 /// Prints the content of an object. Fails when it is damaged.

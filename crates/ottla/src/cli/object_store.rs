@@ -6,8 +6,8 @@ use ottla_operations::store_check::{StoreProblem, StoreReport, check_store, cloc
 
 use crate::cli::args::SettingArgs;
 use crate::cli::examples::Examples;
+use crate::client::failure::Failure;
 use crate::deadline::DeadlineAlarm;
-use crate::exit::Failure;
 use crate::output::{OutputFormat, print, print_error, print_json, table};
 use crate::run::signals::Signals;
 use crate::runtime::block_on_threads;

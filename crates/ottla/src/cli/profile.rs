@@ -9,11 +9,12 @@ use crate::cli::change_report::ChangeReport;
 use crate::cli::examples::Examples;
 use crate::cli::target::ProfileFlags;
 use crate::cli::topic::change::cell;
-use crate::credentials::profiles::ProfileStore;
-use crate::credentials::secrets::{STANDARD_INPUT, read_secret};
+use crate::client::failure::Failure;
+use crate::credentials::secrets::STANDARD_INPUT;
 use crate::credentials::{ClientOptions, ClientProperty, ConnectionSecurity};
-use crate::exit::Failure;
 use crate::output::{OutputFormat, print_json, print_rows};
+use crate::profiles::ProfileStore;
+use crate::prompts::{TerminalPrompts, read_secret};
 
 /// The examples in the help of `ottla profile`.
 pub const EXAMPLES: &[Examples] = &[
@@ -181,7 +182,7 @@ fn create(store: &ProfileStore, args: &CreateProfileArgs) -> Result<(), Failure>
     // The check must not ask for a password that the profile leaves out.
     let mut any_password = ClientOptions::default();
     any_password.set(ClientProperty::Password, "unused");
-    ConnectionSecurity::new(&any_password.below(&options), None)?;
+    ConnectionSecurity::new(&any_password.below(&options), None, &TerminalPrompts)?;
     store.write(name, &options)?;
     ChangeReport::done("create", name).print(args.format.output)
 }

@@ -12,9 +12,9 @@ use crate::cli::examples::Examples;
 use crate::cli::rule_flaws::entity_flaw;
 use crate::cli::topic::change::{cell, connect, print_change};
 use crate::client::cluster::ClusterClient;
+use crate::client::failure::{Failure, FailureKind};
 use crate::client::quotas::{EntityParts, LIST, QuotaRow, alter, alteration, quotas};
 use crate::client::topic_changes::confirm_earlier_changes;
-use crate::exit::{Failure, NOT_FOUND};
 use crate::output::{OutputFormat, print, print_json, printable, table};
 use crate::runtime::block_on;
 
@@ -248,9 +248,8 @@ async fn delete(args: &DeleteQuotaArgs) -> Result<(), Failure> {
     }
     let change = match (row.quotas.is_empty(), args.dry_run) {
         (true, _) if !args.if_exists => {
-            return Err(
-                Failure::new(printable(&format!("{none}; see `{LIST}`"))).with_code(NOT_FOUND)
-            );
+            return Err(Failure::new(printable(&format!("{none}; see `{LIST}`")))
+                .with_kind(FailureKind::NotFound));
         }
         (_, true) => ChangeReport::dry_run("delete", &target, unchanged.to_owned()),
         (true, false) => ChangeReport::unchanged("delete", &target, format!("{none}; {unchanged}")),

@@ -2,7 +2,7 @@
 
 use crate::cli::args::SettingArgs;
 use crate::cli::examples::Examples;
-use crate::exit::Failure;
+use crate::client::failure::Failure;
 use crate::run;
 
 /// The examples in the help of `ottla server`.

@@ -6,7 +6,7 @@ use ottla_config::Config;
 use ottla_operations::{ClusterAccess, ControlAccess, Intent};
 
 use crate::cli::target::TargetArgs;
-use crate::exit::Failure;
+use crate::client::failure::Failure;
 use crate::output::OutputFormat;
 use crate::runtime::block_on_threads;
 

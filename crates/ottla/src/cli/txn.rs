@@ -8,10 +8,10 @@ use crate::cli::change_report::ChangeReport;
 use crate::cli::examples::Examples;
 use crate::cli::topic::change::connect;
 use crate::client::cluster::ClusterClient;
+use crate::client::failure::{Failure, FailureKind};
 use crate::client::transactions::{
     TransactionRow, describe_transactions, end_epoch, list_transactions,
 };
-use crate::exit::{Failure, NOT_FOUND};
 use crate::output::{OutputFormat, confirm, counted, print, print_json, print_rows, printable};
 use crate::runtime::block_on;
 
@@ -138,7 +138,7 @@ async fn find(client: &mut ClusterClient, id: &str) -> Result<TransactionRow, Fa
     describe_transactions(client, &[id.to_owned()]).await?.pop().ok_or_else(|| {
         let reason =
             format!("transactional id {} does not exist; see `ottla txn list`", printable(id));
-        Failure::new(reason).with_code(NOT_FOUND)
+        Failure::new(reason).with_kind(FailureKind::NotFound)
     })
 }
 

@@ -13,13 +13,14 @@ use crate::cli::examples::Examples;
 use crate::cli::rule_flaws::user_flaw;
 use crate::cli::topic::change::connect;
 use crate::client::cluster::ClusterClient;
+use crate::client::failure::{Failure, FailureKind};
 use crate::client::topic_changes::confirm_earlier_changes;
 use crate::client::users::{CredentialRow, LIST, delete_user, set_password, users};
-use crate::credentials::secrets::{STANDARD_INPUT, ask, has_terminal, read_secret};
-use crate::exit::{Failure, NOT_FOUND};
+use crate::credentials::secrets::STANDARD_INPUT;
 use crate::output::{
     OutputFormat, confirm, counted, json_line, print_error, print_json, print_rows, printable,
 };
+use crate::prompts::{ask, has_terminal, read_secret};
 use crate::runtime::block_on;
 
 const NEW_PASSWORD_VARIABLE: &str = "OTTLA_NEW_PASSWORD";
@@ -141,7 +142,7 @@ pub fn run_user(command: &UserCommand) -> Result<(), Failure> {
 
 fn missing_user(name: &str) -> Failure {
     Failure::new(printable(&format!("user {name} does not exist; see `{LIST}`")))
-        .with_code(NOT_FOUND)
+        .with_kind(FailureKind::NotFound)
 }
 
 async fn show(name: Option<&str>, node: &NodeArgs) -> Result<(), Failure> {

@@ -14,9 +14,9 @@ use ottla_model::{
 };
 
 use crate::client::cluster::{ClusterClient, check_code};
+use crate::client::failure::{Failure, FailureKind};
 use crate::client::kafka::text;
 use crate::client::limits::REQUEST_ACLS_MAX;
-use crate::exit::{Failure, PARTLY_DONE};
 
 const VERSION: i16 = 3;
 
@@ -149,6 +149,8 @@ fn count_results(
 fn partly(failure: Failure, done: usize) -> Failure {
     match done {
         0 => failure,
-        _ => failure.with_advice(&format!("{done} of the ACLs are changed")).with_code(PARTLY_DONE),
+        _ => failure
+            .with_advice(&format!("{done} of the ACLs are changed"))
+            .with_kind(FailureKind::Partial),
     }
 }

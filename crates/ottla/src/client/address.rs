@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use kafka_protocol::messages::DescribeConfigsRequest;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
@@ -16,9 +17,9 @@ use ottla_service::ADMIN_LISTEN_CONFIG;
 
 use crate::client::admin::NodeClient;
 use crate::client::cluster::check_code;
+use crate::client::context::ClientContext;
+use crate::client::failure::Failure;
 use crate::client::kafka::{KafkaClient, host_port, text};
-use crate::credentials;
-use crate::exit::Failure;
 
 const DESCRIBE_CONFIGS_VERSION: i16 = 4;
 /// Kafka's resource type of a broker.
@@ -46,13 +47,13 @@ impl ListenerSet {
     ///
     /// # Errors
     /// One line that says why none was reached.
-    pub async fn broker(&self) -> Result<KafkaClient, Failure> {
+    pub async fn broker(&self, context: &Arc<ClientContext>) -> Result<KafkaClient, Failure> {
         if !self.bootstrap.is_empty() {
-            return connect_to_bootstrap(&self.bootstrap).await;
+            return connect_to_bootstrap(context, &self.bootstrap).await;
         }
-        let report = self.admin().await?.cluster().await?;
+        let report = self.admin(context).await?.cluster().await?;
         let advice = "see `ottla cluster nodes`, or name a broker with --bootstrap";
-        let connected = KafkaClient::connect_to_suitable(&client_addresses(report)).await;
+        let connected = KafkaClient::connect_to_suitable(context, &client_addresses(report)).await;
         connected.map_err(|failure| advised(failure, advice))
     }
 
@@ -60,16 +61,16 @@ impl ListenerSet {
     ///
     /// # Errors
     /// One line that says why no broker leads to one.
-    pub async fn admin(&self) -> Result<NodeClient, Failure> {
+    pub async fn admin(&self, context: &Arc<ClientContext>) -> Result<NodeClient, Failure> {
         let Some((last, earlier)) = self.admin.split_last() else {
-            return find_admin_listener(&self.bootstrap).await;
+            return find_admin_listener(context, &self.bootstrap).await;
         };
-        for node in earlier.iter().cloned().map(NodeClient) {
+        for node in earlier.iter().cloned().map(|address| NodeClient::new(context, address)) {
             if node.is_alive().await {
                 return Ok(node);
             }
         }
-        Ok(NodeClient(last.clone()))
+        Ok(NodeClient::new(context, last.clone()))
     }
 }
 
@@ -101,9 +102,12 @@ fn client_addresses(mut report: ClusterReport) -> Vec<HostPort> {
     endpoints.filter_map(|endpoint| endpoint.parse().ok()).collect()
 }
 
-async fn connect_to_bootstrap(brokers: &[HostPort]) -> Result<KafkaClient, Failure> {
+async fn connect_to_bootstrap(
+    context: &Arc<ClientContext>,
+    brokers: &[HostPort],
+) -> Result<KafkaClient, Failure> {
     let advice = "start a node with `ottla server`, or name a running one with --bootstrap";
-    KafkaClient::connect(brokers).await.map_err(|failure| advised(failure, advice))
+    KafkaClient::connect(context, brokers).await.map_err(|failure| advised(failure, advice))
 }
 
 /// Adds the advice for a broker that was not reached. One that has answered needs another.
@@ -115,13 +119,16 @@ fn advised(failure: Failure, advice: &str) -> Failure {
     }
 }
 
-async fn find_admin_listener(brokers: &[HostPort]) -> Result<NodeClient, Failure> {
-    let metadata = connect_to_bootstrap(brokers).await?.brokers().await?;
+async fn find_admin_listener(
+    context: &Arc<ClientContext>,
+    brokers: &[HostPort],
+) -> Result<NodeClient, Failure> {
+    let metadata = connect_to_bootstrap(context, brokers).await?.brokers().await?;
     let cluster = metadata.cluster_id.unwrap_or_default();
     let mut failure = Failure::new("no broker serves clients");
     for broker in metadata.brokers.iter().take(TRIED_BROKERS_MAX) {
         let address = host_port(&broker.host, broker.port)?;
-        match admin_listener_of((broker.node_id.0, &address), &cluster).await {
+        match admin_listener_of(context, (broker.node_id.0, &address), &cluster).await {
             Ok(node) => return Ok(node),
             Err(reason) => failure = reason,
         }
@@ -134,30 +141,34 @@ async fn find_admin_listener(brokers: &[HostPort]) -> Result<NodeClient, Failure
 /// # Errors
 /// When it does not say, or that address does not lead to its cluster from here.
 pub async fn admin_listener_of(
+    context: &Arc<ClientContext>,
     (id, address): (i32, &HostPort),
     cluster: &str,
 ) -> Result<NodeClient, Failure> {
-    let mut client = KafkaClient::connect(std::slice::from_ref(address)).await?;
+    let mut client = KafkaClient::connect(context, std::slice::from_ref(address)).await?;
     let configs = broker_configs(&mut client, id, &[ADMIN_LISTEN_CONFIG]).await?;
     let listen = configs.get(ADMIN_LISTEN_CONFIG).and_then(|value| value.parse().ok());
     let listen = listen
         .ok_or_else(|| Failure::new(format!("broker {id} does not report an admin listener")))?;
-    let mut node = NodeClient(reached_at(listen, address.clone()));
-    if credentials::current().would_misplace_login(&node.0) {
+    let mut node = NodeClient::new(context, reached_at(listen, address.clone()));
+    if context.security.would_misplace_login(&node.address) {
         let reason =
             format!("the admin listener of broker {id} is on that machine's loopback address");
         return Err(Failure::new(reason));
     }
     let mut found = node.cluster_id().await;
-    if found.as_ref().is_err_and(Failure::is_denied) && node.0.host != address.host {
+    if found.as_ref().is_err_and(Failure::is_denied) && node.address.host != address.host {
         // The certificate may name the broker's host, and not its IP address.
-        node.0.host = address.host.clone();
+        node.address.host = address.host.clone();
         found = node.cluster_id().await.or(found);
     }
     // An address such as 127.0.0.1:9094 can be that of another cluster here, which must get no order and no password.
     let found = found?;
     if found != cluster && found != realm_of(cluster) {
-        return Err(Failure::new(format!("{} is not the admin listener of broker {id}", node.0)));
+        return Err(Failure::new(format!(
+            "{} is not the admin listener of broker {id}",
+            node.address
+        )));
     }
     Ok(node)
 }

@@ -1,5 +1,6 @@
 //! Questions of the command line to the admin listener of a node.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::Method;
@@ -16,12 +17,12 @@ use serde::de::DeserializeOwned;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout};
 
+use crate::client::context::ClientContext;
+use crate::client::failure::{Failure, FailureKind};
 use crate::client::handshake::{refused_certificate, secured};
 use crate::client::http::{self, HttpAnswer, percent_encoded};
 use crate::client::wrong_port::wrong_port;
-use crate::credentials::{self, LOGIN_FLAGS};
-use crate::deadline;
-use crate::exit::{DENIED, Failure, NOT_FOUND, TIMED_OUT};
+use crate::credentials::LOGIN_FLAGS;
 use crate::output::printable;
 
 /// The time for an answer: a node may have to wait for an election.
@@ -41,7 +42,11 @@ const CHECK_THE_PORT: &str = "check that it is a node's admin port (--admin)";
 
 /// A node, by the address of its admin listener.
 #[derive(Clone, Debug)]
-pub struct NodeClient(pub HostPort);
+pub struct NodeClient {
+    /// Its admin listener.
+    pub address: HostPort,
+    context: Arc<ClientContext>,
+}
 
 /// Whether an answer has the form of a node's refusal: one of its statuses, and a sentence that is no markup.
 fn is_refusal(answer: &HttpAnswer) -> bool {
@@ -51,6 +56,11 @@ fn is_refusal(answer: &HttpAnswer) -> bool {
 }
 
 impl NodeClient {
+    /// The node with this admin listener.
+    pub fn new(context: &Arc<ClientContext>, address: HostPort) -> Self {
+        Self { address, context: Arc::clone(context) }
+    }
+
     /// Asks for the state of the cluster.
     ///
     /// # Errors
@@ -112,7 +122,7 @@ impl NodeClient {
         body: String,
     ) -> Result<Option<T>, Failure> {
         let mut answer =
-            self.send_body(with_login(self.request(method, path)).await?, body).await?;
+            self.send_body(self.with_login(self.request(method, path)).await?, body).await?;
         if answer.status != Some(200) {
             let error =
                 serde_json::from_slice::<serde_json::Value>(&answer.body).unwrap_or_default();
@@ -136,7 +146,10 @@ impl NodeClient {
         body: String,
     ) -> Result<T, Failure> {
         let missing = || {
-            Failure::new(format!("{} has no /v1; upgrade the node, or {CHECK_THE_PORT}", self.0))
+            Failure::new(format!(
+                "{} has no /v1; upgrade the node, or {CHECK_THE_PORT}",
+                self.address
+            ))
         };
         self.try_call(method, path, body).await?.ok_or_else(missing)
     }
@@ -161,7 +174,7 @@ impl NodeClient {
     /// One line that says why it was not executed, or may not have been.
     pub async fn order(&self, order: &str) -> Result<(), Failure> {
         let path = format!("/{order}");
-        let give_up_at = Instant::now() + deadline::within(LEADER_WITHIN);
+        let give_up_at = Instant::now() + self.context.deadline.within(LEADER_WITHIN);
         loop {
             let answer = self.exchange(Method::POST, &path).await?;
             // The node answers with this status while the controllers elect a leader.
@@ -171,8 +184,8 @@ impl NodeClient {
                 continue;
             }
             let done = self.read(&answer, |body| body.starts_with("done").then_some(())).await;
-            return match is_electing && deadline::timeout().is_some() {
-                true => done.map_err(|failure| failure.with_code(TIMED_OUT)),
+            return match is_electing && self.context.deadline.timeout().is_some() {
+                true => done.map_err(|failure| failure.with_kind(FailureKind::TimedOut)),
                 false => done,
             };
         }
@@ -186,7 +199,7 @@ impl NodeClient {
         let path = format!("/tunnel/{}", percent_encoded(&node.to_string()));
         let request = self.request(Method::POST, &path);
         let request = request.header(CONNECTION, "upgrade").header(UPGRADE, TUNNEL_PROTOCOL);
-        let mut answer = self.send(with_login(request).await?).await?;
+        let mut answer = self.send(self.with_login(request).await?).await?;
         match answer.upgraded.take() {
             None if answer.status != Some(404) => self.read(&answer, |_| None).await,
             stream => Ok(stream.map(Mutex::into_inner)),
@@ -196,7 +209,7 @@ impl NodeClient {
     /// Whether the listener answers at all.
     pub async fn is_alive(&self) -> bool {
         // The next listener needs a part of `--timeout` too.
-        let within = ALIVE_WITHIN.min(deadline::within(Duration::MAX) / 2);
+        let within = ALIVE_WITHIN.min(self.context.deadline.within(Duration::MAX) / 2);
         let answer = timeout(within, self.send(self.request(Method::GET, "/livez"))).await;
         matches!(answer, Ok(Ok(answer)) if answer.status == Some(200))
     }
@@ -220,12 +233,16 @@ impl NodeClient {
         if let Some(value) = (status == Some(200)).then(|| parse(&body)).flatten() {
             return Ok(value);
         }
-        let security = credentials::current();
+        let security = &self.context.security;
         let mismatch = match (&security.admin_tls, &answer.error) {
             _ if is_refusal(answer) => None,
-            (Some(_), Some(reason)) if status.is_none() => refused_certificate(&self.0, reason),
+            (Some(_), Some(reason)) if status.is_none() => {
+                refused_certificate(&self.address, reason)
+            }
             (Some(_), _) => None,
-            (None, _) => Box::pin(wrong_port(&self.0, PortKind::Admin, &answer.foreign)).await,
+            (None, _) => {
+                Box::pin(wrong_port(&self.address, PortKind::Admin, &answer.foreign)).await
+            }
         };
         if let Some(failure) = mismatch {
             return Err(failure);
@@ -241,24 +258,37 @@ impl NodeClient {
             Some(status) if body.trim().is_empty() => format!("HTTP status {status}"),
             Some(_) => printable(&body.trim().chars().take(REASON_CHARS_MAX).collect::<String>()),
         };
-        let failure = Failure::new(format!("{}: {reason}", self.0));
+        let failure = Failure::new(format!("{}: {reason}", self.address));
         Err(match status {
             Some(401) if security.login.is_none() => {
-                failure.with_advice(LOGIN_FLAGS).with_code(DENIED)
+                failure.with_advice(LOGIN_FLAGS).with_kind(FailureKind::Denied)
             }
-            Some(401) => failure.with_advice("check the password or the token").with_code(DENIED),
-            Some(403) => failure.with_code(DENIED),
-            Some(404) => failure.with_code(NOT_FOUND),
+            Some(401) => failure
+                .with_advice("check the password or the token")
+                .with_kind(FailureKind::Denied),
+            Some(403) => failure.with_kind(FailureKind::Denied),
+            Some(404) => failure.with_kind(FailureKind::NotFound),
             _ => failure,
         })
     }
 
+    /// Adds the command's login, if it has one.
+    async fn with_login(&self, request: Builder) -> Result<Builder, Failure> {
+        let Some(login) = &self.context.security.login else { return Ok(request) };
+        let header =
+            login.credentials(&self.context.deadline).await?.http_header().ok_or_else(|| {
+                Failure::new("admin listeners take no delegation token; log in as a user")
+                    .with_kind(FailureKind::Denied)
+            })?;
+        Ok(request.header(AUTHORIZATION, header))
+    }
+
     fn request(&self, method: Method, path: &str) -> Builder {
-        http::request(method, &self.0, path).header(COMMAND_HEADER, "1")
+        http::request(method, &self.address, path).header(COMMAND_HEADER, "1")
     }
 
     async fn exchange(&self, method: Method, path: &str) -> Result<HttpAnswer, Failure> {
-        self.send(with_login(self.request(method, path)).await?).await
+        self.send(self.with_login(self.request(method, path)).await?).await
     }
 
     async fn send(&self, request: Builder) -> Result<HttpAnswer, Failure> {
@@ -267,29 +297,22 @@ impl NodeClient {
 
     async fn send_body(&self, request: Builder, body: String) -> Result<HttpAnswer, Failure> {
         let exchange = async {
-            let HostPort { host, port } = &self.0;
+            let HostPort { host, port } = &self.address;
             let socket = net::connect_host(host, *port).await.map_err(|error| {
-                Failure::new(printable(&format!("cannot connect to {}: {error}", self.0)))
+                Failure::new(printable(&format!("cannot connect to {}: {error}", self.address)))
                     .with_advice(
                         "start a node with `ottla server`, or name a running one with --admin",
                     )
             })?;
-            let tls = credentials::current().admin_tls.as_ref();
-            let socket = secured(socket, &self.0, tls, PortKind::Admin).await?;
+            let tls = self.context.security.admin_tls.as_ref();
+            let socket = secured(socket, &self.address, tls, PortKind::Admin).await?;
             Ok(http::send(socket, request, body).await)
         };
-        let answer = timeout(deadline::within(ANSWER_TIMEOUT), Box::pin(exchange)).await;
-        answer.unwrap_or_else(|_| Err(deadline::no_answer(&self.0, ANSWER_TIMEOUT)))
+        let answer =
+            timeout(self.context.deadline.within(ANSWER_TIMEOUT), Box::pin(exchange)).await;
+        answer
+            .unwrap_or_else(|_| Err(self.context.deadline.no_answer(&self.address, ANSWER_TIMEOUT)))
     }
-}
-
-/// Adds the command's login, if it has one.
-async fn with_login(request: Builder) -> Result<Builder, Failure> {
-    let Some(login) = &credentials::current().login else { return Ok(request) };
-    let header = login.credentials().await?.http_header().ok_or_else(|| {
-        Failure::new("admin listeners take no delegation token; log in as a user").with_code(DENIED)
-    })?;
-    Ok(request.header(AUTHORIZATION, header))
 }
 
 fn from_json<T: DeserializeOwned>(body: &str) -> Option<T> {

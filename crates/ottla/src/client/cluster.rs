@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
+use std::sync::Arc;
 use std::time::Duration;
 
 use kafka_protocol::ResponseError;
@@ -15,19 +16,20 @@ use ottla_env::delay;
 use ottla_model::HostPort;
 use tokio::time::Instant;
 
+use crate::client::context::ClientContext;
+use crate::client::failure::{Failure, FailureKind};
 use crate::client::kafka::{KafkaClient, error_text, host_port};
 use crate::client::limits::{
     RETRY_PAUSE_MAX, RETRY_PAUSE_MIN, RETRY_SILENCE_MAX, RETRY_TIME_DEFAULT,
 };
-use crate::deadline;
-use crate::exit::{DENIED, Failure};
-use crate::output::{print_error, printable};
+use crate::output::printable;
 
 const ASK_FOR_AN_ACL: &str =
     "log in as another user, or have an administrator run `ottla acl check` and `ottla acl create`";
 
 /// See the module.
 pub struct ClusterClient {
+    context: Arc<ClientContext>,
     cluster: Option<StrBytes>,
     /// The known brokers; never empty. The first one gets the requests that any broker answers.
     addresses: Vec<HostPort>,
@@ -43,12 +45,28 @@ impl ClusterClient {
         let metadata = first.brokers().await?;
         let address = first.address().clone();
         let mut client = Self {
+            context: Arc::clone(first.context()),
             cluster: metadata.cluster_id.clone(),
             addresses: vec![address.clone()],
             idle: [(address, first)].into(),
         };
         client.learn(&metadata);
         Ok(client)
+    }
+
+    /// The context of its connections.
+    pub fn context(&self) -> &Arc<ClientContext> {
+        &self.context
+    }
+
+    /// Tells people something that is no failure.
+    pub fn note(&self, line: &str) {
+        (self.context.note)(line);
+    }
+
+    /// The bound of a loop that repeats a request: the timeout, or the default.
+    pub fn retries(&self) -> RetryTimer {
+        RetryTimer::lasting(self.context.deadline.within(RETRY_TIME_DEFAULT), self.context.note)
     }
 
     /// The broker that gets the next request.
@@ -69,7 +87,7 @@ impl ClusterClient {
         version: i16,
         request: &R,
     ) -> Result<R::Response, Failure> {
-        let mut retries = RetryTimer::start();
+        let mut retries = self.retries();
         loop {
             match self.call(version, request).await {
                 Ok(response) => return Ok(response),
@@ -123,7 +141,8 @@ impl ClusterClient {
     }
 
     async fn connect(&mut self, broker: &HostPort) -> Result<KafkaClient, Failure> {
-        let mut connection = KafkaClient::connect(std::slice::from_ref(broker)).await?;
+        let mut connection =
+            KafkaClient::connect(&self.context, std::slice::from_ref(broker)).await?;
         let metadata = connection.brokers().await?;
         if metadata.cluster_id != self.cluster {
             let broker = printable(&broker.to_string());
@@ -160,17 +179,13 @@ pub struct RetryTimer {
     begin: Instant,
     time_max: Duration,
     pause: Duration,
-    is_reported: bool,
+    /// Takes the first reason after a long silence.
+    note: Option<fn(&str)>,
 }
 
 impl RetryTimer {
-    /// Starts the time: that of `--timeout`, or the default.
-    pub fn start() -> Self {
-        Self::lasting(deadline::within(RETRY_TIME_DEFAULT))
-    }
-
-    fn lasting(time_max: Duration) -> Self {
-        Self { begin: Instant::now(), time_max, pause: RETRY_PAUSE_MIN, is_reported: false }
+    fn lasting(time_max: Duration, note: fn(&str)) -> Self {
+        Self { begin: Instant::now(), time_max, pause: RETRY_PAUSE_MIN, note: Some(note) }
     }
 
     /// Pauses before the next attempt.
@@ -182,9 +197,8 @@ impl RetryTimer {
         if reason.is_denied() || elapsed + self.pause >= self.time_max {
             return Err(reason);
         }
-        if elapsed >= RETRY_SILENCE_MAX && !self.is_reported {
-            self.is_reported = true;
-            print_error(&format!("note: retrying: {reason}"));
+        if let Some(note) = self.note.take_if(|_| elapsed >= RETRY_SILENCE_MAX) {
+            note(&format!("note: retrying: {reason}"));
         }
         delay(self.pause).await;
         self.pause = RETRY_PAUSE_MAX.min(self.pause * 2);
@@ -225,7 +239,7 @@ pub fn refusal(subject: impl Display, code: i16, message: Option<&str>) -> Failu
             | ResponseError::GroupAuthorizationFailed
             | ResponseError::ClusterAuthorizationFailed
             | ResponseError::TransactionalIdAuthorizationFailed,
-        ) => failure.with_advice(ASK_FOR_AN_ACL).with_code(DENIED),
+        ) => failure.with_advice(ASK_FOR_AN_ACL).with_kind(FailureKind::Denied),
         Some(ResponseError::SecurityDisabled) => {
             failure.with_advice("ACLs need security.authorization=true on the nodes")
         }
@@ -239,7 +253,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn retries_end_in_time_with_the_last_reason() {
-        let (begin, mut retries) = (Instant::now(), RetryTimer::lasting(Duration::from_secs(2)));
+        let (begin, mut retries) =
+            (Instant::now(), RetryTimer::lasting(Duration::from_secs(2), |_| ()));
         let mut attempts = 0;
         let failure = loop {
             attempts += 1;
@@ -254,7 +269,13 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_denial_is_not_retried() {
         let denied = refusal("topic a", ResponseError::TopicAuthorizationFailed.code(), None);
-        assert!(RetryTimer::start().pause(denied).await.unwrap_err().is_denied());
+        assert!(
+            RetryTimer::lasting(RETRY_TIME_DEFAULT, |_| ())
+                .pause(denied)
+                .await
+                .unwrap_err()
+                .is_denied()
+        );
     }
 
     #[test]

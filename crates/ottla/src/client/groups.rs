@@ -14,12 +14,12 @@ use kafka_protocol::protocol::StrBytes;
 use ottla_model::HostPort;
 use serde::Serialize;
 
-use crate::client::cluster::{ClusterClient, RetryTimer, broker_addresses, is_transient, refusal};
+use crate::client::cluster::{ClusterClient, broker_addresses, is_transient, refusal};
+use crate::client::failure::{Failure, FailureKind};
 use crate::client::kafka::host_port;
 use crate::client::limits::REQUEST_GROUPS_MAX;
 use crate::client::share_groups::{deliveries, has_share_groups, shared};
 use crate::client::topics::{METADATA_VERSION, NamedPartition};
-use crate::exit::{Failure, NOT_FOUND};
 use crate::output::{printable, shell_word};
 
 /// The versions of the requests.
@@ -94,7 +94,7 @@ pub fn group_command(verb: &str, group: &str) -> String {
 /// The failure for a group that does not exist.
 pub fn missing_group(group: &str) -> Failure {
     let reason = format!("group {} does not exist; see `ottla group list`", printable(group));
-    Failure::new(reason).with_code(NOT_FOUND)
+    Failure::new(reason).with_kind(FailureKind::NotFound)
 }
 
 /// A broker's refusal of a group.
@@ -115,7 +115,7 @@ pub(super) fn attempt(group: &str, code: i16) -> GroupAttempt<()> {
 
 /// All groups, sorted. Each broker lists those that it coordinates.
 pub async fn list_groups(client: &mut ClusterClient) -> Result<Vec<GroupRow>, Failure> {
-    let mut retries = RetryTimer::start();
+    let mut retries = client.retries();
     loop {
         match try_list(client).await? {
             Ok(groups) => return Ok(groups),
@@ -165,7 +165,7 @@ async fn coordinators(
 ) -> Result<GroupsByCoordinator, Failure> {
     let keys = groups.iter().map(|group| group_id(group).0);
     let request = FindCoordinatorRequest::default().with_coordinator_keys(keys.collect());
-    let mut retries = RetryTimer::start();
+    let mut retries = client.retries();
     'attempts: loop {
         let mut found = GroupsByCoordinator::new();
         for one in client.read(version::FIND_COORDINATOR, &request).await?.coordinators {
@@ -197,7 +197,7 @@ pub async fn describe_groups(
     described: &mut BTreeMap<String, GroupWithMembers>,
 ) -> Result<(), Failure> {
     for chunk in groups.chunks(REQUEST_GROUPS_MAX) {
-        let (mut pending, mut retries) = (chunk.to_vec(), RetryTimer::start());
+        let (mut pending, mut retries) = (chunk.to_vec(), client.retries());
         loop {
             let mut reason = None;
             for (coordinator, groups) in coordinators(client, &pending).await? {
@@ -333,7 +333,7 @@ pub async fn committed_offsets(
 ) -> Result<BTreeMap<String, BTreeMap<NamedPartition, i64>>, Failure> {
     let mut committed = BTreeMap::new();
     for chunk in groups.chunks(REQUEST_GROUPS_MAX) {
-        let (mut pending, mut retries) = (chunk.to_vec(), RetryTimer::start());
+        let (mut pending, mut retries) = (chunk.to_vec(), client.retries());
         loop {
             let wanted = pending.iter().map(|group| {
                 OffsetFetchRequestGroup::default().with_group_id(group_id(group)).with_topics(None)

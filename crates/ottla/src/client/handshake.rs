@@ -5,8 +5,8 @@ use ottla_model::HostPort;
 use ottla_operations::PortKind;
 use ottla_tls::HandshakeError;
 
+use crate::client::failure::{Failure, FailureKind};
 use crate::credentials::TlsClient;
-use crate::exit::{DENIED, Failure};
 use crate::output::printable;
 
 const CLIENT_CERTIFICATE: &str =
@@ -30,7 +30,7 @@ pub async fn secured(
             .with_advice(
                 "pass the cluster's CA with --tls-ca, and use a host that the certificate names",
             )
-            .with_code(DENIED),
+            .with_kind(FailureKind::Denied),
         HandshakeError::Refused(alert) => refused_certificate(address, &alert).unwrap_or(failure),
         HandshakeError::TimedOut => failure,
         _ => match Box::pin(PortKind::probe(address, expected)).await {
@@ -48,7 +48,7 @@ pub fn refused_certificate(address: &HostPort, reason: &str) -> Option<Failure> 
     // A certificate of another authority with the same name has a wrong signature.
     let is_it =
         reason.to_ascii_lowercase().contains("certificate") || reason.contains("DecryptError");
-    is_it.then(|| Failure::new(text).with_code(DENIED))
+    is_it.then(|| Failure::new(text).with_kind(FailureKind::Denied))
 }
 
 fn without_tls(address: &HostPort, kind: PortKind) -> Failure {

@@ -4,6 +4,7 @@
 //! and whether it demands a login.
 
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
@@ -19,15 +20,15 @@ use ottla_wire::codec::MessageCodec;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::timeout;
 
+use crate::client::context::ClientContext;
 use crate::client::error_words::error_words;
+use crate::client::failure::{Failure, FailureKind};
 use crate::client::handshake::{refused_certificate, secured};
 use crate::client::limits::DENYING_LISTENERS_MAX;
 use crate::client::sasl::{self, ClientSaslSession};
 use crate::client::topics::METADATA_VERSION;
 use crate::client::wrong_port::{until_found_wrong, wrong_port};
-use crate::exit::{Failure, TIMED_OUT};
 use crate::output::printable;
-use crate::{credentials, deadline};
 
 /// The time for a connection. A machine that is gone refuses none, and the next broker is tried.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -42,6 +43,7 @@ const CLIENT_ID: &str = "ottla-cli";
 
 /// A connection to a broker.
 pub struct KafkaClient {
+    context: Arc<ClientContext>,
     broker: HostPort,
     socket: Socket,
     /// The correlation id of the last request.
@@ -56,24 +58,27 @@ impl KafkaClient {
     ///
     /// # Errors
     /// One line with the reason of each.
-    pub async fn connect(brokers: &[HostPort]) -> Result<Self, Failure> {
+    pub async fn connect(
+        context: &Arc<ClientContext>,
+        brokers: &[HostPort],
+    ) -> Result<Self, Failure> {
         let mut reasons = Vec::new();
         let mut is_late = false;
         for (tried, broker) in brokers.iter().enumerate() {
             // Each of the remaining brokers gets its share of `--timeout`.
-            let share = deadline::within(Duration::MAX) / (brokers.len() - tried) as u32;
+            let share = context.deadline.within(Duration::MAX) / (brokers.len() - tried) as u32;
             let connecting = net::connect_host(&broker.host, broker.port);
             let reason = match timeout(share.min(CONNECT_TIMEOUT), connecting).await {
                 Ok(Ok(socket)) => {
-                    let mut client = Box::pin(Self::on(socket, broker)).await?;
-                    if credentials::current().has_sasl {
+                    let mut client = Box::pin(Self::on(context, socket, broker)).await?;
+                    if context.security.has_sasl {
                         client.session = Some(Box::pin(sasl::log_in(&mut client)).await?);
                     }
                     return Ok(client);
                 }
                 Ok(Err(error)) => error.to_string(),
                 Err(_) => {
-                    is_late = deadline::timeout().is_some();
+                    is_late = context.deadline.timeout().is_some();
                     "timed out".to_owned()
                 }
             };
@@ -83,18 +88,21 @@ impl KafkaClient {
             reasons.push("the cluster has no broker to connect to".to_owned());
         }
         let failure = Failure::new(reasons.join("; "));
-        Err(if is_late { failure.with_code(TIMED_OUT) } else { failure })
+        Err(if is_late { failure.with_kind(FailureKind::TimedOut) } else { failure })
     }
 
     /// Connects to the first of a cluster's listeners that answers. They may have different protocols.
     ///
     /// # Errors
     /// The reason of the first that has refused the credentials, or else that of each.
-    pub async fn connect_to_suitable(listeners: &[HostPort]) -> Result<Self, Failure> {
+    pub async fn connect_to_suitable(
+        context: &Arc<ClientContext>,
+        listeners: &[HostPort],
+    ) -> Result<Self, Failure> {
         let mut failures: Vec<Failure> = Vec::new();
         for listener in listeners {
             let answered = async {
-                let mut client = Self::connect(std::slice::from_ref(listener)).await?;
+                let mut client = Self::connect(context, std::slice::from_ref(listener)).await?;
                 client.brokers().await.map(|_| client)
             };
             match answered.await {
@@ -110,26 +118,45 @@ impl KafkaClient {
         }
         match failures.into_iter().reduce(|all, next| all.with_advice(&next.to_string())) {
             Some(all) => Err(all),
-            None => Self::connect(&[]).await,
+            None => Self::connect(context, &[]).await,
         }
     }
 
     /// Connects without a login.
-    pub(super) async fn open(broker: &HostPort) -> Result<Self, Failure> {
+    pub(super) async fn open(
+        context: &Arc<ClientContext>,
+        broker: &HostPort,
+    ) -> Result<Self, Failure> {
         let connecting = net::connect_host(&broker.host, broker.port);
-        match timeout(deadline::within(CONNECT_TIMEOUT), connecting).await {
-            Ok(Ok(socket)) => Box::pin(Self::on(socket, broker)).await,
+        match timeout(context.deadline.within(CONNECT_TIMEOUT), connecting).await {
+            Ok(Ok(socket)) => Box::pin(Self::on(context, socket, broker)).await,
             Ok(Err(error)) => {
                 Err(Failure::new(printable(&format!("cannot connect to {broker}: {error}"))))
             }
-            Err(_) => Err(deadline::no_answer(broker, CONNECT_TIMEOUT)),
+            Err(_) => Err(context.deadline.no_answer(broker, CONNECT_TIMEOUT)),
         }
     }
 
-    async fn on(socket: Socket, broker: &HostPort) -> Result<Self, Failure> {
-        let tls = credentials::current().kafka_tls.as_ref();
+    async fn on(
+        context: &Arc<ClientContext>,
+        socket: Socket,
+        broker: &HostPort,
+    ) -> Result<Self, Failure> {
+        let tls = context.security.kafka_tls.as_ref();
         let socket = secured(socket, broker, tls, PortKind::Kafka).await?;
-        Ok(Self { broker: broker.clone(), socket, last: 0, head: Vec::new(), session: None })
+        Ok(Self {
+            context: Arc::clone(context),
+            broker: broker.clone(),
+            socket,
+            last: 0,
+            head: Vec::new(),
+            session: None,
+        })
+    }
+
+    /// The context of the connection.
+    pub fn context(&self) -> &Arc<ClientContext> {
+        &self.context
     }
 
     /// The address of the broker.
@@ -166,15 +193,17 @@ impl KafkaClient {
         version: i16,
         request: &R,
     ) -> Result<R::Response, Failure> {
+        let context = Arc::clone(&self.context);
         let (broker, is_first) = (self.broker.clone(), self.last == 0);
-        let is_probed = is_first && credentials::current().kafka_tls.is_none();
-        let exchange = timeout(deadline::within(RESPONSE_TIMEOUT), self.exchange(version, request));
+        let is_probed = is_first && context.security.kafka_tls.is_none();
+        let exchange =
+            timeout(context.deadline.within(RESPONSE_TIMEOUT), self.exchange(version, request));
         let error = tokio::select! {
             biased;
             exchanged = exchange => match exchanged {
                 Ok(Ok(response)) => return Ok(response),
                 Ok(Err(error)) => error,
-                Err(_) => return Err(deadline::no_answer(&broker, RESPONSE_TIMEOUT)),
+                Err(_) => return Err(context.deadline.no_answer(&broker, RESPONSE_TIMEOUT)),
             },
             failure = Box::pin(until_found_wrong(&broker, PortKind::Kafka)), if is_probed => {
                 return Err(failure);
@@ -184,7 +213,9 @@ impl KafkaClient {
             Some(io::ErrorKind::UnexpectedEof) => "the connection was closed".to_owned(),
             _ => printable(&format!("{error:#}")),
         };
-        if is_first && let Some(failure) = Box::pin(mismatch(&broker, &self.head, &reason)).await {
+        if is_first
+            && let Some(failure) = Box::pin(mismatch(&context, &broker, &self.head, &reason)).await
+        {
             return Err(failure);
         }
         let advice = match is_first {
@@ -201,12 +232,12 @@ impl KafkaClient {
         request: &R,
     ) -> anyhow::Result<R::Response> {
         self.last += 1;
-        let client_id = credentials::current().client_id.as_deref().unwrap_or(CLIENT_ID);
+        let client_id = self.context.security.client_id.as_deref().unwrap_or(CLIENT_ID);
         let header = RequestHeader::default()
             .with_request_api_key(R::KEY)
             .with_request_api_version(version)
             .with_correlation_id(self.last)
-            .with_client_id(Some(StrBytes::from_static_str(client_id)));
+            .with_client_id(Some(text(client_id)));
         let mut body = BytesMut::new();
         header.encode(&mut body, R::header_version(version))?;
         let key = ApiKey::try_from(R::KEY).expect("a request has the key of an API");
@@ -245,8 +276,13 @@ impl KafkaClient {
 }
 
 /// The error, if a first request has failed because the port needs another protocol or credentials.
-async fn mismatch(broker: &HostPort, answer: &[u8], reason: &str) -> Option<Failure> {
-    let security = credentials::current();
+async fn mismatch(
+    context: &Arc<ClientContext>,
+    broker: &HostPort,
+    answer: &[u8],
+    reason: &str,
+) -> Option<Failure> {
+    let security = &context.security;
     let wrong = match &security.kafka_tls {
         None => wrong_port(broker, PortKind::Kafka, answer).await,
         Some(_) if answer.starts_with(b"HTTP") => {
@@ -257,7 +293,9 @@ async fn mismatch(broker: &HostPort, answer: &[u8], reason: &str) -> Option<Fail
     if wrong.is_some() || security.has_sasl {
         return wrong;
     }
-    timeout(deadline::within(CONNECT_TIMEOUT), sasl::demanded_login(broker)).await.ok()?
+    timeout(context.deadline.within(CONNECT_TIMEOUT), sasl::demanded_login(context, broker))
+        .await
+        .ok()?
 }
 
 /// The broker's message on one line, or else the meaning of the error code; `None` for 0.

@@ -8,8 +8,8 @@ use kafka_protocol::messages::{AlterClientQuotasRequest, DescribeClientQuotasReq
 use serde::Serialize;
 
 use crate::client::cluster::{ClusterClient, check_code};
+use crate::client::failure::Failure;
 use crate::client::kafka::text;
-use crate::exit::Failure;
 
 const VERSION: i16 = 1;
 

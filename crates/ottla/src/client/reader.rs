@@ -12,15 +12,13 @@ use ottla_wire::decompress::Scratch;
 use ottla_wire::fetched::{AbortedProducers, FetchedRecord, PlainBatch, end_of};
 
 use crate::client::cluster::{ClusterClient, RetryTimer, is_transient, refusal};
+use crate::client::failure::Failure;
 use crate::client::kafka::topic_name;
 use crate::client::limits::{FETCH_BYTES, FETCH_WAIT, RECORD_HEADERS_MAX};
 use crate::client::topics::{
     EARLIEST, NamedPartition, OffsetRanges, UNKNOWN_TOPIC, describe_command, follow_leader,
     missing_topic, topic_offsets,
 };
-use crate::deadline;
-use crate::exit::Failure;
-use crate::output::print_error;
 
 /// The last version with topics by name.
 const FETCH_VERSION: i16 = 12;
@@ -44,13 +42,21 @@ pub struct TopicReader {
     /// The bound of a series of refused requests.
     retries: Option<RetryTimer>,
     scratch: Scratch,
+    note: fn(&str),
 }
 
 impl TopicReader {
-    pub fn new(topic: &str, mut unread: OffsetRanges) -> Self {
+    pub fn new(client: &ClusterClient, topic: &str, mut unread: OffsetRanges) -> Self {
         unread.retain(|_, range| !range.is_empty());
         let topic = topic.to_owned();
-        Self { topic, unread, first: 0, retries: None, scratch: Scratch::default() }
+        Self {
+            topic,
+            unread,
+            first: 0,
+            retries: None,
+            scratch: Scratch::default(),
+            note: client.context().note,
+        }
     }
 
     /// Whether all ranges are read.
@@ -99,7 +105,7 @@ impl TopicReader {
             None => self.retries = None,
             Some((partition, code)) => {
                 let failure = self.failure(partition.1, code);
-                self.retries.get_or_insert_with(RetryTimer::start).pause(failure).await?;
+                self.retries.get_or_insert_with(|| client.retries()).pause(failure).await?;
                 follow_leader(client, &partition).await?;
             }
         }
@@ -110,7 +116,7 @@ impl TopicReader {
     fn end_at_open_transaction(&mut self, partition: i32, undecided: Range<i64>) {
         let Some(unread) = self.unread.get_mut(&partition) else { return };
         if unread.end != ENDLESS && undecided.contains(&unread.start) {
-            print_error(&format!(
+            (self.note)(&format!(
                 "note: topic {}, partition {partition}: offsets from {} on wait for an open transaction; see `ottla txn list --open`",
                 self.topic, unread.start
             ));
@@ -149,7 +155,7 @@ impl TopicReader {
                 }
                 if record.headers.len() > RECORD_HEADERS_MAX {
                     record.headers.truncate(RECORD_HEADERS_MAX);
-                    print_error(&format!(
+                    (self.note)(&format!(
                         "warning: topic {topic}, partition {partition}, offset {}: only the first \
                          {RECORD_HEADERS_MAX} headers are read",
                         record.offset
@@ -178,7 +184,7 @@ impl TopicReader {
             if start <= unread.start {
                 return Err(self.failure(partition, OUT_OF_RANGE));
             }
-            print_error(&format!(
+            (self.note)(&format!(
                 "warning: topic {}, partition {partition}: offsets {} to {} were deleted before \
                  they were read",
                 self.topic,
@@ -230,7 +236,7 @@ pub async fn fetch(
             .with_partitions(of_topic.iter().map(of_partition).collect())
     });
     // The broker's wait must leave time for its response.
-    let wait = FETCH_WAIT.min(deadline::within(FETCH_WAIT * 4) / 4);
+    let wait = FETCH_WAIT.min(client.context().deadline.within(FETCH_WAIT * 4) / 4);
     let request = FetchRequest::default()
         .with_replica_id(BrokerId(-1))
         .with_max_wait_ms(wait.as_millis() as i32)

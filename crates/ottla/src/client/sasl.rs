@@ -1,6 +1,6 @@
 //! The SASL login of a Kafka connection, and its renewal (KIP-368).
 
-use std::sync::OnceLock;
+use std::sync::Arc;
 use std::time::Duration;
 
 use kafka_protocol::ResponseError as Kafka;
@@ -11,11 +11,12 @@ use ottla_node::is_loopback;
 use ottla_sasl::{ClientCredentials, ClientExchange};
 use tokio::time::Instant;
 
+use crate::client::context::ClientContext;
+use crate::client::failure::{Failure, FailureKind};
 use crate::client::kafka::{KafkaClient, error_text};
 use crate::client::limits::{SASL_MESSAGES_MAX, SESSION_USED_PERCENT};
 use crate::client::users::UserRow;
-use crate::credentials::{self, LOGIN_FLAGS};
-use crate::exit::{DENIED, Failure};
+use crate::credentials::LOGIN_FLAGS;
 use crate::output::printable;
 
 const HANDSHAKE_VERSION: i16 = 1;
@@ -24,9 +25,6 @@ const AUTHENTICATE_VERSION: i16 = 2;
 const NOT_OFFERED: i16 = Kafka::UnsupportedSaslMechanism.code();
 const WITHOUT_SASL: i16 = Kafka::IllegalSaslState.code();
 const REFUSED: i16 = Kafka::SaslAuthenticationFailed.code();
-
-/// The mechanism of the first login, which later connections try first.
-static ACCEPTED: OnceLock<SaslMechanism> = OnceLock::new();
 
 /// A login that has succeeded.
 #[derive(Clone, Copy)]
@@ -52,20 +50,21 @@ enum SaslOutcome {
 
 /// Logs in on a new connection. Without a given mechanism, it tries those that suit the credentials.
 pub async fn log_in(client: &mut KafkaClient) -> Result<ClientSaslSession, Failure> {
+    let context = Arc::clone(client.context());
     let (broker, credentials) = (client.address().clone(), credentials_for(client).await?);
-    let security = credentials::current();
+    let security = &context.security;
     let is_private = security.kafka_tls.is_some() || is_loopback(&broker);
     let mut untried = match security.mechanism {
         Some(given) => vec![given],
         None => mechanisms_for(&credentials, is_private),
     };
-    untried.sort_by_key(|one| Some(one) != ACCEPTED.get());
+    untried.sort_by_key(|one| Some(one) != context.accepted.get());
     let (mut refused, mut offered) = (None, Vec::new());
     while !untried.is_empty() {
         let mechanism = untried.remove(0);
         match attempt(client, mechanism, &credentials).await? {
             SaslOutcome::Accepted(session) => {
-                ACCEPTED.get_or_init(|| mechanism);
+                context.accepted.get_or_init(|| mechanism);
                 return Ok(session);
             }
             SaslOutcome::NotOffered(names) => {
@@ -79,7 +78,7 @@ pub async fn log_in(client: &mut KafkaClient) -> Result<ClientSaslSession, Failu
             }
         }
         if !untried.is_empty() {
-            *client = KafkaClient::open(&broker).await?;
+            *client = KafkaClient::open(&context, &broker).await?;
         }
     }
     Err(refused.unwrap_or_else(|| not_offered(&broker, &offered)))
@@ -100,23 +99,24 @@ pub async fn renew(
 
 /// Whether a user logs in with a password, by each of its mechanisms that the listener offers. `None`: it offers none.
 pub async fn has_password(
+    context: &Arc<ClientContext>,
     broker: &HostPort,
     user: &UserRow,
     password: &str,
 ) -> Result<Option<bool>, Failure> {
-    if !credentials::current().has_sasl {
+    if !context.security.has_sasl {
         return Ok(None);
     }
     let login =
         ClientCredentials::Password { user: user.name.clone(), password: password.to_owned() };
     let is_stored = |hash| user.credentials.iter().any(|one| one.hash == hash);
     let mut verdict = None;
-    for mechanism in mechanisms_for(&login, credentials::current().kafka_tls.is_some()) {
+    for mechanism in mechanisms_for(&login, context.security.kafka_tls.is_some()) {
         // PLAIN is checked against any of the credentials.
         if !mechanism.scram().map_or(verdict.is_none(), is_stored) {
             continue;
         }
-        match attempt(&mut KafkaClient::open(broker).await?, mechanism, &login).await? {
+        match attempt(&mut KafkaClient::open(context, broker).await?, mechanism, &login).await? {
             SaslOutcome::Accepted(_) => verdict = Some(true),
             SaslOutcome::NotOffered(_) => {}
             SaslOutcome::Refused(_) => return Ok(Some(false)),
@@ -126,8 +126,8 @@ pub async fn has_password(
 }
 
 /// The error, if a broker that has closed a connection demands a login.
-pub async fn demanded_login(broker: &HostPort) -> Option<Failure> {
-    let mut client = KafkaClient::open(broker).await.ok()?;
+pub async fn demanded_login(context: &Arc<ClientContext>, broker: &HostPort) -> Option<Failure> {
+    let mut client = KafkaClient::open(context, broker).await.ok()?;
     let request = handshake(SaslMechanism::ScramSha256);
     let response = client.exchange(HANDSHAKE_VERSION, &request).await.ok()?;
     let offered: Vec<&str> = response.mechanisms.iter().map(StrBytes::as_str).collect();
@@ -147,11 +147,12 @@ fn mechanisms_for(credentials: &ClientCredentials, is_private: bool) -> Vec<Sasl
 }
 
 async fn credentials_for(client: &KafkaClient) -> Result<ClientCredentials, Failure> {
-    let Some(login) = &credentials::current().login else {
+    let context = client.context();
+    let Some(login) = &context.security.login else {
         let broker = client.address();
         return Err(denial(&format!("{broker} requires a SASL login; {LOGIN_FLAGS}")));
     };
-    login.credentials().await
+    login.credentials(&context.deadline).await
 }
 
 fn handshake(mechanism: SaslMechanism) -> SaslHandshakeRequest {
@@ -163,11 +164,12 @@ async fn attempt(
     mechanism: SaslMechanism,
     credentials: &ClientCredentials,
 ) -> Result<SaslOutcome, Failure> {
+    let context = Arc::clone(client.context());
     let (broker, began) = (client.address().clone(), Instant::now());
     let failed = |code, message: Option<&str>| {
         Failure::new(format!("{broker}: {}", error_text(code, message).unwrap_or_default()))
     };
-    let security = credentials::current();
+    let security = &context.security;
     let is_readable = mechanism.scram().is_none() && security.kafka_tls.is_none();
     if is_readable && security.is_remote && is_loopback(&broker) {
         return Err(denial(&format!(
@@ -182,7 +184,7 @@ async fn attempt(
             let names = response.mechanisms.iter().map(StrBytes::to_string);
             return Ok(SaslOutcome::NotOffered(names.collect()));
         }
-        WITHOUT_SASL => return Err(without_sasl(&broker)),
+        WITHOUT_SASL => return Err(without_sasl(&context, &broker)),
         code => return Err(failed(code, None)),
     }
     let refused = |reason: &str| refusal(&broker, mechanism, credentials, reason);
@@ -213,7 +215,7 @@ async fn attempt(
 }
 
 fn denial(reason: &str) -> Failure {
-    Failure::new(printable(reason)).with_code(DENIED)
+    Failure::new(printable(reason)).with_kind(FailureKind::Denied)
 }
 
 fn refusal(
@@ -241,8 +243,8 @@ fn not_offered(broker: &HostPort, offered: &[String]) -> Failure {
     denial(&format!("{broker} offers only {offered}; name one of them with --sasl-mechanism"))
 }
 
-fn without_sasl(broker: &HostPort) -> Failure {
-    let protocol = if credentials::current().kafka_tls.is_some() { "SSL" } else { "PLAINTEXT" };
+fn without_sasl(context: &ClientContext, broker: &HostPort) -> Failure {
+    let protocol = if context.security.kafka_tls.is_some() { "SSL" } else { "PLAINTEXT" };
     Failure::of_wrong_port(printable(&format!(
         "{broker} is a listener without SASL; pass --security-protocol {protocol}, or the port of \
          a SASL listener"

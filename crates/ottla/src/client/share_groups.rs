@@ -8,10 +8,10 @@ use kafka_protocol::messages::{ApiKey, ApiVersionsRequest, DescribeShareGroupOff
 use ottla_wire::codec::{DELIVERY_COUNTS, LAG, WANTS_COUNTS};
 use serde::Serialize;
 
-use crate::client::cluster::{ClusterClient, RetryTimer};
+use crate::client::cluster::ClusterClient;
+use crate::client::failure::Failure;
 use crate::client::groups::{DescribedMember, GroupRow, GroupWithMembers, attempt, group_id};
 use crate::client::topics::NamedPartition;
-use crate::exit::Failure;
 
 /// The type and the protocol of share groups.
 pub const SHARE: &str = "share";
@@ -53,7 +53,7 @@ pub async fn deliveries(
     let request = DescribeShareGroupOffsetsRequest::default()
         .with_groups(vec![wanted])
         .with_unknown_tagged_fields([WANTS_COUNTS.with(1)].into());
-    let mut retries = RetryTimer::start();
+    let mut retries = client.retries();
     let topics = loop {
         let described =
             client.read(OFFSETS_VERSION, &request).await?.groups.pop().unwrap_or_default();

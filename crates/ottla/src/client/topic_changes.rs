@@ -12,10 +12,10 @@ use kafka_protocol::messages::{
 };
 
 use crate::client::cluster::{ClusterClient, check_code};
+use crate::client::failure::Failure;
 use crate::client::kafka::{text, topic_name};
 use crate::client::limits::CHANGE_TIMEOUT_MS;
 use crate::client::topics::{TOPIC_RESOURCE, check_change, describe_command};
-use crate::exit::Failure;
 
 const CREATE_TOPICS_VERSION: i16 = 7;
 const INCREMENTAL_ALTER_CONFIGS_VERSION: i16 = 1;

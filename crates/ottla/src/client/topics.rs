@@ -15,11 +15,11 @@ use ottla_model::{HostPort, TopicId};
 use serde::Serialize;
 
 use crate::client::cluster::{
-    ClusterClient, RetryTimer, broker_addresses, is_applied, is_transient, outcome_unknown, refusal,
+    ClusterClient, broker_addresses, is_applied, is_transient, outcome_unknown, refusal,
 };
+use crate::client::failure::{Failure, FailureKind};
 use crate::client::kafka::topic_name;
 use crate::client::limits::LOOKUP_PARTITIONS_MAX;
-use crate::exit::{Failure, NOT_FOUND};
 use crate::output::{counted, printable, quoted};
 
 /// The version of Metadata requests: the last that finds topics by name alone.
@@ -62,7 +62,7 @@ impl TopicPlacement {
         let request = MetadataRequest::default()
             .with_topics(Some(vec![topic]))
             .with_allow_auto_topic_creation(false);
-        let mut retries = RetryTimer::start();
+        let mut retries = client.retries();
         loop {
             let metadata = client.read(METADATA_VERSION, &request).await?;
             let topic = metadata.topics.first().ok_or_else(|| missing_topic(name))?;
@@ -110,7 +110,7 @@ impl TopicPlacement {
                 "topic {name} has no partition {missing}: it has {count}, counted from 0; see `{}`",
                 describe_command(name)
             );
-            return Err(Failure::new(reason).with_code(NOT_FOUND));
+            return Err(Failure::new(reason).with_kind(FailureKind::NotFound));
         }
         Ok(match wanted {
             [] => self.leaders.keys().copied().collect(),
@@ -131,7 +131,7 @@ pub fn missing_topic(name: &str) -> Failure {
         "topic {} does not exist; see `ottla topic list`, or `ottla topic create`",
         printable(name)
     );
-    Failure::new(reason).with_code(NOT_FOUND)
+    Failure::new(reason).with_kind(FailureKind::NotFound)
 }
 
 /// Fails when the code is that of an error.
@@ -181,7 +181,7 @@ pub async fn offsets(
 ) -> Result<BTreeMap<NamedPartition, i64>, Failure> {
     let mut found = BTreeMap::new();
     for chunk in partitions.chunks(LOOKUP_PARTITIONS_MAX) {
-        let (mut pending, mut retries) = (chunk.to_vec(), RetryTimer::start());
+        let (mut pending, mut retries) = (chunk.to_vec(), client.retries());
         loop {
             let request = offsets_request(&pending, timestamp);
             let response = client.read(LIST_OFFSETS_VERSION, &request).await?;

@@ -14,8 +14,8 @@ use serde::Serialize;
 use crate::client::cluster::{
     ClusterClient, RetryTimer, broker_addresses, is_transient, outcome_unknown, refusal,
 };
+use crate::client::failure::Failure;
 use crate::client::topics::METADATA_VERSION;
-use crate::exit::Failure;
 
 /// The versions of the requests.
 mod version {
@@ -86,7 +86,7 @@ pub async fn list_transactions(
     let request =
         ListTransactionsRequest::default().with_state_filters(states.into_iter().collect());
     let brokers = MetadataRequest::default().with_topics(Some(Vec::new()));
-    let (mut ids, mut retries) = (BTreeSet::new(), RetryTimer::start());
+    let (mut ids, mut retries) = (BTreeSet::new(), client.retries());
     'again: loop {
         for (broker, address) in broker_addresses(&client.read(METADATA_VERSION, &brokers).await?) {
             match client.call_at(&address, version::LIST_TRANSACTIONS, &request).await {
@@ -122,7 +122,7 @@ pub async fn describe_transactions(
     for ids in ids.chunks(REQUEST_IDS_MAX) {
         let request = DescribeTransactionsRequest::default()
             .with_transactional_ids(ids.iter().map(|id| wire_id(id)).collect());
-        let mut retries = RetryTimer::start();
+        let mut retries = client.retries();
         let found = loop {
             let found =
                 client.read(version::DESCRIBE_TRANSACTIONS, &request).await?.transaction_states;
@@ -145,7 +145,7 @@ pub async fn end_epoch(client: &mut ClusterClient, open: &TransactionRow) -> Res
         .with_transaction_timeout_ms(open.timeout_ms)
         .with_producer_id(ProducerId(open.producer_id))
         .with_producer_epoch(open.producer_epoch);
-    let mut retries = RetryTimer::start();
+    let mut retries = client.retries();
     loop {
         let failure = match client
             .call(version::INIT_PRODUCER_ID, &request)

@@ -9,7 +9,7 @@ use ottla_node::is_loopback;
 use ottla_operations::{NodeStream, NodeTunnel};
 
 use crate::client::admin::NodeClient;
-use crate::exit::Failure;
+use crate::client::failure::Failure;
 
 /// See the module.
 #[derive(Debug)]
@@ -31,7 +31,7 @@ impl AdminTunnel {
     async fn stream(&self, node: &HostPort) -> Result<Option<Box<dyn NodeStream>>, String> {
         match self.admin.tunnel(node).await {
             Ok(Some(stream)) => Ok(Some(Box::new(TokioIo::new(stream)))),
-            Ok(None) if is_loopback(node) && !is_loopback(&self.admin.0) => {
+            Ok(None) if is_loopback(node) && !is_loopback(&self.admin.address) => {
                 Err(only_on_its_machine(&self.admin).to_string())
             }
             Ok(None) => Ok(None),
@@ -58,6 +58,6 @@ pub fn only_on_its_machine(node: &NodeClient) -> Failure {
     Failure::new(format!(
         "the controllers of {} listen only on their own machine: run this command there, with \
          --data-dir or a loopback address",
-        node.0
+        node.address
     ))
 }

@@ -13,8 +13,8 @@ use ottla_sasl::{new_salt, salted_password};
 use serde::Serialize;
 
 use crate::client::cluster::{ClusterClient, check_code, is_applied};
+use crate::client::failure::{Failure, FailureKind};
 use crate::client::kafka::text;
-use crate::exit::{Failure, PARTLY_DONE};
 
 const VERSION: i16 = 0;
 
@@ -117,7 +117,9 @@ async fn change(
         });
         result.map_err(|failure| match done {
             0 => failure,
-            _ => failure.with_advice("one mechanism is already changed").with_code(PARTLY_DONE),
+            _ => failure
+                .with_advice("one mechanism is already changed")
+                .with_kind(FailureKind::Partial),
         })?;
     }
     confirmed

@@ -10,11 +10,11 @@ use kafka_protocol::records::{Compression, Record, RecordBatchEncoder, RecordEnc
 use ottla_env::Clock;
 use ottla_wire::fetched::plain_record;
 
-use crate::client::cluster::{ClusterClient, RetryTimer, is_transient, refusal};
+use crate::client::cluster::{ClusterClient, is_transient, refusal};
+use crate::client::failure::Failure;
 use crate::client::kafka::topic_name;
 use crate::client::limits::CHANGE_TIMEOUT_MS;
 use crate::client::topics::{follow_leader, partition_refusal};
-use crate::exit::Failure;
 
 const PRODUCE_VERSION: i16 = 9;
 const INIT_PRODUCER_ID_VERSION: i16 = 4;
@@ -57,7 +57,7 @@ impl TopicWriter {
             let producer = self.producer().await?;
             pending.insert(partition, self.encode(producer, partition, records)?);
         }
-        let mut retries = RetryTimer::start();
+        let mut retries = self.client.retries();
         while !pending.is_empty() {
             let request = request(&self.topic, &pending);
             let response = match self.client.call(PRODUCE_VERSION, &request).await {
@@ -103,7 +103,7 @@ impl TopicWriter {
 
     async fn producer(&mut self) -> Result<(i64, i16), Failure> {
         let request = InitProducerIdRequest::default().with_transactional_id(None);
-        let mut retries = RetryTimer::start();
+        let mut retries = self.client.retries();
         loop {
             if let Some(producer) = self.producer {
                 return Ok(producer);

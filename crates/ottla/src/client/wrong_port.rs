@@ -7,7 +7,7 @@ use ottla_env::delay;
 use ottla_model::HostPort;
 use ottla_operations::PortKind;
 
-use crate::exit::Failure;
+use crate::client::failure::Failure;
 
 /// The silence after which a port is probed. Many HTTP servers wait for ever for the end of a Kafka request's "line".
 const SUSPECT_AFTER: Duration = Duration::from_secs(1);

@@ -1,15 +1,16 @@
 //! The login of a command: a password or a bearer token, for SASL and for admin listeners.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use ottla_model::SaslMechanism;
 use ottla_sasl::ClientCredentials;
 
 use super::keys::ClientProperty;
 use super::options::ClientOptions;
-use super::secrets::{ask, has_terminal, read_secret};
+use super::secrets::read_secret_file;
 use super::token::TokenEndpoint;
-use crate::exit::Failure;
+use crate::client::deadline::Deadline;
+use crate::client::failure::Failure;
 
 /// The source of credentials.
 pub enum ClientLogin {
@@ -19,13 +20,25 @@ pub enum ClientLogin {
     TokenEndpoint(Box<TokenEndpoint>),
 }
 
+/// The secrets that only a person or a pipe can give.
+pub trait SecretPrompts {
+    /// The secret in a file, which may stand for standard input.
+    fn read(&self, path: &Path, prompt: &str) -> Result<String, Failure>;
+
+    /// Asks a person; `None` when there is none.
+    fn ask(&self, prompt: &str) -> Option<Result<String, Failure>>;
+}
+
 impl ClientLogin {
-    /// The login of the options. A terminal is asked for a missing password.
-    pub(super) fn of(options: &ClientOptions) -> Result<Option<Self>, Failure> {
+    /// The login of the options. A person is asked for a missing password.
+    pub(super) fn of(
+        options: &ClientOptions,
+        prompts: &dyn SecretPrompts,
+    ) -> Result<Option<Self>, Failure> {
         let mechanism = options.named(ClientProperty::Mechanism, SaslMechanism::ALL)?;
         let is_oauth = mechanism == Some(SaslMechanism::OauthBearer);
         if let Some(user) = options.get(ClientProperty::User).filter(|_| !is_oauth) {
-            let (user, password) = (user.to_owned(), password_of(user, options)?);
+            let (user, password) = (user.to_owned(), password_of(user, options, prompts)?);
             return Ok(Some(Self::Fixed(
                 match options.switch(ClientProperty::IsDelegationToken)? {
                     Some(true) => ClientCredentials::DelegationToken { id: user, hmac: password },
@@ -37,7 +50,7 @@ impl ClientLogin {
             match (options.get(ClientProperty::Token), options.path(ClientProperty::TokenFile)) {
                 (_, Some(path)) if path.is_file() => Self::TokenFile(path),
                 // A pipe has its token once.
-                (_, Some(path)) => Self::Fixed(bearer(&read_secret(&path, "Token")?)),
+                (_, Some(path)) => Self::Fixed(bearer(&prompts.read(&path, "Token")?)),
                 (Some(token), None) => Self::Fixed(bearer(token)),
                 (None, None) => match TokenEndpoint::of(options)? {
                     Some(endpoint) => Self::TokenEndpoint(Box::new(endpoint)),
@@ -62,11 +75,11 @@ impl ClientLogin {
     ///
     /// # Errors
     /// When no token can be had.
-    pub async fn credentials(&self) -> Result<ClientCredentials, Failure> {
+    pub async fn credentials(&self, deadline: &Deadline) -> Result<ClientCredentials, Failure> {
         match self {
             Self::Fixed(credentials) => Ok(credentials.clone()),
-            Self::TokenFile(path) => Ok(bearer(&read_secret(path, "Token")?)),
-            Self::TokenEndpoint(endpoint) => Ok(bearer(&Box::pin(endpoint.token()).await?)),
+            Self::TokenFile(path) => Ok(bearer(&read_secret_file(path)?)),
+            Self::TokenEndpoint(endpoint) => Ok(bearer(&Box::pin(endpoint.token(deadline)).await?)),
         }
     }
 }
@@ -75,15 +88,20 @@ fn bearer(token: &str) -> ClientCredentials {
     ClientCredentials::Bearer { token: token.trim().to_owned(), extensions: Vec::new() }
 }
 
-fn password_of(user: &str, options: &ClientOptions) -> Result<String, Failure> {
+fn password_of(
+    user: &str,
+    options: &ClientOptions,
+    prompts: &dyn SecretPrompts,
+) -> Result<String, Failure> {
     let prompt = format!("Password of {user}");
     match (options.path(ClientProperty::PasswordFile), options.get(ClientProperty::Password)) {
-        (Some(path), _) => read_secret(&path, &prompt),
+        (Some(path), _) => prompts.read(&path, &prompt),
         (None, Some(password)) => Ok(password.to_owned()),
-        (None, None) if has_terminal() => ask(&prompt),
-        (None, None) => Err(Failure::of_usage(&format!(
-            "user {user} has no password: pass --password-file (- for standard input), or set \
+        (None, None) => prompts.ask(&prompt).unwrap_or_else(|| {
+            Err(Failure::of_usage(&format!(
+                "user {user} has no password: pass --password-file (- for standard input), or set \
              OTTLA_PASSWORD"
-        ))),
+            )))
+        }),
     }
 }

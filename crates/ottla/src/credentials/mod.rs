@@ -1,34 +1,30 @@
-//! The credentials of this process's command, and the encryption of its connections.
+//! The credentials of a client, and the encryption of its connections.
 //!
-//! Flags, variables, a properties file and a profile each give [`ClientOptions`]. The command's target merges them and
-//! calls [`install`] before its first connection. Every client then reads [`current`].
+//! Flags, variables, a properties file and a profile each give [`ClientOptions`].
 //!
 //! No type here shows a secret in its `Debug` form, and no error repeats the value of a secret key.
 
 mod keys;
 mod login;
 mod options;
-pub mod profiles;
+
 pub mod secrets;
 mod tls;
 mod token;
-
-use std::sync::{LazyLock, OnceLock};
 
 use ottla_config::Config;
 use ottla_model::{HostPort, SaslMechanism, SecurityProtocol};
 use ottla_node::is_loopback;
 
-use crate::exit::Failure;
+use crate::client::failure::Failure;
+
 pub use keys::ClientProperty;
-pub use login::ClientLogin;
+pub use login::{ClientLogin, SecretPrompts};
 pub use options::ClientOptions;
 pub use tls::TlsClient;
 
 /// The flags that give a login, for the advice of errors.
 pub const LOGIN_FLAGS: &str = "pass --user and --password-file, --command-config or --profile";
-
-static INSTALLED: OnceLock<ConnectionSecurity> = OnceLock::new();
 
 /// The way in which a command connects. The default is plaintext without a login.
 #[derive(Default)]
@@ -51,12 +47,17 @@ pub struct ConnectionSecurity {
 }
 
 impl ConnectionSecurity {
-    /// Reads the files of the options, and asks for a missing password. `node` has the settings of a node of the target.
+    /// Reads the files of the options. `prompts` has the secrets that only a person or a pipe can give.
+    /// `node` has the settings of a node of the target.
     ///
     /// # Errors
     /// One line about an option or a file.
-    pub fn new(options: &ClientOptions, node: Option<&Config>) -> Result<Self, Failure> {
-        let login = ClientLogin::of(options)?;
+    pub fn new(
+        options: &ClientOptions,
+        node: Option<&Config>,
+        prompts: &dyn SecretPrompts,
+    ) -> Result<Self, Failure> {
+        let login = ClientLogin::of(options, prompts)?;
         let protocol = options.named(ClientProperty::Protocol, SecurityProtocol::ALL)?;
         let has_files = ClientProperty::TLS.iter().any(|key| options.get(*key).is_some());
         let has_kafka_tls = options.switch(ClientProperty::Tls)?.unwrap_or(false)
@@ -88,17 +89,6 @@ impl ConnectionSecurity {
     }
 }
 
-/// Sets the security of all connections of this process.
-pub fn install(security: ConnectionSecurity) {
-    assert!(INSTALLED.set(security).is_ok(), "a command has one target");
-}
-
-/// The security of this process's connections.
-pub fn current() -> &'static ConnectionSecurity {
-    static OPEN: LazyLock<ConnectionSecurity> = LazyLock::new(ConnectionSecurity::default);
-    INSTALLED.get().unwrap_or(&OPEN)
-}
-
 #[cfg(test)]
 mod tests {
     use ottla_client_files::properties;
@@ -121,7 +111,8 @@ mod tests {
             (format!("{trust}admin.tls.enabled=false"), [true, false, false]),
         ] {
             let made =
-                ConnectionSecurity::new(&ClientOptions::parse(&text).unwrap(), None).unwrap();
+                ConnectionSecurity::new(&ClientOptions::parse(&text).unwrap(), None, &NoPrompts)
+                    .unwrap();
             let found = [made.kafka_tls.is_some(), made.admin_tls.is_some(), made.has_sasl];
             assert_eq!(found, expected, "{text}");
         }
@@ -130,7 +121,7 @@ mod tests {
     #[test]
     fn the_password_of_a_remote_cluster_goes_to_no_local_listener() {
         let options = ClientOptions::parse("user=a\npass=b").unwrap();
-        let local = ConnectionSecurity::new(&options, None).unwrap();
+        let local = ConnectionSecurity::new(&options, None, &NoPrompts).unwrap();
         let [here, there] = ["127.0.0.1", "broker-1"].map(|host| HostPort::new(host, 9094));
         assert!(!local.would_misplace_login(&here));
         let remote = ConnectionSecurity { is_remote: true, ..local };

@@ -11,7 +11,7 @@ use ottla_model::{HostPort, SaslMechanism, SecurityProtocol, decode_text};
 use super::keys::{ClientProperty, ClientValueKind};
 use super::secrets::{STANDARD_INPUT, read_small};
 use crate::client::address::{ListenerSet, admin_address, kafka_address};
-use crate::exit::Failure;
+use crate::client::failure::Failure;
 use crate::output::printable;
 
 const MASK: &str = "***";
@@ -38,7 +38,7 @@ impl ClientOptions {
     }
 
     /// Reads the text of a properties file. Keys of producers and consumers are ignored.
-    pub(super) fn parse(text: &str) -> Result<Self, String> {
+    pub fn parse(text: &str) -> Result<Self, String> {
         let mut options = Self::default();
         for line in properties::entries(text) {
             let value = match WITHOUT_ESCAPES.contains(&line.key.as_str()) {
@@ -206,7 +206,7 @@ impl ClientOptions {
     }
 
     /// The text of a properties file that means the same in every working directory. It has the secrets.
-    pub(super) fn to_file(&self) -> String {
+    pub fn to_file(&self) -> String {
         let line = |(key, value): (&ClientProperty, &String)| {
             let is_path = key.kind() == ClientValueKind::Path && value != STANDARD_INPUT;
             let path = self.path(*key).filter(|_| is_path).and_then(|it| path::absolute(it).ok());

@@ -1,15 +1,13 @@
-//! Secrets from files, standard input and the terminal.
+//! Secrets in files.
 
 use std::fs::File;
-use std::io::{self, BufRead as _, IsTerminal as _, Read as _};
+use std::io::Read as _;
 use std::path::Path;
 
-use console::Term;
 use ottla_model::decode_text;
 
+use crate::client::failure::Failure;
 use crate::client::limits::CREDENTIAL_FILE_BYTES_MAX;
-use crate::deadline;
-use crate::exit::Failure;
 use crate::output::printable;
 
 /// The name of standard input in place of a file.
@@ -32,46 +30,18 @@ pub fn read_small(path: &Path) -> Result<Vec<u8>, Failure> {
     }
 }
 
-/// Reads the secret in a file, or the next line of standard input for `-`. A terminal gets the `prompt`.
-pub fn read_secret(path: &Path, prompt: &str) -> Result<String, Failure> {
-    if path != Path::new(STANDARD_INPUT) {
-        return one_line(&read_small(path)?).map_err(|reason| file_failure(path, reason));
-    }
-    if has_terminal() {
-        return ask(prompt);
-    }
-    let (mut line, mut input) = (Vec::new(), io::stdin().lock().take(CREDENTIAL_FILE_BYTES_MAX));
-    let read = deadline::excluding(|| input.read_until(b'\n', &mut line));
-    let secret = read.map_err(|error| error.to_string()).and_then(|_| one_line(&line));
-    secret.map_err(|reason| Failure::new(format!("standard input: {reason}")))
+/// Reads the secret in a file.
+pub fn read_secret_file(path: &Path) -> Result<String, Failure> {
+    one_line(&read_small(path)?).map_err(|reason| file_failure(path, reason))
 }
 
 /// The secret without the line ends that editors add. Spaces are part of it.
-fn one_line(bytes: &[u8]) -> Result<String, String> {
+pub fn one_line(bytes: &[u8]) -> Result<String, String> {
     let text = decode_text(bytes).map_err(|_| "the secret is not UTF-8 text")?;
     match text.trim_matches(['\r', '\n']) {
         "" => Err("the secret is empty".to_owned()),
         line if line.contains('\n') => Err("expected one line with nothing but the secret".into()),
         line => Ok(line.to_owned()),
-    }
-}
-
-/// Whether a person can answer a prompt.
-pub fn has_terminal() -> bool {
-    io::stdin().is_terminal() && io::stderr().is_terminal()
-}
-
-/// Asks on the terminal, without an echo.
-pub fn ask(prompt: &str) -> Result<String, Failure> {
-    let terminal = Term::stderr();
-    let answer = deadline::excluding(|| {
-        terminal.write_str(&printable(&format!("{prompt}: ")))?;
-        terminal.read_secure_line()
-    });
-    match answer {
-        Ok(secret) if secret.is_empty() => Err(Failure::new("nothing was entered")),
-        Ok(secret) => Ok(secret),
-        Err(error) => Err(Failure::new(format!("cannot read from the terminal: {error}"))),
     }
 }
 

@@ -13,7 +13,7 @@ use ottla_tls::{Certificates, Connector, HandshakeError, ServerCheck, TlsPem};
 use super::keys::ClientProperty;
 use super::options::ClientOptions;
 use super::secrets::{file_failure, read_small};
-use crate::exit::Failure;
+use crate::client::failure::Failure;
 
 /// Makes handshakes.
 #[derive(Clone, Debug)]

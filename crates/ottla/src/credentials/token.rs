@@ -16,10 +16,10 @@ use tokio::time::{Instant, timeout};
 use super::keys::ClientProperty;
 use super::options::ClientOptions;
 use super::tls::TlsClient;
+use crate::client::deadline::Deadline;
+use crate::client::failure::{Failure, FailureKind};
 use crate::client::http::{self, HttpAnswer, percent_encoded};
 use crate::client::limits::{TOKEN_ANSWER_WITHIN, TOKEN_REUSE_MAX};
-use crate::deadline;
-use crate::exit::{DENIED, Failure};
 use crate::output::printable;
 
 /// An endpoint and its client.
@@ -71,14 +71,14 @@ impl TokenEndpoint {
     }
 
     /// A token with at least half of its lifetime left.
-    pub(super) async fn token(&self) -> Result<String, Failure> {
+    pub(super) async fn token(&self, deadline: &Deadline) -> Result<String, Failure> {
         let last = || self.last.lock();
         if let Some((token, _)) = last().clone().filter(|(_, until)| Instant::now() < *until) {
             return Ok(token);
         }
         let (asked_at, place) = (Instant::now(), format!("the token endpoint {}", self.address));
-        let answer = timeout(deadline::within(TOKEN_ANSWER_WITHIN), self.ask()).await;
-        let answer = answer.map_err(|_| deadline::no_answer(&place, TOKEN_ANSWER_WITHIN))?;
+        let answer = timeout(deadline.within(TOKEN_ANSWER_WITHIN), self.ask()).await;
+        let answer = answer.map_err(|_| deadline.no_answer(&place, TOKEN_ANSWER_WITHIN))?;
         let failure = |reason: String| Failure::new(printable(&format!("{place}: {reason}")));
         let answer = answer.map_err(failure)?;
         let json: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
@@ -97,7 +97,7 @@ impl TokenEndpoint {
             (Some(status @ (400 | 401 | 403)), _) => {
                 Err(failure(format!("the client is refused (HTTP status {status}, {})", reason()))
                     .with_advice("check the client id, its secret and the scope")
-                    .with_code(DENIED))
+                    .with_kind(FailureKind::Denied))
             }
             (Some(status), _) => Err(failure(format!(
                 "no token (HTTP status {status}, {}); check the URL",
@@ -165,11 +165,11 @@ mod tests {
         };
         let ask = async {
             let endpoint = endpoint(&url).unwrap().unwrap();
-            let refused = endpoint.token().await.unwrap_err();
+            let refused = endpoint.token(&Deadline::default()).await.unwrap_err();
             assert!(refused.is_denied() && !refused.to_string().contains("hush"), "{refused}");
             assert!(refused.to_string().contains("invalid_client: *** has expired"), "{refused}");
             for expected in ["short", "long", "long"] {
-                assert_eq!(endpoint.token().await.unwrap(), expected);
+                assert_eq!(endpoint.token(&Deadline::default()).await.unwrap(), expected);
             }
         };
         tokio::join!(serve, ask);

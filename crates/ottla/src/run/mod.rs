@@ -8,18 +8,18 @@ mod banner;
 pub mod signals;
 
 use anyhow::Context as _;
+use banner::Banner;
 use ottla_config::{LoadedConfig, LogFormat, Role};
 use ottla_node::{
     CheckedSettings, DRAIN_MAX, MachineMemory, Node, NodeEnd, NodeEnvironment, NodeOptions,
 };
 use ottla_operations::record_start;
 use ottla_telemetry::logs;
+use signals::Signals;
 use tokio::time::timeout;
 
-use crate::exit::Failure;
+use crate::client::failure::Failure;
 use crate::output;
-use banner::Banner;
-use signals::Signals;
 
 /// Fits the defaults to this machine's memory, and checks the settings without starting anything.
 pub fn check(settings: &mut LoadedConfig) -> Result<CheckedSettings, Failure> {

@@ -13,7 +13,7 @@ use crate::cli::args::NodeArgs;
 use crate::client::acls::describe_acls;
 use crate::client::address::broker_configs;
 use crate::client::cluster::{ClusterClient, broker_addresses};
-use crate::exit::{DENIED, Failure};
+use crate::client::failure::{Failure, FailureKind};
 use crate::output::{OutputFormat, print, print_error, print_json, printable};
 
 /// The access that `ottla acl check` asks about.
@@ -102,7 +102,8 @@ pub async fn check(args: &CheckAclArgs) -> Result<(), Failure> {
     }
     match rows.iter().all(|row| row.allowed) {
         true => Ok(()),
-        false => Err(Failure::new(printable(&format!("{principal} is denied"))).with_code(DENIED)),
+        false => Err(Failure::new(printable(&format!("{principal} is denied")))
+            .with_kind(FailureKind::Denied)),
     }
 }
 

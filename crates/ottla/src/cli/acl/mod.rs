@@ -5,9 +5,11 @@ mod selection;
 
 use std::collections::BTreeSet;
 
+use check::CheckAclArgs;
 use clap::{Args, Subcommand};
 use ottla_authorizer::PatternFilter;
 use ottla_model::{AclBinding, PatternType};
+use selection::AclSelection;
 use serde::Serialize;
 
 use crate::cli::args::NodeArgs;
@@ -17,13 +19,12 @@ use crate::cli::rule_flaws::warn_of_doubts;
 use crate::cli::topic::change::{connect, print_change};
 use crate::client::acls::{create_acls, delete_acls, describe_acls};
 use crate::client::cluster::ClusterClient;
+use crate::client::failure::{Failure, FailureKind};
 use crate::client::limits::QUESTION_ROWS_MAX;
 use crate::client::topic_changes::confirm_earlier_changes;
-use crate::exit::{Failure, NOT_FOUND};
 use crate::output::{OutputFormat, confirm, counted, print, print_error, print_json, table};
 use crate::runtime::block_on;
-use check::CheckAclArgs;
-use selection::AclSelection;
+
 pub use selection::principal;
 
 /// The examples in the help of `ottla acl`.
@@ -266,7 +267,7 @@ async fn delete(args: &DeleteAclArgs) -> Result<(), Failure> {
     let change = match (acls.is_empty(), args.dry_run) {
         (true, _) if !args.if_exists => {
             let reason = "no ACL matches; see `ottla acl list`, and check --resource-pattern-type";
-            return Err(Failure::new(reason).with_code(NOT_FOUND));
+            return Err(Failure::new(reason).with_kind(FailureKind::NotFound));
         }
         (_, true) => ChangeReport::dry_run("delete", target, message),
         (true, false) => ChangeReport::unchanged("delete", target, message),

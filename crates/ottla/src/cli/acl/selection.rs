@@ -9,7 +9,7 @@ use ottla_model::{
 };
 
 use crate::cli::rule_flaws::acl_flaw;
-use crate::exit::Failure;
+use crate::client::failure::Failure;
 
 /// The resources of a command.
 #[derive(Debug, Default, Args)]

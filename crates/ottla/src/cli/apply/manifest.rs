@@ -18,9 +18,10 @@ use serde_yaml_ng::{Deserializer, Value};
 use crate::cli::acl::principal;
 use crate::cli::quota::{QuotaEntityArgs, assignment, entity_text};
 use crate::cli::topic::without_unit;
+use crate::client::failure::Failure;
 use crate::client::quotas::EntityParts;
-use crate::credentials::secrets::{STANDARD_INPUT, file_failure, read_secret};
-use crate::exit::Failure;
+use crate::credentials::secrets::{STANDARD_INPUT, file_failure};
+use crate::prompts::read_secret;
 
 /// The longest file: a hundred thousand topics with some configs each.
 const FILE_BYTES_MAX: u64 = 32 << 20;

@@ -12,7 +12,6 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use clap::builder::PossibleValue;
-use ottla_model::HostPort;
 use ottla_sasl::ClientCredentials;
 use serde::Serialize;
 
@@ -27,14 +26,14 @@ use crate::cli::rule_flaws::warn_of_doubts;
 use crate::cli::target::NodeAddress;
 use crate::cli::topic::change::connect;
 use crate::client::cluster::ClusterClient;
+use crate::client::failure::{Failure, FailureKind};
 use crate::client::sasl::has_password;
 use crate::client::topic_changes::confirm_earlier_changes;
+use crate::credentials::ClientLogin;
 use crate::credentials::secrets::STANDARD_INPUT;
-use crate::credentials::{self, ClientLogin};
-use crate::exit::{Failure, PARTLY_DONE};
 use crate::output::{
-    OutputFormat, confirm, counted, json_text, print, print_document, print_error, print_json_with,
-    printable, table,
+    OutputFormat, confirm, counted, json_text, print, print_document, print_json_with, printable,
+    table,
 };
 use crate::runtime::block_on;
 
@@ -122,10 +121,10 @@ pub fn run_apply(args: &ApplyArgs) -> Result<(), Failure> {
 async fn apply(args: &ApplyArgs, declared: &Declared) -> Result<(), Failure> {
     let mut client = connect(&args.node.address, args.dry_run).await?;
     let present = Present::read(&mut client, Some(declared), None).await?;
-    let changed = changed_passwords(client.address(), declared, &present).await?;
+    let changed = changed_passwords(&client, declared, &present).await?;
     let ApplyPlan { steps, mut errors, .. } =
         ApplyPlan::new(declared, &present, &changed, args.prune);
-    errors.extend(lockout(&steps));
+    errors.extend(lockout(&client, &steps));
     for step in &steps {
         match step.run(&mut client, true).await {
             Err(failure) if failure.is_denied() || failure.is_timeout() => return Err(failure),
@@ -167,22 +166,23 @@ async fn apply(args: &ApplyArgs, declared: &Declared) -> Result<(), Failure> {
 
 /// The present users whose declared password does not log in. Brokers disclose no hash to compare with.
 async fn changed_passwords(
-    broker: &HostPort,
+    client: &ClusterClient,
     declared: &Declared,
     present: &Present,
 ) -> Result<BTreeSet<String>, Failure> {
+    let broker = client.address();
     let (mut changed, mut unchecked) = (BTreeSet::new(), 0);
     for user in &present.users {
         let wanted = declared.users.as_ref().and_then(|users| users.get(&user.name));
         let Some(password) = wanted.and_then(|wanted| wanted.password.as_ref()) else { continue };
-        match Box::pin(has_password(broker, user, password)).await? {
+        match Box::pin(has_password(client.context(), broker, user, password)).await? {
             Some(true) => {}
             Some(false) => drop(changed.insert(user.name.clone())),
             None => unchecked += 1,
         }
     }
     if unchecked > 0 {
-        print_error(&format!(
+        client.note(&format!(
             "note: {broker} offers no login for {}, whose passwords stay as they are; use a \
              listener with SCRAM, or `ottla user alter`",
             counted(unchecked, "user")
@@ -192,9 +192,9 @@ async fn changed_passwords(
 }
 
 /// The error for a plan that deletes the command's own user, and so could neither finish nor be repeated.
-fn lockout(steps: &[PlanStep]) -> Option<String> {
+fn lockout(client: &ClusterClient, steps: &[PlanStep]) -> Option<String> {
     let Some(ClientLogin::Fixed(ClientCredentials::Password { user, .. })) =
-        &credentials::current().login
+        &client.context().security.login
     else {
         return None;
     };
@@ -234,7 +234,7 @@ async fn carry_out(client: &mut ClusterClient, steps: &[PlanStep]) -> Result<(),
                 .with_advice(&format!(
                     "the first {done} of the plan are applied; rerun the command"
                 ))
-                .with_code(PARTLY_DONE),
+                .with_kind(FailureKind::Partial),
         })?;
         done += step.lines().len();
     }

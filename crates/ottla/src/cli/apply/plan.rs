@@ -14,12 +14,12 @@ use crate::cli::quota::entity_text;
 use crate::cli::rule_flaws::{acl_flaw, entity_flaw};
 use crate::client::acls::{create_acls, delete_acls};
 use crate::client::cluster::ClusterClient;
+use crate::client::failure::Failure;
 use crate::client::quotas::{EntityParts, QuotaRow, alter, alteration};
 use crate::client::topic_changes::{
     WantedTopic, create_topic, delete_topic, grow_topic, set_topic_configs,
 };
 use crate::client::users::{CredentialRow, UserRow, delete_user, set_password};
-use crate::exit::Failure;
 use crate::output::counted;
 
 /// One change of a cluster.

@@ -9,10 +9,10 @@ use super::manifest::{AclEntry, Declared, DeclaredTopic, Manifest, QuotaEntry, U
 use super::migration::MigrationPhase;
 use crate::client::acls::all_acls;
 use crate::client::cluster::ClusterClient;
+use crate::client::failure::Failure;
 use crate::client::quotas::{EntityParts, QuotaRow, quotas};
 use crate::client::topics::{METADATA_VERSION, check, configs};
 use crate::client::users::{UserRow, users};
-use crate::exit::Failure;
 
 /// See the module. A kind that was not read is empty.
 #[derive(Debug, Default)]

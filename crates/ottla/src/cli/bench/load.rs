@@ -17,12 +17,13 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::BenchArgs;
 use super::report::{BenchResult, BenchTally};
-use crate::client::cluster::{ClusterClient, RetryTimer};
+use crate::client::cluster::ClusterClient;
+use crate::client::failure::Failure;
 use crate::client::kafka::KafkaClient;
 use crate::client::reader::{ENDLESS, TopicReader};
 use crate::client::topics::{TopicPlacement, follow_leader, offset_ranges};
 use crate::client::writer::TopicWriter;
-use crate::exit::Failure;
+use crate::connection::context;
 
 /// The time for consumers to receive the last acknowledged record.
 const CATCH_UP_MAX: Duration = Duration::from_secs(60);
@@ -46,13 +47,16 @@ impl<'a> BenchTopic<'a> {
     }
 
     async fn connect(&self) -> Result<ClusterClient, Failure> {
-        ClusterClient::open(KafkaClient::connect(std::slice::from_ref(&self.bootstrap)).await?)
-            .await
+        ClusterClient::open(
+            KafkaClient::connect(&context(), std::slice::from_ref(&self.bootstrap)).await?,
+        )
+        .await
     }
 
     /// A client at a partition's leader. A broker may not know a new topic yet.
     async fn at_leader(&self, partition: i32) -> Result<ClusterClient, Failure> {
-        let (mut client, mut retries) = (self.connect().await?, RetryTimer::start());
+        let mut client = self.connect().await?;
+        let mut retries = client.retries();
         while let Err(failure) =
             follow_leader(&mut client, &(self.name.to_owned(), partition)).await
         {
@@ -165,7 +169,7 @@ impl<'a> BenchTopic<'a> {
         began: Instant,
         tally: &watch::Sender<BenchTally>,
     ) -> Result<(), Failure> {
-        let mut reader = TopicReader::new(self.name, [(partition, 0..ENDLESS)].into());
+        let mut reader = TopicReader::new(&client, self.name, [(partition, 0..ENDLESS)].into());
         loop {
             let mut due = Vec::new();
             let polled = reader.poll(&mut client, |_, record| {
@@ -195,7 +199,8 @@ impl<'a> BenchTopic<'a> {
             stream::iter(ranges.into_iter().filter(|(_, range)| !range.is_empty()).map(Ok));
         let reading = unread.try_for_each_concurrent(READERS_MAX, async |(partition, range)| {
             let mut client = self.at_leader(partition).await?;
-            let mut reader = TopicReader::new(self.name, BTreeMap::from([(partition, range)]));
+            let mut reader =
+                TopicReader::new(&client, self.name, BTreeMap::from([(partition, range)]));
             while !reader.is_done() {
                 let polled = reader.poll(&mut client, |_, record| {
                     tally.borrow_mut().add(record.value.map_or(0, <[u8]>::len), None);

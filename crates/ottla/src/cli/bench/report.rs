@@ -6,7 +6,7 @@ use hdrhistogram::Histogram;
 use serde::Serialize;
 use tokio::time::Instant;
 
-use crate::exit::Failure;
+use crate::client::failure::Failure;
 use crate::output::{OutputFormat, human_bytes, print_json, print_rows};
 
 /// The records of one phase so far.

@@ -9,8 +9,8 @@ use serde::Serialize;
 use tokio::time::Instant;
 
 use crate::cli::args::{NodeArgs, wait_time};
-use crate::deadline;
-use crate::exit::{Failure, TIMED_OUT, UNHEALTHY};
+use crate::client::failure::{Failure, FailureKind};
+use crate::deadline::DEADLINE;
 use crate::output::{JsonOutput, OutputFormat, print, print_document, print_error, printable};
 use crate::progress::with_progress;
 use crate::runtime::block_on;
@@ -43,7 +43,7 @@ pub fn check_health(node: &NodeArgs, wait: Option<Option<Duration>>) -> Result<(
             delay(HEALTH_PAUSE.min(left)).await;
             let latest = health_of(node).await?;
             // A question that `--timeout` has cut off says nothing about the cluster.
-            if latest.findings.is_empty() || !deadline::is_over() {
+            if latest.findings.is_empty() || !DEADLINE.is_over() {
                 report = latest;
             }
         }
@@ -62,8 +62,12 @@ pub fn check_health(node: &NodeArgs, wait: Option<Option<Duration>>) -> Result<(
     if findings.is_empty() {
         return Ok(());
     }
-    let code = if wait.is_some() || deadline::is_over() { TIMED_OUT } else { UNHEALTHY };
-    Err(Failure::new(lines(findings)).with_code(code))
+    let code = if wait.is_some() || DEADLINE.is_over() {
+        FailureKind::TimedOut
+    } else {
+        FailureKind::Unhealthy
+    };
+    Err(Failure::new(lines(findings)).with_kind(code))
 }
 
 /// The report of the named node. A node without an answer is a finding itself.

@@ -9,20 +9,21 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::Subcommand;
+use cost::{CostArgs, run_cost};
+use health::{check_health, health_of, print_warnings};
 use ottla_monitor::ClusterReport;
 use serde::Serialize;
+use upgrade::{UpgradeCommand, run_upgrade};
 
 use crate::cli::args::{DURATION, NodeArgs, duration};
 use crate::cli::cluster_report::{brokers_table, controllers_table, report_of};
 use crate::cli::examples::Examples;
-use crate::exit::Failure;
+use crate::client::failure::Failure;
 use crate::output::{OutputFormat, counted, print, print_json, printable, table};
 use crate::runtime::block_on;
-use cost::{CostArgs, run_cost};
+
 pub use health::no_answer;
-use health::{check_health, health_of, print_warnings};
 pub use upgrade::EXAMPLES as UPGRADE_EXAMPLES;
-use upgrade::{UpgradeCommand, run_upgrade};
 
 /// The examples in the help of `ottla cluster`.
 pub const EXAMPLES: &[Examples] = &[

@@ -9,14 +9,15 @@ use serde::Serialize;
 use tokio::time::{Instant, timeout};
 
 use crate::cli::args::NodeArgs;
-use crate::client::cluster::{ClusterClient, RetryTimer, broker_addresses};
+use crate::client::cluster::{ClusterClient, broker_addresses};
+use crate::client::failure::{Failure, FailureKind};
 use crate::client::kafka::KafkaClient;
 use crate::client::reader::TopicReader;
 use crate::client::topic_changes::{WantedTopic, create_topic, delete_topic};
 use crate::client::topics::TopicPlacement;
 use crate::client::writer::TopicWriter;
-use crate::deadline;
-use crate::exit::{Failure, UNHEALTHY};
+use crate::connection::context;
+use crate::deadline::DEADLINE;
 use crate::output::{OutputFormat, print_json, print_rows};
 
 /// The time for one broker, with the retries of its write and its read.
@@ -45,9 +46,9 @@ pub async fn test_cluster(node: &NodeArgs) -> Result<(), Failure> {
     }
     let (mut trips, mut errors) = (Vec::new(), Vec::new());
     for (partition, (broker, address)) in (0..).zip(brokers) {
-        let (began, within) = (Instant::now(), deadline::within(ROUND_TRIP_MAX));
+        let (began, within) = (Instant::now(), DEADLINE.within(ROUND_TRIP_MAX));
         let trip = timeout(within, Box::pin(round_trip(&address, &topic.name, partition))).await;
-        match trip.unwrap_or_else(|_| Err(deadline::no_answer(&address, ROUND_TRIP_MAX))) {
+        match trip.unwrap_or_else(|_| Err(DEADLINE.no_answer(&address, ROUND_TRIP_MAX))) {
             Ok(()) => {
                 let (address, milliseconds) = (address.to_string(), began.elapsed().as_millis());
                 trips.push(RoundTrip { broker, address, milliseconds });
@@ -68,16 +69,18 @@ pub async fn test_cluster(node: &NodeArgs) -> Result<(), Failure> {
     }
     match errors.is_empty() {
         true => Ok(()),
-        false => Err(Failure::of_lines(&errors).with_code(UNHEALTHY)),
+        false => Err(Failure::of_lines(&errors).with_kind(FailureKind::Unhealthy)),
     }
 }
 
 /// Writes the first record of a partition, and reads it.
 async fn round_trip(broker: &HostPort, topic: &str, partition: i32) -> Result<(), Failure> {
     let connect = async || {
-        ClusterClient::open(KafkaClient::connect(std::slice::from_ref(broker)).await?).await
+        ClusterClient::open(KafkaClient::connect(&context(), std::slice::from_ref(broker)).await?)
+            .await
     };
-    let (mut client, mut retries) = (connect().await?, RetryTimer::start());
+    let mut client = connect().await?;
+    let mut retries = client.retries();
     // This broker's view may lack the topic.
     while let Err(failure) = TopicPlacement::read(&mut client, topic).await {
         retries.pause(failure).await?;
@@ -85,7 +88,8 @@ async fn round_trip(broker: &HostPort, topic: &str, partition: i32) -> Result<()
     let value = Bytes::from(format!("through {broker}"));
     let records = [(partition, vec![(None, value.clone())])];
     TopicWriter::new(connect().await?, topic).write(records.into()).await?;
-    let (mut reader, mut is_same) = (TopicReader::new(topic, [(partition, 0..1)].into()), false);
+    let (mut reader, mut is_same) =
+        (TopicReader::new(&client, topic, [(partition, 0..1)].into()), false);
     while !reader.is_done() {
         let polled = reader.poll(&mut client, |_, record| {
             is_same = record.value == Some(&value);

@@ -10,7 +10,7 @@ use crate::cli::args::NodeArgs;
 use crate::cli::change_report::ChangeReport;
 use crate::cli::examples::Examples;
 use crate::cli::target::TargetArgs;
-use crate::exit::Failure;
+use crate::client::failure::Failure;
 use crate::output::{OutputFormat, confirm, print, print_json, print_rows, printable};
 use crate::runtime::block_on_threads;
 

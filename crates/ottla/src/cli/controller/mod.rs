@@ -13,23 +13,23 @@ use std::time::Duration;
 
 use anyhow::Result;
 use clap::Subcommand;
+use new_cluster::{NewClusterArgs, restore_as_new};
 use ottla_config::Config;
 use ottla_env::Random;
 use ottla_node::utc;
 use ottla_object_io::StoreUrl;
 use ottla_operations::{BackupReport, back_up, expire_backups};
+use places::open_store;
+use prepare::{PrepareArgs, prepare};
+use rebuild::{RestoreArgs, restore_in_place};
 
 use crate::cli::args::{DURATION, SettingArgs, duration};
 use crate::cli::examples::Examples;
 use crate::cli::target::TargetArgs;
-use crate::exit::Failure;
+use crate::client::failure::Failure;
 use crate::output::{human_bytes, print, table};
 use crate::progress::with_progress;
 use crate::runtime::block_on_threads;
-use new_cluster::{NewClusterArgs, restore_as_new};
-use places::open_store;
-use prepare::{PrepareArgs, prepare};
-use rebuild::{RestoreArgs, restore_in_place};
 
 /// The examples in the help of `ottla controller`.
 pub const EXAMPLES: &[Examples] = &[

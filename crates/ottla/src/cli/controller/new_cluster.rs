@@ -15,7 +15,7 @@ use super::places::{directory_warning, new_directory, open_store};
 use super::rebuild::{RestoreArgs, require_controller_role};
 use super::start_command::start_command;
 use crate::cli::args::SettingArgs;
-use crate::exit::{Failure, WRONG_USAGE};
+use crate::client::failure::{Failure, FailureKind};
 use crate::output::{OutputFormat, human_bytes, print_error, printable, table};
 use crate::progress::with_progress;
 
@@ -138,7 +138,7 @@ fn new_node_settings(settings: &SettingArgs) -> Result<Config, Failure> {
     if config.node.id == NODE_ID_AUTO {
         if settings.has_flag("node-id") {
             let text = "--node-id is auto, but a controller needs a fixed id: pass a number";
-            return Err(Failure::new(text).with_code(WRONG_USAGE));
+            return Err(Failure::new(text).with_kind(FailureKind::Usage));
         }
         config.node.id = 1;
     }

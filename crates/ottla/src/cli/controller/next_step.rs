@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use crate::exit::Failure;
+use crate::client::failure::Failure;
 use crate::output::{JsonOutput, json_text};
 
 /// The command that starts the restored node, or the outcome of a dry run.

@@ -9,7 +9,7 @@ use ottla_operations::{NextStart, node_transport};
 use super::places::{new_directory, open_store};
 use super::rebuild::{RestoreArgs, require_controller_role, restore_in_place};
 use crate::cli::args::SettingArgs;
-use crate::exit::{Failure, UNHEALTHY};
+use crate::client::failure::{Failure, FailureKind};
 use crate::progress::with_progress;
 
 /// The flags of `ottla controller prepare`.
@@ -55,7 +55,7 @@ pub async fn prepare(settings: &SettingArgs, args: &PrepareArgs) -> Result<Strin
                  restore.enabled=true. For a new cluster, choose another bucket or prefix",
                 bucket.url
             ))
-            .with_code(UNHEALTHY));
+            .with_kind(FailureKind::Unhealthy));
         }
     };
     Ok(format!("{finding}; nothing to prepare\n"))

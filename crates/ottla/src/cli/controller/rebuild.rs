@@ -16,7 +16,7 @@ use super::places::{directory_warning, new_directory, open_store};
 use super::report::{RestoreItem, restore_text};
 use super::start_command::start_command;
 use crate::cli::args::SettingArgs;
-use crate::exit::{Failure, UNHEALTHY, WRONG_USAGE};
+use crate::client::failure::{Failure, FailureKind};
 use crate::output::{OutputFormat, confirm, print, print_error};
 use crate::progress::with_progress;
 
@@ -85,7 +85,7 @@ pub async fn restore_in_place(
         OutputFormat::Json => next.json("Restore", &RestoreItem::new(outcome, &gaps)),
     };
     let complete = if args.without_missing { Ok(()) } else { plan.refuse_incomplete() };
-    let complete = complete.map_err(|error| Failure::new(error).with_code(UNHEALTHY));
+    let complete = complete.map_err(|error| Failure::new(error).with_kind(FailureKind::Unhealthy));
     if args.dry_run {
         let warnings = [
             plan.refuse_running().err().map(|error| error.to_string()),
@@ -135,7 +135,7 @@ fn require_one_store(config: &Config, from: &str) -> Result<(), Failure> {
         "--from is {from}, but object_store.url (--object-store) is {own}. Add --at TIME to copy \
          the cluster into {own}. To take over {from} and end its cluster for good, make both equal"
     );
-    Err(Failure::new(text).with_code(WRONG_USAGE))
+    Err(Failure::new(text).with_kind(FailureKind::Usage))
 }
 
 /// The same place without links and relative parts.
@@ -158,7 +158,7 @@ pub fn require_controller_role(config: &Config) -> Result<(), Failure> {
          of a controller",
         config.node.roles
     );
-    Err(Failure::new(text).with_code(WRONG_USAGE))
+    Err(Failure::new(text).with_kind(FailureKind::Usage))
 }
 
 /// Asks before the end of a cluster that did not stop cleanly. It may run idle, out of this machine's reach.

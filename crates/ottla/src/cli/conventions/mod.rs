@@ -14,7 +14,7 @@ use clap::{Arg, ArgMatches, Command};
 
 use crate::cli::args::{DURATION, SETTINGS_HEADING, duration};
 use crate::cli::target::CONNECTION_HEADING;
-use crate::deadline::TimeoutScope;
+use crate::client::deadline::TimeoutScope;
 
 /// Other names of commands, by the last words of the command.
 pub const COMMAND_ALIASES: &[(&str, &[&str])] = &[

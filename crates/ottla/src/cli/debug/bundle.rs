@@ -18,8 +18,8 @@ use serde_json::{Value, json};
 use crate::cli::args::NodeArgs;
 use crate::cli::doctor;
 use crate::client::admin::NodeClient;
+use crate::client::failure::Failure;
 use crate::client::http::percent_encoded;
-use crate::exit::Failure;
 use crate::output::{OutputFormat, counted, json_text, print, print_json, printable};
 
 /// The reports about the whole cluster. Each becomes the file of its name.

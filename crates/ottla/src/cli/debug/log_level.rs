@@ -8,7 +8,7 @@ use ottla_http::{LogFilterChange, LogFilterOutcome, NodeList};
 use serde::Serialize;
 
 use crate::cli::args::{DURATION, NodeArgs, duration};
-use crate::exit::{Failure, NOT_FOUND};
+use crate::client::failure::{Failure, FailureKind};
 use crate::output::{OutputFormat, json_line, print_json, print_rows};
 
 /// The levels, and the nodes that get them.
@@ -57,9 +57,8 @@ pub async fn run_log_level(
     let mut nodes = admin.get::<NodeList>("/v1/nodes").await?.items;
     nodes.retain(|one| only.is_none() || one.node == *only);
     if nodes.is_empty() {
-        return Err(
-            Failure::new("no node has this id; see `ottla cluster status`").with_code(NOT_FOUND)
-        );
+        return Err(Failure::new("no node has this id; see `ottla cluster status`")
+            .with_kind(FailureKind::NotFound));
     }
     if errors.is_empty() {
         errors.extend(nodes.iter().filter_map(|one| {

@@ -6,7 +6,7 @@ mod log_level;
 use clap::Subcommand;
 
 use crate::cli::examples::Examples;
-use crate::exit::Failure;
+use crate::client::failure::Failure;
 use crate::runtime::block_on;
 
 /// The examples in the help of `ottla debug`.

@@ -9,12 +9,12 @@ use std::fs;
 use std::path::Path;
 
 use clap::Command;
+use cli_page::cli_page;
 use ottla_telemetry::metrics::ClusterMetrics;
 use ottla_telemetry::{MetricInfo, Metrics};
 
-use crate::exit::Failure;
+use crate::client::failure::Failure;
 use crate::output::print;
-use cli_page::cli_page;
 
 /// The directory of the pages in a checkout.
 const DIRECTORY: &str = "docs/reference";

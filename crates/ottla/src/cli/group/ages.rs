@@ -9,11 +9,11 @@ use ottla_wire::batch;
 use ottla_wire::decompress::Scratch;
 use ottla_wire::fetched::{PlainBatch, end_of};
 
-use crate::client::cluster::{ClusterClient, RetryTimer, is_transient};
+use crate::client::cluster::{ClusterClient, is_transient};
+use crate::client::failure::Failure;
 use crate::client::limits::{AGE_FETCH_BYTES_MIN, AGE_PARTITIONS_MAX, FETCH_BYTES};
 use crate::client::reader::{READ_UNCOMMITTED, fetch};
 use crate::client::topics::{NamedPartition, follow_leader, partition_refusal};
-use crate::exit::Failure;
 
 /// The search in one partition.
 #[derive(Debug, Default)]
@@ -55,7 +55,7 @@ pub async fn find_timestamps(
     searches: &mut BTreeMap<NamedPartition, TimestampSearch>,
 ) -> Result<(), Failure> {
     let (mut bytes, mut scratch) = (AGE_FETCH_BYTES_MIN, Scratch::default());
-    let (mut retries, mut failure) = (RetryTimer::start(), None);
+    let (mut retries, mut failure) = (client.retries(), None);
     loop {
         let open =
             searches.iter().filter_map(|(one, search)| Some((one.clone(), search.next_offset()?)));

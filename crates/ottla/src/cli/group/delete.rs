@@ -10,13 +10,13 @@ use super::{active_group, check_inactive};
 use crate::cli::args::NodeArgs;
 use crate::cli::change_report::ChangeReport;
 use crate::cli::topic::change::connect;
-use crate::client::cluster::{ClusterClient, RetryTimer, is_transient, outcome_unknown};
+use crate::client::cluster::{ClusterClient, is_transient, outcome_unknown};
+use crate::client::failure::{Failure, FailureKind};
 use crate::client::groups::{
     UNKNOWN_GROUP, coordinator, describe_group, group_id, group_refusal, missing_group, positions,
 };
 use crate::client::share_groups::SHARE;
 use crate::client::topic_changes::confirm_earlier_changes;
-use crate::exit::{Failure, PARTLY_DONE};
 use crate::output::{OutputFormat, confirm, counted, print_json};
 
 const DELETE_GROUPS_VERSION: i16 = 2;
@@ -80,7 +80,7 @@ pub async fn delete(args: &DeleteGroupArgs) -> Result<(), Failure> {
             0 => failure,
             _ => {
                 let advice = format!("{} deleted", counted(deleted, "other group"));
-                failure.with_advice(&advice).with_code(PARTLY_DONE)
+                failure.with_advice(&advice).with_kind(FailureKind::Partial)
             }
         })?;
     }
@@ -101,7 +101,7 @@ async fn offset_count(client: &mut ClusterClient, group: &str) -> Result<Option<
 
 async fn delete_group(client: &mut ClusterClient, group: &str) -> Result<(), Failure> {
     let request = DeleteGroupsRequest::default().with_groups_names(vec![group_id(group)]);
-    let (mut retries, mut is_repeated) = (RetryTimer::start(), false);
+    let (mut retries, mut is_repeated) = (client.retries(), false);
     loop {
         let address = coordinator(client, group).await?;
         let failure = match client.call_at(&address, DELETE_GROUPS_VERSION, &request).await {

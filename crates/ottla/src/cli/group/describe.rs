@@ -2,10 +2,10 @@
 
 use crate::cli::args::NodeArgs;
 use crate::client::cluster::ClusterClient;
+use crate::client::failure::Failure;
 use crate::client::groups::{
     DescribedMember, GroupRow, describe_group, list_groups, missing_group,
 };
-use crate::exit::Failure;
 use crate::output::{OutputFormat, print, print_json, print_json_with, print_rows};
 
 /// Prints all groups.

@@ -15,14 +15,14 @@ use super::ages::{TimestampSearch, find_timestamps};
 use crate::cli::args::NodeArgs;
 use crate::cli::topic::change::cell;
 use crate::client::cluster::ClusterClient;
+use crate::client::failure::{Failure, FailureKind};
 use crate::client::groups::{
     CONSUMER, committed_offsets, describe_groups, group_command, list_groups,
 };
 use crate::client::limits::{AGES_TIME_MAX, OWNERS_TIME_MAX};
 use crate::client::share_groups::{DeliveryFigures, deliveries, has_share_groups};
 use crate::client::topics::{EARLIEST, LATEST, NamedPartition, offsets};
-use crate::deadline;
-use crate::exit::{Failure, NOT_FOUND};
+use crate::deadline::DEADLINE;
 use crate::output::{OutputFormat, print, print_error, print_json_with, print_rows, printable};
 
 /// Kafka's state of a group without members.
@@ -126,7 +126,7 @@ async fn without_offsets(client: &mut ClusterClient, group: &str) -> Failure {
     } else {
         format!("group {} has no committed offsets; see `ottla group list`", printable(group))
     };
-    Failure::new(reason).with_code(NOT_FOUND)
+    Failure::new(reason).with_kind(FailureKind::NotFound)
 }
 
 fn members_without_offsets(group: &str) -> String {
@@ -183,7 +183,7 @@ async fn optional(
     time_max: Duration,
     step: impl Future<Output = Result<(), Failure>>,
 ) {
-    let time_max = time_max.min(deadline::within(time_max * 2) / 2);
+    let time_max = time_max.min(DEADLINE.within(time_max * 2) / 2);
     let reason = match timeout(time_max, step).await {
         Ok(Ok(())) => return,
         Ok(Err(failure)) => failure.to_string(),

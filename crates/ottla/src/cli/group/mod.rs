@@ -8,16 +8,16 @@ mod reset;
 mod share;
 
 use clap::{Args, Subcommand};
-
-use crate::cli::args::NodeArgs;
-use crate::cli::examples::Examples;
-use crate::client::groups::{GroupWithMembers, group_command};
-use crate::exit::Failure;
-use crate::output::{counted, printable};
-use crate::runtime::block_on;
 use delete::DeleteGroupArgs;
 use lag::GroupLagArgs;
 use reset::ResetOffsetsArgs;
+
+use crate::cli::args::NodeArgs;
+use crate::cli::examples::Examples;
+use crate::client::failure::Failure;
+use crate::client::groups::{GroupWithMembers, group_command};
+use crate::output::{counted, printable};
+use crate::runtime::block_on;
 
 /// The examples in the help of `ottla group`.
 pub const EXAMPLES: &[Examples] = &[

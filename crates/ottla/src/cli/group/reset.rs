@@ -19,7 +19,8 @@ use crate::cli::args::NodeArgs;
 use crate::cli::change_report::ChangeReport;
 use crate::cli::topic::change::{OffsetMove, OffsetMoves, connect};
 use crate::cli::topic::position::{Position, PositionFlags, out_of_range, time};
-use crate::client::cluster::{ClusterClient, RetryTimer, is_transient, outcome_unknown};
+use crate::client::cluster::{ClusterClient, is_transient, outcome_unknown};
+use crate::client::failure::{Failure, FailureKind};
 use crate::client::groups::{
     coordinator, describe_group, group_command, group_id, missing_group, positions,
 };
@@ -27,7 +28,6 @@ use crate::client::kafka::topic_name;
 use crate::client::limits::COMMIT_PARTITIONS_MAX;
 use crate::client::share_groups::SHARE;
 use crate::client::topics::{NamedPartition, TopicPlacement, offset_ranges, partition_refusal};
-use crate::exit::{Failure, NOT_FOUND, PARTLY_DONE};
 use crate::output::{confirm, counted, print_error, printable};
 
 const OFFSET_COMMIT_VERSION: i16 = 9;
@@ -217,7 +217,7 @@ async fn plan(
             ResetRule::ShiftBy(_) => "--to sets new ones",
         };
         let reason = format!("group {} has no committed offsets to move", printable(group));
-        return Err(Failure::new(reason).with_advice(advice).with_code(NOT_FOUND));
+        return Err(Failure::new(reason).with_advice(advice).with_kind(FailureKind::NotFound));
     }
     within_ranges(wanted, rule)
 }
@@ -273,7 +273,7 @@ async fn commit(
             _ => {
                 let lag = group_command("lag", group);
                 let advice = format!("{stored} of {} offsets moved: see `{lag}`", changes.len());
-                failure.with_advice(&advice).with_code(PARTLY_DONE)
+                failure.with_advice(&advice).with_kind(FailureKind::Partial)
             }
         })?;
     }
@@ -288,7 +288,7 @@ async fn commit_chunk(
     stored: &mut usize,
 ) -> Result<(), Failure> {
     let (request, before) = (commit_request(group, moves), *stored);
-    let mut retries = RetryTimer::start();
+    let mut retries = client.retries();
     loop {
         let address = coordinator(client, group).await?;
         let failure = match client.call_at(&address, OFFSET_COMMIT_VERSION, &request).await {

@@ -7,9 +7,9 @@ use kafka_protocol::messages::alter_share_group_offsets_request::{
 
 use crate::cli::topic::change::OffsetMoves;
 use crate::client::cluster::{ClusterClient, check_code};
+use crate::client::failure::Failure;
 use crate::client::groups::group_id;
 use crate::client::kafka::topic_name;
-use crate::exit::Failure;
 
 /// Sets all offsets with one request. A repetition stores the same.
 pub async fn set_start_offsets(

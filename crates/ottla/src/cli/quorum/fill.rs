@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use crate::cli::args::{DURATION, NodeArgs, duration, wait_time};
 use crate::cli::change_report::ChangeReport;
-use crate::exit::{Failure, TIMED_OUT};
+use crate::client::failure::{Failure, FailureKind};
 use crate::output::counted;
 use crate::progress::with_progress;
 
@@ -57,7 +57,7 @@ pub async fn fill(FillArgs { voters, wait, node }: &FillArgs) -> Result<(), Fail
                 Err(failure) if failure.is_denied() => return Err(failure),
                 Err(failure) if Instant::now() + FILL_PAUSE >= deadline => {
                     let advice = "see `ottla quorum status`, or raise --wait";
-                    return Err(failure.with_advice(advice).with_code(TIMED_OUT));
+                    return Err(failure.with_advice(advice).with_kind(FailureKind::TimedOut));
                 }
                 Err(failure) => progress::begin(format!("waiting: {failure}")),
                 Ok(()) => return Ok(()),

@@ -15,7 +15,7 @@ use ottla_operations::progress;
 use tokio::time::Instant;
 
 use crate::cli::args::{DURATION, NodeArgs, duration, wait_time};
-use crate::exit::{Failure, TIMED_OUT};
+use crate::client::failure::{Failure, FailureKind};
 use crate::output::{OutputFormat, print, print_error, print_json, printable};
 use crate::progress::with_progress;
 use crate::runtime::block_on;
@@ -78,7 +78,9 @@ async fn until_joined(args: &AddLearnerArgs) -> Result<ControllerReport, Failure
                 let waited = show_duration(Duration::from_secs(began.elapsed().as_secs()));
                 let reason = format!("controller {controller} {problem} after {waited}");
                 let advice = "see its log and `ottla quorum status`, or raise --wait";
-                return Err(Failure::new(reason).with_advice(advice).with_code(TIMED_OUT));
+                return Err(Failure::new(reason)
+                    .with_advice(advice)
+                    .with_kind(FailureKind::TimedOut));
             }
             progress::begin(format!("waiting: controller {controller} {problem}"));
             delay(JOIN_PAUSE).await;

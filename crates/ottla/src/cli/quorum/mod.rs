@@ -4,16 +4,16 @@ mod fill;
 mod learner;
 
 use clap::{Args, Subcommand};
+use learner::{AddLearnerArgs, run_add_learner};
 use ottla_monitor::ClusterReport;
 
 use crate::cli::args::NodeArgs;
 use crate::cli::change_report::ChangeReport;
 use crate::cli::cluster_report::{controllers_table, report_of};
 use crate::cli::examples::Examples;
-use crate::exit::{Failure, NOT_FOUND};
+use crate::client::failure::{Failure, FailureKind};
 use crate::output::{OutputFormat, confirm, print, print_json};
 use crate::runtime::block_on;
-use learner::{AddLearnerArgs, run_add_learner};
 
 /// The examples in the help of `ottla quorum`.
 pub const EXAMPLES: &[Examples] = &[
@@ -142,7 +142,7 @@ fn without_controller(report: &ClusterReport, raft_id: u64) -> Result<String, Fa
         return Err(Failure::new(format!(
             "no controller has the Raft id {raft_id}; see `ottla quorum status`"
         ))
-        .with_code(NOT_FOUND));
+        .with_kind(FailureKind::NotFound));
     }
     let voters = others.iter().filter(|one| one.role != "learner").count();
     let spare = voters.saturating_sub(1) / 2;

@@ -17,8 +17,9 @@ use super::{PLACE_FLAGS, TargetArgs, print_target, with_connection_flags};
 use crate::cli::args::SettingArgs;
 use crate::client::address::ListenerSet;
 use crate::client::admin::NodeClient;
+use crate::client::failure::Failure;
 use crate::client::kafka::KafkaClient;
-use crate::exit::Failure;
+use crate::connection::context;
 
 /// The target of a command that needs a running node. It lacks the flags that only configure a server.
 #[derive(Clone, Debug, PartialEq)]
@@ -30,7 +31,7 @@ impl NodeAddress {
     /// # Errors
     /// One line that says why none was reached.
     pub async fn broker(&self) -> Result<KafkaClient, Failure> {
-        self.0.listeners().await?.broker().await
+        self.0.listeners().await?.broker(&context()).await
     }
 
     /// Finds an admin listener.
@@ -38,7 +39,7 @@ impl NodeAddress {
     /// # Errors
     /// One line that says why the target leads to none.
     pub async fn admin(&self) -> Result<NodeClient, Failure> {
-        self.0.listeners().await?.admin().await
+        self.0.listeners().await?.admin(&context()).await
     }
 
     /// The admin listener of the one node that is named, and never that of another node of its cluster.
@@ -50,10 +51,10 @@ impl NodeAddress {
         let given = target.given_addresses().map_or(&[][..], |given| &given.admin);
         let is_by_settings = target.has_setting_flags() && !target.has_address_flag();
         match given {
-            [only] if !is_by_settings => Ok(NodeClient(only.clone())),
+            [only] if !is_by_settings => Ok(NodeClient::new(&context(), only.clone())),
             _ if is_by_settings || (given.is_empty() && !target.has_address_flag()) => {
                 let mut own = own_listeners(target.load()?.config(), !is_by_settings);
-                Ok(NodeClient(own.admin.remove(0)))
+                Ok(NodeClient::new(&context(), own.admin.remove(0)))
             }
             _ => Err(Failure::of_usage("name one node: pass its admin address to --admin")),
         }
@@ -88,7 +89,7 @@ impl NodeAddress {
             report => report.ok(),
         };
         let cluster = report.as_ref().map(|report| report.cluster.as_str());
-        print_target(cluster, &format!("at admin listener {}", node.0));
+        print_target(cluster, &format!("at admin listener {}", node.address));
         Ok((node, report))
     }
 
@@ -117,7 +118,7 @@ impl TargetArgs {
     pub async fn admin_listeners(&self) -> Result<Vec<HostPort>, Failure> {
         match self.signed_in()?.given_addresses() {
             Some(given) if !given.admin.is_empty() => Ok(given.admin.clone()),
-            _ => Ok(vec![self.listeners().await?.admin().await?.0]),
+            _ => Ok(vec![self.listeners().await?.admin(&context()).await?.address]),
         }
     }
 
@@ -167,7 +168,7 @@ impl TargetArgs {
         if let Some(settings) = settings.filter(|settings| self.demands_store(settings)) {
             let seen = match seen {
                 Some(seen) => seen,
-                None => Sighting::by_admin(&listeners.admin().await?).await?,
+                None => Sighting::by_admin(&listeners.admin(&context()).await?).await?,
             };
             Box::pin(check_store_of(settings.config(), &seen)).await?;
         }

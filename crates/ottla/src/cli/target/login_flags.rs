@@ -6,8 +6,8 @@ use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
 
+use crate::client::failure::Failure;
 use crate::credentials::{ClientOptions, ClientProperty};
-use crate::exit::Failure;
 use crate::output::{print_error, printable};
 
 /// The heading of these flags in the help.

@@ -24,18 +24,20 @@ mod tests;
 
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, Command, FromArgMatches};
+use login_flags::{LoginFlags, profile_flag};
 use ottla_config::{Config, Log};
 use ottla_model::{ClusterId, HostPort};
 use ottla_operations::{Intent, TargetSettings};
 
 use crate::cli::args::{SettingArgs, warn_once};
 use crate::client::address::{ListenerSet, admin_address, kafka_address};
-use crate::credentials::{self, ClientOptions, ClientProperty};
-use crate::exit::Failure;
+use crate::client::failure::Failure;
+use crate::connection::context;
+use crate::credentials::{ClientOptions, ClientProperty};
 use crate::output::{print_error, printable};
+
 pub use listeners::NodeAddress;
 pub use login_flags::SECURITY_HEADING;
-use login_flags::{LoginFlags, profile_flag};
 
 /// The heading of the address flags in the help.
 pub const CONNECTION_HEADING: &str = "Connection";
@@ -147,7 +149,7 @@ impl TargetArgs {
 /// Writes to standard error, so that the result of a command stays what scripts expect.
 fn print_target(cluster: Option<&str>, place: &str) {
     let cluster = cluster.map_or("the cluster".to_owned(), |id| format!("cluster {id}"));
-    let profile = credentials::current().profile.as_ref().map(|name| format!(" (profile {name})"));
+    let profile = context().security.profile.clone().map(|name| format!(" (profile {name})"));
     print_error(&printable(&format!("target: {cluster} {place}{}", profile.unwrap_or_default())));
 }
 

@@ -13,8 +13,9 @@ use tokio::time::timeout;
 
 use crate::client::address::ListenerSet;
 use crate::client::admin::NodeClient;
+use crate::client::failure::Failure;
 use crate::client::kafka::{KafkaClient, host_port};
-use crate::exit::Failure;
+use crate::connection::context;
 
 /// The time for an answer that only serves a comparison. A part that is silent for longer contradicts nothing.
 const SIGHTING_WITHIN: Duration = Duration::from_secs(3);
@@ -39,7 +40,7 @@ impl Sighting {
         let controllers = report.controllers.iter().map(|one| &one.address);
         let brokers = report.brokers.iter().flat_map(|one| &one.endpoints);
         Ok(Self {
-            asked: format!("the admin listener {}", node.0),
+            asked: format!("the admin listener {}", node.address),
             controllers: controllers.filter_map(|address| address.parse().ok()).collect(),
             brokers: brokers.filter_map(|address| address.parse().ok()).collect(),
             cluster: report.cluster,
@@ -47,7 +48,7 @@ impl Sighting {
     }
 
     async fn by_broker(bootstrap: &[HostPort]) -> Result<Self, Failure> {
-        let mut client = KafkaClient::connect(bootstrap).await?;
+        let mut client = KafkaClient::connect(&context(), bootstrap).await?;
         let metadata = client.brokers().await?;
         let brokers = metadata.brokers.iter().filter_map(|one| host_port(&one.host, one.port).ok());
         Ok(Self {
@@ -82,7 +83,9 @@ impl Sighting {
     pub async fn by_listeners(listeners: &ListenerSet) -> Result<Option<Self>, Failure> {
         let by_admins = async {
             let mut seen = Vec::new();
-            for node in listeners.admin.iter().cloned().map(NodeClient) {
+            for node in
+                listeners.admin.iter().cloned().map(|address| NodeClient::new(&context(), address))
+            {
                 seen.extend(
                     timeout(SIGHTING_WITHIN, Self::by_admin(&node)).await.into_iter().flatten(),
                 );
@@ -98,7 +101,11 @@ impl Sighting {
 
     /// Whether an admin listener of this machine names this cluster, which it also does without a login.
     pub async fn is_named_by(&self, admin: Option<&HostPort>) -> bool {
-        let Some(node) = admin.cloned().filter(is_loopback).map(NodeClient) else { return false };
+        let Some(node) =
+            admin.cloned().filter(is_loopback).map(|address| NodeClient::new(&context(), address))
+        else {
+            return false;
+        };
         let named = timeout(SIGHTING_WITHIN, Box::pin(node.cluster_id())).await;
         matches!(named, Ok(Ok(cluster)) if cluster == self.cluster)
     }

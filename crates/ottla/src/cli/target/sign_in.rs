@@ -14,10 +14,12 @@ use super::TargetArgs;
 use super::listeners::{given_listeners, names_listeners, names_node};
 use super::login_flags::PROFILE_VARIABLE;
 use crate::client::address::ListenerSet;
-use crate::credentials::profiles::ProfileStore;
-use crate::credentials::{self, ClientOptions, ClientProperty, ConnectionSecurity};
-use crate::exit::Failure;
+use crate::client::failure::Failure;
+use crate::connection;
+use crate::credentials::{ClientOptions, ClientProperty, ConnectionSecurity};
 use crate::output::{print_error, printable};
+use crate::profiles::ProfileStore;
+use crate::prompts::TerminalPrompts;
 
 impl TargetArgs {
     /// Installs the credentials, and returns the target with the addresses of its profile or properties file. Only the
@@ -68,8 +70,8 @@ impl TargetArgs {
             ));
         }
         let is_remote = self.given_addresses().is_some_and(|given| !given.all().any(is_loopback));
-        let security = ConnectionSecurity::new(&options, node)?;
-        credentials::install(ConnectionSecurity { profile, is_remote, ..security });
+        let security = ConnectionSecurity::new(&options, node, &TerminalPrompts)?;
+        connection::install(ConnectionSecurity { profile, is_remote, ..security });
         Ok(self)
     }
 

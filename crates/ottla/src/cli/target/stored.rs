@@ -14,9 +14,9 @@ use super::TargetArgs;
 use super::listeners::{given_listeners, names_node};
 use super::sighting::Sighting;
 use crate::client::address::ListenerSet;
+use crate::client::failure::Failure;
 use crate::client::tunnel::{AdminTunnel, only_on_its_machine};
-use crate::credentials;
-use crate::exit::Failure;
+use crate::connection::context;
 use crate::runtime::block_on;
 
 impl TargetArgs {
@@ -48,16 +48,16 @@ impl TargetArgs {
         if let Some(found) = self.agreeing_settings(&settings, &seen).await? {
             return Ok(found);
         }
-        let node = listeners.admin().await?;
+        let node = listeners.admin(&context()).await?;
         let seen = Sighting::by_admin(&node).await?;
         let addresses: Vec<HostPort> = seen.controllers.iter().cloned().collect();
         let has_certificate =
             !matches!(node_transport(settings.config())?, NodeTransport::Plaintext);
-        let running = if credentials::current().has_identity() && !has_certificate {
+        let running = if context().security.has_identity() && !has_certificate {
             let tunnel = Arc::new(AdminTunnel::new(node));
             let connected = settings.clone().with_tunnel(tunnel.clone()).connect(&addresses).await;
             connected.map_err(|error| tunnel.explain(error.into()))?
-        } else if !is_loopback(&node.0) && addresses.iter().all(is_loopback) {
+        } else if !is_loopback(&node.address) && addresses.iter().all(is_loopback) {
             return Err(only_on_its_machine(&node));
         } else {
             settings.connect(&addresses).await?
@@ -81,7 +81,7 @@ impl TargetArgs {
             Some(seen) => seen,
             None if may_yield => return Ok(None),
             // This attempt waits for an election, and has the reason of its failure.
-            None => Sighting::by_admin(&listeners.admin().await?).await?,
+            None => Sighting::by_admin(&listeners.admin(&context()).await?).await?,
         };
         Ok(Some((listeners, seen)))
     }

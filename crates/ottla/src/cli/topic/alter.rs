@@ -11,9 +11,9 @@ use super::create::{ConfigArg, config, topic_configs, without_unit};
 use crate::cli::args::NodeArgs;
 use crate::cli::change_report::ChangeReport;
 use crate::client::cluster::ClusterClient;
+use crate::client::failure::{Failure, FailureKind};
 use crate::client::topic_changes::{grow_topic, set_topic_configs};
 use crate::client::topics::{TopicConfigValue, TopicPlacement, configs, describe_command};
-use crate::exit::{Failure, PARTLY_DONE};
 use crate::output::{OutputFormat, counted, print_error, printable, table};
 
 /// What `ottla topic alter` changes.
@@ -212,7 +212,9 @@ impl TopicAlteration {
         if !dry_run {
             self.grow(client, name, false).await.map_err(|failure| match self.configs.len() {
                 0 => failure,
-                _ => failure.with_advice("its configs were changed").with_code(PARTLY_DONE),
+                _ => {
+                    failure.with_advice("its configs were changed").with_kind(FailureKind::Partial)
+                }
             })?;
         }
         if after > before {

@@ -5,8 +5,8 @@ use serde::Serialize;
 use crate::cli::change_report::ChangeReport;
 use crate::cli::target::NodeAddress;
 use crate::client::cluster::ClusterClient;
+use crate::client::failure::Failure;
 use crate::client::limits::QUESTION_ROWS_MAX;
-use crate::exit::Failure;
 use crate::output::{OutputFormat, print, print_json, table};
 
 /// Connects for a change. A real one prints its target.

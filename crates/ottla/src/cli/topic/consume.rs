@@ -11,11 +11,11 @@ use super::position::{Position, out_of_range, position, time};
 use super::record_format::{RecordFields, RecordFormat};
 use crate::cli::target::NodeAddress;
 use crate::client::cluster::ClusterClient;
+use crate::client::failure::{Failure, FailureKind};
 use crate::client::limits::{LAST_RECORDS_BYTES_MAX, LAYOUT_INTERVAL, OUTPUT_BYTES};
 use crate::client::reader::{ENDLESS, TopicReader};
 use crate::client::topics::{OffsetRanges, TopicPlacement, offset_ranges};
-use crate::deadline;
-use crate::exit::{Failure, TIMED_OUT};
+use crate::deadline::DEADLINE;
 use crate::output::{OutputFormat, print_bytes};
 
 /// What `ottla topic consume` reads.
@@ -159,7 +159,8 @@ pub async fn consume(args: &ConsumeArgs) -> Result<(), Failure> {
     if args.follows() {
         ranges.values_mut().for_each(|range| range.end = ENDLESS);
     }
-    print_all(&mut client, args, &layout, TopicReader::new(name, ranges), out).await
+    let reader = TopicReader::new(&client, name, ranges);
+    print_all(&mut client, args, &layout, reader, out).await
 }
 
 async fn print_all(
@@ -169,7 +170,7 @@ async fn print_all(
     mut reader: TopicReader,
     mut out: RecordOutput,
 ) -> Result<(), Failure> {
-    let idle_max = args.timeout_ms.map(Duration::from_millis).or(deadline::timeout());
+    let idle_max = args.timeout_ms.map(Duration::from_millis).or(DEADLINE.timeout());
     let (mut last_record, mut last_layout) = (Instant::now(), Instant::now());
     while out.left > 0 && !reader.is_done() {
         let left = out.left;
@@ -186,7 +187,7 @@ async fn print_all(
                 return Ok(());
             }
             let reason = format!("topic {}: no record arrived within {idle_max:?}", layout.name);
-            return Err(Failure::new(reason).with_code(TIMED_OUT));
+            return Err(Failure::new(reason).with_kind(FailureKind::TimedOut));
         }
         if args.follows() && last_layout.elapsed() >= LAYOUT_INTERVAL {
             let partitions = layout.read_again(client).await?.select(&args.partition)?;
@@ -205,7 +206,8 @@ async fn print_newest(
     count: u32,
     out: &mut RecordOutput,
 ) -> Result<(), Failure> {
-    let (mut reader, mut newest) = (TopicReader::new(name, ranges), NewestRecords::new(count));
+    let (mut reader, mut newest) =
+        (TopicReader::new(&client, name, ranges), NewestRecords::new(count));
     while !reader.is_done() {
         let polled = reader.poll(client, |partition, record| {
             let mut text = Vec::new();

@@ -11,9 +11,9 @@ use super::change::connect;
 use crate::cli::args::NodeArgs;
 use crate::cli::change_report::ChangeReport;
 use crate::cli::target::NodeAddress;
+use crate::client::failure::Failure;
 use crate::client::topic_changes::{WantedTopic, create_topic};
 use crate::client::topics::describe_command;
-use crate::exit::Failure;
 
 /// The topic that `ottla topic create` makes.
 #[derive(Clone, Debug, Args)]

@@ -7,9 +7,9 @@ use super::change::connect;
 use crate::cli::args::NodeArgs;
 use crate::cli::change_report::ChangeReport;
 use crate::client::cluster::ClusterClient;
+use crate::client::failure::Failure;
 use crate::client::topic_changes::{confirm_earlier_changes, delete_topic};
 use crate::client::topics::{TopicPlacement, offset_ranges};
-use crate::exit::Failure;
 use crate::output::{confirm, counted};
 
 /// The topic that `ottla topic delete` deletes.

@@ -13,10 +13,10 @@ use crate::cli::args::NodeArgs;
 use crate::cli::storage::StorageArgs;
 use crate::cli::target::NodeAddress;
 use crate::client::cluster::ClusterClient;
+use crate::client::failure::Failure;
 use crate::client::topics::{
     METADATA_VERSION, TopicConfigValue, TopicPlacement, offset_ranges, visible_configs,
 };
-use crate::exit::Failure;
 use crate::output::{OutputFormat, print, print_error, print_json, print_json_with, print_rows};
 use crate::runtime::block_on;
 

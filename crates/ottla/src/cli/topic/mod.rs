@@ -16,21 +16,22 @@ mod record_format;
 mod storage;
 mod trim;
 
-use clap::{Args, Subcommand};
-
-use crate::cli::args::NodeArgs;
-use crate::cli::examples::Examples;
-use crate::exit::Failure;
-use crate::runtime::block_on;
 use alter::{AddPartitionsArgs, AlterTopicArgs};
+use clap::{Args, Subcommand};
 use consume::ConsumeArgs;
 use create::CreateTopicArgs;
-pub use create::without_unit;
 use delete::DeleteTopicArgs;
 use describe::DescribeTopicArgs;
 use produce::ProduceArgs;
 use purge::PurgeArgs;
 use trim::TrimTopicArgs;
+
+use crate::cli::args::NodeArgs;
+use crate::cli::examples::Examples;
+use crate::client::failure::Failure;
+use crate::runtime::block_on;
+
+pub use create::without_unit;
 
 /// The examples in the help of `ottla topic`.
 pub const EXAMPLES: &[Examples] = &[

@@ -13,9 +13,9 @@ use ottla_model::TimestampMs;
 use ottla_node::{parse_time, utc};
 
 use crate::client::cluster::ClusterClient;
+use crate::client::failure::Failure;
 use crate::client::limits::CLOCK_SKEW_MS_MAX;
 use crate::client::topics::{OffsetRanges, describe_command, topic_offsets};
-use crate::exit::Failure;
 
 const TIME_FORMS: &str = "a time such as 2026-12-23T14:00:00Z, an age such as 15m, or @ and the \
                           seconds or milliseconds since 1970";

@@ -21,10 +21,10 @@ use super::change::connect;
 use super::lines::LineSplitter;
 use super::record_format::{is_true, property};
 use crate::cli::target::NodeAddress;
+use crate::client::failure::{Failure, FailureKind};
 use crate::client::limits::{INPUT_BLOCK_BYTES, INPUT_BLOCKS_MAX, LINGER, PRODUCE_BYTES};
 use crate::client::topics::{TopicPlacement, visible_configs};
 use crate::client::writer::{PartitionedRecords, TopicWriter};
-use crate::exit::{DENIED, Failure};
 use crate::output::printable;
 
 /// Bytes of a record besides its key and value, at most.
@@ -103,7 +103,8 @@ pub async fn produce(args: &ProduceArgs) -> Result<(), Failure> {
         if let Err(failure) = writer.write(records).await {
             let in_doubt = if writer.may_have_stored() { count } else { 0 };
             let reason = Failure::new(format!("{}: {failure}", line_numbers(stored + 1, count)));
-            let reason = if failure.is_denied() { reason.with_code(DENIED) } else { reason };
+            let reason =
+                if failure.is_denied() { reason.with_kind(FailureKind::Denied) } else { reason };
             return Err(reason.with_advice(&outcome(stored, in_doubt)));
         }
         stored += count;

@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use crate::cli::job::print_run;
 use crate::cli::storage::{StorageArgs, with_access};
-use crate::exit::Failure;
+use crate::client::failure::Failure;
 use crate::output::human_bytes;
 use crate::progress::with_progress;
 

@@ -12,7 +12,7 @@ use ottla_node::utc;
 use ottla_wire::fetched::FetchedRecord;
 use serde::Serialize;
 
-use crate::exit::Failure;
+use crate::client::failure::Failure;
 use crate::output::{OutputFormat, json_line, print_error, printable};
 
 /// The parts of a record that are printed before its value, in the order of Kafka's console consumer.

@@ -5,7 +5,7 @@ use ottla_operations::objects::{TopicLevel, topic_storage};
 
 use crate::cli::storage::with_control;
 use crate::cli::target::TargetArgs;
-use crate::exit::{Failure, NOT_FOUND};
+use crate::client::failure::{Failure, FailureKind};
 use crate::output::{OutputFormat, human_bytes, print_json, print_rows};
 
 /// Prints where the records of a topic are.
@@ -15,7 +15,9 @@ pub fn describe_storage(
     target: &TargetArgs,
 ) -> Result<(), Failure> {
     with_control(target, Intent::Read, async |access| {
-        let missing = || Failure::new(format!("topic {name} does not exist")).with_code(NOT_FOUND);
+        let missing = || {
+            Failure::new(format!("topic {name} does not exist")).with_kind(FailureKind::NotFound)
+        };
         let levels = topic_storage(access, name).await?.ok_or_else(missing)?;
         if output == OutputFormat::Json {
             return print_json("TopicLevel", &levels);

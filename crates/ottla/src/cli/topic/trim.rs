@@ -12,10 +12,10 @@ use super::position::{Position, PositionFlags, out_of_range};
 use crate::cli::args::NodeArgs;
 use crate::cli::change_report::ChangeReport;
 use crate::client::cluster::{ClusterClient, is_transient, outcome_unknown, refusal};
+use crate::client::failure::{Failure, FailureKind};
 use crate::client::kafka::topic_name;
 use crate::client::limits::CHANGE_TIMEOUT_MS;
 use crate::client::topics::{TopicPlacement, describe_command, offset_ranges, visible_configs};
-use crate::exit::{Failure, PARTLY_DONE};
 use crate::output::{confirm, counted, print_error};
 
 const DELETE_RECORDS_VERSION: i16 = 2;
@@ -147,7 +147,7 @@ async fn delete_records(
         0 => failure.with_advice(UNCHANGED),
         count => {
             let advice = format!("{} trimmed; see `{describe}`", counted(count, "other partition"));
-            failure.with_advice(&advice).with_code(PARTLY_DONE)
+            failure.with_advice(&advice).with_kind(FailureKind::Partial)
         }
     })
 }

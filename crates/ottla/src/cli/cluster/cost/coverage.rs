@@ -13,8 +13,9 @@ use serde::Serialize;
 
 use crate::client::address::{ListenerSet, admin_listener_of};
 use crate::client::admin::NodeClient;
-use crate::deadline;
-use crate::exit::Failure;
+use crate::client::failure::Failure;
+use crate::connection::context;
+use crate::deadline::{self, DEADLINE};
 
 const USAGE_PATH: &str = "/cluster/usage";
 
@@ -44,24 +45,25 @@ struct UsageSearch {
 impl CostCoverage {
     /// Asks these admin listeners, and then the brokers whose counters are still missing.
     pub async fn collect(mut given: Vec<HostPort>) -> Result<Self, Failure> {
-        let first = ListenerSet { admin: given.clone(), bootstrap: Vec::new() }.admin().await?;
+        let first =
+            ListenerSet { admin: given.clone(), bootstrap: Vec::new() }.admin(&context()).await?;
         let report = first.cluster().await?;
         let usage = ClusterUsage::of(&report.clone().into()).map_err(Failure::new)?;
         let mut search = UsageSearch { usage, unnamed: Vec::new() };
         // The listener that is known to answer comes first.
-        given.sort_by_key(|address| (*address != first.0, address.clone()));
+        given.sort_by_key(|address| (*address != first.address, address.clone()));
         given.dedup();
-        for listener in given.into_iter().map(NodeClient) {
+        for listener in given.into_iter().map(|address| NodeClient::new(&context(), address)) {
             if search.is_complete() {
                 break;
             }
             // Its node is named among the missing ones.
             if let Ok(Some(metrics)) = search.ask(&listener).await {
-                search.add_unnamed(listener.0, metrics);
+                search.add_unnamed(listener.address, metrics);
             }
         }
         search.ask_brokers(&report).await;
-        if deadline::is_over() && !search.is_complete() {
+        if DEADLINE.is_over() && !search.is_complete() {
             return Err(deadline::passed());
         }
         Ok(search.finish())
@@ -101,14 +103,15 @@ impl UsageSearch {
             let Some(endpoint) = endpoint.filter(|_| self.is_earlier(broker.node)) else {
                 continue;
             };
-            let found = admin_listener_of((broker.node, &endpoint), &report.cluster).await;
+            let found =
+                admin_listener_of(&context(), (broker.node, &endpoint), &report.cluster).await;
             // A loopback address of another machine leads to a node of this one.
             let is_own =
-                |listener: &NodeClient| is_loopback(&endpoint) || !is_loopback(&listener.0);
+                |listener: &NodeClient| is_loopback(&endpoint) || !is_loopback(&listener.address);
             if let Some(listener) = found.ok().filter(is_own)
                 && let Ok(Some(metrics)) = self.ask(&listener).await
             {
-                self.add_named(broker.node, &listener.0, metrics);
+                self.add_named(broker.node, &listener.address, metrics);
             }
         }
     }

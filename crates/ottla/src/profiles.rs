@@ -5,10 +5,10 @@ use std::io::{self, ErrorKind, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
-use super::options::ClientOptions;
-use super::secrets::file_failure;
+use crate::client::failure::{Failure, FailureKind};
 use crate::client::limits::PROFILE_NAME_BYTES_MAX;
-use crate::exit::{Failure, NOT_FOUND};
+use crate::credentials::ClientOptions;
+use crate::credentials::secrets::file_failure;
 use crate::output::{print_error, printable, quoted};
 
 const EXTENSION: &str = ".properties";
@@ -129,7 +129,7 @@ fn missing(name: &str, path: &Path, error: &io::Error) -> Failure {
         return file_failure(path, error);
     }
     let reason = format!("profile {} does not exist; see `ottla profile list`", printable(name));
-    Failure::new(reason).with_code(NOT_FOUND)
+    Failure::new(reason).with_kind(FailureKind::NotFound)
 }
 
 #[cfg(test)]

@@ -1,0 +1,24 @@
+//! The one client of this process's command. Its target calls [`install`] before the first connection.
+
+use std::sync::{Arc, OnceLock};
+
+use crate::client::context::ClientContext;
+use crate::credentials::ConnectionSecurity;
+use crate::deadline::DEADLINE;
+use crate::output::print_error;
+
+static INSTALLED: OnceLock<Arc<ClientContext>> = OnceLock::new();
+
+/// Sets the security of all connections of this process.
+pub fn install(security: ConnectionSecurity) {
+    assert!(INSTALLED.set(with_security(security)).is_ok(), "a command has one target");
+}
+
+/// The context of this process's connections.
+pub fn context() -> Arc<ClientContext> {
+    INSTALLED.get().cloned().unwrap_or_else(|| with_security(ConnectionSecurity::default()))
+}
+
+fn with_security(security: ConnectionSecurity) -> Arc<ClientContext> {
+    ClientContext::new(security, DEADLINE.clone(), print_error)
+}
