@@ -12,7 +12,6 @@ mod admin;
 pub mod limits;
 
 pub use admin::{
-    Admin, AdminLogin, AdminSecurity, AdminTls, AllowedHosts, ApiList, COMMAND_HEADER, ClientList,
-    LogFilterChange, LogFilterOutcome, NodeList, Phase, Revocation, RevocationOutcome,
-    TUNNEL_PROTOCOL, openapi, realm_of,
+    Admin, AdminLogin, AdminSecurity, AdminTls, AllowedHosts, ApiList, ClientList, LogFilterChange,
+    LogFilterOutcome, NodeList, Phase, Revocation, RevocationOutcome, openapi,
 };

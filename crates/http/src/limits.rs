@@ -15,9 +15,6 @@ pub const ADMIN_CONNECTION_TIME_MAX: Duration = Duration::from_secs(10);
 /// The request line and the headers of a request. A bearer token has a few KiB.
 pub const ADMIN_HEAD_BYTES_MAX: usize = 32 << 10;
 
-/// The characters of the cluster id in a challenge: 36 of its 128 bits.
-pub const REALM_CHARS: usize = 6;
-
 /// Concurrent tunnels to controllers. A command needs two for each controller.
 pub const TUNNELS_MAX: usize = 64;
 

@@ -1,7 +1,7 @@
 //! Addresses of nodes, and the profile that a broker registers with.
 
 use std::fmt;
-use std::net::Ipv6Addr;
+use std::net::{IpAddr, Ipv6Addr};
 use std::str::FromStr;
 use std::sync::Arc;
 
@@ -104,6 +104,13 @@ impl BrokerProfile {
     pub fn is_too_old_for(&self, level: FeatureLevel) -> bool {
         self.feature_level != FeatureLevel::NONE && self.feature_level < level
     }
+}
+
+/// Whether the address means the machine of its user.
+pub fn is_loopback(address: &HostPort) -> bool {
+    let is_loopback = address.host.parse().is_ok_and(|ip: IpAddr| ip.to_canonical().is_loopback());
+    let last_label = address.host.trim_end_matches('.').rsplit('.').next();
+    is_loopback || last_label.is_some_and(|label| label.eq_ignore_ascii_case("localhost"))
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@
 //! term, never leaves the control plane.) Nothing here does I/O or allocates more than a name. Encodings
 //! are in `ottla-format` (durable) and `ottla-wire` (Kafka).
 
+pub mod admin_port;
 mod archive;
 mod broker;
 mod client_key;
@@ -19,6 +20,7 @@ mod name;
 mod object;
 mod offset;
 mod partition;
+pub mod position;
 mod producer;
 mod rendezvous;
 mod security;
@@ -33,7 +35,7 @@ pub use broker::{Az, BrokerAuthor, BrokerEpoch, BrokerId, ClusterId, ProcessNonc
 pub use client_key::ClientKey;
 pub use client_zones::{AddressBlock, ClientZones, NotClientZones};
 pub use endpoint::{
-    BrokerProfile, Endpoint, HostPort, NotHostPort, SOFTWARE_VERSION, is_listener_name,
+    BrokerProfile, Endpoint, HostPort, NotHostPort, SOFTWARE_VERSION, is_listener_name, is_loopback,
 };
 pub use extent::ExtentFlags;
 pub use feature_level::FeatureLevel;
@@ -50,7 +52,9 @@ pub use security::{
     AclBinding, AclOperation, AclPermission, AclResource, ClientAuth, CredentialSerials,
     PatternType, Principal, ResourceType, SaslMechanism, ScramMechanism, SecurityProtocol,
 };
-pub use terminal::{acts_on_terminal, human_bytes, outside_reason, printable, quoted, shell_word};
+pub use terminal::{
+    acts_on_terminal, counted, human_bytes, outside_reason, printable, quoted, shell_word,
+};
 pub use text::{NotText, decode_text};
 pub use time::{TimestampMs, TimestampType};
 pub use transaction::{AbortedRange, ProducerIdAndEpoch, TransactionState, TransactionalId};

@@ -1,5 +1,11 @@
 //! Text for terminals and commands: sizes, and names that users have chosen.
 
+/// A number with its noun: `1 record`, `2 records`.
+pub fn counted(number: impl std::fmt::Display, noun: &str) -> String {
+    let number = number.to_string();
+    format!("{number} {noun}{}", if number == "1" { "" } else { "s" })
+}
+
 /// A text of another process, with escapes for the characters that a terminal would act on.
 pub fn printable(text: &str) -> String {
     let mut printed = String::with_capacity(text.len());

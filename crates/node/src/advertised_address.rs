@@ -3,7 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use ottla_config::Role;
-use ottla_model::HostPort;
+use ottla_model::{HostPort, is_loopback};
 use ottla_service::ListenerOptions;
 
 use crate::options::NodeOptions;
@@ -97,13 +97,6 @@ fn problem(listen: SocketAddr, advertised: &HostPort, is_spread: bool) -> Option
     } else {
         None
     }
-}
-
-/// Whether the address means the machine of its user.
-pub fn is_loopback(address: &HostPort) -> bool {
-    let is_loopback = address.host.parse().is_ok_and(|ip: IpAddr| ip.to_canonical().is_loopback());
-    let last_label = address.host.trim_end_matches('.').rsplit('.').next();
-    is_loopback || last_label.is_some_and(|label| label.eq_ignore_ascii_case("localhost"))
 }
 
 fn is_wildcard(address: &HostPort) -> bool {

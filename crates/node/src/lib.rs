@@ -65,7 +65,7 @@ mod tests;
 mod time_text;
 mod unfinished_copy;
 
-pub use advertised_address::{is_loopback, unusable_addresses};
+pub use advertised_address::unusable_addresses;
 pub use checked_settings::{CheckedSettings, fit_to_memory};
 pub use cluster_options::ClusterOptions;
 pub use controller::controller_settings;

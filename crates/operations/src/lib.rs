@@ -9,7 +9,7 @@
 //! | estimate the cost of a month | [`cost`] |
 //! | show versions, raise the feature level | [`upgrade`] |
 //! | check an object store | [`store_check`] |
-//! | name the service behind a wrong port | [`PortKind`] |
+//! | reach the controllers through an admin listener | [`tunnel`] |
 //!
 //! Most of them work on a [`ClusterAccess`]: the control plane and the bucket of a running cluster, or
 //! of a stopped node. The serialized names of the reports are the JSON keys of the command line.
@@ -23,6 +23,7 @@ mod access;
 mod bucket_settings;
 pub mod cost;
 mod error;
+mod failures;
 pub mod fsck;
 pub mod jobs;
 mod lease;
@@ -31,10 +32,11 @@ mod lost_extents;
 mod object_copies;
 pub mod objects;
 mod offset_gaps;
-mod ports;
+
 pub mod progress;
 mod restore;
 pub mod store_check;
+pub mod tunnel;
 pub mod upgrade;
 
 pub use access::{
@@ -47,7 +49,7 @@ pub use error::OperationError;
 pub use ottla_archive::LostChange;
 pub use ottla_node::node_transport;
 pub use ottla_rpc::{NodeStream, NodeTransport, NodeTunnel};
-pub use ports::PortKind;
+
 pub use restore::{
     ArchiveGaps, BackupReport, CopyProgress, LifeSign, NextStart, OldCluster, OldState,
     Recommitted, RestoreError, RestoreOutcome, RestorePlan, RestoreReport, RestoredDirectory,

@@ -14,12 +14,3 @@ pub const DIRECTORY_WITHIN: Duration = Duration::from_secs(5);
 
 /// The pause between two looks at such a directory.
 pub const DIRECTORY_PAUSE: Duration = Duration::from_millis(20);
-
-/// The time for a port to answer in the expected protocol, before it is asked in the others.
-pub const PROBE_OF_EXPECTED_WITHIN: Duration = Duration::from_secs(1);
-
-/// The time for a port to answer in any protocol. A silent one delays its error by this much.
-pub const PROBE_WITHIN: Duration = Duration::from_secs(3);
-
-/// The part of an answer that a probe reads. A node's metrics name Ottla in their first lines.
-pub const PROBE_ANSWER_BYTES_MAX: u64 = 64 << 10;

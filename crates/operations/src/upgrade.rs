@@ -7,12 +7,13 @@
 use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
+use ottla_client::ports::node_at;
 use ottla_control_api::{CallError, NotArchived, TypedCalls as _, commands, confirm_archived};
 use ottla_format::command::LevelRefusal;
 use ottla_format::feature_level::{FeatureLevel, NEWEST};
 use serde::Serialize;
 
-use crate::access::{RunningControllers, node_at};
+use crate::access::RunningControllers;
 
 /// The reason why the feature level is not raised.
 #[derive(Debug, thiserror::Error)]

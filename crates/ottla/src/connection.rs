@@ -2,8 +2,9 @@
 
 use std::sync::{Arc, OnceLock};
 
-use crate::client::context::ClientContext;
-use crate::credentials::ConnectionSecurity;
+use ottla_client::context::ClientContext;
+use ottla_client::credentials::ConnectionSecurity;
+
 use crate::deadline::DEADLINE;
 use crate::output::print_error;
 

@@ -9,12 +9,11 @@ use std::pin::pin;
 use std::sync::LazyLock;
 use std::time::Duration;
 
+use ottla_client::deadline::Deadline;
+use ottla_client::failure::{Failure, FailureKind};
 use ottla_config::show_duration;
 use ottla_env::delay;
 use tokio::time::Instant;
-
-use crate::client::deadline::Deadline;
-use crate::client::failure::{Failure, FailureKind};
 
 /// The time after the deadline in which a request or a wait reports its own, more exact error.
 const OWN_ERROR_WITHIN: Duration = Duration::from_millis(500);

@@ -2,14 +2,9 @@
 
 use std::process::ExitCode;
 
-use ottla_node::{NodeStartError, OptionsError};
-use ottla_operations::objects::InspectError;
-use ottla_operations::store_check::StoreCheckError;
-use ottla_operations::upgrade::UpgradeError;
-use ottla_operations::{AccessError, OperationError, RestoreError};
+use ottla_client::failure::{Failure, FailureKind};
 use ottla_telemetry::logs;
 
-use crate::client::failure::{Failure, FailureKind};
 use crate::output::printable;
 
 /// All exit codes with their meanings.
@@ -34,33 +29,3 @@ pub fn report(failure: &Failure) -> ExitCode {
     }
     ExitCode::from(failure.kind() as u8)
 }
-
-impl From<InspectError> for Failure {
-    fn from(error: InspectError) -> Self {
-        match error {
-            InspectError::NotFound { .. } => Self::new(error).with_kind(FailureKind::NotFound),
-            other => anyhow::Error::from(other).into(),
-        }
-    }
-}
-
-/// Converts each of these errors with its chain of causes.
-macro_rules! failure_from {
-    ($($error:ty),+) => {$(
-        impl From<$error> for Failure {
-            fn from(error: $error) -> Self {
-                anyhow::Error::from(error).into()
-            }
-        }
-    )+};
-}
-
-failure_from!(
-    AccessError,
-    NodeStartError,
-    OperationError,
-    OptionsError,
-    RestoreError,
-    StoreCheckError,
-    UpgradeError
-);

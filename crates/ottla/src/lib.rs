@@ -13,7 +13,7 @@ pub use facade::{
     Node, NodeOptions, OldCluster, RestoredDirectory, StaleCopyCheck, WriteSettings, back_up,
     object_store, restore, restore_without_missing,
 };
-pub use ottla_http::COMMAND_HEADER;
+pub use ottla_model::admin_port::COMMAND_HEADER;
 pub use ottla_monitor::{BrokerReport, ClusterReport, ControllerReport};
 pub use ottla_node::{ClusterOptions, DRAIN_MAX, NodeEnd, NodeEnvironment, parse_time, utc};
 pub use ottla_operations::{BackupReport, CopyProgress, OldState, Recommitted, RestoreReport};

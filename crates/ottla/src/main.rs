@@ -1,16 +1,15 @@
 //! `ottla`: the server and the operations command line in one binary.
 //!
-//! [`cli`] defines the commands and prints their results. [`run`] runs a node, and [`client`] talks
-//! to a running one, with the [`credentials`] of the command.
-//! The work on stored data is in `ottla-operations`.
+//! [`cli`] parses the commands and prints their results, and [`run`] runs a node. The work of commands is in
+//! `ottla-operations`, and their requests are in `ottla-client`.
 //!
 //! Results go to standard output, logs and errors to standard error. A failed command prints one
 //! line and has an exit code ([`exit`]).
 
 mod cli;
-mod client;
+
 mod connection;
-mod credentials;
+
 mod deadline;
 mod exit;
 mod output;

@@ -3,18 +3,18 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, BufRead, ErrorKind, Write};
-use std::{fmt, thread};
+use std::thread;
 
 use anyhow::Context as _;
 use clap::ValueEnum;
+use ottla_client::failure::Failure;
 use ottla_model::acts_on_terminal;
 use ottla_telemetry::logs;
 use serde::Serialize;
 
-use crate::client::failure::Failure;
 use crate::deadline::DEADLINE;
 
-pub use ottla_model::{human_bytes, printable, quoted, shell_word};
+pub use ottla_model::{counted, human_bytes, printable, quoted};
 
 /// The form of a command's output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -74,12 +74,6 @@ pub fn print_error(line: &str) {
 
 fn printable_lines(text: &str) -> String {
     text.split('\n').map(printable).collect::<Vec<_>>().join("\n")
-}
-
-/// A number with its noun: `1 record`, `2 records`.
-pub fn counted(number: impl fmt::Display, noun: &str) -> String {
-    let number = number.to_string();
-    format!("{number} {noun}{}", if number == "1" { "" } else { "s" })
 }
 
 /// Marks the first cell of a column that is aligned at the right, as numbers are.

@@ -5,10 +5,11 @@ use std::io::{self, ErrorKind, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
-use crate::client::failure::{Failure, FailureKind};
-use crate::client::limits::PROFILE_NAME_BYTES_MAX;
-use crate::credentials::ClientOptions;
-use crate::credentials::secrets::file_failure;
+use ottla_client::credentials::ClientOptions;
+use ottla_client::credentials::secrets::file_failure;
+use ottla_client::failure::{Failure, FailureKind};
+use ottla_client::limits::PROFILE_NAME_BYTES_MAX;
+
 use crate::output::{print_error, printable, quoted};
 
 const EXTENSION: &str = ".properties";
@@ -135,7 +136,7 @@ fn missing(name: &str, path: &Path, error: &io::Error) -> Failure {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::credentials::ClientProperty;
+    use ottla_client::credentials::ClientProperty;
 
     #[test]
     fn a_profile_is_private_has_absolute_paths_and_stays_in_its_directory() {

@@ -4,11 +4,11 @@ use std::io::{self, BufRead as _, IsTerminal as _, Read as _};
 use std::path::Path;
 
 use console::Term;
+use ottla_client::credentials::SecretPrompts;
+use ottla_client::credentials::secrets::{STANDARD_INPUT, one_line, read_secret_file};
+use ottla_client::failure::Failure;
+use ottla_client::limits::CREDENTIAL_FILE_BYTES_MAX;
 
-use crate::client::failure::Failure;
-use crate::client::limits::CREDENTIAL_FILE_BYTES_MAX;
-use crate::credentials::SecretPrompts;
-use crate::credentials::secrets::{STANDARD_INPUT, one_line, read_secret_file};
 use crate::deadline::DEADLINE;
 use crate::output::printable;
 

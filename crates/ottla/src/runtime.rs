@@ -1,9 +1,9 @@
 //! The runtimes of commands. Both end their work at the deadline of `--timeout`.
 
 use anyhow::Context as _;
+use ottla_client::failure::Failure;
 use tokio::runtime::Builder;
 
-use crate::client::failure::Failure;
 use crate::deadline;
 
 /// Waits for the answer of a node.

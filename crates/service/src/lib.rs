@@ -55,9 +55,7 @@ pub mod stop;
 
 pub use caller::Stake;
 pub use configs::broker::reference_page as broker_configs_page;
-pub use options::{
-    ADMIN_LISTEN_CONFIG, BrokerOptions, EdgeOptions, LISTENER_DEFAULT, ListenerOptions,
-};
+pub use options::{BrokerOptions, EdgeOptions, LISTENER_DEFAULT, ListenerOptions};
 pub use routing::placement::balanced::is_virtual;
 pub use running::{BrokerParts, RegisteredService, RunningService, ServiceStartError};
 pub use security::BrokerSecurity;

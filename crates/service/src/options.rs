@@ -16,9 +16,6 @@ use crate::limits;
 /// The name of the first listener, unless it has TLS or authentication.
 pub const LISTENER_DEFAULT: &str = "PLAINTEXT";
 
-/// The name of the broker config that shows [`BrokerOptions::admin`].
-pub const ADMIN_LISTEN_CONFIG: &str = "ottla.admin.listen";
-
 /// A broker's settings.
 #[derive(Clone, Debug)]
 pub struct BrokerOptions {

@@ -31,6 +31,7 @@ use axum::http::StatusCode;
 use futures_util::future::{OptionFuture, join3};
 use ottla_env::VitalTasks;
 use ottla_env::net::Listener;
+use ottla_model::admin_port::{COMMAND_HEADER, TUNNEL_PROTOCOL};
 use ottla_monitor::observer::Observer;
 use ottla_monitor::{ClusterReporter, ControllerRoll};
 use ottla_service::Service;
@@ -48,7 +49,6 @@ pub use self::api::{
 };
 pub use self::gate::{AdminLogin, AdminSecurity, AdminTls};
 pub use self::hosts::AllowedHosts;
-pub use self::routes::realm_of;
 
 /// The name by which `log.filter` selects these lines.
 const LOG_TARGET: &str = "ottla::admin";
@@ -96,12 +96,6 @@ struct ReportSources {
 
 /// The reason why a request has no result, with its status.
 type HttpRefusal = (StatusCode, String);
-
-/// The value of the header `Upgrade` in a request for a tunnel to a controller.
-pub const TUNNEL_PROTOCOL: &str = "ottla-rpc";
-
-/// The header of a request that changes something. No page of another site can make a browser send it.
-pub const COMMAND_HEADER: &str = "ottla-command";
 
 impl Admin {
     /// Serves all routes on the first listener, and only probes and metrics on the second.

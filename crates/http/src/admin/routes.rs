@@ -8,11 +8,11 @@ use axum::http::{HeaderValue, Method, StatusCode, header};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::{MethodRouter, get, post};
+use ottla_model::admin_port::realm_of;
 
 use super::connections::{AdminClient, PortPurpose};
 use super::gate::{AdminRequest, AdminRight};
 use super::{Shared, api, console, handlers, tunnel};
-use crate::limits::REALM_CHARS;
 
 const CLUSTER_METRICS: &str = "/metrics/cluster";
 
@@ -106,12 +106,6 @@ async fn guard(
         status => entry.finish(&if status.as_u16() < 400 { Ok(()) } else { Err(status) }),
     }
     response
-}
-
-/// The realm of a cluster's admin ports, by which a command checks where it sends a password. The rest of the id stays
-/// unknown to strangers: the decoy salts of SCRAM follow from it.
-pub fn realm_of(cluster: &str) -> &str {
-    cluster.get(..REALM_CHARS).unwrap_or(cluster)
 }
 
 /// Adds the challenge to a 401.

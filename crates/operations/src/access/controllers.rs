@@ -3,17 +3,17 @@
 use std::sync::Arc;
 
 use futures_util::future::join_all;
+use ottla_client::ports::PortKind;
 use ottla_control_api::remote::{ClusterControlPlane, ControlPlaneClients, KnownControllers};
 use ottla_control_api::{BrokerInfo, CallError, ControlPlane, TypedCalls as _, queries};
 use ottla_env::{Random, VitalTasks};
 use ottla_model::{ClusterId, HostPort};
-use ottla_rpc::{COMMAND_NODE_ID, LocalNode, NodeTransport, PeerNode, Peers};
+use ottla_rpc::{COMMAND_NODE_ID, LocalNode, NodeTransport, Peers};
 use ottla_telemetry::Metrics;
 use tokio::time::Instant;
 
 use super::error::AccessError;
 use super::leader_calls::LeaderCalls;
-use crate::ports::PortKind;
 
 /// The controllers of a running cluster.
 pub struct RunningControllers {
@@ -61,21 +61,6 @@ impl RunningControllers {
     pub async fn brokers(&self) -> Result<Vec<BrokerInfo>, CallError> {
         self.control.ask(queries::brokers()).await
     }
-}
-
-/// Asks who is at an address, whatever its cluster. `None`: nobody answers.
-pub async fn node_at(address: &HostPort, transport: &NodeTransport) -> Option<PeerNode> {
-    unjoined_peers(transport).identify(address, transport.connect_timeout()).await.ok()
-}
-
-/// Connections of a process that belongs to no cluster.
-pub fn unjoined_peers(transport: &NodeTransport) -> Peers {
-    Peers::new(
-        LocalNode::new(COMMAND_NODE_ID, None).with_transport(transport.clone()),
-        Metrics::new(),
-        VitalTasks::default(),
-        Random::system(),
-    )
 }
 
 /// The cluster of a controller, or the reason why it names none.

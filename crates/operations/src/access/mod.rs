@@ -45,7 +45,7 @@ use crate::limits::{LEADER_WITHIN, UNUSED_STORE_PROOF_WITHIN};
 use crate::progress::{self, StepUnit};
 
 pub use controllers::RunningControllers;
-pub(crate) use controllers::node_at;
+
 pub use error::AccessError;
 pub use last_start::record_start;
 pub use stopped::{StoppedDirectory, StoppedNode};

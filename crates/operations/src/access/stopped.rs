@@ -7,6 +7,7 @@ use std::ops::Deref;
 use std::path::Path;
 use std::sync::Arc;
 
+use ottla_client::ports::unjoined_peers;
 use ottla_config::Config;
 use ottla_control_plane::controller::{BucketOptions, Controller, OpenedController};
 use ottla_env::{Clock, Random};
@@ -16,7 +17,6 @@ use ottla_object_io::{StoreAt, StoreUrl};
 use ottla_rpc::NodeTransport;
 use ottla_telemetry::Metrics;
 
-use super::controllers::unjoined_peers;
 use super::directory::NodeDirectory;
 use super::error::AccessError;
 use super::{Intent, check_owner};

@@ -13,6 +13,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use ottla_client::ports::node_at;
 use ottla_config::{Config, ConfigErrors, EffectiveSetting, LoadedConfig, Origin, Role, Sources};
 use ottla_env::delay;
 use ottla_model::HostPort;
@@ -20,7 +21,7 @@ use ottla_node::{OptionsError, node_transport};
 use ottla_rpc::{NodeTransport, NodeTunnel};
 use tokio::time::Instant;
 
-use super::controllers::{RunningControllers, node_at};
+use super::controllers::RunningControllers;
 use super::directory::NodeDirectory;
 use super::error::AccessError;
 use super::last_start::{is_recorded, variable};

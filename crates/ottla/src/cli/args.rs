@@ -6,10 +6,10 @@ use std::sync::Once;
 use std::time::Duration;
 
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
+use ottla_client::failure::Failure;
 use ottla_config::{Config, LoadedConfig, SettingInfo, Sources, parse_duration, settings};
 
 use crate::cli::target::NodeAddress;
-use crate::client::failure::Failure;
 use crate::deadline::DEADLINE;
 use crate::output::{OutputFormat, print_error, printable};
 

@@ -2,11 +2,11 @@
 
 use std::fmt;
 
+use ottla_client::cluster::ClusterClient;
+use ottla_client::failure::Failure;
+use ottla_client::topic_changes::confirm_earlier_changes;
 use serde::Serialize;
 
-use crate::client::cluster::ClusterClient;
-use crate::client::failure::Failure;
-use crate::client::topic_changes::confirm_earlier_changes;
 use crate::output::{OutputFormat, print, print_json, printable};
 
 /// A change that was made, or only looked at.

@@ -1,13 +1,13 @@
 //! `ottla client`: the connected clients of all brokers.
 
 use clap::Subcommand;
+use ottla_client::failure::Failure;
+use ottla_client::http::percent_encoded;
 use ottla_http::ClientList;
 use ottla_monitor::activity::ConnectedClient;
 
 use crate::cli::args::NodeArgs;
 use crate::cli::examples::Examples;
-use crate::client::failure::Failure;
-use crate::client::http::percent_encoded;
 use crate::output::{OutputFormat, human_bytes, print_error, print_json, print_rows};
 use crate::runtime::block_on;
 

@@ -1,9 +1,9 @@
 //! The report of a cluster, for `ottla cluster` and `ottla quorum`.
 
+use ottla_client::failure::Failure;
 use ottla_monitor::{BrokerReport, ClusterReport, ControllerReport};
 
 use crate::cli::args::NodeArgs;
-use crate::client::failure::Failure;
 use crate::output::table;
 use crate::runtime::block_on;
 

@@ -1,12 +1,12 @@
 //! `ottla config`: the settings of a node.
 
 use clap::Subcommand;
+use ottla_client::failure::Failure;
 use ottla_node::{MachineMemory, NodeOptions, fit_to_memory};
 use ottla_object_io::CloudAccess;
 
 use crate::cli::args::SettingArgs;
 use crate::cli::examples::Examples;
-use crate::client::failure::Failure;
 use crate::output::{print, print_error, printable};
 use crate::run;
 

@@ -1,13 +1,13 @@
 //! `ottla doctor`: the ranked findings about a cluster.
 
 use hyper::Method;
+use ottla_client::admin::NodeClient;
+use ottla_client::failure::{Failure, FailureKind};
 use ottla_monitor::health::{Diagnosis, Finding, HealthVerdict, Severity};
 
 use crate::cli::args::NodeArgs;
 use crate::cli::cluster::no_answer;
 use crate::cli::examples::Examples;
-use crate::client::admin::NodeClient;
-use crate::client::failure::{Failure, FailureKind};
 use crate::deadline::DEADLINE;
 use crate::output::{OutputFormat, counted, print, print_json_with, printable};
 use crate::runtime::block_on;

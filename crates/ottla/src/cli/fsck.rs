@@ -1,6 +1,7 @@
 //! `ottla fsck`: checks a cluster's objects, and repairs them on request.
 
 use clap::Args;
+use ottla_client::failure::{Failure, FailureKind};
 use ottla_node::object_store;
 use ottla_operations::fsck::{Findings, Repaired, abort_old_uploads, check, repair};
 use ottla_operations::{BucketSettings, ClusterAccess, Intent};
@@ -8,7 +9,6 @@ use ottla_operations::{BucketSettings, ClusterAccess, Intent};
 use crate::cli::examples::Examples;
 use crate::cli::storage::with_access;
 use crate::cli::target::TargetArgs;
-use crate::client::failure::{Failure, FailureKind};
 use crate::output::{OutputFormat, confirm, print, print_json, printable};
 use crate::progress::with_progress;
 
@@ -49,7 +49,7 @@ pub struct CheckArgs {
 pub fn run_fsck(args: CheckArgs) -> Result<(), Failure> {
     let intent = if args.repair { Intent::Change } else { Intent::Read };
     with_access(&args.target, intent, async |access, config| {
-        let (url, options) = object_store(config, None)?;
+        let (url, options) = object_store(config, None).map_err(anyhow::Error::from)?;
         let settings = BucketSettings::read(&url, &options).await;
         let done = check_and_repair(access, &args, settings).await;
         if args.repair && done.is_ok() {

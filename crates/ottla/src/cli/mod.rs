@@ -57,6 +57,7 @@ use merge::MergeCommand;
 use node::NodeCommand;
 use object::StoredObjectCommand;
 use object_store::ObjectStoreCommand;
+use ottla_client::failure::Failure;
 use profile::ProfileCommand;
 use quorum::QuorumCommand;
 use quota::QuotaCommand;
@@ -65,7 +66,6 @@ use topic::TopicCommand;
 use txn::TxnCommand;
 use user::UserCommand;
 
-use crate::client::failure::Failure;
 use crate::deadline::DEADLINE;
 use crate::output::{print, print_bytes};
 use crate::program;

@@ -3,6 +3,9 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use ottla_client::admin::NodeClient;
+use ottla_client::failure::{Failure, FailureKind};
+use ottla_client::kafka::KafkaClient;
 use ottla_env::delay;
 use ottla_model::{BrokerId, HostPort};
 use ottla_monitor::{BrokerReport, ClusterReport};
@@ -15,9 +18,6 @@ use crate::cli::change_report::ChangeReport;
 use crate::cli::cluster_report::{brokers_table, report_of};
 use crate::cli::examples::Examples;
 use crate::cli::target::NodeAddress;
-use crate::client::admin::NodeClient;
-use crate::client::failure::{Failure, FailureKind};
-use crate::client::kafka::KafkaClient;
 use crate::connection::context;
 use crate::output::{OutputFormat, confirm, print, print_json};
 use crate::progress::with_progress;

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use clap::Subcommand;
+use ottla_client::failure::{Failure, FailureKind};
 use ottla_config::Config;
 use ottla_operations::objects::{
     self, LevelLine, ObjectLine, ObjectReport, OrphanLine, TopicLine, Verification,
@@ -11,7 +12,6 @@ use ottla_operations::{ClusterAccess, ControlAccess, Intent};
 
 use crate::cli::examples::Examples;
 use crate::cli::storage::{StorageArgs, with_access, with_control};
-use crate::client::failure::{Failure, FailureKind};
 use crate::output::{OutputFormat, human_bytes, print, print_json, print_rows, table};
 use crate::progress::with_progress;
 use crate::runtime::block_on_threads;

@@ -2,11 +2,11 @@
 
 use anyhow::Context as _;
 use clap::Subcommand;
+use ottla_client::failure::Failure;
 use ottla_operations::store_check::{StoreProblem, StoreReport, check_store, clock_line};
 
 use crate::cli::args::SettingArgs;
 use crate::cli::examples::Examples;
-use crate::client::failure::Failure;
 use crate::deadline::DeadlineAlarm;
 use crate::output::{OutputFormat, print, print_error, print_json, table};
 use crate::run::signals::Signals;

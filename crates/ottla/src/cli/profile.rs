@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 
 use clap::{Args, Subcommand};
+use ottla_client::credentials::secrets::STANDARD_INPUT;
+use ottla_client::credentials::{ClientOptions, ClientProperty, ConnectionSecurity};
+use ottla_client::failure::Failure;
 use serde::Serialize;
 
 use crate::cli::change_report::ChangeReport;
 use crate::cli::examples::Examples;
 use crate::cli::target::ProfileFlags;
 use crate::cli::topic::change::cell;
-use crate::client::failure::Failure;
-use crate::credentials::secrets::STANDARD_INPUT;
-use crate::credentials::{ClientOptions, ClientProperty, ConnectionSecurity};
 use crate::output::{OutputFormat, print_json, print_rows};
 use crate::profiles::ProfileStore;
 use crate::prompts::{TerminalPrompts, read_secret};

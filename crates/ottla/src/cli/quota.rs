@@ -4,6 +4,10 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use clap::{Args, Subcommand};
+use ottla_client::cluster::ClusterClient;
+use ottla_client::failure::{Failure, FailureKind};
+use ottla_client::quotas::{EntityParts, LIST, QuotaRow, alter, alteration, quotas};
+use ottla_client::topic_changes::confirm_earlier_changes;
 use ottla_config::parse_size;
 
 use crate::cli::args::NodeArgs;
@@ -11,10 +15,6 @@ use crate::cli::change_report::ChangeReport;
 use crate::cli::examples::Examples;
 use crate::cli::rule_flaws::entity_flaw;
 use crate::cli::topic::change::{cell, connect, print_change};
-use crate::client::cluster::ClusterClient;
-use crate::client::failure::{Failure, FailureKind};
-use crate::client::quotas::{EntityParts, LIST, QuotaRow, alter, alteration, quotas};
-use crate::client::topic_changes::confirm_earlier_changes;
 use crate::output::{OutputFormat, print, print_json, printable, table};
 use crate::runtime::block_on;
 

@@ -6,13 +6,13 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use ottla_authorizer::{is_matchable_host, supported_operations};
+use ottla_client::quotas::EntityParts;
 use ottla_model::{
     AclBinding, AclOperation, AclPermission, AclResource, NameError, PatternType, Principal,
     ResourceType, TopicName,
 };
 use ottla_service::limits::CLIENT_ID_BYTES_MAX;
 
-use crate::client::quotas::EntityParts;
 use crate::output::{print_error, printable};
 
 const LIST: &str = "a comma or a semicolon does not separate names; write one rule for each. Kafka's tools \

@@ -1,8 +1,9 @@
 //! `ottla server`: runs a node.
 
+use ottla_client::failure::Failure;
+
 use crate::cli::args::SettingArgs;
 use crate::cli::examples::Examples;
-use crate::client::failure::Failure;
 use crate::run;
 
 /// The examples in the help of `ottla server`.

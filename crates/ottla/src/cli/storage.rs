@@ -2,11 +2,11 @@
 //!
 //! These commands work on a running cluster, and on the files of a stopped node.
 
+use ottla_client::failure::Failure;
 use ottla_config::Config;
 use ottla_operations::{ClusterAccess, ControlAccess, Intent};
 
 use crate::cli::target::TargetArgs;
-use crate::client::failure::Failure;
 use crate::output::OutputFormat;
 use crate::runtime::block_on_threads;
 

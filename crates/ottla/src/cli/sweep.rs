@@ -1,6 +1,7 @@
 //! `ottla sweep`: the job that deletes objects without live records.
 
 use clap::Subcommand;
+use ottla_client::failure::Failure;
 use ottla_model::JobId;
 use ottla_node::sweep_options;
 use ottla_operations::jobs::{
@@ -12,7 +13,6 @@ use ottla_telemetry::logs;
 use crate::cli::examples::Examples;
 use crate::cli::job::{JobCommand, node_text, pause, print_objects, print_run, row};
 use crate::cli::storage::{StorageArgs, with_access, with_control};
-use crate::client::failure::Failure;
 use crate::output::{OutputFormat, confirm, human_bytes, print, print_json, table};
 use crate::progress::with_progress;
 use crate::run::log_encoding;

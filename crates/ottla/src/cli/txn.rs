@@ -1,17 +1,17 @@
 //! `ottla txn`: the transactions of a running cluster, over the Kafka protocol.
 
 use clap::{Args, Subcommand};
+use ottla_client::cluster::ClusterClient;
+use ottla_client::failure::{Failure, FailureKind};
+use ottla_client::transactions::{
+    TransactionRow, describe_transactions, end_epoch, list_transactions,
+};
 use ottla_env::Clock;
 
 use crate::cli::args::NodeArgs;
 use crate::cli::change_report::ChangeReport;
 use crate::cli::examples::Examples;
 use crate::cli::topic::change::connect;
-use crate::client::cluster::ClusterClient;
-use crate::client::failure::{Failure, FailureKind};
-use crate::client::transactions::{
-    TransactionRow, describe_transactions, end_epoch, list_transactions,
-};
 use crate::output::{OutputFormat, confirm, counted, print, print_json, print_rows, printable};
 use crate::runtime::block_on;
 

@@ -4,6 +4,11 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use hyper::Method;
+use ottla_client::cluster::ClusterClient;
+use ottla_client::credentials::secrets::STANDARD_INPUT;
+use ottla_client::failure::{Failure, FailureKind};
+use ottla_client::topic_changes::confirm_earlier_changes;
+use ottla_client::users::{CredentialRow, LIST, delete_user, set_password, users};
 use ottla_http::{Revocation, RevocationOutcome};
 use ottla_model::ScramMechanism;
 
@@ -12,11 +17,6 @@ use crate::cli::change_report::ChangeReport;
 use crate::cli::examples::Examples;
 use crate::cli::rule_flaws::user_flaw;
 use crate::cli::topic::change::connect;
-use crate::client::cluster::ClusterClient;
-use crate::client::failure::{Failure, FailureKind};
-use crate::client::topic_changes::confirm_earlier_changes;
-use crate::client::users::{CredentialRow, LIST, delete_user, set_password, users};
-use crate::credentials::secrets::STANDARD_INPUT;
 use crate::output::{
     OutputFormat, confirm, counted, json_line, print_error, print_json, print_rows, printable,
 };

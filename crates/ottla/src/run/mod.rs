@@ -9,6 +9,7 @@ pub mod signals;
 
 use anyhow::Context as _;
 use banner::Banner;
+use ottla_client::failure::Failure;
 use ottla_config::{LoadedConfig, LogFormat, Role};
 use ottla_node::{
     CheckedSettings, DRAIN_MAX, MachineMemory, Node, NodeEnd, NodeEnvironment, NodeOptions,
@@ -18,14 +19,13 @@ use ottla_telemetry::logs;
 use signals::Signals;
 use tokio::time::timeout;
 
-use crate::client::failure::Failure;
 use crate::output;
 
 /// Fits the defaults to this machine's memory, and checks the settings without starting anything.
 pub fn check(settings: &mut LoadedConfig) -> Result<CheckedSettings, Failure> {
     logs::check_filter(&settings.config.log.filter)
         .map_err(|e| Failure::new(format!("log.filter: {e}")))?;
-    Ok(CheckedSettings::new(settings, MachineMemory::detect())?)
+    Ok(CheckedSettings::new(settings, MachineMemory::detect()).map_err(anyhow::Error::from)?)
 }
 
 /// The encoding of log lines that a setting selects.
@@ -66,7 +66,7 @@ async fn until_stopped(checked: CheckedSettings, settings: &LoadedConfig) -> Res
     let mut signals = Signals::watch().context("cannot watch for signals")?;
     let node = tokio::select! {
         biased;
-        started = Node::start(&options, NodeEnvironment::default()) => started?,
+        started = Node::start(&options, NodeEnvironment::default()) => started.map_err(anyhow::Error::from)?,
         // No client has connected yet, so the start can be cut off.
         name = signals.next() => {
             tracing::info!("{name} during startup: exiting");

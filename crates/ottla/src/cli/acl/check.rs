@@ -4,16 +4,16 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use clap::Args;
 use ottla_authorizer::{AccessQuery, AclIndex, AuthorizerOptions, PatternFilter};
+use ottla_client::acls::describe_acls;
+use ottla_client::address::broker_configs;
+use ottla_client::cluster::{ClusterClient, broker_addresses};
+use ottla_client::failure::{Failure, FailureKind};
 use ottla_model::{AclBinding, AclOperation, Principal};
 use serde::Serialize;
 
 use super::selection::{AclOperationArgs, AclResourceArgs, user_principal};
 use super::{AclRow, acl_table};
 use crate::cli::args::NodeArgs;
-use crate::client::acls::describe_acls;
-use crate::client::address::broker_configs;
-use crate::client::cluster::{ClusterClient, broker_addresses};
-use crate::client::failure::{Failure, FailureKind};
 use crate::output::{OutputFormat, print, print_error, print_json, printable};
 
 /// The access that `ottla acl check` asks about.

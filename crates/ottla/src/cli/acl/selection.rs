@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 
 use clap::Args;
 use ottla_authorizer::{PatternFilter, supported_operations};
+use ottla_client::failure::Failure;
 use ottla_model::{
     AclBinding, AclOperation, AclPermission, AclResource, PatternType, Principal, ResourceType,
 };
 
 use crate::cli::rule_flaws::acl_flaw;
-use crate::client::failure::Failure;
 
 /// The resources of a command.
 #[derive(Debug, Default, Args)]

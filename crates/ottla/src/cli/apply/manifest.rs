@@ -5,6 +5,9 @@ use std::fs::File;
 use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
+use ottla_client::credentials::secrets::{STANDARD_INPUT, file_failure};
+use ottla_client::failure::Failure;
+use ottla_client::quotas::EntityParts;
 use ottla_config::{ByteSize, check_yaml_bounds};
 use ottla_control_api::topic_configs;
 use ottla_model::{
@@ -18,9 +21,6 @@ use serde_yaml_ng::{Deserializer, Value};
 use crate::cli::acl::principal;
 use crate::cli::quota::{QuotaEntityArgs, assignment, entity_text};
 use crate::cli::topic::without_unit;
-use crate::client::failure::Failure;
-use crate::client::quotas::EntityParts;
-use crate::credentials::secrets::{STANDARD_INPUT, file_failure};
 use crate::prompts::read_secret;
 
 /// The longest file: a hundred thousand topics with some configs each.

@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 
 use clap::ValueEnum;
+use ottla_client::topics::TopicConfigValue;
 use ottla_control_api::topic_configs::{self, ConfigEffect};
-
-use crate::client::topics::TopicConfigValue;
 
 /// The configs with which a topic takes whatever its original holds, and keeps the timestamps. A mirror sends old
 /// timestamps, and batches of its own.

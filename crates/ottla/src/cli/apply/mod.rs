@@ -12,6 +12,12 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use clap::builder::PossibleValue;
+use ottla_client::cluster::ClusterClient;
+use ottla_client::credentials::ClientLogin;
+use ottla_client::credentials::secrets::STANDARD_INPUT;
+use ottla_client::failure::{Failure, FailureKind};
+use ottla_client::sasl::has_password;
+use ottla_client::topic_changes::confirm_earlier_changes;
 use ottla_sasl::ClientCredentials;
 use serde::Serialize;
 
@@ -25,12 +31,6 @@ use crate::cli::examples::Examples;
 use crate::cli::rule_flaws::warn_of_doubts;
 use crate::cli::target::NodeAddress;
 use crate::cli::topic::change::connect;
-use crate::client::cluster::ClusterClient;
-use crate::client::failure::{Failure, FailureKind};
-use crate::client::sasl::has_password;
-use crate::client::topic_changes::confirm_earlier_changes;
-use crate::credentials::ClientLogin;
-use crate::credentials::secrets::STANDARD_INPUT;
 use crate::output::{
     OutputFormat, confirm, counted, json_text, print, print_document, print_json_with, printable,
     table,

@@ -4,6 +4,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use ottla_client::acls::{create_acls, delete_acls};
+use ottla_client::cluster::ClusterClient;
+use ottla_client::failure::Failure;
+use ottla_client::quotas::{EntityParts, QuotaRow, alter, alteration};
+use ottla_client::topic_changes::{
+    WantedTopic, create_topic, delete_topic, grow_topic, set_topic_configs,
+};
+use ottla_client::users::{CredentialRow, UserRow, delete_user, set_password};
 use ottla_model::{AclBinding, ScramMechanism};
 use ottla_sasl::limits::ITERATIONS_MIN;
 use serde::Serialize;
@@ -12,14 +20,6 @@ use super::manifest::{Declared, DeclaredTopic, DeclaredUser};
 use super::present::Present;
 use crate::cli::quota::entity_text;
 use crate::cli::rule_flaws::{acl_flaw, entity_flaw};
-use crate::client::acls::{create_acls, delete_acls};
-use crate::client::cluster::ClusterClient;
-use crate::client::failure::Failure;
-use crate::client::quotas::{EntityParts, QuotaRow, alter, alteration};
-use crate::client::topic_changes::{
-    WantedTopic, create_topic, delete_topic, grow_topic, set_topic_configs,
-};
-use crate::client::users::{CredentialRow, UserRow, delete_user, set_password};
 use crate::output::counted;
 
 /// One change of a cluster.

@@ -3,16 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use kafka_protocol::messages::MetadataRequest;
+use ottla_client::acls::all_acls;
+use ottla_client::cluster::ClusterClient;
+use ottla_client::failure::Failure;
+use ottla_client::quotas::{EntityParts, QuotaRow, quotas};
+use ottla_client::topics::{METADATA_VERSION, check, configs};
+use ottla_client::users::{UserRow, users};
 use ottla_model::AclBinding;
 
 use super::manifest::{AclEntry, Declared, DeclaredTopic, Manifest, QuotaEntry, UserEntry};
 use super::migration::MigrationPhase;
-use crate::client::acls::all_acls;
-use crate::client::cluster::ClusterClient;
-use crate::client::failure::Failure;
-use crate::client::quotas::{EntityParts, QuotaRow, quotas};
-use crate::client::topics::{METADATA_VERSION, check, configs};
-use crate::client::users::{UserRow, users};
 
 /// See the module. A kind that was not read is empty.
 #[derive(Debug, Default)]

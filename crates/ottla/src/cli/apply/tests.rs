@@ -1,8 +1,9 @@
 //! Files, and their plans.
 
+use ottla_client::quotas::QuotaRow;
+use ottla_client::users::{CredentialRow, UserRow};
+
 use super::*;
-use crate::client::quotas::QuotaRow;
-use crate::client::users::{CredentialRow, UserRow};
 
 const STATE: &str = r#"
 topics:

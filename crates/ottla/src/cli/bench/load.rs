@@ -10,6 +10,12 @@ use std::time::Duration;
 use bytes::{BufMut as _, Bytes, BytesMut};
 use futures_util::future::{try_join, try_join_all};
 use futures_util::{TryStreamExt as _, stream};
+use ottla_client::cluster::ClusterClient;
+use ottla_client::failure::Failure;
+use ottla_client::kafka::KafkaClient;
+use ottla_client::reader::{ENDLESS, TopicReader};
+use ottla_client::topics::{TopicPlacement, follow_leader, offset_ranges};
+use ottla_client::writer::TopicWriter;
 use ottla_env::{Random, delay};
 use ottla_model::HostPort;
 use tokio::sync::watch;
@@ -17,12 +23,6 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::BenchArgs;
 use super::report::{BenchResult, BenchTally};
-use crate::client::cluster::ClusterClient;
-use crate::client::failure::Failure;
-use crate::client::kafka::KafkaClient;
-use crate::client::reader::{ENDLESS, TopicReader};
-use crate::client::topics::{TopicPlacement, follow_leader, offset_ranges};
-use crate::client::writer::TopicWriter;
 use crate::connection::context;
 
 /// The time for consumers to receive the last acknowledged record.

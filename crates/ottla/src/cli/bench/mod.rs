@@ -8,6 +8,9 @@ mod report;
 use std::time::Duration;
 
 use clap::{Args, Subcommand, value_parser};
+use ottla_client::cluster::ClusterClient;
+use ottla_client::failure::Failure;
+use ottla_client::topic_changes::{WantedTopic, create_topic, delete_topic};
 use ottla_config::parse_size;
 use ottla_env::Random;
 
@@ -15,9 +18,6 @@ use self::load::BenchTopic;
 use self::report::{BenchResult, print_results};
 use crate::cli::args::{DURATION, NodeArgs, duration};
 use crate::cli::examples::Examples;
-use crate::client::cluster::ClusterClient;
-use crate::client::failure::Failure;
-use crate::client::topic_changes::{WantedTopic, create_topic, delete_topic};
 use crate::output::print_error;
 use crate::program::DEVELOPMENT_BUILD_WARNING;
 use crate::run::signals::Signals;

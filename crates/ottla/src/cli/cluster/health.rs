@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use ottla_client::failure::{Failure, FailureKind};
 use ottla_env::delay;
 use ottla_monitor::health::{Finding, HealthReport};
 use ottla_operations::progress;
@@ -9,7 +10,6 @@ use serde::Serialize;
 use tokio::time::Instant;
 
 use crate::cli::args::{NodeArgs, wait_time};
-use crate::client::failure::{Failure, FailureKind};
 use crate::deadline::DEADLINE;
 use crate::output::{JsonOutput, OutputFormat, print, print_document, print_error, printable};
 use crate::progress::with_progress;

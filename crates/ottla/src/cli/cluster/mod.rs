@@ -11,6 +11,7 @@ use std::time::Duration;
 use clap::Subcommand;
 use cost::{CostArgs, run_cost};
 use health::{check_health, health_of, print_warnings};
+use ottla_client::failure::Failure;
 use ottla_monitor::ClusterReport;
 use serde::Serialize;
 use upgrade::{UpgradeCommand, run_upgrade};
@@ -18,7 +19,6 @@ use upgrade::{UpgradeCommand, run_upgrade};
 use crate::cli::args::{DURATION, NodeArgs, duration};
 use crate::cli::cluster_report::{brokers_table, controllers_table, report_of};
 use crate::cli::examples::Examples;
-use crate::client::failure::Failure;
 use crate::output::{OutputFormat, counted, print, print_json, printable, table};
 use crate::runtime::block_on;
 

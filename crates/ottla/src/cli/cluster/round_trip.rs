@@ -3,19 +3,19 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use ottla_client::cluster::{ClusterClient, broker_addresses};
+use ottla_client::failure::{Failure, FailureKind};
+use ottla_client::kafka::KafkaClient;
+use ottla_client::reader::TopicReader;
+use ottla_client::topic_changes::{WantedTopic, create_topic, delete_topic};
+use ottla_client::topics::TopicPlacement;
+use ottla_client::writer::TopicWriter;
 use ottla_env::Random;
 use ottla_model::HostPort;
 use serde::Serialize;
 use tokio::time::{Instant, timeout};
 
 use crate::cli::args::NodeArgs;
-use crate::client::cluster::{ClusterClient, broker_addresses};
-use crate::client::failure::{Failure, FailureKind};
-use crate::client::kafka::KafkaClient;
-use crate::client::reader::TopicReader;
-use crate::client::topic_changes::{WantedTopic, create_topic, delete_topic};
-use crate::client::topics::TopicPlacement;
-use crate::client::writer::TopicWriter;
 use crate::connection::context;
 use crate::deadline::DEADLINE;
 use crate::output::{OutputFormat, print_json, print_rows};

@@ -3,6 +3,7 @@
 use std::io::{IsTerminal as _, stdin};
 
 use clap::Subcommand;
+use ottla_client::failure::Failure;
 use ottla_operations::upgrade::{NodeVersion, UpgradeStatus, finalize};
 use ottla_operations::{ClusterPlace, Intent, RunningControllers, check_unused_store};
 
@@ -10,7 +11,6 @@ use crate::cli::args::NodeArgs;
 use crate::cli::change_report::ChangeReport;
 use crate::cli::examples::Examples;
 use crate::cli::target::TargetArgs;
-use crate::client::failure::Failure;
 use crate::output::{OutputFormat, confirm, print, print_json, print_rows, printable};
 use crate::runtime::block_on_threads;
 

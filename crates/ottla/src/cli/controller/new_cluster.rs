@@ -1,6 +1,7 @@
 //! `ottla controller restore --at`: a new cluster of an earlier state.
 
 use clap::Args;
+use ottla_client::failure::{Failure, FailureKind};
 use ottla_config::{Config, NODE_ID_AUTO};
 use ottla_env::{Clock, Random};
 use ottla_model::{ClusterId, TimestampMs};
@@ -15,7 +16,6 @@ use super::places::{directory_warning, new_directory, open_store};
 use super::rebuild::{RestoreArgs, require_controller_role};
 use super::start_command::start_command;
 use crate::cli::args::SettingArgs;
-use crate::client::failure::{Failure, FailureKind};
 use crate::output::{OutputFormat, human_bytes, print_error, printable, table};
 use crate::progress::with_progress;
 
@@ -147,7 +147,7 @@ fn new_node_settings(settings: &SettingArgs) -> Result<Config, Failure> {
 
 /// The warning of a dry run about a destination that belongs to a cluster.
 async fn store_warning(config: &Config, random: &Random) -> Result<Option<String>, Failure> {
-    let (url, _) = object_store(config, None)?;
+    let (url, _) = object_store(config, None).map_err(anyhow::Error::from)?;
     if matches!(&url, StoreUrl::File(path) if !path.exists()) {
         return Ok(None);
     }

@@ -2,6 +2,7 @@
 
 use clap::builder::BoolishValueParser;
 use clap::{ArgAction, Args};
+use ottla_client::failure::{Failure, FailureKind};
 use ottla_env::Random;
 use ottla_node::NodeOptions;
 use ottla_operations::{NextStart, node_transport};
@@ -9,7 +10,6 @@ use ottla_operations::{NextStart, node_transport};
 use super::places::{new_directory, open_store};
 use super::rebuild::{RestoreArgs, require_controller_role, restore_in_place};
 use crate::cli::args::SettingArgs;
-use crate::client::failure::{Failure, FailureKind};
 use crate::progress::with_progress;
 
 /// The flags of `ottla controller prepare`.
@@ -36,8 +36,10 @@ pub async fn prepare(settings: &SettingArgs, args: &PrepareArgs) -> Result<Strin
     if config.object_store.url.is_none() {
         return Ok("the data directory holds the objects too; nothing to prepare\n".to_owned());
     }
-    let (options, random) = (NodeOptions::new(&config)?, Random::system());
-    let (directory, transport) = (new_directory(&config)?, node_transport(&config)?);
+    let (options, random) =
+        (NodeOptions::new(&config).map_err(anyhow::Error::from)?, Random::system());
+    let (directory, transport) =
+        (new_directory(&config)?, node_transport(&config).map_err(anyhow::Error::from)?);
     let (bucket, _) = open_store(&config, None, &random, false)?;
     let others = (&options.cluster.controllers[..], &transport);
     let next = NextStart::find(&directory, others, &*bucket.store, &random);

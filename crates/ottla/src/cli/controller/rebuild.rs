@@ -4,6 +4,7 @@ use std::io::{self, IsTerminal as _};
 use std::path::Path;
 
 use clap::Args;
+use ottla_client::failure::{Failure, FailureKind};
 use ottla_config::{Config, Role};
 use ottla_env::Random;
 use ottla_model::HostPort;
@@ -16,7 +17,6 @@ use super::places::{directory_warning, new_directory, open_store};
 use super::report::{RestoreItem, restore_text};
 use super::start_command::start_command;
 use crate::cli::args::SettingArgs;
-use crate::client::failure::{Failure, FailureKind};
 use crate::output::{OutputFormat, confirm, print, print_error};
 use crate::progress::with_progress;
 
@@ -58,7 +58,7 @@ pub async fn restore_in_place(
         require_one_store(&config, from)?;
         config.object_store.url = Some(from.clone());
     }
-    let options = NodeOptions::new(&config)?;
+    let options = NodeOptions::new(&config).map_err(anyhow::Error::from)?;
     let (directory, random) = (new_directory(&config)?, Random::system());
     // A directory that is created now would have no archive.
     let (from, _) = open_store(&config, None, &random, true)?;
@@ -68,7 +68,7 @@ pub async fn restore_in_place(
     }
     let listed = options.cluster.controllers.iter().map(|(_, address)| address.clone());
     let listed: Vec<HostPort> = listed.collect();
-    let transport = node_transport(&config)?;
+    let transport = node_transport(&config).map_err(anyhow::Error::from)?;
     let plan =
         with_progress(RestorePlan::examine(&from.store, &listed, &transport, &random)).await?;
     let gaps = plan.gaps.clone();
@@ -127,7 +127,10 @@ fn require_one_store(config: &Config, from: &str) -> Result<(), Failure> {
     if config.object_store.url.is_none() {
         return Ok(());
     }
-    let (from, own) = (object_store(config, Some(from))?.0, object_store(config, None)?.0);
+    let (from, own) = (
+        object_store(config, Some(from)).map_err(anyhow::Error::from)?.0,
+        object_store(config, None).map_err(anyhow::Error::from)?.0,
+    );
     if resolved(&from) == resolved(&own) {
         return Ok(());
     }

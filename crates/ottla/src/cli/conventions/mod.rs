@@ -11,10 +11,10 @@ use std::time::Duration;
 
 use clap::error::{ContextKind, ContextValue};
 use clap::{Arg, ArgMatches, Command};
+use ottla_client::deadline::TimeoutScope;
 
 use crate::cli::args::{DURATION, SETTINGS_HEADING, duration};
 use crate::cli::target::CONNECTION_HEADING;
-use crate::client::deadline::TimeoutScope;
 
 /// Other names of commands, by the last words of the command.
 pub const COMMAND_ALIASES: &[(&str, &[&str])] = &[

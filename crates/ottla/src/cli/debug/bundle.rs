@@ -9,6 +9,9 @@ use clap::Args;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use futures_util::{StreamExt as _, stream};
+use ottla_client::admin::NodeClient;
+use ottla_client::failure::Failure;
+use ottla_client::http::percent_encoded;
 use ottla_env::Clock;
 use ottla_http::NodeList;
 use ottla_model::TimestampMs;
@@ -17,9 +20,6 @@ use serde_json::{Value, json};
 
 use crate::cli::args::NodeArgs;
 use crate::cli::doctor;
-use crate::client::admin::NodeClient;
-use crate::client::failure::Failure;
-use crate::client::http::percent_encoded;
 use crate::output::{OutputFormat, counted, json_text, print, print_json, printable};
 
 /// The reports about the whole cluster. Each becomes the file of its name.

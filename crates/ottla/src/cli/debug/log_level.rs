@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use clap::Args;
 use hyper::Method;
+use ottla_client::failure::{Failure, FailureKind};
 use ottla_http::{LogFilterChange, LogFilterOutcome, NodeList};
 use serde::Serialize;
 
 use crate::cli::args::{DURATION, NodeArgs, duration};
-use crate::client::failure::{Failure, FailureKind};
 use crate::output::{OutputFormat, json_line, print_json, print_rows};
 
 /// The levels, and the nodes that get them.

@@ -4,9 +4,9 @@ mod bundle;
 mod log_level;
 
 use clap::Subcommand;
+use ottla_client::failure::Failure;
 
 use crate::cli::examples::Examples;
-use crate::client::failure::Failure;
 use crate::runtime::block_on;
 
 /// The examples in the help of `ottla debug`.

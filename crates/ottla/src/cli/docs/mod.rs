@@ -10,10 +10,10 @@ use std::path::Path;
 
 use clap::Command;
 use cli_page::cli_page;
+use ottla_client::failure::Failure;
 use ottla_telemetry::metrics::ClusterMetrics;
 use ottla_telemetry::{MetricInfo, Metrics};
 
-use crate::client::failure::Failure;
 use crate::output::print;
 
 /// The directory of the pages in a checkout.

@@ -5,15 +5,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use ottla_client::cluster::{ClusterClient, is_transient};
+use ottla_client::failure::Failure;
+use ottla_client::limits::{AGE_FETCH_BYTES_MIN, AGE_PARTITIONS_MAX, FETCH_BYTES};
+use ottla_client::reader::{READ_UNCOMMITTED, fetch};
+use ottla_client::topics::{NamedPartition, follow_leader, partition_refusal};
 use ottla_wire::batch;
 use ottla_wire::decompress::Scratch;
 use ottla_wire::fetched::{PlainBatch, end_of};
-
-use crate::client::cluster::{ClusterClient, is_transient};
-use crate::client::failure::Failure;
-use crate::client::limits::{AGE_FETCH_BYTES_MIN, AGE_PARTITIONS_MAX, FETCH_BYTES};
-use crate::client::reader::{READ_UNCOMMITTED, fetch};
-use crate::client::topics::{NamedPartition, follow_leader, partition_refusal};
 
 /// The search in one partition.
 #[derive(Debug, Default)]

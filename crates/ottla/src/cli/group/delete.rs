@@ -5,18 +5,18 @@ use std::collections::BTreeSet;
 use clap::Args;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::DeleteGroupsRequest;
+use ottla_client::cluster::{ClusterClient, is_transient, outcome_unknown};
+use ottla_client::failure::{Failure, FailureKind};
+use ottla_client::groups::{
+    UNKNOWN_GROUP, coordinator, describe_group, group_id, group_refusal, missing_group, positions,
+};
+use ottla_client::share_groups::SHARE;
+use ottla_client::topic_changes::confirm_earlier_changes;
 
 use super::{active_group, check_inactive};
 use crate::cli::args::NodeArgs;
 use crate::cli::change_report::ChangeReport;
 use crate::cli::topic::change::connect;
-use crate::client::cluster::{ClusterClient, is_transient, outcome_unknown};
-use crate::client::failure::{Failure, FailureKind};
-use crate::client::groups::{
-    UNKNOWN_GROUP, coordinator, describe_group, group_id, group_refusal, missing_group, positions,
-};
-use crate::client::share_groups::SHARE;
-use crate::client::topic_changes::confirm_earlier_changes;
 use crate::output::{OutputFormat, confirm, counted, print_json};
 
 const DELETE_GROUPS_VERSION: i16 = 2;

@@ -1,11 +1,10 @@
 //! `ottla group list` and `describe`.
 
+use ottla_client::cluster::ClusterClient;
+use ottla_client::failure::Failure;
+use ottla_client::groups::{DescribedMember, GroupRow, describe_group, list_groups, missing_group};
+
 use crate::cli::args::NodeArgs;
-use crate::client::cluster::ClusterClient;
-use crate::client::failure::Failure;
-use crate::client::groups::{
-    DescribedMember, GroupRow, describe_group, list_groups, missing_group,
-};
 use crate::output::{OutputFormat, print, print_json, print_json_with, print_rows};
 
 /// Prints all groups.

@@ -7,6 +7,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use clap::Args;
+use ottla_client::cluster::ClusterClient;
+use ottla_client::failure::{Failure, FailureKind};
+use ottla_client::groups::{
+    CONSUMER, committed_offsets, describe_groups, group_command, list_groups,
+};
+use ottla_client::limits::{AGES_TIME_MAX, OWNERS_TIME_MAX};
+use ottla_client::share_groups::{DeliveryFigures, deliveries, has_share_groups};
+use ottla_client::topics::{EARLIEST, LATEST, NamedPartition, offsets};
 use ottla_env::Clock;
 use serde::Serialize;
 use tokio::time::timeout;
@@ -14,14 +22,6 @@ use tokio::time::timeout;
 use super::ages::{TimestampSearch, find_timestamps};
 use crate::cli::args::NodeArgs;
 use crate::cli::topic::change::cell;
-use crate::client::cluster::ClusterClient;
-use crate::client::failure::{Failure, FailureKind};
-use crate::client::groups::{
-    CONSUMER, committed_offsets, describe_groups, group_command, list_groups,
-};
-use crate::client::limits::{AGES_TIME_MAX, OWNERS_TIME_MAX};
-use crate::client::share_groups::{DeliveryFigures, deliveries, has_share_groups};
-use crate::client::topics::{EARLIEST, LATEST, NamedPartition, offsets};
 use crate::deadline::DEADLINE;
 use crate::output::{OutputFormat, print, print_error, print_json_with, print_rows, printable};
 

@@ -10,12 +10,12 @@ mod share;
 use clap::{Args, Subcommand};
 use delete::DeleteGroupArgs;
 use lag::GroupLagArgs;
+use ottla_client::failure::Failure;
+use ottla_client::groups::{GroupWithMembers, group_command};
 use reset::ResetOffsetsArgs;
 
 use crate::cli::args::NodeArgs;
 use crate::cli::examples::Examples;
-use crate::client::failure::Failure;
-use crate::client::groups::{GroupWithMembers, group_command};
 use crate::output::{counted, printable};
 use crate::runtime::block_on;
 

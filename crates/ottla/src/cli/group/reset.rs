@@ -12,6 +12,15 @@ use kafka_protocol::messages::OffsetCommitRequest;
 use kafka_protocol::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
+use ottla_client::cluster::{ClusterClient, is_transient, outcome_unknown};
+use ottla_client::failure::{Failure, FailureKind};
+use ottla_client::groups::{
+    coordinator, describe_group, group_command, group_id, missing_group, positions,
+};
+use ottla_client::kafka::topic_name;
+use ottla_client::limits::COMMIT_PARTITIONS_MAX;
+use ottla_client::share_groups::SHARE;
+use ottla_client::topics::{NamedPartition, TopicPlacement, offset_ranges, partition_refusal};
 
 use super::share::set_start_offsets;
 use super::{GroupArg, active_group, check_inactive};
@@ -19,15 +28,6 @@ use crate::cli::args::NodeArgs;
 use crate::cli::change_report::ChangeReport;
 use crate::cli::topic::change::{OffsetMove, OffsetMoves, connect};
 use crate::cli::topic::position::{Position, PositionFlags, out_of_range, time};
-use crate::client::cluster::{ClusterClient, is_transient, outcome_unknown};
-use crate::client::failure::{Failure, FailureKind};
-use crate::client::groups::{
-    coordinator, describe_group, group_command, group_id, missing_group, positions,
-};
-use crate::client::kafka::topic_name;
-use crate::client::limits::COMMIT_PARTITIONS_MAX;
-use crate::client::share_groups::SHARE;
-use crate::client::topics::{NamedPartition, TopicPlacement, offset_ranges, partition_refusal};
 use crate::output::{confirm, counted, print_error, printable};
 
 const OFFSET_COMMIT_VERSION: i16 = 9;

@@ -4,12 +4,12 @@ use kafka_protocol::messages::AlterShareGroupOffsetsRequest;
 use kafka_protocol::messages::alter_share_group_offsets_request::{
     AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
 };
+use ottla_client::cluster::{ClusterClient, check_code};
+use ottla_client::failure::Failure;
+use ottla_client::groups::group_id;
+use ottla_client::kafka::topic_name;
 
 use crate::cli::topic::change::OffsetMoves;
-use crate::client::cluster::{ClusterClient, check_code};
-use crate::client::failure::Failure;
-use crate::client::groups::group_id;
-use crate::client::kafka::topic_name;
 
 /// Sets all offsets with one request. A repetition stores the same.
 pub async fn set_start_offsets(

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use clap::Args;
+use ottla_client::failure::{Failure, FailureKind};
 use ottla_control_plane::limits::PROMOTED_LAG_MAX;
 use ottla_env::delay;
 use ottla_monitor::{ClusterReport, ControllerReport};
@@ -11,7 +12,6 @@ use tokio::time::Instant;
 
 use crate::cli::args::{DURATION, NodeArgs, duration, wait_time};
 use crate::cli::change_report::ChangeReport;
-use crate::client::failure::{Failure, FailureKind};
 use crate::output::counted;
 use crate::progress::with_progress;
 

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::Args;
+use ottla_client::failure::{Failure, FailureKind};
 use ottla_config::{ListedController, show_duration};
 use ottla_control_plane::limits::PROMOTED_LAG_MAX;
 use ottla_env::delay;
@@ -15,7 +16,6 @@ use ottla_operations::progress;
 use tokio::time::Instant;
 
 use crate::cli::args::{DURATION, NodeArgs, duration, wait_time};
-use crate::client::failure::{Failure, FailureKind};
 use crate::output::{OutputFormat, print, print_error, print_json, printable};
 use crate::progress::with_progress;
 use crate::runtime::block_on;

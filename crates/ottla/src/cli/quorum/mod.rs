@@ -5,13 +5,13 @@ mod learner;
 
 use clap::{Args, Subcommand};
 use learner::{AddLearnerArgs, run_add_learner};
+use ottla_client::failure::{Failure, FailureKind};
 use ottla_monitor::ClusterReport;
 
 use crate::cli::args::NodeArgs;
 use crate::cli::change_report::ChangeReport;
 use crate::cli::cluster_report::{controllers_table, report_of};
 use crate::cli::examples::Examples;
-use crate::client::failure::{Failure, FailureKind};
 use crate::output::{OutputFormat, confirm, print, print_json};
 use crate::runtime::block_on;
 

@@ -4,6 +4,10 @@ use std::net::SocketAddr;
 use std::path::Path;
 
 use clap::{ArgMatches, Args, Command, FromArgMatches};
+use ottla_client::address::ListenerSet;
+use ottla_client::admin::NodeClient;
+use ottla_client::failure::Failure;
+use ottla_client::kafka::KafkaClient;
 use ottla_config::Config;
 use ottla_model::HostPort;
 use ottla_monitor::ClusterReport;
@@ -15,10 +19,6 @@ use super::sighting::Sighting;
 use super::stored::check_store_of;
 use super::{PLACE_FLAGS, TargetArgs, print_target, with_connection_flags};
 use crate::cli::args::SettingArgs;
-use crate::client::address::ListenerSet;
-use crate::client::admin::NodeClient;
-use crate::client::failure::Failure;
-use crate::client::kafka::KafkaClient;
 use crate::connection::context;
 
 /// The target of a command that needs a running node. It lacks the flags that only configure a server.

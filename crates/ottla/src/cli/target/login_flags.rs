@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
+use ottla_client::credentials::{ClientOptions, ClientProperty};
+use ottla_client::failure::Failure;
 
-use crate::client::failure::Failure;
-use crate::credentials::{ClientOptions, ClientProperty};
 use crate::output::{print_error, printable};
 
 /// The heading of these flags in the help.

@@ -25,15 +25,15 @@ mod tests;
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, Command, FromArgMatches};
 use login_flags::{LoginFlags, profile_flag};
+use ottla_client::address::{ListenerSet, admin_address, kafka_address};
+use ottla_client::credentials::{ClientOptions, ClientProperty};
+use ottla_client::failure::Failure;
 use ottla_config::{Config, Log};
 use ottla_model::{ClusterId, HostPort};
 use ottla_operations::{Intent, TargetSettings};
 
 use crate::cli::args::{SettingArgs, warn_once};
-use crate::client::address::{ListenerSet, admin_address, kafka_address};
-use crate::client::failure::Failure;
 use crate::connection::context;
-use crate::credentials::{ClientOptions, ClientProperty};
 use crate::output::{print_error, printable};
 
 pub use listeners::NodeAddress;

@@ -5,16 +5,15 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use ottla_client::address::ListenerSet;
+use ottla_client::admin::NodeClient;
+use ottla_client::failure::Failure;
+use ottla_client::kafka::{KafkaClient, host_port};
 use ottla_config::Config;
-use ottla_model::HostPort;
-use ottla_node::is_loopback;
+use ottla_model::{HostPort, is_loopback};
 use ottla_operations::RunningControllers;
 use tokio::time::timeout;
 
-use crate::client::address::ListenerSet;
-use crate::client::admin::NodeClient;
-use crate::client::failure::Failure;
-use crate::client::kafka::{KafkaClient, host_port};
 use crate::connection::context;
 
 /// The time for an answer that only serves a comparison. A part that is silent for longer contradicts nothing.

@@ -6,17 +6,16 @@
 use std::sync::OnceLock;
 
 use clap::parser::ValueSource;
+use ottla_client::address::ListenerSet;
+use ottla_client::credentials::{ClientOptions, ClientProperty, ConnectionSecurity};
+use ottla_client::failure::Failure;
 use ottla_config::Config;
-use ottla_model::{HostPort, SecurityProtocol};
-use ottla_node::is_loopback;
+use ottla_model::{HostPort, SecurityProtocol, is_loopback};
 
 use super::TargetArgs;
 use super::listeners::{given_listeners, names_listeners, names_node};
 use super::login_flags::PROFILE_VARIABLE;
-use crate::client::address::ListenerSet;
-use crate::client::failure::Failure;
 use crate::connection;
-use crate::credentials::{ClientOptions, ClientProperty, ConnectionSecurity};
 use crate::output::{print_error, printable};
 use crate::profiles::ProfileStore;
 use crate::prompts::TerminalPrompts;

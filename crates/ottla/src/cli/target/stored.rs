@@ -2,9 +2,12 @@
 
 use std::sync::Arc;
 
+use ottla_client::address::ListenerSet;
+use ottla_client::failure::Failure;
 use ottla_config::Config;
-use ottla_model::{ClusterId, HostPort};
-use ottla_node::{is_loopback, object_store};
+use ottla_model::{ClusterId, HostPort, is_loopback};
+use ottla_node::object_store;
+use ottla_operations::tunnel::{AdminTunnel, only_on_its_machine};
 use ottla_operations::{
     AccessError, ClusterPlace, FoundCluster, NodeTransport, TargetSettings, check_marker,
     node_transport, refuse_other_store,
@@ -13,9 +16,6 @@ use ottla_operations::{
 use super::TargetArgs;
 use super::listeners::{given_listeners, names_node};
 use super::sighting::Sighting;
-use crate::client::address::ListenerSet;
-use crate::client::failure::Failure;
-use crate::client::tunnel::{AdminTunnel, only_on_its_machine};
 use crate::connection::context;
 use crate::runtime::block_on;
 
@@ -51,8 +51,10 @@ impl TargetArgs {
         let node = listeners.admin(&context()).await?;
         let seen = Sighting::by_admin(&node).await?;
         let addresses: Vec<HostPort> = seen.controllers.iter().cloned().collect();
-        let has_certificate =
-            !matches!(node_transport(settings.config())?, NodeTransport::Plaintext);
+        let has_certificate = !matches!(
+            node_transport(settings.config()).map_err(anyhow::Error::from)?,
+            NodeTransport::Plaintext
+        );
         let running = if context().security.has_identity() && !has_certificate {
             let tunnel = Arc::new(AdminTunnel::new(node));
             let connected = settings.clone().with_tunnel(tunnel.clone()).connect(&addresses).await;

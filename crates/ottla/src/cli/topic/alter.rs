@@ -3,6 +3,10 @@
 use std::collections::BTreeMap;
 
 use clap::Args;
+use ottla_client::cluster::ClusterClient;
+use ottla_client::failure::{Failure, FailureKind};
+use ottla_client::topic_changes::{grow_topic, set_topic_configs};
+use ottla_client::topics::{TopicConfigValue, TopicPlacement, configs, describe_command};
 use serde::Serialize;
 
 use super::TopicArg;
@@ -10,10 +14,6 @@ use super::change::{connect, print_change};
 use super::create::{ConfigArg, config, topic_configs, without_unit};
 use crate::cli::args::NodeArgs;
 use crate::cli::change_report::ChangeReport;
-use crate::client::cluster::ClusterClient;
-use crate::client::failure::{Failure, FailureKind};
-use crate::client::topic_changes::{grow_topic, set_topic_configs};
-use crate::client::topics::{TopicConfigValue, TopicPlacement, configs, describe_command};
 use crate::output::{OutputFormat, counted, print_error, printable, table};
 
 /// What `ottla topic alter` changes.

@@ -1,12 +1,12 @@
 //! The steps that changes over the Kafka protocol share: connect, ask, report.
 
+use ottla_client::cluster::ClusterClient;
+use ottla_client::failure::Failure;
+use ottla_client::limits::QUESTION_ROWS_MAX;
 use serde::Serialize;
 
 use crate::cli::change_report::ChangeReport;
 use crate::cli::target::NodeAddress;
-use crate::client::cluster::ClusterClient;
-use crate::client::failure::Failure;
-use crate::client::limits::QUESTION_ROWS_MAX;
 use crate::output::{OutputFormat, print, print_json, table};
 
 /// Connects for a change. A real one prints its target.

@@ -4,17 +4,17 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clap::Args;
+use ottla_client::cluster::ClusterClient;
+use ottla_client::failure::{Failure, FailureKind};
+use ottla_client::limits::{LAST_RECORDS_BYTES_MAX, LAYOUT_INTERVAL, OUTPUT_BYTES};
+use ottla_client::reader::{ENDLESS, TopicReader};
+use ottla_client::topics::{OffsetRanges, TopicPlacement, offset_ranges};
 use tokio::time::Instant;
 
 use super::TopicArg;
 use super::position::{Position, out_of_range, position, time};
 use super::record_format::{RecordFields, RecordFormat};
 use crate::cli::target::NodeAddress;
-use crate::client::cluster::ClusterClient;
-use crate::client::failure::{Failure, FailureKind};
-use crate::client::limits::{LAST_RECORDS_BYTES_MAX, LAYOUT_INTERVAL, OUTPUT_BYTES};
-use crate::client::reader::{ENDLESS, TopicReader};
-use crate::client::topics::{OffsetRanges, TopicPlacement, offset_ranges};
 use crate::deadline::DEADLINE;
 use crate::output::{OutputFormat, print_bytes};
 

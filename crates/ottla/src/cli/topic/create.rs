@@ -4,6 +4,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
+use ottla_client::failure::Failure;
+use ottla_client::topic_changes::{WantedTopic, create_topic};
+use ottla_client::topics::describe_command;
 use ottla_config::{parse_duration, parse_size};
 
 use super::TopicArg;
@@ -11,9 +14,6 @@ use super::change::connect;
 use crate::cli::args::NodeArgs;
 use crate::cli::change_report::ChangeReport;
 use crate::cli::target::NodeAddress;
-use crate::client::failure::Failure;
-use crate::client::topic_changes::{WantedTopic, create_topic};
-use crate::client::topics::describe_command;
 
 /// The topic that `ottla topic create` makes.
 #[derive(Clone, Debug, Args)]

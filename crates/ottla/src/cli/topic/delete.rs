@@ -1,15 +1,15 @@
 //! `ottla topic delete`.
 
 use clap::Args;
+use ottla_client::cluster::ClusterClient;
+use ottla_client::failure::Failure;
+use ottla_client::topic_changes::{confirm_earlier_changes, delete_topic};
+use ottla_client::topics::{TopicPlacement, offset_ranges};
 
 use super::TopicArg;
 use super::change::connect;
 use crate::cli::args::NodeArgs;
 use crate::cli::change_report::ChangeReport;
-use crate::client::cluster::ClusterClient;
-use crate::client::failure::Failure;
-use crate::client::topic_changes::{confirm_earlier_changes, delete_topic};
-use crate::client::topics::{TopicPlacement, offset_ranges};
 use crate::output::{confirm, counted};
 
 /// The topic that `ottla topic delete` deletes.

@@ -4,6 +4,11 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use clap::Args;
 use kafka_protocol::messages::MetadataRequest;
+use ottla_client::cluster::ClusterClient;
+use ottla_client::failure::Failure;
+use ottla_client::topics::{
+    METADATA_VERSION, TopicConfigValue, TopicPlacement, offset_ranges, visible_configs,
+};
 use serde::Serialize;
 
 use super::TopicArg;
@@ -12,11 +17,6 @@ use super::storage::describe_storage;
 use crate::cli::args::NodeArgs;
 use crate::cli::storage::StorageArgs;
 use crate::cli::target::NodeAddress;
-use crate::client::cluster::ClusterClient;
-use crate::client::failure::Failure;
-use crate::client::topics::{
-    METADATA_VERSION, TopicConfigValue, TopicPlacement, offset_ranges, visible_configs,
-};
 use crate::output::{OutputFormat, print, print_error, print_json, print_json_with, print_rows};
 use crate::runtime::block_on;
 

@@ -22,13 +22,13 @@ use consume::ConsumeArgs;
 use create::CreateTopicArgs;
 use delete::DeleteTopicArgs;
 use describe::DescribeTopicArgs;
+use ottla_client::failure::Failure;
 use produce::ProduceArgs;
 use purge::PurgeArgs;
 use trim::TrimTopicArgs;
 
 use crate::cli::args::NodeArgs;
 use crate::cli::examples::Examples;
-use crate::client::failure::Failure;
 use crate::runtime::block_on;
 
 pub use create::without_unit;

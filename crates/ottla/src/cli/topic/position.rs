@@ -7,15 +7,14 @@ use std::fmt;
 use std::ops::Range;
 
 use clap::Args;
+use ottla_client::cluster::ClusterClient;
+use ottla_client::failure::Failure;
+use ottla_client::limits::CLOCK_SKEW_MS_MAX;
+use ottla_client::topics::{OffsetRanges, describe_command, topic_offsets};
 use ottla_config::parse_duration;
 use ottla_env::Clock;
 use ottla_model::TimestampMs;
 use ottla_node::{parse_time, utc};
-
-use crate::client::cluster::ClusterClient;
-use crate::client::failure::Failure;
-use crate::client::limits::CLOCK_SKEW_MS_MAX;
-use crate::client::topics::{OffsetRanges, describe_command, topic_offsets};
 
 const TIME_FORMS: &str = "a time such as 2026-12-23T14:00:00Z, an age such as 15m, or @ and the \
                           seconds or milliseconds since 1970";

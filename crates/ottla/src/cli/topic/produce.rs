@@ -10,6 +10,10 @@ use std::thread;
 use anyhow::Context as _;
 use bytes::Bytes;
 use clap::Args;
+use ottla_client::failure::{Failure, FailureKind};
+use ottla_client::limits::{INPUT_BLOCK_BYTES, INPUT_BLOCKS_MAX, LINGER, PRODUCE_BYTES};
+use ottla_client::topics::{TopicPlacement, visible_configs};
+use ottla_client::writer::{PartitionedRecords, TopicWriter};
 use ottla_wire::batch::BATCH_HEADER_BYTES;
 use ottla_wire::key_hash::java_hash;
 use ottla_wire::limits::FRAME_BYTES_MAX;
@@ -21,10 +25,6 @@ use super::change::connect;
 use super::lines::LineSplitter;
 use super::record_format::{is_true, property};
 use crate::cli::target::NodeAddress;
-use crate::client::failure::{Failure, FailureKind};
-use crate::client::limits::{INPUT_BLOCK_BYTES, INPUT_BLOCKS_MAX, LINGER, PRODUCE_BYTES};
-use crate::client::topics::{TopicPlacement, visible_configs};
-use crate::client::writer::{PartitionedRecords, TopicWriter};
 use crate::output::printable;
 
 /// Bytes of a record besides its key and value, at most.

@@ -1,6 +1,7 @@
 //! `ottla topic purge`: removes the bytes of deleted records from the object store now.
 
 use clap::Args;
+use ottla_client::failure::Failure;
 use ottla_node::sweep_options;
 use ottla_operations::Intent;
 use ottla_operations::jobs::{MergeRun, PurgeOptions, PurgeReport, purge_all};
@@ -8,7 +9,6 @@ use serde::Serialize;
 
 use crate::cli::job::print_run;
 use crate::cli::storage::{StorageArgs, with_access};
-use crate::client::failure::Failure;
 use crate::output::human_bytes;
 use crate::progress::with_progress;
 

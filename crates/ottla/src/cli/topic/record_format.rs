@@ -7,12 +7,12 @@ use std::io::{IsTerminal, stdout};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::Args;
+use ottla_client::failure::Failure;
 use ottla_model::TimestampMs;
 use ottla_node::utc;
 use ottla_wire::fetched::FetchedRecord;
 use serde::Serialize;
 
-use crate::client::failure::Failure;
 use crate::output::{OutputFormat, json_line, print_error, printable};
 
 /// The parts of a record that are printed before its value, in the order of Kafka's console consumer.

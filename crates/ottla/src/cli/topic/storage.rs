@@ -1,11 +1,11 @@
 //! `ottla topic describe --storage`: the places of a topic's records.
 
+use ottla_client::failure::{Failure, FailureKind};
 use ottla_operations::Intent;
 use ottla_operations::objects::{TopicLevel, topic_storage};
 
 use crate::cli::storage::with_control;
 use crate::cli::target::TargetArgs;
-use crate::client::failure::{Failure, FailureKind};
 use crate::output::{OutputFormat, human_bytes, print_json, print_rows};
 
 /// Prints where the records of a topic are.

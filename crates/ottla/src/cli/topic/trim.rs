@@ -5,17 +5,17 @@ use kafka_protocol::messages::DeleteRecordsRequest;
 use kafka_protocol::messages::delete_records_request::{
     DeleteRecordsPartition, DeleteRecordsTopic,
 };
+use ottla_client::cluster::{ClusterClient, is_transient, outcome_unknown, refusal};
+use ottla_client::failure::{Failure, FailureKind};
+use ottla_client::kafka::topic_name;
+use ottla_client::limits::CHANGE_TIMEOUT_MS;
+use ottla_client::topics::{TopicPlacement, describe_command, offset_ranges, visible_configs};
 
 use super::TopicArg;
 use super::change::{OffsetMove, OffsetMoves, connect};
 use super::position::{Position, PositionFlags, out_of_range};
 use crate::cli::args::NodeArgs;
 use crate::cli::change_report::ChangeReport;
-use crate::client::cluster::{ClusterClient, is_transient, outcome_unknown, refusal};
-use crate::client::failure::{Failure, FailureKind};
-use crate::client::kafka::topic_name;
-use crate::client::limits::CHANGE_TIMEOUT_MS;
-use crate::client::topics::{TopicPlacement, describe_command, offset_ranges, visible_configs};
 use crate::output::{confirm, counted, print_error};
 
 const DELETE_RECORDS_VERSION: i16 = 2;

@@ -4,6 +4,7 @@ use std::sync::LazyLock;
 
 use ottla_control_api::topic_configs::TopicDefaults;
 use ottla_control_api::{InlineConfigs, MergeConfigs, TransactionConfigs};
+use ottla_model::admin_port::ADMIN_LISTEN_CONFIG;
 
 use super::config::{
     BrokerConfig, accepted, fixed, live, of_level, of_share_groups, of_topics, setting,
@@ -11,7 +12,7 @@ use super::config::{
 use super::security::SECURITY_CONFIGS;
 use crate::cluster_settings::{CONSUMER_GROUPS_FROM, metadata_version_name};
 use crate::configs::values::{BOOLEAN, DOUBLE, INT, LIST, LONG, SHORT, STRING};
-use crate::options::{ADMIN_LISTEN_CONFIG, BrokerOptions, ListenerOptions};
+use crate::options::{BrokerOptions, ListenerOptions};
 
 /// All configs, by name.
 pub static BROKER_CONFIGS: LazyLock<Vec<BrokerConfig>> = LazyLock::new(|| {

@@ -4,16 +4,15 @@
 //! them only on its own admin listener. That of a broker is found through its Kafka port. That of another node must be
 //! in `--admin`, and does not say which node it belongs to.
 
-use ottla_model::HostPort;
+use ottla_client::address::{ListenerSet, admin_listener_of};
+use ottla_client::admin::NodeClient;
+use ottla_client::failure::Failure;
+use ottla_model::{HostPort, is_loopback};
 use ottla_monitor::ClusterReport;
 use ottla_monitor::health::{ClusterUsage, UsageAnswer};
-use ottla_node::is_loopback;
 use ottla_operations::cost::{NodeCounters, start_time};
 use serde::Serialize;
 
-use crate::client::address::{ListenerSet, admin_listener_of};
-use crate::client::admin::NodeClient;
-use crate::client::failure::Failure;
 use crate::connection::context;
 use crate::deadline::{self, DEADLINE};
 

@@ -5,6 +5,7 @@ mod coverage;
 use std::time::Duration;
 
 use coverage::{CostCoverage, MissingNode};
+use ottla_client::failure::Failure;
 use ottla_config::show_duration;
 use ottla_operations::Intent;
 use ottla_operations::cost::{CURRENCY, CostLine, GIB, MONTH_DAYS, Price, estimate, is_request};
@@ -12,7 +13,6 @@ use serde::Serialize;
 
 use crate::cli::storage::with_control;
 use crate::cli::target::TargetArgs;
-use crate::client::failure::Failure;
 use crate::output::{
     JsonOutput, OutputFormat, counted, human_bytes, print, print_document, print_rows, printable,
 };

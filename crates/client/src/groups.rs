@@ -1,0 +1,416 @@
+//! Questions about consumer groups, for both group protocols and for many groups at once.
+
+use std::collections::BTreeMap;
+
+use bytes::Buf;
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
+use kafka_protocol::messages::{
+    ConsumerGroupDescribeRequest, DescribeGroupsRequest, FindCoordinatorRequest, GroupId,
+    ListGroupsRequest, MetadataRequest, OffsetFetchRequest, ShareGroupDescribeRequest,
+    consumer_group_describe_response, describe_groups_response,
+};
+use kafka_protocol::protocol::StrBytes;
+use ottla_model::{HostPort, printable, shell_word};
+use serde::Serialize;
+
+use crate::cluster::{ClusterClient, broker_addresses, is_transient, refusal};
+use crate::failure::{Failure, FailureKind};
+use crate::kafka::host_port;
+use crate::limits::REQUEST_GROUPS_MAX;
+use crate::share_groups::{deliveries, has_share_groups, shared};
+use crate::topics::{METADATA_VERSION, NamedPartition};
+
+/// The versions of the requests.
+mod version {
+    pub const CONSUMER_GROUP_DESCRIBE: i16 = 0;
+    pub const DESCRIBE_GROUPS: i16 = 5;
+    pub const FIND_COORDINATOR: i16 = 4;
+    pub const LIST_GROUPS: i16 = 5;
+    pub const OFFSET_FETCH: i16 = 8;
+    pub const SHARE_GROUP_DESCRIBE: i16 = 1;
+}
+
+/// The protocol type of groups whose members share partitions, and the name of the protocol of KIP-848.
+pub const CONSUMER: &str = "consumer";
+const CLASSIC: &str = "classic";
+/// Kafka's state of a group that does not exist.
+const DEAD: &str = "Dead";
+
+/// Kafka's code for a group that does not exist.
+pub const UNKNOWN_GROUP: i16 = ResponseError::GroupIdNotFound.code();
+
+/// A group without its members.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct GroupRow {
+    /// Its id.
+    pub group: String,
+    /// Kafka's name of its state.
+    pub state: String,
+    /// Such as `consumer` or `connect`.
+    pub protocol_type: String,
+    /// The broker that the group's members speak to.
+    pub coordinator: i32,
+    /// `classic` or `consumer`, as the clients' `group.protocol`.
+    pub group_protocol: String,
+}
+
+/// A member of a described group.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct DescribedMember {
+    /// Its member id.
+    pub member: String,
+    /// Its client id.
+    pub client: String,
+    /// Its address.
+    pub host: String,
+    /// The `group.instance.id` of a static member.
+    pub instance: Option<String>,
+    /// Its partitions by topic; empty for groups that share something else.
+    pub partitions: BTreeMap<String, Vec<i32>>,
+}
+
+/// A group with its members.
+#[derive(Debug)]
+pub struct GroupWithMembers {
+    /// The group.
+    pub row: GroupRow,
+    /// Its present members.
+    pub members: Vec<DescribedMember>,
+}
+
+/// The groups of one coordinator, by its id and address.
+type GroupsByCoordinator = BTreeMap<(i32, HostPort), Vec<String>>;
+
+/// The result of one attempt: the inner failure is transient, the outer one final.
+pub(super) type GroupAttempt<T> = Result<Result<T, Failure>, Failure>;
+
+/// A group id as messages hold it.
+pub fn group_id(group: &str) -> GroupId {
+    GroupId(StrBytes::from_string(group.to_owned()))
+}
+
+/// A command about a group, as a shell reads it. An id that no quoting keeps whole in all shells is left out.
+pub fn group_command(verb: &str, group: &str) -> String {
+    let flag = if group.starts_with('-') { "--group=" } else { "" };
+    format!("ottla group {verb} {flag}{}", shell_word(group).as_deref().unwrap_or("GROUP"))
+}
+
+/// The failure for a group that does not exist.
+pub fn missing_group(group: &str) -> Failure {
+    let reason = format!("group {} does not exist; see `ottla group list`", printable(group));
+    Failure::new(reason).with_kind(FailureKind::NotFound)
+}
+
+/// A broker's refusal of a group.
+pub fn group_refusal(group: &str, code: i16) -> Failure {
+    match code {
+        UNKNOWN_GROUP => missing_group(group),
+        _ => refusal(format_args!("group {group}"), code, None),
+    }
+}
+
+pub(super) fn attempt(group: &str, code: i16) -> GroupAttempt<()> {
+    match code {
+        0 => Ok(Ok(())),
+        _ if is_transient(code) => Ok(Err(group_refusal(group, code))),
+        _ => Err(group_refusal(group, code)),
+    }
+}
+
+/// All groups, sorted. Each broker lists those that it coordinates.
+pub async fn list_groups(client: &mut ClusterClient) -> Result<Vec<GroupRow>, Failure> {
+    let mut retries = client.retries();
+    loop {
+        match try_list(client).await? {
+            Ok(groups) => return Ok(groups),
+            Err(failure) => retries.pause(failure).await?,
+        }
+    }
+}
+
+async fn try_list(client: &mut ClusterClient) -> GroupAttempt<Vec<GroupRow>> {
+    let request = MetadataRequest::default().with_topics(Some(Vec::new()));
+    let metadata = client.read(METADATA_VERSION, &request).await?;
+    // Two brokers can list a group that is moving.
+    let mut listed = BTreeMap::new();
+    for (id, address) in broker_addresses(&metadata) {
+        let request = ListGroupsRequest::default();
+        let response = match client.call_at(&address, version::LIST_GROUPS, &request).await {
+            Ok(response) => response,
+            Err(failure) => return Ok(Err(failure)),
+        };
+        if response.error_code != 0 {
+            let failure = refusal(format_args!("broker {id}"), response.error_code, None);
+            return if is_transient(response.error_code) { Ok(Err(failure)) } else { Err(failure) };
+        }
+        for group in response.groups {
+            let row = GroupRow {
+                group: group.group_id.to_string(),
+                state: group.group_state.to_string(),
+                protocol_type: group.protocol_type.to_string(),
+                coordinator: id,
+                group_protocol: group.group_type.to_ascii_lowercase(),
+            };
+            listed.insert(row.group.clone(), row);
+        }
+    }
+    Ok(Ok(listed.into_values().collect()))
+}
+
+/// The address of a group's coordinator.
+pub async fn coordinator(client: &mut ClusterClient, group: &str) -> Result<HostPort, Failure> {
+    let found = coordinators(client, &[group.to_owned()]).await?.into_keys().next();
+    found.map(|(_, address)| address).ok_or_else(|| missing_group(group))
+}
+
+async fn coordinators(
+    client: &mut ClusterClient,
+    groups: &[String],
+) -> Result<GroupsByCoordinator, Failure> {
+    let keys = groups.iter().map(|group| group_id(group).0);
+    let request = FindCoordinatorRequest::default().with_coordinator_keys(keys.collect());
+    let mut retries = client.retries();
+    'attempts: loop {
+        let mut found = GroupsByCoordinator::new();
+        for one in client.read(version::FIND_COORDINATOR, &request).await?.coordinators {
+            if let Err(failure) = attempt(&one.key, one.error_code)? {
+                retries.pause(failure).await?;
+                continue 'attempts;
+            }
+            let coordinator = (one.node_id.0, host_port(&one.host, one.port)?);
+            found.entry(coordinator).or_default().push(one.key.to_string());
+        }
+        return Ok(found);
+    }
+}
+
+/// Describes one group; `None` if it does not exist.
+pub async fn describe_group(
+    client: &mut ClusterClient,
+    group: &str,
+) -> Result<Option<GroupWithMembers>, Failure> {
+    let mut described = BTreeMap::new();
+    describe_groups(client, &[group.to_owned()], &mut described).await?;
+    Ok(described.into_values().next())
+}
+
+/// Adds those of the groups that exist to `described`, which keeps its part after a failure.
+pub async fn describe_groups(
+    client: &mut ClusterClient,
+    groups: &[String],
+    described: &mut BTreeMap<String, GroupWithMembers>,
+) -> Result<(), Failure> {
+    for chunk in groups.chunks(REQUEST_GROUPS_MAX) {
+        let (mut pending, mut retries) = (chunk.to_vec(), client.retries());
+        loop {
+            let mut reason = None;
+            for (coordinator, groups) in coordinators(client, &pending).await? {
+                reason =
+                    reason.or(try_describe(client, &coordinator, &groups, described).await?.err());
+            }
+            let Some(failure) = reason else { break };
+            retries.pause(failure).await?;
+            pending.retain(|group| !described.contains_key(group));
+        }
+    }
+    Ok(())
+}
+
+async fn try_describe(
+    client: &mut ClusterClient,
+    (id, address): &(i32, HostPort),
+    groups: &[String],
+    described: &mut BTreeMap<String, GroupWithMembers>,
+) -> GroupAttempt<()> {
+    let ids = groups.iter().map(|group| group_id(group));
+    let request = DescribeGroupsRequest::default().with_groups(ids.collect());
+    let response = match client.call_at(address, version::DESCRIBE_GROUPS, &request).await {
+        Ok(response) => response,
+        Err(failure) => return Ok(Err(failure)),
+    };
+    let (mut outcome, mut others) = (Ok(()), Vec::new());
+    for group in response.groups {
+        match attempt(&group.group_id, group.error_code)? {
+            Err(failure) => outcome = Err(failure),
+            // A group of the newer protocol is unknown to this request.
+            Ok(()) if &*group.group_state == DEAD => others.push(group.group_id),
+            Ok(()) => drop(described.insert(group.group_id.to_string(), classic(*id, group))),
+        }
+    }
+    if others.is_empty() {
+        return Ok(outcome);
+    }
+    let request = ConsumerGroupDescribeRequest::default().with_group_ids(others);
+    let response = match client.call_at(address, version::CONSUMER_GROUP_DESCRIBE, &request).await {
+        Ok(response) => response,
+        Err(failure) => return Ok(Err(failure)),
+    };
+    let (others, found): (Vec<_>, Vec<_>) =
+        response.groups.into_iter().partition(|group| group.error_code == UNKNOWN_GROUP);
+    for group in found {
+        match attempt(&group.group_id, group.error_code)? {
+            Err(failure) => outcome = Err(failure),
+            Ok(()) => drop(described.insert(group.group_id.to_string(), consumer(*id, group))),
+        }
+    }
+    if others.is_empty() || !has_share_groups(client).await? {
+        return Ok(outcome);
+    }
+    let request = ShareGroupDescribeRequest::default()
+        .with_group_ids(others.into_iter().map(|group| group.group_id).collect());
+    let response = match client.call_at(address, version::SHARE_GROUP_DESCRIBE, &request).await {
+        Ok(response) => response,
+        Err(failure) => return Ok(Err(failure)),
+    };
+    for group in response.groups.into_iter().filter(|group| group.error_code != UNKNOWN_GROUP) {
+        match attempt(&group.group_id, group.error_code)? {
+            Err(failure) => outcome = Err(failure),
+            Ok(()) => drop(described.insert(group.group_id.to_string(), shared(*id, group))),
+        }
+    }
+    Ok(outcome)
+}
+
+fn classic(coordinator: i32, group: describe_groups_response::DescribedGroup) -> GroupWithMembers {
+    let is_consumer = &*group.protocol_type == CONSUMER;
+    let members = group.members.into_iter().map(|member| DescribedMember {
+        member: member.member_id.to_string(),
+        client: member.client_id.to_string(),
+        host: member.client_host.to_string(),
+        instance: member.group_instance_id.map(|id| id.to_string()),
+        partitions: assigned(&member.member_assignment).filter(|_| is_consumer).unwrap_or_default(),
+    });
+    let row = GroupRow {
+        group: group.group_id.to_string(),
+        state: group.group_state.to_string(),
+        protocol_type: group.protocol_type.to_string(),
+        coordinator,
+        group_protocol: CLASSIC.to_owned(),
+    };
+    GroupWithMembers { row, members: members.collect() }
+}
+
+fn consumer(
+    coordinator: i32,
+    group: consumer_group_describe_response::DescribedGroup,
+) -> GroupWithMembers {
+    let members = group.members.into_iter().map(|member| {
+        let topics = member.assignment.topic_partitions.into_iter();
+        DescribedMember {
+            member: member.member_id.to_string(),
+            client: member.client_id.to_string(),
+            host: member.client_host.to_string(),
+            instance: member.instance_id.map(|id| id.to_string()),
+            partitions: topics.map(|one| (one.topic_name.to_string(), one.partitions)).collect(),
+        }
+    });
+    let row = GroupRow {
+        group: group.group_id.to_string(),
+        state: group.group_state.to_string(),
+        protocol_type: CONSUMER.to_owned(),
+        coordinator,
+        group_protocol: CONSUMER.to_owned(),
+    };
+    GroupWithMembers { row, members: members.collect() }
+}
+
+/// The partitions in a `ConsumerProtocolAssignment`, which every version begins with. A client wrote these bytes, so no
+/// count in them reserves memory.
+fn assigned(mut bytes: &[u8]) -> Option<BTreeMap<String, Vec<i32>>> {
+    let _version = bytes.try_get_i16().ok()?;
+    let mut topics: BTreeMap<String, Vec<i32>> = BTreeMap::new();
+    for _ in 0..bytes.try_get_i32().ok()? {
+        let length = usize::try_from(bytes.try_get_i16().ok()?).ok()?;
+        let name = String::from_utf8_lossy(bytes.split_off(..length)?);
+        let partitions = topics.entry(name.into_owned()).or_default();
+        for _ in 0..bytes.try_get_i32().ok()? {
+            partitions.push(bytes.try_get_i32().ok()?);
+        }
+    }
+    Some(topics)
+}
+
+/// The committed offsets of groups. Any broker has them. A group that does not exist has none.
+pub async fn committed_offsets(
+    client: &mut ClusterClient,
+    groups: &[String],
+) -> Result<BTreeMap<String, BTreeMap<NamedPartition, i64>>, Failure> {
+    let mut committed = BTreeMap::new();
+    for chunk in groups.chunks(REQUEST_GROUPS_MAX) {
+        let (mut pending, mut retries) = (chunk.to_vec(), client.retries());
+        loop {
+            let wanted = pending.iter().map(|group| {
+                OffsetFetchRequestGroup::default().with_group_id(group_id(group)).with_topics(None)
+            });
+            let request = OffsetFetchRequest::default().with_groups(wanted.collect());
+            let mut reason = None;
+            for group in client.read(version::OFFSET_FETCH, &request).await?.groups {
+                if let Err(failure) = attempt(&group.group_id, group.error_code)? {
+                    reason = Some(failure);
+                    continue;
+                }
+                let offsets = group.topics.iter().flat_map(|topic| {
+                    let partitions = topic.partitions.iter();
+                    partitions.map(|one| {
+                        ((topic.name.to_string(), one.partition_index), one.committed_offset)
+                    })
+                });
+                committed.insert(group.group_id.to_string(), offsets.collect());
+            }
+            let Some(failure) = reason else { break };
+            retries.pause(failure).await?;
+            pending.retain(|group| !committed.contains_key(group));
+        }
+    }
+    Ok(committed)
+}
+
+/// The committed offsets of one group, or the start offsets of a share group.
+pub async fn positions(
+    client: &mut ClusterClient,
+    group: &str,
+    is_shared: bool,
+) -> Result<BTreeMap<NamedPartition, i64>, Failure> {
+    Ok(match is_shared {
+        true => deliveries(client, group)
+            .await?
+            .into_iter()
+            .map(|(place, one)| (place, one.start))
+            .collect(),
+        false => committed_offsets(client, &[group.to_owned()])
+            .await?
+            .into_values()
+            .next()
+            .unwrap_or_default(),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_assignment_is_read_whole_or_not_at_all() {
+        let bytes = b"\0\x03\0\0\0\x01\0\x01t\0\0\0\x02\0\0\0\x04\0\0\0\x07";
+        assert_eq!(assigned(bytes), Some([("t".to_owned(), vec![4, 7])].into()));
+        for length in 0..bytes.len() {
+            assert_eq!(assigned(&bytes[..length]), None, "{length}");
+        }
+        assert_eq!(assigned(b"\0\0\x7f\xff\xff\xff"), None);
+    }
+
+    #[test]
+    fn a_suggested_command_keeps_any_group_id_one_argument() {
+        assert_eq!(group_command("lag", "billing"), "ottla group lag billing");
+        assert_eq!(group_command("lag", "a; rm b"), "ottla group lag 'a; rm b'");
+        assert_eq!(
+            group_command("lag", "a'\n\x1b"),
+            r#"ottla group lag "$(printf 'a\047\012\033')""#
+        );
+        assert_eq!(group_command("lag", "a\n"), "ottla group lag GROUP");
+        assert!(group_command("lag", "--yes").starts_with("ottla group lag --group="));
+    }
+}

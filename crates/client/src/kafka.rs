@@ -1,0 +1,326 @@
+//! A small Kafka client for the command line: one connection, one request at a time.
+//!
+//! A first request that fails or stays unanswered makes it ask whether the port is a Kafka listener at all,
+//! and whether it demands a login.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::{Buf, BufMut, Bytes, BytesMut};
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::{
+    ApiKey, MetadataRequest, MetadataResponse, RequestHeader, ResponseHeader, TopicName,
+};
+use kafka_protocol::protocol::{Decodable, Encodable, Request, StrBytes};
+use ottla_env::net::{self, Socket};
+use ottla_model::{HostPort, printable};
+use ottla_wire::codec::MessageCodec;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::time::timeout;
+
+use crate::context::ClientContext;
+use crate::error_words::error_words;
+use crate::failure::{Failure, FailureKind};
+use crate::handshake::{refused_certificate, secured};
+use crate::limits::DENYING_LISTENERS_MAX;
+use crate::ports::PortKind;
+use crate::sasl::{self, ClientSaslSession};
+use crate::topics::METADATA_VERSION;
+use crate::wrong_port::{until_found_wrong, wrong_port};
+
+/// The time for a connection. A machine that is gone refuses none, and the next broker is tried.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The time for a response: a request may wait for the election of a controller.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The longest response: the metadata of a hundred thousand partitions has a few megabytes.
+const RESPONSE_BYTES_MAX: u32 = 256 << 20;
+
+const CLIENT_ID: &str = "ottla-cli";
+
+/// A connection to a broker.
+pub struct KafkaClient {
+    context: Arc<ClientContext>,
+    broker: HostPort,
+    socket: Socket,
+    /// The correlation id of the last request.
+    last: i32,
+    /// The first bytes of the last answer. They name the service behind a wrong port.
+    head: Vec<u8>,
+    session: Option<ClientSaslSession>,
+}
+
+impl KafkaClient {
+    /// Connects to the first of the brokers that accepts, and logs in.
+    ///
+    /// # Errors
+    /// One line with the reason of each.
+    pub async fn connect(
+        context: &Arc<ClientContext>,
+        brokers: &[HostPort],
+    ) -> Result<Self, Failure> {
+        let mut reasons = Vec::new();
+        let mut is_late = false;
+        for (tried, broker) in brokers.iter().enumerate() {
+            // Each of the remaining brokers gets its share of `--timeout`.
+            let share = context.deadline.within(Duration::MAX) / (brokers.len() - tried) as u32;
+            let connecting = net::connect_host(&broker.host, broker.port);
+            let reason = match timeout(share.min(CONNECT_TIMEOUT), connecting).await {
+                Ok(Ok(socket)) => {
+                    let mut client = Box::pin(Self::on(context, socket, broker)).await?;
+                    if context.security.has_sasl {
+                        client.session = Some(Box::pin(sasl::log_in(&mut client)).await?);
+                    }
+                    return Ok(client);
+                }
+                Ok(Err(error)) => error.to_string(),
+                Err(_) => {
+                    is_late = context.deadline.timeout().is_some();
+                    "timed out".to_owned()
+                }
+            };
+            reasons.push(printable(&format!("cannot connect to {broker}: {reason}")));
+        }
+        if reasons.is_empty() {
+            reasons.push("the cluster has no broker to connect to".to_owned());
+        }
+        let failure = Failure::new(reasons.join("; "));
+        Err(if is_late { failure.with_kind(FailureKind::TimedOut) } else { failure })
+    }
+
+    /// Connects to the first of a cluster's listeners that answers. They may have different protocols.
+    ///
+    /// # Errors
+    /// The reason of the first that has refused the credentials, or else that of each.
+    pub async fn connect_to_suitable(
+        context: &Arc<ClientContext>,
+        listeners: &[HostPort],
+    ) -> Result<Self, Failure> {
+        let mut failures: Vec<Failure> = Vec::new();
+        for listener in listeners {
+            let answered = async {
+                let mut client = Self::connect(context, std::slice::from_ref(listener)).await?;
+                client.brokers().await.map(|_| client)
+            };
+            match answered.await {
+                Ok(client) => return Ok(client),
+                Err(failure) => failures.push(failure),
+            }
+            if failures.iter().filter(|one| one.is_denied()).count() >= DENYING_LISTENERS_MAX {
+                break;
+            }
+        }
+        if let Some(denied) = failures.iter().find(|one| one.is_denied()) {
+            return Err(denied.clone());
+        }
+        match failures.into_iter().reduce(|all, next| all.with_advice(&next.to_string())) {
+            Some(all) => Err(all),
+            None => Self::connect(context, &[]).await,
+        }
+    }
+
+    /// Connects without a login.
+    pub(super) async fn open(
+        context: &Arc<ClientContext>,
+        broker: &HostPort,
+    ) -> Result<Self, Failure> {
+        let connecting = net::connect_host(&broker.host, broker.port);
+        match timeout(context.deadline.within(CONNECT_TIMEOUT), connecting).await {
+            Ok(Ok(socket)) => Box::pin(Self::on(context, socket, broker)).await,
+            Ok(Err(error)) => {
+                Err(Failure::new(printable(&format!("cannot connect to {broker}: {error}"))))
+            }
+            Err(_) => Err(context.deadline.no_answer(broker, CONNECT_TIMEOUT)),
+        }
+    }
+
+    async fn on(
+        context: &Arc<ClientContext>,
+        socket: Socket,
+        broker: &HostPort,
+    ) -> Result<Self, Failure> {
+        let tls = context.security.kafka_tls.as_ref();
+        let socket = secured(socket, broker, tls, PortKind::Kafka).await?;
+        Ok(Self {
+            context: Arc::clone(context),
+            broker: broker.clone(),
+            socket,
+            last: 0,
+            head: Vec::new(),
+            session: None,
+        })
+    }
+
+    /// The context of the connection.
+    pub fn context(&self) -> &Arc<ClientContext> {
+        &self.context
+    }
+
+    /// The address of the broker.
+    pub fn address(&self) -> &HostPort {
+        &self.broker
+    }
+
+    /// Asks for the cluster's id and its brokers.
+    ///
+    /// # Errors
+    /// As for [`Self::call`].
+    pub async fn brokers(&mut self) -> Result<MetadataResponse, Failure> {
+        self.call(METADATA_VERSION, &MetadataRequest::default().with_topics(Some(Vec::new()))).await
+    }
+
+    /// Sends a request and waits for its response.
+    ///
+    /// # Errors
+    /// One line with the broker and the reason.
+    pub async fn call<R: Request>(
+        &mut self,
+        version: i16,
+        request: &R,
+    ) -> Result<R::Response, Failure> {
+        if let Some(session) = self.session.filter(ClientSaslSession::is_due) {
+            self.session = Some(Box::pin(sasl::renew(self, session)).await?);
+        }
+        self.send(version, request).await
+    }
+
+    /// [`Self::call`] without a look at the session.
+    pub(super) async fn send<R: Request>(
+        &mut self,
+        version: i16,
+        request: &R,
+    ) -> Result<R::Response, Failure> {
+        let context = Arc::clone(&self.context);
+        let (broker, is_first) = (self.broker.clone(), self.last == 0);
+        let is_probed = is_first && context.security.kafka_tls.is_none();
+        let exchange =
+            timeout(context.deadline.within(RESPONSE_TIMEOUT), self.exchange(version, request));
+        let error = tokio::select! {
+            biased;
+            exchanged = exchange => match exchanged {
+                Ok(Ok(response)) => return Ok(response),
+                Ok(Err(error)) => error,
+                Err(_) => return Err(context.deadline.no_answer(&broker, RESPONSE_TIMEOUT)),
+            },
+            failure = Box::pin(until_found_wrong(&broker, PortKind::Kafka)), if is_probed => {
+                return Err(failure);
+            }
+        };
+        let reason = match error.downcast_ref::<io::Error>().map(io::Error::kind) {
+            Some(io::ErrorKind::UnexpectedEof) => "the connection was closed".to_owned(),
+            _ => printable(&format!("{error:#}")),
+        };
+        if is_first
+            && let Some(failure) = Box::pin(mismatch(&context, &broker, &self.head, &reason)).await
+        {
+            return Err(failure);
+        }
+        let advice = match is_first {
+            true => "check that it is a Kafka port (--bootstrap), and see the broker's log",
+            false => "see `ottla cluster health` and the broker's log",
+        };
+        Err(Failure::new(format!("{broker}: {reason}")).with_advice(advice))
+    }
+
+    /// Sends a request and reads its response. The caller bounds the time.
+    pub(super) async fn exchange<R: Request>(
+        &mut self,
+        version: i16,
+        request: &R,
+    ) -> anyhow::Result<R::Response> {
+        self.last += 1;
+        let client_id = self.context.security.client_id.as_deref().unwrap_or(CLIENT_ID);
+        let header = RequestHeader::default()
+            .with_request_api_key(R::KEY)
+            .with_request_api_version(version)
+            .with_correlation_id(self.last)
+            .with_client_id(Some(text(client_id)));
+        let mut body = BytesMut::new();
+        header.encode(&mut body, R::header_version(version))?;
+        let key = ApiKey::try_from(R::KEY).expect("a request has the key of an API");
+        body.put(MessageCodec::request(key, version).encode(request)?);
+        let mut frame = BytesMut::with_capacity(body.len() + 4);
+        frame.put_u32(u32::try_from(body.len())?);
+        frame.put(body);
+        self.socket.write_all(&frame).await?;
+        self.socket.flush().await?;
+
+        let mut head = [0; 8];
+        self.head.clear();
+        (&mut self.socket).take(8).read_to_end(&mut self.head).await?;
+        io::Read::read_exact(&mut self.head.as_slice(), &mut head)?;
+        let (length, correlation) = ((&head[..4]).get_u32(), (&head[4..]).get_i32());
+        anyhow::ensure!(
+            (4..=RESPONSE_BYTES_MAX).contains(&length) && correlation == self.last,
+            "the answer is not a Kafka response"
+        );
+        let mut frame = head[4..].to_vec();
+        (&mut self.socket).take(u64::from(length) - 4).read_to_end(&mut frame).await?;
+        if frame.len() < length as usize {
+            return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
+        }
+        let mut frame = Bytes::from(frame);
+        let api = ApiKey::try_from(R::KEY).map_err(|()| anyhow::anyhow!("unknown API key"))?;
+        ResponseHeader::decode(&mut frame, api.response_header_version(version))?;
+        let response = MessageCodec::response(api, version).decode(&mut frame)?;
+        anyhow::ensure!(
+            !frame.has_remaining(),
+            "{} unexpected bytes after the response",
+            frame.remaining()
+        );
+        Ok(response)
+    }
+}
+
+/// The error, if a first request has failed because the port needs another protocol or credentials.
+async fn mismatch(
+    context: &Arc<ClientContext>,
+    broker: &HostPort,
+    answer: &[u8],
+    reason: &str,
+) -> Option<Failure> {
+    let security = &context.security;
+    let wrong = match &security.kafka_tls {
+        None => wrong_port(broker, PortKind::Kafka, answer).await,
+        Some(_) if answer.starts_with(b"HTTP") => {
+            Some(Failure::of_wrong_port(PortKind::Admin.instead_of(PortKind::Kafka, broker)))
+        }
+        Some(_) => refused_certificate(broker, reason),
+    };
+    if wrong.is_some() || security.has_sasl {
+        return wrong;
+    }
+    timeout(context.deadline.within(CONNECT_TIMEOUT), sasl::demanded_login(context, broker))
+        .await
+        .ok()?
+}
+
+/// The broker's message on one line, or else the meaning of the error code; `None` for 0.
+pub fn error_text(code: i16, message: Option<&str>) -> Option<String> {
+    let error = ResponseError::try_from_code(code)?;
+    let message = message.filter(|message| !message.is_empty());
+    Some(message.map_or_else(|| error_words(error), printable))
+}
+
+/// The address of a broker, as a response has it.
+///
+/// # Errors
+/// When the number is no port.
+pub fn host_port(host: &str, port: i32) -> Result<HostPort, Failure> {
+    let port = u16::try_from(port).map_err(|_| {
+        Failure::new(printable(&format!("broker {host} advertises the invalid port {port}")))
+    })?;
+    Ok(HostPort::new(host, port))
+}
+
+/// A text as messages hold it.
+pub fn text(value: &str) -> StrBytes {
+    StrBytes::from_string(value.to_owned())
+}
+
+/// A topic name as messages hold it.
+pub fn topic_name(name: &str) -> TopicName {
+    TopicName(text(name))
+}

@@ -1,0 +1,158 @@
+//! An idempotent producer for one topic. It repeats a request after any transient error, and each record is stored once.
+
+use std::collections::BTreeMap;
+
+use bytes::{Bytes, BytesMut};
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use kafka_protocol::messages::{InitProducerIdRequest, ProduceRequest};
+use kafka_protocol::records::{Compression, Record, RecordBatchEncoder, RecordEncodeOptions};
+use ottla_env::Clock;
+use ottla_wire::fetched::plain_record;
+
+use crate::cluster::{ClusterClient, is_transient, refusal};
+use crate::failure::Failure;
+use crate::kafka::topic_name;
+use crate::limits::CHANGE_TIMEOUT_MS;
+use crate::topics::{follow_leader, partition_refusal};
+
+const PRODUCE_VERSION: i16 = 9;
+const INIT_PRODUCER_ID_VERSION: i16 = 4;
+
+/// Kafka's code for a batch that an earlier request has stored.
+const DUPLICATE: i16 = ResponseError::DuplicateSequenceNumber.code();
+/// Kafka's code for a batch that may or may not be stored.
+const UNDECIDED: i16 = ResponseError::RequestTimedOut.code();
+
+/// Keys and values in their order, by partition.
+pub type PartitionedRecords = BTreeMap<i32, Vec<(Option<Bytes>, Bytes)>>;
+
+/// See the module.
+pub struct TopicWriter {
+    client: ClusterClient,
+    topic: String,
+    /// The producer id and its epoch, from the first write on.
+    producer: Option<(i64, i16)>,
+    /// The next sequence of each partition.
+    sequences: BTreeMap<i32, i32>,
+    may_have_stored: bool,
+}
+
+impl TopicWriter {
+    /// A writer to a topic.
+    pub fn new(client: ClusterClient, topic: &str) -> Self {
+        let (topic, sequences) = (topic.to_owned(), BTreeMap::new());
+        Self { client, topic, producer: None, sequences, may_have_stored: false }
+    }
+
+    /// Whether the last write may have stored some of its records, although it failed.
+    pub fn may_have_stored(&self) -> bool {
+        self.may_have_stored
+    }
+
+    /// Stores records, as one batch for each partition. The writer is of no use after a failure.
+    pub async fn write(&mut self, records: PartitionedRecords) -> Result<(), Failure> {
+        self.may_have_stored = false;
+        let mut pending = BTreeMap::new();
+        for (partition, records) in records {
+            let producer = self.producer().await?;
+            pending.insert(partition, self.encode(producer, partition, records)?);
+        }
+        let mut retries = self.client.retries();
+        while !pending.is_empty() {
+            let request = request(&self.topic, &pending);
+            let response = match self.client.call(PRODUCE_VERSION, &request).await {
+                Ok(response) => response,
+                Err(failure) => {
+                    self.may_have_stored = true;
+                    retries.pause(failure).await?;
+                    continue;
+                }
+            };
+            let mut refused = Vec::new();
+            for answer in response.responses.into_iter().flat_map(|one| one.partition_responses) {
+                self.may_have_stored |= matches!(answer.error_code, 0 | DUPLICATE | UNDECIDED);
+                match answer.error_code {
+                    0 | DUPLICATE => drop(pending.remove(&answer.index)),
+                    _ => refused.push(answer),
+                }
+            }
+            // A final error comes first.
+            let Some(answer) = refused.iter().min_by_key(|one| is_transient(one.error_code)) else {
+                break;
+            };
+            let of_record = answer.record_errors.first();
+            let message = of_record.and_then(|error| error.batch_index_error_message.as_deref());
+            let message = message.or(answer.error_message.as_deref());
+            let partition = (self.topic.clone(), answer.index);
+            let failure = partition_refusal(&partition, answer.error_code, message);
+            if !is_transient(answer.error_code) {
+                return Err(failure);
+            }
+            retries.pause(failure).await?;
+            follow_leader(&mut self.client, &partition).await?;
+        }
+        match pending.keys().next() {
+            None => Ok(()),
+            Some(partition) => {
+                self.may_have_stored = true;
+                let topic = &self.topic;
+                Err(Failure::new(format!("topic {topic}, partition {partition}: no answer")))
+            }
+        }
+    }
+
+    async fn producer(&mut self) -> Result<(i64, i16), Failure> {
+        let request = InitProducerIdRequest::default().with_transactional_id(None);
+        let mut retries = self.client.retries();
+        loop {
+            if let Some(producer) = self.producer {
+                return Ok(producer);
+            }
+            let response = self.client.read(INIT_PRODUCER_ID_VERSION, &request).await?;
+            let failure = || refusal("cannot get a producer id", response.error_code, None);
+            match response.error_code {
+                0 => self.producer = Some((response.producer_id.0, response.producer_epoch)),
+                code if is_transient(code) => retries.pause(failure()).await?,
+                _ => return Err(failure()),
+            }
+        }
+    }
+
+    fn encode(
+        &mut self,
+        (producer_id, producer_epoch): (i64, i16),
+        partition: i32,
+        records: Vec<(Option<Bytes>, Bytes)>,
+    ) -> Result<Bytes, Failure> {
+        let sequence = self.sequences.entry(partition).or_default();
+        let (first, now) = (*sequence, Clock::system().now().0);
+        // Sequences continue at 0 after the largest one.
+        *sequence = first.wrapping_add(records.len() as i32) & i32::MAX;
+        let records = records.into_iter().zip(0..).map(|((key, value), index)| Record {
+            producer_id,
+            producer_epoch,
+            offset: i64::from(index),
+            sequence: first.wrapping_add(index),
+            ..plain_record(key, value, now)
+        });
+        let records: Vec<_> = records.collect();
+        let mut batch = BytesMut::new();
+        let options = RecordEncodeOptions { version: 2, compression: Compression::None };
+        RecordBatchEncoder::encode(&mut batch, &records, &options)?;
+        Ok(batch.freeze())
+    }
+}
+
+fn request(topic: &str, batches: &BTreeMap<i32, Bytes>) -> ProduceRequest {
+    let partitions = batches.iter().map(|(partition, batch)| {
+        PartitionProduceData::default().with_index(*partition).with_records(Some(batch.clone()))
+    });
+    let topic = TopicProduceData::default()
+        .with_name(topic_name(topic))
+        .with_partition_data(partitions.collect());
+    ProduceRequest::default()
+        .with_acks(-1)
+        .with_timeout_ms(CHANGE_TIMEOUT_MS)
+        .with_topic_data(vec![topic])
+}
