@@ -37,36 +37,53 @@ const MAY_USE: &[(&str, &str)] = &[
     ("authorizer", "model env telemetry format control-api test-kit"),
     // Its tests use the last two.
     ("state", "model format control-api env rpc"),
-    ("storage", "model env telemetry format wire object-io rpc control-api test-kit"),
-    ("control-plane", "model env telemetry format object-io rpc control-api state test-kit"),
+    ("jobs", "model env telemetry format control-api test-kit"),
+    ("archive", "model env format object-io control-api state test-kit"),
+    ("storage", "model env telemetry format wire object-io rpc control-api jobs test-kit"),
+    (
+        "control-plane",
+        "model env telemetry format object-io rpc control-api state archive test-kit",
+    ),
+    ("groups", "model env telemetry format control-api authorizer storage test-kit"),
+    (
+        "service",
+        "model env telemetry format wire object-io tls sasl rpc control-api authorizer storage \
+         groups test-kit",
+    ),
     (
         "broker",
-        "model env telemetry format wire object-io tls sasl rpc control-api authorizer storage \
-         test-kit",
+        "model env telemetry format wire control-api storage tls sasl authorizer rpc groups \
+         service test-kit object-io",
     ),
     ("format-1", "model env format object-io control-api control-plane"),
     ("monitor", "model env telemetry rpc control-api control-plane"),
     (
+        "client",
+        "model env telemetry config wire object-io tls sasl client-files rpc control-api \
+         authorizer monitor",
+    ),
+    (
         "http",
-        "model env telemetry wire tls sasl rpc control-api authorizer control-plane broker monitor",
+        "model env telemetry rpc control-api control-plane tls sasl authorizer monitor wire \
+         groups service",
     ),
     (
         "node",
-        "model env telemetry config format object-io rpc control-api control-plane storage broker \
-         format-1 monitor http tls sasl authorizer",
+        "model env telemetry config format object-io rpc control-api control-plane format-1 \
+         storage broker http tls sasl authorizer monitor groups service jobs test-kit client",
     ),
     (
         "operations",
         "model env telemetry config format wire object-io rpc control-api control-plane storage \
-         broker monitor node tls test-kit",
+         node monitor archive service client sasl authorizer test-kit tls",
     ),
-    ("test-kit", "model env format control-api state"),
+    ("test-kit", "model env format control-api state jobs telemetry"),
     ("simulated-system", ""),
     ("fuzz", "model env format format-1 wire tls sasl client-files control-api"),
     (
         "sim",
-        "model env telemetry config format wire object-io control-api control-plane storage broker \
-         node operations simulated-system test-kit tls sasl",
+        "model env telemetry config format wire object-io sasl control-api storage \
+         control-plane broker node operations simulated-system test-kit archive groups",
     ),
 ];
 
@@ -78,9 +95,12 @@ const OWNERS: &[(&str, &[&str])] = &[
     ("aws-sdk-s3", &["ottla-object-io"]),
     (
         "kafka-protocol",
-        // The binary for its commands, which are clients; `operations` for its tests.
+        // Clients; `service` encodes the offsets topic with it; `node` has it for its tests.
         &[
             "ottla",
+            "ottla-client",
+            "ottla-node",
+            "ottla-service",
             "ottla-operations",
             "ottla-wire",
             "ottla-benches",
@@ -105,7 +125,11 @@ const OWNERS: &[(&str, &[&str])] = &[
     ("axum", &["ottla-http"]),
     ("rand", &["ottla-env"]),
     ("rdkafka", &["ottla-tests", "ottla-benches"]),
-    ("anyhow", &["ottla", "ottla-fuzz", "ottla-sim", "ottla-tests", "ottla-benches"]),
+    // The client for the errors of `kafka-protocol`.
+    (
+        "anyhow",
+        &["ottla", "ottla-client", "ottla-fuzz", "ottla-sim", "ottla-tests", "ottla-benches"],
+    ),
 ];
 
 /// Licences that may be linked into an Apache-2.0 program without a word to its users.
@@ -279,7 +303,14 @@ fn files_hold_one_idea() -> Result<()> {
 /// I-NODISK. Objects in a directory are the affair of `object-io`.
 #[test]
 fn a_broker_writes_no_file() -> Result<()> {
-    let folders = ["broker/src", "storage/src", "crates/wire/src"];
+    let folders = [
+        "broker/src",
+        "storage/src",
+        "crates/wire/src",
+        "crates/service",
+        "crates/groups",
+        "crates/jobs",
+    ];
     no_product_source(&folders, &["std::fs", "tokio::fs"], &[])
 }
 

@@ -14,13 +14,22 @@ const READING_ORDER: &[(&str, &[&str])] = &[
         "broker/src",
         &[
             "broker",
-            "session",
             "listener",
             "connection",
             "forwarding",
             "api",
             "request",
             "errors",
+            "fetch_sessions",
+            "limits",
+        ],
+    ),
+    (
+        "crates/service/src",
+        &[
+            "records",
+            "running",
+            "session",
             "service",
             "security",
             "configs",
@@ -30,9 +39,7 @@ const READING_ORDER: &[(&str, &[&str])] = &[
             "cluster_settings",
             "inline_terms",
             "budgets",
-            "fetch_sessions",
             "pushed_metrics",
-            "group",
             "partition_reader",
             "offsets_topic",
             "routing",
@@ -41,10 +48,7 @@ const READING_ORDER: &[(&str, &[&str])] = &[
             "producer_ids",
             "denied_sequences",
             "record_check",
-            "client_work",
-            "name_pattern",
             "registration",
-            "session_status",
             "stop",
             "caller",
             "options",
@@ -101,11 +105,11 @@ fn modules_use_only_those_behind_them() -> Result<()> {
     Ok(())
 }
 
-/// The lines of code of the broker's sources outside of its tests, by the path below `broker/src`.
-fn broker_code() -> Result<Vec<(PathBuf, String)>> {
+/// The lines of code of the sources below a folder, outside of their tests, by the path below it.
+fn code_below(folder: &str) -> Result<Vec<(PathBuf, String)>> {
     let mut code = Vec::new();
     for path in sources()? {
-        let Ok(place) = path.strip_prefix("broker/src") else { continue };
+        let Ok(place) = path.strip_prefix(folder) else { continue };
         if !place.to_string_lossy().contains("test") {
             let source = std::fs::read_to_string(root().join(&path))?;
             let product = source.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
@@ -113,39 +117,51 @@ fn broker_code() -> Result<Vec<(PathBuf, String)>> {
             code.push((place.to_owned(), lines.collect()));
         }
     }
-    ensure!(code.iter().any(|(place, _)| place.starts_with("service")), "no service layer");
+    ensure!(code.len() > 10, "no sources in {folder}");
     Ok(code)
 }
 
-/// The reading order keeps `errors`, which has Kafka's codes, out of these modules as well.
-#[test]
-fn the_service_layer_knows_no_kafka_message() -> Result<()> {
-    let layer = ["service", "service_error.rs", "caller.rs", "configs", "security", "routing"];
-    for (place, code) in broker_code()? {
-        if layer.iter().any(|module| place.starts_with(module)) {
-            for kafka in ["kafka_protocol", "fetch_response", ".kafka()", ".code()"] {
-                ensure!(!code.contains(kafka), "{} uses {kafka}", place.display());
-            }
-        }
+/// No source below a folder has one of these words, but for the `except`ed ones.
+fn none_uses(folder: &str, words: &[&str], except: &[&str]) -> Result<()> {
+    for (place, code) in code_below(folder)? {
+        let used = words.iter().find(|word| code.contains(**word));
+        let is_excepted = except.iter().any(|path| place.starts_with(path));
+        ensure!(is_excepted || used.is_none(), "{folder}/{} uses {used:?}", place.display());
     }
     Ok(())
+}
+
+#[test]
+fn the_service_layer_knows_no_kafka_message() -> Result<()> {
+    none_uses(
+        "crates/service/src",
+        &["kafka_protocol::messages", "fetch_response", "ResponseError"],
+        &[],
+    )
 }
 
 /// Authorization needs one place. A group's coordinator matches stored subscriptions with the rights of each member.
 #[test]
 fn only_the_resolver_finds_topics_by_name_or_lists_them() -> Result<()> {
-    for (place, code) in broker_code()? {
-        if place == Path::new("service/resolver.rs") || place.starts_with("group") {
-            continue;
-        }
-        let by_name = [".topic_by_name(", ".by_name(", "view.topics()", "offsets_topic::named("];
-        // An operation may wait until the view shows its change of a topic that it has resolved.
-        let by_id = place.starts_with("api").then_some("view.topic(");
-        for lookup in by_name.into_iter().chain(by_id) {
-            ensure!(!code.contains(lookup), "{} uses {lookup}", place.display());
-        }
-    }
-    Ok(())
+    let by_name = [".topic_by_name(", ".by_name(", "view.topics()", "offsets_topic::named("];
+    none_uses("crates/service/src", &by_name, &["service/resolver.rs"])
+}
+
+/// A front end has a client's names alone. The observer's figures about topics are under the stored ones.
+#[test]
+fn front_ends_have_no_stored_name() -> Result<()> {
+    let stored = ["TopicInfo", ".stored_name(", ".context()", "model::GroupId"];
+    none_uses("broker/src", &stored, &[])?;
+    none_uses("crates/http/src", &stored, &["admin/api/topics.rs"])
+}
+
+#[test]
+fn the_client_has_no_process_wide_state() -> Result<()> {
+    none_uses(
+        "crates/client/src",
+        &["LazyLock", "thread_local!", ";static ", "}static ", "pub static "],
+        &[],
+    )
 }
 
 /// The modules of its own crate that a source uses outside of its tests.

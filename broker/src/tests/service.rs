@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ottla_format::command::CommittedOffset;
-use ottla_model::{GroupId, Offset};
+use ottla_model::Offset;
 use ottla_service::{
     CommitAuthor, FetchOptions, FetchOutcome, FollowedRefusals, GroupOffsetsRequest, NewTopic,
     OffsetTarget, PartitionsOf, PendingFetch, ProduceParams, ResponseSizes, Service,

@@ -154,3 +154,14 @@ fn partly(failure: Failure, done: usize) -> Failure {
             .with_kind(FailureKind::Partial),
     }
 }
+
+/// A principal. A name without a type is a user's.
+pub fn principal(text: &str) -> Result<Principal, Failure> {
+    match Principal::parse(text) {
+        _ if text.is_empty() || text == "User:" => {
+            Err(Failure::of_usage("a principal has no name"))
+        }
+        None => Ok(Principal::user(text)),
+        Some(principal) => Ok(principal),
+    }
+}

@@ -1,5 +1,6 @@
 //! The error of a request, or of work that consists of requests.
 
+use std::error::Error;
 use std::fmt;
 
 use ottla_config::ConfigErrors;
@@ -51,6 +52,16 @@ impl Failure {
     /// Several errors  of the kind `Other`. Each stays one line, whatever text a node or a store has put into it.
     pub fn of_lines(lines: &[String]) -> Self {
         Self::new(lines.iter().map(|line| printable(line)).collect::<Vec<_>>().join("\n"))
+    }
+
+    /// An error with all its causes, on one line.
+    pub fn of_error(error: &(dyn Error + 'static)) -> Self {
+        let chain = || std::iter::successors(Some(error), |error| (*error).source());
+        let mut of_stores = chain().filter_map(|cause| cause.downcast_ref::<StoreError>());
+        let is_denied = of_stores.any(|error| error.kind() == StoreErrorKind::Denied);
+        let texts: Vec<String> = chain().map(ToString::to_string).collect();
+        let failure = Self::new(texts.join(": ").replace('\n', " "));
+        if is_denied { failure.with_kind(FailureKind::Denied) } else { failure }
     }
 
     /// The failure for arguments that make no sense together.
@@ -107,14 +118,7 @@ impl fmt::Display for Failure {
 
 impl From<anyhow::Error> for Failure {
     fn from(error: anyhow::Error) -> Self {
-        let of_store = |cause: &(dyn std::error::Error + 'static)| {
-            let error = cause.downcast_ref::<StoreError>();
-            error.is_some_and(|error| error.kind() == StoreErrorKind::Denied)
-        };
-        let kind =
-            if error.chain().any(of_store) { FailureKind::Denied } else { FailureKind::Other };
-        // The whole chain on one line, although a cause may contain line ends.
-        Self::new(format!("{error:#}").replace('\n', " ")).with_kind(kind)
+        Self::of_error(&*error)
     }
 }
 

@@ -11,7 +11,7 @@ use kafka_protocol::messages::{
     consumer_group_describe_response, describe_groups_response,
 };
 use kafka_protocol::protocol::StrBytes;
-use ottla_model::{HostPort, printable, shell_word};
+use ottla_model::{HostPort, counted, printable, shell_word};
 use serde::Serialize;
 
 use crate::cluster::{ClusterClient, broker_addresses, is_transient, refusal};
@@ -386,6 +386,23 @@ pub async fn positions(
             .next()
             .unwrap_or_default(),
     })
+}
+
+/// Fails for a group with members, which would overwrite a change.
+pub fn check_inactive(group: &GroupWithMembers) -> Result<(), Failure> {
+    match group.members.len() {
+        0 => Ok(()),
+        count => Err(active_group(&group.row.group, &counted(count, "member"))),
+    }
+}
+
+/// The refusal of a change of a group with members.
+pub fn active_group(group: &str, members: &str) -> Failure {
+    Failure::new(format!(
+        "group {} is active, with {members}; stop its consumers first, and see `{}`",
+        printable(group),
+        group_command("describe", group)
+    ))
 }
 
 #[cfg(test)]

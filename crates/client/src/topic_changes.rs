@@ -1,5 +1,7 @@
 //! The requests that create, alter and delete a topic.
 
+use std::time::Duration;
+
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
@@ -10,6 +12,7 @@ use kafka_protocol::messages::{
     CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest,
     IncrementalAlterConfigsRequest,
 };
+use ottla_config::{parse_duration, parse_size};
 
 use crate::cluster::{ClusterClient, check_code};
 use crate::failure::Failure;
@@ -136,4 +139,21 @@ pub async fn delete_topic(client: &mut ClusterClient, name: &str) -> Result<(), 
     let response = client.change(DELETE_TOPICS_VERSION, &request, "ottla topic list").await?;
     let mut results = response.responses.iter();
     results.try_for_each(|one| check_change(name, one.error_code, one.error_message.as_deref()))
+}
+
+/// A duration or a size as the number that brokers take. Any other value stays, and the broker validates it.
+pub fn without_unit(name: &str, value: &str) -> String {
+    let number = match name.rsplit_once('.') {
+        _ if value.trim().parse::<f64>().is_ok() => None,
+        Some((_, "ms")) => match parse_duration(value) {
+            Ok(Duration::MAX) if name == "retention.ms" => Some(-1),
+            Ok(time) if time.subsec_nanos().is_multiple_of(1_000_000) => {
+                i64::try_from(time.as_millis()).ok()
+            }
+            _ => None,
+        },
+        Some((_, "bytes")) => parse_size(value).ok().and_then(|size| i64::try_from(size.0).ok()),
+        _ => None,
+    };
+    number.map_or_else(|| value.to_owned(), |number| number.to_string())
 }

@@ -53,7 +53,8 @@ pub use security::{
     PatternType, Principal, ResourceType, SaslMechanism, ScramMechanism, SecurityProtocol,
 };
 pub use terminal::{
-    acts_on_terminal, counted, human_bytes, outside_reason, printable, quoted, shell_word,
+    acts_on_terminal, counted, human_bytes, inert_json, outside_reason, printable, quoted,
+    shell_word,
 };
 pub use text::{NotText, decode_text};
 pub use time::{TimestampMs, TimestampType};

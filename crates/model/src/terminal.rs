@@ -6,6 +6,18 @@ pub fn counted(number: impl std::fmt::Display, noun: &str) -> String {
     format!("{number} {noun}{}", if number == "1" { "" } else { "s" })
 }
 
+/// The same JSON with escapes for the active characters that its grammar allows in a string.
+pub fn inert_json(json: &str) -> String {
+    let mut inert = String::with_capacity(json.len());
+    for char in json.chars() {
+        match char != '\n' && acts_on_terminal(char) {
+            true => inert.push_str(&format!("\\u{:04x}", u32::from(char))),
+            false => inert.push(char),
+        }
+    }
+    inert
+}
+
 /// A text of another process, with escapes for the characters that a terminal would act on.
 pub fn printable(text: &str) -> String {
     let mut printed = String::with_capacity(text.len());

@@ -11,7 +11,7 @@ impl From<InspectError> for Failure {
     fn from(error: InspectError) -> Self {
         match error {
             InspectError::NotFound { .. } => Self::new(error).with_kind(FailureKind::NotFound),
-            other => anyhow::Error::from(other).into(),
+            other => Self::of_error(&other),
         }
     }
 }
@@ -21,7 +21,7 @@ macro_rules! failure_from {
     ($($error:ty),+) => {$(
         impl From<$error> for Failure {
             fn from(error: $error) -> Self {
-                anyhow::Error::from(error).into()
+                Self::of_error(&error)
             }
         }
     )+};

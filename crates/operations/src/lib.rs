@@ -6,6 +6,8 @@
 //! | check and repair objects | [`fsck`] |
 //! | list, inspect and verify objects | [`objects`] |
 //! | show, run and pause merge and sweep | [`jobs`] |
+//! | show the lag of groups, reset their offsets | [`groups`], [`positions`] |
+//! | export and apply topics, users, ACLs and quotas | [`apply`], [`rule_flaws`] |
 //! | estimate the cost of a month | [`cost`] |
 //! | show versions, raise the feature level | [`upgrade`] |
 //! | check an object store | [`store_check`] |
@@ -20,11 +22,13 @@
 //! a confirmation has two steps, and the caller asks between them. Long work reports its [`progress`].
 
 mod access;
+pub mod apply;
 mod bucket_settings;
 pub mod cost;
 mod error;
 mod failures;
 pub mod fsck;
+pub mod groups;
 pub mod jobs;
 mod lease;
 mod limits;
@@ -33,8 +37,10 @@ mod object_copies;
 pub mod objects;
 mod offset_gaps;
 
+pub mod positions;
 pub mod progress;
 mod restore;
+pub mod rule_flaws;
 pub mod store_check;
 pub mod tunnel;
 pub mod upgrade;

@@ -3,9 +3,11 @@
 //! [`Node::start`] starts the parts of a node in order, and [`Node::stop`] stops them. A
 //! [`NodeEnvironment`] injects failures for tests.
 //!
-//! The code is in [`ottla_node`], [`ottla_http`] and [`ottla_operations`], whose errors are typed.
+//! The code is in [`ottla_node`] and [`ottla_operations`], whose errors are typed.
 //! This crate presents it with `anyhow` errors. Its names and signatures stay the same between
 //! releases; `tests/released_api.rs` holds them. The other crates of the workspace are internal.
+//!
+//! The default feature `cli` builds the binary. A program that needs only the library turns it off.
 
 mod facade;
 

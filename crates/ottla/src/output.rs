@@ -8,7 +8,7 @@ use std::thread;
 use anyhow::Context as _;
 use clap::ValueEnum;
 use ottla_client::failure::Failure;
-use ottla_model::acts_on_terminal;
+use ottla_model::{acts_on_terminal, inert_json};
 use ottla_telemetry::logs;
 use serde::Serialize;
 
@@ -169,18 +169,6 @@ pub fn json_text(output: &impl Serialize) -> Result<String, Failure> {
 /// A value as JSON on one line, without the line end.
 pub fn json_line(value: &impl Serialize) -> Result<String, Failure> {
     Ok(inert_json(&serde_json::to_string(value).context("cannot encode the output as JSON")?))
-}
-
-/// The same JSON with escapes for the active characters that its grammar allows in a string.
-fn inert_json(json: &str) -> String {
-    let mut inert = String::with_capacity(json.len());
-    for char in json.chars() {
-        match char != '\n' && acts_on_terminal(char) {
-            true => inert.push_str(&format!("\\u{:04x}", u32::from(char))),
-            false => inert.push(char),
-        }
-    }
-    inert
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use ottla_service::Caller;
 use ottla_test_kit::MemoryControl;
 use ottla_test_kit::keyed::{self, KeyedRecord};
 use ottla_wire::batch::Compression;
-use ottla_wire::batch::builder::{BatchBuilder, BatchStamp, RecordDeltas};
+use ottla_wire::batch::builder::BatchBuilder;
 use ottla_wire::decompress::Scratch;
 use ottla_wire::fetched::{FetchedRecord, PlainBatch};
 

@@ -25,7 +25,7 @@ mod object_store;
 mod profile;
 mod quorum;
 mod quota;
-mod rule_flaws;
+
 mod server;
 mod storage;
 mod sweep;

@@ -1,31 +1,23 @@
 //! `ottla quota`: the limits of users, client ids and addresses, over the Kafka protocol (KIP-546).
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 
 use clap::{Args, Subcommand};
 use ottla_client::cluster::ClusterClient;
 use ottla_client::failure::{Failure, FailureKind};
-use ottla_client::quotas::{EntityParts, LIST, QuotaRow, alter, alteration, quotas};
+use ottla_client::quotas::{
+    EntityParts, LIST, QuotaRow, TYPES, alter, alteration, assignment, entity_parts, entity_text,
+    quota_name, quotas, shown_name,
+};
 use ottla_client::topic_changes::confirm_earlier_changes;
-use ottla_config::parse_size;
+use ottla_operations::rule_flaws::entity_flaw;
 
 use crate::cli::args::NodeArgs;
 use crate::cli::change_report::ChangeReport;
 use crate::cli::examples::Examples;
-use crate::cli::rule_flaws::entity_flaw;
 use crate::cli::topic::change::{cell, connect, print_change};
 use crate::output::{OutputFormat, print, print_json, printable, table};
 use crate::runtime::block_on;
-
-const TYPES: [&str; 3] = ["user", "client-id", "ip"];
-const QUOTAS: [&str; 5] = [
-    "producer_byte_rate",
-    "consumer_byte_rate",
-    "request_percentage",
-    "controller_mutation_rate",
-    "connection_creation_rate",
-];
 
 /// The examples in the help of `ottla quota`.
 pub const EXAMPLES: &[Examples] = &[
@@ -112,27 +104,7 @@ pub struct DeleteQuotaArgs {
 impl QuotaEntityArgs {
     /// The parts, of which there may be none.
     pub fn parts(&self) -> Result<EntityParts, Failure> {
-        let mut parts = EntityParts::new();
-        let names = self.name.iter().map(|part| part.split_once('=').unwrap_or((part, "")));
-        let defaults = self.default.iter().map(|kind| (kind.as_str(), None));
-        for (kind, name) in names.map(|(kind, name)| (kind, Some(name))).chain(defaults) {
-            let kind = match kind.to_ascii_lowercase().replace('_', "-").trim_end_matches('s') {
-                "client" => "client-id".to_owned(),
-                kind => kind.to_owned(),
-            };
-            if !TYPES.contains(&kind.as_str()) || name == Some("") {
-                return Err(Failure::of_usage(
-                    "expected --name TYPE=NAME or --default TYPE, with the TYPE user, client-id or ip",
-                ));
-            }
-            let address =
-                name.filter(|_| kind == "ip").and_then(|name| name.parse::<IpAddr>().ok());
-            let name = address.map(|address| address.to_string()).or(name.map(str::to_owned));
-            if parts.insert(kind, name).is_some() {
-                return Err(Failure::of_usage("an entity has each type once; repeat the command"));
-            }
-        }
-        Ok(parts)
+        entity_parts(&self.name, &self.default)
     }
 
     fn required_parts(&self) -> Result<EntityParts, Failure> {
@@ -144,30 +116,6 @@ impl QuotaEntityArgs {
     }
 }
 
-fn quota_name(text: &str) -> Result<String, Failure> {
-    let name = text.trim().to_ascii_lowercase().replace(['-', '.'], "_");
-    let unknown =
-        || Failure::of_usage(&format!("unknown quota {text}; expected {}", QUOTAS.join(", ")));
-    QUOTAS.contains(&name.as_str()).then_some(name).ok_or_else(unknown)
-}
-
-/// Parses `QUOTA=VALUE`.
-pub fn assignment(text: &str) -> Result<(String, f64), Failure> {
-    let (name, value) = text.split_once('=').unwrap_or((text, ""));
-    let (name, value) = (quota_name(name)?, value.trim().trim_end_matches("/s"));
-    let number = match value.parse::<f64>() {
-        Err(_) if name.ends_with("byte_rate") => parse_size(value).ok().map(|size| size.0 as f64),
-        Err(_) if name.ends_with("percentage") => value.trim_end_matches('%').parse().ok(),
-        number => number.ok(),
-    };
-    match number.filter(|number| number.is_finite() && *number > 0.0) {
-        Some(number) => Ok((name, number)),
-        None => Err(Failure::of_usage(&format!(
-            "{text}: expected a number above 0; `ottla quota delete` removes a limit"
-        ))),
-    }
-}
-
 /// Runs a command about quotas.
 pub fn run_quota(command: &QuotaCommand) -> Result<(), Failure> {
     match command {
@@ -175,17 +123,6 @@ pub fn run_quota(command: &QuotaCommand) -> Result<(), Failure> {
         QuotaCommand::Set(args) => block_on(set(args)),
         QuotaCommand::Delete(args) => block_on(delete(args)),
     }
-}
-
-fn shown_name(name: Option<&str>) -> &str {
-    name.unwrap_or("<default>")
-}
-
-/// An entity for people.
-pub fn entity_text(parts: &EntityParts) -> String {
-    let parts =
-        parts.iter().rev().map(|(kind, name)| format!("{kind}={}", shown_name(name.as_deref())));
-    parts.collect::<Vec<_>>().join(",")
 }
 
 fn quota_table(rows: &[QuotaRow]) -> String {

@@ -11,11 +11,11 @@ use ottla_client::topic_changes::confirm_earlier_changes;
 use ottla_client::users::{CredentialRow, LIST, delete_user, set_password, users};
 use ottla_http::{Revocation, RevocationOutcome};
 use ottla_model::ScramMechanism;
+use ottla_operations::rule_flaws::user_flaw;
 
 use crate::cli::args::NodeArgs;
 use crate::cli::change_report::ChangeReport;
 use crate::cli::examples::Examples;
-use crate::cli::rule_flaws::user_flaw;
 use crate::cli::topic::change::connect;
 use crate::output::{
     OutputFormat, confirm, counted, json_line, print_error, print_json, print_rows, printable,

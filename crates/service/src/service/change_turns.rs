@@ -12,6 +12,12 @@ pub struct ChangeTurns {
     count: usize,
 }
 
+impl Default for ChangeTurns {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
 impl ChangeTurns {
     /// The turns of a request that begins now.
     pub fn new() -> Self {

@@ -11,6 +11,7 @@
 mod audit;
 mod filter;
 mod line;
+mod moved_targets;
 mod queue;
 mod rate;
 mod recent;
@@ -115,7 +116,8 @@ fn report_dropped(lines: DroppedLines) {
 }
 
 fn parse_filter(filter: &str) -> Result<EnvFilter, LogError> {
-    EnvFilter::try_new(filter).map_err(|e| LogError::Filter(filter.to_owned(), e.to_string()))
+    EnvFilter::try_new(moved_targets::with_moved_targets(filter))
+        .map_err(|e| LogError::Filter(filter.to_owned(), e.to_string()))
 }
 
 /// Whether levels have colours: on a terminal, unless `NO_COLOR` is set (<https://no-color.org>).

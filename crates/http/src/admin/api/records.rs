@@ -142,7 +142,7 @@ async fn first_cursor(
     let at = query.at.map(|at| {
         if query.from == SeekKind::Last { (at / with_records as u64).max(at.min(1)) } else { at }
     });
-    let offsets = seek(broker, (&query.topic, &partitions), (query.from, at)).await?;
+    let offsets = seek(broker, (&query.topic, &partitions), query.from.position(at)?).await?;
     Ok(partitions.iter().map(|(index, _)| *index).zip(offsets).collect())
 }
 

@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 
 use axum::http::StatusCode;
 use ottla_groups::GroupError;
+use ottla_model::position::{ResetPartition, ResetRule};
 use ottla_model::{AclOperation, ResourceType};
 use ottla_service::{ClientName, PartitionsOf, ServiceErrorKind as Kind};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::position::{SeekKind, seek};
+use super::position::{SeekKind, offsets_by_time};
 use super::table::{NoFields, integer};
 use super::{ApiCall, ApiError, ApiResult};
 
@@ -63,24 +64,31 @@ pub(super) async fn preview_reset(call: &ApiCall, query: ResetQuery) -> ApiResul
     let all = (0..).zip(all).map(|(index, (bounds, _))| (index, bounds));
     let partitions: Vec<_> =
         all.filter(|(index, _)| partition.is_none_or(|wanted| wanted == *index)).collect();
-    let last_end = partitions
-        .iter()
-        .map(|(_, bounds)| bounds.high_watermark.0)
-        .max()
-        .ok_or(Kind::UnknownTopic)?;
-    if to == SeekKind::Offset && at > Some(last_end.unsigned_abs()) {
-        return Err(conflict(format!(
-            "this offset would skip every record: the last partition ends at {last_end}"
-        )));
+    if partitions.is_empty() {
+        return Err(Kind::UnknownTopic.into());
     }
-    let (targets, committed) = (
-        seek((&service, &caller), (&topic, &partitions), (to, at)).await?,
-        committed_in(&stored, &topic),
-    );
-    let moves = partitions.iter().zip(targets).map(|(&(partition, _), to)| PreviewedOffset {
-        partition,
-        from: committed.get(&partition).copied(),
-        to,
+    let position = to.position(at)?;
+    let by_time = offsets_by_time((&service, &caller), (&topic, &partitions), position).await?;
+    let committed = committed_in(&stored, &topic);
+    let facts = partitions.iter().zip(by_time).map(|((index, bounds), by_time)| ResetPartition {
+        log_start: bounds.log_start.0,
+        high_watermark: bounds.high_watermark.0,
+        committed: committed.get(index).copied(),
+        by_time,
+    });
+    let facts: Vec<ResetPartition> = facts.collect();
+    let targets = ResetRule::To(position).targets(&facts).map_err(|beyond| {
+        let last_end = facts[beyond.longest].high_watermark;
+        conflict(format!(
+            "this offset would skip every record: the last partition ends at {last_end}"
+        ))
+    })?;
+    let moves = partitions.iter().zip(targets).filter_map(|(&(partition, _), target)| {
+        Some(PreviewedOffset {
+            partition,
+            from: committed.get(&partition).copied(),
+            to: target?.offset,
+        })
     });
     let may_read = |kind, name| service.permits(&caller, AclOperation::Read, kind, name);
     let refusal = if call.is_read_only() {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use ottla_authorizer::{Authorizer, AuthorizerOptions};
 use ottla_env::{Clock, net};
+use ottla_model::admin_port::realm_of;
 use ottla_model::{
     AclBinding, AclOperation, AclPermission, AclResource, ClientKey, PatternType, Principal,
     ResourceType, ScramMechanism,

@@ -8,24 +8,22 @@ use std::collections::BTreeSet;
 use check::CheckAclArgs;
 use clap::{Args, Subcommand};
 use ottla_authorizer::PatternFilter;
-use ottla_client::acls::{create_acls, delete_acls, describe_acls};
+use ottla_client::acls::{create_acls, delete_acls, describe_acls, principal};
 use ottla_client::cluster::ClusterClient;
 use ottla_client::failure::{Failure, FailureKind};
 use ottla_client::limits::QUESTION_ROWS_MAX;
 use ottla_client::topic_changes::confirm_earlier_changes;
 use ottla_model::{AclBinding, PatternType};
+use ottla_operations::rule_flaws::warn_of_doubts;
 use selection::AclSelection;
 use serde::Serialize;
 
 use crate::cli::args::NodeArgs;
 use crate::cli::change_report::ChangeReport;
 use crate::cli::examples::Examples;
-use crate::cli::rule_flaws::warn_of_doubts;
 use crate::cli::topic::change::{connect, print_change};
 use crate::output::{OutputFormat, confirm, counted, print, print_error, print_json, table};
 use crate::runtime::block_on;
-
-pub use selection::principal;
 
 /// The examples in the help of `ottla acl`.
 pub const EXAMPLES: &[Examples] = &[
@@ -231,7 +229,7 @@ async fn create(selection: &AclSelection, dry_run: bool, node: &NodeArgs) -> Res
         existing.extend(describe_acls(&mut client, Some(resource), PatternFilter::Any).await?);
     }
     let new: Vec<AclBinding> = acls.iter().filter(|acl| !existing.contains(acl)).cloned().collect();
-    warn_of_doubts(&new);
+    warn_of_doubts(&new, print_error);
     let target = counted(new.len(), "ACL");
     if !dry_run {
         // The request has all of them: this broker's view may lag.

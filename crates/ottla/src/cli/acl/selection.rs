@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 
 use clap::Args;
 use ottla_authorizer::{PatternFilter, supported_operations};
+use ottla_client::acls::principal;
 use ottla_client::failure::Failure;
 use ottla_model::{
     AclBinding, AclOperation, AclPermission, AclResource, PatternType, Principal, ResourceType,
 };
-
-use crate::cli::rule_flaws::acl_flaw;
+use ottla_operations::rule_flaws::acl_flaw;
 
 /// The resources of a command.
 #[derive(Debug, Default, Args)]
@@ -149,17 +149,6 @@ impl AclOperationArgs {
 
 fn names(operations: &[AclOperation]) -> String {
     operations.iter().map(|one| one.name()).collect::<Vec<_>>().join(", ")
-}
-
-/// A principal. A name without a type is a user's.
-pub fn principal(text: &str) -> Result<Principal, Failure> {
-    match Principal::parse(text) {
-        _ if text.is_empty() || text == "User:" => {
-            Err(Failure::of_usage("a principal has no name"))
-        }
-        None => Ok(Principal::user(text)),
-        Some(principal) => Ok(principal),
-    }
 }
 
 /// The same for a client's principal, which is always a user.

@@ -1,32 +1,14 @@
 //! `ottla group lag`.
-//!
-//! Offsets come from the control plane through any broker. Owners need each group's coordinator, and seconds need the
-//! object store. The lag in records matters most when those fail, so it is printed without them, with a warning.
-
-use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use clap::Args;
 use ottla_client::cluster::ClusterClient;
-use ottla_client::failure::{Failure, FailureKind};
-use ottla_client::groups::{
-    CONSUMER, committed_offsets, describe_groups, group_command, list_groups,
-};
-use ottla_client::limits::{AGES_TIME_MAX, OWNERS_TIME_MAX};
-use ottla_client::share_groups::{DeliveryFigures, deliveries, has_share_groups};
-use ottla_client::topics::{EARLIEST, LATEST, NamedPartition, offsets};
-use ottla_env::Clock;
-use serde::Serialize;
-use tokio::time::timeout;
+use ottla_client::failure::Failure;
+use ottla_client::share_groups::DeliveryFigures;
+use ottla_operations::groups::{GroupLagTotal, LagRequest, PartitionLag, group_lags, total_lag};
 
-use super::ages::{TimestampSearch, find_timestamps};
 use crate::cli::args::NodeArgs;
 use crate::cli::topic::change::cell;
-use crate::deadline::DEADLINE;
-use crate::output::{OutputFormat, print, print_error, print_json_with, print_rows, printable};
-
-/// Kafka's state of a group without members.
-const EMPTY: &str = "Empty";
+use crate::output::{OutputFormat, print, print_json_with, print_rows};
 
 /// The groups that `ottla group lag` shows.
 #[derive(Clone, Debug, Args)]
@@ -47,208 +29,26 @@ pub struct GroupLagArgs {
     node: NodeArgs,
 }
 
-/// A partition with a committed offset.
-#[derive(Debug, Serialize)]
-#[serde(rename_all = "camelCase")]
-struct PartitionLag {
-    group: String,
-    topic: String,
-    partition: i32,
-    committed: i64,
-    log_end: i64,
-    lag: i64,
-    /// The age of the first unread record; 0 without one, and `None` if it is unknown.
-    lag_seconds: Option<i64>,
-    owner: Option<PartitionOwner>,
-    /// Only of a share group, whose start offset is `committed`.
-    #[serde(flatten)]
-    deliveries: Option<DeliveryFigures>,
-}
-
-/// The member that a partition is assigned to.
-#[derive(Clone, Debug, Serialize)]
-struct PartitionOwner {
-    member: String,
-    client: String,
-    host: String,
-}
-
-/// The lag of all partitions of a group.
-#[derive(Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "camelCase")]
-struct GroupLagTotal<'a> {
-    group: &'a str,
-    total_lag: i64,
-    /// The largest of its partitions; `None` if one is unknown.
-    lag_seconds: Option<i64>,
-}
-
-impl PartitionLag {
-    fn place(&self) -> NamedPartition {
-        (self.topic.clone(), self.partition)
-    }
-}
-
 /// Prints the lag of the named groups, or of all.
 pub async fn lag(args: &GroupLagArgs) -> Result<(), Failure> {
     let mut client = ClusterClient::open(args.node.address.broker().await?).await?;
-    let named: BTreeSet<String> = args.ids.iter().chain(&args.group).cloned().collect();
-    let is_all = args.all_groups || named.is_empty();
-    let listed = if is_all { list_groups(&mut client).await? } else { Vec::new() };
-    let groups: Vec<String> = listed.iter().map(|row| &row.group).chain(&named).cloned().collect();
-    let inactive: BTreeSet<String> =
-        listed.iter().filter(|row| row.state == EMPTY).map(|row| row.group.clone()).collect();
-    let mut lags = read_lags(&mut client, &groups).await?;
-    let with_offsets: BTreeSet<String> = lags.iter().map(|one| one.group.clone()).collect();
-    if let Some(group) = named.difference(&with_offsets).next() {
-        return Err(without_offsets(&mut client, group).await);
-    }
-    // Other groups, such as the workers of Kafka Connect, never commit.
-    for row in listed.iter().filter(|row| row.state != EMPTY && row.protocol_type == CONSUMER) {
-        if !with_offsets.contains(&row.group) {
-            print_error(&format!("note: {}", members_without_offsets(&row.group)));
-        }
-    }
-    let active: Vec<String> = with_offsets.difference(&inactive).cloned().collect();
-    add_owners(&mut client, &active, &mut lags).await;
-    if !args.no_seconds {
-        add_seconds(&mut client, &mut lags).await?;
-    }
+    let request = LagRequest {
+        named: args.ids.iter().chain(&args.group).filter(|_| !args.all_groups).cloned().collect(),
+        has_seconds: !args.no_seconds,
+    };
+    let lags = group_lags(&mut client, &request).await?;
     print_lags(&lags, args.node.output)
-}
-
-/// The failure for a named group without committed offsets.
-async fn without_offsets(client: &mut ClusterClient, group: &str) -> Failure {
-    let (groups, mut described) = ([group.to_owned()], BTreeMap::new());
-    optional("members", OWNERS_TIME_MAX, describe_groups(client, &groups, &mut described)).await;
-    let reason = if described.values().any(|one| !one.members.is_empty()) {
-        members_without_offsets(group)
-    } else {
-        format!("group {} has no committed offsets; see `ottla group list`", printable(group))
-    };
-    Failure::new(reason).with_kind(FailureKind::NotFound)
-}
-
-fn members_without_offsets(group: &str) -> String {
-    format!(
-        "group {} has members but no committed offsets, so its lag is unknown; see `{}`",
-        printable(group),
-        group_command("describe", group)
-    )
-}
-
-/// The partitions of groups in their order, without owners and seconds.
-async fn read_lags(
-    client: &mut ClusterClient,
-    groups: &[String],
-) -> Result<Vec<PartitionLag>, Failure> {
-    // The log ends are read later than the commits, so they are not behind them.
-    let mut committed = committed_offsets(client, groups).await?;
-    let mut shared = BTreeMap::new();
-    if committed.values().any(BTreeMap::is_empty) && has_share_groups(client).await? {
-        for (group, offsets) in committed.iter_mut().filter(|(_, offsets)| offsets.is_empty()) {
-            let found = deliveries(client, group).await?;
-            offsets.extend(found.iter().map(|(place, one)| (place.clone(), one.start)));
-            shared.insert(group.clone(), found);
-        }
-    }
-    let partitions: BTreeSet<_> = committed.values().flat_map(BTreeMap::keys).cloned().collect();
-    let ends = offsets(client, &Vec::from_iter(partitions), LATEST).await?;
-    let mut lags = Vec::new();
-    for (group, offsets) in committed {
-        for (place, committed) in offsets {
-            // Its topic was deleted meanwhile.
-            let Some(&log_end) = ends.get(&place) else { continue };
-            let deliveries = shared.get(&group).and_then(|found| found.get(&place)).copied();
-            let lag = deliveries.map_or(log_end.saturating_sub(committed).max(0), |one| one.lag);
-            lags.push(PartitionLag {
-                group: group.clone(),
-                topic: place.0,
-                partition: place.1,
-                committed,
-                log_end,
-                lag,
-                lag_seconds: (lag == 0).then_some(0),
-                owner: None,
-                deliveries,
-            });
-        }
-    }
-    Ok(lags)
-}
-
-/// Runs a step that the result can do without. It gets at most half of the time that `--timeout` leaves.
-async fn optional(
-    lacking: &str,
-    time_max: Duration,
-    step: impl Future<Output = Result<(), Failure>>,
-) {
-    let time_max = time_max.min(DEADLINE.within(time_max * 2) / 2);
-    let reason = match timeout(time_max, step).await {
-        Ok(Ok(())) => return,
-        Ok(Err(failure)) => failure.to_string(),
-        Err(_) => format!("timed out after {time_max:.1?}"),
-    };
-    print_error(&format!("warning: some {lacking} are unknown: {reason}"));
-}
-
-async fn add_owners(client: &mut ClusterClient, groups: &[String], lags: &mut [PartitionLag]) {
-    let mut described = BTreeMap::new();
-    optional("owners", OWNERS_TIME_MAX, describe_groups(client, groups, &mut described)).await;
-    for of_group in lags.chunk_by_mut(|one, other| one.group == other.group) {
-        let Some(group) = described.get(&of_group[0].group) else { continue };
-        let mut owners = BTreeMap::new();
-        for member in &group.members {
-            for (topic, partitions) in &member.partitions {
-                owners.extend(partitions.iter().map(|number| ((topic.as_str(), *number), member)));
-            }
-        }
-        for one in of_group.iter_mut().filter(|one| one.deliveries.is_none()) {
-            one.owner =
-                owners.get(&(one.topic.as_str(), one.partition)).map(|member| PartitionOwner {
-                    member: member.member.clone(),
-                    client: member.client.clone(),
-                    host: member.host.clone(),
-                });
-        }
-    }
-}
-
-async fn add_seconds(client: &mut ClusterClient, lags: &mut [PartitionLag]) -> Result<(), Failure> {
-    let lagging: BTreeSet<_> =
-        lags.iter().filter(|one| one.lag > 0).map(PartitionLag::place).collect();
-    let starts = offsets(client, &Vec::from_iter(lagging), EARLIEST).await?;
-    let first_unread = |one: &PartitionLag| Some(one.committed.max(*starts.get(&one.place())?));
-    let mut searches: BTreeMap<NamedPartition, TimestampSearch> = BTreeMap::new();
-    for one in lags.iter_mut() {
-        match first_unread(one) {
-            Some(offset) if offset >= one.log_end => one.lag_seconds = Some(0),
-            Some(offset) => drop(searches.entry(one.place()).or_default().wanted.insert(offset)),
-            None => {}
-        }
-    }
-    optional("seconds", AGES_TIME_MAX, find_timestamps(client, &mut searches)).await;
-    let now = Clock::system().now().0;
-    for one in lags.iter_mut().filter(|one| one.lag_seconds.is_none()) {
-        let search = searches.get(&one.place()).zip(first_unread(one));
-        let time = search.and_then(|(search, offset)| search.found.get(&offset));
-        one.lag_seconds = time.filter(|time| **time >= 0).map(|time| (now - time).max(0) / 1_000);
-    }
-    Ok(())
-}
-
-fn total(of_group: &[PartitionLag]) -> GroupLagTotal<'_> {
-    GroupLagTotal {
-        group: &of_group[0].group,
-        total_lag: of_group.iter().map(|one| one.lag).fold(0, i64::saturating_add),
-        lag_seconds: of_group.iter().try_fold(0, |most, one| Some(one.lag_seconds?.max(most))),
-    }
 }
 
 fn print_lags(lags: &[PartitionLag], output: OutputFormat) -> Result<(), Failure> {
     let groups = lags.chunk_by(|one, other| one.group == other.group);
     if output == OutputFormat::Json {
-        return print_json_with("PartitionLag", lags, "groups", &Vec::from_iter(groups.map(total)));
+        return print_json_with(
+            "PartitionLag",
+            lags,
+            "groups",
+            &Vec::from_iter(groups.map(total_lag)),
+        );
     }
     let row = |one: &PartitionLag| {
         [
@@ -263,11 +63,11 @@ fn print_lags(lags: &[PartitionLag], output: OutputFormat) -> Result<(), Failure
             cell(one.owner.as_ref().map(|owner| &owner.host)),
         ]
     };
-    let total_row = |GroupLagTotal { group, total_lag, lag_seconds }| {
-        let (lag, seconds) = (total_lag.to_string(), cell(lag_seconds));
+    let total_row = |GroupLagTotal { group, total_lag: sum, lag_seconds }| {
+        let (lag, seconds) = (sum.to_string(), cell(lag_seconds));
         [group, "(total)", "", "", "", &lag, &seconds, "", ""].map(str::to_owned)
     };
-    let rows = groups.flat_map(|group| group.iter().map(row).chain([total_row(total(group))]));
+    let rows = groups.flat_map(|group| group.iter().map(row).chain([total_row(total_lag(group))]));
     let heads = [
         "GROUP",
         "TOPIC",
@@ -316,33 +116,4 @@ fn print_deliveries(lags: &[PartitionLag]) -> Result<(), Failure> {
         ],
         rows.into_iter(),
     )
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_total_sums_records_and_takes_the_oldest_age_only_if_all_are_known() {
-        let partition = |(lag, lag_seconds)| PartitionLag {
-            group: "g".to_owned(),
-            topic: "t".to_owned(),
-            partition: 0,
-            committed: 0,
-            log_end: lag,
-            lag,
-            lag_seconds,
-            owner: None,
-            deliveries: None,
-        };
-        let lags = [(3, Some(60)), (4, Some(5)), (i64::MAX, None)].map(partition);
-        assert_eq!(
-            total(&lags[..2]),
-            GroupLagTotal { group: "g", total_lag: 7, lag_seconds: Some(60) }
-        );
-        assert_eq!(
-            total(&lags),
-            GroupLagTotal { group: "g", total_lag: i64::MAX, lag_seconds: None }
-        );
-    }
 }

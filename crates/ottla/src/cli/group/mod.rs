@@ -1,22 +1,19 @@
 //! `ottla group`: the consumer groups of a running cluster, over the Kafka protocol.
 
-mod ages;
 mod delete;
 mod describe;
 mod lag;
 mod reset;
-mod share;
 
 use clap::{Args, Subcommand};
 use delete::DeleteGroupArgs;
 use lag::GroupLagArgs;
 use ottla_client::failure::Failure;
-use ottla_client::groups::{GroupWithMembers, group_command};
+use ottla_client::groups::{active_group, check_inactive};
 use reset::ResetOffsetsArgs;
 
 use crate::cli::args::NodeArgs;
 use crate::cli::examples::Examples;
-use crate::output::{counted, printable};
 use crate::runtime::block_on;
 
 /// The examples in the help of `ottla group`.
@@ -101,20 +98,4 @@ pub fn run_group(command: &GroupCommand) -> Result<(), Failure> {
         GroupCommand::ResetOffsets(args) => block_on(reset::reset_offsets(args)),
         GroupCommand::Delete(args) => block_on(delete::delete(args)),
     }
-}
-
-/// Fails for a group with members, which would overwrite a change.
-fn check_inactive(group: &GroupWithMembers) -> Result<(), Failure> {
-    match group.members.len() {
-        0 => Ok(()),
-        count => Err(active_group(&group.row.group, &counted(count, "member"))),
-    }
-}
-
-fn active_group(group: &str, members: &str) -> Failure {
-    Failure::new(format!(
-        "group {} is active, with {members}; stop its consumers first, and see `{}`",
-        printable(group),
-        group_command("describe", group)
-    ))
 }

@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use clap::Args;
 use ottla_client::cluster::ClusterClient;
 use ottla_client::failure::{Failure, FailureKind};
-use ottla_client::topic_changes::{grow_topic, set_topic_configs};
+use ottla_client::topic_changes::{grow_topic, set_topic_configs, without_unit};
 use ottla_client::topics::{TopicConfigValue, TopicPlacement, configs, describe_command};
 use serde::Serialize;
 
 use super::TopicArg;
 use super::change::{connect, print_change};
-use super::create::{ConfigArg, config, topic_configs, without_unit};
+use super::create::{ConfigArg, config, topic_configs};
 use crate::cli::args::NodeArgs;
 use crate::cli::change_report::ChangeReport;
 use crate::output::{OutputFormat, counted, print_error, printable, table};

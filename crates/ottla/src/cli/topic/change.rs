@@ -3,6 +3,7 @@
 use ottla_client::cluster::ClusterClient;
 use ottla_client::failure::Failure;
 use ottla_client::limits::QUESTION_ROWS_MAX;
+use ottla_operations::positions::{OffsetMove, OffsetMoves};
 use serde::Serialize;
 
 use crate::cli::change_report::ChangeReport;
@@ -40,55 +41,6 @@ pub fn print_change(
     }
 }
 
-/// A change of a partition's log start, or of its committed offset.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct OffsetMove {
-    pub topic: String,
-    pub partition: i32,
-    /// `None` for a partition without a committed offset.
-    pub before: Option<i64>,
-    pub after: i64,
-}
-
-impl OffsetMove {
-    /// Whether the offset changes.
-    pub fn is_change(&self) -> bool {
-        self.before != Some(self.after)
-    }
-
-    /// The records that the move passes: negative backwards.
-    pub fn distance(&self) -> i64 {
-        self.before.map_or(0, |before| self.after.saturating_sub(before))
-    }
-}
-
-/// The moves of one command.
-#[derive(Debug, Default, Serialize)]
-pub struct OffsetMoves {
-    pub partitions: Vec<OffsetMove>,
-}
-
-impl OffsetMoves {
-    /// Those that change an offset.
-    pub fn changes(&self) -> impl Iterator<Item = &OffsetMove> {
-        self.partitions.iter().filter(|one| one.is_change())
-    }
-
-    /// The first changes as a table, for a question.
-    pub fn excerpt(&self) -> String {
-        let rows = move_table(self.changes().take(QUESTION_ROWS_MAX));
-        match self.changes().count().saturating_sub(QUESTION_ROWS_MAX) {
-            0 => rows.trim_end().to_owned(),
-            more => format!("{rows}and {more} more; --dry-run lists all"),
-        }
-    }
-
-    /// Prints all of them with their result.
-    pub fn print(&self, change: ChangeReport, output: OutputFormat) -> Result<(), Failure> {
-        print_change(change, self, &move_table(self.partitions.iter()), output)
-    }
-}
-
 fn move_table<'a>(moves: impl Iterator<Item = &'a OffsetMove>) -> String {
     let heads = ["TOPIC", ">PARTITION", ">BEFORE", ">AFTER"].map(str::to_owned);
     let rows = moves.map(|OffsetMove { topic, partition, before, after }| {
@@ -100,6 +52,24 @@ fn move_table<'a>(moves: impl Iterator<Item = &'a OffsetMove>) -> String {
 /// The cell of a value that may be missing.
 pub fn cell(value: Option<impl ToString>) -> String {
     value.map_or_else(|| "-".to_owned(), |value| value.to_string())
+}
+
+/// The first changes as a table, for a question.
+pub fn moves_excerpt(moves: &OffsetMoves) -> String {
+    let rows = move_table(moves.changes().take(QUESTION_ROWS_MAX));
+    match moves.changes().count().saturating_sub(QUESTION_ROWS_MAX) {
+        0 => rows.trim_end().to_owned(),
+        more => format!("{rows}and {more} more; --dry-run lists all"),
+    }
+}
+
+/// Prints all moves with their result.
+pub fn print_moves(
+    moves: &OffsetMoves,
+    change: ChangeReport,
+    output: OutputFormat,
+) -> Result<(), Failure> {
+    print_change(change, moves, &move_table(moves.partitions.iter()), output)
 }
 
 #[cfg(test)]
@@ -114,7 +84,7 @@ mod tests {
             before: Some(1),
             after: partition.into(),
         };
-        let excerpt = OffsetMoves { partitions: (0..30).map(moved).collect() }.excerpt();
+        let excerpt = moves_excerpt(&OffsetMoves { partitions: (0..30).map(moved).collect() });
         let lines: Vec<&str> = excerpt.lines().collect();
         assert_eq!(lines.len(), QUESTION_ROWS_MAX + 2);
         assert!(lines[2].split_whitespace().eq(["t", "2", "1", "2"]), "{excerpt}");

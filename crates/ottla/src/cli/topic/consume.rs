@@ -9,10 +9,12 @@ use ottla_client::failure::{Failure, FailureKind};
 use ottla_client::limits::{LAST_RECORDS_BYTES_MAX, LAYOUT_INTERVAL, OUTPUT_BYTES};
 use ottla_client::reader::{ENDLESS, TopicReader};
 use ottla_client::topics::{OffsetRanges, TopicPlacement, offset_ranges};
+use ottla_model::position::Position;
+use ottla_operations::positions::{offsets_of, out_of_range};
 use tokio::time::Instant;
 
 use super::TopicArg;
-use super::position::{Position, out_of_range, position, time};
+use super::position::{position, time};
 use super::record_format::{RecordFields, RecordFormat};
 use crate::cli::target::NodeAddress;
 use crate::deadline::DEADLINE;
@@ -144,7 +146,7 @@ pub async fn consume(args: &ConsumeArgs) -> Result<(), Failure> {
     // The offsets of an internal topic have gaps, so they do not count its records.
     let has_gaps = layout.is_internal && args.last.is_some();
     let start = if has_gaps { Position::Start } else { args.start() };
-    let starts = start.offsets(&mut client, name, &ranges).await?;
+    let starts = offsets_of(start, &mut client, name, &ranges).await?;
     for ((&partition, range), start) in ranges.iter_mut().zip(starts.into_values()) {
         if !(range.start..=range.end).contains(&start) {
             return Err(out_of_range(name, partition, start, range));
@@ -207,7 +209,7 @@ async fn print_newest(
     out: &mut RecordOutput,
 ) -> Result<(), Failure> {
     let (mut reader, mut newest) =
-        (TopicReader::new(&client, name, ranges), NewestRecords::new(count));
+        (TopicReader::new(client, name, ranges), NewestRecords::new(count));
     while !reader.is_done() {
         let polled = reader.poll(client, |partition, record| {
             let mut text = Vec::new();

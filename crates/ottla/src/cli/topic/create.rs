@@ -1,13 +1,11 @@
 //! `ottla topic create`.
 
 use std::path::PathBuf;
-use std::time::Duration;
 
 use clap::Args;
 use ottla_client::failure::Failure;
-use ottla_client::topic_changes::{WantedTopic, create_topic};
+use ottla_client::topic_changes::{WantedTopic, create_topic, without_unit};
 use ottla_client::topics::describe_command;
-use ottla_config::{parse_duration, parse_size};
 
 use super::TopicArg;
 use super::change::connect;
@@ -81,23 +79,6 @@ pub fn topic_configs(
         }
     }
     Ok(configs)
-}
-
-/// A duration or a size as the number that brokers take. Any other value stays, and the broker validates it.
-pub fn without_unit(name: &str, value: &str) -> String {
-    let number = match name.rsplit_once('.') {
-        _ if value.trim().parse::<f64>().is_ok() => None,
-        Some((_, "ms")) => match parse_duration(value) {
-            Ok(Duration::MAX) if name == "retention.ms" => Some(-1),
-            Ok(time) if time.subsec_nanos().is_multiple_of(1_000_000) => {
-                i64::try_from(time.as_millis()).ok()
-            }
-            _ => None,
-        },
-        Some((_, "bytes")) => parse_size(value).ok().and_then(|size| i64::try_from(size.0).ok()),
-        _ => None,
-    };
-    number.map_or_else(|| value.to_owned(), |number| number.to_string())
 }
 
 /// Creates a topic.

@@ -31,8 +31,6 @@ use crate::cli::args::NodeArgs;
 use crate::cli::examples::Examples;
 use crate::runtime::block_on;
 
-pub use create::without_unit;
-
 /// The examples in the help of `ottla topic`.
 pub const EXAMPLES: &[Examples] = &[
     ("ottla topic", &["ottla topic list", "ottla topic create payments --partitions 12"]),

@@ -2,104 +2,15 @@
 //!
 //! A plain number is always an offset, and a time since 1970 has an `@`. No text has two readings.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
-use std::ops::Range;
-
 use clap::Args;
-use ottla_client::cluster::ClusterClient;
-use ottla_client::failure::Failure;
-use ottla_client::limits::CLOCK_SKEW_MS_MAX;
-use ottla_client::topics::{OffsetRanges, describe_command, topic_offsets};
 use ottla_config::parse_duration;
 use ottla_env::Clock;
 use ottla_model::TimestampMs;
-use ottla_node::{parse_time, utc};
+use ottla_model::position::Position;
+use ottla_node::parse_time;
 
 const TIME_FORMS: &str = "a time such as 2026-12-23T14:00:00Z, an age such as 15m, or @ and the \
                           seconds or milliseconds since 1970";
-
-/// The smallest offset that looks like a time in seconds since 1970.
-const TIME_LIKE_OFFSET_MIN: i64 = 1_000_000_000;
-
-/// A place in each partition of a topic.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Position {
-    Start,
-    End,
-    Offset(i64),
-    /// This many offsets before the log end, or else the log start.
-    BeforeEnd(i64),
-    /// The first record that is as late, or else the log end.
-    Time(TimestampMs),
-}
-
-impl Position {
-    /// Its offset in each partition. Only [`Self::Offset`] can lie outside of a range.
-    pub async fn offsets(
-        self,
-        client: &mut ClusterClient,
-        topic: &str,
-        ranges: &OffsetRanges,
-    ) -> Result<BTreeMap<i32, i64>, Failure> {
-        // The ranges are older than this look-up, so a record that arrives meanwhile is not skipped.
-        let by_time = match self {
-            Self::Time(time) => {
-                let partitions: BTreeSet<i32> = ranges.keys().copied().collect();
-                topic_offsets(client, topic, &partitions, time.0).await?
-            }
-            _ => BTreeMap::new(),
-        };
-        let offset = |(partition, range): (&i32, &Range<i64>)| {
-            (*partition, self.within(range, by_time.get(partition).copied()))
-        };
-        Ok(ranges.iter().map(offset).collect())
-    }
-
-    fn within(self, range: &Range<i64>, by_time: Option<i64>) -> i64 {
-        match self {
-            Self::Start => range.start,
-            Self::End => range.end,
-            Self::Offset(offset) => offset,
-            Self::BeforeEnd(count) => range.end.saturating_sub(count).max(range.start),
-            Self::Time(_) => {
-                by_time.filter(|found| *found >= 0).unwrap_or(range.end).min(range.end)
-            }
-        }
-    }
-
-    /// Whether it is a time that has not come yet.
-    pub fn is_future(self) -> bool {
-        matches!(self, Self::Time(time) if time.0 > Clock::system().now().0 + CLOCK_SKEW_MS_MAX)
-    }
-}
-
-impl fmt::Display for Position {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Start => f.write_str("the log start"),
-            Self::End => f.write_str("the log end"),
-            Self::Offset(offset) => write!(f, "offset {offset}"),
-            Self::BeforeEnd(count) => write!(f, "the log end minus {count}"),
-            Self::Time(time) => f.write_str(&utc(*time)),
-        }
-    }
-}
-
-/// The failure for an offset that a partition does not have.
-pub fn out_of_range(topic: &str, partition: i32, offset: i64, range: &Range<i64>) -> Failure {
-    let failure = Failure::new(format!(
-        "topic {topic}, partition {partition}: offset {offset} is out of range: the log start is \
-         {} and the log end is {}; see `{}`",
-        range.start,
-        range.end,
-        describe_command(topic)
-    ));
-    match offset >= TIME_LIKE_OFFSET_MIN && offset > range.end {
-        true => failure.with_advice(&format!("a time is written @{offset}")),
-        false => failure,
-    }
-}
 
 /// The flags that name the target of a move. The later ones are those of `kafka-consumer-groups`.
 #[derive(Clone, Debug, Args)]
@@ -334,7 +245,7 @@ mod tests {
             (time, Some(-1), 20),
             (time, Some(21), 20),
         ] {
-            assert_eq!(position.within(&(10..20), by_time), expected, "{position}");
+            assert_eq!(position.within(&(10..20), by_time), expected, "{position:?}");
         }
     }
 }

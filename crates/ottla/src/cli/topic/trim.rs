@@ -10,12 +10,17 @@ use ottla_client::failure::{Failure, FailureKind};
 use ottla_client::kafka::topic_name;
 use ottla_client::limits::CHANGE_TIMEOUT_MS;
 use ottla_client::topics::{TopicPlacement, describe_command, offset_ranges, visible_configs};
+use ottla_model::position::Position;
+use ottla_operations::positions::{
+    OffsetMove, OffsetMoves, is_future, offsets_of, out_of_range, position_text,
+};
 
 use super::TopicArg;
-use super::change::{OffsetMove, OffsetMoves, connect};
-use super::position::{Position, PositionFlags, out_of_range};
+use super::change::connect;
+use super::position::PositionFlags;
 use crate::cli::args::NodeArgs;
 use crate::cli::change_report::ChangeReport;
+use crate::cli::topic::change::{moves_excerpt, print_moves};
 use crate::output::{confirm, counted, print_error};
 
 const DELETE_RECORDS_VERSION: i16 = 2;
@@ -49,9 +54,10 @@ pub async fn trim(args: &TrimTopicArgs) -> Result<(), Failure> {
     let missing =
         || Failure::of_usage("pass --to with the first record to keep: an offset, a time or end");
     let position = args.to.position().ok_or_else(missing)?;
-    if position.is_future() {
+    let place = position_text(position);
+    if is_future(position) {
         return Err(Failure::of_usage(&format!(
-            "{position} is in the future, and a time without a zone is in UTC; `--to end` deletes \
+            "{place} is in the future, and a time without a zone is in UTC; `--to end` deletes \
              all records"
         )));
     }
@@ -60,9 +66,9 @@ pub async fn trim(args: &TrimTopicArgs) -> Result<(), Failure> {
     let moves = plan(&mut client, &layout, &args.partition, position).await?;
     let records = moves.changes().map(OffsetMove::distance).fold(0, i64::saturating_add);
     let finding = match moves.changes().count() {
-        0 => format!("topic {name} has no records before {position}"),
+        0 => format!("topic {name} has no records before {place}"),
         partitions => format!(
-            "topic {name} has up to {} before {position}, in {}",
+            "topic {name} has up to {} before {place}, in {}",
             counted(records, "record"),
             counted(partitions, "partition")
         ),
@@ -73,13 +79,13 @@ pub async fn trim(args: &TrimTopicArgs) -> Result<(), Failure> {
         ChangeReport::unchanged(ACTION, name, format!("{finding}; {UNCHANGED}"))
     } else {
         if !args.yes {
-            print_error(&moves.excerpt());
+            print_error(&moves_excerpt(&moves));
             confirm(&format!("{finding}. This deletes them permanently."), name, UNCHANGED)?;
         }
         delete_records(&mut client, &layout, &moves).await?;
         ChangeReport::done(ACTION, name)
     };
-    moves.print(change.confirmed(&mut client).await?, args.node.output)
+    print_moves(&moves, change.confirmed(&mut client).await?, args.node.output)
 }
 
 async fn plan(
@@ -100,7 +106,7 @@ async fn plan(
         )));
     }
     let ranges = offset_ranges(client, name, &layout.select(partitions)?).await?;
-    let offsets = position.offsets(client, name, &ranges).await?;
+    let offsets = offsets_of(position, client, name, &ranges).await?;
     let mut moves = OffsetMoves::default();
     for ((&partition, range), offset) in ranges.iter().zip(offsets.into_values()) {
         if offset > range.end {

@@ -9,7 +9,7 @@ use ottla_client::failure::Failure;
 use ottla_client::groups::group_id;
 use ottla_client::kafka::topic_name;
 
-use crate::cli::topic::change::OffsetMoves;
+use crate::positions::OffsetMoves;
 
 /// Sets all offsets with one request. A repetition stores the same.
 pub async fn set_start_offsets(

@@ -1,5 +1,7 @@
 //! Files, and their plans.
 
+use std::path::Path;
+
 use ottla_client::quotas::QuotaRow;
 use ottla_client::users::{CredentialRow, UserRow};
 

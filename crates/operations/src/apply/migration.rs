@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use clap::ValueEnum;
 use ottla_client::topics::TopicConfigValue;
 use ottla_control_api::topic_configs::{self, ConfigEffect};
 
@@ -16,7 +15,7 @@ const WHILE_COPYING: [(&str, &str); 4] = [
 ];
 
 /// A phase of a migration.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MigrationPhase {
     /// While a mirror writes the topics.
     Copy,

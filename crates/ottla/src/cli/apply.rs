@@ -1,39 +1,28 @@
 //! `ottla apply` and `ottla export`: topics, users, ACLs and quotas as a file.
 
-mod manifest;
-mod migration;
-mod plan;
-mod present;
-#[cfg(test)]
-mod tests;
-
-use std::collections::BTreeSet;
+use std::fs::File;
+use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
-use clap::Args;
 use clap::builder::PossibleValue;
+use clap::{Args, ValueEnum};
 use ottla_client::cluster::ClusterClient;
-use ottla_client::credentials::ClientLogin;
-use ottla_client::credentials::secrets::STANDARD_INPUT;
-use ottla_client::failure::{Failure, FailureKind};
-use ottla_client::sasl::has_password;
+use ottla_client::credentials::secrets::{STANDARD_INPUT, file_failure};
+use ottla_client::failure::Failure;
 use ottla_client::topic_changes::confirm_earlier_changes;
-use ottla_sasl::ClientCredentials;
-use serde::Serialize;
+use ottla_config::ByteSize;
+use ottla_model::decode_text;
+use ottla_operations::apply::{
+    Declared, MigrationPhase, PlanLine, carry_out, checked_plan, export, yaml,
+};
 
-use self::manifest::Declared;
-use self::migration::MigrationPhase;
-use self::plan::{ApplyPlan, PlanLine, PlanStep};
-use self::present::Present;
 use crate::cli::args::NodeArgs;
 use crate::cli::change_report::ChangeReport;
 use crate::cli::examples::Examples;
-use crate::cli::rule_flaws::warn_of_doubts;
 use crate::cli::target::NodeAddress;
 use crate::cli::topic::change::connect;
 use crate::output::{
-    OutputFormat, confirm, counted, json_text, print, print_document, print_json_with, printable,
-    table,
+    OutputFormat, confirm, counted, print, print_document, print_json_with, table,
 };
 use crate::runtime::block_on;
 
@@ -77,9 +66,27 @@ pub struct ExportArgs {
     output: String,
     /// Export a Kafka cluster for a migration: topics also get the configs that they inherit from their brokers.
     #[arg(long, value_name = "PHASE")]
-    migration: Option<MigrationPhase>,
+    migration: Option<PhaseArg>,
     #[command(flatten)]
     address: NodeAddress,
+}
+
+/// A phase of a migration.
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum PhaseArg {
+    /// While a mirror writes the topics.
+    Copy,
+    /// When applications write them.
+    Final,
+}
+
+impl PhaseArg {
+    fn phase(self) -> MigrationPhase {
+        match self {
+            Self::Copy => MigrationPhase::Copy,
+            Self::Final => MigrationPhase::Final,
+        }
+    }
 }
 
 /// The names that other commands have for their text mean YAML here.
@@ -94,7 +101,7 @@ fn export_formats() -> [PossibleValue; 2] {
 pub fn run_export(ExportArgs { output, migration, address }: &ExportArgs) -> Result<(), Failure> {
     let manifest = block_on(async {
         let mut client = ClusterClient::open(address.broker().await?).await?;
-        Ok(Present::read(&mut client, None, *migration).await?.into_manifest())
+        export(&mut client, migration.map(PhaseArg::phase)).await
     })?;
     match output.eq_ignore_ascii_case("json") {
         true => print_document(&manifest),
@@ -102,45 +109,16 @@ pub fn run_export(ExportArgs { output, migration, address }: &ExportArgs) -> Res
     }
 }
 
-/// YAML that `print` leaves as it is. The library writes some characters raw that a terminal would act on. JSON has
-/// escapes for all of them, and is YAML too.
-fn yaml(manifest: &impl Serialize) -> Result<String, Failure> {
-    let text = serde_yaml_ng::to_string(manifest).map_err(Failure::new)?;
-    match text.split('\n').all(|line| printable(line) == line) {
-        true => Ok(text),
-        false => json_text(manifest),
-    }
-}
-
 /// Brings a cluster to the state that files declare.
 pub fn run_apply(args: &ApplyArgs) -> Result<(), Failure> {
-    let declared = Declared::read(&args.file)?;
+    let declared = read_declared(&args.file)?;
     block_on(Box::pin(apply(args, &declared)))
 }
 
 async fn apply(args: &ApplyArgs, declared: &Declared) -> Result<(), Failure> {
     let mut client = connect(&args.node.address, args.dry_run).await?;
-    let present = Present::read(&mut client, Some(declared), None).await?;
-    let changed = changed_passwords(&client, declared, &present).await?;
-    let ApplyPlan { steps, mut errors, .. } =
-        ApplyPlan::new(declared, &present, &changed, args.prune);
-    errors.extend(lockout(&client, &steps));
-    for step in &steps {
-        match step.run(&mut client, true).await {
-            Err(failure) if failure.is_denied() || failure.is_timeout() => return Err(failure),
-            checked => errors.extend(checked.err().map(|failure| failure.to_string())),
-        }
-    }
-    if !errors.is_empty() {
-        errors.push("nothing was changed".to_owned());
-        return Err(Failure::of_lines(&errors));
-    }
-    for step in &steps {
-        if let PlanStep::CreateAcls(acls) = step {
-            warn_of_doubts(acls);
-        }
-    }
-    let lines: Vec<PlanLine> = steps.iter().flat_map(PlanStep::lines).collect();
+    let plan = checked_plan(&mut client, declared, args.prune).await?;
+    let lines: Vec<PlanLine> = plan.lines();
     let (changes, is_table) =
         (counted(lines.len(), "change"), args.node.output == OutputFormat::Table);
     if is_table && !lines.is_empty() {
@@ -148,12 +126,12 @@ async fn apply(args: &ApplyArgs, declared: &Declared) -> Result<(), Failure> {
     }
     let report = if args.dry_run {
         ChangeReport::dry_run("apply", &changes, format!("{changes} planned; nothing was changed"))
-    } else if steps.is_empty() {
+    } else if lines.is_empty() {
         let message = "up to date; nothing was changed".to_owned();
         ChangeReport::unchanged("apply", changes, message).confirmed(&mut client).await?
     } else {
         confirm_deletions(args, &lines)?;
-        carry_out(&mut client, &steps).await?;
+        carry_out(&mut client, &plan).await?;
         // A plan that only creates topics may follow one that has changed more.
         confirm_earlier_changes(&mut client).await?;
         ChangeReport::done("apply", &changes).saying(format!("{changes} applied"))
@@ -162,45 +140,6 @@ async fn apply(args: &ApplyArgs, declared: &Declared) -> Result<(), Failure> {
         true => report.print(args.node.output),
         false => print_json_with("PlannedChange", &lines, "result", &report),
     }
-}
-
-/// The present users whose declared password does not log in. Brokers disclose no hash to compare with.
-async fn changed_passwords(
-    client: &ClusterClient,
-    declared: &Declared,
-    present: &Present,
-) -> Result<BTreeSet<String>, Failure> {
-    let broker = client.address();
-    let (mut changed, mut unchecked) = (BTreeSet::new(), 0);
-    for user in &present.users {
-        let wanted = declared.users.as_ref().and_then(|users| users.get(&user.name));
-        let Some(password) = wanted.and_then(|wanted| wanted.password.as_ref()) else { continue };
-        match Box::pin(has_password(client.context(), broker, user, password)).await? {
-            Some(true) => {}
-            Some(false) => drop(changed.insert(user.name.clone())),
-            None => unchecked += 1,
-        }
-    }
-    if unchecked > 0 {
-        client.note(&format!(
-            "note: {broker} offers no login for {}, whose passwords stay as they are; use a \
-             listener with SCRAM, or `ottla user alter`",
-            counted(unchecked, "user")
-        ));
-    }
-    Ok(changed)
-}
-
-/// The error for a plan that deletes the command's own user, and so could neither finish nor be repeated.
-fn lockout(client: &ClusterClient, steps: &[PlanStep]) -> Option<String> {
-    let Some(ClientLogin::Fixed(ClientCredentials::Password { user, .. })) =
-        &client.context().security.login
-    else {
-        return None;
-    };
-    let is_own = |step: &PlanStep| matches!(step, PlanStep::DeleteUser(one) if one.name == *user);
-    let error = || format!("--prune would delete {user}, who runs this command; declare that user");
-    steps.iter().any(is_own).then(error)
 }
 
 fn plan_table(lines: &[PlanLine]) -> String {
@@ -225,18 +164,30 @@ fn confirm_deletions(args: &ApplyArgs, lines: &[PlanLine]) -> Result<(), Failure
     confirm(&question, "delete", "nothing was changed")
 }
 
-async fn carry_out(client: &mut ClusterClient, steps: &[PlanStep]) -> Result<(), Failure> {
-    let mut done = 0;
-    for step in steps {
-        step.run(client, false).await.map_err(|failure| match done {
-            0 => failure,
-            _ => failure
-                .with_advice(&format!(
-                    "the first {done} of the plan are applied; rerun the command"
-                ))
-                .with_kind(FailureKind::Partial),
-        })?;
-        done += step.lines().len();
+/// The longest file: a hundred thousand topics with some configs each.
+const FILE_BYTES_MAX: u64 = 32 << 20;
+
+/// Reads files, and standard input for `-`.
+fn read_declared(paths: &[PathBuf]) -> Result<Declared, Failure> {
+    let mut declared = Declared::default();
+    for path in paths {
+        let text = read_file(path).map_err(|error| file_failure(path, error))?;
+        let directory = path.parent().unwrap_or(Path::new(""));
+        declared.add_text(&text, directory).map_err(|error| file_failure(path, error))?;
     }
-    Ok(())
+    Ok(declared)
+}
+
+fn read_file(path: &Path) -> Result<String, String> {
+    let mut bytes = Vec::new();
+    let read = match path == Path::new(STANDARD_INPUT) {
+        true => io::stdin().take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes),
+        false => {
+            File::open(path).and_then(|it| it.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes))
+        }
+    };
+    if read.map_err(|error| format!("cannot read the file: {error}"))? as u64 > FILE_BYTES_MAX {
+        return Err(format!("the file is larger than {}; split it", ByteSize(FILE_BYTES_MAX)));
+    }
+    decode_text(&bytes).map_err(|error| error.to_string())
 }

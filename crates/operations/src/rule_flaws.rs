@@ -9,11 +9,9 @@ use ottla_authorizer::{is_matchable_host, supported_operations};
 use ottla_client::quotas::EntityParts;
 use ottla_model::{
     AclBinding, AclOperation, AclPermission, AclResource, NameError, PatternType, Principal,
-    ResourceType, TopicName,
+    ResourceType, TopicName, printable,
 };
 use ottla_service::limits::CLIENT_ID_BYTES_MAX;
-
-use crate::output::{print_error, printable};
 
 const LIST: &str = "a comma or a semicolon does not separate names; write one rule for each. Kafka's tools \
                     store a name that really has one";
@@ -40,8 +38,8 @@ pub fn acl_flaw(acl: &AclBinding) -> Option<String> {
         .or(other.map(str::to_owned))
 }
 
-/// Prints each doubt about new ACLs once.
-pub fn warn_of_doubts<'a>(acls: impl IntoIterator<Item = &'a AclBinding>) {
+/// Notes each doubt about new ACLs once.
+pub fn warn_of_doubts<'a>(acls: impl IntoIterator<Item = &'a AclBinding>, note: fn(&str)) {
     let warning = |acl: &AclBinding| {
         let AclBinding { principal, resource: AclResource { kind, name, .. }, .. } = acl;
         Some(format!(
@@ -50,7 +48,7 @@ pub fn warn_of_doubts<'a>(acls: impl IntoIterator<Item = &'a AclBinding>) {
         ))
     };
     let warnings: BTreeSet<String> = acls.into_iter().filter_map(warning).collect();
-    warnings.iter().for_each(|line| print_error(&printable(line)));
+    warnings.iter().for_each(|line| note(&printable(line)));
 }
 
 /// The reason why the quotas of an entity would apply to nobody.

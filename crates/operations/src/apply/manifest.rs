@@ -1,30 +1,20 @@
 //! The file of `ottla apply` and `ottla export`, and the state that it declares.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::File;
-use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
-use ottla_client::credentials::secrets::{STANDARD_INPUT, file_failure};
-use ottla_client::failure::Failure;
-use ottla_client::quotas::EntityParts;
-use ottla_config::{ByteSize, check_yaml_bounds};
+use ottla_client::acls::principal;
+use ottla_client::credentials::secrets::read_secret_file;
+use ottla_client::quotas::{EntityParts, assignment, entity_parts, entity_text};
+use ottla_client::topic_changes::without_unit;
+use ottla_config::check_yaml_bounds;
 use ottla_control_api::topic_configs;
 use ottla_model::{
-    AclBinding, AclOperation, AclPermission, AclResource, PatternType, ResourceType,
-    ScramMechanism, decode_text,
+    AclBinding, AclOperation, AclPermission, AclResource, PatternType, ResourceType, ScramMechanism,
 };
 use ottla_sasl::limits::{ITERATIONS_MAX, ITERATIONS_MIN};
 use serde::{Deserialize, Serialize};
 use serde_yaml_ng::{Deserializer, Value};
-
-use crate::cli::acl::principal;
-use crate::cli::quota::{QuotaEntityArgs, assignment, entity_text};
-use crate::cli::topic::without_unit;
-use crate::prompts::read_secret;
-
-/// The longest file: a hundred thousand topics with some configs each.
-const FILE_BYTES_MAX: u64 = 32 << 20;
 
 /// The keys whose values name something.
 const NAMES: [&str; 6] = ["name", "principal", "resourceName", "user", "clientId", "passwordFile"];
@@ -34,13 +24,13 @@ const NAMES: [&str; 6] = ["name", "principal", "resourceName", "user", "clientId
 #[serde(deny_unknown_fields)]
 pub struct Manifest {
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub topics: Option<Vec<DeclaredTopic>>,
+    pub(super) topics: Option<Vec<DeclaredTopic>>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub users: Option<Vec<UserEntry>>,
+    pub(super) users: Option<Vec<UserEntry>>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub acls: Option<Vec<AclEntry>>,
+    pub(super) acls: Option<Vec<AclEntry>>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub quotas: Option<Vec<QuotaEntry>>,
+    pub(super) quotas: Option<Vec<QuotaEntry>>,
 }
 
 /// A topic.
@@ -107,24 +97,13 @@ pub struct DeclaredUser {
 /// The content of all files, in the forms that brokers store. `None`: no file has that kind.
 #[derive(Default)]
 pub struct Declared {
-    pub topics: Option<BTreeMap<String, DeclaredTopic>>,
-    pub users: Option<BTreeMap<String, DeclaredUser>>,
-    pub acls: Option<BTreeSet<AclBinding>>,
-    pub quotas: Option<BTreeMap<EntityParts, BTreeMap<String, f64>>>,
+    pub(super) topics: Option<BTreeMap<String, DeclaredTopic>>,
+    pub(super) users: Option<BTreeMap<String, DeclaredUser>>,
+    pub(super) acls: Option<BTreeSet<AclBinding>>,
+    pub(super) quotas: Option<BTreeMap<EntityParts, BTreeMap<String, f64>>>,
 }
 
 impl Declared {
-    /// Reads files, and standard input for `-`.
-    pub fn read(paths: &[PathBuf]) -> Result<Self, Failure> {
-        let mut declared = Self::default();
-        for path in paths {
-            let text = read_file(path).map_err(|error| file_failure(path, error))?;
-            let directory = path.parent().unwrap_or(Path::new(""));
-            declared.add_text(&text, directory).map_err(|error| file_failure(path, error))?;
-        }
-        Ok(declared)
-    }
-
     /// Adds the documents of a file. Password files are relative to its `directory`.
     pub fn add_text(&mut self, text: &str, directory: &Path) -> Result<(), String> {
         let mut is_empty = true;
@@ -150,20 +129,6 @@ impl Declared {
             false => Ok(()),
         }
     }
-}
-
-fn read_file(path: &Path) -> Result<String, String> {
-    let mut bytes = Vec::new();
-    let read = match path == Path::new(STANDARD_INPUT) {
-        true => io::stdin().take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes),
-        false => {
-            File::open(path).and_then(|it| it.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes))
-        }
-    };
-    if read.map_err(|error| format!("cannot read the file: {error}"))? as u64 > FILE_BYTES_MAX {
-        return Err(format!("the file is larger than {}; split it", ByteSize(FILE_BYTES_MAX)));
-    }
-    decode_text(&bytes).map_err(|error| error.to_string())
 }
 
 /// Each document is read twice. Only the untyped form shows repeated keys and nulls, and merges `<<`. Only the typed
@@ -278,10 +243,9 @@ impl UserEntry {
             one_of("mechanisms", name, ScramMechanism::ALL, ScramMechanism::of_name)
         };
         let mechanisms = self.mechanisms.iter().map(mechanism).collect::<Result<_, _>>()?;
-        // With a directory, `-` is no standard input.
         let path =
             self.password_file.as_ref().map(|file| Path::new(".").join(directory).join(file));
-        let password = path.map(|path| read_secret(&path, "")).transpose();
+        let password = path.map(|path| read_secret_file(&path)).transpose();
         let password = password.map_err(|failure| failure.to_string())?;
         Ok(DeclaredUser { password, mechanisms, iterations: self.iterations })
     }
@@ -329,7 +293,7 @@ impl QuotaEntry {
         let name =
             named.iter().filter_map(|(kind, name)| Some(format!("{kind}={}", name.as_ref()?)));
         let default = self.default.iter().map(|kind| kind.replace("clientId", "client-id"));
-        let parts = QuotaEntityArgs { name: name.collect(), default: default.collect() }.parts();
+        let parts = entity_parts(&Vec::from_iter(name), &Vec::from_iter(default));
         parts.ok().filter(|parts| !parts.is_empty()).ok_or_else(|| {
             "name each of user, clientId and ip at most once, as a key or in the list default"
                 .into()

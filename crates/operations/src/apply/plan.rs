@@ -7,20 +7,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use ottla_client::acls::{create_acls, delete_acls};
 use ottla_client::cluster::ClusterClient;
 use ottla_client::failure::Failure;
-use ottla_client::quotas::{EntityParts, QuotaRow, alter, alteration};
+use ottla_client::quotas::{EntityParts, QuotaRow, alter, alteration, entity_text};
 use ottla_client::topic_changes::{
     WantedTopic, create_topic, delete_topic, grow_topic, set_topic_configs,
 };
 use ottla_client::users::{CredentialRow, UserRow, delete_user, set_password};
-use ottla_model::{AclBinding, ScramMechanism};
+use ottla_model::{AclBinding, ScramMechanism, counted};
 use ottla_sasl::limits::ITERATIONS_MIN;
 use serde::Serialize;
 
 use super::manifest::{Declared, DeclaredTopic, DeclaredUser};
 use super::present::Present;
-use crate::cli::quota::entity_text;
-use crate::cli::rule_flaws::{acl_flaw, entity_flaw};
-use crate::output::counted;
+use crate::rule_flaws::{acl_flaw, entity_flaw};
 
 /// One change of a cluster.
 pub enum PlanStep {
@@ -59,7 +57,9 @@ pub struct PlanLine {
     pub action: &'static str,
     /// `topic`, `config`, `user`, `acl` or `quota`.
     pub kind: &'static str,
+    /// Its subject.
     pub name: String,
+    /// The change, for people.
     pub detail: String,
 }
 

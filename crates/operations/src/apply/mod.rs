@@ -1,0 +1,140 @@
+//! Topics, users, ACLs and quotas as a file: its export, and the plan that brings a cluster to it.
+
+mod manifest;
+mod migration;
+mod plan;
+mod present;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeSet;
+
+use ottla_client::cluster::ClusterClient;
+use ottla_client::credentials::ClientLogin;
+use ottla_client::failure::{Failure, FailureKind};
+use ottla_client::sasl::has_password;
+use ottla_model::{counted, inert_json, printable};
+use ottla_sasl::ClientCredentials;
+use plan::{ApplyPlan, PlanStep};
+use present::Present;
+
+use crate::rule_flaws::warn_of_doubts;
+
+pub use manifest::{Declared, Manifest};
+pub use migration::MigrationPhase;
+pub use plan::PlanLine;
+
+/// The steps to a declared state, which the brokers have validated.
+pub struct CheckedPlan(Vec<PlanStep>);
+
+impl CheckedPlan {
+    /// Its changes, for people.
+    pub fn lines(&self) -> Vec<PlanLine> {
+        self.0.iter().flat_map(PlanStep::lines).collect()
+    }
+}
+
+/// The manifest of a cluster.
+pub async fn export(
+    client: &mut ClusterClient,
+    migration: Option<MigrationPhase>,
+) -> Result<Manifest, Failure> {
+    Ok(Present::read(client, None, migration).await?.into_manifest())
+}
+
+/// Plans the way to the declared state. With `prunes`, it deletes what is not declared.
+pub async fn checked_plan(
+    client: &mut ClusterClient,
+    declared: &Declared,
+    prunes: bool,
+) -> Result<CheckedPlan, Failure> {
+    let present = Present::read(client, Some(declared), None).await?;
+    let changed = changed_passwords(client, declared, &present).await?;
+    let ApplyPlan { steps, mut errors, .. } = ApplyPlan::new(declared, &present, &changed, prunes);
+    errors.extend(lockout(client, &steps));
+    for step in &steps {
+        match step.run(client, true).await {
+            Err(failure) if failure.is_denied() || failure.is_timeout() => return Err(failure),
+            checked => errors.extend(checked.err().map(|failure| failure.to_string())),
+        }
+    }
+    if !errors.is_empty() {
+        errors.push("nothing was changed".to_owned());
+        return Err(Failure::of_lines(&errors));
+    }
+    for step in &steps {
+        if let PlanStep::CreateAcls(acls) = step {
+            warn_of_doubts(acls, client.context().note);
+        }
+    }
+    Ok(CheckedPlan(steps))
+}
+
+/// The present users whose declared password does not log in. Brokers disclose no hash to compare with.
+async fn changed_passwords(
+    client: &ClusterClient,
+    declared: &Declared,
+    present: &Present,
+) -> Result<BTreeSet<String>, Failure> {
+    let broker = client.address();
+    let (mut changed, mut unchecked) = (BTreeSet::new(), 0);
+    for user in &present.users {
+        let wanted = declared.users.as_ref().and_then(|users| users.get(&user.name));
+        let Some(password) = wanted.and_then(|wanted| wanted.password.as_ref()) else { continue };
+        match Box::pin(has_password(client.context(), broker, user, password)).await? {
+            Some(true) => {}
+            Some(false) => drop(changed.insert(user.name.clone())),
+            None => unchecked += 1,
+        }
+    }
+    if unchecked > 0 {
+        client.note(&format!(
+            "note: {broker} offers no login for {}, whose passwords stay as they are; use a \
+             listener with SCRAM, or `ottla user alter`",
+            counted(unchecked, "user")
+        ));
+    }
+    Ok(changed)
+}
+
+/// The error for a plan that deletes the command's own user, and so could neither finish nor be repeated.
+fn lockout(client: &ClusterClient, steps: &[PlanStep]) -> Option<String> {
+    let Some(ClientLogin::Fixed(ClientCredentials::Password { user, .. })) =
+        &client.context().security.login
+    else {
+        return None;
+    };
+    let is_own = |step: &PlanStep| matches!(step, PlanStep::DeleteUser(one) if one.name == *user);
+    let error = || format!("--prune would delete {user}, who runs this command; declare that user");
+    steps.iter().any(is_own).then(error)
+}
+
+/// Makes the changes of a plan, in order.
+pub async fn carry_out(
+    client: &mut ClusterClient,
+    CheckedPlan(steps): &CheckedPlan,
+) -> Result<(), Failure> {
+    let mut done = 0;
+    for step in steps {
+        step.run(client, false).await.map_err(|failure| match done {
+            0 => failure,
+            _ => failure
+                .with_advice(&format!(
+                    "the first {done} of the plan are applied; rerun the command"
+                ))
+                .with_kind(FailureKind::Partial),
+        })?;
+        done += step.lines().len();
+    }
+    Ok(())
+}
+
+/// YAML that is safe to print. The library writes some characters raw that a terminal would act on. JSON has escapes for
+/// all of them, and is YAML too.
+pub fn yaml(manifest: &Manifest) -> Result<String, Failure> {
+    let text = serde_yaml_ng::to_string(manifest).map_err(Failure::new)?;
+    if text.split('\n').all(|line| printable(line) == line) {
+        return Ok(text);
+    }
+    Ok(format!("{}\n", inert_json(&serde_json::to_string_pretty(manifest).map_err(Failure::new)?)))
+}
