@@ -17,7 +17,7 @@ use kafka_protocol::messages::delete_topics_response::{
 use kafka_protocol::messages::{ApiKey, TopicName as WireName};
 use kafka_protocol::protocol::StrBytes;
 use ottla_model::TopicId;
-use ottla_service::{Caller, Service, ServiceError, ServiceErrorKind, Topic, TopicDeletion};
+use ottla_service::{Caller, ClientTopic, Service, ServiceError, ServiceErrorKind, TopicDeletion};
 use uuid::Uuid;
 
 use super::Handler;
@@ -90,7 +90,7 @@ fn named_topics(request: DeleteTopicsRequest, version: i16) -> Vec<(Option<WireN
 }
 
 fn result(
-    deleted: Result<Topic, ServiceError>,
+    deleted: Result<ClientTopic, ServiceError>,
     name: Option<WireName>,
     id: Uuid,
     version: i16,

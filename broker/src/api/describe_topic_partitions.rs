@@ -19,7 +19,7 @@ use kafka_protocol::messages::{
 use ottla_model::ResourceType;
 use ottla_service::routing::route::ClientRoute;
 use ottla_service::{
-    Access, Caller, Service, ServiceError, ServiceErrorKind, Topic, TopicKey, is_internal,
+    Access, Caller, ClientTopic, Service, ServiceError, ServiceErrorKind, TopicKey, is_internal,
 };
 use uuid::Uuid;
 
@@ -110,7 +110,7 @@ impl Page<'_> {
     /// `start` is the first partition.
     fn response(
         mut self,
-        topics: Vec<(WireName, Result<Topic, ServiceErrorKind>)>,
+        topics: Vec<(WireName, Result<ClientTopic, ServiceErrorKind>)>,
         start: Option<(WireName, i32)>,
     ) -> DescribeTopicPartitionsResponse {
         let (first_topic, first_partition) = start.unwrap_or_default();
@@ -144,7 +144,7 @@ impl Page<'_> {
 
     fn topic(
         &self,
-        topic: &Topic,
+        topic: &ClientTopic,
         partitions: std::ops::Range<i32>,
     ) -> DescribeTopicPartitionsResponseTopic {
         let ranked = self.route.placement.topic(topic);

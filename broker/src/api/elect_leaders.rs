@@ -13,7 +13,7 @@ use kafka_protocol::messages::elect_leaders_response::{PartitionResult, ReplicaE
 use kafka_protocol::messages::{ApiKey, ElectLeadersRequest, ElectLeadersResponse};
 use kafka_protocol::protocol::StrBytes;
 use ottla_service::routing::client_zone;
-use ottla_service::{Caller, PartitionsOf, Service, ServiceError, Topic, partition_of};
+use ottla_service::{Caller, ClientTopic, PartitionsOf, Service, ServiceError, partition_of};
 
 use super::Handler;
 use crate::errors::KafkaError as _;
@@ -56,7 +56,7 @@ async fn handle(
     let named = request.topic_partitions.unwrap_or_default();
     let placement = service.placement(&caller.listener);
     let zone = client_zone::serving_zone(service.options(), caller, &placement);
-    let lacks_preferred = |topic: &Topic, index| {
+    let lacks_preferred = |topic: &ClientTopic, index| {
         let first = placement.topic(topic).replicas(index, zone).next();
         first.is_some_and(|first| !placement.replicas().serves(first))
     };

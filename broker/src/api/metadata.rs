@@ -36,7 +36,8 @@ use ottla_service::routing::libraries::{
 use ottla_service::routing::placement::{Placement, RankedTopic};
 use ottla_service::routing::route::ClientRoute;
 use ottla_service::{
-    Caller, ClientChannel, Service, ServiceError, ServiceErrorKind, Topic, TopicKey, is_internal,
+    Caller, ClientChannel, ClientTopic, Service, ServiceError, ServiceErrorKind, TopicKey,
+    is_internal,
 };
 use uuid::Uuid;
 
@@ -259,7 +260,7 @@ const PARTITION_FIELDS_BYTES: usize = 32;
 
 /// One topic of a request.
 enum FoundTopic {
-    Topic(Topic),
+    Topic(ClientTopic),
     Missing { name: Option<WireName>, id: Uuid, error: ServiceErrorKind },
 }
 

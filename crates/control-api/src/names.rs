@@ -56,20 +56,20 @@ impl NameScopes {
 
 /// A topic as one client sees it. Its other fields are those of the stored topic.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Topic {
+pub struct ClientTopic {
     /// Its name for that client.
     pub name: ClientName,
     stored: Arc<TopicInfo>,
 }
 
-impl Topic {
+impl ClientTopic {
     /// Its name in the state, in ACLs and in metrics. No response has it.
     pub fn stored_name(&self) -> &TopicName {
         &self.stored.name
     }
 }
 
-impl Deref for Topic {
+impl Deref for ClientTopic {
     type Target = TopicInfo;
 
     fn deref(&self) -> &TopicInfo {
@@ -124,12 +124,12 @@ impl NameScope {
     }
 
     /// A stored topic as a client sees it; `None` outside the scope.
-    pub fn topic(&self, stored: Arc<TopicInfo>) -> Option<Topic> {
+    pub fn topic(&self, stored: Arc<TopicInfo>) -> Option<ClientTopic> {
         let name = match self.is_root() {
             true => ClientName(stored.name.to_shared()),
             false => self.shown(ResourceType::Topic, stored.name.as_str())?.into(),
         };
-        Some(Topic { name, stored })
+        Some(ClientTopic { name, stored })
     }
 
     /// The name under which the members of a group in this scope can have subscribed to a topic. They cannot consume

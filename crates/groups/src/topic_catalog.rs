@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use ottla_authorizer::{Authorizer, Requester};
 use ottla_control_api::initial_offsets_topic;
-use ottla_control_api::names::{NameScope, Topic};
+use ottla_control_api::names::{ClientTopic, NameScope};
 use ottla_control_api::view::TopicInfo;
 use ottla_model::{AclOperation, PartitionId, PartitionIndex, Principal, ResourceType, TopicName};
 use ottla_storage::view::View;
@@ -49,12 +49,12 @@ pub(super) struct GroupTopics {
 
 impl GroupTopics {
     /// An existing topic.
-    pub fn topic(&self, name: &str) -> Option<Topic> {
+    pub fn topic(&self, name: &str) -> Option<ClientTopic> {
         self.scope.topic(self.catalog.topic(&self.scope.topic_name(name).ok()?)?)
     }
 
     /// The topics that a pattern can match.
-    pub fn all(&self) -> Vec<Topic> {
+    pub fn all(&self) -> Vec<ClientTopic> {
         self.catalog.topics().into_iter().filter_map(|topic| self.scope.topic(topic)).collect()
     }
 

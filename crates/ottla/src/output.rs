@@ -8,7 +8,7 @@ use std::thread;
 use anyhow::Context as _;
 use clap::ValueEnum;
 use ottla_client::failure::Failure;
-use ottla_model::{acts_on_terminal, inert_json};
+use ottla_model::inert_json;
 use ottla_telemetry::logs;
 use serde::Serialize;
 
@@ -188,7 +188,7 @@ mod tests {
     #[test]
     fn json_has_no_active_character_and_keeps_its_value() {
         let line = json_line(&HOSTILE).unwrap();
-        assert!(!line.chars().any(acts_on_terminal), "{line}");
+        assert!(!line.chars().any(ottla_model::acts_on_terminal), "{line}");
         assert_eq!(serde_json::from_str::<String>(&line).unwrap(), HOSTILE);
     }
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ottla_control_api::names::Topic;
+use ottla_control_api::names::ClientTopic;
 use ottla_model::TopicId;
 
 use crate::topic_catalog::{TopicViewer, ViewingClient};
@@ -14,13 +14,13 @@ pub(super) type VisibleTopics = Arc<BTreeSet<TopicId>>;
 /// See the module.
 pub(super) struct MatchedPattern {
     /// The topics that match the expression.
-    pub topics: Vec<Topic>,
+    pub topics: Vec<ClientTopic>,
     /// By client. `None` stands for the members without a [`TopicViewer`].
     visible: BTreeMap<Option<ViewingClient>, VisibleTopics>,
 }
 
 impl MatchedPattern {
-    pub fn new(topics: Vec<Topic>) -> Self {
+    pub fn new(topics: Vec<ClientTopic>) -> Self {
         Self { topics, visible: BTreeMap::new() }
     }
 
@@ -39,7 +39,7 @@ impl MatchedPattern {
         if self.visible_to(viewer).is_some() {
             return;
         }
-        let is_visible = |topic: &&Topic| match viewer {
+        let is_visible = |topic: &&ClientTopic| match viewer {
             Some(viewer) => viewer.sees(topic.stored_name().as_str()),
             None => assumed.is_none_or(|assumed| assumed.contains(&topic.id)),
         };

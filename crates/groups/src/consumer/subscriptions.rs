@@ -14,7 +14,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use ottla_authorizer::Authorizer;
-use ottla_control_api::names::Topic;
+use ottla_control_api::names::ClientTopic;
 use ottla_control_api::view::TopicInfo;
 use ottla_format::command::ConsumerSubscription;
 use ottla_model::{ClientName, TopicId};
@@ -125,7 +125,7 @@ impl Subscriptions {
         for (expression, matched) in &mut self.patterns {
             let found = matching(expression, &topics).unwrap_or_else(|InvalidPattern| {
                 tracing::warn!(%expression, "a subscription's regular expression is too costly, and gets no new topics");
-                let exists = |topic: &Topic| self.catalog.topic(topic.name.as_str());
+                let exists = |topic: &ClientTopic| self.catalog.topic(topic.name.as_str());
                 matched.topics.iter().filter_map(exists).collect()
             });
             *matched = MatchedPattern::new(found);
@@ -249,7 +249,7 @@ pub(super) fn place_of(places: &[&VisibleTopics], visible: &VisibleTopics) -> Op
     places.iter().position(|known| Arc::ptr_eq(known, visible))
 }
 
-fn matching(expression: &str, topics: &[Topic]) -> Result<Vec<Topic>, InvalidPattern> {
+fn matching(expression: &str, topics: &[ClientTopic]) -> Result<Vec<ClientTopic>, InvalidPattern> {
     let mut pattern = NamePattern::new(expression, Alphabet::Ascii)?;
     let mut found = Vec::new();
     for topic in topics {

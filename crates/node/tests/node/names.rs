@@ -127,7 +127,7 @@ async fn check_api(admin: &NodeClient) {
         ("/v1/group?group=my-group", &["my-topic"]),
         ("/v1/topics", &["my-topic"]),
         ("/v1/topic?topic=my-topic", &["my-topic"]),
-        ("/v1/records?topic=my-topic", &["first"]),
+        ("/v1/records?topic=my-topic", &[r#""scanned":1"#]),
         ("/v1/offset-reset?group=my-group&topic=my-topic&to=last&at=1", &[r#""to":2"#]),
         ("/v1/transactions", &["my-txn"]),
         ("/v1/findings", &[]),

@@ -16,7 +16,7 @@ use super::member::LocalMember;
 use super::record::{DecodedRecords, POLL_BYTES, PartitionBatches};
 use super::retry::{RETRY_PAUSE, is_transient, repeated};
 use crate::limits::REQUEST_WAIT_MAX;
-use crate::{
+use crate::service::{
     Caller, ClientChannel, CommitAuthor, CommitTransaction, FetchOptions, FetchOutcome,
     FetchedRecords, GroupOffsetsRequest, IsolationLevel, OffsetTarget, PartitionsOf, ResponseSizes,
     Service, ServiceError, ServiceErrorKind as Kind, TopicKey, WantedPartition,

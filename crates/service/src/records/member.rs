@@ -10,7 +10,9 @@ use ottla_model::{ClientName, PartitionId, TopicId};
 use tokio::time::Instant;
 
 use super::retry::{RETRY_PAUSE, is_transient};
-use crate::{AclOperation, Caller, Service, ServiceError, ServiceErrorKind as Kind, random_uuid};
+use crate::service::{
+    AclOperation, Caller, Service, ServiceError, ServiceErrorKind as Kind, random_uuid,
+};
 
 /// The time in which a member gives up a partition: it does so in its next poll.
 const REBALANCE_TIMEOUT_MS: i32 = 300_000;

@@ -21,9 +21,10 @@ use super::batches::{BATCH_BYTES, BatchRules, OpenBatch, batches_of};
 use super::retry::{RETRY_PAUSE, RETRY_TIME, is_transient, repeated};
 use super::{GroupConsumer, NewRecord, Partitioner};
 use crate::limits::REQUEST_WAIT_MAX;
-use crate::{
-    Caller, ClientChannel, CommitTransaction, FollowedRefusals, PartitionsOf, ProduceParams,
-    Service, ServiceError, ServiceErrorKind as Kind, Topic, TopicKey, TransactionalProducer,
+use crate::service::{
+    Caller, ClientChannel, ClientTopic, CommitTransaction, FollowedRefusals, PartitionsOf,
+    ProduceParams, Service, ServiceError, ServiceErrorKind as Kind, TopicKey,
+    TransactionalProducer,
 };
 
 /// The bytes of batches that are in flight at once, unless one has more.
@@ -224,7 +225,7 @@ impl RecordProducer {
     }
 
     /// Creates a missing topic, as for any producer.
-    async fn find_topic(&self, name: &str) -> Result<Topic, ServiceError> {
+    async fn find_topic(&self, name: &str) -> Result<ClientTopic, ServiceError> {
         if let Some(topic) = self.service.writable_topic(&self.caller, name) {
             return Ok(topic);
         }
@@ -235,7 +236,7 @@ impl RecordProducer {
 
     async fn batches(
         &mut self,
-        topic: &Topic,
+        topic: &ClientTopic,
         records: Vec<NewRecord>,
     ) -> Result<BTreeMap<i32, VecDeque<OpenBatch>>, ServiceError> {
         self.sends = self.sends.wrapping_add(1);
@@ -259,7 +260,7 @@ impl RecordProducer {
     /// Takes the next batch of each partition, as far as they fit.
     fn seal_round(
         &self,
-        topic: &Topic,
+        topic: &ClientTopic,
         queued: &mut BTreeMap<i32, VecDeque<OpenBatch>>,
     ) -> Vec<SealedBatch> {
         let mut round = Vec::new();

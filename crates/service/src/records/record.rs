@@ -6,7 +6,7 @@ use ottla_wire::batch::{self, BatchHeader};
 use ottla_wire::decompress::Scratch;
 use ottla_wire::fetched::{FetchedRecord, PlainBatch, end_of};
 
-use crate::{ServiceError, ServiceErrorKind as Kind};
+use crate::service::{ServiceError, ServiceErrorKind as Kind};
 
 /// The bytes of batches that one poll fetches, unless its first batch has more.
 pub(super) const POLL_BYTES: usize = 1 << 20;

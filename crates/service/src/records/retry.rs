@@ -5,7 +5,7 @@ use std::time::Duration;
 use ottla_groups::GroupError;
 use tokio::time::Instant;
 
-use crate::{ServiceError, ServiceErrorKind as Kind};
+use crate::service::{ServiceError, ServiceErrorKind as Kind};
 
 /// The pause before a repetition.
 pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(100);

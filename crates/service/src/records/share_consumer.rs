@@ -13,7 +13,7 @@ use super::ConsumedRecord;
 use super::member::LocalMember;
 use super::record::{DecodedRecords, POLL_BYTES, PartitionBatches};
 use super::retry::{RETRY_PAUSE, is_transient};
-use crate::{
+use crate::service::{
     Caller, ClientChannel, FetchOptions, Service, ServiceError, ServiceErrorKind as Kind,
     ShareFetchOptions, ShareReply, ShareRequest,
 };
@@ -22,7 +22,7 @@ use crate::{
 const OPENS: i32 = 0;
 const CLOSES: i32 = -1;
 
-type Acknowledgements = BTreeMap<PartitionId, Vec<Acknowledgement>>;
+type AcknowledgementsByPartition = BTreeMap<PartitionId, Vec<Acknowledgement>>;
 
 /// A record that a member has acquired.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,7 +41,7 @@ pub struct ShareConsumer {
     epoch: i32,
     in_session: BTreeSet<PartitionId>,
     /// Acquired offsets without a record. The next request accepts them.
-    gaps: Acknowledgements,
+    gaps: AcknowledgementsByPartition,
 }
 
 impl ShareConsumer {
@@ -52,7 +52,7 @@ impl ShareConsumer {
             member: LocalMember::new(service, caller, GroupKind::Share, group, topics),
             epoch: OPENS,
             in_session: BTreeSet::new(),
-            gaps: Acknowledgements::new(),
+            gaps: AcknowledgementsByPartition::new(),
         }
     }
 
@@ -91,7 +91,7 @@ impl ShareConsumer {
         let by_place = verdicts.iter().map(|(SharedRecord { record, .. }, verdict)| {
             ((record.partition, record.offset), *verdict)
         });
-        let mut sent = Acknowledgements::new();
+        let mut sent = AcknowledgementsByPartition::new();
         for ((partition, offset), verdict) in BTreeMap::from_iter(by_place) {
             let ranges = sent.entry(partition).or_default();
             match ranges.last_mut().filter(|last| (last.0.end, last.1) == (offset, verdict)) {
@@ -170,7 +170,7 @@ impl ShareConsumer {
     async fn exchange(
         &mut self,
         epoch: i32,
-        named: Acknowledgements,
+        named: AcknowledgementsByPartition,
         fetch: Option<ShareFetchOptions>,
     ) -> Result<ShareReply, ServiceError> {
         let LocalMember { service, caller, group, identity, assigned, .. } = &mut self.member;
@@ -204,9 +204,9 @@ fn is_session_lost(kind: Kind) -> bool {
 /// The acquired records, and the acquired offsets without one.
 fn decode(
     acquired: Vec<(PartitionBatches, Vec<AcquiredRange>)>,
-) -> Result<(Vec<SharedRecord>, Acknowledgements), ServiceError> {
+) -> Result<(Vec<SharedRecord>, AcknowledgementsByPartition), ServiceError> {
     let mut records = Vec::new();
-    let mut gaps = Acknowledgements::new();
+    let mut gaps = AcknowledgementsByPartition::new();
     for (source, ranges) in acquired {
         let mut decoded = DecodedRecords::default();
         let is_acquired =

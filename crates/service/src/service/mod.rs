@@ -94,7 +94,7 @@ pub use groups::{
 };
 pub use metering::QuotaUse;
 pub use offsets::{FoundOffset, OffsetTarget};
-pub use ottla_control_api::names::Topic;
+pub use ottla_control_api::names::ClientTopic;
 pub use ottla_model::ClientName;
 pub use ottla_storage::fair_semaphore::FairSemaphore;
 pub use ottla_storage::read::{FetchedRecords, IsolationLevel};

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
 use ottla_authorizer::AuditEntry;
-use ottla_control_api::names::Topic;
+use ottla_control_api::names::ClientTopic;
 use ottla_control_api::{ControlPlane, PartitionBounds, TimestampQuery, retry};
 use ottla_format::command::{PartitionTrim, TrimRefusal};
 use ottla_model::{ClientKey, LEADER_EPOCH, Offset, PartitionId, ResourceType, TimestampMs};
@@ -146,7 +146,7 @@ impl Service {
 /// Begins the audit of each topic that loses records. Returns the entries with their partitions.
 fn audit_trims(
     access: Access<'_>,
-    topics: &[Result<Topic, Kind>],
+    topics: &[Result<ClientTopic, Kind>],
     trims: &BTreeMap<PartitionId, Result<Offset, Kind>>,
 ) -> Vec<(AuditEntry, Vec<PartitionId>)> {
     let names: BTreeMap<_, _> = topics.iter().flatten().map(|one| (one.id, &one.name)).collect();
@@ -212,7 +212,7 @@ fn epoch_end(bounds: &PartitionBounds, asked: i32, library: &str) -> (i32, i64) 
 /// must not delete what was written since.
 async fn resolve(
     context: &Context,
-    topic: Topic,
+    topic: ClientTopic,
     index: i32,
     offset: Option<Offset>,
 ) -> Option<(PartitionId, Result<Offset, Kind>)> {

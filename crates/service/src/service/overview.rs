@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use ottla_control_api::names::Topic;
+use ottla_control_api::names::ClientTopic;
 use ottla_control_api::{PartitionBounds, ShareProgress, SurveyedOffset, TransactionSummary};
 use ottla_format::command::{ConsumerAssignment, GroupKind, GroupMember};
 use ottla_groups::{CONSUMER, EmbeddedAssignment, GroupError};
@@ -78,7 +78,7 @@ impl Service {
         &self,
         caller: &Caller,
         name: &str,
-    ) -> Result<(Topic, Vec<(PartitionBounds, u64)>), ServiceError> {
+    ) -> Result<(ClientTopic, Vec<(PartitionBounds, u64)>), ServiceError> {
         let found = self.describe_topics(caller, vec![TopicKey::Name(name)], false).await.pop();
         let topic = found.expect("a name has a result")?;
         if is_internal(&topic) {

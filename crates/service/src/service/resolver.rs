@@ -16,7 +16,7 @@
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
-use ottla_control_api::names::Topic;
+use ottla_control_api::names::ClientTopic;
 use ottla_control_api::view::TopicInfo;
 use ottla_format::limits::TRANSACTIONAL_ID_BYTES_MAX;
 use ottla_groups::GroupError;
@@ -135,7 +135,7 @@ impl<'a> Resolver<'a> {
     }
 
     /// The existing topic of a name or an id.
-    pub fn topic(self, operation: AclOperation, key: TopicKey<'_>) -> Result<Topic, Kind> {
+    pub fn topic(self, operation: AclOperation, key: TopicKey<'_>) -> Result<ClientTopic, Kind> {
         match (key, self.stored(key)) {
             (TopicKey::Name(name), topic) => {
                 self.authorize(operation, name).and(topic.ok_or(Kind::UnknownTopic))
@@ -150,7 +150,7 @@ impl<'a> Resolver<'a> {
         }
     }
 
-    fn stored(self, key: TopicKey<'_>) -> Option<Topic> {
+    fn stored(self, key: TopicKey<'_>) -> Option<ClientTopic> {
         let scope = self.access.scope();
         let stored = match key {
             TopicKey::Name(name) => scope.topic_name(name).ok().and_then(|name| {
@@ -163,10 +163,10 @@ impl<'a> Resolver<'a> {
     }
 
     /// All topics on which the caller has a right, in order of their names.
-    pub fn all_topics(self, operation: AclOperation) -> Vec<Topic> {
+    pub fn all_topics(self, operation: AclOperation) -> Vec<ClientTopic> {
         let scope = self.access.scope();
         let visible = self.topics.all().into_iter().filter_map(|topic| scope.topic(topic));
-        let mut topics: Vec<Topic> = visible.collect();
+        let mut topics: Vec<ClientTopic> = visible.collect();
         if let Some(offsets) = scope.topic(self.offsets_topic())
             && !topics.iter().any(|topic| topic.name == offsets.name)
         {
@@ -194,7 +194,11 @@ impl<'a> Resolver<'a> {
     }
 
     /// [`Self::topic`] by name, for errors with a text.
-    pub fn named_topic(self, operation: AclOperation, name: &str) -> Result<Topic, ServiceError> {
+    pub fn named_topic(
+        self,
+        operation: AclOperation,
+        name: &str,
+    ) -> Result<ClientTopic, ServiceError> {
         self.topic(operation, TopicKey::Name(name)).map_err(|kind| match kind {
             Kind::UnknownTopic => {
                 ServiceError::new(kind, format!("The topic '{name}' does not exist."))
@@ -204,7 +208,11 @@ impl<'a> Resolver<'a> {
     }
 
     /// [`Self::topic`] by name, which tells an illegal name from an unknown one.
-    pub fn legal_topic(self, operation: AclOperation, name: &str) -> Result<Topic, ServiceError> {
+    pub fn legal_topic(
+        self,
+        operation: AclOperation,
+        name: &str,
+    ) -> Result<ClientTopic, ServiceError> {
         TopicName::new(name)?;
         self.topic(operation, TopicKey::Name(name)).map_err(ServiceError::explained)
     }
@@ -252,7 +260,7 @@ impl<'a> Resolver<'a> {
         self,
         operation: AclOperation,
         requested: &[PartitionsOf<&str, P>],
-    ) -> Vec<Result<Topic, Kind>> {
+    ) -> Vec<Result<ClientTopic, Kind>> {
         self.catch_up(self.lacks_partitions(operation, requested)).await;
         requested.iter().map(|named| self.topic(operation, TopicKey::Name(named.topic))).collect()
     }

@@ -3,7 +3,7 @@
 use ottla_monitor::inspection::ObservedPart;
 use ottla_monitor::observer::TopicFigures;
 use ottla_monitor::prices;
-use ottla_service::{ConfigResource, ResourceKind, Topic};
+use ottla_service::{ClientTopic, ConfigResource, ResourceKind};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -139,7 +139,7 @@ pub(super) async fn get_topic(call: &ApiCall, query: TopicQuery) -> ApiResult<To
     })
 }
 
-fn figures_of(observed: &[TopicFigures], topic: &Topic) -> TopicFigures {
+fn figures_of(observed: &[TopicFigures], topic: &ClientTopic) -> TopicFigures {
     let name = topic.stored_name().as_str();
     let known =
         observed.binary_search_by_key(&name, |one| &one.name).map(|at| observed[at].clone());

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use ottla_control_api::names::Topic;
+use ottla_control_api::names::ClientTopic;
 use ottla_control_api::view::TopicInfo;
 use ottla_model::{Offset, TopicId};
 use ottla_storage::read::{FetchPartition, FetchPartitions, FetchedPartition};
@@ -36,13 +36,13 @@ struct NamedTopic {
 }
 
 enum ResolvedTopic {
-    Known(Topic),
+    Known(ClientTopic),
     /// Name or id, as in the request.
     Unknown(Box<(Bytes, TopicId)>),
 }
 
 impl ResolvedTopic {
-    fn known(&self) -> Option<&Topic> {
+    fn known(&self) -> Option<&ClientTopic> {
         match self {
             Self::Known(topic) => Some(topic),
             Self::Unknown(_) => None,
@@ -81,7 +81,11 @@ impl ResponseTopics {
     }
 
     /// Adds a topic without partitions, and looks it up.
-    fn add_topic(&mut self, resolver: Resolver<'_>, key: TopicKey<'_>) -> Result<Topic, Kind> {
+    fn add_topic(
+        &mut self,
+        resolver: Resolver<'_>,
+        key: TopicKey<'_>,
+    ) -> Result<ClientTopic, Kind> {
         let topic = resolver.topic(AclOperation::Read, key);
         let name = match (&topic, key) {
             (Ok(topic), _) => ResolvedTopic::Known(topic.clone()),

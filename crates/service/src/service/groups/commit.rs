@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ottla_authorizer::AuditEntry;
-use ottla_control_api::names::Topic;
+use ottla_control_api::names::ClientTopic;
 use ottla_format::command::{CommittedOffset, OffsetsTransaction};
 use ottla_groups::limits::{OFFSET_COMMIT_BYTES_MAX, OFFSET_METADATA_LENGTH_MAX};
 use ottla_groups::{GroupDeletion, GroupError, OffsetCommit};
@@ -165,7 +165,7 @@ impl GroupService<'_> {
         let group = self.resolver.group(AclOperation::Delete, group)?;
         let topics = self.resolver.find_topics(AclOperation::Read, &requested).await;
         let scope = self.access().scope_of_group(&group);
-        let name_in_group = |topic: &Topic| scope.subscribed_name(topic.stored_name());
+        let name_in_group = |topic: &ClientTopic| scope.subscribed_name(topic.stored_name());
         let mut existing: BTreeMap<ClientName, BTreeSet<PartitionId>> = BTreeMap::new();
         for (named, topic) in requested.iter().zip(&topics) {
             let Ok(topic) = topic else { continue };

@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
 use ottla_control_api::BrokerInfo;
-use ottla_control_api::names::Topic;
+use ottla_control_api::names::ClientTopic;
 use ottla_format::command::GroupKind;
 use ottla_groups::limits::LOAD_WAIT;
 use ottla_groups::{
@@ -355,7 +355,7 @@ impl<'a> GroupService<'a> {
         self,
         operation: AclOperation,
         ids: Vec<TopicId>,
-    ) -> Vec<Result<Topic, ServiceErrorKind>> {
+    ) -> Vec<Result<ClientTopic, ServiceErrorKind>> {
         let memo = Default::default();
         let resolver = self.resolver.remembering(&memo);
         resolver.catch_up(ids.iter().any(|id| resolver.lacks(operation, TopicKey::Id(*id)))).await;
@@ -363,7 +363,7 @@ impl<'a> GroupService<'a> {
     }
 
     /// A topic in which a group has offsets or partitions, if the caller may describe it.
-    pub fn described_topic(self, key: TopicKey<'_>) -> Option<Topic> {
+    pub fn described_topic(self, key: TopicKey<'_>) -> Option<ClientTopic> {
         self.resolver.quiet().topic(AclOperation::Describe, key).ok()
     }
 }

@@ -26,7 +26,7 @@ use ottla_storage::write::{
 };
 use tokio::time::Instant;
 
-use super::{AclOperation, Caller, ClientChannel, PartitionsOf, Service, Topic, TopicKey};
+use super::{AclOperation, Caller, ClientChannel, ClientTopic, PartitionsOf, Service, TopicKey};
 use crate::limits;
 use crate::routing::cut_off::CutOffBrokers;
 use crate::routing::libraries::{FollowedRefusals, is_librdkafka};
@@ -218,7 +218,7 @@ impl Service {
     }
 
     /// An existing topic that the caller may write. A denial is not audited.
-    pub(crate) fn writable_topic(&self, caller: &Caller, name: &str) -> Option<Topic> {
+    pub(crate) fn writable_topic(&self, caller: &Caller, name: &str) -> Option<ClientTopic> {
         self.resolver(caller).quiet().topic(AclOperation::Write, TopicKey::Name(name)).ok()
     }
 

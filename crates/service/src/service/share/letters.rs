@@ -11,7 +11,7 @@
 //! rights, and beyond the owner's quotas, the records wait.
 
 use futures_util::{StreamExt, stream};
-use ottla_control_api::names::Topic;
+use ottla_control_api::names::ClientTopic;
 use ottla_control_api::{DueLetters, ShareConfigs};
 use ottla_format::command::ShareOperation;
 use ottla_model::{GroupId, Offset, PartitionId, ResourceType};
@@ -36,7 +36,7 @@ impl Service {
         &self,
         resolver: Resolver<'_>,
         name: &str,
-    ) -> Result<Topic, ServiceError> {
+    ) -> Result<ClientTopic, ServiceError> {
         let refusal = |reason: &str| {
             ServiceError::new(
                 Kind::InvalidConfig,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ottla_control_api::ShareNumber;
-use ottla_control_api::names::Topic;
+use ottla_control_api::names::ClientTopic;
 use ottla_format::command::Acknowledgement;
 use ottla_model::{ClientName, PartitionId};
 use tokio::time::timeout;
@@ -50,7 +50,10 @@ pub struct ShareFetchOptions {
 }
 
 /// The topic of a partition that the caller may consume.
-pub(super) fn readable(resolver: Resolver<'_>, id: PartitionId) -> Result<Topic, ServiceError> {
+pub(super) fn readable(
+    resolver: Resolver<'_>,
+    id: PartitionId,
+) -> Result<ClientTopic, ServiceError> {
     let topic = resolver.topic(AclOperation::Read, TopicKey::Id(id.topic))?;
     partition_of(&topic, id.index.0)?;
     match is_internal(&topic) {

@@ -7,7 +7,7 @@
 //!
 //! Source: `ReplicationControlManager.validateManualPartitionAssignment`.
 
-use ottla_control_api::names::Topic;
+use ottla_control_api::names::ClientTopic;
 use ottla_control_api::topic_configs::{REPLICAS, REPLICAS_DECLARED};
 use ottla_control_api::view::TopicInfo;
 use ottla_control_api::{OpError, TopicCommands as _, retry};
@@ -147,7 +147,7 @@ impl Service {
     pub(super) async fn assign(
         &self,
         resolver: Resolver<'_>,
-        topic: &Topic,
+        topic: &ClientTopic,
         lists: ReplicaAssignment,
     ) -> Result<(), ServiceError> {
         if lists.is_empty() {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ottla_authorizer::AuditEntry;
-use ottla_control_api::names::Topic;
+use ottla_control_api::names::ClientTopic;
 use ottla_control_api::topic_configs::{self, REPLICAS, REPLICAS_DECLARED};
 use ottla_control_api::view::TopicInfo;
 use ottla_control_api::{CallErrorKind, ControlPlane, OpError, TopicCommands as _, retry};
@@ -279,7 +279,7 @@ pub(super) async fn create_automatically(
     resolver: Resolver<'_>,
     name: TopicName,
     deadline: Instant,
-) -> Result<Topic, ServiceError> {
+) -> Result<ClientTopic, ServiceError> {
     if INTERNAL_TO_KAFKA.contains(&name.as_str()) {
         return Err(Kind::UnknownTopic.into());
     }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use ottla_control_api::names::Topic;
+use ottla_control_api::names::ClientTopic;
 use ottla_control_api::{TopicCommands as _, retry};
 use ottla_model::{ResourceType, TopicId};
 use tokio::time::Instant;
@@ -29,7 +29,7 @@ impl Service {
         caller: &Caller,
         requested: Vec<TopicDeletion<'_>>,
         timeout: Duration,
-    ) -> TopicResults<Topic> {
+    ) -> TopicResults<ClientTopic> {
         let (deadline, memo) = (change_deadline(timeout), AnyTopicMemo::new());
         let resolver = self.resolver(caller).remembering(&memo).or_cluster(AclOperation::Delete);
         let (mut results, others) = refuse_repeated(&requested, |topic| *topic);
@@ -62,7 +62,7 @@ impl Service {
         resolver: Resolver<'_>,
         TopicDeletion { name, id }: TopicDeletion<'_>,
         deadline: Instant,
-    ) -> Result<Topic, ServiceError> {
+    ) -> Result<ClientTopic, ServiceError> {
         let context = &*self.context;
         let (topic, named_by) = match name {
             Some(_) if id != TopicId::ZERO => {

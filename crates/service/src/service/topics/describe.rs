@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter::repeat;
 
-use ottla_control_api::names::Topic;
+use ottla_control_api::names::ClientTopic;
 use ottla_control_api::view::TopicInfo;
 use ottla_control_api::{ProducerStatus, retry};
 use ottla_model::{Offset, TopicId, TopicName};
@@ -22,7 +22,7 @@ use crate::service_error::{ServiceError, ServiceErrorKind as Kind};
 #[derive(Clone, Debug)]
 pub struct TopicSizes {
     /// The topic.
-    pub topic: Topic,
+    pub topic: ClientTopic,
     /// The partitions that the caller asked for; `None`: all.
     wanted: Option<BTreeSet<i32>>,
     /// By index.
@@ -46,7 +46,7 @@ impl TopicSizes {
 
 impl Service {
     /// All topics that the caller may describe, in order of their names.
-    pub async fn list_topics(&self, caller: &Caller) -> Vec<Topic> {
+    pub async fn list_topics(&self, caller: &Caller) -> Vec<ClientTopic> {
         let resolver = self.resolver(caller);
         resolver.refresh(false).await;
         resolver.all_topics(AclOperation::Describe)
@@ -59,7 +59,7 @@ impl Service {
         caller: &Caller,
         requested: Vec<TopicKey<'_>>,
         may_create: bool,
-    ) -> Vec<Result<Topic, Kind>> {
+    ) -> Vec<Result<ClientTopic, Kind>> {
         let memo = AnyTopicMemo::new();
         let resolver = self.resolver(caller).remembering(&memo);
         let is_missing = requested.iter().any(|key| resolver.lacks(AclOperation::Describe, *key));
@@ -101,7 +101,7 @@ impl Service {
         &self,
         caller: &Caller,
         requested: &[PartitionsOf<&str, P>],
-    ) -> Result<Vec<Result<Topic, Kind>>, Kind> {
+    ) -> Result<Vec<Result<ClientTopic, Kind>>, Kind> {
         let resolver = self.resolver(caller).for_cluster(AclOperation::Alter)?;
         Ok(resolver.find_topics(AclOperation::Alter, requested).await)
     }

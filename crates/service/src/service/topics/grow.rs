@@ -1,6 +1,6 @@
 //! More partitions for a topic.
 
-use ottla_control_api::names::Topic;
+use ottla_control_api::names::ClientTopic;
 use ottla_control_api::view::TopicInfo;
 use ottla_control_api::{ControlPlane, OpError, retry};
 use ottla_format::command::{CreatePartitions, ReplicaAssignment};
@@ -92,7 +92,7 @@ fn check(
     service: &Service,
     caller: &Caller,
     requested: &NewPartitions<'_>,
-) -> Result<Topic, ServiceError> {
+) -> Result<ClientTopic, ServiceError> {
     let topic =
         service.resolver(caller).topic(AclOperation::Alter, TopicKey::Name(requested.name))?;
     check_changeable(&topic)?;
