@@ -125,8 +125,8 @@ pub const MERGE_SKIP_MAX: Duration = Duration::from_secs(4 * 3_600);
 /// default age of an orphan, by far.
 pub const MERGE_LEASE_MIN: Duration = Duration::from_secs(600);
 
-/// The time without progress after which the merge, the move or the sweep hangs. Each of their requests fails sooner,
-/// with all its retries.
+/// The time without progress after which the merge, the move or the sweep hangs. A read with its retries, and one
+/// attempt of an upload, fail sooner.
 pub const JOB_STALL_MAX: Duration = Duration::from_secs(900);
 
 /// A fetch queries the leader for its extents and then reads them. Twice that time is within the life of a reference

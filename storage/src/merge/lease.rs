@@ -54,13 +54,12 @@ impl MergeLease {
         Some(Self { job, author, epoch, nonce: nonce?, next: JobOutput(0) })
     }
 
-    /// The present lease of a worker. `known` keeps the numbers of its objects between steps.
+    /// The present lease of a worker. `known` keeps the numbers of its objects, also while the lease is unusable: the
+    /// same one can return, and a repeated number would overwrite a live object.
     pub(super) fn of_run<'a>(run: &JobRun, known: &'a mut Option<Self>) -> Option<&'a mut Self> {
-        let present = run.lease().and_then(Self::new);
-        if known.map(|lease| lease.nonce) != present.map(|lease| lease.nonce) {
-            *known = present;
-        }
-        known.as_mut()
+        let present = Self::new(run.lease()?)?;
+        known.take_if(|lease| lease.nonce != present.nonce);
+        Some(known.get_or_insert(present))
     }
 
     /// The request for the next merge, when the earlier ones are finished.

@@ -63,7 +63,7 @@ impl Merger {
         assigned: &MergeAssignment,
         lease: &mut MergeLease,
     ) -> Result<MergeResult, MergeError> {
-        let mut uploads = OutputUploads::new(&self.parts);
+        let mut uploads = OutputUploads::new(self);
         self.start(assigned, lease, &mut uploads).await?;
         uploads.finish().await
     }

@@ -133,7 +133,8 @@ async fn commit(
 ) -> Result<(), MergeError> {
     let bytes = object.bytes();
     control.await_archive().await?;
-    let command = upload_output(&merger.parts, (*lease, lease.take_output()), object, None).await?;
+    let name = (*lease, lease.take_output());
+    let command = upload_output(&merger.parts, &merger.progress, name, object, None).await?;
     let deadline = Instant::now() + MERGE_COMMIT_TIME;
     retry(&merger.parts.random, Some(deadline), || control.commit_move(command.clone())).await?;
     merger.parts.metrics.inline().moved_bytes.add(bytes);

@@ -32,7 +32,7 @@ impl Merger {
         lease: &mut MergeLease,
     ) -> Result<MergeResult, MergeError> {
         let (mut uploads, room) =
-            (OutputUploads::new(&self.parts), MERGE_OUTPUTS_BYTES.at(self.parts.memory));
+            (OutputUploads::new(self), MERGE_OUTPUTS_BYTES.at(self.parts.memory));
         let mut outputs = OpenOutputs::new((plan, false), lease, &mut uploads, room);
         for parts in extents {
             let Some(first) = parts.first() else { continue };

@@ -25,14 +25,17 @@ pub fn merge_job(parts: MergeParts, options: MergeOptions) -> JobKind {
         writes_objects: true,
         ..JobTerms::new("merge", options.interval)
     };
-    JobKind::new(terms, move |progress| MergeJob {
-        merger: Merger { progress, ..Merger::new(parts.clone()) },
-        lease: None,
-        uploads: OutputUploads::new(&parts),
-        first_lease: Instant::now() + options.age + options.age.min(MERGE_AGE_DEFAULT),
-        ages: ObjectAges::new(options.age),
-        has_undecided: false,
-        unreadable: UnreadableObjects::default(),
+    JobKind::new(terms, move |progress| {
+        let merger = Merger { progress, ..Merger::new(parts.clone()) };
+        MergeJob {
+            uploads: OutputUploads::new(&merger),
+            merger,
+            lease: None,
+            first_lease: Instant::now() + options.age + options.age.min(MERGE_AGE_DEFAULT),
+            ages: ObjectAges::new(options.age),
+            has_undecided: false,
+            unreadable: UnreadableObjects::default(),
+        }
     })
 }
 
@@ -73,12 +76,12 @@ impl Job for MergeJob {
 
     fn stand_by(&mut self) {
         self.skipped_objects();
-        self.uploads = OutputUploads::new(&self.merger.parts);
+        self.uploads = OutputUploads::new(&self.merger);
         self.has_undecided = false;
     }
 
     fn failed(&mut self, _: &JobRun, error: &JobError) {
-        self.uploads = OutputUploads::new(&self.merger.parts);
+        self.uploads = OutputUploads::new(&self.merger);
         self.has_undecided = true;
         self.merger.parts.metrics.merge.failures.inc();
         tracing::warn!(%error, "a merge failed; the remaining objects will be merged later");
@@ -146,7 +149,7 @@ impl MergeJob {
     /// Frees the extents of a failed merge. Returns the error, unless merges can continue without one object.
     async fn recover(&mut self, error: MergeError) -> Result<(), MergeError> {
         let MergeParts { control, metrics, .. } = &self.merger.parts;
-        self.uploads = OutputUploads::new(&self.merger.parts);
+        self.uploads = OutputUploads::new(&self.merger);
         self.has_undecided = true;
         let can_ask = !matches!(error, MergeError::Control(_) | MergeError::LeaseOver);
         if let Some(lease) = self.lease.filter(|_| can_ask) {

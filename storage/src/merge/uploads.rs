@@ -13,6 +13,7 @@ use ottla_control_api::{MergePlan, retry};
 use ottla_env::delay;
 use ottla_format::command::{CommitMerge, MergeOutcome};
 use ottla_format::object::ObjectHeader;
+use ottla_jobs::JobProgress;
 use ottla_model::{Attempt, JobId, JobOutput, ObjectId, ObjectName, ObjectOrigin};
 use ottla_object_io::{Payload, StoreError, keys};
 use tokio::sync::Semaphore;
@@ -20,7 +21,7 @@ use tokio::task::{JoinError, JoinSet};
 use tokio::time::Instant;
 
 use super::output::MergedObject;
-use super::{MergeError, MergeLease, MergeParts, MergeResult, joined};
+use super::{MergeError, MergeLease, MergeParts, MergeResult, Merger, joined};
 use crate::limits::{
     MERGE_COMMIT_TIME, MERGE_UPLOAD_ATTEMPTS, MERGE_UPLOADS_MAX, UPLOAD_PAUSE_FIRST,
 };
@@ -30,6 +31,7 @@ type OutputUploadResult = Result<CommitMerge, MergeError>;
 /// See the module.
 pub(super) struct OutputUploads {
     parts: MergeParts,
+    progress: JobProgress,
     /// The oldest first.
     in_flight: VecDeque<OutputUpload>,
     in_flight_max: usize,
@@ -48,10 +50,16 @@ struct OutputUpload {
 }
 
 impl OutputUploads {
-    pub fn new(parts: &MergeParts) -> Self {
-        let (in_flight, retry_turn) = (VecDeque::new(), Arc::new(Semaphore::new(1)));
-        let committed = MergeResult::default();
-        Self { parts: parts.clone(), in_flight, in_flight_max: 1, retry_turn, merges: 0, committed }
+    pub fn new(merger: &Merger) -> Self {
+        Self {
+            parts: merger.parts.clone(),
+            progress: merger.progress.clone(),
+            in_flight: VecDeque::new(),
+            in_flight_max: 1,
+            retry_turn: Arc::new(Semaphore::new(1)),
+            merges: 0,
+            committed: MergeResult::default(),
+        }
     }
 
     /// The next outputs belong to this plan.
@@ -94,8 +102,9 @@ impl OutputUploads {
         let (parts, bytes, name) =
             (self.parts.clone(), object.bytes(), (*lease, lease.take_output()));
         let (mut task, turn) = (JoinSet::new(), Arc::clone(&self.retry_turn));
+        let progress = self.progress.clone();
         task.spawn(async move {
-            let uploaded = upload_output(&parts, name, object, Some(&turn)).await?;
+            let uploaded = upload_output(&parts, &progress, name, object, Some(&turn)).await?;
             Ok(CommitMerge { level, inputs: inputs.into_iter().collect(), ..uploaded })
         });
         self.in_flight.push_back(OutputUpload { job: lease.job, merge: self.merges, bytes, task });
@@ -129,6 +138,7 @@ impl OutputUploads {
             self.in_flight_max = 1;
         }
         let MergeParts { control, random, metrics, .. } = &self.parts;
+        self.progress.note();
         let deadline = Instant::now() + MERGE_COMMIT_TIME;
         let outcome =
             retry(random, Some(deadline), || control.commit_merge(job, command.clone())).await?;
@@ -148,6 +158,7 @@ impl OutputUploads {
 /// Uploads an object. Returns its commit, at level 0 and without inputs.
 pub(super) async fn upload_output(
     parts: &MergeParts,
+    progress: &JobProgress,
     (MergeLease { job, epoch: lease, nonce, .. }, output): (MergeLease, JobOutput),
     object: MergedObject,
     retry_turn: Option<&Semaphore>,
@@ -155,13 +166,15 @@ pub(super) async fn upload_output(
     let origin = ObjectOrigin::Merged { job, nonce, output };
     let (payload, extents) = object.finish(&ObjectHeader { cluster: parts.cluster, origin });
     let size = payload.length;
-    let attempt = upload(parts, origin, payload, retry_turn).await.map_err(MergeError::Output)?;
+    let attempt =
+        upload(parts, progress, origin, payload, retry_turn).await.map_err(MergeError::Output)?;
     Ok(CommitMerge { lease, output, attempt, size, level: 0, inputs: Vec::new(), extents })
 }
 
 /// Writes an object, under a new key for each attempt.
 async fn upload(
     parts: &MergeParts,
+    progress: &JobProgress,
     origin: ObjectOrigin,
     payload: Payload,
     retry_turn: Option<&Semaphore>,
@@ -173,6 +186,7 @@ async fn upload(
             Some(turn) if attempt != Attempt(0) => turn.acquire().await.ok(),
             _ => None,
         };
+        progress.note();
         let key = keys::object(*cluster, &ObjectName { origin, attempt });
         let error = match store.put(&key, payload.clone()).await {
             Ok(done) if done.bytes == payload.length => return Ok(attempt),

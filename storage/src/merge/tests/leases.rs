@@ -2,6 +2,10 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use ottla_jobs::{Job, JobError, JobHost, JobKind, JobRun, JobStep, JobTerms};
+use ottla_model::JobOutput;
+use tokio::sync::watch;
+
 use super::*;
 
 /// Plans one merge again and again, and counts the leases.
@@ -78,4 +82,39 @@ async fn merges_that_fail_for_hours_take_few_leases() {
     task.stop().await;
     let leases = control.leases.load(Ordering::SeqCst);
     assert!((2..=25).contains(&leases), "{leases}");
+}
+
+/// Takes the number of an object before and after a moment in which its broker has stepped aside.
+struct NumberingJob {
+    is_aside: watch::Sender<bool>,
+    numbers: watch::Sender<Vec<Option<JobOutput>>>,
+}
+
+#[async_trait]
+impl Job for NumberingJob {
+    async fn step(&mut self, run: &mut JobRun) -> Result<JobStep, JobError> {
+        let mut known = None;
+        let numbers = [false, true, false].map(|is_aside| {
+            self.is_aside.send_replace(is_aside);
+            MergeLease::of_run(run, &mut known).map(MergeLease::take_output)
+        });
+        self.numbers.send_replace(numbers.to_vec());
+        Ok(JobStep::Idle)
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lease_that_outlasts_a_step_aside_repeats_no_number_of_an_object() {
+    let control = Arc::new(SameMerge { plan: Setting::new().plan, leases: AtomicU64::new(0) });
+    let is_aside = watch::Sender::new(false);
+    let host = JobHost {
+        is_aside: Some(is_aside.subscribe()),
+        ..ottla_test_kit::job_host(control, AUTHOR)
+    };
+    let (numbers, mut taken) = watch::channel(Vec::new());
+    let terms = JobTerms { writes_objects: true, ..JobTerms::new("test", Duration::from_secs(1)) };
+    let worker = move |_| NumberingJob { is_aside: is_aside.clone(), numbers: numbers.clone() };
+    let _task = host.start(JobId::MERGE, JobKind::new(terms, worker));
+    tokio::time::timeout(Duration::from_secs(10), taken.changed()).await.unwrap().unwrap();
+    assert_eq!(*taken.borrow(), [Some(JobOutput(0)), None, Some(JobOutput(1))]);
 }
