@@ -2,17 +2,18 @@
 
 use std::collections::BTreeSet;
 
+use ottla_control_api::security::{QuotaEntity, QuotaKind};
 use ottla_model::TimestampMs;
 use ottla_service::records::{
     AcknowledgeType, Compression, GroupConsumerOptions, Partitioner, RecordProducer,
-    RecordProducerOptions, ShareConsumer,
+    RecordProducerOptions, ShareConsumer, StartPosition,
 };
-use ottla_service::{IsolationLevel, ServiceErrorKind as Kind};
+use ottla_service::{IsolationLevel, QuotaAlteration, QuotaUse, ServiceErrorKind as Kind};
 
 use super::*;
 
 const COMMITTED: GroupConsumerOptions = GroupConsumerOptions {
-    start: ottla_service::records::StartPosition::Earliest,
+    start: StartPosition::Earliest,
     isolation: IsolationLevel::ReadCommitted,
 };
 
@@ -63,7 +64,7 @@ fn a_node_without_a_socket_produces_consumes_in_a_group_and_commits_a_transactio
             let copies: Vec<String> =
                 read.iter().map(|record| format!("{}-{commits}", value_of(record))).collect();
             send(&mut copier, "out", &[&copies[0], &copies[1]]).await;
-            copier.send_offsets(&input).await.unwrap();
+            copier.send_offsets(&mut input).await.unwrap();
             if commits {
                 copier.commit_transaction().await.unwrap();
             } else {
@@ -212,5 +213,94 @@ fn a_share_consumer_gets_a_released_record_again_and_no_aborted_one() {
         assert_eq!(consumer.poll(2, POLL).await.unwrap(), []);
         consumer.close().await.unwrap();
         assert_eq!(service.group_overview(&caller, "q".into()).await.unwrap().deliveries[0].lag, 0);
+    });
+}
+
+#[test]
+fn a_rewind_before_the_first_commit_returns_to_the_first_position() {
+    without_sockets(async |service, caller| {
+        create(service, &caller, "t", 1).await;
+        let mut plain = producer(service, &caller, None).await;
+        let options = GroupConsumerOptions { start: StartPosition::Latest, ..COMMITTED };
+        let mut consumer = GroupConsumer::new(service, caller.clone(), "g", &["t"], options);
+        let mut read = Vec::new();
+        while read.is_empty() {
+            send(&mut plain, "t", &["a"]).await;
+            read = consumer.poll(POLL).await.unwrap();
+        }
+        consumer.rewind();
+        send(&mut plain, "t", &["b"]).await;
+        assert_eq!(consume(&mut consumer, 1).await[0], read[0]);
+    });
+}
+
+#[test]
+fn a_transaction_fails_whose_consumer_has_lost_the_partition_of_its_records() {
+    without_sockets(async |service, caller| {
+        create(service, &caller, "in", 2).await;
+        create(service, &caller, "out", 1).await;
+        let in_each =
+            [0, 1].map(|index| NewRecord { partition: Some(index), ..NewRecord::default() });
+        producer(service, &caller, None).await.send("in", in_each.to_vec()).await.unwrap();
+        let member = || GroupConsumer::new(service, caller.clone(), "g", &["in"], COMMITTED);
+        let mut first = member();
+        consume(&mut first, 2).await;
+        let mut copier = producer(service, &caller, Some("copier")).await;
+        send(&mut copier, "out", &["a", "b"]).await;
+
+        let mut second = member();
+        while second.poll(POLL).await.unwrap().is_empty() {
+            assert_eq!(first.poll(POLL).await.unwrap(), []);
+        }
+        copier.send_offsets(&mut first).await.unwrap_err();
+        copier.commit_transaction().await.unwrap_err();
+        copier.abort_transaction().await.unwrap();
+        first.rewind();
+        assert_eq!(consume(&mut first, 1).await.len(), 1);
+        copier.send_offsets(&mut first).await.unwrap();
+        copier.commit_transaction().await.unwrap();
+    });
+}
+
+#[test]
+fn a_share_consumer_divides_records_that_expand_among_its_polls() {
+    without_sockets(async |service, caller| {
+        create(service, &caller, "t", 1).await;
+        configure_group(service, &caller, "q", &[("share.auto.offset.reset", "earliest")]).await;
+        let options =
+            RecordProducerOptions { compression: Compression::Zstd, ..Default::default() };
+        let mut writer = RecordProducer::start(service, caller.clone(), options).await.unwrap();
+        let large = "0".repeat(9 << 20);
+        send(&mut writer, "t", &[large.as_str(); 5]).await;
+
+        let mut consumer = ShareConsumer::new(service, caller.clone(), "q", &["t"]);
+        let mut deliveries = Vec::new();
+        while deliveries.len() < 5 {
+            let records = consumer.poll(100, POLL).await.unwrap();
+            assert!(records.len() <= 2, "{}", records.len());
+            for shared in &records {
+                consumer.acknowledge(&[(shared, AcknowledgeType::Accept)]).await.unwrap();
+                deliveries.push((shared.record.offset.0, shared.delivery_count));
+            }
+        }
+        assert_eq!(deliveries, [(0, 1), (1, 1), (2, 1), (3, 1), (4, 1)]);
+    });
+}
+
+#[test]
+fn a_share_consumer_is_charged_to_its_quota() {
+    without_sockets(async |service, caller| {
+        create(service, &caller, "t", 1).await;
+        configure_group(service, &caller, "q", &[("share.auto.offset.reset", "earliest")]).await;
+        send(&mut producer(service, &caller, None).await, "t", &[&"x".repeat(500_000)]).await;
+        let quota = QuotaAlteration {
+            entity: QuotaEntity::ClientId(None),
+            values: [(QuotaKind::ConsumerByteRate, Some(1_000.0))].into(),
+        };
+        service.quota_editor(&caller).unwrap().alter(vec![Ok(quota)]).await.remove(0).unwrap();
+
+        let mut consumer = ShareConsumer::new(service, caller.clone(), "q", &["t"]);
+        assert_eq!(consumer.poll(1, WITHIN).await.unwrap().len(), 1);
+        assert!(!service.quota_pause(&caller, QuotaUse::Read).is_zero());
     });
 }

@@ -1,19 +1,21 @@
 //! A member of a consumer group.
 //!
 //! Its partitions change only within a poll. So the records of one poll are its own until the next, if that begins
-//! within the group's session timeout. Otherwise the group fences it, and refuses its commit.
+//! within the group's session timeout. Otherwise the group fences it, and refuses its commit. The commit also
+//! fails if a later poll has given up the partition of uncommitted records.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use ottla_format::command::{CommittedOffset, GroupKind};
+use ottla_groups::GroupError;
 use ottla_model::{Offset, PartitionId};
 use ottla_wire::fetched::AbortedProducers;
 use tokio::time::Instant;
 
 use super::ConsumedRecord;
 use super::member::LocalMember;
-use super::record::{DecodedRecords, POLL_BYTES, PartitionBatches};
+use super::record::{DECODED_BYTES, DecodedRecords, POLL_BYTES, PartitionBatches};
 use super::retry::{RETRY_PAUSE, is_transient, repeated};
 use crate::limits::REQUEST_WAIT_MAX;
 use crate::service::{
@@ -21,9 +23,6 @@ use crate::service::{
     FetchedRecords, GroupOffsetsRequest, IsolationLevel, OffsetTarget, PartitionsOf, ResponseSizes,
     Service, ServiceError, ServiceErrorKind as Kind, TopicKey, WantedPartition,
 };
-
-/// A poll decodes no further batch once its records have this much memory.
-const DECODED_BYTES: usize = 16 << 20;
 
 /// The position in a partition without a committed offset, or with one that the partition no longer has.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -51,6 +50,12 @@ pub struct GroupConsumer {
     options: GroupConsumerOptions,
     /// The next offset of each assigned partition, as far as it is known.
     positions: BTreeMap<PartitionId, Offset>,
+    /// The positions of its resets. A rewind returns there in a partition without a committed offset.
+    starts: BTreeMap<PartitionId, Offset>,
+    /// The partitions of the records that it has returned since its last commit.
+    uncommitted: BTreeSet<PartitionId>,
+    /// Whether one of those has gone to another member.
+    has_lost_records: bool,
     /// The number of fetches. Each begins with another partition, so that a busy one starves none.
     fetches: usize,
 }
@@ -66,7 +71,16 @@ impl GroupConsumer {
     ) -> Self {
         let channel = service.open_channel(&caller);
         let member = LocalMember::new(service, caller, GroupKind::Consumer, group, topics);
-        Self { member, channel, options, positions: BTreeMap::new(), fetches: 0 }
+        Self {
+            member,
+            channel,
+            options,
+            positions: BTreeMap::new(),
+            starts: BTreeMap::new(),
+            uncommitted: BTreeSet::new(),
+            has_lost_records: false,
+            fetches: 0,
+        }
     }
 
     /// Returns the next records, or none after `wait`. A poll that fails or is cancelled skips no record.
@@ -92,14 +106,20 @@ impl GroupConsumer {
     /// Commits the positions behind the records that it has returned.
     ///
     /// # Errors
-    /// When the group has fenced it. Another member gets those records again.
-    pub async fn commit(&self) -> Result<(), ServiceError> {
-        self.commit_as(&self.member.caller, None).await
+    /// When the group has fenced it, or it has lost the partition of such a record. Another member gets those again.
+    pub async fn commit(&mut self) -> Result<(), ServiceError> {
+        let caller = self.member.caller.clone();
+        self.commit_as(&caller, None).await?;
+        let checked = self.check_lost_records();
+        self.has_lost_records = false;
+        checked
     }
 
     /// Continues from the committed offsets.
     pub fn rewind(&mut self) {
         self.positions.clear();
+        self.uncommitted.clear();
+        self.has_lost_records = false;
     }
 
     /// Leaves the group, without a commit.
@@ -110,15 +130,26 @@ impl GroupConsumer {
         self.member.leave().await
     }
 
-    pub(super) fn has_positions(&self) -> bool {
-        self.own_positions().next().is_some()
+    pub(super) fn has_positions(&mut self) -> bool {
+        self.drop_revoked();
+        !self.positions.is_empty()
+    }
+
+    pub(super) fn check_lost_records(&mut self) -> Result<(), ServiceError> {
+        self.drop_revoked();
+        let message = "a partition with uncommitted records has gone to another member; commit after each poll";
+        match self.has_lost_records {
+            true => Err(ServiceError::fixed(Kind::Group(GroupError::RebalanceInProgress), message)),
+            false => Ok(()),
+        }
     }
 
     pub(super) async fn commit_as(
-        &self,
+        &mut self,
         caller: &Caller,
         transaction: Option<CommitTransaction>,
     ) -> Result<(), ServiceError> {
+        self.drop_revoked();
         let LocalMember { service, group, identity, .. } = &self.member;
         let offsets = self.own_positions().map(|(partition, offset)| {
             (partition, CommittedOffset { offset, leader_epoch: -1, metadata: "".into() })
@@ -140,12 +171,22 @@ impl GroupConsumer {
                 .flat_map(|topic| topic.partitions)
                 .try_for_each(|(_, result)| result)
         };
-        repeated(commit).await
+        repeated(commit).await?;
+        self.uncommitted.clear();
+        Ok(())
     }
 
     fn own_positions(&self) -> impl Iterator<Item = (PartitionId, Offset)> {
-        let positions = self.positions.iter().map(|(partition, offset)| (*partition, *offset));
-        positions.filter(|(partition, _)| self.member.assigned.contains_key(partition))
+        self.positions.iter().map(|(partition, offset)| (*partition, *offset))
+    }
+
+    /// Forgets the partitions that it no longer has.
+    fn drop_revoked(&mut self) {
+        let is_assigned = |partition: &PartitionId| self.member.assigned.contains_key(partition);
+        self.has_lost_records |= !self.uncommitted.iter().all(is_assigned);
+        self.uncommitted.retain(is_assigned);
+        self.positions.retain(|partition, _| is_assigned(partition));
+        self.starts.retain(|partition, _| is_assigned(partition));
     }
 
     /// Groups assigned partitions, which ascend, under the names of their topics.
@@ -168,9 +209,9 @@ impl GroupConsumer {
 
     async fn poll_once(&mut self, deadline: Instant) -> Result<Vec<ConsumedRecord>, ServiceError> {
         // Before the heartbeat, too: a cancelled poll may have lost a partition that now returns.
-        self.positions = self.own_positions().collect();
+        self.drop_revoked();
         self.member.keep_up().await?;
-        self.positions = self.own_positions().collect();
+        self.drop_revoked();
         self.read_committed_offsets().await?;
         let mut until = deadline.min(self.member.next_heartbeat);
         if self.positions.len() < self.member.assigned.len() {
@@ -187,6 +228,7 @@ impl GroupConsumer {
         let (records, positions) =
             service.work_for(caller, move || decode(fetched, positions)).await?;
         self.positions = positions;
+        self.uncommitted.extend(records.iter().map(|record| record.partition));
         Ok(records)
     }
 
@@ -215,7 +257,10 @@ impl GroupConsumer {
                     _ if topic.is_denied => return Err(ServiceError::explained(Kind::TopicDenied)),
                     _ if topic.unstable.contains(&index) => {}
                     Some(committed) => drop(self.positions.insert(partition, committed.offset)),
-                    None => self.reset(partition).await?,
+                    None => match self.starts.get(&partition) {
+                        Some(start) => drop(self.positions.insert(partition, *start)),
+                        None => self.reset(partition).await?,
+                    },
                 }
             }
         }
@@ -233,7 +278,10 @@ impl GroupConsumer {
         let found =
             service.list_offsets(caller, vec![wanted], self.options.isolation, REQUEST_WAIT_MAX);
         match found.await.concat().pop() {
-            Some(Ok(Some((offset, _)))) => drop(self.positions.insert(partition, offset)),
+            Some(Ok(Some((offset, _)))) => {
+                self.positions.insert(partition, offset);
+                self.starts.insert(partition, offset);
+            }
             // The next assignment lacks a deleted topic.
             Some(Err(kind)) if kind != Kind::UnknownTopic => {
                 return Err(ServiceError::explained(kind));

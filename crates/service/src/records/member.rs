@@ -11,7 +11,8 @@ use tokio::time::Instant;
 
 use super::retry::{RETRY_PAUSE, is_transient};
 use crate::service::{
-    AclOperation, Caller, Service, ServiceError, ServiceErrorKind as Kind, random_uuid,
+    AclOperation, Caller, Service, ServiceError, ServiceErrorKind as Kind, is_of_earlier_release,
+    random_uuid,
 };
 
 /// The time in which a member gives up a partition: it does so in its next poll.
@@ -93,6 +94,15 @@ impl LocalMember {
 
     /// Returns the time until the next one.
     async fn heartbeat(&mut self, epoch: i32) -> Result<Duration, ServiceError> {
+        let groups = self.service.groups(&self.caller);
+        if groups
+            .route_to(&groups.real_coordinators(), &self.group)
+            .is_some_and(is_of_earlier_release)
+        {
+            let message =
+                "the group's coordinator runs an earlier release; retry after the upgrade";
+            return Err(ServiceError::fixed(Kind::Group(GroupError::Unsupported), message));
+        }
         let is_shared = self.kind == GroupKind::Share;
         let heartbeat = ConsumerHeartbeat {
             member: ConsumerEpoch { epoch, ..self.identity.clone() },
@@ -112,10 +122,7 @@ impl LocalMember {
         let group = self.group.clone();
         let (progress, interval) = match is_shared {
             true => self.service.share_heartbeat(&self.caller, group, heartbeat).await?,
-            false => {
-                let groups = self.service.groups(&self.caller);
-                groups.consumer_heartbeat(group, heartbeat).await.map_err(of_group)?
-            }
+            false => groups.consumer_heartbeat(group, heartbeat).await.map_err(of_group)?,
         };
         self.identity.epoch = progress.epoch;
         self.announced = progress.assigned.or(self.announced.take());

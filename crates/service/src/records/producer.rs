@@ -156,10 +156,14 @@ impl RecordProducer {
     /// Commits the positions of a consumer with the present transaction.
     ///
     /// # Errors
-    /// The transaction has to be aborted then.
-    pub async fn send_offsets(&mut self, consumer: &GroupConsumer) -> Result<(), ServiceError> {
+    /// The transaction has to be aborted then, and the consumer has to [rewind](GroupConsumer::rewind).
+    pub async fn send_offsets(&mut self, consumer: &mut GroupConsumer) -> Result<(), ServiceError> {
         let id = self.transactional_id()?.clone();
         self.check_transaction()?;
+        if let Err(lost) = consumer.check_lost_records() {
+            self.is_spoiled = true;
+            return Err(lost);
+        }
         if consumer.has_positions() {
             self.is_in_transaction = true;
             self.is_spoiled = true;

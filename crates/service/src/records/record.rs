@@ -11,6 +11,9 @@ use crate::service::{ServiceError, ServiceErrorKind as Kind};
 /// The bytes of batches that one poll fetches, unless its first batch has more.
 pub(super) const POLL_BYTES: usize = 1 << 20;
 
+/// A poll decodes no further batch once its records have this much memory.
+pub(super) const DECODED_BYTES: usize = 16 << 20;
+
 /// The most headers of a record that is read. A compressed batch could have so many that they fill the memory.
 const HEADERS_MAX: usize = 100_000;
 

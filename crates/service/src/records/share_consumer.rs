@@ -2,7 +2,7 @@
 //!
 //! A poll locks its records. Those that are not acknowledged within the group's lock duration are delivered again.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use ottla_format::command::{AcknowledgeType, Acknowledgement, AcquiredRange, GroupKind};
@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::ConsumedRecord;
 use super::member::LocalMember;
-use super::record::{DecodedRecords, POLL_BYTES, PartitionBatches};
+use super::record::{DECODED_BYTES, DecodedRecords, POLL_BYTES, PartitionBatches};
 use super::retry::{RETRY_PAUSE, is_transient};
 use crate::service::{
     Caller, ClientChannel, FetchOptions, Service, ServiceError, ServiceErrorKind as Kind,
@@ -42,6 +42,23 @@ pub struct ShareConsumer {
     in_session: BTreeSet<PartitionId>,
     /// Acquired offsets without a record. The next request accepts them.
     gaps: AcknowledgementsByPartition,
+    /// Acquired records that no poll has returned yet.
+    undecoded: VecDeque<AcquiredBatches>,
+}
+
+/// The batches of one partition, with the acquired offsets in them.
+struct AcquiredBatches {
+    source: PartitionBatches,
+    ranges: Vec<AcquiredRange>,
+}
+
+/// The part of an acquisition that one poll returns.
+#[derive(Default)]
+struct DecodedPart {
+    records: Vec<SharedRecord>,
+    /// Its acquired offsets without a record.
+    gaps: Vec<(PartitionId, Acknowledgement)>,
+    rest: VecDeque<AcquiredBatches>,
 }
 
 impl ShareConsumer {
@@ -53,10 +70,11 @@ impl ShareConsumer {
             epoch: OPENS,
             in_session: BTreeSet::new(),
             gaps: AcknowledgementsByPartition::new(),
+            undecoded: VecDeque::new(),
         }
     }
 
-    /// Acquires at most `records_max` records, or none after `wait`.
+    /// Acquires at most `records_max` records, or none after `wait`. Very large ones are divided among several polls.
     ///
     /// # Errors
     /// Without a right, or for a damaged batch.
@@ -129,11 +147,28 @@ impl ShareConsumer {
         deadline: Instant,
     ) -> Result<Vec<SharedRecord>, ServiceError> {
         self.member.keep_up().await?;
+        if self.undecoded.is_empty() {
+            self.acquire(records_max, deadline).await?;
+        }
+        if self.undecoded.is_empty() {
+            return Ok(Vec::new());
+        }
+        let acquired = std::mem::take(&mut self.undecoded);
+        let LocalMember { service, caller, .. } = &self.member;
+        let part = service.work_for(caller, move || decode(acquired)).await?;
+        for (partition, gap) in part.gaps {
+            self.gaps.entry(partition).or_default().push(gap);
+        }
+        self.undecoded = part.rest;
+        Ok(part.records)
+    }
+
+    async fn acquire(&mut self, records_max: u32, deadline: Instant) -> Result<(), ServiceError> {
         let max_wait =
             deadline.min(self.member.next_heartbeat).saturating_duration_since(Instant::now());
         if self.member.assigned.is_empty() || records_max == 0 {
             ottla_env::delay(max_wait).await;
-            return Ok(Vec::new());
+            return Ok(());
         }
         let mut named = std::mem::take(&mut self.gaps);
         for partition in self.member.assigned.keys() {
@@ -147,7 +182,7 @@ impl ShareConsumer {
         };
         let fetch = ShareFetchOptions { limits, records_max, is_strict: true };
         let reply = self.exchange(self.epoch, named, Some(fetch)).await?;
-        let mut acquired = Vec::new();
+
         let mut failure = None;
         for (partition, result) in reply.partitions {
             failure = failure.or(result.error.filter(|error| error.kind != Kind::UnknownTopicId));
@@ -155,16 +190,10 @@ impl ShareConsumer {
                 && !result.acquired.is_empty()
             {
                 let source = PartitionBatches { topic, partition, bytes: result.records.concat() };
-                acquired.push((source, result.acquired));
+                self.undecoded.push_back(AcquiredBatches { source, ranges: result.acquired });
             }
         }
-        if acquired.is_empty() {
-            return failure.map_or(Ok(Vec::new()), Err);
-        }
-        let LocalMember { service, caller, .. } = &self.member;
-        let (records, gaps) = service.work_for(caller, move || decode(acquired)).await?;
-        self.gaps = gaps;
-        Ok(records)
+        failure.filter(|_| self.undecoded.is_empty()).map_or(Ok(()), Err)
     }
 
     async fn exchange(
@@ -201,33 +230,46 @@ fn is_session_lost(kind: Kind) -> bool {
     matches!(kind, Kind::ShareSessionNotFound | Kind::InvalidShareSessionEpoch)
 }
 
-/// The acquired records, and the acquired offsets without one.
-fn decode(
-    acquired: Vec<(PartitionBatches, Vec<AcquiredRange>)>,
-) -> Result<(Vec<SharedRecord>, AcknowledgementsByPartition), ServiceError> {
-    let mut records = Vec::new();
-    let mut gaps = AcknowledgementsByPartition::new();
-    for (source, ranges) in acquired {
-        let mut decoded = DecodedRecords::default();
+/// Decodes batches until their records have [`DECODED_BYTES`].
+fn decode(acquired: VecDeque<AcquiredBatches>) -> Result<DecodedPart, ServiceError> {
+    let mut part = DecodedPart { rest: acquired, ..DecodedPart::default() };
+    let mut decoded = DecodedRecords::default();
+    while decoded.bytes < DECODED_BYTES
+        && let Some(AcquiredBatches { mut source, ranges }) = part.rest.pop_front()
+    {
         let is_acquired =
             |offset: Offset| ranges.iter().any(|(offsets, _)| offsets.contains(&offset));
+        let mut read_bytes = 0;
+        let mut read_until = Offset(i64::MAX);
         for batch in source.walk() {
-            decoded.add(&source, batch?.1, is_acquired)?;
+            let (_, bytes, end) = batch?;
+            decoded.add(&source, bytes, is_acquired)?;
+            read_bytes += bytes.len();
+            if decoded.bytes >= DECODED_BYTES {
+                read_until = end;
+                break;
+            }
         }
-        let mut found = decoded.records.into_iter().peekable();
+        let mut found = std::mem::take(&mut decoded.records).into_iter().peekable();
+        let mut later = Vec::new();
         for (offsets, delivery_count) in ranges {
+            let end = read_until.max(offsets.start).min(offsets.end);
+            later.extend((end < offsets.end).then_some((end..offsets.end, delivery_count)));
             let mut next = offsets.start;
             let mut missing = Vec::new();
-            while let Some(record) = found.next_if(|record| record.offset < offsets.end) {
+            while let Some(record) = found.next_if(|record| record.offset < end) {
                 missing.push(next..record.offset);
                 next = record.offset.plus(1);
-                records.push(SharedRecord { record, delivery_count });
+                part.records.push(SharedRecord { record, delivery_count });
             }
-            missing.push(next..offsets.end);
-            for gap in missing.into_iter().filter(|gap| !gap.is_empty()) {
-                gaps.entry(source.partition).or_default().push((gap, AcknowledgeType::Accept));
-            }
+            missing.push(next..end);
+            let gaps = missing.into_iter().filter(|gap| !gap.is_empty());
+            part.gaps.extend(gaps.map(|gap| (source.partition, (gap, AcknowledgeType::Accept))));
+        }
+        if !later.is_empty() {
+            source.bytes.drain(..read_bytes);
+            part.rest.push_front(AcquiredBatches { source, ranges: later });
         }
     }
-    Ok((records, gaps))
+    Ok(part)
 }

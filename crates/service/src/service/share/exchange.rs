@@ -17,6 +17,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use super::offers::{OfferSource, PreparedOffers};
 use crate::limits::{CHANGE_WAIT_MAX, FETCH_WAIT_MAX};
+use crate::security::quotas::QuotaTicket;
 use crate::service::access::CHECK_PAUSE;
 use crate::service::fetch::LongPoll;
 use crate::service::traffic::TrafficMeter;
@@ -68,7 +69,9 @@ pub struct SharePartitionReply {
 impl PendingExchange {
     /// Returns when the acknowledgements are durable, and records are acquired or the wait for them is over.
     pub async fn complete(mut self) -> ShareReply {
-        if self.source.options.records_max > 0 && !self.source.wanted.is_empty() {
+        let wants_records = self.source.options.records_max > 0 && !self.source.wanted.is_empty();
+        let admitted = if wants_records { self.admit().await } else { Err(()) };
+        if admitted.is_ok() {
             Box::pin(self.arrive()).await;
             Box::pin(self.acquire()).await;
         } else {
@@ -91,10 +94,27 @@ impl PendingExchange {
             // Clients retry without a pause.
             ottla_env::delay(options.limits.max_wait.min(RETRY_PAUSE)).await;
         }
-        self.traffic.note_fetched(
-            partitions.iter().map(|(id, one)| (id.topic, one.records.iter().map(Bytes::len).sum())),
-        );
+        let lengths = partitions
+            .iter()
+            .map(|(id, reply)| (id.topic, reply.records.iter().map(Bytes::len).sum::<usize>()));
+        if let Ok(Some(ticket)) = admitted {
+            ticket.charge_fetch(lengths.clone().map(|(_, bytes)| bytes).sum());
+        }
+        self.traffic.note_fetched(lengths);
         self.reply
+    }
+
+    /// Waits for the quotas of a caller that the service meters, and shortens the read to them.
+    async fn admit(&mut self) -> Result<Option<Box<QuotaTicket>>, ()> {
+        let OfferSource { service, caller, options, .. } = &mut self.source;
+        let Some(meter) = service.meter_fetch(caller) else { return Ok(None) };
+        let limits = &mut options.limits;
+        let ticket = Box::pin(meter.admit(limits.max_wait)).await.map_err(drop)?;
+        if let Some(allowed) = ticket.as_ref().and_then(QuotaTicket::fetch_bytes_max) {
+            limits.max_bytes = limits.max_bytes.min(allowed.max(1));
+            limits.min_bytes = limits.min_bytes.min(limits.max_bytes);
+        }
+        Ok(ticket.map(Box::new))
     }
 
     fn has_records(&self) -> bool {
