@@ -17,12 +17,10 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 use ottla_format::command::GroupKind;
-use ottla_groups::limits::LOAD_WAIT;
 use ottla_groups::{ConsumerGroupDescription, DescribedConsumer, GroupError};
 use ottla_model::{PartitionId, ResourceType};
 use ottla_service::{Caller, ClientName, GroupService, Service, ServiceError, TopicKey};
 use ottla_storage::budget::Reservation;
-use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::Handler;
@@ -83,17 +81,10 @@ pub(crate) async fn respond(
     request: ConsumerGroupDescribeRequest,
 ) -> (ConsumerGroupDescribeResponse, Option<Reservation>) {
     let asks = request.include_authorized_operations;
-    let deadline = Instant::now() + LOAD_WAIT;
-    let mut memory = groups.reserve(0);
-    let mut described = Vec::with_capacity(request.group_ids.len());
-    for id in request.group_ids {
-        let group = ClientName(text(&id.0));
-        let result = match &mut memory {
-            Some(memory) => {
-                groups.describe_consumers((group, GroupKind::Consumer), memory, deadline).await
-            }
-            None => Err(GroupError::NotAvailable),
-        };
+    let names = request.group_ids.iter().map(|id| ClientName(text(&id.0))).collect();
+    let (results, memory) = groups.describe_consumers(names, GroupKind::Consumer).await;
+    let mut described = Vec::with_capacity(results.len());
+    for (id, result) in request.group_ids.into_iter().zip(results) {
         let response = match result {
             Ok(description) => describe(groups, version, description),
             Err(error) => DescribedGroup::default()

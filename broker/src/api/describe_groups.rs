@@ -18,12 +18,10 @@ use kafka_protocol::messages::describe_groups_response::{DescribedGroup, Describ
 use kafka_protocol::messages::{ApiKey, DescribeGroupsRequest, DescribeGroupsResponse};
 use ottla_format::command::GroupMember;
 use ottla_groups::classic::ClassicGroupState;
-use ottla_groups::limits::LOAD_WAIT;
 use ottla_groups::{GroupDescription, GroupError};
 use ottla_model::ResourceType;
 use ottla_service::{Caller, ClientName, GroupService, Service, ServiceError};
 use ottla_storage::budget::Reservation;
-use tokio::time::Instant;
 
 use super::Handler;
 use crate::errors::{self, KafkaError as _};
@@ -84,15 +82,10 @@ pub(crate) async fn respond(
     request: DescribeGroupsRequest,
 ) -> (DescribeGroupsResponse, Option<Reservation>) {
     let asks = request.include_authorized_operations;
-    let deadline = Instant::now() + LOAD_WAIT;
-    let mut memory = groups.reserve(0);
-    let mut described = Vec::with_capacity(request.groups.len());
-    for id in request.groups {
-        let group = ClientName(text(&id.0));
-        let result = match &mut memory {
-            Some(memory) => groups.describe(group, memory, deadline).await,
-            None => Err(GroupError::NotAvailable),
-        };
+    let names = request.groups.iter().map(|id| ClientName(text(&id.0))).collect();
+    let (results, memory) = groups.describe(names).await;
+    let mut described = Vec::with_capacity(results.len());
+    for (id, result) in request.groups.into_iter().zip(results) {
         let response = match result {
             Ok(description) => describe(version, description),
             Err(error) => refuse(version, &id, error),

@@ -7,12 +7,10 @@ use kafka_protocol::messages::share_group_describe_response::{
 };
 use kafka_protocol::messages::{ApiKey, ShareGroupDescribeRequest, ShareGroupDescribeResponse};
 use ottla_format::command::GroupKind;
-use ottla_groups::limits::LOAD_WAIT;
-use ottla_groups::{DescribedConsumer, GroupError};
+use ottla_groups::DescribedConsumer;
 use ottla_model::ResourceType;
 use ottla_service::{Caller, ClientName, GroupService, Service, ServiceError, TopicKey};
 use ottla_storage::budget::Reservation;
-use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::Handler;
@@ -34,21 +32,11 @@ async fn handle(
     _version: i16,
     request: ShareGroupDescribeRequest,
 ) -> (ShareGroupDescribeResponse, Option<Reservation>) {
-    let (groups, deadline) = (service.groups(caller), Instant::now() + LOAD_WAIT);
-    let (mut memory, mut described) = (groups.reserve(0), Vec::new());
-    for id in request.group_ids {
-        let result = match &mut memory {
-            Some(memory) => {
-                groups
-                    .describe_consumers(
-                        (ClientName(text(&id.0)), GroupKind::Share),
-                        memory,
-                        deadline,
-                    )
-                    .await
-            }
-            None => Err(GroupError::NotAvailable),
-        };
+    let groups = service.groups(caller);
+    let names = request.group_ids.iter().map(|id| ClientName(text(&id.0))).collect();
+    let (results, memory) = groups.describe_consumers(names, GroupKind::Share).await;
+    let mut described = Vec::with_capacity(results.len());
+    for (id, result) in request.group_ids.into_iter().zip(results) {
         let asks = request.include_authorized_operations && result.is_ok();
         let response = match result {
             Ok(group) => DescribedGroup::default()

@@ -164,3 +164,28 @@ async fn a_coordinator_checks_the_rights_of_the_client_and_a_drained_broker_lets
     scratch.done();
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_frozen_coordinator_fails_the_description_of_no_other_group() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("cluster-balanced-frozen")?;
+    let store = ClusterStore::start(&scratch).await?;
+    let mut balancers = JoinSet::new();
+    let (mut cluster, _) = balanced_cluster(&scratch, &store, &mut balancers).await?;
+    cluster.start().await?;
+    let groups = (0..200).map(|index| GroupId(format!("g{index}").into())).collect();
+    let request = DescribeGroupsRequest::default().with_groups(groups);
+    let mut client = RawClient::connect(&cluster.brokers[0].bootstrap()).await?;
+    let wait = Wait::new("all coordinators", SOON);
+    while client.call(5, &request).await?.groups.iter().any(|group| group.error_code != 0) {
+        wait.pause().await?;
+    }
+
+    cluster.brokers[3].process()?.signal("STOP").await?;
+    let described = client.call(5, &request).await?.groups;
+    cluster.brokers[3].process()?.signal("CONT").await?;
+    let failed = described.iter().filter(|group| group.error_code != 0).count();
+    ensure!(failed < 80, "one of four brokers has failed {failed} of 200 groups");
+    scratch.done();
+    Ok(())
+}

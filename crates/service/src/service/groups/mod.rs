@@ -3,6 +3,7 @@
 //! Every group id passes the resolver before it reaches the coordinator ([`ottla_groups`]), which has the protocols.
 
 mod commit;
+mod describe;
 mod read_offsets;
 mod recent_commits;
 mod reset;
@@ -14,18 +15,16 @@ pub use read_offsets::{
 pub(super) use recent_commits::RecentCommits;
 
 use std::borrow::Cow;
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, stream};
 use ottla_control_api::BrokerInfo;
 use ottla_control_api::names::ClientTopic;
-use ottla_format::command::GroupKind;
 use ottla_groups::limits::LOAD_WAIT;
 use ottla_groups::{
-    ConsumerGroupDescription, ConsumerHeartbeat, ConsumerLeave, ConsumerProgress, Coordinators,
-    GroupCoordinator, GroupDeletion, GroupDescription, GroupError, Heartbeat, JoinGroup,
+    ConsumerHeartbeat, ConsumerLeave, ConsumerProgress, Coordinators,
+    GroupCoordinator, GroupDeletion, GroupError, Heartbeat, JoinGroup,
     JoinGroupError, JoinedGroup, LeaveGroup, LeaveResults, ListedGroup, MemberAssignment,
     SyncGroup,
 };
@@ -274,40 +273,6 @@ impl<'a> GroupService<'a> {
         let allowed =
             topics.try_for_each(|name| self.resolver.authorize(AclOperation::Describe, name));
         allowed.map_err(|_| GroupError::TopicDenied)
-    }
-
-    /// Describes a classic group. `memory` and `deadline` are those of the request, which may name many groups.
-    pub async fn describe(
-        self,
-        group: ClientName,
-        memory: &mut Reservation,
-        deadline: Instant,
-    ) -> Result<GroupDescription, GroupError> {
-        let group = self.resolver.group(AclOperation::Describe, group)?;
-        self.coordinator().describe(&group, memory, deadline).await
-    }
-
-    /// Describes a consumer or share group, if the caller may describe all its assigned topics. `memory` and `deadline` are
-    /// those of the request, which may name many groups.
-    pub async fn describe_consumers(
-        self,
-        (group, kind): (ClientName, GroupKind),
-        memory: &mut Reservation,
-        deadline: Instant,
-    ) -> Result<ConsumerGroupDescription, GroupError> {
-        let group = self.resolver.group(AclOperation::Describe, group)?;
-        let description =
-            self.coordinator().describe_consumers((&group, kind), memory, deadline).await?;
-        let members = description.members.iter();
-        let assigned = members.flat_map(|one| one.assignment.assigned.iter().chain(&one.target));
-        for id in assigned.map(|partition| partition.topic).collect::<BTreeSet<_>>() {
-            // A deleted topic is not shown.
-            let stored = self.resolver.granted().topic(AclOperation::Describe, TopicKey::Id(id));
-            let Ok(topic) = stored else { continue };
-            let allowed = self.resolver.authorize(AclOperation::Describe, topic.name.as_str());
-            allowed.map_err(|_| GroupError::TopicDenied)?;
-        }
-        Ok(description)
     }
 
     /// The groups that this broker coordinates and the caller may describe, with their memory. As in Kafka, the

@@ -3,6 +3,7 @@
 use ottla_format::command::{CommittedOffset, GroupKind};
 use ottla_groups::GroupError;
 use ottla_model::{ClientName, Offset, ResourceType};
+use tokio::time::Instant;
 
 use super::CommitAuthor;
 use crate::service::{
@@ -22,6 +23,12 @@ impl Service {
         let id = resolver.group(AclOperation::Read, group.into()).map_err(Kind::Group)?;
         for named in &offsets {
             resolver.authorize(AclOperation::Read, &named.topic)?;
+        }
+        // Nothing shows whether its caller still waits.
+        if self.fence.pauses.of_request(Instant::now()).is_some() {
+            let message =
+                "this node was paused, and the reset may be outdated; check the offsets, and retry";
+            return Err(ServiceError::fixed(Kind::Group(GroupError::NotAvailable), message));
         }
         if self
             .context
