@@ -157,10 +157,18 @@ pub(super) async fn metrics(
 }
 
 /// Empty on all nodes but the leader, so that a scraper of all nodes gets each series once.
-pub(super) async fn cluster_metrics(State(shared): State<Shared>) -> impl IntoResponse {
+pub(super) async fn cluster_metrics(
+    State(shared): State<Shared>,
+    user: Option<Extension<AdminUser>>,
+) -> Result<impl IntoResponse, HttpRefusal> {
+    if user.is_some_and(|user| shared.gate.is_scoped(&user)) {
+        let reason =
+            "these series have the names of all users; see /v1/topics and /v1/groups for yours\n";
+        return Err((StatusCode::FORBIDDEN, reason.to_owned()));
+    }
     let text = match shared.sources.observer.get() {
         Some(observer) => observer.series(ClusterMetrics::render).await,
         None => None,
     };
-    ([(header::CONTENT_TYPE, METRICS_TYPE)], text.unwrap_or_default())
+    Ok(([(header::CONTENT_TYPE, METRICS_TYPE)], text.unwrap_or_default()))
 }

@@ -49,6 +49,28 @@ async fn populate(
     (consumer, producer)
 }
 
+async fn check_configs(service: &Service, caller: &Caller) {
+    let topic = |name| ConfigResource { kind: ResourceKind::TOPIC, name };
+    create(service, caller, "_schemas", 1).await;
+    let reader = service.read_configs(caller, vec![topic("_schemas")]).await;
+    let configs = reader.describe(topic("_schemas")).unwrap();
+    assert_shows(
+        configs
+            .iter()
+            .find(|config| config.name == "ottla.write.class")
+            .map(|config| &config.value),
+        &["low-latency"],
+    );
+
+    let edit = ConfigEdit { name: "segment.ms", kind: EditKind::SET, value: Some("60000") };
+    let change = (topic("__consumer_offsets"), vec![edit]);
+    let changed = service.alter_configs(caller, vec![change], OtherConfigs::Kept, false).await;
+    assert_eq!(
+        changed[0].as_ref().unwrap_err().kind,
+        ottla_service::ServiceErrorKind::InvalidTopic
+    );
+}
+
 async fn check_dead_letters(service: &Service, caller: &Caller) {
     create(service, caller, "my-letters", 1).await;
     let configs = [
@@ -142,6 +164,7 @@ async fn check_api(admin: &NodeClient) {
     }
     assert!(get("/v1/topic?topic=outside-topic").await.unwrap_err().is_not_found());
     assert!(get("/v1/diagnostics?address=any").await.unwrap_err().is_denied());
+    assert!(get("/metrics/cluster").await.unwrap_err().is_denied());
     assert_shows(admin.metrics().await.unwrap(), &[]);
 }
 
@@ -160,6 +183,7 @@ async fn behind_a_prefix_everything_works_and_no_response_shows_it() {
             [populate(service, &own, "my").await, populate(service, &root, OUTSIDE).await];
         let stored = format!("{:?}", service.list_topics(&root).await);
         assert!(stored.contains(&format!("{PREFIX}my-topic")), "{stored}");
+        check_configs(service, &own).await;
         check_dead_letters(service, &own).await;
         check_offsets_topic(service, &own).await;
         let broker = [local(node.kafka_address().unwrap())];

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_control_api::names::ClientTopic;
 use ottla_control_api::topic_configs::{
     self, LINGER, REPLICAS, REPLICAS_DECLARED, TopicConfig, TopicDefaults, WRITE_CLASS, WriteClass,
 };
@@ -140,7 +141,7 @@ pub(crate) async fn check_level(
 }
 
 /// All configs of a topic.
-pub fn describe(context: &Context, topic: &TopicInfo) -> Vec<DescribedConfig> {
+pub fn describe(context: &Context, topic: &ClientTopic) -> Vec<DescribedConfig> {
     let inherited = InheritedConfigs::of(context);
     let configs = topic_configs::shown(&topic.configs).map(|config| {
         let (value, source) = inherited.value_in(topic.name.as_str(), &topic.configs, config);

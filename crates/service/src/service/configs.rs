@@ -108,7 +108,7 @@ impl ConfigReader<'_> {
         if resource.kind == ResourceKind::TOPIC {
             return Ok(topic::describe(
                 self.context,
-                &*self.resolver.granted().legal_topic(operation, resource.name)?,
+                &self.resolver.granted().legal_topic(operation, resource.name)?,
             ));
         }
         let set = || self.set.as_ref().map_err(|kind| *kind);
@@ -352,7 +352,8 @@ impl Service {
         loop {
             let topic = resolver.named_topic(AclOperation::AlterConfigs, name)?;
             if let Err(internal) = check_changeable(&topic)
-                && !topic::has_level(context, ASSIGNMENTS_FROM).await?
+                && !(resolver.access.scope().is_root()
+                    && topic::has_level(context, ASSIGNMENTS_FROM).await?)
             {
                 return Err(internal);
             }

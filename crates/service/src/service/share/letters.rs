@@ -11,7 +11,7 @@
 //! rights, and beyond the owner's quotas, the records wait.
 
 use futures_util::{StreamExt, stream};
-use ottla_control_api::names::ClientTopic;
+use ottla_control_api::names::{ClientTopic, NameScope};
 use ottla_control_api::{DueLetters, ShareConfigs};
 use ottla_format::command::ShareOperation;
 use ottla_model::{GroupId, Offset, PartitionId, ResourceType};
@@ -121,11 +121,12 @@ impl Service {
         {
             return Ok(false);
         }
+        let scope = self.security().names.of_group(&due.group);
         let Some(owner) = stored.entry(&due.group).and_then(|entry| entry.letter_owner.as_ref())
         else {
             return self
                 .without_acls()
-                .write_letters(&self.own_caller(CLIENT_ID), due, decompression)
+                .write_letters(&self.own_caller(CLIENT_ID), due, &scope, decompression)
                 .await;
         };
         let caller = Caller { api: "DeadLetters", ..self.caller_for(owner, CLIENT_ID)? };
@@ -138,7 +139,7 @@ impl Service {
                 self.resolver(&caller).topic(AclOperation::Read, TopicKey::Id(due.source.topic));
             source.map_err(ServiceError::explained)?;
         }
-        self.write_letters(&caller, due, decompression).await
+        self.write_letters(&caller, due, &scope, decompression).await
     }
 
     /// Returns `false` if another broker or an operator has changed the records meanwhile.
@@ -146,6 +147,7 @@ impl Service {
         &self,
         caller: &Caller,
         due: &DueLetters,
+        scope: &NameScope,
         decompression: &Mutex<()>,
     ) -> Result<bool, ServiceError> {
         let (context, source) = (&*self.context, due.source);
@@ -154,7 +156,7 @@ impl Service {
         let planned = due.planned.filter(|target| target.topic == topic.id);
         let target =
             planned.map_or_else(|| partition_of(&topic, source.index.0 % topic.partitions), Ok)?;
-        let scope = self.access(caller).scope_of_group(&due.group);
+
         let group =
             scope.shown(ResourceType::Group, due.group.as_str()).unwrap_or(due.group.as_str());
         let empty = || {

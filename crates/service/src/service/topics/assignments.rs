@@ -21,7 +21,7 @@ use crate::limits;
 use crate::routing::placement::assignment::{ChosenReplicas, config_text};
 use crate::routing::placement::{Placement, RankedBrokers};
 use crate::service::change_turns::ChangeTurns;
-use crate::service::resolver::Resolver;
+use crate::service::resolver::{Resolver, check_changeable};
 use crate::service::{AclOperation, Caller, PartitionsOf, Service, TopicKey, partition_of};
 use crate::service_error::{ServiceError, ServiceErrorKind as Kind};
 
@@ -124,6 +124,10 @@ impl Service {
     ) -> Result<Vec<Result<(), ServiceError>>, ServiceError> {
         let topic = resolver.topic(AclOperation::Alter, TopicKey::Name(named.topic));
         let topic = topic.map_err(|kind| ServiceError::fixed(kind, NOT_FOUND))?;
+        if !resolver.access.scope().is_root() {
+            // All scopes share the internal topic.
+            check_changeable(&topic)?;
+        }
         let placement = self.context.placement(&resolver.access.caller().listener);
         let (mut valid, mut checked) = (ReplicaAssignment::new(), Vec::new());
         for (index, replicas) in &named.partitions {
