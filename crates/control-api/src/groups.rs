@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use ottla_format::command::{
-    CommitOffsets, CommitPendingOffsets, CommittedOffset, DeleteGroup,
-    DeleteOffsets, Fenced, GroupKind, GroupMetadata, PutGroup, TakeGroup, TransactionRefusal,
+    CommitOffsets, CommitPendingOffsets, CommittedOffset, DeleteGroup, DeleteOffsets, Fenced,
+    GroupKind, GroupMetadata, PutGroup, TakeGroup, TransactionRefusal,
 };
 use ottla_format::feature_level::TRANSACTIONS_FROM;
 use ottla_format::limits::OFFSET_METADATA_BYTES_MAX;
@@ -14,10 +14,7 @@ use ottla_format::wire_value::{TypedRequest, wire_struct};
 use ottla_model::{GroupEpoch, GroupId, PartitionId, TimestampMs};
 
 use crate::query::results;
-use crate::{
-    CallError, ControlPlane, OpError, Query, TypedCalls as _,
-    commands, queries,
-};
+use crate::{CallError, ControlPlane, OpError, Query, TypedCalls as _, commands, queries};
 
 /// Committed offsets that one call returns. Each may have 12 KiB of metadata, and a message holds 16 MiB.
 pub const OFFSET_PAGE: usize = 1_000;

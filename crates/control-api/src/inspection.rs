@@ -12,10 +12,7 @@ use ottla_model::{
 };
 
 use crate::plane::one_each;
-use crate::{
-    AbsentBroker, BrokerInfo, CallError, ControlPlane, OpError,
-    TypedCalls as _, queries,
-};
+use crate::{AbsentBroker, BrokerInfo, CallError, ControlPlane, OpError, TypedCalls as _, queries};
 
 /// The members of the control plane, as the leader sees them.
 #[derive(Clone, Debug, PartialEq, Eq)]

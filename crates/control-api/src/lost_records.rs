@@ -7,9 +7,7 @@ use ottla_format::command::PartitionTrim;
 use ottla_model::{ObjectId, Offset, PartitionId};
 
 use crate::view::ObjectRef;
-use crate::{
-    CallError, ControlPlane, MergePlan, PlannedExtent, TypedCalls as _, queries,
-};
+use crate::{CallError, ControlPlane, MergePlan, PlannedExtent, TypedCalls as _, queries};
 
 /// Removes the extents from a plan that have left their objects since it was made.
 ///

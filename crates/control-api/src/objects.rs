@@ -1,15 +1,13 @@
 //! The commits of the write path.
 
 use futures_util::future::BoxFuture;
-use ottla_format::command::{
-    AbandonObject, CommitInline, CommitObjects, ObjectOutcome,
-};
+use ottla_format::command::{AbandonObject, CommitInline, CommitObjects, ObjectOutcome};
 use ottla_model::{PartitionId, ProducerId};
 
 use crate::plane::one_each;
 use crate::{
-    AppliedCommand, CallError, CallFuture, ControlPlane, ProducerStatus,
-    TypedCalls as _, commands, queries,
+    AppliedCommand, CallError, CallFuture, ControlPlane, ProducerStatus, TypedCalls as _, commands,
+    queries,
 };
 
 /// Decides what becomes of uploaded objects. Commands are handed over before their call returns,

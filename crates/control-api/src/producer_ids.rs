@@ -1,9 +1,7 @@
 //! The allocation of producer ids.
 
 use async_trait::async_trait;
-use ottla_format::command::{
-    AllocateProducerIds, Fenced, SkipSequences,
-};
+use ottla_format::command::{AllocateProducerIds, Fenced, SkipSequences};
 use ottla_model::ProducerId;
 
 use crate::{ControlPlane, OpError, TypedCalls as _, commands};

@@ -4,15 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use ottla_format::command::{
-    CommandBody, Fenced, RegisterBroker, RegisterRefusal, replies,
-};
+use ottla_format::command::{CommandBody, Fenced, RegisterBroker, RegisterRefusal, replies};
 use ottla_format::wire_value::{TypedRequest, wire_enum, wire_struct};
 use ottla_model::{AppliedIndex, BrokerAuthor, BrokerProfile, ClusterId, FeatureLevel, HostPort};
 
-use crate::{
-    CallError, ControlPlane, OpError, TypedCalls as _, commands, queries,
-};
+use crate::{CallError, ControlPlane, OpError, TypedCalls as _, commands, queries};
 
 /// A broker that is registered.
 #[derive(Clone, Debug, PartialEq, Eq)]

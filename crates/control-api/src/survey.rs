@@ -4,10 +4,7 @@ use async_trait::async_trait;
 use ottla_format::wire_value::wire_struct;
 use ottla_model::{GroupId, Offset, PartitionId, TopicId, TopicName};
 
-use crate::{
-    CallError, ControlPlane, CrowdedTable, PartitionBounds, TypedCalls as _,
-    queries,
-};
+use crate::{CallError, ControlPlane, CrowdedTable, PartitionBounds, TypedCalls as _, queries};
 
 /// The partitions or offsets that end a page. A topic or group is never divided.
 pub const SURVEY_PAGE: usize = 20_000;

@@ -16,8 +16,7 @@ use ottla_model::{AppliedIndex, ObjectId, ObjectName};
 
 use crate::plane::one_each;
 use crate::{
-    CallError, ControlPlane, JobLeases, KnownObject, OpError, TypedCalls as _,
-    commands, queries,
+    CallError, ControlPlane, JobLeases, KnownObject, OpError, TypedCalls as _, commands, queries,
 };
 
 /// How long a broker may read from an object after the control plane dropped the last reference to

@@ -30,7 +30,10 @@ pub fn put_signed(out: &mut impl Extend<u8>, value: i64) {
 /// # Errors
 /// Those of `next_byte`.
 #[inline]
-pub fn read<E>(bytes_max: usize, mut next_byte: impl FnMut() -> Result<u8, E>) -> Result<Option<u64>, E> {
+pub fn read<E>(
+    bytes_max: usize,
+    mut next_byte: impl FnMut() -> Result<u8, E>,
+) -> Result<Option<u64>, E> {
     let mut value = 0_u64;
     for at in 0..bytes_max {
         let byte = next_byte()?;

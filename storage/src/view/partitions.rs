@@ -433,8 +433,9 @@ impl PartitionViews {
 
     #[cfg(test)]
     pub(super) fn subscriber_count(&self) -> usize {
-        let of_shard =
-            |shard: &Mutex<Shard>| shard.lock().values().map(|p| p.subscribers.len()).sum::<usize>();
+        let of_shard = |shard: &Mutex<Shard>| {
+            shard.lock().values().map(|p| p.subscribers.len()).sum::<usize>()
+        };
         self.shards.iter().map(of_shard).sum()
     }
 }

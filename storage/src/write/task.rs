@@ -20,7 +20,6 @@ use tokio::sync::{oneshot, watch};
 use tokio::task::{Id, JoinError, JoinSet};
 use tokio::time::Instant;
 
-use crate::limits::{COMMIT_TIME_MAX, OBJECTS_UNDECIDED_MAX, UPLOAD_SLOW, WRITER_SETTLE, WRITER_SILENCE};
 use super::commit::{CommandId, ObjectCommand};
 use super::options::{WriteOptions, WriteParts};
 use super::pipeline::CommitPipeline;
@@ -30,8 +29,9 @@ use super::stall::StallDetector;
 use super::upload::{UploadMetrics, UploadedObject, Uploader};
 use super::upload_pace::UploadPace;
 use super::writer::{WriterInner, WriterStatus};
-
-
+use crate::limits::{
+    COMMIT_TIME_MAX, OBJECTS_UNDECIDED_MAX, UPLOAD_SLOW, WRITER_SETTLE, WRITER_SILENCE,
+};
 
 /// The reply to a call of either route.
 enum CommitReply {

@@ -45,7 +45,9 @@ fn a_power_loss_at_any_moment_of_the_first_start_leaves_one_cluster() {
         let mut disks: BTreeMap<i32, MemoryDisk> =
             (1..=3).map(|node| (node, MemoryDisk::default())).collect();
         disks.insert(node, MemoryDisk::with_fault(at, DiskFault::PowerLoss));
-        let first = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| form(&disks, 1))).ok().flatten();
+        let first = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| form(&disks, 1)))
+            .ok()
+            .flatten();
         interrupted += usize::from(first.is_none());
         let loss = PowerLoss::Random(at);
         let disks = disks.iter().map(|(node, disk)| (*node, disk.after(loss))).collect();

@@ -10,15 +10,10 @@ mod plan;
 mod purge;
 
 use async_trait::async_trait;
-use ottla_format::command::{
-    CommitMerge, CommitOutput, Fenced, FinishMerge, MergeOutcome,
-};
+use ottla_format::command::{CommitMerge, CommitOutput, Fenced, FinishMerge, MergeOutcome};
 use ottla_model::{ExtentFlags, JobId};
 
-use crate::{
-    CallError, ControlPlane, JobLeases, OpError, TypedCalls as _, commands,
-    queries,
-};
+use crate::{CallError, ControlPlane, JobLeases, OpError, TypedCalls as _, commands, queries};
 
 pub use assignment::{
     AssignMerge, MergeAssignment, MergeMode, MergeOverview, PlannedCompaction, PurgeProgress,

@@ -5,16 +5,12 @@ mod configs;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use ottla_format::command::{
-    ChangeDeliveries, DeliveryCursor, Fenced, ShareResult,
-};
+use ottla_format::command::{ChangeDeliveries, DeliveryCursor, Fenced, ShareResult};
 use ottla_format::state::DeliveryRange;
 use ottla_format::wire_value::wire_struct;
 use ottla_model::{AppliedIndex, GroupId, Offset, PartitionId};
 
-use crate::{
-    CallError, ControlPlane, OpError, TypedCalls as _, commands, queries,
-};
+use crate::{CallError, ControlPlane, OpError, TypedCalls as _, commands, queries};
 
 pub use configs::{ShareConfigs, ShareNumber};
 

@@ -2,9 +2,7 @@
 
 use std::time::Duration;
 
-use ottla_control_api::{
-    CallError, ControlPlane, PurgeBacklog, TypedCalls as _, queries,
-};
+use ottla_control_api::{CallError, ControlPlane, PurgeBacklog, TypedCalls as _, queries};
 use ottla_model::AppliedIndex;
 use tokio::time::Instant;
 

@@ -1,8 +1,8 @@
 //! The fence, committed offsets, durable metadata, deletion and expiry of consumer groups.
 
 use ottla_format::command::{
-    CommitOffsets, CommittedOffset, DeleteGroup, DeleteOffsets, Fenced, GroupKind,
-    PutGroup, TakeGroup,
+    CommitOffsets, CommittedOffset, DeleteGroup, DeleteOffsets, Fenced, GroupKind, PutGroup,
+    TakeGroup,
 };
 use ottla_format::state::TombstoneEntry;
 use ottla_model::{GroupEpoch, GroupId, PartitionId, TimestampMs};

@@ -9,8 +9,8 @@ use std::sync::Arc;
 
 use ottla_control_api::view::{Extent, ObjectRef};
 use ottla_format::command::{
-    AbandonObject, BatchOutcome, BatchRefusal, CommitBatch, CommitObject,
-    CommitObjects, Fenced, ForgetObjects, ObjectOutcome,
+    AbandonObject, BatchOutcome, BatchRefusal, CommitBatch, CommitObject, CommitObjects, Fenced,
+    ForgetObjects, ObjectOutcome,
 };
 use ottla_format::state::{ObjectEntry, ObjectStatus};
 use ottla_model::{BrokerAuthor, JobId, ObjectId, ObjectName, ProcessNonce, TimestampMs};

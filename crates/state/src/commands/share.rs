@@ -8,9 +8,8 @@ use std::sync::Arc;
 
 use ottla_control_api::view::MovedCursor;
 use ottla_format::command::{
-    ChangeDeliveries, DeliveryCursor, ExpiredLocks, Fenced, GroupFence, GroupKind,
-    GroupMetadata, PutGroup, RecordExchange, ShareOperation, ShareOutcome, ShareRefusal,
-    ShareResult,
+    ChangeDeliveries, DeliveryCursor, ExpiredLocks, Fenced, GroupFence, GroupKind, GroupMetadata,
+    PutGroup, RecordExchange, ShareOperation, ShareOutcome, ShareRefusal, ShareResult,
 };
 use ottla_format::state::{DeliveryEntry, LetterPlan, RecordLock, ShareReplyEntry};
 use ottla_model::{

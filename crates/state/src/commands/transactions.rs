@@ -28,8 +28,8 @@ use std::sync::Arc;
 
 use ottla_control_api::view::Change;
 use ottla_format::command::{
-    AddToTransaction, CommitPendingOffsets, EndTransaction, InitTransactions,
-    OffsetsTransaction, TransactionRef, TransactionRefusal as Refusal,
+    AddToTransaction, CommitPendingOffsets, EndTransaction, InitTransactions, OffsetsTransaction,
+    TransactionRef, TransactionRefusal as Refusal,
 };
 use ottla_format::state::{PendingOffsetEntry, TransactionEntry};
 use ottla_model::{

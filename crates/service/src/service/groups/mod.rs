@@ -23,10 +23,9 @@ use ottla_control_api::BrokerInfo;
 use ottla_control_api::names::ClientTopic;
 use ottla_groups::limits::LOAD_WAIT;
 use ottla_groups::{
-    ConsumerHeartbeat, ConsumerLeave, ConsumerProgress, Coordinators,
-    GroupCoordinator, GroupDeletion, GroupError, Heartbeat, JoinGroup,
-    JoinGroupError, JoinedGroup, LeaveGroup, LeaveResults, ListedGroup, MemberAssignment,
-    SyncGroup,
+    ConsumerHeartbeat, ConsumerLeave, ConsumerProgress, Coordinators, GroupCoordinator,
+    GroupDeletion, GroupError, Heartbeat, JoinGroup, JoinGroupError, JoinedGroup, LeaveGroup,
+    LeaveResults, ListedGroup, MemberAssignment, SyncGroup,
 };
 use ottla_model::{BrokerId, ClientName, GroupId, HostPort, ResourceType, TopicId};
 use ottla_storage::budget::Reservation;
