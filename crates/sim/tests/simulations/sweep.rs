@@ -22,7 +22,6 @@ use ottla_model::{
 use ottla_object_io::{Payload, Store, StoreOptions, keys};
 use ottla_storage::sweep::{SweepOptions, SweepParts, sweep_job};
 use ottla_telemetry::Metrics;
-use tokio::sync::watch;
 
 const TOPIC: TopicId = TopicId(5);
 const FIRST: ProcessNonce = ProcessNonce(11);
