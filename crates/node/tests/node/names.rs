@@ -160,7 +160,8 @@ async fn check_api(admin: &NodeClient) {
         ("/v1/users", &[]),
         ("/v1/quotas", &[]),
     ] {
-        assert_shows(get(path).await.unwrap(), names);
+        let body = get(path).await.unwrap();
+        assert_shows(format_args!("{body}"), names);
     }
     assert!(get("/v1/topic?topic=outside-topic").await.unwrap_err().is_not_found());
     assert!(get("/v1/diagnostics?address=any").await.unwrap_err().is_denied());
