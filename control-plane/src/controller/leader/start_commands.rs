@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use futures_util::future::join_all;
 use openraft::ChangeMembers;
 use openraft::async_runtime::watch::WatchReceiver;
+use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::impls::BasicNode;
 use ottla_control_api::{CallError, InlineConfigs};
 use ottla_format::command::{
@@ -20,7 +21,7 @@ use crate::controller::error::StartCommandError;
 use crate::controller::options::FirstTermOptions;
 use crate::controller::parts::ControllerParts;
 use crate::controller::replicated_clock::is_step_accepted;
-use crate::limits::INTRODUCTION_DEADLINE;
+use crate::limits::{INTRODUCTION_DEADLINE, TERM_RETRY};
 use crate::raft::{MemberAddress, Raft, member_addresses};
 use crate::state::State;
 
@@ -106,7 +107,15 @@ async fn update_address(raft: &Raft, address: &MemberAddress) -> Result<(), Stri
         return Ok(());
     }
     let change = ChangeMembers::SetNodes(BTreeMap::from([(own, node)]));
-    raft.change_membership(change, true).await.map(|_| ()).map_err(|error| error.to_string())
+    loop {
+        match raft.change_membership(change.clone(), true).await {
+            // Another controller joins, as after a restore. An error would end this node's start.
+            Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(
+                ChangeMembershipError::InProgress(_),
+            ))) => ottla_env::delay(TERM_RETRY).await,
+            changed => return changed.map(drop).map_err(|error| error.to_string()),
+        }
+    }
 }
 
 impl LeaderTerm {
