@@ -43,20 +43,13 @@ pub fn put_value(out: &mut Vec<u8>, value: &impl StoredValue) {
     value.put_body(version, out);
 }
 
-/// Appends the values of a chunk in the lowest version that can express all of them. `put_prefix`
-/// appends the bytes before each body.
-pub fn put_chunk<'a, V: StoredValue + 'a, T>(
-    out: &mut Vec<u8>,
-    items: &'a [T],
-    value_of: impl Fn(&'a T) -> &'a V,
-    put_prefix: impl Fn(&'a T, &mut Vec<u8>),
-) {
-    let version = chunk_version(items.iter().map(&value_of));
+/// Appends the values of a chunk in the lowest version that can express all of them.
+pub fn put_chunk<V: StoredValue>(out: &mut Vec<u8>, values: &[V]) {
+    let version = chunk_version(values.iter());
     out.push(version);
-    put_varint(out, items.len() as u64);
-    for item in items {
-        put_prefix(item, out);
-        value_of(item).put_body(version, out);
+    put_varint(out, values.len() as u64);
+    for value in values {
+        value.put_body(version, out);
     }
 }
 
@@ -128,7 +121,7 @@ mod tests {
 
     fn chunk(samples: &[Sample]) -> Vec<u8> {
         let mut out = Vec::new();
-        put_chunk(&mut out, samples, |sample| sample, |_, _| {});
+        put_chunk(&mut out, samples);
         out
     }
 

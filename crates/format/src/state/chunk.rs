@@ -4,20 +4,10 @@ use super::extent::EXTENT_BYTES_MIN;
 use super::object::OBJECT_BYTES_MIN;
 use super::{ExtentEntry, ObjectEntry};
 use crate::codec::{ByteReader, DecodeError, Result, put_varint};
-use crate::stored_value::{StoredValue, chunk_version, put_chunk};
+use crate::stored_value::{StoredValue, chunk_version};
 
 /// The most extents or object slots of one chunk, in memory and in a record.
 pub const CHUNK_LENGTH: usize = 256;
-
-/// Appends the value of an extent chunk.
-pub fn put_extent_chunk(out: &mut Vec<u8>, extents: &[ExtentEntry]) {
-    put_chunk(out, extents, |extent| extent, |_, _| {});
-}
-
-/// Appends the value of an object chunk.
-pub fn put_object_chunk(out: &mut Vec<u8>, objects: &[(u8, ObjectEntry)]) {
-    put_chunk(out, objects, |(_, object)| object, |(slot, _), out| out.push(*slot));
-}
 
 /// `list of extent`
 impl StoredValue for Vec<ExtentEntry> {

@@ -62,7 +62,7 @@ use crate::codec::{ByteReader, DecodeError, Result};
 use crate::command::{EntityConfigs, GroupFence, ObjectOutcome, SecurityEntry};
 pub use crate::stored_value::{StoredValue, check_lowest, chunk_version, put_chunk, put_value};
 pub use broker::{BrokerEntry, BrokerStatus, InlineFlushEntry, ReplacedProcess};
-pub use chunk::{CHUNK_LENGTH, put_extent_chunk, put_object_chunk};
+pub use chunk::CHUNK_LENGTH;
 pub use compaction::CompactionEntry;
 pub use counters::Counters;
 pub use delivery::{

@@ -126,7 +126,7 @@ mod tests {
             let entries: Vec<Sample> =
                 chunk.iter().map(|&(at, more)| Sample { at, more }).collect();
             let mut stored = Vec::new();
-            put_chunk(&mut stored, &entries, |entry| entry, |_, _| {});
+            put_chunk(&mut stored, &entries);
             let mut r = ByteReader::new(&stored);
             let version = r.u8("version").unwrap();
             versions.push(version);

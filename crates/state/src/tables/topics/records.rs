@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use ottla_format::state::{
-    ExtentEntry, StateKey, StateKeyKind, StateRecord, TopicEntry, put_extent_chunk, put_value,
+    ExtentEntry, StateKey, StateKeyKind, StateRecord, TopicEntry, put_chunk, put_value,
 };
 use ottla_model::{Offset, PartitionId, PartitionIndex, TopicId};
 
@@ -91,7 +91,7 @@ impl Table for Topics {
         let extents = self.partitions().flat_map(|(id, partition)| {
             partition.extents.chunks().filter_map(move |chunk| {
                 let key = StateKey::Extents(id, chunk.first_offset()?);
-                Some(record_with(&key, |out| put_extent_chunk(out, chunk.extents())))
+                Some(record_with(&key, |out| put_chunk(out, chunk.extents())))
             })
         });
         let producers = self.partitions().flat_map(|(id, partition)| {
@@ -128,7 +128,7 @@ impl Table for Topics {
                 let Some(chunk) = partition.extents.chunk(first) else {
                     return write(RecordChange::Remove(key.to_bytes()));
                 };
-                let put = |out: &mut Vec<u8>| put_extent_chunk(out, chunk.extents());
+                let put = |out: &mut Vec<u8>| put_chunk(out, chunk.extents());
                 write(RecordChange::Put(record_with(key, put)));
             }
             StateKey::Producer(id, producer) => {
