@@ -11,6 +11,7 @@ use kafka_protocol::messages::*;
 use kafka_protocol::protocol::Request;
 use ottla_control_api::{ControlPlane as _, Query};
 use ottla_env::delay;
+use ottla_service::PartitionsOf;
 use ottla_test_kit::TestNetwork;
 use tokio::time::advance;
 
@@ -18,7 +19,7 @@ use super::first_batches::sent;
 use super::{create, fetched, metadata, name, produce};
 use crate::limits::{CHANGE_WAIT_MAX, PAUSE_BACKLOG};
 use crate::request::ErrorCodes;
-use crate::testing::{Client, World, batch};
+use crate::testing::{Client, World, batch, caller};
 
 const SHORT_PAUSE: Duration = Duration::from_secs(2);
 
@@ -167,4 +168,17 @@ async fn a_cluster_without_envelopes_takes_plain_commands() {
     let world = World::at_feature_level(14).await;
     let created = world.client().await.call(7, &create_topic("new")).await;
     assert_eq!(created.topics[0].error_code, 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_reset_of_offsets_is_refused_just_after_a_pause() {
+    let _network = TestNetwork::default().enter();
+    let (world, _client) = world().await;
+    let service = world.broker.service();
+    let offsets = || vec![PartitionsOf::new("t".to_owned(), [(0, 0)])];
+    advance(SHORT_PAUSE).await;
+    let refusal = service.reset_offsets(&caller(), "g", offsets()).await.unwrap_err();
+    assert!(format!("{refusal:?}").contains("was paused"), "{refusal:?}");
+    delay(PAUSE_BACKLOG).await;
+    service.reset_offsets(&caller(), "g", offsets()).await.unwrap();
 }

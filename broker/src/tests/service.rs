@@ -3,8 +3,10 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use ottla_control_api::view::Change;
 use ottla_format::command::CommittedOffset;
-use ottla_model::Offset;
+use ottla_model::{BrokerId, Offset};
+use ottla_service::records::GroupConsumer;
 use ottla_service::{
     CommitAuthor, FetchOptions, FetchOutcome, FollowedRefusals, GroupOffsetsRequest, NewTopic,
     OffsetTarget, PartitionsOf, PendingFetch, ProduceParams, ResponseSizes, Service,
@@ -131,7 +133,8 @@ async fn offsets_are_committed_and_read_without_a_socket() {
     let world = World::start().await;
     let (service, caller) = (world.broker.service(), caller());
     create(service, "orders").await;
-    let (groups, group) = (service.groups(&caller), ottla_service::ClientName::from("g"));
+    let groups = service.groups(&caller);
+    let group = ottla_service::ClientName::from("g");
     let author = CommitAuthor {
         member_id: "".into(),
         instance_id: None,
@@ -151,4 +154,27 @@ async fn offsets_are_committed_and_read_without_a_socket() {
     let topics = read.remove(0).1.unwrap();
     let [orders] = topics.as_slice() else { panic!("{topics:?}") };
     assert_eq!((&*orders.topic, &*orders.partitions), ("orders", &[(0, Some(offset))][..]));
+}
+
+#[tokio::test]
+async fn a_consumer_of_plain_records_names_a_coordinator_of_an_earlier_release() {
+    let world = World::start().await;
+    let service = world.broker.service();
+    create(service, "orders").await;
+    let earlier = ottla_test_kit::values::broker(2, "");
+    let joined = world.control.publish_changes(vec![Change::Broker(earlier)]);
+    service.context().view.reached(joined).await.unwrap();
+    let caller = caller();
+    let groups = service.groups(&caller);
+    let coordinators = groups.real_coordinators();
+    let is_there = |name: &String| {
+        let coordinator = groups.route_to(&coordinators, &name.as_str().into());
+        coordinator.unwrap().author.broker == BrokerId(2)
+    };
+    let group = (0..100).map(|number| format!("g{number}")).find(is_there).unwrap();
+
+    let mut consumer =
+        GroupConsumer::new(service, caller.clone(), &group, &["orders"], Default::default());
+    let refusal = consumer.poll(Duration::from_secs(20)).await.unwrap_err();
+    assert!(format!("{refusal:?}").contains("earlier release"), "{refusal:?}");
 }

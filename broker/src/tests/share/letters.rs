@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ottla_control_api::security::{SecurityChange, SecurityEntry};
+use ottla_format::feature_level::GROUP_CONFIG_TABLE_FROM;
 use ottla_model::{
     AclBinding, AclOperation, AclPermission, AclResource, PatternType, Principal, ResourceType,
 };
@@ -57,6 +58,26 @@ async fn a_letter_has_its_origin_and_on_request_the_content_of_its_record() {
         ["own", "t", "0", "1", "g", "5", "Offset delivery count exceeded the threshold."]
     );
     assert_eq!((copy.key, copy.value, a.progress().await), (record.key, record.value, (2, 0)));
+}
+
+/// Below the level of the table of group configs, letters have no owner.
+#[tokio::test(start_paused = true)]
+async fn a_letter_without_an_owner_has_the_names_of_its_groups_scope() {
+    let _network = TestNetwork::default().enter();
+    let control = MemoryControl::at_feature_level(GROUP_CONFIG_TABLE_FROM.0 - 1);
+    let world = World::assemble(control, ottla_object_io::memory(), |_, parts| {
+        parts.security.names = ottla_test_kit::prefixed_names::scopes();
+    });
+    let world = world.await;
+    let mut a = Sharer::start(&world, "a").await;
+    create(&mut a.client, "failed").await;
+    assert_eq!(a.configure(TOPIC, "failed").await, 0);
+    a.write(1).await;
+    a.acquire(9).await;
+    a.acknowledge(0..1, &[REJECT]).await;
+    let headers = letters(&mut a.client).await.remove(0).headers;
+    let values: Vec<_> = headers.into_iter().filter_map(|(_, value)| value).collect();
+    assert_eq!(values[..4], ["t", "0", "0", "g"]);
 }
 
 #[tokio::test(start_paused = true)]

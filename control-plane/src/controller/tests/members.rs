@@ -5,18 +5,21 @@ use std::path::Path;
 use std::time::Duration;
 
 use ottla_control_api::{MemberRole, QuorumStatus, Retriable};
-use ottla_env::Random;
-use ottla_env::disk::MemoryDisk;
+use ottla_env::disk::{MemoryDisk, SyncTime};
+use ottla_env::{Random, VitalTasks};
 use ottla_format::command::CommandBody;
 use ottla_format::node_identity::NodeIdentity;
 use ottla_format::vote::VoteRecord;
 use ottla_model::{BrokerId, HostPort};
+use ottla_rpc::{LocalNode, Peers};
+use ottla_telemetry::Metrics;
 use tokio::time::{Instant, timeout};
 
 use super::cluster::{ClusterMember, TestCluster, address, propose, until_equal};
 use crate::controller::Controller;
 use crate::controller::data_dir::DataDirectory;
 use crate::limits::{HOUSEKEEPING_STEP, JOIN_PAUSE};
+use crate::raft::ask_leader;
 use crate::raft::messages::quorum::{QuorumReply, QuorumRequest};
 use crate::raft_log::{AppliedIndexes, LogIdentity, LogOptions, LogWrite, open};
 
@@ -178,6 +181,39 @@ async fn start_with_newcomer(cluster: &mut TestCluster) -> BTreeMap<i32, Cluster
     cluster.disks.insert(2, MemoryDisk::default());
     cluster.clocks.insert(2, cluster.clocks[&1].clone());
     members
+}
+
+/// The slow disk keeps the entry of the newcomer uncommitted while the leader records its own address.
+#[tokio::test(start_paused = true)]
+async fn the_only_voter_starts_at_another_address_while_a_controller_joins() {
+    let mut cluster = TestCluster::new(1);
+    let _entered = cluster.network.enter();
+    let first = cluster.start(1).await.unwrap();
+    let newcomer = LocalNode::new(BrokerId(9), None);
+    newcomer.join(first.controller.cluster_id()).unwrap();
+    first.kill().await;
+    cluster.moved_by = 100;
+    cluster.disks[&1].set_sync_time(SyncTime::UpTo(Duration::from_millis(200), Random::seeded(1)));
+
+    let moved = HostPort::new("127.0.0.1", address(1).port() + 100);
+    let join = QuorumRequest::Join { raft_id: 9, address: "9@127.0.0.1:9009".to_owned() };
+    let joining = async {
+        loop {
+            // New ones each time, which have no back-off.
+            let tasks = VitalTasks::default();
+            let peers = Peers::new(newcomer.clone(), Metrics::new(), tasks, Random::seeded(9));
+            if ask_leader(&peers, [moved.clone()], &join).await == Ok(QuorumReply::Done) {
+                return;
+            }
+            ottla_env::delay(Duration::from_millis(10)).await;
+        }
+    };
+    let starting = async { cluster.start(1).await.unwrap() };
+    let both = async { tokio::join!(starting, joining).0 };
+    let member = timeout(Duration::from_secs(30), Box::pin(both)).await.unwrap();
+    let members = status(&[(1, member)].into()).await.members;
+    assert_eq!(members.len(), 2);
+    assert!(members.iter().any(|member| member.address == moved), "{members:?}");
 }
 
 /// Waits until a second controller is a member, and knows it.

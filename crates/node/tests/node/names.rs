@@ -8,10 +8,11 @@ use ottla_client::admin::NodeClient;
 use ottla_client::context::ClientContext;
 use ottla_client::groups::group_id;
 use ottla_client::kafka::{KafkaClient, text};
-use ottla_model::HostPort;
+use ottla_model::{BrokerId, HostPort};
 use ottla_service::records::{
     AcknowledgeType, RecordProducer, RecordProducerOptions, ShareConsumer,
 };
+use ottla_service::{PartitionsOf, ServiceErrorKind};
 use ottla_test_kit::prefixed_names::{self, PREFIX, ROOT_USER};
 
 use super::*;
@@ -49,7 +50,7 @@ async fn populate(
     (consumer, producer)
 }
 
-async fn check_configs(service: &Service, caller: &Caller) {
+async fn check_configs(service: &Service, caller: &Caller, node: BrokerId) {
     let topic = |name| ConfigResource { kind: ResourceKind::TOPIC, name };
     create(service, caller, "_schemas", 1).await;
     let reader = service.read_configs(caller, vec![topic("_schemas")]).await;
@@ -65,10 +66,10 @@ async fn check_configs(service: &Service, caller: &Caller) {
     let edit = ConfigEdit { name: "segment.ms", kind: EditKind::SET, value: Some("60000") };
     let change = (topic("__consumer_offsets"), vec![edit]);
     let changed = service.alter_configs(caller, vec![change], OtherConfigs::Kept, false).await;
-    assert_eq!(
-        changed[0].as_ref().unwrap_err().kind,
-        ottla_service::ServiceErrorKind::InvalidTopic
-    );
+    assert_eq!(changed[0].as_ref().unwrap_err().kind, ServiceErrorKind::InvalidTopic);
+    let moved = PartitionsOf::new("__consumer_offsets", [(0, Some(vec![node]))]);
+    let reassigned = service.reassign_partitions(caller, vec![moved], false).await.unwrap();
+    assert_eq!(reassigned[0][0].as_ref().unwrap_err().kind, ServiceErrorKind::InvalidTopic);
 }
 
 async fn check_dead_letters(service: &Service, caller: &Caller) {
@@ -184,7 +185,7 @@ async fn behind_a_prefix_everything_works_and_no_response_shows_it() {
             [populate(service, &own, "my").await, populate(service, &root, OUTSIDE).await];
         let stored = format!("{:?}", service.list_topics(&root).await);
         assert!(stored.contains(&format!("{PREFIX}my-topic")), "{stored}");
-        check_configs(service, &own).await;
+        check_configs(service, &own, node.node_id()).await;
         check_dead_letters(service, &own).await;
         check_offsets_topic(service, &own).await;
         let broker = [local(node.kafka_address().unwrap())];

@@ -1,6 +1,7 @@
 //! Several outputs in flight. The clock is paused, so a duration counts the uploads that ran in sequence.
 
 use ottla_control_api::MERGED_OBJECT_EXTENTS;
+use ottla_jobs::{Job, JobError, JobKind, JobRun, JobStep, JobTerms};
 use ottla_object_io::faults::{WriteFault, WriteLink};
 use tokio::time::Instant;
 
@@ -86,4 +87,42 @@ async fn retries_do_not_compete_for_the_link() {
     let began = Instant::now();
     setting.merge().await.unwrap();
     assert_eq!(began.elapsed().as_secs() / UPLOAD.as_secs(), 1 + 3);
+}
+
+/// Runs one merge in each step.
+struct MergingJob {
+    merger: Merger,
+    assigned: MergeAssignment,
+    lease: MergeLease,
+}
+
+#[async_trait]
+impl Job for MergingJob {
+    async fn step(&mut self, _: &mut JobRun) -> Result<JobStep, JobError> {
+        self.merger.merge(&self.assigned, &mut self.lease).await.unwrap();
+        std::future::pending().await
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_attempt_of_an_upload_is_progress_of_its_job() {
+    let mut setting = with_outputs(1).await;
+    let faults = setting.add_faults();
+    faults.set_write_link(WriteLink { delay: UPLOAD, ..WriteLink::default() });
+    (1..MERGE_UPLOAD_ATTEMPTS).for_each(|_| faults.script_write(WriteFault::FailedBefore));
+    let parts = setting.merger().parts;
+    let assigned = setting.step();
+    let lease = setting.lease().await;
+    let worker = move |progress| MergingJob {
+        merger: Merger { progress, ..Merger::new(parts.clone()) },
+        assigned: assigned.clone(),
+        lease,
+    };
+    let terms = JobTerms { stall_max: UPLOAD * 3 / 2, ..JobTerms::new("test", UPLOAD / 100) };
+    let host = ottla_test_kit::job_host(setting.control.clone(), AUTHOR);
+    let _task = host.start(JobId::MERGE, JobKind::new(terms, worker));
+    ottla_env::delay(UPLOAD * (MERGE_UPLOAD_ATTEMPTS + 1)).await;
+    let attempts: Vec<u32> =
+        setting.commits().iter().map(|commit| commit.attempt.0.into()).collect();
+    assert_eq!(attempts, [MERGE_UPLOAD_ATTEMPTS - 1]);
 }
