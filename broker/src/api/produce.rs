@@ -101,7 +101,8 @@ async fn start(scope: RequestContext<'_>) -> Result<PendingResponse, CloseConnec
     let (version, arrival) = (request.version, request.arrival);
     let bytes = request.body.len();
     let body: ProduceRequest = request.decode()?;
-    let (encoder, has_response) = (request.encoder(service), body.acks != 0);
+    let encoder = request.encoder(service);
+    let has_response = body.acks != 0;
     channel.note_produce();
     if channel.producer.is_parting && is_repeated(service, caller, &channel.producer, &body) {
         return Ok(PendingResponse::Silent(Box::pin(std::future::ready(Ok(())))));

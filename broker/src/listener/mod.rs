@@ -203,7 +203,8 @@ impl Connections {
                 "at most {connections_max} client connections: the process may open {files} files"
             );
         }
-        let has_tls = service.options().listeners.iter().any(|one| one.protocol.has_tls());
+        let has_tls =
+            service.options().listeners.iter().any(|listener| listener.protocol.has_tls());
         let of_tls = if has_tls { ottla_tls::CONNECTION_BYTES } else { 0 };
         let bytes = connections_max.saturating_mul(ottla_wire::limits::READ_AHEAD_BYTES + of_tls);
         service.metrics().memory.bytes_max.with(["connections"]).set_bytes(bytes);

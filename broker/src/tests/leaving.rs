@@ -143,8 +143,8 @@ async fn a_stopping_broker_stores_what_its_producers_will_not_repeat() {
     let _network = TestNetwork::default().enter();
     let world = with_topic(World::start().await).await;
     let other = world.join(2).await;
-    let (address, context) =
-        (world.broker.local_address(), Arc::clone(world.broker.service().context()));
+    let address = world.broker.local_address();
+    let context = Arc::clone(world.broker.service().context());
     let (plain, marked) = (batch(&["v"]), of_kafkajs());
     // Each writes a partition of its own, and some of the last ones. The last value: its late request is stored.
     let producers = [

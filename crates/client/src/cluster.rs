@@ -250,8 +250,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn retries_end_in_time_with_the_last_reason() {
-        let (begin, mut retries) =
-            (Instant::now(), RetryTimer::lasting(Duration::from_secs(2), |_| ()));
+        let begin = Instant::now();
+        let mut retries = RetryTimer::lasting(Duration::from_secs(2), |_| ());
         let mut attempts = 0;
         let failure = loop {
             attempts += 1;

@@ -204,7 +204,8 @@ pub async fn describe_groups(
     described: &mut BTreeMap<String, GroupWithMembers>,
 ) -> Result<(), Failure> {
     for chunk in groups.chunks(REQUEST_GROUPS_MAX) {
-        let (mut pending, mut retries) = (chunk.to_vec(), client.retries());
+        let mut pending = chunk.to_vec();
+        let mut retries = client.retries();
         loop {
             let mut reason = None;
             for (coordinator, groups) in coordinators(client, &pending).await? {
@@ -340,7 +341,8 @@ pub async fn committed_offsets(
 ) -> Result<BTreeMap<String, BTreeMap<NamedPartition, i64>>, Failure> {
     let mut committed = BTreeMap::new();
     for chunk in groups.chunks(REQUEST_GROUPS_MAX) {
-        let (mut pending, mut retries) = (chunk.to_vec(), client.retries());
+        let mut pending = chunk.to_vec();
+        let mut retries = client.retries();
         loop {
             let wanted = pending.iter().map(|group| {
                 OffsetFetchRequestGroup::default().with_group_id(group_id(group)).with_topics(None)

@@ -56,7 +56,7 @@ pub async fn log_in(client: &mut KafkaClient) -> Result<ClientSaslSession, Failu
         Some(given) => vec![given],
         None => mechanisms_for(&credentials, is_private),
     };
-    untried.sort_by_key(|one| Some(one) != context.accepted.get());
+    untried.sort_by_key(|mechanism| Some(mechanism) != context.accepted.get());
     let (mut refused, mut offered) = (None, Vec::new());
     while !untried.is_empty() {
         let mechanism = untried.remove(0);

@@ -183,7 +183,8 @@ pub async fn offsets(
 ) -> Result<BTreeMap<NamedPartition, i64>, Failure> {
     let mut found = BTreeMap::new();
     for chunk in partitions.chunks(LOOKUP_PARTITIONS_MAX) {
-        let (mut pending, mut retries) = (chunk.to_vec(), client.retries());
+        let mut pending = chunk.to_vec();
+        let mut retries = client.retries();
         loop {
             let request = offsets_request(&pending, timestamp);
             let response = client.read(LIST_OFFSETS_VERSION, &request).await?;

@@ -91,7 +91,8 @@ pub async fn list_transactions(
     let request =
         ListTransactionsRequest::default().with_state_filters(states.into_iter().collect());
     let brokers = MetadataRequest::default().with_topics(Some(Vec::new()));
-    let (mut ids, mut retries) = (BTreeSet::new(), client.retries());
+    let mut ids = BTreeSet::new();
+    let mut retries = client.retries();
     'again: loop {
         for (broker, address) in broker_addresses(&client.read(METADATA_VERSION, &brokers).await?) {
             match client.call_at(&address, version::LIST_TRANSACTIONS, &request).await {

@@ -82,7 +82,8 @@ impl SessionStatus {
         let mut steady_from = Instant::now();
         loop {
             let last = *renewed.borrow_and_update();
-            let (until, vouched) = (last + session, steady_from..last + session / 2);
+            let until = last + session;
+            let vouched = steady_from..last + session / 2;
             self.0.send_replace(SessionTerm::Held { until, vouched });
             let mut in_time = timeout_at(until, renewed.changed()).await;
             if in_time.is_err() {
@@ -115,8 +116,10 @@ mod tests {
 
     /// A status that follows a session of nine seconds, with the sender of its renewals.
     fn followed() -> (SessionStatus, watch::Sender<Instant>) {
-        let (status, renewed) = (SessionStatus::default(), watch::Sender::new(Instant::now()));
-        let (follower, renewals) = (status.clone(), renewed.subscribe());
+        let status = SessionStatus::default();
+        let renewed = watch::Sender::new(Instant::now());
+        let follower = status.clone();
+        let renewals = renewed.subscribe();
         tokio::spawn(async move { follower.follow(renewals, Duration::from_secs(9)).await });
         (status, renewed)
     }

@@ -54,10 +54,8 @@ pub fn decode(mut batches: &[u8], position: &mut i64) -> Vec<(i64, KeyedRecord)>
         for _ in 0..batch.get_i32() {
             let length = varint::take_signed(&mut batch).expect("a whole number") as usize;
             let record = &mut &batch.split_off(..length).expect("a whole record")[1..];
-            let (time, offset) = (
-                first_time + varint::take_signed(record).expect("a whole number"),
-                base + varint::take_signed(record).expect("a whole number"),
-            );
+            let time = first_time + varint::take_signed(record).expect("a whole number");
+            let offset = base + varint::take_signed(record).expect("a whole number");
             let (key, value) = (string(record), string(record));
             let headers = (0..varint::take_signed(record).expect("a whole number"))
                 .map(|_| (string(record).expect("a name"), string(record)))

@@ -116,7 +116,8 @@ fn start(scope: RequestContext<'_>) -> Result<PendingResponse, CloseConnection> 
         if let Ok(Some(session)) = session {
             session.complete(&mut response);
         }
-        let (frame, mut memory) = (encoder.fetch_frame(response)?, fetched.memory);
+        let frame = encoder.fetch_frame(response)?;
+        let mut memory = fetched.memory;
         // The response of a session has fewer partitions than memory was reserved for.
         if let Some(memory) = memory.as_mut().filter(|memory| frame.len() < memory.bytes()) {
             memory.resize(frame.len());

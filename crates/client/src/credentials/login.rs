@@ -40,7 +40,8 @@ impl ClientLogin {
         let mechanism = options.named(ClientProperty::Mechanism, SaslMechanism::ALL)?;
         let is_oauth = mechanism == Some(SaslMechanism::OauthBearer);
         if let Some(user) = options.get(ClientProperty::User).filter(|_| !is_oauth) {
-            let (user, password) = (user.to_owned(), password_of(user, options, prompts)?);
+            let password = password_of(user, options, prompts)?;
+            let user = user.to_owned();
             return Ok(Some(Self::Fixed(
                 match options.switch(ClientProperty::IsDelegationToken)? {
                     Some(true) => ClientCredentials::DelegationToken { id: user, hmac: password },

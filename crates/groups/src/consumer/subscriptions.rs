@@ -73,7 +73,10 @@ impl Subscriptions {
     }
 
     fn revision(&self) -> (u64, u64) {
-        (self.catalog.catalog.revision(), self.authorizer.as_ref().map_or(0, |one| one.version()))
+        (
+            self.catalog.catalog.revision(),
+            self.authorizer.as_ref().map_or(0, |authorizer| authorizer.version()),
+        )
     }
 
     /// Whether topics may have changed since the last look, and another one is due.

@@ -54,7 +54,8 @@ pub async fn find_timestamps(
     searches: &mut BTreeMap<NamedPartition, TimestampSearch>,
 ) -> Result<(), Failure> {
     let (mut bytes, mut scratch) = (AGE_FETCH_BYTES_MIN, Scratch::default());
-    let (mut retries, mut failure) = (client.retries(), None);
+    let mut retries = client.retries();
+    let mut failure = None;
     loop {
         let open =
             searches.iter().filter_map(|(one, search)| Some((one.clone(), search.next_offset()?)));

@@ -147,7 +147,8 @@ impl TrafficMeter {
         if parts.peek().is_none() {
             return;
         }
-        let (mut own, mut topics) = (self.own.lock(), self.broker.topics.lock());
+        let mut own = self.own.lock();
+        let mut topics = self.broker.topics.lock();
         for (topic, counts) in parts {
             let fits = topics.len() < COUNTED_TOPICS_MAX || topics.contains_key(&topic);
             let of_topic = topics.entry(if fits { topic } else { TopicId::ZERO }).or_default();

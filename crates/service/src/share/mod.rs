@@ -85,7 +85,7 @@ impl ShareDelivery {
             tokio::select! {
                 biased;
                 _ = sweeps.tick() => {
-                    self.partitions.lock().retain(|_, one| one.upgrade().inspect(|one| one.batches.expire()).is_some());
+                    self.partitions.lock().retain(|_, partition| partition.upgrade().inspect(|live| live.batches.expire()).is_some());
                 }
                 // The context keeps the sender, so an error means only that cursors were dropped.
                 next = moved.recv() => next.iter().for_each(|moved| self.move_cursor(moved)),

@@ -46,7 +46,8 @@ pub async fn test_cluster(node: &NodeArgs) -> Result<(), Failure> {
     }
     let (mut trips, mut errors) = (Vec::new(), Vec::new());
     for (partition, (broker, address)) in (0..).zip(brokers) {
-        let (began, within) = (Instant::now(), DEADLINE.within(ROUND_TRIP_MAX));
+        let began = Instant::now();
+        let within = DEADLINE.within(ROUND_TRIP_MAX);
         let trip = timeout(within, Box::pin(round_trip(&address, &topic.name, partition))).await;
         match trip.unwrap_or_else(|_| Err(DEADLINE.no_answer(&address, ROUND_TRIP_MAX))) {
             Ok(()) => {
@@ -88,8 +89,8 @@ async fn round_trip(broker: &HostPort, topic: &str, partition: i32) -> Result<()
     let value = Bytes::from(format!("through {broker}"));
     let records = [(partition, vec![(None, value.clone())])];
     TopicWriter::new(connect().await?, topic).write(records.into()).await?;
-    let (mut reader, mut is_same) =
-        (TopicReader::new(&client, topic, [(partition, 0..1)].into()), false);
+    let mut reader = TopicReader::new(&client, topic, [(partition, 0..1)].into());
+    let mut is_same = false;
     while !reader.is_done() {
         let polled = reader.poll(&mut client, |_, record| {
             is_same = record.value == Some(&value);

@@ -36,10 +36,10 @@ pub async fn prepare(settings: &SettingArgs, args: &PrepareArgs) -> Result<Strin
     if config.object_store.url.is_none() {
         return Ok("the data directory holds the objects too; nothing to prepare\n".to_owned());
     }
-    let (options, random) =
-        (NodeOptions::new(&config).map_err(anyhow::Error::from)?, Random::system());
-    let (directory, transport) =
-        (new_directory(&config)?, node_transport(&config).map_err(anyhow::Error::from)?);
+    let options = NodeOptions::new(&config).map_err(anyhow::Error::from)?;
+    let random = Random::system();
+    let directory = new_directory(&config)?;
+    let transport = node_transport(&config).map_err(anyhow::Error::from)?;
     let (bucket, _) = open_store(&config, None, &random, false)?;
     let others = (&options.cluster.controllers[..], &transport);
     let next = NextStart::find(&directory, others, &*bucket.store, &random);

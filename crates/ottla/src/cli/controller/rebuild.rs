@@ -127,10 +127,8 @@ fn require_one_store(config: &Config, from: &str) -> Result<(), Failure> {
     if config.object_store.url.is_none() {
         return Ok(());
     }
-    let (from, own) = (
-        object_store(config, Some(from)).map_err(anyhow::Error::from)?.0,
-        object_store(config, None).map_err(anyhow::Error::from)?.0,
-    );
+    let from = object_store(config, Some(from)).map_err(anyhow::Error::from)?.0;
+    let own = object_store(config, None).map_err(anyhow::Error::from)?.0;
     if resolved(&from) == resolved(&own) {
         return Ok(());
     }

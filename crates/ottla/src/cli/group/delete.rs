@@ -101,7 +101,8 @@ async fn offset_count(client: &mut ClusterClient, group: &str) -> Result<Option<
 
 async fn delete_group(client: &mut ClusterClient, group: &str) -> Result<(), Failure> {
     let request = DeleteGroupsRequest::default().with_groups_names(vec![group_id(group)]);
-    let (mut retries, mut is_repeated) = (client.retries(), false);
+    let mut retries = client.retries();
+    let mut is_repeated = false;
     loop {
         let address = coordinator(client, group).await?;
         let failure = match client.call_at(&address, DELETE_GROUPS_VERSION, &request).await {

@@ -64,7 +64,8 @@ fn print_lags(lags: &[PartitionLag], output: OutputFormat) -> Result<(), Failure
         ]
     };
     let total_row = |GroupLagTotal { group, total_lag: sum, lag_seconds }| {
-        let (lag, seconds) = (sum.to_string(), cell(lag_seconds));
+        let lag = sum.to_string();
+        let seconds = cell(lag_seconds);
         [group, "(total)", "", "", "", &lag, &seconds, "", ""].map(str::to_owned)
     };
     let rows = groups.flat_map(|group| group.iter().map(row).chain([total_row(total_lag(group))]));

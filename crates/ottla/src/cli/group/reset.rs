@@ -103,7 +103,8 @@ pub async fn reset_offsets(args: &ResetOffsetsArgs) -> Result<(), Failure> {
     };
     let plan = plan_reset(&mut client, &request).await?;
     let moves = &plan.moves;
-    let (finding, is_change) = (summary(group, moves), moves.changes().next().is_some());
+    let finding = summary(group, moves);
+    let is_change = moves.changes().next().is_some();
     let change = if args.dry_run {
         ChangeReport::dry_run(ACTION, group, format!("{finding}; {UNCHANGED}"))
     } else if !is_change {

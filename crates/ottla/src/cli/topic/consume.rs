@@ -208,8 +208,8 @@ async fn print_newest(
     count: u32,
     out: &mut RecordOutput,
 ) -> Result<(), Failure> {
-    let (mut reader, mut newest) =
-        (TopicReader::new(client, name, ranges), NewestRecords::new(count));
+    let mut reader = TopicReader::new(client, name, ranges);
+    let mut newest = NewestRecords::new(count);
     while !reader.is_done() {
         let polled = reader.poll(client, |partition, record| {
             let mut text = Vec::new();

@@ -109,7 +109,7 @@ impl ResponseTopics {
         let mut has_denied = false;
         for topic in self.topics.iter_mut().filter(|topic| !topic.is_denied) {
             topic.is_denied =
-                topic.name.known().is_some_and(|one| !is_allowed(one.stored_name().as_str()));
+                topic.name.known().is_some_and(|known| !is_allowed(known.stored_name().as_str()));
             has_denied |= topic.is_denied;
         }
         has_denied
