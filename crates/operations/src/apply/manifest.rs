@@ -122,6 +122,7 @@ impl Declared {
                 insert_once(all, entry.entity()?, entry.values()?, entity_text)
             })?;
         }
+        check_collisions(self.topics.iter().flat_map(BTreeMap::keys))?;
         match is_empty {
             true => {
                 Err("expected a list of topics, users, acls or quotas; see `ottla export`".into())
@@ -129,6 +130,19 @@ impl Declared {
             false => Ok(()),
         }
     }
+}
+
+/// Brokers validate each new topic by itself, and would refuse the second of such a pair only after the first is created.
+fn check_collisions<'a>(names: impl Iterator<Item = &'a String>) -> Result<(), String> {
+    let mut folded = BTreeMap::new();
+    for name in names {
+        if let Some(other) = folded.insert(name.replace('.', "_"), name) {
+            return Err(format!(
+                "topics: {other} and {name} differ only by '.' and '_'; rename one"
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// Each document is read twice. Only the untyped form shows repeated keys and nulls, and merges `<<`. Only the typed

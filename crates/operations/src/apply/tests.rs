@@ -110,6 +110,7 @@ fn a_bad_file_is_refused_with_its_place() {
         ("topics:\n- name: a\n  partition: 3", "unknown field `partition`"),
         ("topics:\n- name: a\n  partitions: many", "line 3"),
         ("topics: [{name: a}, {name: a}]", "topics[1]: a is declared twice"),
+        ("topics: [{name: a.b}]\n---\ntopics: [{name: a_b}]", "a.b and a_b differ only by"),
         ("topics: [{name: a, configs: {x: 1, x: 2}}]", "duplicate entry"),
         ("users: [{name: a, password: secret}]", "unknown field `password`"),
         ("users: [{name: a, passwordFile: missing}]", "users[0]: /missing: cannot read"),
