@@ -117,6 +117,20 @@ async fn f62_idle_connections_for_http_take_no_file_from_the_store() -> Result<(
     Ok(())
 }
 
+#[tokio::test]
+async fn a_node_with_too_few_files_for_clients_warns() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("few-files")?;
+    let mut server = Ottla::new(&scratch, "ottla")?.open_files_max(256);
+    server.start().await?;
+    server.stop().await?;
+    let log = server.output();
+    let warning = log.lines().find(|line| line.contains("may open only 256 files"));
+    ensure!(warning.is_some_and(|line| line.contains("WARN")), "{log}");
+    scratch.done();
+    Ok(())
+}
+
 /// Such tools ask for the topic's metadata first, which creates a missing topic.
 #[tokio::test]
 async fn a_tool_that_reads_an_internal_topic_of_kafka_learns_that_there_is_none() -> Result<()> {

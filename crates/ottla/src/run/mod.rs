@@ -21,6 +21,9 @@ use tokio::time::timeout;
 
 use crate::output;
 
+/// A lower limit of open files gets a warning. It is the usual default of systems.
+const OPEN_FILES_MIN: u64 = 1_024;
+
 /// Fits the defaults to this machine's memory, and checks the settings without starting anything.
 pub fn check(settings: &mut LoadedConfig) -> Result<CheckedSettings, Failure> {
     logs::check_filter(&settings.config.log.filter)
@@ -47,7 +50,13 @@ pub fn run(settings: &mut LoadedConfig) -> Result<(), Failure> {
     for problem in checked.problems.iter().chain(&checked.warnings) {
         tracing::warn!("{problem}");
     }
-    ottla_env::raise_open_files_limit();
+    if let Some(files) = ottla_env::raise_open_files_limit().filter(|files| *files < OPEN_FILES_MIN)
+    {
+        tracing::warn!(
+            "this process may open only {files} files, which leaves few for clients or none; raise \
+             the hard limit (LimitNOFILE, ulimit -n) to {OPEN_FILES_MIN} or more"
+        );
+    }
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .thread_name("ottla")
