@@ -12,7 +12,7 @@ use kafka_protocol::protocol::StrBytes;
 use ottla_authorizer::{Authorizer, AuthorizerOptions};
 use ottla_model::{AclOperation, Principal, ResourceType};
 use ottla_service::Caller;
-use ottla_test_kit::MemoryControl;
+use ottla_test_kit::{MemoryControl, TestNetwork};
 
 use crate::limits::CHANGES_PER_REQUEST_MAX;
 use crate::testing::{Client, World, caller};
@@ -129,8 +129,9 @@ async fn an_invalid_acl_fails_alone() {
     assert_eq!(list(&mut client, ANY, None).await, ["t 1"]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_request_with_too_many_changes_makes_none() {
+    let _network = TestNetwork::default().enter();
     let world = world(MemoryControl::default()).await;
     let mut client = world.client().await;
     let mut acls: Vec<_> =

@@ -122,7 +122,6 @@ async fn each_attempt_of_an_upload_is_progress_of_its_job() {
     let host = ottla_test_kit::job_host(setting.control.clone(), AUTHOR);
     let _task = host.start(JobId::MERGE, JobKind::new(terms, worker));
     ottla_env::delay(UPLOAD * (MERGE_UPLOAD_ATTEMPTS + 1)).await;
-    let attempts: Vec<u32> =
-        setting.commits().iter().map(|commit| commit.attempt.0.into()).collect();
+    let attempts: Vec<u32> = setting.commits().iter().map(|commit| commit.attempt.0).collect();
     assert_eq!(attempts, [MERGE_UPLOAD_ATTEMPTS - 1]);
 }
