@@ -1,4 +1,4 @@
-//! Joining CRC-32C checksums without reading bytes twice.
+//! CRC-32C checksums of long inputs, and their joins without reading bytes twice.
 //!
 //! A CRC is a remainder of polynomials over GF(2). Appending `n` bytes to a message multiplies its
 //! polynomial by x^(8n). Therefore the checksum of two pieces follows from their checksums and the
@@ -42,6 +42,18 @@ const fn multiply(a: u32, mut b: u32) -> u32 {
     product
 }
 
+/// The CRC-32C of some bytes. For kilobytes it is several times as fast as that of the `crc32c` crate.
+pub fn crc32c_of(bytes: &[u8]) -> u32 {
+    crc_fast::crc32_iscsi(bytes)
+}
+
+/// The CRC-32C of adjacent pieces.
+pub fn crc32c_of_pieces<'a>(pieces: impl IntoIterator<Item = &'a [u8]>) -> u32 {
+    let mut digest = crc_fast::Digest::new(crc_fast::CrcAlgorithm::Crc32Iscsi);
+    pieces.into_iter().for_each(|piece| digest.update(piece));
+    digest.finalize() as u32
+}
+
 /// The CRC-32C of two adjacent pieces, from their own checksums and the length of the second in
 /// bytes.
 pub fn crc32c_join(first: u32, second: u32, second_length: u64) -> u32 {
@@ -68,6 +80,8 @@ mod tests {
             let joined = crc32c_join(crc32c::crc32c(&a), crc32c::crc32c(&b), b.len() as u64);
             let whole: Vec<u8> = a.iter().chain(&b).copied().collect();
             prop_assert_eq!(joined, crc32c::crc32c(&whole));
+            prop_assert_eq!(joined, crc32c_of(&whole));
+            prop_assert_eq!(joined, crc32c_of_pieces([&a[..], &b[..]]));
         }
 
         #[test]

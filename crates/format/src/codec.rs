@@ -172,7 +172,7 @@ pub fn check_feature_level(level: FeatureLevel) -> Result<()> {
 
 /// Checks bytes against their stored CRC-32C.
 pub fn check_crc(what: &'static str, covered: &[u8], stored: u32) -> Result<()> {
-    let computed = crc32c::crc32c(covered);
+    let computed = crate::checksum::crc32c_of(covered);
     if computed == stored {
         Ok(())
     } else {

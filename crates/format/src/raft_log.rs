@@ -46,6 +46,7 @@
 
 use ottla_model::ClusterId;
 
+use crate::checksum::crc32c_of;
 use crate::codec::{ByteReader, DecodeError, Result, check_crc, check_version};
 use crate::raft_entry::{Entry, LogId};
 use crate::software_version::SoftwareVersion;
@@ -184,7 +185,7 @@ impl LogFrame {
         let (head, body) = out[start..].split_at_mut(FRAME_HEADER_BYTES);
         head[4] = kind;
         head[8..12].copy_from_slice(&(body.len() as u32).to_le_bytes());
-        head[12..16].copy_from_slice(&crc32c::crc32c(body).to_le_bytes());
+        head[12..16].copy_from_slice(&crc32c_of(body).to_le_bytes());
         head[16..24].copy_from_slice(&position.to_le_bytes());
         head[24..32].copy_from_slice(&synced.to_le_bytes());
         let crc = crc32c::crc32c(&head[4..]);
@@ -215,7 +216,7 @@ impl LogFrame {
         let Ok(header) = LogFrameHeader::decode(bytes) else { return false };
         let body = FRAME_HEADER_BYTES..FRAME_HEADER_BYTES + header.body_bytes as usize;
         header.position == position
-            && bytes.get(body).is_some_and(|body| crc32c::crc32c(body) == header.body_crc)
+            && bytes.get(body).is_some_and(|body| crc32c_of(body) == header.body_crc)
     }
 
     fn decode_body(kind: u8, body: &[u8]) -> Result<Self> {

@@ -204,7 +204,7 @@ impl SnapshotPart {
 impl SnapshotBlock {
     /// The header of a block. `payload` has at most [`SNAPSHOT_BLOCK_BYTES_MAX`] bytes.
     pub fn new(payload: &[u8], records: u32) -> Self {
-        Self { length: payload.len() as u32, records, crc: crc32c::crc32c(payload) }
+        Self { length: payload.len() as u32, records, crc: crate::checksum::crc32c_of(payload) }
     }
 
     /// The length of the payload in bytes.

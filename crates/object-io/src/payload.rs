@@ -22,8 +22,9 @@ impl Payload {
 
     /// A payload whose checksum is computed here in one pass.
     pub fn checksummed(chunks: Vec<Bytes>) -> Self {
-        let crc32c = chunks.iter().fold(0, |crc, chunk| crc32c::crc32c_append(crc, chunk));
-        Self::new(chunks, crc32c)
+        let mut digest = crc_fast::Digest::new(crc_fast::CrcAlgorithm::Crc32Iscsi);
+        chunks.iter().for_each(|chunk| digest.update(chunk));
+        Self::new(chunks, digest.finalize() as u32)
     }
 }
 

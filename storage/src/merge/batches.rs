@@ -64,7 +64,8 @@ pub(super) fn final_batches(
             return Err(format!("invalid batch length of {length} bytes at offset {next}"));
         }
         let batch = rest.split_to(length);
-        let computed = crc32c::crc32c(batch.get(BATCH_CRC_FROM..).unwrap_or_default());
+        let computed =
+            ottla_format::checksum::crc32c_of(batch.get(BATCH_CRC_FROM..).unwrap_or_default());
         if computed != stored.crc {
             return Err(format!("checksum {computed:08x} instead of {:08x}", stored.crc));
         }

@@ -5,6 +5,7 @@ use std::io::{self, BufRead, Read};
 use std::ops::Range;
 
 use bytes::{Buf, Bytes, BytesMut};
+use ottla_format::checksum::crc32c_of_pieces;
 use ottla_format::object::BATCH_CRC_FROM;
 use ottla_model::{Offset, TimestampMs};
 use ottla_wire::batch::{BATCH_HEADER_BYTES, BatchHeader};
@@ -68,8 +69,7 @@ impl BatchBytes {
     /// The checksum that its header should have.
     pub fn crc(&self) -> u32 {
         let first = self.first.get(BATCH_CRC_FROM..).unwrap_or_default();
-        let crc = crc32c::crc32c(first);
-        self.rest.iter().fold(crc, |crc, piece| crc32c::crc32c_append(crc, piece))
+        crc32c_of_pieces(std::iter::once(first).chain(self.rest.iter().map(|piece| &piece[..])))
     }
 }
 

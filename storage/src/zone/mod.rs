@@ -254,6 +254,6 @@ async fn next_piece(replies: &mut ReplyStream) -> Result<Bytes, PeerReadError> {
 
 /// The last piece of a reply: the CRC-32C of all before it, little-endian.
 pub(crate) fn checksum<'a>(pieces: impl IntoIterator<Item = &'a [u8]>) -> Bytes {
-    let crc = pieces.into_iter().fold(0, crc32c::crc32c_append);
+    let crc = ottla_format::checksum::crc32c_of_pieces(pieces);
     Bytes::copy_from_slice(&crc.to_le_bytes())
 }

@@ -229,7 +229,7 @@ pub fn check(bytes: &[u8]) -> Result<BatchHeader, BatchError> {
     if bytes.len() > length {
         return Err(BatchError::SeveralBatches(bytes.len() - length));
     }
-    let computed = crc32c::crc32c(bytes.get(ATTRIBUTES_AT..).unwrap_or_default());
+    let computed = crc_fast::crc32_iscsi(bytes.get(ATTRIBUTES_AT..).unwrap_or_default());
     if computed != header.crc {
         return Err(BatchError::Crc { computed, stored: header.crc });
     }
