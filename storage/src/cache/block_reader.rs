@@ -86,6 +86,14 @@ impl BlockReader {
         &self.0.cache
     }
 
+    /// Notes that the read with this block is completely served.
+    pub fn demote(&self, key: &BlockKey) {
+        self.0.cache.demote(key);
+        if !self.0.store.charges_for_requests() {
+            self.0.cache.release_served();
+        }
+    }
+
     /// Reads blocks of an object. Consecutive missing blocks are read together. When a read fails, its
     /// blocks are missing in the result and its error is returned.
     pub async fn read(

@@ -52,6 +52,11 @@ impl CachedReads {
         }
     }
 
+    /// Evicts demoted reads until they have at most so many bytes.
+    pub fn keep_demoted(&mut self, bytes_max: usize) {
+        self.0.keep_demoted(bytes_max);
+    }
+
     /// Evicts a demoted read, or else the oldest, and returns when it was added.
     pub fn pop(&mut self) -> Option<Instant> {
         self.0.pop()

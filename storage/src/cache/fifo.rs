@@ -12,6 +12,7 @@ pub(crate) struct Fifo<K, V> {
     next: u64,
     next_demoted: u64,
     bytes: usize,
+    demoted_bytes: usize,
 }
 
 /// The order of the first value. Demoted values come before it.
@@ -33,6 +34,7 @@ impl<K: Ord + Copy, V> Fifo<K, V> {
             next: FIRST,
             next_demoted: 0,
             bytes: 0,
+            demoted_bytes: 0,
         }
     }
 
@@ -72,22 +74,31 @@ impl<K: Ord + Copy, V> Fifo<K, V> {
             self.order.remove(&entry.order);
             entry.order = self.next_demoted;
             self.next_demoted += 1;
+            self.demoted_bytes += entry.bytes;
             self.order.insert(entry.order, *key);
         }
     }
 
     /// Evicts a demoted value, or else the oldest, and returns when it was added.
     pub(crate) fn pop(&mut self) -> Option<Instant> {
-        let (_, key) = self.order.pop_first()?;
-        let entry = self.entries.remove(&key)?;
-        self.bytes -= entry.bytes;
-        Some(entry.pushed)
+        let key = *self.order.first_key_value()?.1;
+        self.take(&key).map(|entry| entry.pushed)
+    }
+
+    /// Evicts demoted values until they have at most so many bytes.
+    pub(crate) fn keep_demoted(&mut self, bytes_max: usize) {
+        while self.demoted_bytes > bytes_max && self.pop().is_some() {}
     }
 
     pub(crate) fn remove(&mut self, key: &K) -> Option<V> {
+        self.take(key).map(|entry| entry.value)
+    }
+
+    fn take(&mut self, key: &K) -> Option<FifoEntry<V>> {
         let entry = self.entries.remove(key)?;
         self.order.remove(&entry.order);
         self.bytes -= entry.bytes;
-        Some(entry.value)
+        self.demoted_bytes -= if entry.order < FIRST { entry.bytes } else { 0 };
+        Some(entry)
     }
 }

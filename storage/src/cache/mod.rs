@@ -54,6 +54,7 @@ use tokio::time::Instant;
 
 use crate::limits::{
     BLOCK_BYTES, CACHE_BYTES_DEFAULT, CACHE_CATCH_UP_PERCENT, CACHE_ENTRY_OVERHEAD_BYTES,
+    SERVED_BYTES_KEPT,
 };
 use crate::write::WrittenObjects;
 
@@ -239,6 +240,13 @@ impl Cache {
     /// Makes a completely served read of catch-up the next to be evicted; `key` is any of its blocks.
     pub fn demote(&self, key: &BlockKey) {
         self.lock().catch_up.demote(key);
+    }
+
+    /// Evicts the completely served reads beyond [`SERVED_BYTES_KEPT`].
+    pub fn release_served(&self) {
+        let mut state = self.lock();
+        state.catch_up.keep_demoted(SERVED_BYTES_KEPT);
+        self.report(&state);
     }
 
     fn insert_read(&self, first: BlockKey, blocks: Vec<Arc<Block>>, class: ReadClass) {

@@ -57,6 +57,10 @@ pub const CACHE_BYTES_DEFAULT: usize = 256 << 20;
 /// of older data, and never costs the tail anything.
 pub const CACHE_CATCH_UP_PERCENT: usize = 20;
 
+/// Completely served reads that the cache keeps from a store without request prices. A reader a little behind finds
+/// them. Beyond that, new reads reuse their memory, which saves a third of the CPU of a replay.
+pub const SERVED_BYTES_KEPT: usize = 32 << 20;
+
 /// The smallest read from the store. The price of one request equals that of transferring about this many bytes.
 pub const BLOCK_BYTES: u64 = 1 << 20;
 

@@ -220,7 +220,7 @@ impl ObjectReader {
                 let part = part_of(&bytes, *number, block);
                 if part.start < part.end && block.add_served(part.end - part.start) {
                     let key = BlockKey { object: object.name, block: *number };
-                    self.blocks.cache().demote(&key);
+                    self.blocks.demote(&key);
                 }
             }
         }
