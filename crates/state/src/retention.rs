@@ -192,7 +192,7 @@ impl State {
         expired_until(retention, held_from.max(held_until))
     }
 
-    fn holding_groups(&self, topic: &Topic) -> Vec<GroupId> {
+    pub(crate) fn holding_groups(&self, topic: &Topic) -> Vec<GroupId> {
         let names = topic.info().configs.get(HOLD_GROUPS);
         let names = names.into_iter().flat_map(|names| names.split(',')).map(str::trim);
         names.filter(|name| !name.is_empty()).map(GroupId::from).collect()

@@ -9,6 +9,7 @@ use ottla_model::{ObjectId, TimestampMs, TopicId};
 
 use super::INPUTS_MIN;
 use super::dead_bytes::TRACKED;
+use super::expiring::ExpiringRecords;
 use crate::State;
 use crate::ages::ClockObservations;
 use crate::tables::object_index::MergeReason;
@@ -21,7 +22,7 @@ const CONDEMNED_EXAMINED_MAX: usize = 1_024;
 pub struct MergeBacklog {
     /// The live bytes in brokers' objects.
     pub bytes: u64,
-    /// The time since there are enough of these objects for a pass. `None`: there are not.
+    /// The time since there are enough of these objects for a pass, without those that expire soon. `None`: there are not.
     pub age_ms: Option<i64>,
     /// The age of the oldest dead records in live objects.
     pub purge_age_ms: i64,
@@ -34,8 +35,11 @@ impl State {
         let age_ms = |since: TimestampMs| {
             if since < TRACKED { 0 } else { self.time().0.saturating_sub(since.0) }
         };
-        let completing =
-            index.candidates(MergeReason::Unfinished, 0, ObjectId(u64::MAX)).nth(INPUTS_MIN - 1);
+        let unmerged = || index.candidates(MergeReason::Unfinished, 0, ObjectId(u64::MAX));
+        let completing = unmerged().nth(INPUTS_MIN - 1).and_then(|_| {
+            let expiring = ExpiringRecords::of(self);
+            unmerged().filter(|id| !expiring.has_object(*id)).nth(INPUTS_MIN - 1)
+        });
         MergeBacklog {
             bytes: index.levels[0].live_bytes,
             // At level 0 that is the time of the commit.

@@ -118,7 +118,7 @@ impl<'a> CompactionSurvey<'a> {
         partition: &'a Partition,
         settings: &TopicSettings,
     ) -> Option<(PlannedCompaction, Vec<&'a ExtentEntry>)> {
-        let MergePlanner { state, request, claims, extents_max } = self.planner;
+        let MergePlanner { state, request, claims, extents_max, .. } = self.planner;
         let (progress, claimed) = (state.compactions.get(id), claims.of(id));
         let is_free = |extent: &ExtentEntry| {
             extent.object().is_some_and(|object| !request.skips(object)) && !claimed.has(extent)

@@ -101,6 +101,6 @@ impl<'a> LevelPlanner<'a> {
             .objects
             .index()
             .candidates(self.reason, self.level, request.before)
-            .filter(|id| !request.skips(*id))
+            .filter(|id| self.planner.is_allowed(*id))
     }
 }

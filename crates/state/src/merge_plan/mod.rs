@@ -26,6 +26,7 @@
 //! | `scheduler`, `claims` | which compactor gets which merge |
 //! | `levels`, `range` | passes and their ranges |
 //! | `compaction`, `pace` | the partitions whose key compaction is due |
+//! | `expiring` | the records that are not worth a merge |
 //! | `dead_bytes` | the objects that are rewritten without their dead records |
 //! | `content` | everything that a compactor needs to know about the chosen extents |
 //!
@@ -36,6 +37,7 @@ mod claims;
 mod compaction;
 mod content;
 mod dead_bytes;
+mod expiring;
 mod levels;
 mod pace;
 mod range;
@@ -49,6 +51,7 @@ use crate::State;
 use crate::semantics::REWRITES_FROM;
 pub use backlog::MergeBacklog;
 use claims::MergeClaims;
+use expiring::ExpiringRecords;
 pub use scheduler::MergeScheduler;
 
 /// The fewest objects of a pass, unless they have very many extents.
@@ -110,6 +113,8 @@ struct MergePlanner<'a> {
     state: &'a State,
     request: &'a PlanMerge,
     claims: &'a MergeClaims,
+    /// The records that it leaves alone.
+    expiring: Option<&'a ExpiringRecords>,
     extents_max: usize,
 }
 
@@ -120,7 +125,8 @@ impl<'a> MergePlanner<'a> {
         claims: &'a MergeClaims,
         extents_max: usize,
     ) -> Self {
-        Self { state, request, claims, extents_max: extents_max.clamp(INPUTS_MIN, EXTENTS_MAX) }
+        let extents_max = extents_max.clamp(INPUTS_MIN, EXTENTS_MAX);
+        Self { state, request, claims, expiring: None, extents_max }
     }
 
     fn object(self, id: ObjectId) -> &'a ObjectEntry {
@@ -131,7 +137,9 @@ impl<'a> MergePlanner<'a> {
     }
 
     fn is_allowed(self, id: ObjectId) -> bool {
-        id < self.request.before && !self.request.skips(id)
+        id < self.request.before
+            && !self.request.skips(id)
+            && !self.expiring.is_some_and(|expiring| expiring.has_object(id))
     }
 
     /// Whether an object may be merged, and no merge in progress reads it.

@@ -39,7 +39,7 @@ pub(super) struct MergeRange<'a> {
 impl<'a> MergeRange<'a> {
     /// Collects the extents of the inputs among these objects, from a partition on.
     pub fn collect(
-        MergePlanner { state, claims, extents_max, .. }: MergePlanner<'a>,
+        MergePlanner { state, claims, expiring, extents_max, .. }: MergePlanner<'a>,
         from: PartitionId,
         objects: RangeInclusive<ObjectId>,
         is_input: impl Fn(ObjectId) -> bool,
@@ -50,11 +50,14 @@ impl<'a> MergeRange<'a> {
             let is_full = range.bytes >= RANGE_BYTES_MAX && range.inputs.len() >= INPUTS_MIN;
             let may_continue = look_ups < LOOK_UPS_MAX && !is_full;
             let claimed = claims.of(id);
+            let expires = expiring.map(|expiring| expiring.in_partition(id));
             let near = partition.extents().near_objects(*objects.start(), *objects.end());
             let extents = near.filter_map(|extent| {
                 let object = extent.object().filter(|object| objects.contains(object))?;
                 look_ups += 1;
-                (is_input(object) && !claimed.has(extent)).then_some((object, extent))
+                let is_worthless = expires.as_ref().is_some_and(|expires| expires(extent));
+                (is_input(object) && !claimed.has(extent) && !is_worthless)
+                    .then_some((object, extent))
             });
             if !(may_continue && range.add(id, extents, extents_max)) {
                 range.next = Some(id);

@@ -14,6 +14,7 @@ use ottla_model::{JobId, LeaseEpoch, PartitionId, TimestampMs};
 
 use super::claims::MergeClaims;
 use super::compaction::CompactionSurvey;
+use super::expiring::ExpiringRecords;
 use super::pace::CompactionPaces;
 use super::{FIRST_PARTITION, MergePlanner};
 use crate::State;
@@ -129,6 +130,8 @@ impl MergeScheduler {
         let assigned = |plan| state.assignment(plan, false);
         match (kind, &request.mode) {
             (MergeKind::Levels, Background | Now) => {
+                let expiring = (request.mode == Background).then(|| ExpiringRecords::of(state));
+                let planner = MergePlanner { expiring: expiring.as_ref(), ..planner };
                 let plan = planner.merge(&mut self.cursors);
                 (
                     plan.map(assigned),

@@ -143,6 +143,22 @@ fn compactors_get_disjoint_extents_which_are_free_again_after_a_failure_or_the_e
 }
 
 #[test]
+fn background_merges_leave_out_records_that_expire_within_minutes() {
+    use MergeMode::{Background, Now};
+    for (minutes, mode, is_merged) in
+        [(10, Background, false), (10, Now, true), (20, Background, true)]
+    {
+        let retention_ms = (minutes * 60_000).to_string();
+        let mut leader = Leader::new(15, &[("retention.ms", &retention_ms)]);
+        leader.extents_max = 128;
+        leader.write(64);
+        let planned = places(&leader.ask(JobId::MERGE, mode, 0));
+        let has = |topic| planned.contains(&(partition(topic, 0), Offset(0)));
+        assert_eq!([has(1), has(5)], [true, is_merged], "{minutes} minutes");
+    }
+}
+
+#[test]
 fn nobody_assists_a_command_or_a_cluster_of_an_earlier_level() {
     for (level, mode) in [(13, MergeMode::Now), (12, MergeMode::Background)] {
         let mut leader = Leader::new(level, &[]);
