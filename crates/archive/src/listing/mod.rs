@@ -117,6 +117,13 @@ impl ArchiveListing {
         pieces.chain(snapshots).max().unwrap_or_default()
     }
 
+    /// The time in which so many of the last pieces were written. `None`: there are fewer.
+    pub fn time_of_last(&self, pieces: usize) -> Option<Duration> {
+        let first = self.pieces.values().nth_back(pieces.checked_sub(1)?)?;
+        let ms = self.written().0.saturating_sub(first.written.0);
+        Some(Duration::from_millis(ms.cast_unsigned()))
+    }
+
     /// When a line began, as far as the archive still shows it: the time of its oldest object, by the store's clock.
     /// Whatever was written in a time that was given up is older. `None` for the first line: nothing was given up before
     /// it.

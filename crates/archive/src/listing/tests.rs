@@ -218,3 +218,14 @@ fn the_newest_whole_backup_never_expires() {
     assert_eq!(expired(Duration::ZERO), [12, 99]);
     assert!(expired(Duration::from_secs(1)).is_empty());
 }
+
+#[test]
+fn the_time_of_the_last_pieces_needs_so_many() {
+    let piece = |first: u64| ListedObject {
+        modified_ms: (1_000 * first).try_into().unwrap(),
+        ..listed(keys::archived_log(CLUSTER, ArchiveLine(0), first))
+    };
+    let listing = ArchiveListing::new(CLUSTER, &[1, 3, 7].map(piece), &[]);
+    let seconds = [0, 1, 2, 3, 4].map(|count| Some(listing.time_of_last(count)?.as_secs()));
+    assert_eq!(seconds, [None, Some(0), Some(4), Some(6), None]);
+}
