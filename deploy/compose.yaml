@@ -50,15 +50,15 @@ x-broker: &broker
 services:
   controller-1:
     <<: *node
-    environment: {<<: *settings, OTTLA__NODE__ROLES: controller, OTTLA__NODE__ID: "1"}
+    environment: {<<: *settings, OTTLA__NODE__ROLES: controller, OTTLA__NODE__ID: "1", OTTLA__NODE__ZONE: a}
     volumes: ["controller-1:/ottla-data"]
   controller-2:
     <<: *node
-    environment: {<<: *settings, OTTLA__NODE__ROLES: controller, OTTLA__NODE__ID: "2"}
+    environment: {<<: *settings, OTTLA__NODE__ROLES: controller, OTTLA__NODE__ID: "2", OTTLA__NODE__ZONE: b}
     volumes: ["controller-2:/ottla-data"]
   controller-3:
     <<: *node
-    environment: {<<: *settings, OTTLA__NODE__ROLES: controller, OTTLA__NODE__ID: "3"}
+    environment: {<<: *settings, OTTLA__NODE__ROLES: controller, OTTLA__NODE__ID: "3", OTTLA__NODE__ZONE: c}
     volumes: ["controller-3:/ottla-data"]
 
   # Brokers have no volume. Other containers use their main listeners, and clients on this machine the listeners HOST.

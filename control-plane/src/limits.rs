@@ -77,8 +77,8 @@ pub const CHECKPOINT_CACHE_BYTES: u64 = 16 * 1024 * 1024;
 /// states never reach it, a large one every quarter of an hour under full load.
 pub const CHECKPOINT_SPARE_BYTES: u64 = 64 * 1024 * 1024;
 
-/// How long the checkpoint's writer rests after a write. A restart replays at most this time of the
-/// log, and that of one write.
+/// How long the checkpoint's writer rests after a write. A restart replays this time of the
+/// log, and that of one write, unless many inline records are written.
 pub const CHECKPOINT_INTERVAL_MS: u64 = 3_000;
 
 /// The writer rests at least this many times as long as its last write took, so that a large or slow
@@ -194,7 +194,7 @@ pub const OWN_CLOCK_STEP_MS_MAX: i64 = 365 * 86_400_000;
 /// for every node to be restarted with it, short enough that a setting left behind does no harm.
 pub const CLOCK_STEP_ACCEPTED_FOR: std::time::Duration = std::time::Duration::from_secs(86_400);
 
-/// Entries after which a snapshot is written, unless a setting says otherwise; a filled segment asks
+/// Entries after which a snapshot is written, unless a setting says otherwise; a segment's weight asks
 /// for one too. Bounds the replay after a lost checkpoint to a few seconds.
 pub const SNAPSHOT_ENTRIES: u64 = 200_000;
 
@@ -293,7 +293,7 @@ const _: () = assert!(
 
 /// Bytes of entries in a piece of the archived log, unless the first entry is larger. A leader that is
 /// behind by more writes several, one after the other.
-pub const ARCHIVE_PIECE_BYTES: usize = 4 * 1024 * 1024;
+pub const ARCHIVE_PIECE_BYTES: usize = 8 * 1024 * 1024;
 
 /// Pieces behind the newest archived snapshot after which another one is written: three quarters of an hour of
 /// steady work, and some ten seconds of a restore.
@@ -404,3 +404,34 @@ pub const ALIASES_KEPT: std::time::Duration = std::time::Duration::from_secs(15 
 
 /// The most clients that see aliases. Each takes about 100 bytes on the leader.
 pub const ALIASED_CLIENTS_MAX: usize = 50_000;
+
+/// So many bytes of inline flushes count as one towards the next snapshot. They are quick to replay, and leave nothing in
+/// the state. Only the size of the log bounds them: a GiB between two snapshots.
+pub const INLINE_BYTES_PER_WEIGHT: u64 = 16;
+
+/// On a disk with less room they count in full. The log reaches back two snapshots.
+pub const LONG_LOG_SPACE_MIN: u64 = 3 * INLINE_BYTES_PER_WEIGHT * SEGMENT_BYTES;
+
+/// The checkpoint rests while the state has more inline bytes. They would leave it a second later.
+pub const CHECKPOINT_INLINE_BYTES_MAX: u64 = 1 << 20;
+
+/// Inline bytes after which the archive is shipped at once: most of a piece, whose entries are still in memory.
+pub const INLINE_BYTES_HURRIED: u64 = 6 << 20;
+
+/// Inline bytes that are proposed and not applied. Other commands wait behind them, for a tenth of a second at most.
+pub const INLINE_IN_FLIGHT_BYTES_MAX: u64 = 8 << 20;
+
+/// How long a controller waits for the entry that a query of inline extents names.
+pub const APPLIED_WAIT_MAX: std::time::Duration = std::time::Duration::from_millis(200);
+
+/// A leader keeps its lease for this time after a broker has reported producers: more than two of its reports.
+pub const PRODUCERS_EXPECTED_FOR: std::time::Duration = std::time::Duration::from_secs(8);
+
+/// How long each step of the loan of a lease may take. Without the loan, the successor waits for its own claim.
+pub const LOAN_STEP_MAX: std::time::Duration = std::time::Duration::from_millis(500);
+
+/// The most keys of one question about aliases.
+pub const ALIAS_KEYS_MAX: usize = 64;
+
+/// How long the commit of a job waits for a new leader's look at its upload. The job then repeats it.
+pub const JOB_CHECK_WAIT_MAX: std::time::Duration = std::time::Duration::from_millis(10);

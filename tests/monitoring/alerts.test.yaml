@@ -287,6 +287,19 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'ottla_findings{job="a", id="moves_behind"}', values: 0x9 1x90}
+    alert_rule_test:
+      - {alertname: OttlaMovesBehind, eval_time: 11m}
+      - alertname: OttlaMovesBehind
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {job: a, severity: ticket, id: moves_behind}
+            exp_annotations:
+              summary: Inline records and markers do not reach objects.
+              runbook_url: https://github.com/ottla/ottla/blob/main/docs/operations/runbooks.md#moves_behind
+
+  - interval: 1m
+    input_series:
       - {series: 'ottla_findings{job="a", id="purge_overdue"}', values: 0x9 1x90}
     alert_rule_test:
       - {alertname: OttlaPurgeOverdue, eval_time: 14m}

@@ -58,7 +58,8 @@ impl Cluster {
         let mut members = Vec::new();
         for id in 1..=controllers {
             let node = prepare(id - 1, Ottla::new(scratch, &format!("controller-{id}"))?)?;
-            members.push((id, node.flag("--roles", "controller")));
+            let zone = zones.get(id - 1).unwrap_or(&"");
+            members.push((id, node.flag("--roles", "controller").flag("--zone", zone)));
         }
         let list: Vec<String> =
             members.iter().map(|(id, node)| format!("{id}@{}", node.rpc_address())).collect();

@@ -69,9 +69,9 @@ impl LoadOptions {
         Self { pace: Duration::from_millis(5), padding_max: 60, ..Self::default() }
     }
 
-    /// About a third of the batches are too large for the inline route.
+    /// About a third of the batches are too large to go inline, unless their producer waits.
     pub fn mixed() -> Self {
-        Self { pace: Duration::from_millis(30), padding_max: 4_000, ..Self::default() }
+        Self { pace: Duration::from_millis(30), padding_max: 12_000, ..Self::default() }
     }
 }
 

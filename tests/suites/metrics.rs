@@ -7,7 +7,6 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use kafka_protocol::messages::{FetchRequest, ProduceRequest};
 use ottla_tests::driver::{Client, Write};
-use ottla_tests::edge::OBJECT_VALUE_BYTES;
 use ottla_tests::kafka_tools::KafkaTools;
 use ottla_tests::ottla::Ottla;
 use ottla_tests::paced::Paced;
@@ -20,6 +19,7 @@ use tokio::time::Instant;
 
 const TOPIC: &str = "measured";
 const PARTITIONS: i32 = 4;
+const VALUE_BYTES: usize = 20_000;
 const TIMESTAMP: i64 = 1_700_000_000_000;
 
 /// Number and bytes of the record objects below a folder.
@@ -102,7 +102,7 @@ async fn loaded_server(scratch: &Scratch) -> Result<(Ottla, u64, Scrape)> {
     // A merge would replace the objects that are counted.
     server.ask("merge pause").await?;
     let bootstrap = server.bootstrap();
-    topic::create(&bootstrap, TOPIC, PARTITIONS).await?;
+    topic::create_in_class(&bootstrap, TOPIC, PARTITIONS, "bulk").await?;
     let load = Paced {
         bootstrap,
         topics: vec![TOPIC.to_owned()],
@@ -110,7 +110,7 @@ async fn loaded_server(scratch: &Scratch) -> Result<(Ottla, u64, Scrape)> {
         connections: 4,
         requests_per_second: 100.0,
         batches: 3,
-        record_bytes: OBJECT_VALUE_BYTES,
+        record_bytes: VALUE_BYTES,
     };
     let requests = load.run(Duration::from_secs(short_or(1, 3))).await?.count() as u64;
     let now = scrape_when(&server, |now| {
@@ -127,7 +127,7 @@ async fn requests_batches_and_bytes_are_those_that_were_sent_and_stored() -> Res
     let (server, requests, now) = loaded_server(&scratch).await?;
     let bootstrap = server.bootstrap();
     let batches = requests * 3;
-    let batch = topic::batch(&["x".repeat(OBJECT_VALUE_BYTES)], TIMESTAMP, None)?.len() as u64;
+    let batch = topic::batch(&["x".repeat(VALUE_BYTES)], TIMESTAMP, None)?.len() as u64;
 
     let sum = |name: &str| now.sum(name, &[]);
     same(
@@ -193,6 +193,7 @@ fn check_uploads(server: &Ottla, now: &Scrape) -> Result<()> {
 /// Writes small batches until one is inline. Both routes together then have all bytes.
 async fn check_routes(server: &Ottla, mut produced_bytes: u64) -> Result<()> {
     const ROUTES: &str = "ottla_produce_route_bytes_total";
+    topic::set_config(&server.bootstrap(), Some(TOPIC), "ottla.write.class", "standard").await?;
     let batch = topic::batch(&["small".to_owned()], TIMESTAMP, None)?;
     let request = topic::produce_request(TOPIC, 0, batch.clone());
     let wait = Wait::new("an inline batch", SOON);
@@ -221,7 +222,7 @@ async fn read_all(bootstrap: &str) -> Result<u64> {
             let records = part.and_then(|part| part.records.clone()).context("no records")?;
             bytes += records.len() as u64;
             // All batches have one record and one length.
-            let batch = topic::batch(&["x".repeat(OBJECT_VALUE_BYTES)], TIMESTAMP, None)?.len();
+            let batch = topic::batch(&["x".repeat(VALUE_BYTES)], TIMESTAMP, None)?.len();
             ensure!(records.len().is_multiple_of(batch) && !records.is_empty(), "a batch was cut");
             offset += (records.len() / batch) as i64;
         }
@@ -238,9 +239,9 @@ async fn the_stages_of_a_request_lie_within_its_latency() -> Result<()> {
     let scratch = Scratch::new("metrics-stages")?;
     let server = Ottla::start_new(&scratch).await?;
     let bootstrap = server.bootstrap();
-    topic::create(&bootstrap, TOPIC, PARTITIONS).await?;
+    topic::create_in_class(&bootstrap, TOPIC, PARTITIONS, "bulk").await?;
     let mut client = RawClient::connect(&bootstrap).await?;
-    let batch = topic::batch(&["x".repeat(OBJECT_VALUE_BYTES)], TIMESTAMP, None)?;
+    let batch = topic::batch(&["x".repeat(VALUE_BYTES)], TIMESTAMP, None)?;
     let begin = Instant::now();
     for _ in 0..REQUESTS {
         let request = topic::produce_request(TOPIC, 0, batch.clone());

@@ -35,6 +35,7 @@ const READING_ORDER: &[(&str, &[&str])] = &[
             "configs",
             "share",
             "context",
+            "producer_reports",
             "cluster_settings",
             "inline_terms",
             "budgets",

@@ -31,7 +31,7 @@ use ottla_control_api::BrokerInfo;
 use ottla_model::{PartitionId, PartitionIndex, ResourceType, TopicId};
 use ottla_service::routing::aliases::Aliases;
 use ottla_service::routing::libraries::{
-    is_librdkafka, needs_fallback, needs_previous_coordinator,
+    gains_from_aliases, needs_fallback, needs_previous_coordinator,
 };
 use ottla_service::routing::placement::{Placement, RankedTopic};
 use ottla_service::routing::route::ClientRoute;
@@ -62,8 +62,12 @@ async fn respond(scope: RequestContext<'_>) -> Result<PendingResponse, CloseConn
     let body = request.decode()?;
     let encoder = request.encoder(service);
     drop(request);
-    let has_aliases = has_aliases(service, caller, channel, &body).await;
+    let is_of_producer = is_of_producer(&body) && gains_from_aliases(&caller.software);
     let found = find_topics(service, caller, encoder.version, body).await;
+    if is_of_producer {
+        update_aliases(service, caller, channel, &found.topics).await;
+    }
+    let has_aliases = channel.window.lock().has_aliases;
     let found = FoundTopics { has_aliases, ..found };
     let bytes_max = found.response_bytes(service, caller).min(responses.bytes_max());
     let Ok(reserved) = responses.reserve(bytes_max).await else {
@@ -77,22 +81,29 @@ async fn respond(scope: RequestContext<'_>) -> Result<PendingResponse, CloseConn
     Ok(PendingResponse::ready(EncodedResponse { frame, memory }))
 }
 
-/// Whether the response shows aliases. Only producers ask for named topics and allow their creation, so consumers and
-/// admin clients see none, even with the address and client id of a blocked producer.
-async fn has_aliases(
+/// Only producers ask for named topics and allow their creation. So consumers and admin clients see no aliases, even with
+/// the address and client id of a blocked producer.
+fn is_of_producer(request: &MetadataRequest) -> bool {
+    request.allow_auto_topic_creation
+        && request.topics.as_ref().is_some_and(|topics| !topics.is_empty())
+}
+
+/// Asks the leader whether the producer of these topics sees aliases.
+async fn update_aliases(
     service: &Service,
     caller: &Caller,
     channel: &ClientChannel,
-    request: &MetadataRequest,
-) -> bool {
-    let is_of_producer = is_librdkafka(&caller.software.name)
-        && request.allow_auto_topic_creation
-        && request.topics.as_ref().is_some_and(|topics| !topics.is_empty());
+    found: &[FoundTopic],
+) {
+    let asked = found.iter().filter_map(|found| match found {
+        FoundTopic::Topic(topic) => Some(topic.id),
+        FoundTopic::Missing { .. } => None,
+    });
+    let topics = channel.window.lock().alias_topics(asked);
     let are_needed = channel.window.lock().needs_aliases();
-    if is_of_producer && let Some(are_shown) = service.has_aliases(caller, are_needed).await {
+    if let Some(are_shown) = service.has_aliases(caller, &topics, are_needed).await {
         channel.window.lock().has_aliases = are_shown;
     }
-    channel.window.lock().has_aliases
 }
 
 impl ApiResponse for MetadataResponse {

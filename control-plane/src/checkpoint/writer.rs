@@ -1,4 +1,4 @@
-//! The task that keeps the checkpoint a few seconds behind the state.
+//! The task that keeps the checkpoint a few seconds behind the state. It rests while many inline records pass through.
 
 use std::time::Duration;
 
@@ -9,7 +9,10 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
 
 use super::Checkpoint;
-use crate::limits::{CHECKPOINT_INTERVAL_MS, CHECKPOINT_REST_FACTOR, CHECKPOINT_SPARE_BYTES};
+use crate::limits::{
+    CHECKPOINT_INLINE_BYTES_MAX, CHECKPOINT_INTERVAL_MS, CHECKPOINT_REST_FACTOR,
+    CHECKPOINT_SPARE_BYTES,
+};
 use crate::raft::StateMachine;
 use crate::raft_log::RaftLog;
 use crate::state::State;
@@ -57,6 +60,9 @@ async fn run(
     while !is_last {
         // A sender that is gone means the same as a stop.
         is_last = timeout(rest, stopped.wait_for(|stop| *stop)).await.is_ok();
+        if !is_last && machine.with(State::inline_weight) > CHECKPOINT_INLINE_BYTES_MAX {
+            continue;
+        }
         let began = Instant::now();
         let cutting = machine.clone();
         let Ok(cut) = spawn_blocking(move || cutting.cut_checkpoint()).await else { return };

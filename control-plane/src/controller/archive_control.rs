@@ -11,6 +11,7 @@ use ottla_telemetry::{FaultKind, Metrics};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
+use crate::archive::ArchiveListing;
 use crate::limits::ARCHIVE_PIECES_KEPT_MAX;
 use crate::state::State;
 
@@ -34,9 +35,12 @@ pub struct ArchiveOptions {
 impl ArchiveOptions {
     /// For how long the archive has every state of the cluster: as long as condemned objects stay. While the sweep is
     /// paused they stay without an end; an archive with too many pieces could not be listed.
-    pub(super) fn reach(&self, is_sweep_paused: bool) -> Duration {
+    pub(super) fn reach(&self, listing: &ArchiveListing, is_sweep_paused: bool) -> Duration {
         let kept = if is_sweep_paused { Duration::MAX } else { self.kept };
-        kept.min(self.interval.saturating_mul(ARCHIVE_PIECES_KEPT_MAX))
+        // Inline records make several pieces in an interval.
+        let of_busy =
+            listing.time_of_last(ARCHIVE_PIECES_KEPT_MAX as usize).unwrap_or(Duration::MAX);
+        kept.min(self.interval.saturating_mul(ARCHIVE_PIECES_KEPT_MAX)).min(of_busy)
     }
 }
 

@@ -25,8 +25,9 @@ use tokio::time::{Instant, timeout};
 
 use super::leader::leader_term::LeaderTerm;
 use super::leader::leadership::ControllerRole;
+use super::parts::ControllerParts;
 use super::proposer::not_leader;
-use crate::limits::{CALL_DEADLINE, NEXT_MILLISECOND};
+use crate::limits::{APPLIED_WAIT_MAX, CALL_DEADLINE, NEXT_MILLISECOND};
 use crate::raft::messages::quorum::{QuorumReply, QuorumRequest};
 use crate::raft::{MemberAddress, Raft, StateMachine, ask_leader, member_addresses, quorum_status};
 use crate::state::State;
@@ -35,7 +36,7 @@ use crate::state::queries::is_scan;
 /// See the module.
 #[derive(Debug)]
 pub struct LocalControlPlane {
-    pub(super) cluster: ClusterId,
+    cluster: ClusterId,
     pub(super) raft: Raft,
     pub(super) machine: StateMachine,
     pub(super) role: watch::Receiver<ControllerRole>,
@@ -48,7 +49,8 @@ impl ControlPlane for LocalControlPlane {
         match self.term() {
             Ok(term) => {
                 let (proposer, command) = term.proposer.for_command(command);
-                term.pressure.admit(command, |command| term.gate.propose(&proposer, command))
+                let propose = |command| term.gate.propose(&proposer, command);
+                term.pressure.admit(command, |command| term.inline.admit(command, propose))
             }
             Err(error) => Box::pin(std::future::ready(Err(error))),
         }
@@ -72,8 +74,19 @@ impl ControlPlane for LocalControlPlane {
             Query::TrimsBehindLost(_) => self.trims_behind_lost(query).await?,
             Query::ProveStore => QueryResult::StoreProof(self.term()?.gate.fresh_claim().await?),
             Query::Aliases { client, are_needed } => {
-                QueryResult::Aliases(self.term()?.has_aliases(client, are_needed))
+                QueryResult::Aliases(self.term()?.has_aliases(&[client], are_needed))
             }
+            Query::TopicAliases { keys, are_needed } => {
+                QueryResult::Aliases(self.term()?.has_aliases(&keys, are_needed))
+            }
+            Query::ReportProducers(broker) => {
+                let term = self.term()?;
+                term.gate.expect_commits();
+                QueryResult::InlineRate(term.inline.grant(broker, term.gate.lag().lag()))
+            }
+            Query::AppliedInlineExtents { applied, after } => QueryResult::InlineExtents(
+                self.state_with(applied).await?.inline_extents(after, u64::MAX),
+            ),
             Query::AwaitArchive => {
                 let (term, applied) = (self.term()?, self.machine.last_non_tick());
                 term.gate.lag().until_archived(applied).await;
@@ -111,6 +124,15 @@ impl ControlPlane for LocalControlPlane {
 }
 
 impl LocalControlPlane {
+    pub(super) fn new(
+        parts: &ControllerParts,
+        role: watch::Receiver<ControllerRole>,
+        peers: Option<Peers>,
+    ) -> Self {
+        let cluster = parts.machine.with(State::cluster);
+        Self { cluster, raft: parts.raft.clone(), machine: parts.machine.clone(), role, peers }
+    }
+
     /// The term in which this node leads.
     pub(super) fn term(&self) -> Result<Arc<LeaderTerm>, CallError> {
         match &*self.role.borrow() {
@@ -171,6 +193,15 @@ impl LocalControlPlane {
             }
             Err(error) => Err(CallError::Unavailable(error.to_string())),
         }
+    }
+
+    /// A copy of this node's state once it has an entry, whether it leads or not.
+    async fn state_with(&self, entry: AppliedIndex) -> Result<State, CallError> {
+        let mut applied = self.machine.applied();
+        if timeout(APPLIED_WAIT_MAX, applied.wait_for(|applied| *applied >= entry)).await.is_err() {
+            return self.current_state().await;
+        }
+        Ok(self.machine.state())
     }
 
     async fn answer_from_state(&self, query: Query) -> Result<QueryResult, CallError> {

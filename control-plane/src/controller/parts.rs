@@ -7,7 +7,7 @@ use ottla_telemetry::Metrics;
 
 use super::archive_control::ArchiveControl;
 use super::bucket_control::BucketControl;
-use crate::raft::{Raft, StateMachine};
+use crate::raft::{LoanReceiver, Raft, StateMachine};
 use crate::raft_log::RaftLog;
 
 /// The parts that outlive a term.
@@ -21,4 +21,5 @@ pub(crate) struct ControllerParts {
     pub vital: VitalTasks,
     pub archive: ArchiveControl,
     pub bucket: BucketControl,
+    pub loans: LoanReceiver,
 }

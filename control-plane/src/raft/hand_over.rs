@@ -10,19 +10,28 @@ use crate::limits::TRANSFER_DEADLINE;
 /// Hands leadership, if this node has it, to the voter with the most entries, and waits until that one leads.
 /// Without an answer the others elect a leader when they miss the heartbeats.
 pub(crate) async fn hand_over(raft: &Raft) {
+    if let Some(successor) = choose_successor(raft) {
+        hand_over_to(raft, successor).await;
+    }
+}
+
+/// The Raft id of the other voter with the most entries, if this node leads.
+pub(crate) fn choose_successor(raft: &Raft) -> Option<u64> {
     let own = *raft.node_id();
-    let successor = {
-        let metrics = raft.metrics();
-        let metrics = metrics.borrow_watched();
-        let voters: Vec<u64> = metrics.membership_config.voter_ids().collect();
-        let followers = metrics.replication.iter().flatten();
-        let others = followers.filter(|(id, _)| **id != own && voters.contains(id));
-        // Among equals the next in a ring, so that repeated hand-overs reach every voter.
-        let ranked = others
-            .map(|(id, matched)| (matched.map(|id| id.index), Reverse(id.wrapping_sub(own)), *id));
-        ranked.max().map(|(_, _, id)| id)
-    };
-    let Some(successor) = successor else { return };
+    let metrics = raft.metrics();
+    let metrics = metrics.borrow_watched();
+    let voters: Vec<u64> = metrics.membership_config.voter_ids().collect();
+    let followers = metrics.replication.iter().flatten();
+    let others = followers.filter(|(id, _)| **id != own && voters.contains(id));
+    // Among equals the next in a ring, so that repeated hand-overs reach every voter.
+    let ranked = others
+        .map(|(id, matched)| (matched.map(|id| id.index), Reverse(id.wrapping_sub(own)), *id));
+    ranked.max().map(|(_, _, id)| id)
+}
+
+/// [`hand_over`] to one voter.
+pub(crate) async fn hand_over_to(raft: &Raft, successor: u64) {
+    let own = *raft.node_id();
     tracing::info!(successor, "transferring leadership");
     if raft.trigger().transfer_leader(successor).await.is_ok() {
         let wait = raft.wait(Some(TRANSFER_DEADLINE));

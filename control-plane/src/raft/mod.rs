@@ -11,12 +11,14 @@
 //! | [`messages`], [`member_address`] | what both send, as bytes |
 //! | `snapshot_sender`, [`snapshot_receiver`] | a snapshot on its way to a follower |
 //! | [`quorum`], [`ask_leader`](mod@ask_leader) | the members, and the way to the leader that changes them |
+//! | `hand_over`, `loan_receiver` | the transfer of leadership, and of the lease of the bucket |
 //! | [`progress`] | the entries that a node has reached, for checks |
 //! | `command_counters`, `state_gauges` | metrics |
 
 pub mod ask_leader;
 mod command_counters;
 mod hand_over;
+mod loan_receiver;
 pub mod log_store;
 pub mod member_address;
 pub mod messages;
@@ -38,7 +40,8 @@ mod conformance_tests;
 mod failure_tests;
 
 pub use ask_leader::ask_leader;
-pub(crate) use hand_over::hand_over;
+pub(crate) use hand_over::{choose_successor, hand_over, hand_over_to};
+pub(crate) use loan_receiver::LoanReceiver;
 pub use log_store::LogStore;
 pub use member_address::member_addresses;
 pub use network::ControllerNetwork;

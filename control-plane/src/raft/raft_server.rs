@@ -23,7 +23,7 @@ use super::messages::quorum::QuorumRequest;
 use super::messages::snapshot::SnapshotChunk;
 use super::messages::{MessageBody, decode_request, encode_reply};
 use super::types::{TypeConfig, log_id};
-use super::{QuorumService, Raft, SnapshotReceiver, StateMachine};
+use super::{LoanReceiver, QuorumService, Raft, SnapshotReceiver, StateMachine};
 use crate::raft_log::RaftLog;
 
 /// See the module. Cheap to clone.
@@ -51,6 +51,7 @@ pub(crate) struct RunningRaft {
     pub log: RaftLog,
     pub snapshots: SnapshotReceiver,
     pub quorum: QuorumService,
+    pub loans: LoanReceiver,
     /// An entry that the cluster is known to have had. No controller with a shorter log gets a vote.
     pub height: AppliedIndex,
 }
@@ -205,6 +206,11 @@ impl RaftService for RaftServer {
             tracing::info!(%reason, "this controller declined a leadership transfer");
         }
         Ok(encode_reply(&TransferAccepted(accepted.is_ok())))
+    }
+
+    async fn hand_over(&self, _peer: &PeerNode, request: Bytes) -> Result<Bytes, RpcError> {
+        let (running, step) = self.accept(&request)?;
+        Ok(encode_reply(&running.loans.receive(step)))
     }
 
     async fn quorum(&self, _peer: &PeerNode, request: Bytes) -> Result<Bytes, RpcError> {

@@ -40,13 +40,15 @@ pub(super) struct StateMachineInner {
     /// The last applied entry that was more than a tick. Not replicated: after a start it is the last
     /// applied entry.
     pub(super) last_non_tick: AppliedIndex,
+    /// The bytes of the inline flushes that this process has applied.
+    pub(super) inline_bytes: u64,
 }
 
 impl StateMachine {
     /// Begins with a state that was loaded, or an empty one.
     pub fn new(state: State, position: AppliedPosition) -> Self {
         let applied = state.applied();
-        let inner = StateMachineInner { state, position, last_non_tick: applied };
+        let inner = StateMachineInner { state, position, last_non_tick: applied, inline_bytes: 0 };
         let inner = Arc::new(Mutex::new(inner));
         let copied = Arc::clone(&inner);
         Self {
@@ -77,6 +79,11 @@ impl StateMachine {
     /// ticks has lost nothing.
     pub fn last_non_tick(&self) -> AppliedIndex {
         self.lock().last_non_tick
+    }
+
+    /// The bytes of the inline flushes that this process has applied.
+    pub fn applied_inline_bytes(&self) -> u64 {
+        self.lock().inline_bytes
     }
 
     /// The last applied entry, and the membership at that point.

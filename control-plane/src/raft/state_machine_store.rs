@@ -122,7 +122,7 @@ impl StateMachineStore {
             let mut inner = self.machine.lock();
             for EntryToApply { id, payload, responder } in group {
                 let index = AppliedIndex(id.index);
-                if !payload.is_tick() {
+                if !payload.is_tick(&inner.state) {
                     inner.last_non_tick = index;
                 }
                 let reply = match payload {
@@ -139,6 +139,9 @@ impl StateMachineStore {
                     DecodedPayload::Command(command) => {
                         let applied = inner.state.apply(index, &command);
                         self.commands.count(command.body.content().kind());
+                        if let CommandBody::CommitInline(flush) = &command.body {
+                            inner.inline_bytes += flush.record_bytes() as u64;
+                        }
                         changes.push((index, applied.changes));
                         Some(applied.reply)
                     }
@@ -173,14 +176,16 @@ enum DecodedPayload {
 
 impl DecodedPayload {
     /// Whether it is a tick, which an idle cluster writes too, or as good as one.
-    fn is_tick(&self) -> bool {
+    fn is_tick(&self, state: &State) -> bool {
         let Self::Command(command) = self else { return false };
-        matches!(
-            command.body,
+        match command.body.content() {
             CommandBody::Tick
-                | CommandBody::ConfirmCondemned { .. }
-                | CommandBody::RecordCatchUp { .. }
-        )
+            | CommandBody::ConfirmCondemned { .. }
+            | CommandBody::RecordCatchUp { .. } => true,
+            // Consumers repeat their offsets every few seconds.
+            CommandBody::CommitOffsets(commit) => state.has_offsets_of(commit),
+            _ => false,
+        }
     }
 }
 
@@ -361,8 +366,9 @@ mod tests {
     fn a_tick_is_told_from_every_other_entry() {
         let command =
             |body| DecodedPayload::Command(Arc::new(Command { time: TimestampMs(1), body }));
-        assert!(command(CommandBody::Tick).is_tick());
-        assert!(!command(CommandBody::AcceptLoss).is_tick());
-        assert!(!DecodedPayload::Blank.is_tick());
+        let state = State::new(ottla_model::ClusterId(1));
+        assert!(command(CommandBody::Tick).is_tick(&state));
+        assert!(!command(CommandBody::AcceptLoss).is_tick(&state));
+        assert!(!DecodedPayload::Blank.is_tick(&state));
     }
 }

@@ -67,10 +67,12 @@ pub use writer::LogWriter;
 
 use std::fmt;
 
+use ottla_format::command::Command;
+use ottla_format::raft_entry::{Entry, EntryContent};
 use ottla_format::raft_log::LogPosition;
 use ottla_model::ClusterId;
 
-use crate::limits::{LOG_CACHE_BYTES, SEGMENT_BYTES};
+use crate::limits::{INLINE_BYTES_PER_WEIGHT, LOG_CACHE_BYTES, SEGMENT_BYTES};
 
 /// The vote's file.
 const VOTE_FILE: &str = "vote";
@@ -124,4 +126,15 @@ fn segment_name(start: LogPosition) -> String {
 fn segment_start(name: &str) -> Option<LogPosition> {
     let digits = name.strip_suffix(SEGMENT_SUFFIX).filter(|digits| digits.len() == 16)?;
     LogPosition::from_str_radix(digits, 16).ok()
+}
+
+/// The bytes that an entry counts as towards the next snapshot.
+pub(crate) fn replay_weight(entry: &Entry) -> u64 {
+    match &entry.payload {
+        EntryContent::Command(bytes) if Command::is_inline_flush(bytes) => {
+            bytes.len() as u64 / INLINE_BYTES_PER_WEIGHT
+        }
+        EntryContent::Command(bytes) => bytes.len() as u64,
+        EntryContent::Blank | EntryContent::Membership(_) => 0,
+    }
 }

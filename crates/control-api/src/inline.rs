@@ -2,13 +2,11 @@
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use ottla_format::command::{CommitMerge, EntityConfigs, EntityKind, Fenced, MergeOutcome};
+use ottla_format::command::{EntityConfigs, EntityKind};
 use ottla_format::wire_value::wire_struct;
-use ottla_model::{ExtentFlags, Offset, PartitionId, TimestampMs};
+use ottla_model::{AppliedIndex, ExtentFlags, Offset, PartitionId, TimestampMs};
 
-use crate::{
-    CallError, ControlPlane, JobLeases, OpError, Query, TypedCalls as _, commands, queries,
-};
+use crate::{CallError, ControlPlane, JobLeases, Query, TypedCalls as _, queries};
 
 /// The configs of all brokers that govern the inline route.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,7 +27,10 @@ impl InlineConfigs {
     /// The name of the cluster's rate.
     pub const CLUSTER_RATE: &str = "ottla.inline.cluster.bytes.per.second";
     /// The highest rate. Above it, the state fills between two moves.
-    pub const RATE_MAX: u64 = 32 << 20;
+    pub const RATE_MAX: u64 = 64 << 20;
+    /// The highest rate that a new cluster gets, for each broker and for all. The move and the archive keep up with it on a
+    /// remote store.
+    pub const NEW_RATE_MAX: u64 = 40 << 20;
     /// Without any config. A broker's rate carries one untuned Java producer of 10,000 small records a second.
     pub const DEFAULT: Self =
         Self { is_enabled: false, broker_rate: 2 << 20, cluster_rate: 6 << 20 };
@@ -46,11 +47,32 @@ impl InlineConfigs {
         }
     }
 
-    /// The bytes per second of each of so many brokers; 0 while the route is off.
+    /// The rate of a new cluster whose controllers have so much memory for the state: a sixteenth of it in a second, in whole
+    /// MiB.
+    pub fn new_rate(state_bytes_max: u64) -> u64 {
+        ((state_bytes_max / 16) >> 20 << 20).clamp(Self::DEFAULT.cluster_rate, Self::NEW_RATE_MAX)
+    }
+
+    /// The bytes per second that each of so many brokers has without asking the leader; 0 while the route is off.
     pub fn rate_among(&self, brokers: usize) -> u64 {
         let share = self.cluster_rate / brokers.max(1) as u64;
         if self.is_enabled { share.min(self.broker_rate) } else { 0 }
     }
+}
+
+/// The most that one may get of `limit`, when every smaller demand is met (max-min fairness).
+pub fn fair_share(mut demands: Vec<u64>, limit: u64) -> u64 {
+    demands.sort_unstable();
+    let mut left = limit;
+    let mut share = limit;
+    for (demand, sharing) in demands.iter().zip((1..=demands.len() as u64).rev()) {
+        share = left / sharing;
+        if *demand > share {
+            break;
+        }
+        left -= demand;
+    }
+    share
 }
 
 /// An extent whose bytes the state holds.
@@ -94,12 +116,19 @@ pub trait MoveControl: JobLeases {
         bytes_max: u64,
     ) -> Result<InlinePage, CallError>;
 
+    /// The leader's last entry.
+    async fn last_applied(&self) -> Result<AppliedIndex, CallError>;
+
+    /// A full page of [`Self::inline_extents`] from a state that has an entry, if possible in this node's zone.
+    async fn near_inline_extents(
+        &self,
+        applied: AppliedIndex,
+        after: Option<(PartitionId, Offset)>,
+    ) -> Result<InlinePage, CallError>;
+
     /// Waits until the archive has every command so far, or is late. A restore counts the records of a move as missing
     /// when the archive lacks them.
     async fn await_archive(&self) -> Result<(), CallError>;
-
-    /// Commits an object with the records of inline extents. May be repeated.
-    async fn commit_move(&self, command: CommitMerge) -> Result<MergeOutcome, OpError<Fenced>>;
 }
 
 #[async_trait]
@@ -112,16 +141,28 @@ impl<C: ControlPlane> MoveControl for C {
         self.ask(queries::inline_extents(after, bytes_max)).await
     }
 
+    async fn last_applied(&self) -> Result<AppliedIndex, CallError> {
+        self.ask(queries::applied()).await
+    }
+
+    async fn near_inline_extents(
+        &self,
+        applied: AppliedIndex,
+        after: Option<(PartitionId, Offset)>,
+    ) -> Result<InlinePage, CallError> {
+        match self.ask(queries::applied_inline_extents(applied, after)).await {
+            // A leader of an earlier version lacks the query.
+            Err(CallError::Internal(_)) => self.inline_extents(after, u64::MAX).await,
+            result => result,
+        }
+    }
+
     async fn await_archive(&self) -> Result<(), CallError> {
         match self.query(Query::AwaitArchive).await {
             // A leader of an earlier version lacks the query. The state would fill if moves waited for its upgrade.
             Ok(_) | Err(CallError::Internal(_)) => Ok(()),
             Err(error) => Err(error),
         }
-    }
-
-    async fn commit_move(&self, command: CommitMerge) -> Result<MergeOutcome, OpError<Fenced>> {
-        self.apply(commands::commit_move(command)).await?.reply.map_err(OpError::Refused)
     }
 }
 
@@ -148,6 +189,12 @@ mod tests {
         fn watch(&self, _: WatchStart) -> Box<dyn Watch> {
             unreachable!()
         }
+    }
+
+    #[test]
+    fn the_rate_of_a_new_cluster_follows_the_memory_within_bounds() {
+        let rates = [10, 200, 100_000].map(|mib| InlineConfigs::new_rate(mib << 20) >> 20);
+        assert_eq!(rates, [6, 12, 40]);
     }
 
     #[tokio::test]

@@ -73,7 +73,7 @@ pub use bounded_table::{BoundedTable, CrowdedTable};
 pub use error::{CallError, CallErrorKind, OpError};
 pub use extents::{ExtentPage, ExtentQueries, FindExtents, PartitionBounds, TimestampQuery};
 pub use groups::{GroupState, GroupStore, GroupSummary, OFFSET_PAGE, OldOffsets};
-pub use inline::{InlineConfigs, InlineExtent, InlinePage, MoveControl};
+pub use inline::{InlineConfigs, InlineExtent, InlinePage, MoveControl, fair_share};
 pub use inspection::{Inspection, MemberRole, MemberStatus, ProducerStatus, QuorumStatus};
 pub use jobs::{HeldLease, JobLeases, JobStatus, JobSummary, pause_config};
 pub use lost_records::{retain_unmoved, trims_behind};

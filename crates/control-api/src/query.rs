@@ -10,8 +10,8 @@ use std::sync::Arc;
 use ottla_format::command::{CommittedOffset, EntityConfigs, Fenced, PartitionTrim};
 use ottla_format::wire_value::{TypedRequest, wire_messages, wire_replies};
 use ottla_model::{
-    AppliedIndex, BrokerAuthor, FeatureLevel, GroupId, JobId, ObjectId, ObjectName, Offset,
-    PartitionId, ProducerId, TopicId, TransactionalId,
+    AppliedIndex, BrokerAuthor, BrokerId, FeatureLevel, GroupId, JobId, ObjectId, ObjectName,
+    Offset, PartitionId, ProducerId, TopicId, TransactionalId,
 };
 
 use crate::{
@@ -227,7 +227,7 @@ queries! {
         bytes_max: u64,
     } as inline_extents -> InlineExtents;
 
-    /// [`BrokerSessions::has_aliases`](crate::BrokerSessions::has_aliases).
+    /// [`Query::TopicAliases`] without topics, for brokers of an earlier version.
     36 Aliases {
         /// A hash of the client's identity.
         client: u64,
@@ -315,6 +315,25 @@ queries! {
 
     /// A stored job.
     59 Job(job: JobId) as job -> Job;
+
+    /// [`Query::InlineExtents`] for any controller that has applied an entry, or does so within a moment.
+    60 AppliedInlineExtents {
+        /// That entry.
+        applied: AppliedIndex,
+        /// Only extents behind this partition and base offset.
+        after: Option<(PartitionId, Offset)>,
+    } as applied_inline_extents -> InlineExtents;
+
+    /// [`BrokerSessions::report_producers`](crate::BrokerSessions::report_producers). Changes only the leader's memory.
+    61 ReportProducers(broker: BrokerId) as report_producers -> InlineRate;
+
+    /// [`BrokerSessions::has_aliases`](crate::BrokerSessions::has_aliases).
+    62 TopicAliases {
+        /// A hash of the client's identity for each of its topics.
+        keys: Vec<u64>,
+        /// Whether it gets them, or keeps them for longer.
+        are_needed: bool,
+    } as topic_aliases -> Aliases;
 }
 
 wire_replies! {
@@ -423,4 +442,6 @@ wire_replies! {
     50 Jobs(jobs: Vec<JobSummary>);
     /// To [`Query::Job`]; `None`: no such job.
     51 Job(status: Option<JobStatus>);
+    /// To [`Query::ReportProducers`], in bytes per second.
+    52 InlineRate(rate: u64);
 }

@@ -6,7 +6,9 @@ use std::time::Duration;
 use async_trait::async_trait;
 use ottla_format::command::{CommandBody, Fenced, RegisterBroker, RegisterRefusal, replies};
 use ottla_format::wire_value::{TypedRequest, wire_enum, wire_struct};
-use ottla_model::{AppliedIndex, BrokerAuthor, BrokerProfile, ClusterId, FeatureLevel, HostPort};
+use ottla_model::{
+    AppliedIndex, BrokerAuthor, BrokerId, BrokerProfile, ClusterId, FeatureLevel, HostPort,
+};
 
 use crate::{CallError, ControlPlane, OpError, TypedCalls as _, commands, queries};
 
@@ -94,9 +96,13 @@ pub trait BrokerSessions: Send + Sync + 'static {
     /// Renews the broker's session. `Err(Refused(Fenced))`: its epoch is over.
     async fn renew_session(&self, author: BrokerAuthor) -> Result<Session, OpError<Fenced>>;
 
-    /// Whether brokers show their aliases to a client. Only the leader's memory has this, so that all brokers agree
-    /// without a command. Needs feature level 11.
-    async fn has_aliases(&self, client: u64, are_needed: bool) -> Result<bool, CallError>;
+    /// Whether brokers show their aliases to a client with one of these keys. Only the leader's memory has this, so that all
+    /// brokers agree without a command. Needs feature level 11.
+    async fn has_aliases(&self, keys: Vec<u64>, are_needed: bool) -> Result<bool, CallError>;
+
+    /// Reports that producers are connected to a broker, so that the leader stays ready to commit. Returns the bytes per
+    /// second that the broker may write inline for the next seconds.
+    async fn report_producers(&self, broker: BrokerId) -> Result<u64, CallError>;
 
     /// Removes the broker from the metadata that clients see; it can still commit.
     async fn drain_broker(&self, author: BrokerAuthor) -> Result<(), CallError>;
@@ -174,8 +180,12 @@ impl<C: ControlPlane> BrokerSessions for C {
         self.ask(queries::renew_session(author)).await?.map_err(OpError::Refused)
     }
 
-    async fn has_aliases(&self, client: u64, are_needed: bool) -> Result<bool, CallError> {
-        self.ask(queries::aliases(client, are_needed)).await
+    async fn has_aliases(&self, keys: Vec<u64>, are_needed: bool) -> Result<bool, CallError> {
+        self.ask(queries::topic_aliases(keys, are_needed)).await
+    }
+
+    async fn report_producers(&self, broker: BrokerId) -> Result<u64, CallError> {
+        self.ask(queries::report_producers(broker)).await
     }
 
     async fn drain_broker(&self, author: BrokerAuthor) -> Result<(), CallError> {

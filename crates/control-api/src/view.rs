@@ -9,8 +9,9 @@ use bytes::Bytes;
 use ottla_format::command::{DeliveryCursor, ReplicaAssignment, SecurityChange, SecurityEntry};
 use ottla_format::wire_value::wire_struct;
 use ottla_model::{
-    AbortedRange, AppliedIndex, BrokerId, BytePosition, ExtentFlags, GroupId, LeaderEpoch,
-    ObjectId, ObjectName, Offset, PartitionId, TimestampMs, TopicId, TopicName,
+    AbortedRange, AppliedIndex, BrokerAuthor, BrokerId, BytePosition, ExtentFlags, GroupId,
+    LeaderEpoch, ObjectId, ObjectName, ObjectSeq, Offset, PartitionId, TimestampMs, TopicId,
+    TopicName,
 };
 
 use crate::topic_configs::TopicSettings;
@@ -40,9 +41,24 @@ pub struct Extent {
 pub enum ExtentBytes {
     /// By reference.
     Object(ObjectRange),
-    /// By value; few.
+    /// By value.
     Inline(Bytes),
+    /// By value, in the change of its own commit. A watch leaves the bytes out for their writer (`remote::sent_batches`).
+    Flushed(FlushPlace, Bytes),
 }
+
+/// The place of a batch among all inline flushes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FlushPlace {
+    /// The writer of its flush.
+    pub author: BrokerAuthor,
+    /// The number of that flush.
+    pub seq: ObjectSeq,
+    /// Its position in it.
+    pub index: u32,
+}
+
+wire_struct!(FlushPlace { author, seq, index });
 
 /// A range of an object.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -60,7 +76,7 @@ impl Extent {
     pub fn length(&self) -> u64 {
         match &self.bytes {
             ExtentBytes::Object(range) => u64::from(range.length),
-            ExtentBytes::Inline(bytes) => bytes.len() as u64,
+            ExtentBytes::Inline(bytes) | ExtentBytes::Flushed(_, bytes) => bytes.len() as u64,
         }
     }
 
@@ -68,7 +84,7 @@ impl Extent {
     pub fn positions(&self) -> Range<u64> {
         let start = match &self.bytes {
             ExtentBytes::Object(range) => range.position.0,
-            ExtentBytes::Inline(_) => 0,
+            ExtentBytes::Inline(_) | ExtentBytes::Flushed(..) => 0,
         };
         start..start.saturating_add(self.length())
     }
@@ -85,15 +101,24 @@ impl Extent {
     pub fn object(&self) -> Option<&Arc<ObjectRef>> {
         match &self.bytes {
             ExtentBytes::Object(range) => Some(&range.object),
-            ExtentBytes::Inline(_) => None,
+            ExtentBytes::Inline(_) | ExtentBytes::Flushed(..) => None,
         }
+    }
+
+    /// The same inline extent, with the place of its batch.
+    #[must_use]
+    pub fn flushed_at(mut self, place: FlushPlace) -> Self {
+        if let ExtentBytes::Inline(bytes) = self.bytes {
+            self.bytes = ExtentBytes::Flushed(place, bytes);
+        }
+        self
     }
 
     /// How many bytes it holds by value.
     pub fn inline_bytes(&self) -> usize {
         match &self.bytes {
             ExtentBytes::Object(_) => 0,
-            ExtentBytes::Inline(bytes) => bytes.len(),
+            ExtentBytes::Inline(bytes) | ExtentBytes::Flushed(_, bytes) => bytes.len(),
         }
     }
 }
@@ -103,7 +128,9 @@ impl fmt::Display for ExtentBytes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Object(range) => range.object.name.fmt(f),
-            Self::Inline(bytes) => write!(f, "{} inline bytes", bytes.len()),
+            Self::Inline(bytes) | Self::Flushed(_, bytes) => {
+                write!(f, "{} inline bytes", bytes.len())
+            }
         }
     }
 }

@@ -20,6 +20,7 @@
 
 use ottla_model::{ArchiveLine, ClusterId};
 
+use crate::checksum::crc32c_of;
 use crate::codec::{ByteReader, DecodeError, Result, check_crc, check_version, put_bytes};
 use crate::raft_entry::Entry;
 use crate::software_version::SoftwareVersion;
@@ -55,6 +56,7 @@ impl ArchivePiece {
     /// The encoding. The body must be shorter than 4 GiB.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = vec![0; ARCHIVE_HEADER_BYTES];
+        out.reserve(self.entries.iter().map(Entry::usual_length).sum());
         let mut encoded = Vec::new();
         for entry in &self.entries {
             encoded.clear();
@@ -70,7 +72,7 @@ impl ArchivePiece {
         head[52..60].copy_from_slice(&self.first.to_le_bytes());
         head[60..68].copy_from_slice(&self.end().to_le_bytes());
         head[68..72].copy_from_slice(&(body.len() as u32).to_le_bytes());
-        head[72..76].copy_from_slice(&crc32c::crc32c(body).to_le_bytes());
+        head[72..76].copy_from_slice(&crc32c_of(body).to_le_bytes());
         let crc = crc32c::crc32c(&head[..76]);
         head[76..80].copy_from_slice(&crc.to_le_bytes());
         out

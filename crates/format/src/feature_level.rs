@@ -39,7 +39,7 @@
 //! | 12 | clusters with transactions |
 //! | 13 | clusters with parallel merges, long extents, key compaction and purges; groups lose their members in a restore |
 //! | 14 | clusters with share groups |
-//! | 15 | clusters that refuse late requests, skip refused sequences, count downtime, keep transactional ids in a restore, and have tables of revocations and group configs |
+//! | 15 | clusters that refuse late requests, skip refused sequences, count downtime, keep transactional ids in a restore, have tables of revocations and group configs, commit long batches inline, and spread leaders evenly |
 //!
 //! # Additions
 //!
@@ -108,6 +108,13 @@ pub const STORED_JOBS_FROM: FeatureLevel = FeatureLevel(15);
 
 /// From this level on, an operator can end all logins of a user.
 pub const REVOCATIONS_FROM: FeatureLevel = FeatureLevel(15);
+
+/// From this level on, an inline batch can have Kafka's default maximum, and the state holds more of them.
+pub const LONG_INLINE_FROM: FeatureLevel = FeatureLevel(15);
+
+/// From this level on, brokers spread the leaders of each topic evenly. Brokers that disagree would send clients back
+/// and forth.
+pub const EVEN_LEADERS_FROM: FeatureLevel = FeatureLevel(15);
 
 /// The level that a version needs, from the `levels` of its kind; `None` when this version of Ottla
 /// does not know it.

@@ -182,6 +182,15 @@ impl Entry {
         }
     }
 
+    /// The room to reserve for its encoding with a length before it. Only a membership can need more.
+    pub fn usual_length(&self) -> usize {
+        const HEAD_BYTES_MAX: usize = 40;
+        match &self.payload {
+            EntryContent::Command(bytes) => HEAD_BYTES_MAX + bytes.len(),
+            EntryContent::Blank | EntryContent::Membership(_) => HEAD_BYTES_MAX,
+        }
+    }
+
     /// Checks that this version of Ottla knows the entry's command; see [`Command::check_known`].
     ///
     /// # Errors

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 /// The metrics in an activity: each with its key there, and the label whose value follows the key after a dot.
-const SAMPLED: [(&str, &str, &str); 13] = [
+const SAMPLED: [(&str, &str, &str); 14] = [
     ("ottla_objectstore_requests_total", "store", "op"),
     ("ottla_objectstore_retries_total", "store_retries", ""),
     ("ottla_kafka_received_bytes_total", "client_bytes", "locality"),
@@ -22,6 +22,7 @@ const SAMPLED: [(&str, &str, &str); 13] = [
     ("ottla_produce_ack_seconds", "stage.total", ""),
     ("ottla_raft_fsync_seconds", "fsync", ""),
     ("ottla_state_usage_ratio", "state_usage", ""),
+    ("ottla_inline_backlog_seconds", "inline_backlog", ""),
     ("ottla_merge_skipped_objects", "skipped_objects", ""),
     ("ottla_canary_consecutive_failures", "canary_failures", ""),
     ("ottla_sweep_failures_total", "delete_failures", ""),
@@ -88,11 +89,29 @@ pub struct ConnectedClient {
     pub produced_bytes_per_second: f64,
     /// Bytes of fetched batches.
     pub fetched_bytes_per_second: f64,
-    /// The part of the inline budget that its small batches would need.
+    /// The part of the inline budget that its batches would need.
     pub inline_demand_per_second: f64,
+    /// Its batches that went inline; absent without any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub inline: Option<InlineWrites>,
+}
+
+/// The batches of a client that went inline.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct InlineWrites {
+    /// Their bytes.
+    pub bytes_per_second: f64,
+    /// The settings with which the client would keep up on objects.
+    pub object_settings: String,
 }
 
 impl ConnectedClient {
+    /// Bytes of produced batches that went inline.
+    pub fn inline_bytes_per_second(&self) -> f64 {
+        self.inline.as_ref().map_or(0.0, |inline| inline.bytes_per_second)
+    }
+
     /// The rate of its records in both directions.
     pub fn bytes_per_second(&self) -> f64 {
         self.produced_bytes_per_second + self.fetched_bytes_per_second

@@ -19,11 +19,11 @@ pub const PRICES: [(&str, f64); 7] = [
     ("cross-zone", 0.02),
 ];
 
-/// How often an inline byte changes its zone, with one controller in each: on its ways to the leader, to every follower,
-/// to a consumer's broker and to the compactor. The first and the last two stay in the leader's zone now and then.
+/// How often an inline byte changes its zone, with one controller in each: on its ways to the leader, unless it begins in
+/// the leader's zone, and to every follower. Brokers and compactors read it from the controller that names their zone.
 pub fn zone_crossings(controllers: usize) -> f64 {
     let followers = controllers.saturating_sub(1) as f64;
-    followers + 3.0 * followers / (followers + 1.0)
+    followers + followers / (followers + 1.0)
 }
 
 /// Whether an item counts requests. All others count GiB.

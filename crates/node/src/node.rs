@@ -390,7 +390,8 @@ fn open_listeners(
     };
     let monitoring = options.security.monitoring_listen().map(monitor).transpose()?;
     let start_rpc = if options.has_rpc_listener { start_rpc } else { NodeRpc::without_listener };
-    let rpc = start_rpc(&options.cluster, &security.transport, random, metrics)?;
+    let rpc =
+        start_rpc((&options.cluster, &options.broker.az), &security.transport, random, metrics)?;
     let serve = |(address, socket)| {
         Admin::start((socket, monitoring), security.admin.clone(), Arc::clone(metrics))
             .map_err(failed(address))

@@ -42,7 +42,7 @@ pub struct NodeRpc {
 impl NodeRpc {
     /// Opens the listener. Until the node [joins](Self::join) a cluster, it answers only who it is.
     pub fn start(
-        options: &ClusterOptions,
+        (options, zone): (&ClusterOptions, &Az),
         transport: &NodeTransport,
         random: &Random,
         metrics: &Arc<Metrics>,
@@ -54,12 +54,12 @@ impl NodeRpc {
         if address.port == 0 {
             address.port = listener.local_addr().map_err(failed)?.port();
         }
-        Ok(Self::new(options, Some(listener), address, transport, random, metrics))
+        Ok(Self::new((options, zone), Some(listener), address, transport, random, metrics))
     }
 
     /// The same without a socket, for a cluster of one node. Nothing can connect to its address, whose port is 0.
     pub fn without_listener(
-        options: &ClusterOptions,
+        (options, zone): (&ClusterOptions, &Az),
         transport: &NodeTransport,
         random: &Random,
         metrics: &Arc<Metrics>,
@@ -69,11 +69,11 @@ impl NodeRpc {
             return Err(NodeStartError::RpcListen { address: options.listen, source });
         }
         let address = HostPort { port: 0, ..options.advertise.clone() };
-        Ok(Self::new(options, None, address, transport, random, metrics))
+        Ok(Self::new((options, zone), None, address, transport, random, metrics))
     }
 
     fn new(
-        options: &ClusterOptions,
+        (options, zone): (&ClusterOptions, &Az),
         listener: Option<Listener>,
         address: HostPort,
         transport: &NodeTransport,
@@ -87,7 +87,7 @@ impl NodeRpc {
         let (vital, services) = (VitalTasks::default(), Services::default());
         let local = LocalNode::new(options.node_id, None).with_process(random.u64());
         let local = local.with_feature_level(options.feature_level_max);
-        let local = local.with_transport(transport.clone());
+        let local = local.with_transport(transport.clone()).with_zone(&zone.0);
         let server = RpcServer {
             local: local.clone(),
             services: services.clone(),

@@ -141,8 +141,8 @@ pub const HEDGE_AFTER_PER_MIB: Duration = Duration::from_millis(40);
 /// Concurrent reads near the end of partitions. A broker starts half of it, and hedges need some.
 pub const TAIL_READS_AT_ONCE_MAX: usize = 128;
 
-/// Other concurrent reads: twice what a broker starts for fetches of older data.
-pub const OTHER_READS_AT_ONCE_MAX: usize = 32;
+/// Other concurrent reads: those of a merge, and those that a broker starts for fetches of older data.
+pub const OTHER_READS_AT_ONCE_MAX: usize = 64;
 
 /// Concurrent listings. The sweep and a start make one at a time.
 pub const LISTS_AT_ONCE_MAX: usize = 4;

@@ -258,7 +258,7 @@ mod tests {
         assert_eq!(cost(inline), Some(("cross-zone", INLINE.to_owned(), 1.0)));
         assert_eq!(cost(r#"ottla_produce_route_bytes_total{route="inline"} 0"#), None);
         assert_eq!(cost(r#"ottla_produce_route_bytes_total{route="object"} 5"#), None);
-        assert_eq!([1, 3].map(zone_crossings), [0.0, 4.0]);
+        assert_eq!([1, 3].map(zone_crossings), [0.0, 2.0 + 2.0 / 3.0]);
     }
 
     #[test]

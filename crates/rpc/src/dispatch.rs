@@ -156,6 +156,7 @@ impl AcceptedConnection {
             Method::Vote => self.services.raft()?.vote(&peer, request).await,
             Method::SnapshotChunk => self.services.raft()?.snapshot_chunk(&peer, request).await,
             Method::TransferLeader => self.services.raft()?.transfer_leader(&peer, request).await,
+            Method::HandOver => self.services.raft()?.hand_over(&peer, request).await,
             Method::Quorum => self.services.raft()?.quorum(&peer, request).await,
             Method::Report => self.services.health()?.report(request).await,
             Method::Inspect => self.services.health()?.inspect(request).await,

@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 
 use ottla_model::{BrokerId, ClusterId, FeatureLevel, Principal, SOFTWARE_VERSION};
 
-use crate::limits::VERSION_BYTES_MAX;
+use crate::limits::{VERSION_BYTES_MAX, ZONE_CHARS_MAX};
 use crate::messages::NodeMessage;
 use crate::{NodeTransport, RpcError};
 
@@ -22,6 +22,7 @@ pub struct LocalNode {
     feature_level: FeatureLevel,
     cluster: Arc<OnceLock<ClusterId>>,
     transport: NodeTransport,
+    zone: Arc<str>,
 }
 
 impl LocalNode {
@@ -33,7 +34,14 @@ impl LocalNode {
         }
         let id = Arc::new(AtomicI32::new(id.0));
         let (cluster, transport) = (Arc::new(known), NodeTransport::Plaintext);
-        Self { id, process: 0, feature_level: FeatureLevel::NONE, cluster, transport }
+        Self {
+            id,
+            process: 0,
+            feature_level: FeatureLevel::NONE,
+            cluster,
+            transport,
+            zone: Arc::default(),
+        }
     }
 
     /// The same node, which calls and is called in this way.
@@ -57,6 +65,17 @@ impl LocalNode {
     #[must_use]
     pub fn with_process(self, process: u64) -> Self {
         Self { process, ..self }
+    }
+
+    /// The same node in an availability zone.
+    #[must_use]
+    pub fn with_zone(self, zone: &str) -> Self {
+        Self { zone: zone.into(), ..self }
+    }
+
+    /// Its availability zone; may be empty.
+    pub fn zone(&self) -> &str {
+        &self.zone
     }
 
     /// Its node id; [`BrokerId::UNASSIGNED`] until an automatic one is chosen.
@@ -113,6 +132,7 @@ impl LocalNode {
             software_version: SOFTWARE_VERSION.to_owned(),
             feature_level: self.feature_level.0.into(),
             process: self.process,
+            zone: self.zone.to_string(),
         }
     }
 }
@@ -137,6 +157,8 @@ pub struct PeerNode {
     pub version: String,
     /// The newest feature level that it knows. [`FeatureLevel::NONE`]: it did not say.
     pub feature_level: FeatureLevel,
+    /// Its availability zone; empty: it did not say.
+    pub zone: String,
     /// Set if the caller is a command, and no node.
     pub operator: Option<Operator>,
     /// A random number of its process; 0: it did not say.
@@ -145,7 +167,8 @@ pub struct PeerNode {
 
 impl PeerNode {
     pub(crate) fn from_message(node: NodeMessage) -> Result<Self, RpcError> {
-        let NodeMessage { node_id, cluster_id, software_version, feature_level, process } = node;
+        let NodeMessage { node_id, cluster_id, software_version, feature_level, process, zone } =
+            node;
         let cluster = match (cluster_id.len(), <[u8; 16]>::try_from(&cluster_id[..])) {
             (0, _) => None,
             (_, Ok(id)) => Some(ClusterId(u128::from_be_bytes(id))),
@@ -155,7 +178,16 @@ impl PeerNode {
         };
         let version = software_version.chars().take(VERSION_BYTES_MAX / 4).collect();
         let feature_level = FeatureLevel(u16::try_from(feature_level).unwrap_or(u16::MAX));
-        Ok(Self { id: BrokerId(node_id), cluster, version, feature_level, operator: None, process })
+        let zone = zone.chars().take(ZONE_CHARS_MAX).collect();
+        Ok(Self {
+            id: BrokerId(node_id),
+            cluster,
+            version,
+            feature_level,
+            zone,
+            operator: None,
+            process,
+        })
     }
 }
 

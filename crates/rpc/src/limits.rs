@@ -11,6 +11,12 @@ pub(crate) const ENVELOPE_BYTES_MAX: usize = 16;
 /// The longest version of a peer's software that is remembered.
 pub(crate) const VERSION_BYTES_MAX: usize = 64;
 
+/// The longest zone of a peer that is remembered: as long as a broker's.
+pub(crate) const ZONE_CHARS_MAX: usize = 255;
+
+/// The longest frame of HTTP/2. Its default of 16 KiB takes a system call for each part of a long message.
+pub(crate) const FRAME_BYTES_MAX: u32 = 256 << 10;
+
 /// Calls and streams at a time on one connection. More of them wait, within their deadlines.
 pub(crate) const CALLS_PER_CONNECTION_MAX: u32 = 256;
 

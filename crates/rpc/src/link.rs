@@ -26,8 +26,9 @@ use tonic_prost::ProstCodec;
 use crate::connection_tasks::{ConnectionTasks, Lifeline};
 use crate::error::TLS_REQUIRED;
 use crate::limits::{
-    CONNECTION_WINDOW_BYTES, DOUBTED_LINK_KEPT, ENVELOPE_BYTES_MAX, KEEP_ALIVE_INTERVAL,
-    KEEP_ALIVE_TIMEOUT, MESSAGE_BYTES_MAX, STREAM_MESSAGES_MAX, STREAM_WINDOW_BYTES,
+    CONNECTION_WINDOW_BYTES, DOUBTED_LINK_KEPT, ENVELOPE_BYTES_MAX, FRAME_BYTES_MAX,
+    KEEP_ALIVE_INTERVAL, KEEP_ALIVE_TIMEOUT, MESSAGE_BYTES_MAX, STREAM_MESSAGES_MAX,
+    STREAM_WINDOW_BYTES,
 };
 use crate::messages::Message;
 use crate::metered_socket::MeteredSocket;
@@ -83,6 +84,7 @@ impl Link {
         let mut builder = Builder::new(tasks.clone());
         builder
             .timer(TokioTimer::new())
+            .max_frame_size(FRAME_BYTES_MAX)
             .initial_stream_window_size(STREAM_WINDOW_BYTES)
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
             .keep_alive_interval(KEEP_ALIVE_INTERVAL)

@@ -28,6 +28,9 @@ pub(crate) struct NodeMessage {
     /// A random number of the process; 0 if it reports none.
     #[prost(uint64, tag = "5")]
     pub process: u64,
+    /// Empty if it reports none.
+    #[prost(string, tag = "6")]
+    pub zone: String,
 }
 
 #[cfg(test)]
@@ -49,6 +52,7 @@ mod tests {
             "string software_version = 3",
             "uint32 feature_level = 4",
             "uint64 process = 5",
+            "string zone = 6",
         ];
         assert_eq!(fields, expected);
     }
@@ -63,6 +67,7 @@ mod tests {
             software_version: "0.2.0".to_owned(),
             feature_level: 7,
             process: 0,
+            zone: String::new(),
         };
         assert_eq!(node.encode_to_vec(), b"\x08\xac\x02\x12\x01c\x1a\x050.2.0\x20\x07");
         assert!(NodeMessage { process: 9, ..node }.encode_to_vec().ends_with(b"\x20\x07\x28\x09"));

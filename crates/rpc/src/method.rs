@@ -84,6 +84,8 @@ methods! {
         SnapshotChunk = Raft "snapshot_chunk",
         /// The leader asks a follower to take over.
         TransferLeader = Raft "transfer_leader",
+        /// The leader passes its lease of the bucket to the follower that will take over.
+        HandOver = Raft "hand_over",
         /// A question or an order about the members of the control plane.
         Quorum = Raft "quorum",
         /// A read-only question to the control plane.

@@ -20,7 +20,8 @@ use crate::connection_tasks::ConnectionTasks;
 use crate::dispatch::{AcceptedConnection, answer};
 use crate::limits::{
     ACCEPT_PAUSE, CONNECT_TIMEOUT, CONNECTION_WINDOW_BYTES, CONNECTIONS_MAX, DRAIN_TIMEOUT,
-    KEEP_ALIVE_INTERVAL, KEEP_ALIVE_TIMEOUT, STREAM_WINDOW_BYTES, WAITING_CALLS_PER_CONNECTION_MAX,
+    FRAME_BYTES_MAX, KEEP_ALIVE_INTERVAL, KEEP_ALIVE_TIMEOUT, STREAM_WINDOW_BYTES,
+    WAITING_CALLS_PER_CONNECTION_MAX,
 };
 use crate::metered_socket::MeteredSocket;
 use crate::pending_callers::{PendingCallers, PendingMark};
@@ -128,6 +129,7 @@ impl RpcServer {
             // The wall clock is no business of a call, and no simulation repeats it.
             .auto_date_header(false)
             .max_concurrent_streams(WAITING_CALLS_PER_CONNECTION_MAX)
+            .max_frame_size(FRAME_BYTES_MAX)
             .initial_stream_window_size(STREAM_WINDOW_BYTES)
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
             .keep_alive_interval(KEEP_ALIVE_INTERVAL)

@@ -35,6 +35,9 @@ pub trait RaftService: Send + Sync + 'static {
     /// Receives the leader's request to take over.
     async fn transfer_leader(&self, peer: &PeerNode, request: Bytes) -> Result<Bytes, RpcError>;
 
+    /// Receives what the leader passes on before that request.
+    async fn hand_over(&self, peer: &PeerNode, request: Bytes) -> Result<Bytes, RpcError>;
+
     /// Answers a question or an order about the members of the control plane.
     async fn quorum(&self, peer: &PeerNode, request: Bytes) -> Result<Bytes, RpcError>;
 }

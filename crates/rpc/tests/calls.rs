@@ -69,6 +69,10 @@ impl RaftService for Echo {
         self.echo(peer, request).await
     }
 
+    async fn hand_over(&self, peer: &PeerNode, request: Bytes) -> Result<Bytes, RpcError> {
+        self.echo(peer, request).await
+    }
+
     async fn quorum(&self, peer: &PeerNode, request: Bytes) -> Result<Bytes, RpcError> {
         self.echo(peer, request).await
     }

@@ -1,17 +1,19 @@
 //! The services of a broker.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use ottla_control_api::{
-    AuthorSource, BrokerInfo, CallError, ControlPlane, InlineConfigs, TopicCommands as _, retry,
+    AuthorSource, BrokerInfo, CallError, ControlPlane, InlineConfigs, TopicCommands as _,
+    TypedCalls as _, queries, retry,
 };
 use ottla_env::{Clock, Random, delay};
-use ottla_format::feature_level::INLINE_FROM;
+use ottla_format::feature_level::{EVEN_LEADERS_FROM, INLINE_FROM, LONG_INLINE_FROM};
+use ottla_format::state::inline_length_max;
 use ottla_groups::GroupCoordinator;
-use ottla_model::BrokerAuthor;
+use ottla_model::{BrokerAuthor, TopicId};
 use ottla_storage::view::View;
-use ottla_storage::write::BatchWriter;
+use ottla_storage::write::{BatchWriter, InlineAccess, RouteNeed};
 use ottla_telemetry::Metrics;
 use parking_lot::RwLock;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -26,9 +28,10 @@ use crate::limits;
 use crate::options::BrokerOptions;
 use crate::partition_reader::PartitionReader;
 use crate::producer_ids::ProducerIds;
+use crate::producer_reports::ProducerReports;
 use crate::pushed_metrics::PushedMetrics;
 use crate::record_check::RecordCheck;
-use crate::routing::aliases::client_hash;
+use crate::routing::aliases::{alias_keys, client_hash};
 use crate::routing::departures::Departures;
 use crate::routing::placement::{Placement, Placements};
 use crate::routing::route::{BrokerRoster, ClientRoute};
@@ -64,6 +67,7 @@ pub(crate) struct ProducerServices {
     pub record_check: RecordCheck,
     pub ids: ProducerIds,
     pub denied: DeniedSequences,
+    pub reports: ProducerReports,
     /// The last log entry of a reply about a transaction.
     pub seen: AtomicU64,
 }
@@ -105,14 +109,32 @@ impl Context {
         Departures::of(&self.options, caller, membership, since, is_aside)
     }
 
-    /// Whether a client sees [aliases](crate::routing::aliases); `None` when the leader does not tell. A load balancer
-    /// may hide the addresses that tell its clients apart, so they see none.
-    pub async fn has_aliases(&self, caller: &Caller, are_needed: bool) -> Option<bool> {
-        if self.cluster.feature_level() < INLINE_FROM || self.options.is_balanced(&caller.listener)
-        {
+    /// The terms on which a producer with this need may write inline now.
+    pub(crate) fn inline_access(&self, need: RouteNeed) -> InlineAccess {
+        let equal_part = self.cluster.inline_terms().rate;
+        let rate =
+            self.producers.reports.granted().filter(|_| equal_part > 0).unwrap_or(equal_part);
+        InlineAccess { rate, length_max: inline_length_max(self.cluster.feature_level()), need }
+    }
+
+    /// Whether a client of these topics sees [aliases](crate::routing::aliases); `None` when the leader does not tell. A load
+    /// balancer may hide the addresses that tell its clients apart, so they see none.
+    pub async fn has_aliases(
+        &self,
+        caller: &Caller,
+        topics: &[TopicId],
+        are_needed: bool,
+    ) -> Option<bool> {
+        let level = self.cluster.feature_level();
+        if level < INLINE_FROM || self.options.is_balanced(&caller.listener) {
             return None;
         }
-        let asked = self.control.has_aliases(client_hash(caller), are_needed);
+        let asked = async {
+            if level < LONG_INLINE_FROM {
+                return self.control.ask(queries::aliases(client_hash(caller), are_needed)).await;
+            }
+            self.control.has_aliases(alias_keys(caller, topics, are_needed), are_needed).await
+        };
         tokio::time::timeout(limits::ALIASES_QUERY_TIMEOUT, asked).await.ok()?.ok()
     }
 
@@ -182,6 +204,8 @@ impl Context {
         {
             self.cluster.set_feature_level(level);
         }
+        let is_even = self.cluster.feature_level() >= EVEN_LEADERS_FROM;
+        self.placements.is_even.store(is_even, Ordering::Relaxed);
         let configs = self.control.entity_configs().await?;
         self.groups.configure(&configs);
         self.cluster.configure(&configs);

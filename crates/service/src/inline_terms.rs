@@ -10,7 +10,7 @@ const VOTERS_MIN: usize = 3;
 /// See the module. The default has the route off.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct InlineTerms {
-    /// Bytes per second.
+    /// The bytes per second that it has without a grant.
     pub rate: u64,
     /// Whether `standard` topics use the route.
     includes_standard: bool,

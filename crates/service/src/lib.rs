@@ -14,7 +14,7 @@
 //! | `service` | the operations on records, offsets, topics, configs and groups |
 //! | [`security`], [`configs`] | stored credentials and quotas; the configs of each kind of resource |
 //! | [`share`] | sessions, cursors and offers of share groups |
-//! | `context`, [`cluster_settings`], `inline_terms`, [`budgets`] | the parts of a broker; defaults of topic configs; the use of the inline route; the memory of requests and responses |
+//! | `context`, `producer_reports`, [`cluster_settings`], `inline_terms`, [`budgets`] | the parts of a broker; its reports to the leader; defaults of topic configs; the use of the inline route; the memory of requests and responses |
 //! | [`pushed_metrics`] | metrics of clients |
 //! | `service_error` | the errors of operations |
 //! | `partition_reader` | the reads of operations, over all topics |
@@ -40,6 +40,7 @@ mod options;
 mod partition_reader;
 mod pauses;
 mod producer_ids;
+mod producer_reports;
 pub mod pushed_metrics;
 mod record_check;
 pub mod records;

@@ -372,3 +372,6 @@ const _: () = assert!(
 
 /// The producers whose denied sequences a broker remembers, each on one partition: about 2 MiB.
 pub const DENIED_PRODUCERS_MAX: usize = 10_000;
+
+/// The topics by which the leader recognises a client with aliases.
+pub const ALIAS_TOPICS_MAX: usize = 32;

@@ -8,7 +8,7 @@ use ottla_format::state::ExtentLocation;
 use ottla_model::{BrokerEpoch, Offset, PartitionId};
 
 use super::State;
-use crate::limits::EXTENT_PAGE_INLINE_BYTES_MAX;
+use crate::limits::MOVE_PAGE_BYTES_MAX;
 use crate::semantics::EXTENT_INLINE_OVERHEAD_BYTES;
 
 impl State {
@@ -20,17 +20,37 @@ impl State {
 
     /// Whether the inline route is on.
     pub fn is_inline_enabled(&self) -> bool {
-        self.entity_configs.entry().is_some_and(|configs| InlineConfigs::new(configs).is_enabled)
+        self.inline_configs().is_enabled
+    }
+
+    /// The configs of the inline route.
+    pub fn inline_configs(&self) -> InlineConfigs {
+        self.entity_configs.entry().map_or(InlineConfigs::DEFAULT, InlineConfigs::new)
+    }
+
+    /// The bytes of all inline extents, each with its overhead.
+    pub fn inline_weight(&self) -> u64 {
+        self.tracker.inline_weight()
+    }
+
+    /// The partition and base offset of the inline extent that a move would reach last.
+    pub fn last_inline_extent(&self) -> Option<(PartitionId, Offset)> {
+        self.tracker.inline.last()
+    }
+
+    /// Whether an inline extent has this partition and base offset.
+    pub fn has_inline_extent(&self, place: (PartitionId, Offset)) -> bool {
+        self.tracker.inline.hash(place).is_some()
     }
 
     /// The inline extents behind a partition and base offset. The page ends with the one that reaches `bytes_max` or
-    /// [`EXTENT_PAGE_INLINE_BYTES_MAX`]. Visits no other extent.
+    /// [`MOVE_PAGE_BYTES_MAX`]. Visits no other extent.
     pub fn inline_extents(
         &self,
         after: Option<(PartitionId, Offset)>,
         bytes_max: u64,
     ) -> InlinePage {
-        let mut left = bytes_max.min(EXTENT_PAGE_INLINE_BYTES_MAX);
+        let mut left = bytes_max.min(MOVE_PAGE_BYTES_MAX);
         let mut page = InlinePage::default();
         for (partition, offset) in self.tracker.inline.after(after) {
             if left == 0 {

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ottla_format::state::{
-    BrokerStatus, EXTENT_INLINE_BYTES_MAX, ExtentEntry, ExtentLocation, ObjectStatus, StateKey,
+    BrokerStatus, ExtentEntry, ExtentLocation, ObjectStatus, StateKey, inline_length_max,
 };
 use ottla_model::{BrokerAuthor, GroupNumber, ObjectId, Offset};
 use thiserror::Error;
@@ -273,7 +273,9 @@ fn extents(state: &State) -> Result<(), Violation> {
         }
         let fits = |extent: &&ExtentEntry| match &extent.location {
             ExtentLocation::Object { .. } => true,
-            ExtentLocation::Inline(bytes) => (1..=EXTENT_INLINE_BYTES_MAX).contains(&bytes.len()),
+            ExtentLocation::Inline(bytes) => {
+                (1..=inline_length_max(state.feature_level())).contains(&bytes.len())
+            }
         };
         if let Some(extent) = partition.extents.iter().find(|extent| !fits(extent)) {
             let bytes = extent.inline_bytes();

@@ -22,6 +22,9 @@ pub const EXTENT_PAGE_MAX: usize = 1_024;
 /// in the answer, whatever a reader wants of them.
 pub const EXTENT_PAGE_INLINE_BYTES_MAX: u64 = 1 << 20;
 
+/// A page of a move ends with the extent that brings its bytes to this.
+pub const MOVE_PAGE_BYTES_MAX: u64 = 2 << 20;
+
 /// How many changed keys the state remembers for the checkpoint before it gives up on telling
 /// them apart and has the whole checkpoint rewritten: a checkpoint that stalls never grows memory.
 pub const DIRTY_KEYS_MAX: usize = 1_000_000;

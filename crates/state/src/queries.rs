@@ -78,6 +78,8 @@ impl State {
             | Query::Quorum
             | Query::ProveStore
             | Query::Aliases { .. }
+            | Query::TopicAliases { .. }
+            | Query::ReportProducers(_)
             | Query::AwaitArchive
             | Query::Archived(_)
             | Query::ArchivedUpTo(_)
@@ -163,6 +165,9 @@ impl State {
             }
             Query::InlineExtents { after, bytes_max } => {
                 QueryResult::InlineExtents(self.inline_extents(*after, *bytes_max))
+            }
+            Query::AppliedInlineExtents { after, .. } => {
+                QueryResult::InlineExtents(self.inline_extents(*after, u64::MAX))
             }
             Query::FindProducers(ids) => QueryResult::Producers(self.find_producers(ids)),
             Query::Transactions { after, only_open } => {

@@ -23,7 +23,7 @@
 
 pub use ottla_format::feature_level::{
     DEPARTURES_FROM, GROUP_CONFIG_TABLE_FROM, HISTORIES_FROM, LOADS_ARE_USES_FROM,
-    LOSS_EMPTIES_GROUPS_FROM, OLD_DUPLICATES_FROM, REAL_AGES_FROM, REWRITES_FROM,
+    LONG_INLINE_FROM, LOSS_EMPTIES_GROUPS_FROM, OLD_DUPLICATES_FROM, REAL_AGES_FROM, REWRITES_FROM,
     SECURITY_TABLES_FROM,
 };
 pub use ottla_format::limits::{
@@ -37,16 +37,30 @@ pub use ottla_format::limits::{
     TOPIC_CONFIG_VALUE_BYTES_MAX, TOPIC_CONFIGS_BYTES_MAX, TRANSACTIONAL_ID_BYTES_MAX,
 };
 pub use ottla_format::state::{
-    EXTENT_INLINE_BYTES_MAX, EXTENT_INLINE_OVERHEAD_BYTES, RECENT_BATCHES,
+    EXTENT_INLINE_BYTES_MAX, EXTENT_INLINE_OVERHEAD_BYTES, LONG_INLINE_BYTES_MAX, RECENT_BATCHES,
+    inline_length_max,
 };
 use ottla_model::FeatureLevel;
 
 /// From this level on, committed offsets are kept with the time of their commit.
 pub const COMMIT_TIMES_FROM: FeatureLevel = FeatureLevel(6);
 
-/// The most bytes of all inline extents, each with its overhead: ten seconds at the cluster's default rate. Beyond it
-/// flushes are declined.
+/// The most bytes of all inline extents, each with its overhead. Beyond it flushes are declined.
 pub const INLINE_BYTES_MAX: u64 = 64 << 20;
+
+/// From [`LONG_INLINE_FROM`] on, this and [`MARKERS_INLINE_BYTES_MAX`] are higher by so many bytes.
+pub const INLINE_BYTES_ADDED: u64 = 48 << 20;
+
+/// The part of [`INLINE_BYTES_ADDED`] that a feature level has.
+pub fn inline_bytes_added(level: FeatureLevel) -> u64 {
+    if level >= LONG_INLINE_FROM { INLINE_BYTES_ADDED } else { 0 }
+}
+
+const _: () = assert!(
+    INLINE_BYTES_MAX + INLINE_BYTES_ADDED + (1 << 20)
+        < ottla_format::snapshot::SNAPSHOT_BLOCK_BYTES_MAX as u64,
+    "one chunk of extents can have all inline bytes, and fits a block of a snapshot"
+);
 
 /// The number of deleted topics that are remembered, so that a repeated create command does not
 /// bring one back. A repetition follows within a request's time-out, in which no cluster deletes so
@@ -323,6 +337,11 @@ mod tests {
         assert_eq!(numbers, [100_000, 250_000, 24_576]);
         let jobs = [STORED_JOBS_MAX, JOB_NAME_BYTES_MAX, JOB_DATA_BYTES_MAX, JOB_FAILURE_BYTES_MAX];
         assert_eq!(jobs, [1_000, 255, 32_768, 1_024]);
+    }
+
+    #[test]
+    fn the_bounds_of_long_inline_batches_are_those_of_level_15() {
+        assert_eq!((LONG_INLINE_BYTES_MAX, INLINE_BYTES_ADDED), (1_048_588, 50_331_648));
     }
 
     #[test]

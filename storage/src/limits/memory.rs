@@ -40,13 +40,14 @@ pub const MERGE_WINDOWS_BYTES: ScaledBound = ScaledBound::new(33 << 20, MERGE_RE
 pub const MERGE_WINDOW_FLOOR: ScaledBound = ScaledBound::new(32 << 10, MERGE_WINDOW_MIN as usize);
 
 /// The output of a merge, which ends with the extent that passes its size.
-const MERGE_OUTPUT_BYTES: usize = (MERGED_OBJECT_BYTES + OUTPUT_EXCESS_BYTES) as usize;
+pub const MERGE_OUTPUT_BYTES: usize = (MERGED_OBJECT_BYTES + OUTPUT_EXCESS_BYTES) as usize;
 
 /// The outputs of a merge: one that grows, and those in flight. At the small end, only small outputs overlap.
 pub const MERGE_OUTPUTS_BYTES: ScaledBound =
     ScaledBound::new(MERGE_OUTPUT_BYTES, 5 * MERGE_OUTPUT_BYTES);
 
-/// The keys of one key compaction, out of [`MERGE_OUTPUTS_BYTES`]: 0.8 to 6.7 million. More keys take more rounds.
+/// The keys of one key compaction, out of [`MERGE_OUTPUTS_BYTES`]: 0.8 to 6.7 million. More keys take more passes, whose
+/// marks of replaced records have as many bytes again at most.
 pub const KEY_MAP_BYTES: ScaledBound = ScaledBound::new(16 << 20, 128 << 20);
 
 /// The outputs of a key compaction. Its CPU is slower than one upload.

@@ -84,6 +84,12 @@ pub const MERGE_READ_BYTES: u64 = 144 << 20;
 /// Windows that a merge requests before it needs them.
 pub const MERGE_READS_AHEAD: usize = 16;
 
+/// The same on a remote store while there is memory. With small inputs and requests of a second, 16 are 26 MB/s.
+pub const MERGE_READS_AHEAD_MAX: usize = 48;
+
+/// An output refers to the records of a batch of this length in their window, and copies shorter ones.
+pub const SHARED_BATCH_BYTES_MIN: usize = 8 << 10;
+
 /// The smallest window: most objects of a merge with many inputs are smaller.
 pub const MERGE_WINDOW_MIN: u64 = 64 << 10;
 
@@ -141,8 +147,17 @@ const _: () = assert!(
 
 // ---- Moving inline records ---------------------------------------------------------------------
 
-/// The time between two moves. Each costs a PUT, and an extent for every partition with inline records.
+/// The longest time between two moves. Each costs a PUT, and an extent for every partition with inline records.
 pub const MOVE_INTERVAL: Duration = Duration::from_secs(2);
+
+/// A move follows sooner when so many bytes have gathered by then. Its objects end at this size, and are uploaded together.
+pub const MOVE_OBJECT_BYTES: u64 = 16 << 20;
+
+/// They also end with so many extents. Markers lie between other extents, so each has one of its own.
+pub const MOVE_OBJECT_EXTENTS: usize = 8_192;
+
+/// The bytes that a move reads before it uploads them.
+pub const MOVE_READ_BYTES: u64 = 64 << 20;
 
 /// A process whose moves fail keeps the lease for this time. Another one may reach the store, but the control plane
 /// remembers only the last leases.

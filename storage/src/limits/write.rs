@@ -54,9 +54,13 @@ pub const SEAL_BYTES_WORTHWHILE: usize = 1 << 20;
 /// An inline flush up to this size costs less than a PUT: so many bytes between zones have the price of one.
 pub const INLINE_FLUSH_BYTES_SMALL: usize = 50_000;
 
-/// Bytes that wait for the next inline flush, and so the largest one: half of an append to a follower. Later batches go
-/// into an object.
-pub const INLINE_QUEUE_BYTES_MAX: usize = 512 << 10;
+/// The inline bytes per second of a broker's producers that are not known to wait. It carries one untuned Java producer of
+/// 10,000 small records a second.
+pub const INLINE_SMALL_RATE_MAX: u64 = 2 << 20;
+
+/// Bytes that wait for the next inline flush, and so the largest one: two batches of Kafka's default maximum fit. Later
+/// batches go into an object.
+pub const INLINE_QUEUE_BYTES_MAX: usize = 3 << 20;
 
 /// One part in this many of the inline queue and of the inline budget is kept for `low-latency` topics.
 pub const INLINE_RESERVED_PARTS: usize = 8;

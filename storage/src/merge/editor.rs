@@ -14,7 +14,7 @@ use ottla_wire::decompress::Scratch;
 use ottla_wire::records::PlainRecords;
 
 use super::batches::FinalBatch;
-use super::cleaner::PartitionCleaner;
+use super::cleaner::{KeysEnd, PartitionCleaner};
 use super::key_map::KeyMap;
 use crate::limits::EDITED_BATCH_BYTES_MAX;
 
@@ -41,14 +41,52 @@ pub(super) struct BatchEdit {
 }
 
 impl BatchEditor {
-    /// The first pass of key compaction. Returns `false` where it ends.
-    pub fn note_keys(&mut self, partition: PartitionId, batches: &[FinalBatch]) -> bool {
+    /// The memory of the keys, and of the marks of replaced records.
+    pub fn key_bytes(&self) -> usize {
+        self.keys.as_ref().map_or(0, KeyMap::bytes) + self.marks_bytes()
+    }
+
+    fn marks_bytes(&self) -> usize {
+        self.cleaners.values().map(|cleaner| cleaner.replaced.bytes()).sum()
+    }
+
+    /// Marks the records that the keys replace. `false`: the marks of all partitions would exceed `bytes_max`.
+    pub fn mark_replaced(
+        &mut self,
+        partition: PartitionId,
+        batches: &[FinalBatch],
+        bytes_max: usize,
+    ) -> bool {
+        let left = bytes_max.saturating_sub(self.marks_bytes());
+        let (keys, cleaner) = self
+            .keys
+            .as_ref()
+            .zip(self.cleaners.get_mut(&partition))
+            .expect("the partition is compacted");
+        let bytes_max = cleaner.replaced.bytes() + left;
+        batches.iter().all(|batch| {
+            let records = PlainRecords::read(
+                &batch.header(),
+                &batch.records,
+                EDITED_BATCH_BYTES_MAX,
+                &mut self.scratch,
+            );
+            cleaner.mark(keys, batch, records.as_ref(), bytes_max)
+        })
+    }
+
+    /// The first pass of key compaction.
+    pub fn note_keys(
+        &mut self,
+        partition: PartitionId,
+        batches: &[FinalBatch],
+    ) -> Result<(), KeysEnd> {
         let (keys, cleaner) = self
             .keys
             .as_mut()
             .zip(self.cleaners.get_mut(&partition))
             .expect("the partition is compacted");
-        batches.iter().all(|batch| {
+        batches.iter().try_for_each(|batch| {
             let records = PlainRecords::read(
                 &batch.header(),
                 &batch.records,
@@ -63,6 +101,9 @@ impl BatchEditor {
     pub fn edit(&mut self, edit: &BatchEdit, mut batch: FinalBatch) -> Option<FinalBatch> {
         let header = batch.header();
         let mut cleaning = self.cleaners.get_mut(&edit.partition).zip(self.keys.as_ref());
+        if let Some((cleaner, _)) = &mut cleaning {
+            cleaner.replaced.enter_batch(header.record_count);
+        }
         if batch.last_offset() < edit.log_start
             || cleaning.as_mut().is_some_and(|(cleaner, _)| !cleaner.keeps_batch(&batch))
         {
@@ -70,14 +111,9 @@ impl BatchEditor {
         }
         let trimmed = (edit.log_start.0 - header.base_offset).max(0) as i32;
         let may_remove = trimmed > 0 || cleaning.is_some();
-        let wanted = edit
-            .layout
-            .codec
-            .map(codec_and_level)
-            .filter(|(codec, _)| Ok(*codec) != header.compression());
         if header.is_control() {
             return Some(FinalBatch { max_timestamp: TimestampMs(header.max_timestamp), ..batch });
-        } else if !may_remove && wanted.is_none() {
+        } else if !may_remove && other_codec(edit.layout, &header).is_none() {
             return Some(batch);
         }
         let Some(records) =
@@ -89,11 +125,13 @@ impl BatchEditor {
         };
         let (mut plain, mut record_count, mut latest) =
             (Vec::with_capacity(batch.records.len()), 0, None);
-        for record in records.iter().filter(|record| record.offset_delta >= trimmed) {
+        for (at, record) in
+            records.iter().enumerate().filter(|(_, record)| record.offset_delta >= trimmed)
+        {
             let offset = Offset(header.base_offset).plus(record.offset_delta.into());
             if cleaning
                 .as_mut()
-                .is_none_or(|(cleaner, keys)| cleaner.keeps_record(keys, offset, &record))
+                .is_none_or(|(cleaner, keys)| cleaner.keeps_record(keys, (at, offset), &record))
             {
                 record.put((record.offset_delta - trimmed).unsigned_abs(), &mut plain);
                 record_count += 1;
@@ -116,22 +154,39 @@ impl BatchEditor {
             record_count,
             ..header
         };
-        let room = edit.layout.batch_bytes_max.saturating_sub(BATCH_HEADER_BYTES);
+        Some(self.pack(edit.layout, batch, remainder, plain))
+    }
+
+    /// The batch with a new header and these records, in the topic's codec if that fits. It stays as it is if nothing changes.
+    fn pack(
+        &mut self,
+        layout: TopicLayout,
+        batch: FinalBatch,
+        remainder: BatchHeader,
+        plain: Vec<u8>,
+    ) -> FinalBatch {
+        let header = batch.header();
+        let is_cut = remainder.base_offset > header.base_offset
+            || remainder.record_count < header.record_count;
+        let room = layout.batch_bytes_max.saturating_sub(BATCH_HEADER_BYTES);
         let room = room.clamp(batch.records.len(), batch.records.len() + self.growth_left);
-        let recoded = wanted
+        let recoded = other_codec(layout, &header)
             .map(|wanted| packed(wanted, plain.clone()))
             .filter(|(_, body)| body.len() <= room);
         let (codec, body) = match (recoded, header.compression()) {
             (Some(recoded), _) => recoded,
-            (None, Ok(own)) if trimmed > 0 || record_count < header.record_count => {
-                packed((own, None), plain)
-            }
-            (None, _) => return Some(batch),
+            (None, Ok(own)) if is_cut => packed((own, None), plain),
+            (None, _) => return batch,
         };
         self.growth_left =
             self.growth_left.saturating_sub(body.len().saturating_sub(batch.records.len()));
-        Some(FinalBatch { head: remainder.for_body(codec, &body), records: body.into(), ..batch })
+        FinalBatch { head: remainder.for_body(codec, &body), records: body.into(), ..batch }
     }
+}
+
+/// The topic's codec with its level, unless a batch has that codec.
+fn other_codec(layout: TopicLayout, header: &BatchHeader) -> Option<(Compression, Option<i32>)> {
+    layout.codec.map(codec_and_level).filter(|(codec, _)| Ok(*codec) != header.compression())
 }
 
 fn packed((codec, level): (Compression, Option<i32>), plain: Vec<u8>) -> (Compression, Vec<u8>) {

@@ -14,10 +14,14 @@ use ottla_wire::batch::{self, BATCH_HEADER_BYTES};
 use tokio::task::{JoinSet, yield_now};
 
 use super::batches::{FinalBatch, final_batches};
+use super::held::HeldInputs;
 use super::outcomes::Outcomes;
 use super::windows::{ReadWindow, range_of, windows_of};
 use super::{MergeError, MergeParts, input_of, is_damage};
-use crate::limits::{MERGE_CHUNK_BYTES, MERGE_READS_AHEAD};
+use crate::limits::{
+    MERGE_CHUNK_BYTES, MERGE_OUTPUT_BYTES, MERGE_OUTPUTS_BYTES, MERGE_READS_AHEAD,
+    MERGE_READS_AHEAD_MAX, MERGE_WINDOWS_BYTES,
+};
 use crate::time_index::limits::PART_BYTES_MIN;
 use crate::time_index::read_time_index;
 
@@ -37,6 +41,7 @@ pub(super) struct Inputs<'a> {
     time_indexes: BTreeMap<u32, TimeIndex>,
     /// Bytes of extents since the thread was last yielded to other tasks.
     bytes_since_yield: u64,
+    held: HeldInputs,
 }
 
 impl<'a> Inputs<'a> {
@@ -53,7 +58,36 @@ impl<'a> Inputs<'a> {
             unverified,
             time_indexes,
             bytes_since_yield: 0,
+            held: HeldInputs::default(),
         }
+    }
+
+    /// The same, whose memory counts with that of earlier merges.
+    pub fn counted_in(self, held: HeldInputs) -> Self {
+        Self { held, ..self }
+    }
+
+    /// Whether outputs may refer to the windows of these extents. They would also keep the bytes between the extents, and a
+    /// small node has no memory for the rest of a window.
+    pub fn can_be_shared(&self, extents: &[PlannedExtent]) -> bool {
+        let windows = self.unrequested.as_slice().iter();
+        let read: u64 = windows.map(|window| window.range.end - window.range.start).sum();
+        let used: u64 = extents.iter().map(|planned| u64::from(planned.length)).sum();
+        used >= read / 4 * 3 && self.spare_bytes() >= MERGE_WINDOWS_BYTES.at(self.parts.memory)
+    }
+
+    /// The memory of outputs beyond one that grows and one in flight.
+    fn spare_bytes(&self) -> usize {
+        MERGE_OUTPUTS_BYTES.at(self.parts.memory).saturating_sub(2 * MERGE_OUTPUT_BYTES)
+    }
+
+    /// Whether the next window is requested now. A directory has no latency to hide.
+    fn reads_ahead(&self) -> bool {
+        let Some(next) = self.unrequested.as_slice().first() else { return false };
+        let room = MERGE_WINDOWS_BYTES.at(self.parts.memory) + self.spare_bytes() / 2;
+        let fits = self.held.bytes() + (next.range.end - next.range.start) <= room as u64;
+        let may_exceed = fits && self.parts.store.charges_for_requests();
+        self.in_flight.len() < if may_exceed { MERGE_READS_AHEAD_MAX } else { MERGE_READS_AHEAD }
     }
 
     /// Reads the time indexes of merged objects, some at the same time. An extent that is shorter than a part
@@ -73,7 +107,7 @@ impl<'a> Inputs<'a> {
                 (input, object.id, keys::object(*cluster, &object.name), object.size)
             })
             .collect();
-        for together in indexed.chunks(MERGE_READS_AHEAD) {
+        for together in indexed.chunks(MERGE_READS_AHEAD_MAX) {
             let reads = together
                 .iter()
                 .map(|(.., key, size)| read_time_index(&**store, key, *size, ReadCause::Merge));
@@ -134,7 +168,7 @@ impl<'a> Inputs<'a> {
             let Some(next) = next.ok().filter(|next| *next <= end) else { break };
             slice.extend_from_slice(&self.read_range(planned.input, body..next).await?);
         }
-        Ok(slice.freeze())
+        Ok(self.held.hold(slice.freeze()))
     }
 
     /// Reads the bytes of an extent. Extents come in their order; some may be left out.
@@ -157,7 +191,7 @@ impl<'a> Inputs<'a> {
             bytes.reserve(length - bytes.len());
             bytes.extend_from_slice(&part);
         }
-        Ok(bytes.freeze())
+        Ok(self.held.hold(bytes.freeze()))
     }
 
     /// The first bytes of a range, as many as their window has.
@@ -186,13 +220,14 @@ impl<'a> Inputs<'a> {
 
     /// Requests further windows, and waits for the oldest.
     async fn receive(&mut self) -> Option<()> {
-        while self.in_flight.len() < MERGE_READS_AHEAD
+        while self.reads_ahead()
             && let Some(window) = self.unrequested.next()
         {
             let name = self.plan.inputs.get(window.input as usize)?.name;
             let (store, key) =
                 (Arc::clone(&self.parts.store), keys::object(self.parts.cluster, &name));
             let (mut task, ReadWindow { range, is_first, .. }) = (JoinSet::new(), window.clone());
+            let buffer = self.held.reserve(range.end - range.start);
             task.spawn(async move {
                 let bytes = store.get_range(&key, range.clone(), ReadCause::Merge).await?;
                 if bytes.len() as u64 != range.end - range.start {
@@ -201,7 +236,7 @@ impl<'a> Inputs<'a> {
                     verify_header(&*store, key, &name, (range.start == 0).then_some(&bytes))
                         .await?;
                 }
-                Ok(bytes)
+                Ok(buffer.fill(bytes))
             });
             self.in_flight.push_back((window, task));
         }

@@ -30,6 +30,12 @@ impl KeyMap {
         Self { slots: vec![0; length], room: length * 4 / 5, secret }
     }
 
+    /// Removes all keys.
+    pub fn clear(&mut self) {
+        self.slots.fill(0);
+        self.room = self.slots.len() * 4 / 5;
+    }
+
     pub fn bytes(&self) -> usize {
         size_of_val(&self.slots[..])
     }

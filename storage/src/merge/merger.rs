@@ -7,10 +7,8 @@ use ottla_jobs::JobProgress;
 use ottla_model::{JobOutput, Offset};
 use tokio::time::Instant;
 
-use super::cleaner::PartitionCleaner;
 use super::editor::{BatchEdit, BatchEditor};
 use super::input::Inputs;
-use super::key_map::KeyMap;
 use super::outputs::OpenOutputs;
 use super::uploads::OutputUploads;
 use super::{MergeError, MergeLease, MergeParts, joined};
@@ -83,8 +81,7 @@ impl Merger {
             // The keys take their memory from the outputs.
             uploads.finish().await?;
             Box::pin(self.note_keys(assigned, &mut editor)).await?;
-            room = COMPACTION_OUTPUTS_BYTES_MAX
-                .min(room - editor.keys.as_ref().map_or(0, KeyMap::bytes));
+            room = COMPACTION_OUTPUTS_BYTES_MAX.min(room - editor.key_bytes());
             let end = |planned: &PlannedExtent| {
                 Some(editor.cleaners.get(&planned.partition)?.progress.clean_until)
             };
@@ -116,43 +113,6 @@ impl Merger {
         Ok(())
     }
 
-    /// The first pass of key compaction.
-    async fn note_keys(
-        &self,
-        assigned: &MergeAssignment,
-        editor: &mut BatchEditor,
-    ) -> Result<(), MergeError> {
-        let MergeAssignment { plan, compactions, .. } = assigned;
-        let is_dirty = |planned: &PlannedExtent| {
-            compactions
-                .get(&planned.partition)
-                .is_some_and(|compaction| planned.last_offset >= compaction.dirty_from)
-        };
-        let dirty: Vec<PlannedExtent> = plan.extents.iter().copied().filter(is_dirty).collect();
-        let records = dirty
-            .iter()
-            .map(|planned| planned.last_offset.0.abs_diff(planned.base_offset.0) + 1)
-            .sum();
-        let keys = editor.keys.insert(KeyMap::new(records, self.key_map_bytes, &self.parts.random));
-        editor.cleaners = compactions
-            .iter()
-            .map(|(id, planned)| (*id, PartitionCleaner::new(*id, *planned, keys)))
-            .collect();
-        let mut inputs = Inputs::new(&self.parts, plan, &dirty);
-        for mut rest in dirty {
-            while let Some((slice, batches)) = inputs.next_slice(&mut rest).await? {
-                self.progress.note();
-                if !off_thread(editor, move |editor| editor.note_keys(slice.partition, &batches))
-                    .await?
-                {
-                    editor.cleaners.retain(|id, _| *id <= slice.partition);
-                    return Ok(());
-                }
-            }
-        }
-        Ok(())
-    }
-
     /// Writes the remaining records of these extents.
     async fn copy(
         &self,
@@ -160,7 +120,9 @@ impl Merger {
         editor: &mut BatchEditor,
         mut outputs: OpenOutputs<'_>,
     ) -> Result<(), MergeError> {
-        let mut inputs = Inputs::new(&self.parts, &assigned.plan, extents);
+        let mut inputs =
+            Inputs::new(&self.parts, &assigned.plan, extents).counted_in(outputs.held());
+        let can_share = inputs.can_be_shared(extents);
         let is_compaction = editor.keys.is_some();
         // Key compaction sees the time of each record.
         if !is_compaction {
@@ -174,7 +136,10 @@ impl Merger {
             editor.growth_left = EXTENT_GROWTH_BYTES_MAX;
             while let Some((mut slice, mut batches)) = inputs.next_slice(&mut rest).await? {
                 self.progress.note();
-                if is_compaction || layout.codec.is_some() || slice.base_offset < log_start {
+                let is_edited =
+                    is_compaction || layout.codec.is_some() || slice.base_offset < log_start;
+                object.shares_batches = can_share && !is_edited;
+                if is_edited {
                     let edit = BatchEdit { partition, log_start, layout };
                     let edit_all = move |editor: &mut BatchEditor| {
                         batches.into_iter().filter_map(|batch| editor.edit(&edit, batch)).collect()
@@ -208,7 +173,7 @@ impl Merger {
 }
 
 /// Runs the editor off the threads that serve clients.
-async fn off_thread<T: Send + 'static>(
+pub(super) async fn off_thread<T: Send + 'static>(
     editor: &mut BatchEditor,
     work: impl FnOnce(&mut BatchEditor) -> T + Send + 'static,
 ) -> Result<T, MergeError> {

@@ -17,7 +17,7 @@
 //! An output holds the records in the order of partitions and offsets, with final headers: a reader takes
 //! them as they are. It ends at a size that still fits into memory, so one request writes it, and the store
 //! never has a half-written one. Each attempt has a key of its own, as with every object. Several outputs are in
-//! flight while the next one is read.
+//! flight while the next one is read. Long batches are not copied: an output refers to them in their windows (`held`).
 //!
 //! Extents of an output have some MiB each. The list of extents in the control plane is thus the index
 //! of a merged object, too. For look-ups by time, an output also has a time index of smaller parts.
@@ -27,7 +27,7 @@
 //! # Removing records
 //!
 //! A merge leaves out the records below a log start, and applies `compression.type` (`editor`). Key compaction is a
-//! merge that also leaves out replaced records (`cleaner`).
+//! merge that also leaves out replaced records (`key_passes`, `cleaner`).
 //!
 //! # Commit
 //!
@@ -43,8 +43,10 @@
 mod batches;
 mod cleaner;
 mod editor;
+mod held;
 mod input;
 mod key_map;
+mod key_passes;
 mod lease;
 mod merger;
 mod mover;
@@ -52,6 +54,7 @@ mod outcomes;
 mod output;
 mod outputs;
 mod remains;
+mod replaced;
 mod replacement;
 mod task;
 #[cfg(test)]

@@ -3,21 +3,27 @@
 //! It is a merge whose inputs come from the state. Its objects have level 0, so the next merge joins their extents with
 //! their neighbours in brokers' objects. It is a job of its own, without a pause: a merge can take minutes,
 //! and the controllers hold few inline bytes.
+//!
+//! A move reads all records first, from the controller in its zone. It then waits once for the archive, and uploads its objects
+//! together. So its time hardly grows with its records.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use ottla_control_api::{
-    InlineExtent, MERGED_OBJECT_BYTES, MoveControl, OutputLimit, PlannedExtent, retry,
-};
+use ottla_control_api::{InlineExtent, MoveControl, PlannedExtent};
+use ottla_format::state::EXTENT_INLINE_OVERHEAD_BYTES;
 use ottla_jobs::{Job, JobError, JobKind, JobRun, JobStep, JobTerms};
-use ottla_model::BytePosition;
+use ottla_model::{AppliedIndex, BytePosition, Offset, PartitionId};
 use tokio::time::Instant;
 
 use super::output::MergedObject;
-use super::uploads::upload_output;
+use super::uploads::OutputUploads;
 use super::{MergeError, MergeLease, MergeParts, Merger};
-use crate::limits::{JOB_STALL_MAX, MERGE_COMMIT_TIME, MOVE_INTERVAL, MOVE_LEASE_MIN};
+use crate::limits::{
+    JOB_STALL_MAX, MOVE_INTERVAL, MOVE_LEASE_MIN, MOVE_OBJECT_BYTES, MOVE_OBJECT_EXTENTS,
+    MOVE_READ_BYTES,
+};
 
 /// The move. Without it on any node, the controllers fill with inline records, and then decline further ones.
 pub fn move_job(parts: MergeParts, control: Arc<dyn MoveControl>) -> JobKind {
@@ -33,6 +39,7 @@ pub fn move_job(parts: MergeParts, control: Arc<dyn MoveControl>) -> JobKind {
         control: Arc::clone(&control),
         lease: None,
         has_failed: false,
+        last_began: None,
     })
 }
 
@@ -42,6 +49,7 @@ struct MoveJob {
     lease: Option<MergeLease>,
     /// The last move failed, and may have left an upload.
     has_failed: bool,
+    last_began: Option<Instant>,
 }
 
 #[async_trait]
@@ -63,9 +71,19 @@ impl Job for MoveJob {
 
     async fn step(&mut self, run: &mut JobRun) -> Result<JobStep, JobError> {
         let lease = MergeLease::of_run(run, &mut self.lease).ok_or(JobError::LeaseOver)?;
+        let began = Instant::now();
         let moved = move_all(&self.merger, &*self.control, lease).await;
         self.has_failed = moved.is_err();
-        Ok(moved.map(|()| JobStep::Idle)?)
+        let gathered_in = self.last_began.replace(began).map_or(MOVE_INTERVAL, |last| began - last);
+        // The time in which the next object gathers at the same rate.
+        let pause = gathered_in
+            .min(2 * MOVE_INTERVAL)
+            .mul_f64(MOVE_OBJECT_BYTES as f64 / moved?.max(1) as f64);
+        if pause >= began.elapsed() + MOVE_INTERVAL {
+            return Ok(JobStep::Idle);
+        }
+        ottla_env::delay(pause.saturating_sub(began.elapsed())).await;
+        Ok(JobStep::More)
     }
 
     fn failed(&mut self, _: &JobRun, error: &JobError) {
@@ -74,7 +92,8 @@ impl Job for MoveJob {
     }
 }
 
-/// Moves the inline records that exist now. Passes once over all partitions, so that none waits for busier ones.
+/// Moves the inline records that exist now, and returns their bytes. Passes once over all partitions, so that none waits for
+/// busier ones.
 ///
 /// # Errors
 /// When it ended early. What was committed before stays.
@@ -82,31 +101,70 @@ pub async fn move_all(
     merger: &Merger,
     control: &dyn MoveControl,
     lease: &mut MergeLease,
-) -> Result<(), MergeError> {
-    let mut output: Option<MergedObject> = None;
-    let (mut after, mut has_more) = (None, true);
-    while has_more {
-        let page = control.inline_extents(after, u64::MAX).await?;
-        has_more = page.has_more && !page.extents.is_empty();
-        for extent in page.extents {
-            after = Some((extent.partition, extent.base_offset));
-            let (planned, limit) = (planned(&extent), OutputLimit(MERGED_OBJECT_BYTES));
-            if let Some(full) =
-                output.take_if(|object| limit.ends_before(object.content(), &planned))
-            {
-                commit(merger, control, lease, full).await?;
-            }
-            let object = output.get_or_insert_with(|| MergedObject::new(false));
-            if let Err(reason) = object.push(&planned, &extent.bytes) {
-                let (partition, offset) = (extent.partition, extent.base_offset);
-                tracing::error!(%partition, %offset, reason, "inline records are damaged, and stay inline");
-            }
+) -> Result<u64, MergeError> {
+    let mut pages = InlinePages {
+        control,
+        applied: control.last_applied().await?,
+        after: None,
+        has_more: true,
+    };
+    let mut uploads = OutputUploads::new(merger);
+    uploads.begin_merge(0);
+    while pages.has_more {
+        let objects = pages.next_objects().await?;
+        if !objects.is_empty() {
+            control.await_archive().await?;
         }
+        for object in objects {
+            uploads.start(lease, object, (0, BTreeSet::new())).await?;
+        }
+        uploads.finish().await?;
     }
-    match output.filter(|object| !object.is_empty()) {
-        Some(last) => commit(merger, control, lease, last).await,
-        None => Ok(()),
+    Ok(uploads.committed.bytes)
+}
+
+/// The inline extents of a state that has an entry.
+struct InlinePages<'a> {
+    control: &'a dyn MoveControl,
+    applied: AppliedIndex,
+    after: Option<(PartitionId, Offset)>,
+    has_more: bool,
+}
+
+impl InlinePages<'_> {
+    /// The next extents, about [`MOVE_READ_BYTES`] at most, as objects.
+    async fn next_objects(&mut self) -> Result<Vec<MergedObject>, MergeError> {
+        let mut objects: Vec<MergedObject> = Vec::new();
+        let mut bytes = 0;
+        while self.has_more && bytes < MOVE_READ_BYTES {
+            let page = self.control.near_inline_extents(self.applied, self.after).await?;
+            self.has_more = page.has_more && !page.extents.is_empty();
+            for extent in page.extents {
+                self.after = Some((extent.partition, extent.base_offset));
+                bytes += (extent.bytes.len() + EXTENT_INLINE_OVERHEAD_BYTES) as u64;
+                add(&mut objects, &extent);
+            }
+            // A page of markers takes milliseconds.
+            tokio::task::yield_now().await;
+        }
+        objects.retain(|object| !object.is_empty());
+        Ok(objects)
     }
+}
+
+/// Adds an extent to the last object, or to a new one.
+fn add(objects: &mut Vec<MergedObject>, extent: &InlineExtent) {
+    let has_room = |object: &mut MergedObject| {
+        let (extents, bytes) = object.content();
+        extents.len() < MOVE_OBJECT_EXTENTS && bytes < MOVE_OBJECT_BYTES
+    };
+    let mut object = objects.pop_if(has_room).unwrap_or_else(|| MergedObject::new(false));
+    object.shares_batches = true;
+    if let Err(reason) = object.push(&planned(extent), &extent.bytes) {
+        let InlineExtent { partition, base_offset: offset, .. } = extent;
+        tracing::error!(%partition, %offset, reason, "inline records are damaged, and stay inline");
+    }
+    objects.push(object);
 }
 
 fn planned(extent: &InlineExtent) -> PlannedExtent {
@@ -122,22 +180,4 @@ fn planned(extent: &InlineExtent) -> PlannedExtent {
         position,
         length,
     }
-}
-
-/// Uploads an object and has the state refer to it.
-async fn commit(
-    merger: &Merger,
-    control: &dyn MoveControl,
-    lease: &mut MergeLease,
-    object: MergedObject,
-) -> Result<(), MergeError> {
-    let bytes = object.bytes();
-    control.await_archive().await?;
-    let name = (*lease, lease.take_output());
-    let command = upload_output(&merger.parts, &merger.progress, name, object, None).await?;
-    let deadline = Instant::now() + MERGE_COMMIT_TIME;
-    retry(&merger.parts.random, Some(deadline), || control.commit_move(command.clone())).await?;
-    merger.parts.metrics.inline().moved_bytes.add(bytes);
-    merger.progress.note();
-    Ok(())
 }

@@ -16,7 +16,7 @@ use ottla_wire::batch::{with_abort_mark, with_gap_mark};
 
 use super::batches::{FinalBatch, final_batches};
 use super::outcomes::{Outcomes, TransactionOutcome};
-use crate::limits::MERGE_CHUNK_BYTES;
+use crate::limits::{MERGE_CHUNK_BYTES, SHARED_BATCH_BYTES_MIN};
 use crate::time_index::limits::{LARGE_PART_BYTES_MIN, PART_BYTES_MIN};
 
 /// An object gets its number when it is complete, because commits follow the order of the numbers.
@@ -39,6 +39,10 @@ pub(super) struct MergedObject {
     is_large: bool,
     /// The offsets after the last batch that no extent covers yet.
     gap: Option<(PlannedExtent, TopicLayout)>,
+    /// Whether it refers to the next long batches instead of copying them.
+    pub shares_batches: bool,
+    /// The bytes of the batches that it refers to.
+    shared_bytes: u64,
 }
 
 impl MergedObject {
@@ -46,7 +50,18 @@ impl MergedObject {
         // The header becomes the first chunk when the object is finished.
         let (encoder, chunks) = (ObjectEncoder::new(&UNNAMED), vec![Bytes::new()]);
         let (open, extents, parts) = Default::default();
-        Self { encoder, chunks, open, bytes: 0, extents, parts, is_large, gap: None }
+        Self {
+            encoder,
+            chunks,
+            open,
+            bytes: 0,
+            extents,
+            parts,
+            is_large,
+            gap: None,
+            shares_batches: false,
+            shared_bytes: 0,
+        }
     }
 
     pub fn is_empty(&self) -> bool {
@@ -60,6 +75,11 @@ impl MergedObject {
 
     pub fn bytes(&self) -> u64 {
         self.bytes
+    }
+
+    /// The memory that it has of its own.
+    pub fn copied_bytes(&self) -> u64 {
+        self.bytes - self.shared_bytes
     }
 
     /// Adds an extent with all its records. Nothing is added when its bytes are damaged.
@@ -171,13 +191,13 @@ impl MergedObject {
 
     fn write(&mut self, planned: &PlannedExtent, batch: &FinalBatch) -> BytePosition {
         let (header, length) = (batch.header(), batch.head.len() + batch.records.len());
-        if self.open.len() + length > MERGE_CHUNK_BYTES {
-            self.chunks.push(self.open.split().freeze());
-            self.open.reserve(length.max(MERGE_CHUNK_BYTES));
+        if self.shares_batches && length >= SHARED_BATCH_BYTES_MIN {
+            self.copy(&[&batch.head]);
+            self.chunks.extend([self.open.split().freeze(), batch.records.clone()]);
+            self.shared_bytes += batch.records.len() as u64;
+        } else {
+            self.copy(&[&batch.head, &batch.records]);
         }
-        let start = self.open.len();
-        self.open.extend_from_slice(&batch.head);
-        self.open.extend_from_slice(&batch.records);
         self.bytes += length as u64;
         let records = (header.last_offset_delta as u32).saturating_add(1);
         let summary = BatchSummary {
@@ -185,7 +205,17 @@ impl MergedObject {
             crc: header.crc,
             producer: header.producer().filter(|_| !self.is_large),
         };
-        self.encoder.push(planned.partition, &self.open[start..], summary)
+        self.encoder.push_in_pieces(planned.partition, (&batch.head, &batch.records), summary)
+    }
+
+    fn copy(&mut self, pieces: &[&[u8]]) {
+        let length: usize = pieces.iter().map(|piece| piece.len()).sum();
+        if self.open.len() + length > self.open.capacity() {
+            let full = std::mem::take(&mut self.open);
+            self.chunks.extend((!full.is_empty()).then(|| full.freeze()));
+            self.open.reserve(length.max(MERGE_CHUNK_BYTES));
+        }
+        pieces.iter().for_each(|piece| self.open.extend_from_slice(piece));
     }
 
     /// Adds parts to the index. Short neighbours in one extent become one entry.

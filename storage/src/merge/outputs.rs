@@ -8,6 +8,7 @@ use ottla_control_api::{
 };
 use ottla_model::ObjectId;
 
+use super::held::HeldInputs;
 use super::output::MergedObject;
 use super::uploads::OutputUploads;
 use super::{MergeError, MergeLease, input_of};
@@ -31,7 +32,7 @@ impl<'a> OpenOutputs<'a> {
         uploads: &'a mut OutputUploads,
         room: usize,
     ) -> Self {
-        uploads.begin_merge(plan);
+        uploads.begin_merge(plan.inputs.len());
         Self { plan, lease, uploads, is_large, room: room as u64, by_class: BTreeMap::new() }
     }
 
@@ -53,8 +54,14 @@ impl<'a> OpenOutputs<'a> {
         }
         let length = u64::from(planned.length);
         while self.bytes() + length > self.room
-            && let Some((&largest, _)) =
-                self.by_class.iter().max_by_key(|(_, (object, _))| object.bytes())
+            && let Some(largest) = self.largest()
+        {
+            self.close(largest).await?;
+        }
+        // Only an output that refers to windows can make them exceed their part of the memory.
+        while !self.uploads.until_free(self.copied_bytes() + length).await?
+            && self.copied_bytes() < self.bytes()
+            && let Some(largest) = self.largest()
         {
             self.close(largest).await?;
         }
@@ -73,6 +80,19 @@ impl<'a> OpenOutputs<'a> {
             self.close(class).await?;
         }
         Ok(())
+    }
+
+    /// The count of the windows in memory.
+    pub fn held(&self) -> HeldInputs {
+        self.uploads.held.clone()
+    }
+
+    fn largest(&self) -> Option<u8> {
+        self.by_class.iter().max_by_key(|(_, (object, _))| object.bytes()).map(|(class, _)| *class)
+    }
+
+    fn copied_bytes(&self) -> u64 {
+        self.by_class.values().map(|(object, _)| object.copied_bytes()).sum()
     }
 
     fn bytes(&self) -> u64 {

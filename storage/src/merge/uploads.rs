@@ -9,7 +9,7 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use ottla_control_api::{MergePlan, retry};
+use ottla_control_api::retry;
 use ottla_env::delay;
 use ottla_format::command::{CommitMerge, MergeOutcome};
 use ottla_format::object::ObjectHeader;
@@ -20,10 +20,11 @@ use tokio::sync::Semaphore;
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::Instant;
 
+use super::held::HeldInputs;
 use super::output::MergedObject;
 use super::{MergeError, MergeLease, MergeParts, MergeResult, Merger, joined};
 use crate::limits::{
-    MERGE_COMMIT_TIME, MERGE_UPLOAD_ATTEMPTS, MERGE_UPLOADS_MAX, UPLOAD_PAUSE_FIRST,
+    MERGE_COMMIT_TIME, MERGE_UPLOAD_ATTEMPTS, MERGE_UPLOADS_MAX, UPLOAD_PAUSE_FIRST, merge_bytes,
 };
 
 type OutputUploadResult = Result<CommitMerge, MergeError>;
@@ -39,6 +40,8 @@ pub(super) struct OutputUploads {
     /// The number of merges so far.
     merges: usize,
     pub committed: MergeResult,
+    /// The windows of the present merge, and those to which outputs refer.
+    pub held: HeldInputs,
 }
 
 struct OutputUpload {
@@ -46,6 +49,7 @@ struct OutputUpload {
     /// The number of its merge, from 1.
     merge: usize,
     bytes: u64,
+    copied_bytes: u64,
     task: JoinSet<OutputUploadResult>,
 }
 
@@ -59,16 +63,17 @@ impl OutputUploads {
             retry_turn: Arc::new(Semaphore::new(1)),
             merges: 0,
             committed: MergeResult::default(),
+            held: HeldInputs::default(),
         }
     }
 
-    /// The next outputs belong to this plan.
-    pub fn begin_merge(&mut self, plan: &MergePlan) {
+    /// The next outputs belong to a merge of so many objects.
+    pub fn begin_merge(&mut self, inputs: usize) {
         // A directory has no latency to hide, and its disk also syncs the records of producers.
         self.in_flight_max =
             if self.parts.store.charges_for_requests() { MERGE_UPLOADS_MAX } else { 1 };
         self.merges += 1;
-        self.committed.inputs += plan.inputs.len() as u64;
+        self.committed.inputs += inputs as u64;
     }
 
     /// So many of the last merges may have uploads in flight.
@@ -89,6 +94,19 @@ impl OutputUploads {
         Ok(())
     }
 
+    /// Commits outputs until windows and copies leave so many bytes of a merge's memory. `false`: none is left to commit.
+    pub async fn until_free(&mut self, bytes: u64) -> Result<bool, MergeError> {
+        loop {
+            let copies: u64 = self.in_flight.iter().map(|upload| upload.copied_bytes).sum();
+            let is_free =
+                self.held.bytes() + copies + bytes <= merge_bytes(self.parts.memory) as u64;
+            if is_free || self.in_flight.is_empty() {
+                return Ok(is_free);
+            }
+            self.commit_oldest().await?;
+        }
+    }
+
     /// Starts the upload of an output with its level and its inputs.
     pub async fn start(
         &mut self,
@@ -103,11 +121,18 @@ impl OutputUploads {
             (self.parts.clone(), object.bytes(), (*lease, lease.take_output()));
         let (mut task, turn) = (JoinSet::new(), Arc::clone(&self.retry_turn));
         let progress = self.progress.clone();
+        let copied_bytes = object.copied_bytes();
         task.spawn(async move {
-            let uploaded = upload_output(&parts, &progress, name, object, Some(&turn)).await?;
+            let uploaded = upload_output(&parts, &progress, name, object, &turn).await?;
             Ok(CommitMerge { level, inputs: inputs.into_iter().collect(), ..uploaded })
         });
-        self.in_flight.push_back(OutputUpload { job: lease.job, merge: self.merges, bytes, task });
+        self.in_flight.push_back(OutputUpload {
+            job: lease.job,
+            merge: self.merges,
+            bytes,
+            copied_bytes,
+            task,
+        });
         assert!(self.in_flight.len() <= MERGE_UPLOADS_MAX, "I-BOUND: the uploads of a merge");
         Ok(())
     }
@@ -149,19 +174,23 @@ impl OutputUploads {
             // The reply to an earlier call was lost.
             MergeOutcome::DecidedEarlier => command.extents.len() as u64,
         };
-        metrics.merge.objects.with(["written"]).inc();
-        metrics.merge.bytes.add(bytes);
+        if job == JobId::MOVE {
+            metrics.inline().moved_bytes.add(bytes);
+        } else {
+            metrics.merge.objects.with(["written"]).inc();
+            metrics.merge.bytes.add(bytes);
+        }
         Ok(())
     }
 }
 
 /// Uploads an object. Returns its commit, at level 0 and without inputs.
-pub(super) async fn upload_output(
+async fn upload_output(
     parts: &MergeParts,
     progress: &JobProgress,
     (MergeLease { job, epoch: lease, nonce, .. }, output): (MergeLease, JobOutput),
     object: MergedObject,
-    retry_turn: Option<&Semaphore>,
+    retry_turn: &Semaphore,
 ) -> OutputUploadResult {
     let origin = ObjectOrigin::Merged { job, nonce, output };
     let (payload, extents) = object.finish(&ObjectHeader { cluster: parts.cluster, origin });
@@ -177,15 +206,12 @@ async fn upload(
     progress: &JobProgress,
     origin: ObjectOrigin,
     payload: Payload,
-    retry_turn: Option<&Semaphore>,
+    retry_turn: &Semaphore,
 ) -> Result<Attempt, StoreError> {
     let MergeParts { store, cluster, random, .. } = parts;
     let mut attempt = Attempt(0);
     loop {
-        let _turn = match retry_turn {
-            Some(turn) if attempt != Attempt(0) => turn.acquire().await.ok(),
-            _ => None,
-        };
+        let _turn = if attempt == Attempt(0) { None } else { retry_turn.acquire().await.ok() };
         progress.note();
         let key = keys::object(*cluster, &ObjectName { origin, attempt });
         let error = match store.put(&key, payload.clone()).await {

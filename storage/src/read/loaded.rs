@@ -43,7 +43,9 @@ impl LoadedObjects {
     pub fn extent<'a>(&'a self, extent: &'a Extent) -> Option<LoadedExtent<'a>> {
         match &extent.bytes {
             ExtentBytes::Object(range) => self.object(&range.object).map(LoadedExtent::Object),
-            ExtentBytes::Inline(bytes) => Some(LoadedExtent::Inline(bytes)),
+            ExtentBytes::Inline(bytes) | ExtentBytes::Flushed(_, bytes) => {
+                Some(LoadedExtent::Inline(bytes))
+            }
         }
     }
 

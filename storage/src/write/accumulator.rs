@@ -21,7 +21,7 @@ use super::failed_producers::{FailedProducers, SharedFailedProducers};
 use super::inline::queue::{InlineQueue, QueuedBatch, SealedBatches};
 use super::order::OrderKey;
 use super::progress::WriterEnd;
-use super::seal::route::{RouteFacts, RoutePolicy};
+use super::seal::route::{InlineAccess, RouteFacts, RoutePolicy};
 use super::ticket::{AppendError, AppendResult, OutcomeSender};
 use crate::budget::Reservation;
 use crate::limits::{OBJECT_BATCHES_MAX, PIPELINE_FULL, SEAL_BYTES_WORTHWHILE};
@@ -38,8 +38,8 @@ pub struct AppendRequest {
     pub wait: ClientWait,
     /// The client, which has a share of the inline budget.
     pub client: ClientKey,
-    /// The broker's inline budget now, in bytes per second. 0: all batches go into objects.
-    pub inline_rate: u64,
+    /// The terms on which its batches may go inline.
+    pub inline: InlineAccess,
     /// The connection that it came from.
     pub connection: ConnectionId,
     /// How many produce requests of that connection wait for their response, this one included.
@@ -144,7 +144,7 @@ impl Accumulator {
         senders: impl Iterator<Item = OutcomeSender>,
         now: Instant,
     ) -> Appended {
-        let AppendRequest { client, inline_rate, connection, pending_produces, .. } = request;
+        let AppendRequest { client, inline: access, connection, pending_produces, .. } = request;
         let reservation = request.reservation.map(Arc::new);
         let late = matches!(request.wait, ClientWait::Over).then_some(AppendError::NotStored);
         let mut appended = Appended::default();
@@ -173,11 +173,12 @@ impl Accumulator {
             let pending = PendingBatch::new(partition, (&batch, transaction), connection, sender);
             let deadline = now + linger.unwrap_or(self.linger);
             let key = OrderKey::of(&pending);
-            let facts = RouteFacts { rate: inline_rate, class, client, connection, length, queued };
+            let facts = RouteFacts { access, class, client, connection, length, queued };
             let Self { routes, full, open, .. } = self;
             let follows_buffer = || full.iter_mut().chain([open]).any(|one| one.has_key(key));
             if routes.admits(&facts, follows_buffer, now) {
                 let (pending_produces, arrived) = (pending_produces.clone(), now);
+                let class = access.share_class(class);
                 let batch =
                     QueuedBatch { payload, pending, class, pending_produces, arrived, deadline };
                 self.inline.push(batch);

@@ -13,7 +13,7 @@
 //!           ticket                                      one outcome per batch, exactly one
 //! ```
 //!
-//! Small batches can take the `inline` route instead: from the accumulator straight into a commit. `seal` chooses.
+//! Batches can take the `inline` route instead: from the accumulator straight into a commit. `seal` chooses.
 //!
 //! # Outcomes
 //!
@@ -109,6 +109,7 @@ pub use accumulator::{AppendBatch, AppendRequest};
 pub use buffer::ConnectionId;
 pub use expiry::{ClientWait, has_given_up};
 pub use options::{WriteOptions, WriteParts};
+pub use seal::route::{InlineAccess, RouteNeed};
 pub use stall::until_commits_pass;
 pub use ticket::{AppendError, AppendResult, AppendTicket};
 pub use writer::BatchWriter;

@@ -68,6 +68,8 @@ pub(crate) struct OutcomeSender {
 struct TicketState {
     outcomes: Vec<Option<AppendResult>>,
     missing: usize,
+    /// The bytes of the batches that an inline flush has decided.
+    inline_bytes: usize,
     /// The ticket has neither resolved nor been dropped.
     is_awaited: bool,
     /// `None`: the batches never expire.
@@ -107,6 +109,7 @@ impl AppendTicket {
         let state = TicketState {
             outcomes,
             missing: batches,
+            inline_bytes: 0,
             is_awaited: true,
             client: None,
             waker: None,
@@ -135,6 +138,11 @@ impl AppendTicket {
     pub(crate) fn timed_by(mut self, duration: Histogram) -> Self {
         self.duration = Some(duration);
         self
+    }
+
+    /// The bytes of its batches that have taken the inline route so far.
+    pub fn inline_bytes(&self) -> usize {
+        self.state.lock().inline_bytes
     }
 
     /// The sender of the outcome of batch `index`. Called once per batch.
@@ -202,6 +210,12 @@ impl OutcomeSender {
             Some(_) => is_idempotent || has_given_up(&client.peer_close, client.arrival),
             None => !state.is_awaited,
         }
+    }
+
+    /// Sends the outcome of a batch of this length in an inline flush.
+    pub(crate) fn send_inline(self, outcome: BatchOutcome, length: usize) {
+        self.ticket.lock().inline_bytes += length;
+        self.send(Ok(outcome));
     }
 
     pub(crate) fn send(mut self, outcome: AppendResult) {

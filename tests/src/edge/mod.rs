@@ -15,8 +15,8 @@ use crate::{Scratch, topic};
 /// The topic that every server here has, with two partitions.
 pub const TOPIC: &str = "edge";
 
-/// The length of a value whose batch is too long for the inline route.
-pub const OBJECT_VALUE_BYTES: usize = 20_000;
+/// The length of a value whose batch goes into an object, unless its producer has waited for several.
+pub const OBJECT_VALUE_BYTES: usize = 60_000;
 
 /// Address of the honest client of a test.
 pub const HONEST: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 99);
@@ -54,6 +54,11 @@ impl Edge {
         let resident = server.process()?.resident_bytes()?;
         let descriptors = descriptors(&mut server)?;
         Ok(Self { server, bootstrap, scratch, resident, peak: resident, descriptors })
+    }
+
+    /// Has all batches of its topic go into objects, also those of a producer that waits.
+    pub async fn write_only_objects(&self) -> Result<()> {
+        topic::set_config(&self.bootstrap, Some(TOPIC), "ottla.write.class", "bulk").await
     }
 
     /// Checks that an honest client is served, and writes and reads one record.

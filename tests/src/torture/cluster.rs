@@ -191,10 +191,11 @@ impl ClusterWorld {
     }
 }
 
-/// Sets the inline route of a round: off, on with a budget that the producers exceed, or on with the default one.
+/// Sets the inline route of a round: off, on with a budget that the producers exceed, or on with that of an
+/// upgraded or a new cluster.
 async fn mix_routes(bootstrap: &str, number: u64) -> Result<()> {
     let (is_enabled, rate) =
-        [(false, 0), (true, 2 << 20), (true, 30_000), (true, 2 << 20)][number as usize % 4];
+        [(false, 0), (true, 2 << 20), (true, 30_000), (true, 40 << 20)][number as usize % 4];
     topic::set_config(bootstrap, None, "ottla.inline.broker.bytes.per.second", &rate.to_string())
         .await?;
     topic::set_config(bootstrap, None, "ottla.inline.enable", &is_enabled.to_string()).await?;

@@ -1,11 +1,14 @@
 //! The inline route: records become durable in the Raft log, and are moved into objects.
 
 use anyhow::{Result, ensure};
+use kafka_protocol::messages::ProduceRequest;
 use ottla_tests::cluster::Cluster;
 use ottla_tests::ottla::Ottla;
+use ottla_tests::raw::{RawClient, version};
 use ottla_tests::real_clients::{IDEMPOTENT, RealClients};
+use ottla_tests::versitygw::Versitygw;
 use ottla_tests::wait::{SOON, Wait};
-use ottla_tests::{Route, Scratch, topic};
+use ottla_tests::{Route, Scratch, remote_store, topic};
 
 use super::{ZONES, new_cluster, write_and_read};
 
@@ -101,6 +104,54 @@ async fn a_new_cluster_writes_inline_from_its_first_record_on() -> Result<()> {
     let [inline, objects] =
         [Route::Inline, Route::Object].map(|route| routed(&cluster.brokers, route));
     ensure!(inline.await? > 0.0 && objects.await? == 0.0);
+    scratch.done();
+    Ok(())
+}
+
+/// Sends so many records of 200 KB at a time, and waits for their responses.
+async fn produce_long(client: &mut RawClient, name: &str, at_once: usize) -> Result<()> {
+    let batch = topic::batch(&["x".repeat(200_000)], 1_000, None)?;
+    let request = topic::produce_request(name, 0, batch);
+    for _ in 0..at_once {
+        client.send(version::PRODUCE, &request).await?;
+    }
+    for _ in 0..at_once {
+        let response = client.receive::<ProduceRequest>().await?;
+        ensure!(response.responses[0].partition_responses[0].error_code == 0, "{response:?}");
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn long_batches_go_inline_only_for_a_producer_that_waits() -> Result<()> {
+    ottla_tests::isolate!(Light, "versitygw");
+    let scratch = Scratch::new("cluster-long-inline")?;
+    let s3 = Versitygw::start_new(&scratch).await?;
+    let store = remote_store::start(&s3, 1).await?;
+    let mut cluster = Cluster::new(&scratch, 3, &ZONES[..2], Some(&s3))?
+        .env("OTTLA__OBJECT_STORE__ENDPOINT", &store.endpoint());
+    cluster.start().await?;
+    let address = cluster.brokers[0].bootstrap();
+    topic::create(&address, "long", 1).await?;
+    let mut streaming = RawClient::connect(&address).await?.in_zone(ZONES[0]);
+    for _ in 0..3 {
+        produce_long(&mut streaming, "long", 20).await?;
+    }
+    ensure!(routed(&cluster.brokers, Route::Inline).await? < 200_000.0);
+
+    let mut waiting = RawClient::connect(&address).await?.in_zone(ZONES[0]);
+    let mut sent = 60;
+    let wait = Wait::new("long inline batches", SOON);
+    while routed(&cluster.brokers, Route::Inline).await? < 2e6 {
+        produce_long(&mut waiting, "long", 1).await?;
+        sent += 1;
+        wait.pause().await?;
+    }
+    let leader = cluster.leader().await?;
+    cluster.controllers[leader].stop().await?;
+    until_moved(&cluster.controllers[cluster.leader().await?]).await?;
+    let read = topic::read(&cluster.brokers[1].bootstrap(), "long", 0).await?;
+    ensure!(read.records.len() == sent, "{} of {sent} records", read.records.len());
     scratch.done();
     Ok(())
 }

@@ -247,7 +247,7 @@ async fn prepare(machine: &mut Machine, noun: &str) -> Result<Option<Process>> {
         "object" => {
             machine.run(ORDERS).await?;
             // This record is too long for the inline route.
-            machine.run("seq -s , 5000 | ottla topic produce orders").await?;
+            machine.run("seq -s , 15000 | ottla topic produce orders").await?;
             let objects = items(machine, "ottla object ls -o json").await?;
             let name =
                 objects.last().and_then(|one| one["object"].as_str()).context("no object")?;

@@ -39,7 +39,7 @@ async fn f61_a_log_that_nobody_reads_holds_up_nothing() -> Result<()> {
     let mut server = Ottla::new(&scratch, "ottla")?.env("OTTLA__LOG__FILTER", "debug");
     let unread = server.start_unread().await?;
     let bootstrap = server.bootstrap();
-    topic::create(&bootstrap, TOPIC, 1).await?;
+    topic::create_in_class(&bootstrap, TOPIC, 1, "bulk").await?;
     let begin = Instant::now();
     // Every request writes lines at the debug level, until the pipe and the queue are full.
     while server.metric("ottla_log_lines_dropped_total").await?.is_none_or(|dropped| dropped == 0.0)
@@ -94,7 +94,7 @@ async fn f62_idle_connections_for_http_take_no_file_from_the_store() -> Result<(
     let mut server = Ottla::new(&scratch, "ottla")?.open_files_max(OPEN_FILES);
     server.start().await?;
     let bootstrap = server.bootstrap();
-    topic::create(&bootstrap, TOPIC, 1).await?;
+    topic::create_in_class(&bootstrap, TOPIC, 1, "bulk").await?;
     let mut client = RawClient::connect(&bootstrap).await?;
     ottla_env::raise_open_files_limit();
     let mut idle = Vec::new();

@@ -218,6 +218,7 @@ async fn f44_old_data_is_served_beside_clients_that_asked_for_it_and_never_read(
     const ASKED_BYTES: i32 = 20 << 20;
     let flags = [("OTTLA__CACHE__BYTES", "8MiB"), ("OTTLA__KAFKA__ANSWER_BYTES", "1GiB")];
     let mut edge = Edge::start("never-reads-old", &flags).await?;
+    edge.write_only_objects().await?;
     let mut honest = RawClient::connect_from(HONEST, &edge.bootstrap).await?;
     for _ in 0..BATCHES {
         produce(&mut honest, large_batch(1_000_000)?).await?;

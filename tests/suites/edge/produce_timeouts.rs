@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use ottla_env::delay;
-use ottla_tests::edge::{Edge, OBJECT_VALUE_BYTES, TOPIC};
+use ottla_tests::edge::{Edge, TOPIC};
 use ottla_tests::raw::{RawClient, version};
 use ottla_tests::wait::SOON;
 use ottla_tests::{short_or, topic};
@@ -16,6 +16,8 @@ use rdkafka::producer::{BaseRecord, Producer, ThreadedProducer};
 
 /// The early objects of a store that charges for them: beyond these, records wait for the linger.
 const CHARGED: [(&str, &str); 1] = [("OTTLA__PRODUCE__PUT_RATE", "8")];
+
+const VALUE_BYTES: usize = 20_000;
 
 /// More records than the allowance of early objects can hold.
 const RECORDS: i64 = 40;
@@ -27,12 +29,13 @@ const PAUSE: Duration = Duration::from_millis(30);
 async fn f57_a_short_time_out_is_answered_with_the_truth() -> Result<()> {
     ottla_tests::isolate!(Light);
     let edge = Edge::start("short-timeouts", &CHARGED).await?;
+    edge.write_only_objects().await?;
     let mut client = RawClient::connect(&edge.bootstrap).await?;
     let mut stored = 0;
     for acks in [1, -1] {
         for timeout_ms in [i32::MIN, -1, 0, 1, 50, 100] {
             for _ in 0..short_or(4, 10) {
-                let batch = topic::batch(&["r".repeat(OBJECT_VALUE_BYTES)], 0, None)?;
+                let batch = topic::batch(&["r".repeat(VALUE_BYTES)], 0, None)?;
                 let request = topic::produce_request(TOPIC, 0, batch)
                     .with_acks(acks)
                     .with_timeout_ms(timeout_ms);
@@ -53,10 +56,10 @@ async fn f57_a_short_time_out_is_answered_with_the_truth() -> Result<()> {
 async fn f57_librdkafka_with_a_short_time_out_stores_each_record_once() -> Result<()> {
     ottla_tests::isolate!(Light);
     let edge = Edge::start("short-timeouts-librdkafka", &CHARGED).await?;
-    let value = "r".repeat(OBJECT_VALUE_BYTES);
+    let value = "r".repeat(VALUE_BYTES);
     for (timeout_ms, acks) in [("1", "1"), ("10", "1"), ("50", "1"), ("100", "1"), ("100", "all")] {
         let name = format!("{timeout_ms}-{acks}");
-        topic::create(&edge.bootstrap, &name, 1).await?;
+        topic::create_in_class(&edge.bootstrap, &name, 1, "bulk").await?;
         let producer: ThreadedProducer<DefaultProducerContext> = ClientConfig::new()
             .set("bootstrap.servers", &edge.bootstrap)
             .set("request.timeout.ms", timeout_ms)

@@ -59,7 +59,7 @@ fn load_mount(bootstrap: &str, ended: &Arc<AtomicBool>) -> JoinSet<()> {
                     let mut client = RawClient::connect(&bootstrap).await?;
                     if number < WRITERS {
                         // Every other batch is too large for the inline route, so uploads hang on both.
-                        let repeats = if number.is_multiple_of(2) { 1 } else { 6_000 };
+                        let repeats = if number.is_multiple_of(2) { 1 } else { 20_000 };
                         return write(&mut client, NEW, "new".repeat(repeats)).await;
                     }
                     let offset = (number * 7 % OLD_BATCHES) as i64;

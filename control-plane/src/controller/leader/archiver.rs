@@ -18,7 +18,7 @@ use ottla_control_api::{CallError, pause_config};
 use ottla_env::delay;
 use ottla_format::archive::ArchivePiece;
 use ottla_format::command::{ConfigEntity, EntityKind};
-use ottla_format::raft_entry::{Entry, EntryContent, LogId};
+use ottla_format::raft_entry::{Entry, LogId};
 use ottla_model::{AppliedIndex, ArchiveLine, JobId, TimestampMs};
 use ottla_object_io::keys;
 use ottla_telemetry::{FaultKind, Metrics};
@@ -37,7 +37,7 @@ use crate::limits::{
     ARCHIVE_RETRY_MIN, ARCHIVE_SNAPSHOTS_KEPT, CALL_DEADLINE,
 };
 use crate::raft::{Raft, StateMachine};
-use crate::raft_log::RaftLog;
+use crate::raft_log::{RaftLog, replay_weight};
 use crate::state::State;
 
 /// The task of a term. It begins when the archive does, and ends with the term.
@@ -255,14 +255,14 @@ impl Archiver {
                 continue;
             }
             let entries: Vec<Entry> = entries.iter().map(|entry| entry.entry.clone()).collect();
-            let bytes: usize = entries.iter().map(command_bytes).sum();
+            let bytes: u64 = entries.iter().map(replay_weight).sum();
             self.until_proven().await?;
             let piece = self.writer.write_piece(first, entries).await?;
             self.check_own(&piece).await?;
             *next = Some(piece.end());
             let mut tail = tail.lock();
             tail.pieces += 1;
-            tail.bytes += bytes as u64;
+            tail.bytes += bytes;
         }
     }
 
@@ -450,7 +450,7 @@ impl Archiver {
             self.writer.end_earlier_lines(&listing).await;
             listing = ArchiveListing::read(&**store, *cluster).await?;
         }
-        let reach = self.options.reach(self.machine.with(is_sweep_paused));
+        let reach = self.options.reach(&listing, self.machine.with(is_sweep_paused));
         let unneeded = self.writer.unneeded(&listing, reach).await;
         let upload = self.options.random.u64().max(1);
         self.until_proven().await?;
@@ -487,12 +487,4 @@ fn is_sweep_paused(state: &State) -> bool {
     let of_all = configs.get(&ConfigEntity::from([(EntityKind::Broker, None)]));
     let paused = pause_config(JobId::SWEEP).and_then(|config| of_all?.get(config));
     paused.is_some_and(|value| value == "true")
-}
-
-/// Nearly the length of an entry.
-fn command_bytes(entry: &Entry) -> usize {
-    match &entry.payload {
-        EntryContent::Command(bytes) => bytes.len(),
-        EntryContent::Blank | EntryContent::Membership(_) => 0,
-    }
 }

@@ -21,6 +21,7 @@ use super::applied_times::AppliedTimes;
 use super::archiver::archive;
 use super::confirmations::Confirmations;
 use super::housekeeper::Housekeeper;
+use super::inline_budget::InlineBudget;
 use super::sessions::Sessions;
 use super::state_pressure::StatePressure;
 use super::time_witnesses::TimeWitnesses;
@@ -30,6 +31,7 @@ use crate::controller::ownership::proof::ProofGate;
 use crate::controller::parts::ControllerParts;
 use crate::controller::proposer::{Proposer, TermEnd};
 use crate::controller::replicated_clock::ReplicatedClock;
+use crate::limits::ALIAS_KEYS_MAX;
 use crate::raft::TypeConfig;
 use crate::state::State;
 use crate::state::merge_plan::MergeScheduler;
@@ -41,6 +43,7 @@ pub(crate) struct LeaderTerm {
     pub gate: ProofGate,
     pub confirmations: Confirmations,
     pub pressure: StatePressure,
+    pub inline: InlineBudget,
     /// A request holds the lock while it plans, off the threads that serve.
     pub merges: Arc<tokio::sync::Mutex<MergeScheduler>>,
     pub sessions: Arc<Mutex<Sessions>>,
@@ -87,9 +90,9 @@ impl LeaderTerm {
             archived: after_archive.then(|| parts.archive.archived()),
             offsets_retention: options.offsets_retention,
         };
-        let gate = ProofGate::new(parts, options.node_id);
+        let gate = ProofGate::new(parts, options.node_id, (leader.term, leader.node_id));
         let address = options.address.as_ref().map(ToString::to_string).unwrap_or_default();
-        let keeper = Keeper::new(parts, gate.clone(), leader.term, address);
+        let keeper = Keeper::new(parts, gate.clone(), address);
         let witnesses = TimeWitnesses {
             parts: parts.clone(),
             gate: gate.clone(),
@@ -108,6 +111,7 @@ impl LeaderTerm {
             proposer,
             gate,
             confirmations: Confirmations::new(parts),
+            inline: InlineBudget::new(machine.clone()),
             pressure,
             merges,
             sessions,
@@ -120,10 +124,12 @@ impl LeaderTerm {
         }
     }
 
-    /// See [`AliasedClients::has_aliases`].
-    pub fn has_aliases(&self, client: u64, are_needed: bool) -> bool {
+    /// Whether [`AliasedClients::has_aliases`] holds for one of the keys.
+    pub fn has_aliases(&self, keys: &[u64], are_needed: bool) -> bool {
         let mut aliased = self.aliased.lock();
-        aliased.has_aliases(client, are_needed, Instant::now())
+        let now = Instant::now();
+        let keys = keys.iter().take(ALIAS_KEYS_MAX);
+        keys.filter(|key| aliased.has_aliases(**key, are_needed, now)).count() > 0
     }
 
     /// The last time of condemnation whose objects have stayed for as long as they have to.

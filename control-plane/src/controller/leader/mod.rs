@@ -6,7 +6,7 @@
 //! | `start_commands` | the commands that a leader writes first |
 //! | `housekeeper` | everything that becomes due as time passes |
 //! | `sessions`, `gone_brokers` | the sessions of brokers, and their early end |
-//! | `applied_times`, `state_pressure`, `aliased_clients` | values that only the leader's memory has |
+//! | `applied_times`, `state_pressure`, `inline_budget`, `aliased_clients` | values that only the leader's memory has |
 //! | `time_witnesses` | the step of time after a stop or a suspend |
 //! | `archiver`, `client_changes`, `confirmations` | the writes to the archive, and the waits for them |
 
@@ -17,6 +17,7 @@ pub(super) mod client_changes;
 pub(super) mod confirmations;
 pub(super) mod gone_brokers;
 pub(super) mod housekeeper;
+pub(super) mod inline_budget;
 pub(super) mod leader_term;
 pub(super) mod leadership;
 pub(super) mod sessions;

@@ -12,7 +12,7 @@ use ottla_control_api::{CallError, InlineConfigs};
 use ottla_format::command::{
     ChangeEntityConfigs, CommandBody, CommandReply, EntityKind, LevelRefusal, StepTime, replies,
 };
-use ottla_format::feature_level::{FeatureLevel, INLINE_FROM};
+use ottla_format::feature_level::{FeatureLevel, INLINE_FROM, LONG_INLINE_FROM};
 use ottla_model::BrokerId;
 use ottla_rpc::{PeerNode, Peers};
 
@@ -36,6 +36,8 @@ pub(crate) struct StartCommands {
     pub first_level: FeatureLevel,
     /// The day of an accepted clock step may be over when this node leads for the first time.
     pub wanted: FirstTermOptions,
+    /// The memory for the state, which the inline budget of a new cluster follows.
+    pub state_bytes_max: u64,
 }
 
 impl StartCommands {
@@ -53,7 +55,10 @@ impl StartCommands {
             raised.map_err(StartCommandError::FeatureLevel)?;
         }
         if self.wanted.inline_in_new_cluster && parts.machine.with(awaits_inline_route) {
-            term.turn_inline_on().await.map_err(StartCommandError::InlineRoute)?;
+            let level = parts.machine.with(State::feature_level);
+            let rate =
+                (level >= LONG_INLINE_FROM).then(|| InlineConfigs::new_rate(self.state_bytes_max));
+            term.turn_inline_on(rate).await.map_err(StartCommandError::InlineRoute)?;
         }
         if let Some(level) = self.wanted.raise_feature_level_to {
             match self.controller_below(&parts.raft, level).await {
@@ -148,11 +153,15 @@ impl LeaderTerm {
         }
     }
 
-    async fn turn_inline_on(&self) -> Result<(), CallError> {
-        let change = ChangeEntityConfigs {
-            entity: [(EntityKind::Broker, None)].into(),
-            changes: [(InlineConfigs::ENABLE.to_owned(), Some(true.to_string()))].into(),
-        };
+    /// A rate is stored, so that it stays when the controllers change.
+    async fn turn_inline_on(&self, rate: Option<u64>) -> Result<(), CallError> {
+        let mut changes =
+            BTreeMap::from([(InlineConfigs::ENABLE.to_owned(), Some(true.to_string()))]);
+        if let Some(rate) = rate {
+            let names = [InlineConfigs::BROKER_RATE, InlineConfigs::CLUSTER_RATE];
+            changes.extend(names.map(|name| (name.to_owned(), Some(rate.to_string()))));
+        }
+        let change = ChangeEntityConfigs { entity: [(EntityKind::Broker, None)].into(), changes };
         self.proposer.propose(CommandBody::ChangeEntityConfigs(change)).await.map(drop)
     }
 

@@ -15,7 +15,10 @@ use std::time::Duration;
 use ottla_control_api::{AppliedCommand, CallError, CallFuture};
 use ottla_env::delay;
 use ottla_format::command::CommandBody;
+use ottla_model::{Offset, PartitionId};
 use ottla_telemetry::Metrics;
+use parking_lot::Mutex;
+use tokio::time::Instant;
 
 use crate::state::State;
 use crate::state::merge_plan::MergeBacklog;
@@ -32,12 +35,21 @@ pub(crate) struct StatePressure {
     bytes_max: u64,
     /// The usage while a merge is due; otherwise 0.
     percent: Arc<AtomicU64>,
+    /// An inline extent that waits for a move, since this time at least.
+    unmoved: Arc<Mutex<Option<UnmovedExtent>>>,
     metrics: Arc<Metrics>,
 }
 
+type UnmovedExtent = ((PartitionId, Offset), Instant);
+
 impl StatePressure {
     pub fn new(bytes_max: u64, metrics: Arc<Metrics>) -> Self {
-        Self { bytes_max: bytes_max.max(1), percent: Arc::default(), metrics }
+        Self {
+            bytes_max: bytes_max.max(1),
+            percent: Arc::default(),
+            unmoved: Arc::default(),
+            metrics,
+        }
     }
 
     /// Measures a state, and sets the gauges.
@@ -50,11 +62,17 @@ impl StatePressure {
             tracing::warn!("slowing producers: {}", advice(percent));
         }
         self.report(usage, backlog);
+        let mut unmoved = self.unmoved.lock();
+        let waiting = unmoved.filter(|(place, _)| state.has_inline_extent(*place));
+        *unmoved = waiting.or_else(|| Some((state.last_inline_extent()?, Instant::now())));
+        let seconds = unmoved.map_or(0, |(_, since)| since.elapsed().as_secs());
+        self.metrics.inline().backlog_seconds.set(seconds.cast_signed());
     }
 
     /// Resets the gauges at the end of the term.
     pub fn end(&self) {
         self.report(0, MergeBacklog::default());
+        self.metrics.inline().backlog_seconds.set(0);
     }
 
     fn report(&self, usage: u64, MergeBacklog { bytes, age_ms, purge_age_ms }: MergeBacklog) {

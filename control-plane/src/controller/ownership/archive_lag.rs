@@ -4,7 +4,7 @@
 //!
 //! | The archive is behind by | The leader |
 //! | --- | --- |
-//! | [`INLINE_LAG_HURRIED`] | ships it at once |
+//! | [`INLINE_LAG_HURRIED`], or [`INLINE_BYTES_HURRIED`] | ships it at once |
 //! | [`INLINE_LAG_MAX`] | declines inline flushes; brokers write objects instead |
 //! | [`UNARCHIVED_INLINE_MAX`], and may lack an inline flush | commits no object |
 //! | [`UNARCHIVED_INLINE_MAX`] | commits no transaction, which only the archive can restore |
@@ -21,7 +21,9 @@ use ottla_model::AppliedIndex;
 use tokio::time::{Instant, timeout};
 
 use crate::controller::archive_control::ArchiveControl;
-use crate::limits::{INLINE_LAG_HURRIED, INLINE_LAG_MAX, UNARCHIVED_INLINE_MAX};
+use crate::limits::{
+    INLINE_BYTES_HURRIED, INLINE_LAG_HURRIED, INLINE_LAG_MAX, UNARCHIVED_INLINE_MAX,
+};
 use crate::state::State;
 
 /// The lag in one term; cheap to clone.
@@ -31,11 +33,21 @@ pub(crate) struct ArchiveLag {
     term_began: Instant,
     /// The index of the last inline flush of this term that was not declined.
     last_flush: Arc<AtomicU64>,
+    /// The bytes of those flushes.
+    flushed_bytes: Arc<AtomicU64>,
+    /// The archive was complete then, as the leader before has said.
+    complete_before: Option<Instant>,
 }
 
 impl ArchiveLag {
-    pub fn new(archive: ArchiveControl) -> Self {
-        Self { archive, term_began: Instant::now(), last_flush: Arc::default() }
+    pub fn new(archive: ArchiveControl, complete_before: Option<Instant>) -> Self {
+        Self {
+            archive,
+            term_began: Instant::now(),
+            last_flush: Arc::default(),
+            flushed_bytes: Arc::default(),
+            complete_before,
+        }
     }
 
     /// Whether an inline flush may be stored now.
@@ -48,8 +60,12 @@ impl ArchiveLag {
     }
 
     /// Notes a stored inline flush, before its reply.
-    pub fn note_flush(&self, index: AppliedIndex) {
+    pub fn note_flush(&self, index: AppliedIndex, bytes: u64) {
         self.last_flush.fetch_max(index.0, Ordering::SeqCst);
+        let before = self.flushed_bytes.fetch_add(bytes, Ordering::Relaxed);
+        if before % INLINE_BYTES_HURRIED + bytes >= INLINE_BYTES_HURRIED {
+            self.archive.hurry();
+        }
     }
 
     /// Refuses the commit of objects while inline records have been missing from the archive for too long.
@@ -103,7 +119,7 @@ impl ArchiveLag {
     }
 
     /// The age of the oldest entry that the archive may lack. `None` until the archiver has caught up.
-    fn lag(&self) -> Option<Duration> {
-        self.archive.complete.borrow().map(|complete| complete.elapsed())
+    pub fn lag(&self) -> Option<Duration> {
+        self.archive.complete.borrow().or(self.complete_before).map(|complete| complete.elapsed())
     }
 }

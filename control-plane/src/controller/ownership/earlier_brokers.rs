@@ -24,7 +24,7 @@ use tokio::time::timeout;
 
 use super::later_objects::has_object;
 use crate::archive::claims::hedged;
-use crate::limits::CLAIM_HEDGE_AFTER;
+use crate::limits::{CLAIM_HEDGE_AFTER, JOB_CHECK_WAIT_MAX};
 use crate::state::State;
 
 /// A set of brokers that may include those that have not registered yet.
@@ -86,7 +86,7 @@ impl EarlierBrokers {
     }
 
     /// Checks the uploader of a commit. After a read that fails or takes longer than `patience`, the next commit
-    /// repeats the check.
+    /// repeats the check. A job hardly waits for the read: the replies to its node's producers would queue behind its own.
     pub async fn check(
         &self,
         (store, state): (Arc<dyn Store>, &State),
@@ -109,7 +109,13 @@ impl EarlierBrokers {
             });
         }
         let ended = |_| Err("the check of the object store has ended".to_owned());
-        reported.await.unwrap_or_else(ended).map_err(CallError::Unavailable)
+        let found = match command {
+            CommandBody::CommitObjects(_) => reported.await,
+            _ => timeout(JOB_CHECK_WAIT_MAX, reported).await.unwrap_or_else(|_| {
+                Ok(Err(format!("the leader is looking for an upload of broker {broker}")))
+            }),
+        };
+        found.unwrap_or_else(ended).map_err(CallError::Unavailable)
     }
 }
 

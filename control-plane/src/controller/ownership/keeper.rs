@@ -1,7 +1,8 @@
 //! A leader's task that keeps its claim of the bucket, and with it the lease of the [gate](super::proof).
 //!
-//! The keeper claims when its term begins. After half of the shortest lease it renews if the log has more than ticks, and releases
-//! otherwise. So an idle cluster sends no requests, and the newest claim names an entry that older copies lack.
+//! The keeper claims when its term begins. After half of the shortest lease it renews if the log has more than ticks or
+//! producers are connected, and releases otherwise. So an idle cluster sends no requests, and the newest claim names an
+//! entry that older copies lack.
 //!
 //! # Slow stores
 //!
@@ -16,6 +17,7 @@
 //!
 //! * The leader had this very data directory, whose lock this process holds.
 //! * This process received entries from it, so both are members of one running Raft group.
+//! * It has [lent](super::lease_loan) its lease to this leader.
 //!
 //! After a wait, these files may be a copy from within the last lease. The uploads that they leave undecided may be
 //! acknowledged, and are never orphans. Each claim passes that list on.
@@ -36,8 +38,9 @@ use tokio::time::{Instant, timeout};
 
 use super::claim_delays::{hand_over_when_blocked, timed};
 use super::later_objects::find_missing_run;
+use super::lease::ClaimLease;
 use super::own_history::{Divergence, OwnHistory};
-use super::proof::{ClaimLease, ProofGate};
+use super::proof::ProofGate;
 use crate::archive::claims::{ChainEnd, StoredClaim, hedged, list_claims, read_claim, write_claim};
 use crate::archive::{ArchiveError, line_of};
 use crate::controller::bucket_control::BucketOptions;
@@ -85,7 +88,8 @@ pub(crate) struct Keeper {
 }
 
 impl Keeper {
-    pub fn new(parts: &ControllerParts, gate: ProofGate, term: u64, address: String) -> Self {
+    pub fn new(parts: &ControllerParts, gate: ProofGate, address: String) -> Self {
+        let (term, _) = gate.leader;
         let (cluster, undecided) =
             parts.machine.with(|state| (state.cluster(), state.undecided_uploads().collect()));
         let (parts, took) = (parts.clone(), [Duration::ZERO; 2]);
@@ -124,15 +128,17 @@ impl Keeper {
 
     /// Ends the lease, and releases the claim so that the next owner need not wait.
     pub async fn end(mut self) {
+        let mut has_loan = false;
         self.gate.proof.send_modify(|proof| {
+            has_loan = proof.extension.borrowed.take().is_some();
             proof.lease = None;
             proof.confirmed = None;
             proof.is_over = true;
         });
         self.parts.metrics.faults.end(FaultKind::BucketUnproven);
         let options = self.parts.bucket.options.borrow().clone();
-        let is_held = self.own.as_ref().is_some_and(|own| own.kind == ClaimKind::Held);
-        let Some(options) = options.filter(|_| is_held) else { return };
+        let is_held = self.own.as_ref().map_or(has_loan, |own| own.kind == ClaimKind::Held);
+        let Some(options) = options.filter(|_| is_held && !self.is_lent()) else { return };
         let released = self.claim(&*options.store, ClaimKind::Released);
         if !matches!(timeout(CLAIM_RELEASE_MAX, released).await, Ok(Ok(()))) {
             tracing::debug!("the claim of the object store is not released");
@@ -186,9 +192,18 @@ impl Keeper {
         !proof.is_over && (proof.is_wanted || proof.asked > proof.answered)
     }
 
-    /// Whether the log has more than ticks behind the entry of a claim.
+    /// Whether a successor may commit under this keeper's lease.
+    fn is_lent(&self) -> bool {
+        let lent = self.gate.proof.borrow().extension.lent;
+        lent.is_some_and(|lease| !lease.left(&self.parts.clock).is_zero())
+    }
+
+    /// Whether the log has more than ticks behind the entry of a claim, or may have at any moment.
     fn has_news(&self, own: &Claim) -> bool {
+        let expected_until = self.gate.proof.borrow().extension.expected_until;
         self.parts.machine.last_non_tick().0 > own.entry.id.index
+            || expected_until.is_some_and(|until| Instant::now() < until)
+            || self.is_lent()
     }
 
     /// Waits until a claim is due, and returns its kind.
@@ -230,11 +245,17 @@ impl Keeper {
             }
         }
         if kind == ClaimKind::Released {
-            // First: the claim names an entry behind everything that was acknowledged.
+            // First: the claim names an entry behind everything that was acknowledged, and no loan follows.
             self.gate.proof.send_modify(|proof| proof.lease = None);
+            if self.is_lent() {
+                kind = ClaimKind::Held;
+            }
         }
         let asked = self.gate.proof.borrow().asked;
         let length = (usual * CLAIM_LEASE_WRITES).max(read_time * CLAIM_LEASE_READS);
+        let borrowed = self.gate.proof.borrow().extension.borrowed;
+        let length =
+            length.max(borrowed.map_or(Duration::ZERO, |lease| lease.left(&self.parts.clock)));
         // An attempt without an answer may become the newest claim, so it covers the present lease.
         let lease =
             self.begin_lease(length.clamp(CLAIM_LEASE, CLAIM_LEASE_MAX).max(self.lease_left()));
@@ -254,6 +275,7 @@ impl Keeper {
             proof.failure = None;
             if kind == ClaimKind::Held {
                 proof.confirmed = None;
+                proof.extension.borrowed = None;
                 (proof.lease, proof.claim) = (Some(lease), Some((claim.number, claim.holder)));
                 (proof.is_wanted, proof.blocked_since, proof.answered) = (false, None, asked);
                 proof.note_duration(attempted.elapsed().min(self.took[0] * 2));
@@ -451,6 +473,7 @@ impl Keeper {
         let directory = bucket.directory.lock_identity();
         let before_term = log.ids(claim.entry.id.index).into_iter().rfind(|id| id.term < self.term);
         claim.holder == self.holder
+            || Some(claim.holder) == self.gate.lender
             || (directory.is_some() && directory == claim.directory)
             || before_term.is_some_and(|id| id.term == claim.term && id.index > bucket.last_at_open)
     }

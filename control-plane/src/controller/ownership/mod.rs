@@ -49,13 +49,15 @@
 //! # Delays
 //!
 //! `claim_delays` measures the store, and hands leadership over when a leader gets no claim. `archive_lag` bounds the
-//! acknowledged records that no line has yet.
+//! acknowledged records that no line has yet. `lease_loan` bridges a planned change of the leader.
 
 pub(super) mod archive_lag;
 pub(super) mod claim_delays;
 pub(super) mod earlier_brokers;
 pub(super) mod keeper;
 pub(super) mod later_objects;
+pub(super) mod lease;
+pub(super) mod lease_loan;
 pub(super) mod loss_cost;
 pub(super) mod own_history;
 pub(super) mod proof;

@@ -20,7 +20,6 @@ use ottla_env::Clock;
 use ottla_format::command::{CommandBody, CommandReply, EndTransaction, ObjectOutcome};
 use ottla_model::{
     ArchiveLine, BrokerEpoch, BrokerId, ObjectName, ObjectOrigin, ObjectSeq, PartitionId,
-    TimestampMs,
 };
 use ottla_object_io::StoreError;
 use tokio::sync::watch;
@@ -28,86 +27,28 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use super::archive_lag::ArchiveLag;
 use super::earlier_brokers::EarlierBrokers;
+use super::lease::{LeaseExtension, Proof};
+use super::lease_loan::BorrowedLease;
 use crate::archive::line_of;
 use crate::controller::archive_control::ArchiveControl;
 use crate::controller::bucket_control::BucketOptions;
 use crate::controller::parts::ControllerParts;
 use crate::controller::proposer::Proposer;
-use crate::limits::{CLAIM_FAILURES_MAX, DOUBTED_UPLOADS, FRESH_CLAIM_WAIT_MAX, PROOF_WAIT_MAX};
+use crate::limits::{
+    CLAIM_FAILURES_MAX, DOUBTED_UPLOADS, FRESH_CLAIM_WAIT_MAX, PRODUCERS_EXPECTED_FOR,
+    PROOF_WAIT_MAX,
+};
 use crate::raft::StateMachine;
 use crate::state::State;
-
-/// The time in which a claim proves ownership.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct ClaimLease {
-    /// A moment before the claim was written.
-    pub began: Instant,
-    /// The same by the wall clock, which also runs while the machine is suspended.
-    pub began_wall: TimestampMs,
-    pub length: Duration,
-}
-
-impl ClaimLease {
-    /// The rest of the lease, by the clock that leaves less.
-    pub fn left(&self, clock: &Clock) -> Duration {
-        let wall_ms = u64::try_from(clock.now().0.saturating_sub(self.began_wall.0)).unwrap_or(0);
-        self.length.saturating_sub(self.began.elapsed().max(Duration::from_millis(wall_ms)))
-    }
-}
-
-/// The values that the keeper and the callers of a term exchange.
-#[derive(Debug, Default)]
-pub(crate) struct Proof {
-    pub lease: Option<ClaimLease>,
-    /// The time in which a read shows that no other history has claimed a store that is full.
-    pub confirmed: Option<ClaimLease>,
-    /// The requests of the keeper that the store has answered.
-    pub answers: u64,
-    /// Number and holder of the last claim that was held or confirmed.
-    pub claim: Option<(u64, u64)>,
-    /// See [`Claim::doubted`](ottla_format::claim::Claim::doubted).
-    pub doubted: Vec<(BrokerEpoch, ObjectSeq)>,
-    /// A caller has found no lease.
-    pub is_wanted: bool,
-    /// Since when commits, or nodes that start, wait for a lease.
-    pub blocked_since: Option<Instant>,
-    /// The requests for a fresh claim so far.
-    pub asked: u64,
-    /// The requests from before the last claim.
-    pub answered: u64,
-    /// Until then the last claim also answers later requests.
-    fresh_until: Option<Instant>,
-    /// The keeper waits for the lease of another holder to end.
-    pub is_outlasting: bool,
-    /// The number of attempts that failed in a row, and the last error.
-    pub failure: Option<(u32, StoreError)>,
-    /// A commit has waited for the archive in vain.
-    pub is_archive_late: bool,
-    /// No lease follows in this term.
-    pub is_over: bool,
-}
-
-impl Proof {
-    /// Notes the time that a claim took. A slow one outlasts the call that asked for it, and answers its repetition.
-    pub fn note_duration(&mut self, took: Duration) {
-        self.fresh_until = (took > FRESH_CLAIM_WAIT_MAX / 2).then(|| Instant::now() + took);
-    }
-
-    /// The reason why there is no lease.
-    pub fn obstacle(&self) -> String {
-        match &self.failure {
-            _ if self.is_over => "its term is over".to_owned(),
-            _ if self.is_outlasting => "it waits for the lease of the last owner".to_owned(),
-            Some((_, error)) => error.to_string(),
-            None => "the object store has not answered yet".to_owned(),
-        }
-    }
-}
 
 /// The gate of one term; cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct ProofGate {
     pub proof: watch::Sender<Proof>,
+    /// The term and the Raft id of its leader.
+    pub leader: (u64, u64),
+    /// The number in claims of the leader that has lent its lease.
+    pub lender: Option<u64>,
     options: watch::Receiver<Option<BucketOptions>>,
     archive: ArchiveControl,
     lag: ArchiveLag,
@@ -119,12 +60,21 @@ pub(crate) struct ProofGate {
 }
 
 impl ProofGate {
-    pub fn new(parts: &ControllerParts, node: BrokerId) -> Self {
+    pub fn new(parts: &ControllerParts, node: BrokerId, leader: (u64, u64)) -> Self {
+        let loan = BorrowedLease::take(parts, leader);
+        let archive_complete = loan.and_then(|loan| loan.archive_complete);
+        // The lender's commits have shown that the archive has the partitions with records.
+        let is_archive_late = archive_complete.is_some();
+        let extension =
+            LeaseExtension { borrowed: loan.map(|loan| loan.lease), ..LeaseExtension::default() };
+        let proof = Proof { extension, is_archive_late, ..Proof::default() };
         Self {
-            proof: watch::Sender::default(),
+            proof: watch::Sender::new(proof),
+            leader,
+            lender: loan.map(|loan| loan.holder),
             options: parts.bucket.options.subscribe(),
             archive: parts.archive.clone(),
-            lag: ArchiveLag::new(parts.archive.clone()),
+            lag: ArchiveLag::new(parts.archive.clone(), archive_complete),
             line: parts.machine.with(line_of),
             earlier: parts.machine.with(|state| EarlierBrokers::new(state, node)),
             machine: parts.machine.clone(),
@@ -162,7 +112,7 @@ impl ProofGate {
 
     fn commit(self, proposer: &Proposer, command: CommandBody) -> CallFuture<AppliedCommand> {
         let is_open =
-            self.is_proven() && self.is_placed(&command, self.archive.state.borrow().as_ref());
+            self.may_commit() && self.is_placed(&command, self.archive.state.borrow().as_ref());
         let is_unchecked =
             self.machine.with(|state| self.earlier.unchecked(state, &command).is_some());
         if is_open && !is_unchecked {
@@ -190,15 +140,18 @@ impl ProofGate {
         if let Err(error) = self.bound_lag(&mut command) {
             return Box::pin(std::future::ready(Err(error)));
         }
-        let is_inline = matches!(command, CommandBody::CommitInline(_));
+        let inline_bytes = match &command {
+            CommandBody::CommitInline(flush) => Some(flush.record_bytes()),
+            _ => None,
+        };
         let applied = proposer.propose(command);
         Box::pin(async move {
             let applied = applied.await?;
             if let CommandReply::ObjectOutcomes(outcomes) = &applied.reply
-                && is_inline
+                && let Some(bytes) = inline_bytes
                 && matches!(outcomes[..], [ObjectOutcome::Committed(_)])
             {
-                self.lag.note_flush(applied.index);
+                self.lag.note_flush(applied.index, bytes as u64);
             }
             self.until_unblocked().await.map_err(CallError::OutcomeUnknown)?;
             Ok(applied)
@@ -324,9 +277,34 @@ impl ProofGate {
             && (!self.has_bucket() || self.has_lease(&self.proof.borrow()))
     }
 
+    fn may_commit(&self) -> bool {
+        let borrowed = self.proof.borrow().extension.borrowed;
+        let has_loan = borrowed.is_some_and(|lease| !lease.left(&self.clock).is_zero());
+        self.is_proven() || (has_loan && self.archive.divergence().is_none())
+    }
+
+    /// Keeps the claim until its lease ends. Returns the rest of that, with the number of its holder.
+    pub fn lend(&self) -> Option<(Duration, u64)> {
+        let mut loan = None;
+        self.proof.send_modify(|proof| {
+            let left = proof.lease.map(|lease| lease.left(&self.clock));
+            loan = left.zip(proof.claim.map(|(_, holder)| holder));
+            proof.extension.lent = proof.lease.or(proof.extension.lent);
+        });
+        loan
+    }
+
+    /// Has the keeper hold a lease for the next seconds, so that the next commit waits for no claim.
+    pub fn expect_commits(&self) {
+        self.proof.send_modify(|proof| {
+            proof.extension.expected_until = Some(Instant::now() + PRODUCERS_EXPECTED_FOR);
+            proof.is_wanted |= !self.has_lease(proof);
+        });
+    }
+
     /// Waits for a lease on behalf of a commit. Returns the reason why there is none.
     async fn until_unblocked(&self) -> Result<(), String> {
-        if self.is_proven() {
+        if self.may_commit() {
             return Ok(());
         }
         let mut since = Instant::now();

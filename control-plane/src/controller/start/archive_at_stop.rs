@@ -24,10 +24,12 @@ use super::start_stop::Controller;
 use crate::archive::{ArchiveError, ArchiveListing, line_of, read_piece};
 use crate::controller::archive_control::ArchiveControl;
 use crate::controller::leader::client_changes::last_client_change;
+use crate::controller::leader::leadership::ControllerRole;
+use crate::controller::ownership::lease_loan::lend_lease;
 use crate::limits::{
     ARCHIVE_END_LISTING_PAUSE, ARCHIVE_END_POLL, STOP_CATCH_UP_MAX, TRANSFER_DEADLINE,
 };
-use crate::raft::hand_over;
+use crate::raft::{choose_successor, hand_over, hand_over_to};
 
 /// A stop that ended before the archive had every acknowledged change.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -54,6 +56,7 @@ impl Controller {
         leader: &dyn ControlPlane,
         deadline: Instant,
     ) -> Result<(), IncompleteArchive> {
+        self.tasks.loans.close();
         let archive = self.tasks.archive.clone();
         let options = archive.options.borrow().clone();
         let Some(options) = options else {
@@ -74,8 +77,13 @@ impl Controller {
                 () = sleep_until(deadline - TRANSFER_DEADLINE) => {}
             }
         }
-        hand_over(&self.raft).await;
-        drop(timeout_at(deadline, self.until_archived(needed, leader, &*options.store)).await);
+        self.hand_over().await;
+        let archived = timeout_at(deadline, self.until_archived(needed, leader, &*options.store));
+        tokio::select! {
+            biased;
+            _ = archived => {}
+            never = self.pass_election_on() => match never {},
+        }
 
         let is_last_leader = self.leads();
         let log = self.log.clone();
@@ -90,6 +98,31 @@ impl Controller {
             return Ok(());
         }
         Err(IncompleteArchive { needed, reason: obstacle })
+    }
+
+    /// Hands leadership over, if this controller has it, with its lease of the bucket.
+    pub(super) async fn hand_over(&self) {
+        let Some(successor) = choose_successor(&self.raft) else { return };
+        if let (Ok(term), Some(peers)) = (self.control.term(), &self.control.peers)
+            && lend_lease(&self.raft, peers, &term.gate, successor).await.is_some()
+        {
+            tracing::debug!(successor, "lent the lease of the object store");
+        }
+        hand_over_to(&self.raft, successor).await;
+    }
+
+    /// Hands over once more when this controller is elected, and has to wait for the lease of a leader that has failed. Its
+    /// successor would wait all over again.
+    async fn pass_election_on(&self) -> Infallible {
+        let mut role = self.control.role.clone();
+        let leads = |role: &ControllerRole| matches!(role, ControllerRole::Leading(_));
+        drop(role.wait_for(|role| !leads(role)).await);
+        drop(role.wait_for(leads).await);
+        if let Ok(term) = self.control.term() {
+            drop(term.gate.proof.subscribe().wait_for(|proof| proof.is_outlasting).await);
+            hand_over(&self.raft).await;
+        }
+        std::future::pending().await
     }
 
     fn leads(&self) -> bool {

@@ -4,11 +4,15 @@
 use std::sync::Arc;
 
 use openraft::async_runtime::watch::WatchReceiver;
+use ottla_env::spawn_blocking;
 use ottla_telemetry::Metrics;
 use tokio::sync::watch;
 use tokio::time::{MissedTickBehavior, interval};
 
-use crate::limits::HOUSEKEEPING_STEP;
+use crate::controller::options::ControllerOptions;
+use crate::limits::{
+    HOUSEKEEPING_STEP, INLINE_BYTES_PER_WEIGHT, LONG_LOG_SPACE_MIN, SEGMENT_BYTES,
+};
 use crate::raft::{Raft, StateMachine};
 use crate::snapshot::Snapshots;
 
@@ -22,6 +26,26 @@ pub(crate) struct SnapshotSchedule {
     /// The newest snapshot that was seen.
     pub snapshot: Option<u64>,
     pub metrics: Arc<Metrics>,
+    pub options: ControllerOptions,
+    /// The log at the last snapshot that a segment has caused.
+    pub asked_at: LogGrowth,
+}
+
+/// The growth of the log in this process.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct LogGrowth {
+    /// The bytes of filled segments.
+    bytes: u64,
+    inline_bytes: u64,
+}
+
+impl LogGrowth {
+    /// Whether the growth since an earlier one is nearly all inline records, and too small for a snapshot even so.
+    fn is_light_since(self, earlier: Self, segment_bytes: u64) -> bool {
+        let bytes = self.bytes - earlier.bytes;
+        let inline = (self.inline_bytes - earlier.inline_bytes).min(bytes);
+        bytes - inline + inline / INLINE_BYTES_PER_WEIGHT < segment_bytes
+    }
 }
 
 impl SnapshotSchedule {
@@ -41,14 +65,33 @@ impl SnapshotSchedule {
         }
     }
 
-    /// Asks for a snapshot when a segment of the log was filled: it can be removed after two of them.
+    /// Asks for a snapshot when a segment of the log was filled: it can be removed after two of them. Inline records
+    /// count less while the disk has room.
     async fn write_snapshot_when_due(&mut self) {
-        if self.segments_filled.has_changed().unwrap_or(false) {
-            self.segments_filled.mark_unchanged();
-            if let Err(fatal) = self.raft.trigger().snapshot().await {
-                tracing::warn!(%fatal, "cannot trigger a snapshot");
-            }
+        if !self.segments_filled.has_changed().unwrap_or(false) {
+            return;
         }
+        let segment_bytes = self.options.log.segment_bytes;
+        let bytes = *self.segments_filled.borrow_and_update() * segment_bytes;
+        let growth = LogGrowth { bytes, inline_bytes: self.machine.applied_inline_bytes() };
+        if growth.is_light_since(self.asked_at, segment_bytes) && self.has_room().await {
+            return;
+        }
+        self.asked_at = growth;
+        if let Err(fatal) = self.raft.trigger().snapshot().await {
+            tracing::warn!(%fatal, "cannot trigger a snapshot");
+        }
+    }
+
+    /// Smaller segments are the setting for a small log.
+    async fn has_room(&self) -> bool {
+        if self.options.log.segment_bytes < SEGMENT_BYTES {
+            return false;
+        }
+        let disk = Arc::clone(&self.options.disk);
+        let path = self.options.data_dir.clone();
+        let space = spawn_blocking(move || disk.space(&path)).await;
+        matches!(space, Ok(Some(space)) if space.available >= LONG_LOG_SPACE_MIN)
     }
 
     /// Purges the log up to the snapshot before the newest. If the newest is found damaged, the one before
@@ -75,5 +118,19 @@ impl SnapshotSchedule {
         // Under the state's lock, as an apply does: an older index never overwrites a newer one.
         let applied = &self.metrics.raft.applied_index;
         self.machine.with(|state| applied.set(shown(state.applied().0)));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_inline_bytes_put_a_snapshot_off() {
+        let is_light = |bytes, inline_bytes| {
+            LogGrowth { bytes, inline_bytes }.is_light_since(LogGrowth::default(), 1_000)
+        };
+        assert!(is_light(15_000, 15_000) && is_light(1_000, 100));
+        assert!(!is_light(16_000, 16_000) && !is_light(1_000, 0) && !is_light(2_000, 1_000));
     }
 }

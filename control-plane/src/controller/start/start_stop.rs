@@ -49,8 +49,8 @@ use crate::raft::messages::introduction::Introduction;
 use crate::raft::raft_server::RunningRaft;
 use crate::raft::state_machine_store::AboveLevelMax;
 use crate::raft::{
-    LogStore, MemberAddress, QuorumService, Raft, RaftProgress, RaftServer, StateMachine,
-    StateMachineStore, hand_over,
+    LoanReceiver, LogStore, MemberAddress, QuorumService, Raft, RaftProgress, RaftServer,
+    StateMachine, StateMachineStore,
 };
 use crate::raft_log::{LogWriter, RaftLog};
 
@@ -285,7 +285,8 @@ impl Controller {
 
     /// Stops, and waits only briefly for the archive. Calls in flight end with "shutting down" or an unknown outcome.
     pub async fn stop(self) {
-        hand_over(&self.raft).await;
+        self.tasks.loans.close();
+        self.hand_over().await;
         self.end().await;
     }
 
@@ -388,6 +389,7 @@ impl OpenedController {
         // Until it has caught up.
         raft.runtime_config().elect(last >= height);
         let quorum = QuorumService::new(raft.clone(), vital.clone(), clock.clone());
+        let loans = LoanReceiver::new(clock.clone(), log.clone());
         options.raft_server.run(RunningRaft {
             introduction,
             raft: raft.clone(),
@@ -395,22 +397,19 @@ impl OpenedController {
             log: log.clone(),
             snapshots: receiver,
             quorum: quorum.clone(),
+            loans: loans.clone(),
             height,
         });
         let start = |copy| CheckpointWriter::start(copy, machine.clone(), log.clone(), &vital);
         let checkpoint = checkpoint.map(start);
         let bucket = BucketControl::new(directory.clone(), last.0, last_claim);
         let archive = ArchiveControl::default();
-        let parts = ControllerParts { raft, machine, log, clock, metrics, vital, archive, bucket };
+        let parts =
+            ControllerParts { raft, machine, log, clock, metrics, vital, archive, bucket, loans };
         let tasks = ControllerTasks::start(&parts, &options, introduction, (snapshots, filled));
+        let control = Arc::new(LocalControlPlane::new(&parts, tasks.role(), options.peers.clone()));
         let ControllerParts { raft, machine, log, vital, .. } = parts;
-        let control = Arc::new(LocalControlPlane {
-            cluster: identity.cluster,
-            raft: raft.clone(),
-            machine: machine.clone(),
-            role: tasks.role(),
-            peers: options.peers.clone(),
-        });
+
         let controller = Controller {
             cluster: identity.cluster,
             raft,
@@ -425,13 +424,11 @@ impl OpenedController {
             writer,
             _directory: directory,
         };
-        match controller.elect_only_voter(&options, (last, height)).await {
-            Ok(()) => Ok(controller),
-            Err(error) => {
-                controller.stop().await;
-                Err(error)
-            }
+        if let Err(error) = controller.elect_only_voter(&options, (last, height)).await {
+            controller.stop().await;
+            return Err(error);
         }
+        Ok(controller)
     }
 }
 

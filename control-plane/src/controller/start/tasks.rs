@@ -5,13 +5,14 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use super::founding::form_group;
-use super::snapshot_schedule::SnapshotSchedule;
+use super::snapshot_schedule::{LogGrowth, SnapshotSchedule};
 use crate::controller::archive_control::ArchiveControl;
 use crate::controller::bucket_control::BucketControl;
 use crate::controller::leader::leadership::{ControllerRole, Leadership};
 use crate::controller::leader::start_commands::StartCommands;
 use crate::controller::options::ControllerOptions;
 use crate::controller::parts::ControllerParts;
+use crate::raft::LoanReceiver;
 use crate::raft::messages::introduction::Introduction;
 use crate::snapshot::Snapshots;
 
@@ -23,6 +24,8 @@ pub(crate) struct ControllerTasks {
     pub archive: ArchiveControl,
     /// The bucket that a leader claims.
     pub bucket: BucketControl,
+    /// The lease that a leader has lent.
+    pub loans: LoanReceiver,
     stop: watch::Sender<bool>,
     others: Vec<JoinHandle<()>>,
 }
@@ -41,6 +44,7 @@ impl ControllerTasks {
             peers: options.peers.clone(),
             first_level: options.feature_level_max,
             wanted: options.first_term,
+            state_bytes_max: options.state_bytes_max,
         };
         let leadership = Leadership::start(parts.clone(), options.clone(), commands);
         let schedule = SnapshotSchedule {
@@ -50,6 +54,8 @@ impl ControllerTasks {
             segments_filled,
             snapshot: None,
             metrics: metrics.clone(),
+            options: options.clone(),
+            asked_at: LogGrowth::default(),
         };
         let (stop, stopping) = watch::channel(false);
         let own = (introduction, parts.bucket.directory.clone());
@@ -62,6 +68,7 @@ impl ControllerTasks {
             leadership,
             archive: parts.archive.clone(),
             bucket: parts.bucket.clone(),
+            loans: parts.loans.clone(),
             stop,
             others,
         }

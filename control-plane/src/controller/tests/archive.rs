@@ -84,7 +84,7 @@ fn an_archive_can_be_listed_whatever_the_delay_and_keeps_more_while_the_sweep_is
             tail_pieces_max: ARCHIVE_TAIL_PIECES_MAX,
             random,
         };
-        options.reach(is_sweep_paused).as_secs()
+        options.reach(&crate::archive::ArchiveListing::default(), is_sweep_paused).as_secs()
     };
     let (day, month) = (24 * 3_600, 30 * 24 * 3_600);
     assert_eq!((reach(750, 600, false), reach(750, day, false)), (600, day));

@@ -117,6 +117,11 @@ async fn no_merge_is_committed_that_a_compactor_uploads_elsewhere() {
     let refused = api.propose(CommandBody::CommitMerge(merge.clone())).await.unwrap_err();
     assert!(refused.to_string().contains(&format!("lacks '{key}'")), "{refused}");
     copy.put_if_absent(&key, "records".into()).await.unwrap();
+    let read = Duration::from_millis(200);
+    copy.script_read(ReadFault::Slow(read));
+    let early = timeout(read / 2, api.propose(CommandBody::CommitMerge(merge.clone()))).await;
+    assert!(early.expect("later replies wait for this one").is_err());
+    delay(read).await;
     api.propose(CommandBody::CommitMerge(merge)).await.unwrap();
     assert_eq!(controller.state().objects().after(None).count(), 1);
 }

@@ -13,6 +13,7 @@ mod feature_level;
 mod first_start;
 mod full_store;
 mod harness;
+mod held_claims;
 mod members;
 mod older_bucket;
 mod older_copies;

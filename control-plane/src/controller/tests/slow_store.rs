@@ -27,7 +27,7 @@ use crate::limits::ARCHIVE_TAIL_PIECES_MAX;
 /// The time of a stop.
 const GRACE: Duration = Duration::from_secs(18);
 
-fn set_latency(store: &FaultStore, usual: Duration) {
+pub(super) fn set_latency(store: &FaultStore, usual: Duration) {
     let latency = Latency { usual, ..Latency::default() };
     store.set_rates(FaultRates { latency, ..FaultRates::default() });
 }
@@ -56,17 +56,17 @@ async fn the_first_commit_on_a_slow_store_takes_the_time_of_four_requests() {
 }
 
 /// Controllers with an archive, each with its own way to the bucket.
-struct ArchivingCluster {
-    members: BTreeMap<i32, ClusterMember>,
-    faults: BTreeMap<i32, Arc<FaultStore>>,
-    store: Arc<dyn Store>,
-    cluster: ClusterId,
-    leader: i32,
+pub(super) struct ArchivingCluster {
+    pub members: BTreeMap<i32, ClusterMember>,
+    pub faults: BTreeMap<i32, Arc<FaultStore>>,
+    pub store: Arc<dyn Store>,
+    pub cluster: ClusterId,
+    pub leader: i32,
 }
 
 impl ArchivingCluster {
     /// Starts them with a topic, and waits until they are idle.
-    async fn start(cluster: &TestCluster) -> Self {
+    pub async fn start(cluster: &TestCluster) -> Self {
         let members = cluster.start_all().await;
         let store = memory();
         let mut faults = BTreeMap::new();
@@ -97,7 +97,7 @@ impl ArchivingCluster {
         propose(&self.members, CommandBody::CreatePartitions(grow)).await.1.index
     }
 
-    fn followers(&self) -> Vec<i32> {
+    pub fn followers(&self) -> Vec<i32> {
         self.members.keys().copied().filter(|node| *node != self.leader).collect()
     }
 

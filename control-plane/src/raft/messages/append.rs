@@ -24,10 +24,13 @@ impl MessageBody for AppendEntriesRequest<TypeConfig> {
         put_log_id(out, self.prev_log_id.as_ref());
         put_log_id(out, self.leader_commit.as_ref());
         put_varint(out, self.entries.len() as u64);
-        for entry in &self.entries {
+        let entries: Vec<Entry> =
+            self.entries.iter().map(|entry| log_entry(entry.clone()).entry).collect();
+        out.reserve(entries.iter().map(Entry::usual_length).sum::<usize>() + size_of::<u32>());
+        for entry in &entries {
             let length_at = out.len();
             out.extend_from_slice(&[0; 4]);
-            log_entry(entry.clone()).entry.encode(out);
+            entry.encode(out);
             let length = (out.len() - length_at - 4) as u32;
             out[length_at..length_at + 4].copy_from_slice(&length.to_le_bytes());
         }

@@ -17,12 +17,14 @@
 //! | [`append`] | entries and heartbeats |
 //! | [`election`] | votes, and the hand-over of leadership |
 //! | [`introduction`] | the question of a first start |
+//! | [`lease_loan`] | the lease of the bucket, on its way to the next leader |
 //! | [`quorum`] | questions and orders about members |
 //! | [`snapshot`] | a snapshot in pieces |
 
 pub mod append;
 pub mod election;
 pub mod introduction;
+pub mod lease_loan;
 pub mod quorum;
 pub mod snapshot;
 
@@ -31,6 +33,7 @@ mod tests;
 
 use bytes::Bytes;
 use openraft::type_config::alias::{LogIdOf, VoteOf};
+use ottla_format::checksum::crc32c_of;
 use ottla_format::codec::{ByteReader, Result, check_crc, check_version, put_flag, put_varint};
 use ottla_format::raft_entry::LogId;
 
@@ -90,7 +93,7 @@ pub fn decode_reply<B: MessageBody>(bytes: &[u8]) -> Result<B> {
 }
 
 fn seal(mut out: Vec<u8>) -> Bytes {
-    let checksum = crc32c::crc32c(&out);
+    let checksum = crc32c_of(&out);
     out.extend_from_slice(&checksum.to_le_bytes());
     out.into()
 }

@@ -13,6 +13,7 @@ use ottla_model::{AppliedIndex, BrokerId, ClusterId, TimestampMs};
 
 use super::election::{Candidacy, TransferAccepted};
 use super::introduction::{Introduction, IntroductionRequest};
+use super::lease_loan::{LeaseGrant, LoanStamp, LoanStep};
 use super::quorum::{QuorumReply, QuorumRequest};
 use super::snapshot::{SnapshotChunk, SnapshotProgress};
 use super::*;
@@ -104,6 +105,23 @@ fn every_message_about_snapshots_and_members_is_read_whole_or_not_at_all() {
     check(QuorumReply::NotLeader(None));
     check(QuorumReply::NotLeader(Some("a:9093".to_owned())));
     check(QuorumReply::Refused("a reason".to_owned()));
+}
+
+#[test]
+fn every_message_of_a_loan_is_read_whole_or_not_at_all() {
+    let left = std::time::Duration::from_millis(4_321);
+    let grant = LeaseGrant {
+        stamp: 300,
+        leader: (4, 900),
+        holder: u64::MAX,
+        left,
+        archive_lag: Some(left),
+    };
+    check(LoanStep::Prepare);
+    check(LoanStep::Grant(grant));
+    check(LoanStep::Grant(LeaseGrant { archive_lag: None, ..grant }));
+    check(LoanStamp(None));
+    check(LoanStamp(Some(300)));
 }
 
 #[test]

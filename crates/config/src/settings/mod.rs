@@ -102,7 +102,8 @@ section! {
     pub struct Controller in "controller" {
         /// Size at which a Raft log segment rolls. Each roll triggers a snapshot. The log keeps all
         /// entries since the second newest snapshot, in case the newest is damaged, and needs up to
-        /// three times this size on disk.
+        /// three times this size on disk. From 64MiB on, inline records count a sixteenth while the disk
+/// has 3 GiB free.
         log_file_size: ByteSize = "64MiB", range "64KiB" to "1GiB";
         /// Write a snapshot after this many log entries, even if no segment has rolled. This bounds
         /// the replay at a restart without a checkpoint.

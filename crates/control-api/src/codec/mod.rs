@@ -64,11 +64,12 @@ const ERROR: u8 = 1;
 
 /// The bytes of the result of a command or query.
 pub fn encode_result<T: TransportMessage>(result: &Result<T, CallError>) -> Bytes {
-    let (kind, message) = match result {
-        Ok(value) => (RESULT, value.encode()),
-        Err(error) => (ERROR, error.encode()),
-    };
-    [&[kind], &message[..]].concat().into()
+    let mut out = vec![if result.is_ok() { RESULT } else { ERROR }, VERSION];
+    match result {
+        Ok(value) => value.put(&mut out),
+        Err(error) => error.put(&mut out),
+    }
+    out.into()
 }
 
 /// Reads a result that fills `bytes`.

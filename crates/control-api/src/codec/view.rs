@@ -20,17 +20,20 @@
 //! bytes      0 · id · name · size · position · length    in an object
 //!            1 · position · length                       in the object of the extent before
 //!            2 · bytes                                   by value
+//!            3 · author · seq · index                    in a flush of the reader
 //! ```
 //!
 //! Event 4 and the changes 6 to 8 are written only for values that the others cannot express. A state has such
 //! values from feature level 9 on, so brokers of earlier versions never receive them. Event 5 and change 9 go only
-//! to a reader that starts a watch of the security tables. Change 10 needs feature level 12.
+//! to a reader that starts a watch of the security tables. Change 10 needs feature level 12. Bytes of kind 3 go only to a
+//! reader that knows level 15.
 //!
 //! Neighbouring extents often share their object: a commit adds extents to many partitions from one. It
 //! is written once and shared in memory again by the reader. "Before" is counted over a whole event.
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use ottla_format::codec::{ByteReader, DecodeError, Result, put_varint};
 use ottla_format::wire_value::{
     WireValue, put_trailing, put_variant, read_trailing, unknown, wire_struct,
@@ -270,6 +273,7 @@ impl WireValue for ExtentPage {
 const IN_OBJECT: u8 = 0;
 const IN_SAME_OBJECT: u8 = 1;
 const INLINE: u8 = 2;
+const IN_OWN_FLUSH: u8 = 3;
 
 /// Writes or reads the extents of one message.
 #[derive(Default)]
@@ -303,7 +307,12 @@ impl ExtentCodec {
                 position.put(out);
                 length.put(out);
             }
-            ExtentBytes::Inline(bytes) => put_variant(out, INLINE, bytes),
+            ExtentBytes::Flushed(place, bytes) if bytes.is_empty() => {
+                put_variant(out, IN_OWN_FLUSH, place)
+            }
+            ExtentBytes::Inline(bytes) | ExtentBytes::Flushed(_, bytes) => {
+                put_variant(out, INLINE, bytes)
+            }
         }
     }
 
@@ -325,6 +334,9 @@ impl ExtentCodec {
         let kind = r.u8("extent bytes")?;
         let object = match (kind, &self.last) {
             (INLINE, _) => return Ok(ExtentBytes::Inline(WireValue::read(r, "inline bytes")?)),
+            (IN_OWN_FLUSH, _) => {
+                return Ok(ExtentBytes::Flushed(WireValue::read(r, "flush")?, Bytes::new()));
+            }
             (IN_SAME_OBJECT, Some(last)) => Arc::clone(last),
             (IN_OBJECT, last) => {
                 let object = Arc::<ObjectRef>::read(r, "object")?;

@@ -40,7 +40,7 @@ pub trait MergeControl: JobLeases {
     /// The next merge for the holder of a lease. No other holder gets its extents meanwhile.
     async fn assign_merge(&self, request: AssignMerge) -> Result<MergeAssignment, OpError<Fenced>>;
 
-    /// Commits a merged object. May be repeated.
+    /// Commits an object of a merge or of the move. May be repeated.
     async fn commit_merge(
         &self,
         job: JobId,
@@ -90,6 +90,7 @@ impl<C: ControlPlane> MergeControl for C {
     ) -> Result<MergeOutcome, OpError<Fenced>> {
         let has_long = output.extents.iter().any(|extent| extent.flags.contains(ExtentFlags::LONG));
         let command = match job {
+            JobId::MOVE => commands::commit_move(output),
             JobId::MERGE if !has_long => commands::commit_merge(output),
             _ => commands::commit_output(CommitOutput { job, output }),
         };

@@ -13,7 +13,7 @@ use ottla_model::HostPort;
 use ottla_rpc::{MESSAGE_BYTES_MAX, Method, Peers};
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, mpsc, oneshot};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::controllers::KnownControllers;
 use super::delay::SenderClock;
@@ -21,10 +21,11 @@ use super::failed_controllers::FailedControllers;
 use super::lag::LagGuard;
 use super::leader::{ControllerRoute, LeaderGuess};
 use super::limits::{
-    COMMAND_BYTES_MIN, COMMANDS_BYTES_MAX, QUERY_ATTEMPT_TIMEOUT, QUERY_TIMEOUT,
-    RENEWAL_HEDGE_AFTER, STREAM_IDLE_MAX,
+    COMMAND_BYTES_MIN, COMMANDS_BYTES_MAX, NEAR_QUERY_TIMEOUT, QUERY_ATTEMPT_TIMEOUT,
+    QUERY_TIMEOUT, RENEWAL_HEDGE_AFTER, STREAM_IDLE_MAX,
 };
 use super::proposals::{PendingProposal, propose_to};
+use super::sent_batches::SentBatches;
 use super::watch::{LocalWatch, RemoteWatch};
 use crate::codec::{TransportMessage, decode_result};
 use crate::watch::{Watch, WatchStart};
@@ -62,6 +63,7 @@ pub struct ClusterControlPlane {
     /// The bound on all commands, in bytes.
     room: Arc<Semaphore>,
     clock: SenderClock,
+    sent: SentBatches,
 }
 
 /// The stream of commands to a controller.
@@ -80,7 +82,14 @@ impl ClusterControlPlane {
         let local = clients.local.as_ref().map(|local| local.address.clone());
         let leader = Arc::new(LeaderGuess::new(local, clients.controllers.clone()));
         let room = Arc::new(Semaphore::new(COMMANDS_BYTES_MAX));
-        Self { clients, leader, proposals: Mutex::default(), room, clock: SenderClock::start() }
+        Self {
+            clients,
+            leader,
+            proposals: Mutex::default(),
+            room,
+            clock: SenderClock::start(),
+            sent: SentBatches::default(),
+        }
     }
 
     /// The controller that is taken for the leader.
@@ -172,6 +181,18 @@ impl ClusterControlPlane {
         result
     }
 
+    /// The result of the controller in this process or zone, for a query that any controller answers.
+    async fn ask_near(&self, query: &Query, encoded: &Bytes) -> Option<QueryResult> {
+        if !matches!(query, Query::AppliedInlineExtents { .. }) {
+            return None;
+        }
+        let near = match self.clients.local {
+            Some(_) => ControllerRoute::Local,
+            None => ControllerRoute::Remote(self.clients.controllers.near().first()?.clone()),
+        };
+        timeout(NEAR_QUERY_TIMEOUT, self.ask(&near, query, encoded)).await.ok()?.ok()
+    }
+
     /// Renews a session at the other controllers while `asked` hangs, until one of them leads. Followers name a leader
     /// that is cut off until its successor is elected, and each attempt there takes seconds: the session would be
     /// overdue by then. `None`: the query is no renewal, or there is no other controller.
@@ -208,6 +229,9 @@ impl ClusterControlPlane {
 #[async_trait]
 impl ControlPlane for ClusterControlPlane {
     fn propose(&self, command: CommandBody) -> CallFuture<AppliedCommand> {
+        if let CommandBody::CommitInline(flush) = command.content() {
+            self.sent.add(flush);
+        }
         let controller = match self.leader.present() {
             ControllerRoute::Local => return self.propose_local(command),
             ControllerRoute::Remote(controller) => controller,
@@ -223,6 +247,9 @@ impl ControlPlane for ClusterControlPlane {
     async fn query(&self, query: Query) -> Result<QueryResult, CallError> {
         let deadline = Instant::now() + QUERY_TIMEOUT;
         let encoded = Bytes::from(query.encode());
+        if let Some(result) = self.ask_near(&query, &encoded).await {
+            return Ok(result);
+        }
         let mut back_off = BackOff::new(self.clients.random.clone());
         let (mut attempts, mut failures) = (0, FailedControllers::default());
         loop {
@@ -274,12 +301,13 @@ impl ControlPlane for ClusterControlPlane {
 
     fn watch(&self, start: WatchStart) -> Box<dyn Watch> {
         let clients = self.clients.clone();
+        let remote = RemoteWatch::new(clients.clone(), self.sent.clone(), start);
         match &self.clients.local {
             Some(local) => {
-                let watch = LocalWatch::new(local.plane.clone(), clients.clone(), start);
+                let watch = LocalWatch::new(local.plane.clone(), remote);
                 Box::new(LagGuard::new(watch, clients))
             }
-            None => Box::new(LagGuard::new(RemoteWatch::new(clients.clone(), start), clients)),
+            None => Box::new(LagGuard::new(remote, clients)),
         }
     }
 }

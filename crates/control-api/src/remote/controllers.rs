@@ -14,12 +14,14 @@ pub struct KnownControllers {
     listed: Arc<[HostPort]>,
     /// As the leader named them last.
     members: Arc<Mutex<Vec<HostPort>>>,
+    /// Those in this node's zone.
+    near: Arc<Mutex<Vec<HostPort>>>,
 }
 
 impl KnownControllers {
     /// The controllers in the settings.
     pub fn new(listed: impl IntoIterator<Item = HostPort>) -> Self {
-        Self { listed: listed.into_iter().collect(), members: Arc::default() }
+        Self { listed: listed.into_iter().collect(), members: Arc::default(), near: Arc::default() }
     }
 
     /// All addresses, each once, the present members first.
@@ -32,6 +34,15 @@ impl KnownControllers {
             }
         }
         all
+    }
+
+    /// Those in this node's zone that have answered lately.
+    pub(super) fn near(&self) -> Vec<HostPort> {
+        self.near.lock().clone()
+    }
+
+    pub(super) fn set_near(&self, near: Vec<HostPort>) {
+        *self.near.lock() = near;
     }
 
     /// The leader has named the members.

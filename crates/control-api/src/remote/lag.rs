@@ -3,10 +3,11 @@
 //! A controller that was removed, is cut off or applies slowly still answers, and its silence looks like an idle
 //! cluster. Only the leader knows better. So the watch asks it for its applied index at intervals, and expects to see
 //! that index soon. Otherwise it continues at the leader. It never leaves the leader for this reason, so a slow
-//! cluster causes no round of switches.
+//! cluster causes no round of switches. Half a minute later it returns to a controller in its own zone.
 //!
 //! The question writes no log entry and needs no object store. With a single controller nothing is asked.
 
+use std::convert::Infallible;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -19,6 +20,7 @@ use super::client::{ClusterControlPlane, ControlPlaneClients};
 use super::controllers::KnownControllers;
 use super::leader::ControllerRoute;
 use super::limits::{WATCH_LAG_MAX, WATCH_LAG_POLL};
+use super::zone::find_near_controllers;
 use crate::ExtentQueries as _;
 use crate::view::WatchEvent;
 use crate::watch::{InterestChange, Watch};
@@ -30,6 +32,9 @@ pub(super) trait MovableWatch: Watch {
 
     /// Continues at the leader. Returns `false` when it follows the leader already.
     fn move_to(&mut self, leader: ControllerRoute) -> bool;
+
+    /// Continues at a controller in this node's zone, unless it has just moved.
+    fn move_near(&mut self);
 }
 
 /// See the module.
@@ -41,6 +46,8 @@ pub(super) struct LagGuard<W> {
     /// The next question to the leader. It survives a cancelled call of [`Watch::next`].
     poll: BoxFuture<'static, Option<AppliedIndex>>,
     expected: Option<ExpectedEntry>,
+    /// The search for the controllers in this node's zone.
+    search: BoxFuture<'static, Infallible>,
 }
 
 /// An entry that the leader has applied, and that the watch lacks.
@@ -55,9 +62,13 @@ struct ExpectedEntry {
 impl<W: MovableWatch> LagGuard<W> {
     pub fn new(watch: W, clients: ControlPlaneClients) -> Self {
         let (controllers, metrics) = (clients.controllers.clone(), clients.peers.metrics().clone());
+        let search: BoxFuture<'static, Infallible> = match clients.local {
+            Some(_) => Box::pin(std::future::pending()),
+            None => Box::pin(find_near_controllers(clients.peers.clone(), controllers.clone())),
+        };
         let plane = Arc::new(ClusterControlPlane::new(clients));
         let poll = Box::pin(poll_leader(plane.clone(), controllers.clone()));
-        Self { watch, plane, controllers, metrics, poll, expected: None }
+        Self { watch, plane, controllers, metrics, poll, expected: None, search }
     }
 
     /// Expects an entry, unless the watch has it or still lacks an earlier one.
@@ -115,9 +126,13 @@ impl<W: MovableWatch> Watch for LagGuard<W> {
                 applied = &mut self.poll => {
                     self.poll = Box::pin(poll_leader(self.plane.clone(), self.controllers.clone()));
                     if let Some(applied) = applied {
+                        if self.expected.is_none() {
+                            self.watch.move_near();
+                        }
                         self.expect(applied);
                     }
                 }
+                never = &mut self.search => match never {},
                 // Before the deadline: events that wait for a slow reader are no fault of the controller.
                 event = self.watch.next() => {
                     self.note_progress();

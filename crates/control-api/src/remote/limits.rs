@@ -60,3 +60,18 @@ pub const WATCH_PIECE_BYTES: usize = 1 << 20;
 
 /// The largest event that a client puts together.
 pub const WATCH_EVENT_BYTES_MAX: usize = 1 << 30;
+
+/// The interval at which a node asks the controllers for their zones.
+pub const NEAR_SEARCH_INTERVAL: Duration = Duration::from_secs(10);
+
+/// A watch that has left a controller returns to its own zone after this time at the earliest.
+pub const NEAR_RETURN_AFTER: Duration = Duration::from_secs(30);
+
+/// The time that the controller in this node's zone has for a page of inline records.
+pub const NEAR_QUERY_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The bytes of its last inline flushes that a node keeps: a fifth of a second at the default budget of a new cluster.
+pub const SENT_BYTES_MAX: usize = 8 << 20;
+
+/// The number of those flushes. A watch is a few behind.
+pub const SENT_FLUSHES_MAX: usize = 256;

@@ -43,8 +43,10 @@ mod lag;
 mod leader;
 mod limits;
 mod proposals;
+mod sent_batches;
 mod service;
 mod watch;
+mod zone;
 
 use ottla_rpc::RpcError;
 

@@ -7,10 +7,12 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::stream::{self, StreamExt as _};
 use ottla_format::command::Command;
+use ottla_format::feature_level::LONG_INLINE_FROM;
 use ottla_rpc::{ControlService, MessageStream, PeerNode, ReplyStream, RpcError};
 
 use super::delay::DelayMeter;
 use super::limits::{COMMANDS_IN_FLIGHT_MAX, WATCH_PIECE_BYTES};
+use super::sent_batches::without_bytes_of;
 use crate::codec::{TransportMessage, encode_result};
 use crate::view::WatchEvent;
 use crate::watch::{InterestChange, Watch, WatchStart};
@@ -45,13 +47,18 @@ impl ControlService for ControlPlaneService {
 
     async fn watch(
         &self,
-        _: &PeerNode,
+        peer: &PeerNode,
         request: Bytes,
         changes: MessageStream,
     ) -> Result<ReplyStream, RpcError> {
         let start =
             WatchStart::decode(&request).map_err(|error| RpcError::Refused(error.to_string()))?;
         let events = stream::unfold((self.0.watch(start), changes), next_event);
+        let writer = (peer.feature_level >= LONG_INLINE_FROM).then_some(peer.id);
+        let events = events.map(move |event| match writer {
+            Some(writer) => without_bytes_of(writer, event),
+            None => event,
+        });
         Ok(events.flat_map(|event| stream::iter(pieces(&event)).map(Ok)).boxed())
     }
 }

@@ -20,7 +20,10 @@ use tokio::time::{Instant, timeout_at};
 use super::client::ControlPlaneClients;
 use super::lag::MovableWatch;
 use super::leader::ControllerRoute;
-use super::limits::{OPEN_TIMEOUT, WATCH_EVENT_BYTES_MAX, WATCH_LATE, WATCH_SILENCE_MAX};
+use super::limits::{
+    NEAR_RETURN_AFTER, OPEN_TIMEOUT, WATCH_EVENT_BYTES_MAX, WATCH_LATE, WATCH_SILENCE_MAX,
+};
+use super::sent_batches::SentBatches;
 use crate::codec::TransportMessage;
 use crate::view::WatchEvent;
 use crate::watch::{InterestChange, Watch, WatchStart};
@@ -49,13 +52,9 @@ struct WatchOutage {
 }
 
 impl LocalWatch {
-    pub fn new(
-        plane: Arc<dyn ControlPlane>,
-        clients: ControlPlaneClients,
-        start: WatchStart,
-    ) -> Self {
-        let local = plane.watch(start.clone());
-        Self { plane, local, absence: None, remote: RemoteWatch::new(clients, start) }
+    pub fn new(plane: Arc<dyn ControlPlane>, remote: RemoteWatch) -> Self {
+        let local = plane.watch(remote.start.clone());
+        Self { plane, local, absence: None, remote }
     }
 
     /// Waits for the next event of the controller in this process. An error says that it gets no entries.
@@ -153,11 +152,15 @@ impl MovableWatch for LocalWatch {
         }
         true
     }
+
+    /// It returns to the controller in this process by itself.
+    fn move_near(&mut self) {}
 }
 
 /// Follows one controller as long as that works, and continues with another one.
 pub(super) struct RemoteWatch {
     clients: ControlPlaneClients,
+    sent: SentBatches,
     /// The controller that is followed, or was last.
     controller: Option<HostPort>,
     /// The controller for the next stream, instead of the one behind the last.
@@ -172,15 +175,19 @@ pub(super) struct RemoteWatch {
     pieces: Vec<u8>,
     /// Without an entry until then, the controller is cut off.
     silent_at: Instant,
+    /// From then on it may move to a controller in this node's zone.
+    near_from: Instant,
 }
 
 impl RemoteWatch {
-    pub fn new(clients: ControlPlaneClients, start: WatchStart) -> Self {
+    pub fn new(clients: ControlPlaneClients, sent: SentBatches, start: WatchStart) -> Self {
         let back_off = BackOff::new(clients.random.clone());
         let (unsent, pieces) = (VecDeque::new(), Vec::new());
         let silent_at = Instant::now() + WATCH_SILENCE_MAX;
         Self {
             clients,
+            sent,
+            near_from: Instant::now(),
             controller: None,
             preferred: None,
             back_off,
@@ -256,7 +263,8 @@ impl RemoteWatch {
             }
             if *is_last != 0 {
                 let event = std::mem::take(&mut self.pieces);
-                return WatchEvent::decode(&event).map_err(|error| error.to_string());
+                let event = WatchEvent::decode(&event).map_err(|error| error.to_string())?;
+                return Ok(self.sent.complete(event));
             }
             // A whole view may take long.
             self.silent_at = Instant::now() + WATCH_SILENCE_MAX;
@@ -282,7 +290,16 @@ impl MovableWatch for RemoteWatch {
             return false;
         }
         (self.stream, self.preferred) = (None, Some(leader));
+        self.near_from = Instant::now() + NEAR_RETURN_AFTER;
         true
+    }
+
+    fn move_near(&mut self) {
+        let near = self.clients.controllers.near();
+        let is_near = self.controller.as_ref().is_some_and(|present| near.contains(present));
+        if let Some(first) = near.first().filter(|_| !is_near && Instant::now() >= self.near_from) {
+            self.move_to(ControllerRoute::Remote(first.clone()));
+        }
     }
 }
 

@@ -39,6 +39,16 @@ pub struct InlineBatch {
     pub bytes: Arc<[u8]>,
 }
 
+/// More than the encoding of a batch has besides its bytes, unless it is transactional.
+const SUMMARY_BYTES_USUAL: usize = 64;
+
+impl CommitInline {
+    /// The bytes of all its batches.
+    pub fn record_bytes(&self) -> usize {
+        self.batches.iter().map(|batch| batch.bytes.len()).sum()
+    }
+}
+
 impl InlineBatch {
     /// The batch without its bytes, at position 0.
     pub fn summary(&self) -> CommitBatch {
@@ -71,6 +81,7 @@ impl CommandField for CommitInline {
     }
 
     fn encode(&self, out: &mut Vec<u8>) {
+        out.reserve(self.record_bytes() + (self.batches.len() + 1) * SUMMARY_BYTES_USUAL);
         self.author.encode(out);
         self.seq.encode(out);
         put_varint(out, self.batches.len() as u64);

@@ -96,6 +96,11 @@ impl Command {
         self.body.encode(out);
     }
 
+    /// Whether an encoded command is an inline flush.
+    pub fn is_inline_flush(bytes: &[u8]) -> bool {
+        bytes.first() == Some(&(CommandKind::CommitInline as u8))
+    }
+
     /// Checks that this version of Ottla knows the kind and version of an encoded command. It is
     /// cheap enough for all commands of a log.
     ///

@@ -182,13 +182,26 @@ impl ObjectEncoder {
         batch: &[u8],
         summary: BatchSummary,
     ) -> BytePosition {
+        self.push_in_pieces(partition, (batch, &[]), summary)
+    }
+
+    /// The same for a batch in two pieces. The first has [`BATCH_CRC_FROM`] bytes at least.
+    ///
+    /// # Panics
+    /// As [`Self::push`].
+    pub fn push_in_pieces(
+        &mut self,
+        partition: PartitionId,
+        (head, rest): (&[u8], &[u8]),
+        summary: BatchSummary,
+    ) -> BytePosition {
         if self.open.as_ref().is_none_or(|run| run.partition != partition) {
             self.begin_run(partition);
         }
         let position = self.position;
-        self.position += batch.len() as u64;
+        self.position += (head.len() + rest.len()) as u64;
         let run = self.open.as_mut().expect("a run was begun above");
-        run.checksum = append_batch(run.checksum, batch, summary.crc);
+        run.checksum = append_batch(run.checksum, (head, rest), summary.crc);
         run.records += u64::from(summary.records);
         run.batches += 1;
         if let Some(producer) = summary.producer {
@@ -277,12 +290,12 @@ impl ObjectEncoder {
 
 /// The checksum of a run with one more batch, whose own CRC is `crc`. Only a short batch is read to
 /// its end.
-fn append_batch(run: u32, batch: &[u8], crc: u32) -> u32 {
-    let (uncovered, covered) = batch.split_at(BATCH_CRC_FROM);
-    if batch.len() < JOIN_BYTES_MIN {
-        return crc32c::crc32c_append(run, batch);
+fn append_batch(run: u32, (head, rest): (&[u8], &[u8]), crc: u32) -> u32 {
+    let (uncovered, covered) = head.split_at(BATCH_CRC_FROM);
+    if head.len() + rest.len() < JOIN_BYTES_MIN {
+        return crc32c::crc32c_append(crc32c::crc32c_append(run, head), rest);
     }
-    crc32c_join(crc32c::crc32c_append(run, uncovered), crc, covered.len() as u64)
+    crc32c_join(crc32c::crc32c_append(run, uncovered), crc, (covered.len() + rest.len()) as u64)
 }
 
 /// The place of an object's footer, from the last [`OBJECT_TRAILER_BYTES`] bytes of the object.

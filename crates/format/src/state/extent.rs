@@ -4,20 +4,23 @@ use std::sync::Arc;
 
 use ottla_model::{BytePosition, ExtentFlags, ObjectId, Offset, TimestampMs};
 
-use super::CHUNK_LENGTH;
 use crate::codec::{ByteReader, DecodeError, Result, put_bytes, put_varint, put_zigzag};
+use crate::feature_level::{FeatureLevel, LONG_INLINE_FROM};
 use crate::stored_value::{StoredValue, put_value};
 
-/// The most bytes of an extent by value: a batch of a partition with little traffic. Larger ones
-/// are worth an object, because every controller keeps these bytes in memory and in its log, and
-/// every broker gets them.
+/// The most bytes of an extent by value in version 1: the Java client's default `batch.size`.
 pub const EXTENT_INLINE_BYTES_MAX: usize = 16 << 10;
+
+/// The same in version 2: Kafka's default `max.message.bytes`.
+pub const LONG_INLINE_BYTES_MAX: usize = (1 << 20) + 12;
+
+/// The most bytes of an extent by value at a feature level.
+pub fn inline_length_max(level: FeatureLevel) -> usize {
+    if level >= LONG_INLINE_FROM { LONG_INLINE_BYTES_MAX } else { EXTENT_INLINE_BYTES_MAX }
+}
 
 /// The memory of an inline extent besides its bytes. Every bound on inline bytes counts it.
 pub const EXTENT_INLINE_OVERHEAD_BYTES: usize = 128;
-
-/// A chunk of extents is one record, which is rewritten when one of them changes.
-const _: () = assert!(CHUNK_LENGTH * EXTENT_INLINE_BYTES_MAX <= 4 << 20);
 
 /// An extent in the state.
 ///
@@ -49,7 +52,7 @@ pub enum ExtentLocation {
         /// Length in bytes.
         length: u32,
     },
-    /// By value: at least one byte, and at most [`EXTENT_INLINE_BYTES_MAX`].
+    /// By value: at least one byte, and at most [`LONG_INLINE_BYTES_MAX`].
     Inline(Arc<[u8]>),
 }
 
@@ -107,6 +110,10 @@ impl ExtentEntry {
 }
 
 impl StoredValue for ExtentEntry {
+    fn version(&self) -> u8 {
+        1 + u8::from(self.inline_bytes() > EXTENT_INLINE_BYTES_MAX as u64)
+    }
+
     fn put_body(&self, _version: u8, out: &mut Vec<u8>) {
         put_zigzag(out, self.base_offset.0);
         put_varint(out, u64::from(self.last_offset_delta));
@@ -125,7 +132,7 @@ impl StoredValue for ExtentEntry {
         }
     }
 
-    fn read_body(_version: u8, r: &mut ByteReader<'_>) -> Result<Self> {
+    fn read_body(version: u8, r: &mut ByteReader<'_>) -> Result<Self> {
         let base_offset = Offset(r.zigzag("extent base offset")?);
         let last_offset_delta = r.narrow("extent last offset")?;
         if base_offset.0.checked_add(i64::from(last_offset_delta)).is_none() {
@@ -135,7 +142,7 @@ impl StoredValue for ExtentEntry {
         let bits = r.u8("extent flags")?;
         let known = ExtentFlags::from_bits(bits & !INLINE);
         let flags = known.ok_or_else(|| invalid("extent flags", bits))?;
-        let location = if bits & INLINE == 0 { read_range(r)? } else { read_inline(r)? };
+        let location = if bits & INLINE == 0 { read_range(r)? } else { read_inline(version, r)? };
         Ok(Self { base_offset, last_offset_delta, max_timestamp, flags, location })
     }
 }
@@ -148,9 +155,10 @@ fn read_range(r: &mut ByteReader<'_>) -> Result<ExtentLocation> {
     })
 }
 
-fn read_inline(r: &mut ByteReader<'_>) -> Result<ExtentLocation> {
+fn read_inline(version: u8, r: &mut ByteReader<'_>) -> Result<ExtentLocation> {
+    let length_max = if version == 1 { EXTENT_INLINE_BYTES_MAX } else { LONG_INLINE_BYTES_MAX };
     let bytes = r.bytes("extent bytes")?;
-    if bytes.is_empty() || bytes.len() > EXTENT_INLINE_BYTES_MAX {
+    if bytes.is_empty() || bytes.len() > length_max {
         return Err(invalid("number of an extent's inline bytes", bytes.len() as u64));
     }
     Ok(ExtentLocation::Inline(Arc::from(bytes)))

@@ -71,6 +71,7 @@ pub use delivery::{
 pub use departure::{DepartureEntry, ForgottenEntry};
 pub use extent::{
     EXTENT_INLINE_BYTES_MAX, EXTENT_INLINE_OVERHEAD_BYTES, ExtentEntry, ExtentLocation,
+    LONG_INLINE_BYTES_MAX, inline_length_max,
 };
 pub use group::{GroupEntry, StoredOffset};
 pub use job::JobEntry;
@@ -103,7 +104,7 @@ records! {
     /// A chunk of a partition's extents, by the base offset of the first; never negative. In the
     /// state digest: one extent.
     4 Extents(partition: PartitionId, first: Offset)
-        => Vec<ExtentEntry>, "a chunk of extents", levels [1];
+        => Vec<ExtentEntry>, "a chunk of extents", levels [1, 15];
 
     /// A producer in a partition.
     5 Producer(partition: PartitionId, producer: ProducerId)

@@ -228,6 +228,7 @@ fn each_check_finds_its_case_and_no_other() {
     assert_eq!(found(&usual, |_, _| {}), none);
     for (key, value, id) in [
         ("state_usage", 0.8, "metadata_memory"),
+        ("inline_backlog", 60.0, "moves_behind"),
         ("canary_failures", 2.0, "canary_failing"),
         ("store_retries", 5.0, "store_errors"),
         ("skipped_objects", 1.0, "objects_unreadable"),
@@ -248,8 +249,10 @@ fn each_check_finds_its_case_and_no_other() {
     assert_eq!(found(&[], |node, _| node.inline_demand = 1e8), none, "a bulk producer");
     assert_eq!(
         found(&[("route.inline", 1e6)], |node, _| node.inline_demand = 3e6),
-        ["inline_budget_exhausted $193"]
+        ["inline_budget_exhausted $129"]
     );
+    assert_eq!(found(&[], |node, _| write_inline(node, 1e7)), ["costly_producers $1158"]);
+    assert_eq!(found(&[], |node, _| write_inline(node, 5e5)), none, "its PUTs would cost as much");
     assert_eq!(
         found(&[], |node, _| node.latencies =
             [("fsync".to_owned(), LatencyCounts(vec![(250_000, 500_000, 20)]))].into()),
@@ -261,4 +264,10 @@ fn each_check_finds_its_case_and_no_other() {
             (1 << 23, 1 << 40)),
         ["deletions_behind $24"]
     );
+}
+
+fn write_inline(node: &mut NodeActivity, bytes_per_second: f64) {
+    let object_settings = "linger.ms=100".to_owned();
+    node.clients[0].inline =
+        Some(crate::activity::InlineWrites { bytes_per_second, object_settings });
 }

@@ -10,7 +10,9 @@ use ottla_service::{ConnectionTraffic, Service};
 /// The connections by client, the busiest first.
 pub fn clients(service: &Service, broker: i32) -> Vec<ConnectedClient> {
     let mut by_client: BTreeMap<[String; 5], ConnectedClient> = BTreeMap::new();
-    for ConnectionTraffic { caller, zone, defect, counts, window } in service.connections() {
+    for ConnectionTraffic { caller, zone, defect, object_settings, counts, window } in
+        service.connections()
+    {
         let library =
             format!("{} {}", caller.software.name, caller.software.version).trim().to_owned();
         let host = caller.address.ip().to_canonical().to_string();
@@ -24,6 +26,11 @@ pub fn clients(service: &Service, broker: i32) -> Vec<ConnectedClient> {
         usage.produced_bytes_per_second += counts.produced_bytes as f64 / seconds;
         usage.fetched_bytes_per_second += counts.fetched_bytes as f64 / seconds;
         usage.inline_demand_per_second += counts.inline_demand as f64 / seconds;
+        if counts.inline_bytes > 0 {
+            let inline = usage.inline.get_or_insert_default();
+            inline.bytes_per_second += counts.inline_bytes as f64 / seconds;
+            object_settings.clone_into(&mut inline.object_settings);
+        }
     }
     let named =
         |([client_id, user, host, library, zone], usage): ([String; 5], ConnectedClient)| {

@@ -112,7 +112,7 @@ impl<S> ClusterAccess<S> {
     /// Ends the controller that runs in this process.
     pub async fn close(self) {
         if let Some(node) = self.stopped {
-            node.stop().await;
+            Box::pin(node.stop()).await;
         }
     }
 

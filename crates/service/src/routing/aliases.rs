@@ -4,6 +4,8 @@
 //! partitions on the object route, its records queue for seconds. Such a client sees each leader under several ids at one
 //! address, and opens a connection to each. [`super::producer_window`] recognises it.
 //!
+//! A client is known by its identity and its topic, so that other producers at its address keep their connections.
+//!
 //! librdkafka asks for metadata on every new connection, and drops the brokers that a response lacks. So all brokers
 //! must agree before they have seen a produce: they ask the control plane's leader. Aliases do not change the leader
 //! epoch. A response without them therefore only takes the client back to the real ids.
@@ -11,12 +13,12 @@
 use std::collections::BTreeMap;
 
 use ottla_control_api::BrokerInfo;
-use ottla_model::{BrokerId, PartitionId, RendezvousKey};
+use ottla_model::{BrokerId, PartitionId, RendezvousKey, TopicId};
 
 use super::placement::balanced::numbered_id;
 use super::route::ClientRoute;
 use crate::caller::Caller;
-use crate::limits::{IDS_OF_BROKER_MAX, IDS_OF_LEADERS_MAX};
+use crate::limits::{ALIAS_TOPICS_MAX, IDS_OF_BROKER_MAX, IDS_OF_LEADERS_MAX};
 
 /// The aliases of one client's leaders. The default has none.
 #[derive(Debug, Default)]
@@ -63,6 +65,15 @@ pub(crate) fn ids_per_broker(route: &ClientRoute) -> usize {
 pub fn position(partition: PartitionId, ids: usize) -> usize {
     let number = partition.topic.0.wrapping_add(partition.index.0 as u128);
     (number % ids as u128) as usize
+}
+
+/// The keys under which the leader knows a client of these topics. One of very many topics is known by its identity alone.
+pub(crate) fn alias_keys(caller: &Caller, topics: &[TopicId], are_needed: bool) -> Vec<u64> {
+    let client = client_hash(caller);
+    let of_topic =
+        |topic: &TopicId| client ^ RendezvousKey::new(topic.0.to_be_bytes()).weight(BrokerId(0));
+    let alone = (are_needed || topics.len() > ALIAS_TOPICS_MAX).then_some(client);
+    topics.iter().take(ALIAS_TOPICS_MAX).map(of_topic).chain(alone).collect()
 }
 
 /// A hash of all that a broker knows of a new connection's client: its address, principal, client id and library.

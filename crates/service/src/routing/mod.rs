@@ -8,7 +8,7 @@
 //! | `aliases` | further ids of a broker, for a producer that needs more requests in flight |
 //! | `producer_window` | the producers that need them |
 //! | `departures` | partitions whose clients should use another broker |
-//! | `libraries` | the client libraries that a refusal does not harm |
+//! | `libraries` | the libraries of clients, and the treatment that each needs |
 //! | `route` | the leaders that one client sees, and their epoch |
 //! | `client_zone` | the zone of a client |
 //! | `placement` | the leader and the replicas of a partition, as clients see them |

@@ -7,13 +7,14 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_model::{PartitionId, Sequence};
+use ottla_model::{PartitionId, Sequence, TopicId};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 use super::aliases::position;
 use crate::limits::{
-    ALIAS_REFUSAL_INTERVAL, BLOCKED_FOR, DEPARTURE_WINDOW, OBJECT_WAIT_MIN, PRODUCER_WINDOW,
+    ALIAS_REFUSAL_INTERVAL, ALIAS_TOPICS_MAX, BLOCKED_FOR, DEPARTURE_WINDOW, OBJECT_WAIT_MIN,
+    PRODUCER_WINDOW,
 };
 
 /// Aliases help a window whose partitions would have so many ids. A producer that uses them has one per connection.
@@ -43,6 +44,8 @@ pub struct ProducerWindow {
     refused: Option<(PartitionId, Sequence, Instant)>,
     /// Whether the connection's client sees aliases.
     pub has_aliases: bool,
+    /// The topics that it has asked for, and one more than [`ALIAS_TOPICS_MAX`] at most.
+    asked: BTreeSet<TopicId>,
 }
 
 impl ProducerWindow {
@@ -53,7 +56,21 @@ impl ProducerWindow {
 
     /// Whether the client has aliases, and would be blocked without them.
     pub fn needs_aliases(&self) -> bool {
-        self.has_aliases && self.waits_for_objects
+        self.has_aliases && self.waits_for_objects && !self.recent.is_empty()
+    }
+
+    /// Notes the topics of a Metadata request. Returns those by which the client is known: the ones that need aliases, or
+    /// else all so far. A request often names only some, and its response must not take the aliases away.
+    pub fn alias_topics(&mut self, asked: impl Iterator<Item = TopicId>) -> Vec<TopicId> {
+        for topic in asked {
+            if self.asked.len() > ALIAS_TOPICS_MAX {
+                break;
+            }
+            self.asked.insert(topic);
+        }
+        let written = self.recent.iter().map(|partition| partition.topic);
+        let asked = self.asked.iter().copied().filter(|_| !self.needs_aliases());
+        written.chain(asked).collect::<BTreeSet<_>>().into_iter().collect()
     }
 
     /// Notes a small batch that arrives behind `pending` requests. Returns whether its producer is blocked, at most once

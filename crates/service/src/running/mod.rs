@@ -13,7 +13,7 @@
 //! | Task | Module |
 //! | --- | --- |
 //! | loading of groups | `group` |
-//! | refresh of the cluster's settings, which other brokers change, too | `context` |
+//! | refresh of the cluster's settings, which other brokers change, too, and of the inline budget | `context`, `producer_reports` |
 //! | fault detection: an overdue session, a cut network, a lost store, a pause | `session`, `routing::cut_off`, `pauses` |
 //! | (the front ends) | |
 //! | deliveries and dead letters of share groups | `share` |
@@ -62,6 +62,7 @@ use crate::limits;
 use crate::options::BrokerOptions;
 use crate::partition_reader::PartitionReader;
 use crate::producer_ids::ProducerIds;
+use crate::producer_reports::ProducerReports;
 use crate::pushed_metrics::PushedMetrics;
 use crate::record_check::RecordCheck;
 use crate::registration::{self, RegisterError};
@@ -394,6 +395,7 @@ fn context(
             record_check: RecordCheck::new(options.check_large_batches),
             ids: ProducerIds::new(control.clone(), author, random.clone()),
             denied: Default::default(),
+            reports: ProducerReports::default(),
             seen: Default::default(),
         },
         pushed_metrics: PushedMetrics::new(control, parts.metrics.clone()),

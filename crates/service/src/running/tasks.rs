@@ -82,11 +82,14 @@ pub(super) async fn load_groups(context: Arc<Context>) {
     }
 }
 
-/// Follows the feature level, the configs of groups and the defaults of topic configs, until the broker stops.
+/// Follows the feature level, the configs of groups, the defaults of topic configs and the inline budget, until the
+/// broker stops.
 pub(super) async fn refresh_settings(context: Arc<Context>) {
+    let reports = &context.producers.reports;
     tokio::select! {
         biased;
         () = context.until_draining() => {}
         () = context.follow_cluster_settings() => {}
+        () = reports.run(&*context.control, context.options.node_id, &context.cluster) => {}
     }
 }

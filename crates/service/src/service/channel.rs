@@ -1,15 +1,17 @@
 //! The state between the produces and fetches of one client.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use ottla_storage::write::ConnectionId;
 use tokio::time::Instant;
 
 use super::fetch::{FetchPositions, LongPolls, Redirects};
+use super::produce::SharedNeed;
 use super::traffic::TrafficMeter;
 use super::{Caller, Service};
 use crate::limits;
+use crate::producer_reports::ProducerPresence;
 use crate::routing::producer_window::SharedWindow;
 use crate::share::OwnedSessions;
 use crate::stop::AwaitedClient;
@@ -23,6 +25,10 @@ pub struct ClientChannel {
     pub(super) pending_produces: Arc<AtomicU32>,
     /// Whether its producer needs more requests in flight.
     pub window: SharedWindow,
+    /// Whether its producer waits for acknowledgements.
+    pub(super) need: SharedNeed,
+    /// Set by its first produce.
+    pub(super) presence: OnceLock<ProducerPresence>,
     /// Up to where the client has read.
     pub(super) positions: FetchPositions,
     /// Its fetches that wait for records.
@@ -88,6 +94,8 @@ impl Service {
             id: ConnectionId(self.channels.fetch_add(1, Ordering::Relaxed)),
             pending_produces: Arc::default(),
             window: SharedWindow::default(),
+            need: SharedNeed::default(),
+            presence: OnceLock::new(),
             positions: FetchPositions::new(budget, caller.key()),
             long_polls: LongPolls::default(),
             redirects: Redirects::default(),

@@ -18,9 +18,10 @@ use super::repeated::RepeatedPartitions;
 use super::resolver::{AclOperation, is_internal, partition_of};
 use super::topics::change_deadline;
 use super::{Access, Caller, PartitionsOf, Service};
+use crate::caller::Software;
 use crate::context::Context;
 use crate::limits;
-use crate::routing::libraries::is_librdkafka;
+use crate::routing::libraries::may_be_librdkafka;
 use crate::service_error::{NamedBy, ServiceError, ServiceErrorKind as Kind};
 
 /// A place in a partition.
@@ -94,7 +95,7 @@ impl Service {
                     let partition = partition_of(&*topic?, index)?;
                     let bounds = timeout_at(deadline, bounds(&self.context, partition)).await;
                     let bounds = bounds.unwrap_or(Err(Kind::TimedOut)).map_err(retriable)?;
-                    Ok(epoch_end(&bounds, asked, &caller.software.name))
+                    Ok(epoch_end(&bounds, asked, &caller.software))
                 }
             };
             // After each change of the brokers, consumers ask for all of their partitions.
@@ -200,9 +201,9 @@ fn retriable(kind: Kind) -> Kind {
 /// librdkafka compares the end with its position at the time of the response, which a fetch in flight may have advanced
 /// beyond the high watermark read here. It would seek back, and drop the records that it has not delivered yet. So for it,
 /// the epoch of the records has no end. A position that really is beyond the log fails its Fetch.
-fn epoch_end(bounds: &PartitionBounds, asked: i32, library: &str) -> (i32, i64) {
+fn epoch_end(bounds: &PartitionBounds, asked: i32, library: &Software) -> (i32, i64) {
     match asked {
-        _ if asked == LEADER_EPOCH.0 && is_librdkafka(library) => (asked, i64::MAX),
+        _ if asked == LEADER_EPOCH.0 && may_be_librdkafka(library) => (asked, i64::MAX),
         0.. => (asked.min(LEADER_EPOCH.0), bounds.high_watermark.0),
         _ => (-1, -1),
     }
@@ -264,6 +265,10 @@ async fn trim(
 mod tests {
     use super::*;
 
+    fn named(name: &str) -> Software {
+        Software { name: name.into(), version: "1".into() }
+    }
+
     #[test]
     fn a_failed_look_up_of_an_epoch_is_retriable() {
         assert_eq!(retriable(Kind::Unsupported), Kind::Storage);
@@ -275,11 +280,11 @@ mod tests {
         let (log_start, high_watermark) = (Offset(7), Offset(40));
         let bounds = PartitionBounds { log_start, high_watermark, last_stable: high_watermark };
         let only = LEADER_EPOCH.0;
-        assert_eq!(epoch_end(&bounds, only, "apache-kafka-java"), (only, 40));
+        assert_eq!(epoch_end(&bounds, only, &named("apache-kafka-java")), (only, 40));
         for library in ["apache-kafka-java", "librdkafka"] {
-            assert_eq!(epoch_end(&bounds, only - 1, library), (only - 1, 40));
-            assert_eq!(epoch_end(&bounds, only + 1, library), (only, 40));
-            assert_eq!(epoch_end(&bounds, -1, library), (-1, -1), "no epoch");
+            assert_eq!(epoch_end(&bounds, only - 1, &named(library)), (only - 1, 40));
+            assert_eq!(epoch_end(&bounds, only + 1, &named(library)), (only, 40));
+            assert_eq!(epoch_end(&bounds, -1, &named(library)), (-1, -1), "no epoch");
         }
     }
 
@@ -288,7 +293,10 @@ mod tests {
         let (log_start, high_watermark) = (Offset(7), Offset(40));
         let bounds = PartitionBounds { log_start, high_watermark, last_stable: high_watermark };
         for library in ["librdkafka", "confluent-kafka-python"] {
-            assert_eq!(epoch_end(&bounds, LEADER_EPOCH.0, library), (LEADER_EPOCH.0, i64::MAX));
+            assert_eq!(
+                epoch_end(&bounds, LEADER_EPOCH.0, &named(library)),
+                (LEADER_EPOCH.0, i64::MAX)
+            );
         }
     }
 }

@@ -89,9 +89,14 @@ impl Service {
         self.context.route(caller)
     }
 
-    /// Whether a client sees [aliases](crate::routing::aliases); `None` when that is not known.
-    pub async fn has_aliases(&self, caller: &Caller, are_needed: bool) -> Option<bool> {
-        self.context.has_aliases(caller, are_needed).await
+    /// Whether a client of these topics sees [aliases](crate::routing::aliases); `None` when that is not known.
+    pub async fn has_aliases(
+        &self,
+        caller: &Caller,
+        topics: &[ottla_model::TopicId],
+        are_needed: bool,
+    ) -> Option<bool> {
+        self.context.has_aliases(caller, topics, are_needed).await
     }
 
     /// Whether a client should reconnect, so that its load balancer can choose another broker. One that has connected

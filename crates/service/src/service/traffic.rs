@@ -6,16 +6,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_control_api::topic_configs::WriteClass;
-use ottla_format::state::{EXTENT_INLINE_BYTES_MAX, EXTENT_INLINE_OVERHEAD_BYTES};
+use ottla_format::state::EXTENT_INLINE_OVERHEAD_BYTES;
 use ottla_model::TopicId;
-use ottla_storage::write::{AppendBatch, ConnectionId};
+use ottla_storage::write::{AppendBatch, ConnectionId, InlineAccess, RouteNeed};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::{Caller, ClientChannel, Service};
 use crate::routing::client_zone::client_zone;
-use crate::routing::libraries::known_defect;
+use crate::routing::libraries::{known_defect, object_settings};
 
 /// The shortest time over which the rates of a connection are measured, unless it is younger.
 const RATE_WINDOW_MIN: Duration = Duration::from_secs(5);
@@ -36,6 +35,8 @@ pub struct TrafficCounts {
     pub produced_bytes: u64,
     /// The part of the inline budget that they would need.
     pub inline_demand: u64,
+    /// Their bytes that went inline. Topics have none.
+    pub inline_bytes: u64,
     /// Bytes of fetched batches.
     pub fetched_bytes: u64,
 }
@@ -47,6 +48,7 @@ impl TrafficCounts {
         self.records = apply(self.records, other.records);
         self.produced_bytes = apply(self.produced_bytes, other.produced_bytes);
         self.inline_demand = apply(self.inline_demand, other.inline_demand);
+        self.inline_bytes = apply(self.inline_bytes, other.inline_bytes);
         self.fetched_bytes = apply(self.fetched_bytes, other.fetched_bytes);
     }
 }
@@ -60,6 +62,8 @@ pub struct ConnectionTraffic {
     pub zone: String,
     /// The known defect of the client's library, with its remedy.
     pub defect: Option<&'static str>,
+    /// The settings with which a producer of its library keeps up on objects.
+    pub object_settings: &'static str,
     /// The traffic during `window`.
     pub counts: TrafficCounts,
     /// The time up to now that `counts` covers.
@@ -117,15 +121,18 @@ impl TrafficMeter {
         }
     }
 
-    pub(super) fn note_produced(&self, batches: &[AppendBatch]) {
+    pub(super) fn note_inline(&self, bytes: usize) {
+        self.own.lock().total.inline_bytes += bytes as u64;
+    }
+
+    pub(super) fn note_produced(&self, batches: &[AppendBatch], access: InlineAccess) {
         self.add(batches.iter().map(|AppendBatch { partition, batch, class, .. }| {
             let length = batch.bytes().len();
-            let is_small = length <= EXTENT_INLINE_BYTES_MAX && *class != WriteClass::Bulk;
             let counts = TrafficCounts {
                 batches: 1,
                 records: batch.record_count().into(),
                 produced_bytes: length as u64,
-                inline_demand: if is_small {
+                inline_demand: if access.covers(*class, length) {
                     (length + EXTENT_INLINE_OVERHEAD_BYTES) as u64
                 } else {
                     0
@@ -189,7 +196,8 @@ impl Service {
             let zone =
                 client_zone(&context.options, &caller, &placement).unwrap_or_default().to_owned();
             let defect = known_defect(&caller.software, context.cluster.feature_level());
-            ConnectionTraffic { caller, zone, defect, counts, window }
+            let object_settings = object_settings(&caller.software);
+            ConnectionTraffic { caller, zone, defect, object_settings, counts, window }
         })
     }
 
@@ -200,6 +208,6 @@ impl Service {
 
     /// This broker's inline budget, in bytes per second.
     pub fn inline_budget(&self) -> u64 {
-        self.context.cluster.inline_terms().rate
+        self.context.inline_access(RouteNeed::Unknown).rate
     }
 }

@@ -77,6 +77,8 @@ pub struct Client {
     pace: Arc<AtomicU64>,
     /// See [`Client::set_idle`].
     is_idle: Arc<AtomicBool>,
+    /// See [`Client::disconnect_producers`].
+    are_producers_away: Arc<AtomicBool>,
     /// 0 at first, 1 when producers must stop, 2 when consumers must stop as well.
     end: Arc<AtomicU8>,
     /// Clients that are not done.
@@ -99,6 +101,7 @@ impl Client {
             topics: Arc::default(),
             pace: Arc::new(AtomicU64::new(1)),
             is_idle: Arc::default(),
+            are_producers_away: Arc::default(),
             end: Arc::default(),
             running: Arc::default(),
             is_restored: Arc::default(),
@@ -267,6 +270,17 @@ impl Client {
     /// Idle producers create no topics and no batches.
     pub fn set_idle(&self, is_idle: bool) {
         self.is_idle.store(is_idle, Ordering::SeqCst);
+        self.are_producers_away.store(false, Ordering::SeqCst);
+    }
+
+    /// Makes producers idle, and has them close their connections meanwhile.
+    pub fn disconnect_producers(&self) {
+        self.set_idle(true);
+        self.are_producers_away.store(true, Ordering::SeqCst);
+    }
+
+    pub fn are_producers_away(&self) -> bool {
+        self.are_producers_away.load(Ordering::SeqCst)
     }
 
     /// Waits while producers are idle.

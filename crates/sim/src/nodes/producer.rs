@@ -133,6 +133,9 @@ impl Producer {
                 self.client.record(ClientEvent::Responded(send, Err(AppendError::OutcomeUnknown)));
             }
             self.client.pause(RETRY_MS_MAX).await;
+            if self.client.are_producers_away() && self.unacknowledged.is_empty() {
+                self.client.until_busy().await;
+            }
             self.send_again();
         }
     }
@@ -222,6 +225,9 @@ impl Producer {
                         return Ok(());
                     }
                     self.client.rest(PAUSE_MS_MAX).await;
+                    if self.client.are_producers_away() {
+                        return Err(io::Error::other("closes its connection"));
+                    }
                     self.client.until_busy().await;
                     self.begin_burst();
                 }

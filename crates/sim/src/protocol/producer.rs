@@ -246,7 +246,7 @@ impl World {
             // A dropped ticket makes its batch expire.
             wait: ClientWait::Until(PeerClose::default()),
             client: ottla_model::ClientKey::NONE,
-            inline_rate: 0,
+            inline: ottla_storage::write::InlineAccess::default(),
             connection: ConnectionId(id),
             pending_produces: Arc::new(AtomicU32::new(1)),
             reservation: None,

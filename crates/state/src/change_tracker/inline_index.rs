@@ -1,8 +1,9 @@
-//! The places of all inline extents, so that a move visits no other extent or partition.
+//! The places of all inline extents, so that a move visits no other extent or partition. Each has its hash in the state
+//! digest, so that its bytes are hashed only once.
 
 use std::ops::Bound::{Excluded, Unbounded};
 
-use imbl::OrdSet;
+use imbl::OrdMap;
 use ottla_format::state::ExtentEntry;
 use ottla_model::{Offset, PartitionId};
 
@@ -11,14 +12,19 @@ pub(crate) type ExtentPlace = (PartitionId, Offset);
 
 /// See the module. It is no part of the records: a load rebuilds it. Cheap to clone.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct InlineIndex(OrdSet<ExtentPlace>);
+pub(crate) struct InlineIndex(OrdMap<ExtentPlace, u128>);
 
 impl InlineIndex {
-    /// Adds those of a partition's new extents that are inline.
-    pub(crate) fn add(&mut self, partition: PartitionId, extents: &[ExtentEntry]) {
-        for extent in extents.iter().filter(|extent| extent.object().is_none()) {
-            self.0.insert((partition, extent.base_offset));
-        }
+    pub(super) fn add(&mut self, place: ExtentPlace, hash: u128) {
+        self.0.insert(place, hash);
+    }
+
+    pub(crate) fn last(&self) -> Option<ExtentPlace> {
+        self.0.get_max().map(|(place, _)| *place)
+    }
+
+    pub(crate) fn hash(&self, place: ExtentPlace) -> Option<u128> {
+        self.0.get(&place).copied()
     }
 
     /// Removes those of a partition's former extents that were inline.
@@ -34,6 +40,6 @@ impl InlineIndex {
 
     /// The places behind one, in order.
     pub(crate) fn after(&self, after: Option<ExtentPlace>) -> impl Iterator<Item = ExtentPlace> {
-        self.0.range((after.map_or(Unbounded, Excluded), Unbounded)).copied()
+        self.0.range((after.map_or(Unbounded, Excluded), Unbounded)).map(|(place, _)| *place)
     }
 }

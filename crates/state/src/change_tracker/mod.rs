@@ -11,8 +11,10 @@ mod inline_index;
 pub use dirty_keys::DirtyKeys;
 pub(crate) use dirty_keys::{CheckpointPeriod, DirtyTracker};
 
-use ottla_format::state::{Counters, StateKey, StoredValue, put_value};
-use ottla_model::TimestampMs;
+use ottla_format::state::{
+    Counters, EXTENT_INLINE_OVERHEAD_BYTES, ExtentEntry, StateKey, StoredValue, put_value,
+};
+use ottla_model::{PartitionId, TimestampMs};
 
 use super::assertions::assert_invariant;
 use digest::StateDigest;
@@ -71,6 +73,32 @@ impl ChangeTracker {
             self.removed(key.clone(), before);
         }
         self.added(key, new);
+    }
+
+    /// Records a new extent, and returns its hash. The caller marks its chunk.
+    pub(crate) fn extent_added(&mut self, id: PartitionId, extent: &ExtentEntry) -> u128 {
+        let key = StateKey::Extents(id, extent.base_offset);
+        let hash = self.digest.add(&key, |out| extent.put(out));
+        self.counts.extents += 1;
+        self.counts.inline_bytes += extent.inline_bytes();
+        if extent.object().is_none() {
+            self.inline.add((id, extent.base_offset), hash);
+        }
+        hash
+    }
+
+    /// The hash of an extent in the state digest. An inline one is part of the state.
+    pub(crate) fn extent_hash(&mut self, id: PartitionId, extent: &ExtentEntry) -> u128 {
+        if extent.object().is_none() {
+            let known = self.inline.hash((id, extent.base_offset));
+            return known.expect("the index has every inline extent");
+        }
+        self.digest.hash(&StateKey::Extents(id, extent.base_offset), |out| extent.put(out))
+    }
+
+    /// The bytes of all inline extents, each with its overhead.
+    pub(crate) fn inline_weight(&self) -> u64 {
+        self.counts.inline_bytes + self.inline.count() * EXTENT_INLINE_OVERHEAD_BYTES as u64
     }
 
     /// Moves replicated time forward to `time`; never back.

@@ -43,6 +43,14 @@ impl State {
         Ok(unknown)
     }
 
+    /// Whether a commit would change only times: the group has all its offsets, and no transaction has one pending.
+    pub fn has_offsets_of(&self, commit: &CommitOffsets) -> bool {
+        let partitions: Vec<PartitionId> = commit.offsets.iter().map(|(id, _)| *id).collect();
+        let stored = self.group_offsets(&commit.group, Some(&partitions));
+        commit.offsets.iter().all(|(id, offset)| stored.get(id) == Some(offset))
+            && self.transactions.pending_partitions(&commit.group).is_empty()
+    }
+
     /// Drops the pending offsets that this command overtakes.
     fn supersede_pending(
         &mut self,

@@ -8,11 +8,14 @@
 
 use std::sync::Arc;
 
+use ottla_control_api::view::FlushPlace;
 use ottla_format::command::{BatchOutcome, BatchRefusal, CommitInline, InlineBatch, ObjectOutcome};
 use ottla_format::state::InlineFlushEntry;
 
 use crate::State;
-use crate::semantics::{EXTENT_INLINE_BYTES_MAX, EXTENT_INLINE_OVERHEAD_BYTES, INLINE_BYTES_MAX};
+use crate::semantics::{
+    EXTENT_INLINE_OVERHEAD_BYTES, INLINE_BYTES_MAX, inline_bytes_added, inline_length_max,
+};
 use crate::tables::partition::AppendTerms;
 use crate::view_changes::{ViewChanges, view_extent};
 
@@ -33,7 +36,9 @@ impl State {
         }
         let outcome = if self.accepts_inline(batches) {
             let stamps = self.entity_configs.has_log_append_time();
-            let outcomes = batches.iter().map(|batch| self.append_inline(batch, stamps, changes));
+            let outcomes = batches.iter().zip(0..).map(|(batch, index)| {
+                self.append_inline((batch, FlushPlace { author, seq, index }), stamps, changes)
+            });
             ObjectOutcome::Committed(outcomes.collect())
         } else {
             ObjectOutcome::Abandoned
@@ -47,18 +52,18 @@ impl State {
     /// Whether the route is on, and the batches fit into extents and into the state (I-BOUND).
     fn accepts_inline(&self, batches: &[InlineBatch]) -> bool {
         let lengths = || batches.iter().map(|batch| batch.bytes.len());
-        let extents = self.tracker.inline.count() + batches.len() as u64;
-        let bytes = self.tracker.counts.inline_bytes + lengths().sum::<usize>() as u64;
+        let weight: usize = lengths().map(|length| length + EXTENT_INLINE_OVERHEAD_BYTES).sum();
+        let level = self.feature_level();
         !batches.is_empty()
-            && lengths().all(|length| (1..=EXTENT_INLINE_BYTES_MAX).contains(&length))
-            && bytes + extents * EXTENT_INLINE_OVERHEAD_BYTES as u64 <= INLINE_BYTES_MAX
+            && lengths().all(|length| (1..=inline_length_max(level)).contains(&length))
+            && self.inline_weight() + weight as u64 <= INLINE_BYTES_MAX + inline_bytes_added(level)
             && self.is_inline_enabled()
     }
 
     /// `stamps`: topics without a `message.timestamp.type` have log-append time.
     fn append_inline(
         &mut self,
-        batch: &InlineBatch,
+        (batch, place): (&InlineBatch, FlushPlace),
         stamps: bool,
         changes: &mut ViewChanges,
     ) -> BatchOutcome {
@@ -77,6 +82,7 @@ impl State {
         producer_expiry.insert_if_new(id, partition);
         if matches!(outcome, BatchOutcome::Appended { .. }) {
             let added = partition.extents.last().and_then(|extent| view_extent(extent, |_| None));
+            let added = added.map(|extent| extent.flushed_at(place));
             changes.push_extents(id, partition.bounds(), added.map(Arc::new).into_iter().collect());
         }
         outcome

@@ -142,15 +142,25 @@ impl State {
             dead_since: dead_since(commit.level == 0, tracker),
         };
         let mut released = ReleasedExtents::default();
-        for run in commit.extents.chunk_by(MergedExtent::is_followed_by) {
-            let Some(id) = run.first().map(|extent| extent.partition) else { continue };
+        for same in commit.extents.chunk_by(|a, b| a.partition == b.partition) {
+            let Some(id) = same.first().map(|extent| extent.partition) else { continue };
             let Some(partition) = topics.partition_mut(id) else { continue };
-            let merged: Vec<ExtentEntry> = run.iter().map(|extent| entry(extent, number)).collect();
-            let placed = partition.replace_by_merged(id, &merged, is_input, &mut released, tracker);
-            object.references += placed.len() as u32;
-            object.live_bytes += placed.iter().map(ExtentEntry::length).sum::<u64>();
-            if placed.first().is_some_and(|first| first.base_offset < partition.log_start) {
-                object.dead_since = dead_since(true, tracker);
+            let merged: Vec<ExtentEntry> =
+                same.iter().map(|extent| entry(extent, number)).collect();
+            let mut rest = &merged[..];
+            for (run, tries) in same.chunk_by(MergedExtent::is_followed_by).zip(0..) {
+                // The first run may begin at the log start.
+                let may_be_whole = job == JobId::MOVE && tries < 2;
+                if may_be_whole && partition.replace_inline(id, rest, &mut released, tracker) {
+                    refer(&mut object, rest);
+                    break;
+                }
+                let run = rest.split_off(..run.len()).unwrap_or_default();
+                let placed = partition.replace_by_merged(id, run, is_input, &mut released, tracker);
+                refer(&mut object, placed);
+                if placed.first().is_some_and(|first| first.base_offset < partition.log_start) {
+                    object.dead_since = dead_since(true, tracker);
+                }
             }
         }
         if (object.references as usize) < commit.extents.len() {
@@ -164,6 +174,12 @@ impl State {
         objects.release(&released, tracker);
         Ok(MergeOutcome::Committed { extents })
     }
+}
+
+/// Counts extents that now refer to an object.
+fn refer(object: &mut ObjectEntry, placed: &[ExtentEntry]) {
+    object.references += placed.len() as u32;
+    object.live_bytes += placed.iter().map(ExtentEntry::length).sum::<u64>();
 }
 
 /// An extent of a merged object in the state.

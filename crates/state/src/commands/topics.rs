@@ -9,6 +9,7 @@ use ottla_format::command::{
     CreatePartitionsRefusal, CreateTopic, CreateTopicRefusal, ReplicaAssignment,
     check_short_topic_configs, check_topic_configs,
 };
+use ottla_format::feature_level::EVEN_LEADERS_FROM;
 use ottla_model::{LeaderEpoch, TopicId};
 
 use crate::State;
@@ -66,6 +67,10 @@ impl State {
         }
         let grown = self.topics.create_partitions(topic, total, &mut self.tracker);
         grown.into_iter().for_each(|info| changes.push(Change::Topic(info)));
+        if self.feature_level() >= EVEN_LEADERS_FROM {
+            // The brokers' shares have changed.
+            self.move_leaders(changes);
+        }
         Ok(())
     }
 

@@ -15,6 +15,7 @@ pub mod groups;
 pub mod jobs;
 pub mod leader_moves;
 pub mod leases;
+mod moved_extents;
 pub mod object_index;
 pub mod objects;
 pub mod offsets_topic;

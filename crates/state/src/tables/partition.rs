@@ -174,7 +174,6 @@ impl Partition {
         if let BatchOutcome::Appended { base_offset, append_time, .. } = outcome {
             let location = ExtentLocation::Inline(Arc::clone(&batch.bytes));
             let extent = new_extent(&summary, (base_offset, append_time), location);
-            tracker.inline.add(id, std::slice::from_ref(&extent));
             self.push_extent(id, Some(extent), tracker);
         }
         self.assert_dense(id);
@@ -204,7 +203,6 @@ impl Partition {
             location: ExtentLocation::Inline(Arc::new(marker(producer, commits, time))),
         };
         self.next_offset = base_offset.plus(1);
-        tracker.inline.add(id, std::slice::from_ref(&extent));
         self.push_extent(id, Some(extent), tracker);
         self.assert_dense(id);
         self.record_entry(id, before, tracker);
@@ -283,7 +281,7 @@ impl Partition {
         self.log_start = log_start;
         self.ranges.trim(id, log_start, tracker);
         let hashes = self.extents.digest();
-        let spliced = self.extents.trim(log_start, |extent| extent_hash(id, extent, tracker));
+        let spliced = self.extents.trim(log_start, |extent| tracker.extent_hash(id, extent));
         self.record_splice(id, (before, hashes), &spliced, tracker);
         released.add(&spliced.removed);
     }
@@ -319,7 +317,7 @@ impl Partition {
         // A merge removes the records below the log start.
         let may_be_cut = tracker.counters.feature_level >= REWRITES_FROM;
         let is_front = begin <= if may_be_cut { self.log_start } else { front };
-        let hash = |extent: &ExtentEntry| extent_hash(id, extent, tracker);
+        let hash = |extent: &ExtentEntry| tracker.extent_hash(id, extent);
         let spliced = if is_front {
             self.extents.replace_front(last, merged, hash)
         } else {
@@ -334,7 +332,7 @@ impl Partition {
 
     /// Records a splice of the extents. `before` and `hashes` are the partition's entry and the sum
     /// of its extents' hashes from before.
-    fn record_splice(
+    pub(super) fn record_splice(
         &mut self,
         id: PartitionId,
         (before, hashes): (PartitionEntry, u128),
@@ -400,10 +398,7 @@ impl Partition {
         tracker: &mut ChangeTracker,
     ) {
         let Some(extent) = extent else { return };
-        let key = StateKey::Extents(id, extent.base_offset);
-        let hash = tracker.digest.add(&key, |out| extent.put(out));
-        tracker.counts.extents += 1;
-        tracker.counts.inline_bytes += extent.inline_bytes();
+        let hash = tracker.extent_added(id, &extent);
         let chunk = self.extents.push(extent, hash);
         if self.marked_chunk != Some(chunk) {
             self.marked_chunk = Some(chunk);
@@ -454,9 +449,4 @@ fn try_extend(extent: &mut ExtentEntry, batch: &CommitBatch, next_offset: Offset
         extent.max_timestamp = extent.max_timestamp.max(batch.max_timestamp);
     }
     true
-}
-
-/// The hash of an extent in the state digest.
-fn extent_hash(id: PartitionId, extent: &ExtentEntry, tracker: &mut ChangeTracker) -> u128 {
-    tracker.digest.hash(&StateKey::Extents(id, extent.base_offset), |out| extent.put(out))
 }

@@ -1,9 +1,9 @@
 //! Inline flushes, and their extents: stored, counted, shown and released like all others, and moved.
 
-use ottla_control_api::view::{Change, Extent, ExtentBytes};
+use ottla_control_api::view::{Change, Extent, ExtentBytes, FlushPlace};
 use ottla_control_api::{FindExtents, TimestampQuery};
 use ottla_format::command::*;
-use ottla_format::state::{EXTENT_INLINE_BYTES_MAX, StateRecord};
+use ottla_format::state::{EXTENT_INLINE_BYTES_MAX, LONG_INLINE_BYTES_MAX, StateRecord};
 use ottla_model::*;
 
 use super::fixture::*;
@@ -110,20 +110,29 @@ fn watchers_see_extents_by_value() {
     let bounds = fixture.state.bounds(partition(1, 0)).unwrap();
     let extents = find(&fixture.state, 0, u64::MAX);
     assert_eq!(extents.len(), 2);
+    let place = |index| FlushPlace { author: fixture.author, seq: ObjectSeq(0), index };
+    let extents = (0..)
+        .zip(extents)
+        .map(|(index, extent)| Extent::clone(&extent).flushed_at(place(index)).into())
+        .collect();
     assert_eq!(changes, [Change::Partition { partition: partition(1, 0), bounds, extents }]);
 }
 
 #[test]
 fn a_flush_with_an_illegal_number_of_bytes_is_declined_whole() {
-    let mut fixture = enabled();
-    for length in [0, EXTENT_INLINE_BYTES_MAX + 1] {
-        let flush = fixture.flush(vec![batches(1, 61, 0), batches(1, length, 0)]);
-        assert_eq!(decide(&mut fixture, flush), ObjectOutcome::Abandoned);
+    for (level, most) in [(14, EXTENT_INLINE_BYTES_MAX), (15, LONG_INLINE_BYTES_MAX)] {
+        let mut fixture = Fixture::at_level(level);
+        fixture.apply(switch_inline(true));
+        for length in [0, most + 1] {
+            let flush = fixture.flush(vec![batches(1, 61, 0), batches(1, length, 0)]);
+            assert_eq!(decide(&mut fixture, flush), ObjectOutcome::Abandoned);
+        }
+        let nowhere = inline_batch(partition(9, 0), 1, 61, 0);
+        assert_eq!(append(&mut fixture, nowhere), committed(UNKNOWN));
+        assert_eq!(append(&mut fixture, batches(1, most, 0)), committed(appended(0)));
+        fixture.reload();
+        assert_eq!(find(&fixture.state, 0, u64::MAX)[0].length(), most as u64);
     }
-    let nowhere = inline_batch(partition(9, 0), 1, 61, 0);
-    assert_eq!(append(&mut fixture, nowhere), committed(UNKNOWN));
-    let largest = batches(1, EXTENT_INLINE_BYTES_MAX, 0);
-    assert_eq!(append(&mut fixture, largest), committed(appended(0)));
 }
 
 #[test]
@@ -198,6 +207,38 @@ fn a_move_replaces_inline_extents_only_and_a_merge_joins_them_with_their_neighbo
     assert_eq!(inputs, [0, 3, 1]);
     let whole = merged_pieces(partition(1, 0), (Offset(0), Offset(5)), 1);
     assert_eq!(fixture.merge([0, 1, 3], whole), 1);
+}
+
+#[test]
+fn a_move_replaces_scattered_extents_and_keeps_those_between_them() {
+    // Odd offsets are inline, in more than one chunk.
+    let scattered = || {
+        let mut fixture = enabled();
+        for _ in 0..200 {
+            fixture.commit_unchecked(vec![batch(partition(1, 0), 1, None)]);
+            fixture
+                .apply_unchecked(CommandBody::CommitInline(fixture.flush(vec![batches(1, 61, 0)])));
+        }
+        fixture
+    };
+    for (log_start, moved_before) in [(0, 399), (1, 399), (100, 399), (0, 201)] {
+        let mut fixture = scattered();
+        fixture.trim(partition(1, 0), log_start).unwrap();
+        assert_eq!(move_range(&mut fixture, (moved_before, moved_before)), 1);
+        let piece = |offset| merged_pieces(partition(1, 0), (Offset(offset), Offset(offset)), 1);
+        let extents = (1..398).step_by(2).flat_map(piece).collect();
+        let lease = fixture.state.lease(JobId::MOVE).unwrap().epoch;
+        let command = CommitMerge { lease, level: 0, ..fixture.merge_command([], extents) };
+        let inline = fixture.state.size().inline_extents as u32;
+        let left = u32::from(moved_before != 399);
+        let outcome = MergeOutcome::Committed { extents: inline - left };
+        assert_eq!(
+            fixture.apply(CommandBody::CommitMove(command)),
+            CommandReply::MergeCommitted(Ok(outcome))
+        );
+        assert_eq!(fixture.state.size().inline_extents as u32, left);
+        assert_eq!(find(&fixture.state, log_start, u64::MAX).len() as i64, 400 - log_start);
+    }
 }
 
 #[test]

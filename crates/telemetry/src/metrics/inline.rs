@@ -14,6 +14,9 @@ group! {
         flushes: CounterVec<1> = "ottla_inline_flush_total", labels ["outcome"];
         /// Bytes of inline records that this controller holds until they are moved into an object.
         bytes: Gauge = "ottla_inline_bytes";
+        /// The time for which inline records and markers have waited for a move. Only the leader
+        /// sets it.
+        backlog_seconds: Gauge = "ottla_inline_backlog_seconds";
         /// Bytes of inline records that this compactor has moved into objects.
         moved_bytes: Counter = "ottla_inline_moved_bytes_total";
         /// Moves that failed. Their records stay with the controllers until the next one.

@@ -103,7 +103,12 @@ fn answer_as_leader(state: &State, query: &Query) -> Result<QueryResult, CallErr
             Ok(QueryResult::Session(Ok(Session { cluster, session_ms, controllers: Vec::new() })))
         }
         Query::ReportMissing(_) | Query::AwaitArchive => Ok(QueryResult::Applied(state.applied())),
-        Query::Aliases { are_needed, .. } => Ok(QueryResult::Aliases(*are_needed)),
+        Query::Aliases { are_needed, .. } | Query::TopicAliases { are_needed, .. } => {
+            Ok(QueryResult::Aliases(*are_needed))
+        }
+        Query::ReportProducers(_) => Ok(QueryResult::InlineRate(
+            state.inline_configs().rate_among(state.living_brokers().count()),
+        )),
         Query::Quorum => Ok(QueryResult::Quorum(quorum(state.applied().0))),
         _ => Err(CallError::Internal(format!("only a controller answers {query:?}"))),
     }

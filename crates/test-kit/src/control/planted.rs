@@ -107,7 +107,9 @@ impl PartitionRecords {
 
     fn push(&mut self, extent: &Extent) {
         let location = match &extent.bytes {
-            ExtentBytes::Inline(bytes) => ExtentLocation::Inline(bytes[..].into()),
+            ExtentBytes::Inline(bytes) | ExtentBytes::Flushed(_, bytes) => {
+                ExtentLocation::Inline(bytes[..].into())
+            }
             ExtentBytes::Object(range) => {
                 let object = self.objects.entry(range.object.id).or_insert(ObjectEntry {
                     name: range.object.name,

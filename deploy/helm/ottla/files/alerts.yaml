@@ -188,6 +188,14 @@ groups:
           summary: Merges do not keep up.
           runbook_url: https://github.com/ottla/ottla/blob/main/docs/operations/runbooks.md#merges_behind
 
+      - alert: OttlaMovesBehind
+        expr: max by (namespace, job, id) (ottla_findings{job=~".+", id="moves_behind"}) > 0
+        for: 2m
+        labels: {severity: ticket}
+        annotations:
+          summary: Inline records and markers do not reach objects.
+          runbook_url: https://github.com/ottla/ottla/blob/main/docs/operations/runbooks.md#moves_behind
+
       - alert: OttlaPurgeOverdue
         expr: max by (namespace, job, id) (ottla_findings{job=~".+", id="purge_overdue"}) > 0
         for: 5m

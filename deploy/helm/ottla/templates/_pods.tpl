@@ -82,6 +82,10 @@ env:
   {{- with .name }}
   - {name: OTTLA__NODE__ZONE, value: {{ quote . }}}
   {{- end }}
+  {{- else }}
+  {{- /* Kubernetes 1.35 and later copy the label from the node. Without it the zone is empty. */}}
+  - name: OTTLA__NODE__ZONE
+    valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
   {{- end }}
   {{- with $values.objectStore.azureAccount }}
   - {name: AZURE_STORAGE_ACCOUNT_NAME, value: {{ quote . }}}

@@ -63,7 +63,7 @@ fn compact(log: &mut Vec<FinalBatch>, dirty_from: i64, expired_until: i64) -> Ve
         PlannedCompaction { dirty_from: Offset(dirty_from), expired_until: Offset(expired_until) };
     editor.cleaners.insert(partition(0), PartitionCleaner::new(partition(0), planned, &keys));
     editor.keys = Some(keys);
-    editor.note_keys(partition(0), log);
+    let _end = editor.note_keys(partition(0), log);
     *log = log.drain(..).filter_map(|batch| editor.edit(&edit(0, None), batch)).collect();
     log.iter().map(|batch| batch.header().base_offset).collect()
 }

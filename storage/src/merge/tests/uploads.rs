@@ -2,11 +2,11 @@
 
 use ottla_control_api::MERGED_OBJECT_EXTENTS;
 use ottla_jobs::{Job, JobError, JobKind, JobRun, JobStep, JobTerms};
-use ottla_object_io::faults::{WriteFault, WriteLink};
+use ottla_object_io::faults::{ReadFault, WriteFault, WriteLink};
 use tokio::time::Instant;
 
 use super::*;
-use crate::limits::{MERGE_UPLOAD_ATTEMPTS, MERGE_UPLOADS_MAX};
+use crate::limits::{MERGE_READS_AHEAD_MAX, MERGE_UPLOAD_ATTEMPTS, MERGE_UPLOADS_MAX};
 
 const UPLOAD: Duration = Duration::from_secs(100);
 
@@ -53,6 +53,19 @@ async fn large_outputs_overlap_within_the_memory() {
         }
         assert_eq!(uploads_in_sequence(setting, memory).await, expected);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn many_small_inputs_are_read_at_the_same_time() {
+    let mut setting = Setting::new();
+    for _ in 0..2 * MERGE_READS_AHEAD_MAX {
+        setting.write(&[0, 1], 1, 10_000, ExtentFlags::NONE).await;
+    }
+    let faults = setting.add_faults();
+    setting.plan.inputs.iter().for_each(|_| faults.script_read(ReadFault::Slow(UPLOAD)));
+    let began = Instant::now();
+    setting.merge().await.unwrap();
+    assert_eq!(began.elapsed().as_secs() / UPLOAD.as_secs(), 2);
 }
 
 #[tokio::test(start_paused = true)]

@@ -29,6 +29,17 @@ struct Compactor {
     histories: [KeyHistory; 2],
 }
 
+fn merger(world: &World, random: Random) -> Merger {
+    Merger::new(MergeParts {
+        cluster: CLUSTER,
+        store: world.store.clone(),
+        control: Arc::new(world.control.clone()),
+        random,
+        memory: Default::default(),
+        metrics: world.metrics.clone(),
+    })
+}
+
 impl Compactor {
     async fn new() -> Self {
         let (world, random) = (World::new().await, Random::seeded(1));
@@ -41,16 +52,7 @@ impl Compactor {
             ChangeTopicConfigs { topic: TopicId(1), changes, expected: Default::default() };
         world.control.apply(CommandBody::ChangeTopicConfigs(change)).unwrap();
         let lease = MergeLease::acquire(&world.control, author, &random).await.unwrap().unwrap();
-        let (store, control, metrics) =
-            (world.store.clone(), Arc::new(world.control.clone()), world.metrics.clone());
-        let merger = Merger::new(MergeParts {
-            cluster: CLUSTER,
-            store,
-            control,
-            random,
-            memory: Default::default(),
-            metrics,
-        });
+        let merger = merger(&world, random);
         Self { world, merger, lease, seq: 0, histories: Default::default() }
     }
 
@@ -206,6 +208,25 @@ async fn random_histories_keep_the_last_record_of_each_key_with_any_memory() {
             }
         }
     }
+}
+
+#[tokio::test]
+async fn a_partition_with_many_mapfuls_of_keys_is_written_a_few_times_in_committed_rounds() {
+    let mut compactor = Compactor::new().await;
+    // About 160 keys.
+    compactor.merger.key_map_bytes = 4_096;
+    for first in (0..8_000).step_by(50) {
+        let records = (first..first + 50).map(|at| record(at, at % 7_500, Some("v".repeat(40))));
+        compactor.write(0, records.collect()).await;
+    }
+    let stored: u64 = compactor.extents().await.iter().map(|extent| extent.length()).sum();
+    compactor.run(MergeMode::Compact(vec![TopicId(1)]), 3).await;
+    compactor.merger = merger(&compactor.world, Random::seeded(2));
+    compactor.merger.key_map_bytes = 4_096;
+    compactor.compact().await;
+    assert!(compactor.read(0, 1 << 20).await == compactor.histories[0].latest());
+    let written = compactor.world.metrics.merge.bytes.get();
+    assert!((stored / 2..4 * stored).contains(&written), "{written} of {stored} bytes");
 }
 
 #[tokio::test]

@@ -126,10 +126,11 @@ impl InlineCommitter {
 
     fn send_outcomes(&mut self, outcomes: &[BatchOutcome], progress: &mut CommitProgress) {
         for (batch, outcome) in self.decide().into_iter().zip(outcomes) {
-            progress.inline_bytes += batch.length();
+            let length = batch.length();
+            progress.inline_bytes += length;
             if let Some(sender) = batch.pending.sender {
                 progress.outcomes.add(&Ok(*outcome));
-                sender.send(Ok(*outcome));
+                sender.send_inline(*outcome, length);
             }
         }
     }

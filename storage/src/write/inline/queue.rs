@@ -4,20 +4,20 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use ottla_control_api::topic_configs::WriteClass;
 use tokio::time::Instant;
 
 use crate::limits::{INLINE_QUEUE_BYTES_MAX, PIPELINE_FULL};
 use crate::write::buffer::{BatchPayload, PendingBatch};
 use crate::write::order::OrderKey;
 use crate::write::seal::route::{RoutePolicy, inline_cost};
+use crate::write::seal::shares::ShareClass;
 
 /// A batch on the inline route, with all that a buffer needs of it.
 #[derive(Debug)]
 pub(crate) struct QueuedBatch {
     pub payload: BatchPayload,
     pub pending: PendingBatch,
-    pub class: WriteClass,
+    pub class: ShareClass,
     /// The pending produce requests of its connection.
     pub pending_produces: Arc<AtomicU32>,
     pub arrived: Instant,
@@ -30,10 +30,10 @@ impl QueuedBatch {
         self.payload.bytes.len()
     }
 
-    fn stays_in_flush(&self, flush_bytes: usize) -> bool {
+    fn stays_in_flush(&self, small_bytes: usize) -> bool {
         let is_blocked = self.pending_produces.load(Ordering::Relaxed) >= PIPELINE_FULL;
         // A buffer drops a batch that has failed.
-        self.pending.sender.is_some() && RoutePolicy::keeps(self.class, is_blocked, flush_bytes)
+        self.pending.sender.is_some() && RoutePolicy::keeps(self.class, is_blocked, small_bytes)
     }
 }
 
@@ -85,10 +85,11 @@ impl InlineQueue {
         let keys: Vec<OrderKey> =
             self.by_key.keys().copied().filter(|key| !must_wait(*key)).collect();
         let ready: Vec<Vec<QueuedBatch>> = keys.into_iter().map(|key| self.remove(key)).collect();
-        let flush_bytes = ready.iter().flatten().map(QueuedBatch::length).sum();
+        let small = ready.iter().flatten().filter(|batch| batch.class == ShareClass::Small);
+        let small_bytes = small.map(QueuedBatch::length).sum();
         let mut sealed = SealedBatches::default();
         for batches in ready {
-            let stay = batches.iter().all(|batch| batch.stays_in_flush(flush_bytes));
+            let stay = batches.iter().all(|batch| batch.stays_in_flush(small_bytes));
             let list = if stay { &mut sealed.inline } else { &mut sealed.for_buffer };
             list.extend(batches);
         }

@@ -29,7 +29,7 @@
 //! Everything here is a plain function of the time and of facts that the caller collects.
 
 pub(super) mod route;
-mod shares;
+pub(super) mod shares;
 
 use std::time::Duration;
 

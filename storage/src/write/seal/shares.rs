@@ -2,7 +2,8 @@
 //!
 //! The budget holds for a period of one second, and is divided by the demand of the last one:
 //!
-//! 1. `low-latency` topics may use all of it. `standard` topics get what those are expected to leave.
+//! 1. `low-latency` topics may use all of it. The small batches of `standard` topics get what those are expected to leave,
+//!    up to a fixed rate. Producers that wait get the rest.
 //! 2. Within a class, clients have equal shares, and the connections of a client have equal shares of its share. What
 //!    one leaves goes to the others (max-min fairness).
 //! 3. A connection that has sent far more than its share is *heavy*, and gets nothing. A part of its bytes would cost
@@ -12,16 +13,29 @@
 
 use std::collections::BTreeMap;
 
+use ottla_control_api::fair_share;
 use ottla_model::ClientKey;
 use tokio::time::Instant;
 
-use crate::limits::{INLINE_HEAVY_FACTOR, INLINE_PERIOD, INLINE_RESERVED_PARTS};
+use crate::limits::{
+    INLINE_HEAVY_FACTOR, INLINE_PERIOD, INLINE_RESERVED_PARTS, INLINE_SMALL_RATE_MAX,
+};
 use crate::write::ConnectionId;
+
+/// The parts of the budget, in the order of their claims.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ShareClass {
+    LowLatency,
+    /// Of a `standard` topic, from a producer that is not known to wait.
+    Small,
+    /// Of a `standard` topic, from a producer that waits.
+    Waiting,
+}
 
 /// The bytes of a batch, and whose they are.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ShareClaim {
-    pub is_low_latency: bool,
+    pub class: ShareClass,
     pub client: ClientKey,
     pub connection: ConnectionId,
     pub bytes: u64,
@@ -32,7 +46,10 @@ pub(super) struct ShareClaim {
 pub(super) struct InlineShares {
     period_began: Option<Instant>,
     low_latency: ClassShares,
-    standard: ClassShares,
+    small: ClassShares,
+    waiting: ClassShares,
+    /// The limit of the last two together.
+    standard_limit: u64,
 }
 
 #[derive(Debug, Default)]
@@ -74,13 +91,25 @@ impl InlineShares {
                 // The last period had no demand.
                 *self = Self::default();
             }
-            let expected = self.low_latency.begin_period(rate);
-            self.standard.begin_period(rate - expected.max(rate / INLINE_RESERVED_PARTS as u64));
+            self.begin_period(rate);
             self.period_began = Some(now);
         }
-        let is_within_rate = self.low_latency.used + self.standard.used + claim.bytes <= rate;
-        let class = if claim.is_low_latency { &mut self.low_latency } else { &mut self.standard };
+        let standard = self.small.used + self.waiting.used + claim.bytes;
+        let is_within_rate = self.low_latency.used + standard <= rate
+            && (claim.class == ShareClass::LowLatency || standard <= self.standard_limit);
+        let class = match claim.class {
+            ShareClass::LowLatency => &mut self.low_latency,
+            ShareClass::Small => &mut self.small,
+            ShareClass::Waiting => &mut self.waiting,
+        };
         class.claim(claim, || is_within_rate && is_wanted())
+    }
+
+    fn begin_period(&mut self, rate: u64) {
+        let urgent = self.low_latency.begin_period(rate);
+        self.standard_limit = rate - urgent.max(rate / INLINE_RESERVED_PARTS as u64);
+        let small = self.small.begin_period(self.standard_limit.min(INLINE_SMALL_RATE_MAX));
+        self.waiting.begin_period(self.standard_limit - small);
     }
 }
 
@@ -148,20 +177,6 @@ impl ClientShare {
     }
 }
 
-/// The most that one may get of `limit`, when every smaller demand is met.
-fn fair_share(mut demands: Vec<u64>, limit: u64) -> u64 {
-    demands.sort_unstable();
-    let (mut left, mut share) = (limit, limit);
-    for (demand, sharing) in demands.iter().zip((1..=demands.len() as u64).rev()) {
-        share = left / sharing;
-        if *demand > share {
-            break;
-        }
-        left -= demand;
-    }
-    share
-}
-
 #[cfg(test)]
 mod tests {
     use std::net::Ipv4Addr;
@@ -174,13 +189,13 @@ mod tests {
     /// A connection of a client, and its batches in each period.
     #[derive(Clone, Copy)]
     struct Load {
-        is_low_latency: bool,
+        class: ShareClass,
         client: u32,
         batches: u64,
     }
 
     fn standard(client: u32, batches: u64) -> Load {
-        Load { is_low_latency: false, client, batches }
+        Load { class: ShareClass::Small, client, batches }
     }
 
     /// The batches that each load is granted in its third period. Earlier loads send all of theirs first.
@@ -189,7 +204,7 @@ mod tests {
         let mut period = |number: u32| -> Vec<u64> {
             let grant = |(at, load): (u64, &Load)| {
                 let claim = ShareClaim {
-                    is_low_latency: load.is_low_latency,
+                    class: load.class,
                     client: ClientKey::of_address(Ipv4Addr::from(load.client).into()),
                     connection: ConnectionId(at),
                     bytes: BATCH,
@@ -227,9 +242,15 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn low_latency_topics_have_the_first_claim() {
-        let urgent = |batches| Load { is_low_latency: true, client: 2, batches };
+        let urgent = |batches| Load { class: ShareClass::LowLatency, client: 2, batches };
         assert_eq!(granted(&[standard(1, 500), urgent(500)]), [300, 500]);
         assert_eq!(granted(&[standard(1, 1_000), urgent(1)]), [700, 1]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn producers_that_wait_get_what_small_batches_leave() {
+        let waiting = Load { class: ShareClass::Waiting, client: 2, batches: 900 };
+        assert_eq!(granted(&[waiting, standard(1, 200)]), [500, 200]);
     }
 
     #[tokio::test(start_paused = true)]
@@ -237,9 +258,9 @@ mod tests {
         let (mut shares, start) = (InlineShares::default(), Instant::now());
         for number in 0..100 {
             let (client, connection) = (ClientKey::NONE, ConnectionId(number.into()));
-            let claim = ShareClaim { is_low_latency: false, client, connection, bytes: BATCH };
+            let claim = ShareClaim { class: ShareClass::Small, client, connection, bytes: BATCH };
             assert!(shares.claim(&claim, RATE, start + number * INLINE_PERIOD, || true));
         }
-        assert_eq!(shares.standard.clients[&ClientKey::NONE].connections.len(), 2);
+        assert_eq!(shares.small.clients[&ClientKey::NONE].connections.len(), 2);
     }
 }

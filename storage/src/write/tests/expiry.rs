@@ -37,7 +37,8 @@ impl World {
     fn stalled(stall: Stall) -> Self {
         let mut world = Self::on_free_store(|_| {});
         if matches!(stall, Stall::ControllersOnInlineRoute | Stall::NetworkOnInlineRoute) {
-            world.inline_rate = InlineConfigs::DEFAULT.broker_rate;
+            world.inline.rate = InlineConfigs::DEFAULT.broker_rate;
+            world.inline.length_max = ottla_format::state::EXTENT_INLINE_BYTES_MAX;
             world.switch_inline(true);
         }
         match stall {

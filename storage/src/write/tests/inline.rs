@@ -8,25 +8,26 @@ use ottla_control_api::InlineConfigs;
 use ottla_control_api::topic_configs::WriteClass;
 use ottla_env::{Random, delay};
 use ottla_format::command::{ChangeEntityConfigs, CommandBody, EntityKind};
-use ottla_format::state::EXTENT_INLINE_BYTES_MAX;
+use ottla_format::state::{EXTENT_INLINE_BYTES_MAX, LONG_INLINE_BYTES_MAX};
 use ottla_object_io::faults::{FaultRates, Latency};
 use ottla_test_kit::CallFaults;
 use tokio::time::Instant;
 
 use super::world::{World, all_stored, ms, offset};
-use crate::limits::{INLINE_PAUSE, PIPELINE_FULL};
+use crate::limits::{INLINE_FLUSH_BYTES_SMALL, INLINE_PAUSE, PIPELINE_FULL};
 use crate::write::testing::{append_batch, partition, producer};
-use crate::write::{AppendBatch, AppendError, AppendTicket};
+use crate::write::{AppendBatch, AppendError, AppendTicket, RouteNeed};
 
-/// A body that makes a batch too long for the inline route.
-const LARGE: usize = EXTENT_INLINE_BYTES_MAX;
+/// A body that makes a batch too long for the inline route, unless its producer waits.
+const LARGE: usize = INLINE_FLUSH_BYTES_SMALL;
 
 /// The route is on, and a PUT takes up to 100 ms.
 fn world() -> World {
     let mut world = World::on_free_store(|_| {});
     let latency = Latency { usual: ms(100), slow: ms(100), slow_share: 1.0 };
     world.store.set_rates(FaultRates { latency, ..FaultRates::default() });
-    world.inline_rate = InlineConfigs::DEFAULT.broker_rate;
+    world.inline.rate = InlineConfigs::DEFAULT.broker_rate;
+    world.inline.length_max = LONG_INLINE_BYTES_MAX;
     world.switch_inline(true);
     world
 }
@@ -146,6 +147,32 @@ async fn a_large_flush_is_inline_only_for_blocked_producers_and_low_latency_topi
         let (batches, pending) = ((0..5).map(batch).collect(), Arc::new(AtomicU32::new(pending)));
         assert!(all_stored(&world.append_as(1, ms(30_000), pending, None, batches).await));
         assert_eq!(world.store.puts().is_empty(), is_inline, "{class:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_need_of_its_producer_decides_the_route_of_a_batch() {
+    use RouteNeed::{Bulk, Unknown, Waiting};
+    use WriteClass::{LowLatency, Standard};
+    let most = LONG_INLINE_BYTES_MAX;
+    for (class, need, length_max, body, is_inline) in [
+        (Standard, Unknown, most, 20_000, true),
+        (Standard, Unknown, most, 200_000, false),
+        (Standard, Waiting, most, 1_000_000, true),
+        (Standard, Waiting, EXTENT_INLINE_BYTES_MAX, 20_000, false),
+        (Standard, Bulk, most, 100, false),
+        (LowLatency, Unknown, most, 200_000, true),
+        (LowLatency, Bulk, most, 200_000, false),
+        (WriteClass::Bulk, Waiting, most, 100, false),
+    ] {
+        let mut world = world();
+        world.inline.need = need;
+        world.inline.length_max = length_max;
+        let mut ticket =
+            world.append(vec![AppendBatch { class, ..append_batch(partition(0), None, body) }]);
+        assert!(all_stored(&(&mut ticket).await));
+        assert_eq!(ticket.inline_bytes() > body, is_inline, "{class:?} {need:?} {body}");
+        assert_eq!(world.store.puts().is_empty(), is_inline);
     }
 }
 

@@ -35,7 +35,7 @@ async fn batches_that_waited_for_the_check_of_their_records_linger_as_others_do(
     tokio::time::sleep_until(arrival + ms(1_000)).await;
     let ticket = world.writer.append(AppendRequest {
         client: CLIENT,
-        inline_rate: 0,
+        inline: crate::write::InlineAccess::default(),
         arrival,
         timeout: ms(30_000),
         wait: crate::write::ClientWait::None,

@@ -23,7 +23,7 @@ use crate::write::testing::{
 };
 use crate::write::{
     AppendBatch, AppendRequest, AppendResult, AppendTicket, BatchWriter, ClientWait, ConnectionId,
-    WriteOptions, WriteParts, WrittenObjects,
+    InlineAccess, WriteOptions, WriteParts, WrittenObjects,
 };
 
 pub(super) const CLUSTER: ClusterId = ClusterId(9);
@@ -58,7 +58,7 @@ pub(super) struct World {
     written: Arc<Written>,
     pub(super) metrics: Arc<Metrics>,
     /// Of all requests; 0 at first.
-    pub(super) inline_rate: u64,
+    pub(super) inline: InlineAccess,
     /// Of the next requests.
     pub(super) wait: ClientWait,
 }
@@ -97,7 +97,7 @@ impl World {
             network,
             written,
             metrics,
-            inline_rate: 0,
+            inline: InlineAccess::default(),
             wait: ClientWait::Until(PeerClose::default()),
         }
     }
@@ -139,7 +139,7 @@ impl World {
             timeout,
             wait: self.wait.clone(),
             client: CLIENT,
-            inline_rate: self.inline_rate,
+            inline: self.inline,
             connection: ConnectionId(connection),
             pending_produces,
             reservation,

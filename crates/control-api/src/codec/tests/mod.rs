@@ -3,6 +3,7 @@
 mod encoding;
 mod errors;
 mod golden;
+mod inline;
 mod jobs;
 mod merges;
 mod security;
@@ -124,6 +125,7 @@ fn queries() -> Vec<Query> {
     .chain(surveys::queries())
     .chain(share::queries())
     .chain(jobs::queries())
+    .chain(inline::queries())
     .collect::<Vec<_>>()
 }
 
@@ -299,6 +301,7 @@ fn results() -> Vec<QueryResult> {
     results.extend(group_results());
     results.extend(transactions::results().into_iter().chain(merges::results()));
     results.extend(surveys::results().into_iter().chain(share::results()).chain(jobs::results()));
+    results.push(inline::result());
     results
 }
 
@@ -483,6 +486,7 @@ fn events() -> Vec<WatchEvent> {
         WatchEvent::Changes { applied, changes: [].into() },
         WatchEvent::Offsets(vec![PartitionSnapshot { partition: PARTITION, bounds: BOUNDS }]),
         WatchEvent::Reset(extended.into()),
+        inline::event(),
         WatchEvent::Changes { applied, changes: moves.into() },
         security::piece(),
         security::changes(),

@@ -142,8 +142,11 @@ fn an_empty_or_too_long_chunk_is_an_error() {
 #[test]
 fn an_extent_by_value_has_some_bytes_and_not_too_many() {
     let partition = PartitionId { topic: TopicId(1), index: PartitionIndex(0) };
-    let most = EXTENT_INLINE_BYTES_MAX;
-    for (length, is_read) in [(0, false), (1, true), (most, true), (most + 1, false)] {
+    let short = EXTENT_INLINE_BYTES_MAX;
+    assert_eq!([short, short + 1].map(|length| inline(0, length).version()), [1, 2]);
+    let most = LONG_INLINE_BYTES_MAX;
+    for (length, is_read) in [(0, false), (1, true), (short, true), (most, true), (most + 1, false)]
+    {
         let record = StateRecord::Extents(partition, Offset(0), vec![inline(0, length)]);
         let (key, value) = encoded(&record);
         let read = StateRecord::decode(&key, &value);

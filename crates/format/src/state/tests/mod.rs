@@ -348,6 +348,8 @@ fn samples() -> Vec<StateRecord> {
     samples.extend(rewrite_samples());
     samples.extend(share::samples());
     samples.push(job_sample());
+    let long = vec![extent(7), inline(8, EXTENT_INLINE_BYTES_MAX + 1)];
+    samples.push(StateRecord::Extents(partition, Offset(70), long));
     samples.sort_by_key(|sample| sample.key().to_bytes());
     samples
 }

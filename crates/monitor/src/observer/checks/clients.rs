@@ -20,12 +20,20 @@ const CROSS_DOLLARS_MIN: f64 = 10.0;
 /// A client with less than this share of the inline budget is not named.
 const INLINE_SHARE_MIN: f64 = 0.02;
 
+/// A producer is named for its inline records from this rate on, if they cost more than objects by so many dollars a month.
+const COSTLY_RATE_MIN: f64 = 250_000.0;
+const COSTLY_DOLLARS_MIN: f64 = 10.0;
+
+/// The PUTs per second that a producer with a linger of 100 ms causes on a broker, at most.
+const PUTS_PER_SECOND: f64 = 10.0;
+
 /// Whether a finding may name a client of a broker with this zone and inline budget.
 pub fn is_notable(client: &ConnectedClient, zone: &str, inline_budget: u64) -> bool {
     client.defect.is_some()
         || has_tiny_batches(client)
         || (client.zone != zone && client.bytes_per_second() > 0.0)
         || claims_inline(client, inline_budget)
+        || client.inline_bytes_per_second() >= COSTLY_RATE_MIN
 }
 
 fn has_tiny_batches(client: &ConnectedClient) -> bool {
@@ -132,7 +140,7 @@ pub(super) fn inline_budgets(seen: &Observation) -> Vec<Finding> {
         let (budget, used) = (activity.inline_budget as f64, activity.value("route.inline"));
         // Bulk producers have a demand too, and get none of the budget.
         (budget > 0.0 && activity.inline_demand > budget && used > budget / 4.0).then(|| {
-            let message = format!("small batches need {} on broker {node}, whose inline budget is {}", rate(activity.inline_demand), rate(budget));
+            let message = format!("producers need {} inline on broker {node}, whose inline budget is {}", rate(activity.inline_demand), rate(budget));
             let users = activity.clients.iter().filter(|one| claims_inline(one, activity.inline_budget));
             let evidence = users.map(|one| format!("{}: {}", named(one), rate(one.inline_demand_per_second)));
             let remedy = "raise linger.ms and batch.size of these producers, or give their topics ottla.write.class=bulk";
@@ -140,6 +148,45 @@ pub(super) fn inline_budgets(seen: &Observation) -> Vec<Finding> {
         })
     };
     seen.activities.iter().filter_map(check).collect()
+}
+
+pub(super) fn costly_producers(seen: &Observation) -> Option<Finding> {
+    let mut by_client: BTreeMap<(String, &str), (f64, f64)> = BTreeMap::new();
+    for (node, activity) in &seen.activities {
+        let inline: f64 =
+            activity.clients.iter().map(ConnectedClient::inline_bytes_per_second).sum();
+        for client in activity.clients.iter().filter(|client| client.broker == *node) {
+            let Some(writes) = &client.inline else { continue };
+            // The producers of a broker share its objects.
+            let puts = PUTS_PER_SECOND * client.inline_bytes_per_second() / inline;
+            let (bytes, saved) =
+                by_client.entry((named(client), &writes.object_settings)).or_default();
+            *bytes += client.inline_bytes_per_second();
+            *saved +=
+                seen.inline_cost(client.inline_bytes_per_second()) - prices::of_rate("put", puts);
+        }
+    }
+    let mut costly: Vec<_> =
+        by_client.into_iter().filter(|(_, (_, saved))| *saved >= COSTLY_DOLLARS_MIN).collect();
+    costly.sort_by(|(_, (_, first)), (_, (_, second))| second.total_cmp(first));
+    let bytes: f64 = costly.iter().map(|(_, (bytes, _))| bytes).sum();
+    let saved: f64 = costly.iter().map(|(_, (_, saved))| saved).sum();
+    let evidence = costly.iter().map(|((client, settings), (bytes, saved))| {
+        format!(
+            "{client}: {} inline; {settings} would save about ${saved:.0} a month",
+            rate(*bytes)
+        )
+    });
+    let message = format!(
+        "producers that wait for acknowledgements write {} inline, which crosses zones",
+        rate(bytes)
+    );
+    let remedy = "if they can wait 100 to 300 ms for an acknowledgement, give them these settings";
+    (!costly.is_empty()).then(|| {
+        Finding::new("costly_producers", None, message, remedy)
+            .with_evidence(evidence)
+            .with_cost(saved)
+    })
 }
 
 pub(super) fn tiny_batches(seen: &Observation) -> Option<Finding> {

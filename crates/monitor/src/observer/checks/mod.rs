@@ -14,6 +14,7 @@ use crate::limits::FINDINGS_PER_ID_MAX;
 pub(super) fn all(seen: &Observation, options: &ObserverOptions) -> Vec<Finding> {
     let by_check = [
         nodes::each(seen, nodes::metadata_memory),
+        nodes::each(seen, nodes::moves),
         nodes::each(seen, nodes::canary),
         nodes::each(seen, nodes::store_errors),
         nodes::each(seen, nodes::slow_disk),
@@ -28,6 +29,7 @@ pub(super) fn all(seen: &Observation, options: &ObserverOptions) -> Vec<Finding>
         clients::cross_zone_traffic(seen).into_iter().collect(),
         clients::defects(seen),
         clients::inline_budgets(seen),
+        clients::costly_producers(seen).into_iter().collect(),
         clients::tiny_batches(seen).into_iter().collect(),
     ];
     by_check.into_iter().flat_map(|found| found.into_iter().take(FINDINGS_PER_ID_MAX)).collect()

@@ -37,6 +37,18 @@ pub(super) fn metadata_memory(node: i32, activity: &NodeActivity) -> Option<Find
     })
 }
 
+pub(super) fn moves(_: i32, activity: &NodeActivity) -> Option<Finding> {
+    let seconds = activity.value("inline_backlog");
+    (seconds >= 60.0).then(|| {
+        let message = format!(
+            "inline records and markers have waited {seconds:.0} s for their move into objects"
+        );
+        let remedy =
+            "start a node with the role compactor, or restore its access to the object store";
+        Finding::new("moves_behind", None, message, remedy)
+    })
+}
+
 pub(super) fn canary(node: i32, activity: &NodeActivity) -> Option<Finding> {
     let failures = activity.value("canary_failures");
     (failures >= 2.0).then(|| {

@@ -219,7 +219,7 @@ async fn read_remains(
 fn plan_of(partition: PartitionId, extents: &[Arc<Extent>]) -> MergePlan {
     let stored = extents.iter().filter_map(|extent| match &extent.bytes {
         ExtentBytes::Object(range) => Some((extent, range)),
-        ExtentBytes::Inline(_) => None,
+        ExtentBytes::Inline(_) | ExtentBytes::Flushed(..) => None,
     });
     let objects: BTreeMap<ObjectId, _> =
         stored.clone().map(|(_, range)| (range.object.id, Arc::clone(&range.object))).collect();

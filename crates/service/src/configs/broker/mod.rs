@@ -243,7 +243,7 @@ mod tests {
     #[test]
     fn an_inline_rate_is_a_number_within_its_bounds() {
         for (rate, is_valid) in
-            [("0", true), (" 33554432", true), ("33554433", false), ("-1", false), ("true", false)]
+            [("0", true), (" 67108864", true), ("67108865", false), ("-1", false), ("true", false)]
         {
             assert_eq!(check(InlineConfigs::BROKER_RATE, rate, "").is_ok(), is_valid, "{rate}");
         }

@@ -347,7 +347,7 @@ const OTHER_CONFIGS: &[BrokerConfig] = &[
         InlineConfigs::CLUSTER_RATE,
         LONG,
         "6291456",
-        "The inline budget of all brokers together. Each has an equal part.",
+        "The inline budget of all brokers together. A new cluster stores a higher one for both, by the memory of its controllers.",
     ),
     live(
         InlineConfigs::ENABLE,

@@ -1,8 +1,8 @@
 //! The leader and the replicas of a partition, as clients see them.
 //!
-//! Any broker serves any partition, but Kafka's clients need one leader. Rendezvous hashing chooses
-//! it among the brokers of the client's zone. Every broker chooses the same one, and a broker that
-//! joins or leaves moves only its own share. [`ranks`] has the rules, and [`assignment`] the replicas
+//! Any broker serves any partition, but Kafka's clients need one leader. It is one of
+//! the brokers of the client's zone. Every broker chooses the same one, and the leaders of a topic are
+//! [`spread`] evenly. [`ranks`] has the rules, and [`assignment`] the replicas
 //! that somebody has chosen. Behind a load balancer, the brokers are virtual ([`balanced`]).
 //!
 //! The brokers of a partition are ranked once per change of membership. A [`Placement`] keeps the
@@ -11,11 +11,13 @@
 pub mod assignment;
 pub(crate) mod balanced;
 mod ranks;
+mod spread;
 #[cfg(test)]
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use ottla_control_api::view::TopicInfo;
 use ottla_control_api::{BrokerInfo, SessionStatus};
@@ -43,6 +45,8 @@ pub struct Placements {
     pub is_aside: watch::Sender<bool>,
     /// This broker's listeners.
     pub listeners: Vec<ListenerOptions>,
+    /// Whether all brokers spread leaders evenly.
+    pub is_even: AtomicBool,
     by_listener: Mutex<BTreeMap<Arc<str>, Arc<Placement>>>,
 }
 
@@ -55,6 +59,7 @@ impl Placements {
             session,
             is_aside: watch::Sender::new(false),
             listeners: Vec::new(),
+            is_even: AtomicBool::new(false),
             by_listener: Mutex::default(),
         }
     }
@@ -67,8 +72,10 @@ impl Placements {
         listener: &str,
     ) -> Arc<Placement> {
         let registered = self.cut_off.or(registered);
+        let is_even = self.is_even.load(Ordering::Relaxed);
         let is_current = |placement: &Placement| {
-            Arc::ptr_eq(&placement.registered, &registered)
+            placement.is_even == is_even
+                && Arc::ptr_eq(&placement.registered, &registered)
                 && Arc::ptr_eq(&placement.absent, &absent)
         };
         let mut placements = self.by_listener.lock();
@@ -80,6 +87,7 @@ impl Placements {
                     true => Placement::balanced(registered, absent, listener, &self.own),
                     false => Placement::new(registered, absent, listener, &self.own),
                 };
+                placement.is_even = is_even;
                 placement.fallback =
                     options.and_then(|one| balanced::fallback_broker(&self.own, one));
                 let earlier = before.iter().flat_map(|before| &before.brokers);
@@ -116,6 +124,7 @@ pub struct Placement {
     is_drained: bool,
     /// This broker drains, and others serve at its address.
     is_replaced: bool,
+    is_even: bool,
     /// Their zones, in order.
     zones: Vec<Az>,
     replicas: Arc<RankedBrokers>,
@@ -162,6 +171,7 @@ impl Placement {
             fallback: None,
             is_drained,
             is_replaced: false,
+            is_even: false,
             zones,
             replicas,
             ranks: Mutex::default(),
@@ -257,7 +267,7 @@ impl Placement {
         if let Some(ranked) = ranks.by_topic.get(&topic.id).filter(|ranked| ranked.is_of(topic)) {
             return ranked.clone();
         }
-        let ranked = Arc::new(RankedTopic::new(self.replicas.clone(), topic));
+        let ranked = Arc::new(RankedTopic::new(self.replicas.clone(), topic, self.is_even));
         if ranks.replicas + ranked.size() > PLACED_REPLICAS_MAX {
             *ranks = TopicRanks::default();
         }

@@ -1,8 +1,8 @@
 //! The leader and the replicas of each partition of a topic.
 //!
-//! Rendezvous hashing ranks brokers for a partition: the best of each zone first, then the others.
+//! Brokers are ranked for a partition: its [leader](super::spread) in each zone first, then the others by rendezvous hashing.
 //!
-//! * The *leader* is the best serving broker in the client's zone, or of all when that zone has none.
+//! * The *leader* is that of the client's zone, or of all when that zone has no serving broker.
 //! * The *replicas* are the best known brokers, that of the client's zone first. A broker that is drained or stopped
 //!   is still known, so it stays in its lists, as an offline replica. Its substitute may be outside the list.
 //! * *Placeholder* ids fill a list that is longer than the cluster has brokers. They count as in sync: the object
@@ -17,9 +17,10 @@ use std::sync::Arc;
 
 use ottla_control_api::BrokerInfo;
 use ottla_control_api::view::TopicInfo;
-use ottla_model::{Az, BrokerId, RendezvousKey, TopicId};
+use ottla_model::{Az, BrokerId, TopicId};
 
 use super::assignment::ChosenReplicas;
+use super::spread::{LeaderSpread, Replica, TopicLeaders, partition_key};
 use crate::limits::{AWAY_BROKERS_LISTED_MAX, PADDED_REPLICAS_MAX};
 
 /// The lowest id of a placeholder. Automatic node ids have nine digits, and fixed ones should have fewer.
@@ -27,13 +28,6 @@ const FIRST_PLACEHOLDER: i32 = 2_000_000_001;
 
 /// Nobody declares the replication factor of this topic, so its lists have no placeholders.
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
-
-/// A broker, with the position of its zone in [`RankedBrokers::zones`].
-#[derive(Clone, Copy)]
-struct Replica {
-    broker: BrokerId,
-    zone: u32,
-}
 
 /// The brokers that can be replicas.
 pub struct RankedBrokers {
@@ -116,28 +110,19 @@ impl RankedBrokers {
         self.zones.iter().position(|az| !name.is_empty() && az.0 == name).map(|at| at as u32)
     }
 
-    /// The first candidates for a partition: the best of each zone, then the others, each by weight.
+    /// The first known brokers for a partition: its leader of all zones, those of each zone, then the others, each by weight.
     fn rank(
         &self,
         topic: TopicId,
         index: i32,
-        candidates: &[Replica],
+        leaders: &TopicLeaders,
         kept: usize,
     ) -> impl Iterator<Item = Replica> + use<> {
-        let key = RendezvousKey::new(topic.0.to_be_bytes().into_iter().chain(index.to_be_bytes()));
-        let rank = |replica: &Replica| (Reverse(key.weight(replica.broker)), replica.broker);
-        let ranks: Vec<_> = candidates.iter().map(rank).collect();
-        let mut best = vec![None; self.zones.len()];
-        for (replica, rank) in candidates.iter().zip(&ranks) {
-            let best = &mut best[replica.zone as usize];
-            if best.is_none_or(|best| rank < best) {
-                *best = Some(rank);
-            }
-        }
-        let ranked = candidates.iter().zip(&ranks);
-        let ranked = ranked.map(|(replica, rank)| {
-            let is_best = best[replica.zone as usize] == Some(rank);
-            ((!is_best, *rank), *replica)
+        let key = partition_key(topic, index);
+        let ranked = self.known.iter().map(|replica| {
+            let follows = [None, Some(replica.zone)]
+                .map(|zone| leaders.get(index as usize, zone) != Some(replica.broker));
+            ((follows, Reverse(key.weight(replica.broker)), replica.broker), *replica)
         });
         let mut ranked: Vec<_> = ranked.collect();
         if kept < ranked.len() {
@@ -163,15 +148,15 @@ impl RankTable {
     /// Keeps `wanted` candidates if there are so many, and at least one of each zone.
     fn new(
         brokers: &RankedBrokers,
-        candidates: &[Replica],
+        leaders: &TopicLeaders,
         topic: &TopicInfo,
         wanted: usize,
     ) -> Self {
-        let per_partition = wanted.max(brokers.zones.len()).min(candidates.len());
+        let per_partition = wanted.max(brokers.zones.len()).min(brokers.known.len());
         let partitions = usize::try_from(topic.partitions).unwrap_or(0);
         let mut replicas = Vec::with_capacity(partitions * per_partition);
         for index in 0..topic.partitions {
-            replicas.extend(brokers.rank(topic.id, index, candidates, per_partition));
+            replicas.extend(brokers.rank(topic.id, index, leaders, per_partition));
         }
         Self { per_partition, replicas }
     }
@@ -210,21 +195,27 @@ pub struct RankedTopic {
     listed: usize,
     known: RankTable,
     /// `None` while all known brokers serve.
-    serving: Option<RankTable>,
+    serving: Option<TopicLeaders>,
 }
 
 impl RankedTopic {
-    pub(super) fn new(brokers: Arc<RankedBrokers>, topic: &TopicInfo) -> Self {
+    pub(super) fn new(brokers: Arc<RankedBrokers>, topic: &TopicInfo, is_even: bool) -> Self {
         let TopicInfo { partitions, replication_factor, .. } = *topic;
         let mut length = brokers.list_length(usize::try_from(replication_factor).unwrap_or(1));
         if topic.name.as_str() == OFFSETS_TOPIC {
             length = length.min(brokers.known.len());
         }
         let chosen = ChosenReplicas::of(topic);
-        let known =
-            RankTable::new(&brokers, &brokers.known, topic, length.max(chosen.length_max()));
+        let spread = LeaderSpread {
+            topic: topic.id,
+            partitions: usize::try_from(partitions).unwrap_or(0),
+            zones: brokers.zones.len(),
+            is_even,
+        };
+        let leaders = spread.leaders(&brokers.known);
+        let known = RankTable::new(&brokers, &leaders, topic, length.max(chosen.length_max()));
         let serving = (brokers.serving.len() < brokers.known.len())
-            .then(|| RankTable::new(&brokers, &brokers.serving, topic, 1));
+            .then(|| spread.substitutes(&brokers.serving, &leaders));
         let listed = usize::try_from(partitions).unwrap_or(0) * length + chosen.count();
         Self { brokers, partitions, replication_factor, chosen, length, listed, known, serving }
     }
@@ -237,7 +228,7 @@ impl RankedTopic {
     /// The replicas that it keeps in memory, roughly.
     pub(super) fn size(&self) -> usize {
         self.listed.max(self.known.replicas.len())
-            + self.serving.as_ref().map_or(0, |serving| serving.replicas.len())
+            + self.serving.as_ref().map_or(0, TopicLeaders::size)
     }
 
     /// An upper bound on the ids in the [states](Self::state) of all partitions, without their leaders.
@@ -256,7 +247,10 @@ impl RankedTopic {
         let chosen = self.chosen.get(index).unwrap_or_default();
         let mut chosen = chosen.iter().filter_map(|id| find(&self.brokers.serving, *id));
         let near = chosen.clone().find(|replica| Some(replica.zone) == zone);
-        let ranked = self.serving.as_ref().unwrap_or(&self.known).of(index, zone).next()?;
+        let ranked = match &self.serving {
+            Some(serving) => serving.get(usize::try_from(index).ok()?, zone),
+            None => self.known.of(index, zone).next(),
+        }?;
         Some(near.or_else(|| chosen.next()).map_or(ranked, |replica| replica.broker))
     }
 

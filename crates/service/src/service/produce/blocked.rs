@@ -28,7 +28,8 @@ pub(super) async fn refuse_blocked(
         let ids = || ids_per_broker(&context.route(caller));
         let is_blocked = append.batch.bytes().len() <= BLOCKED_BATCH_BYTES_MAX
             && channel.window.lock().note_batch(partition, pending, ids, now);
-        if !is_blocked || context.has_aliases(caller, true).await != Some(true) {
+        if !is_blocked || context.has_aliases(caller, &[partition.topic], true).await != Some(true)
+        {
             return;
         }
         channel.window.lock().note_refusal(partition, sequence, Instant::now());

@@ -6,9 +6,11 @@
 
 mod blocked;
 mod check;
+mod need;
 mod skipped;
 
 pub use check::BatchRejection;
+pub(super) use need::SharedNeed;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -22,14 +24,17 @@ use ottla_model::{Offset, PartitionId, ProducerId, ResourceType, TimestampMs};
 use ottla_storage::budget::{BudgetError, Reservation};
 use ottla_storage::view::View;
 use ottla_storage::write::{
-    AppendBatch, AppendError, AppendRequest, AppendResult, AppendTicket, ClientWait,
+    AppendBatch, AppendError, AppendRequest, AppendResult, AppendTicket, ClientWait, InlineAccess,
+    RouteNeed,
 };
 use tokio::time::Instant;
 
+use self::need::WatchedRequest;
+use super::traffic::TrafficMeter;
 use super::{AclOperation, Caller, ClientChannel, ClientTopic, PartitionsOf, Service, TopicKey};
 use crate::limits;
 use crate::routing::cut_off::CutOffBrokers;
-use crate::routing::libraries::{FollowedRefusals, is_librdkafka};
+use crate::routing::libraries::{FollowedRefusals, gains_from_aliases};
 use crate::routing::producer_window::SharedWindow;
 use crate::routing::route::LeaderEndpoint;
 use crate::service_error::{NamedBy, ServiceError, ServiceErrorKind as Kind};
@@ -67,11 +72,30 @@ pub struct PendingProduce {
     topics: Vec<PartitionsOf<NamedBy, Result<AppendedBatch, BatchRejection>>>,
     ticket: AppendTicket,
     counted: CountedProduce,
+    route: RouteWatch,
     /// The window that learns the time since its arrival.
     window: Option<(SharedWindow, Instant)>,
     cut_off: CutOffBrokers,
     /// The brokers that its rejections name.
     leaders: Vec<LeaderEndpoint>,
+}
+
+/// Reports the route that a produce has taken.
+struct RouteWatch {
+    /// The bytes of its batches in the buffer.
+    bytes: usize,
+    /// `None` without a response, or without a batch.
+    request: Option<WatchedRequest>,
+    traffic: TrafficMeter,
+}
+
+impl RouteWatch {
+    fn end(self, inline_bytes: usize) {
+        self.traffic.note_inline(inline_bytes);
+        if let Some(request) = self.request.filter(|_| inline_bytes < self.bytes) {
+            request.note_object();
+        }
+    }
 }
 
 /// The offsets and times of a stored batch.
@@ -142,7 +166,9 @@ impl Service {
             transaction,
         };
         let mut checked = skipped::check_and_skip(self, caller, topics, terms).await;
-        let is_watched = acks == -1 && is_librdkafka(&caller.software.name);
+        let is_watched = acks == -1
+            && follows != FollowedRefusals::Never
+            && gains_from_aliases(&caller.software);
         if is_watched {
             blocked::refuse_blocked(&self.context, caller, channel, &mut checked).await;
         }
@@ -166,7 +192,9 @@ impl Service {
             PartitionsOf::new(topic.topic, partitions)
         });
         let topics = topics.collect();
-        channel.traffic.note_produced(&batches);
+        // A parting connection has no responses either.
+        let has_response = acks != 0 && !channel.producer.is_parting;
+        let (inline, route) = self.choose_route(channel, &batches, has_response);
         detach_small_part(&mut batches, params.buffer_bytes);
         if self.context.stop.has_reached(StopPhase::Farewell) {
             batches.iter_mut().for_each(|batch| batch.linger = Some(Duration::ZERO));
@@ -180,21 +208,39 @@ impl Service {
         let pause_max =
             if is_idempotent { limits::IDEMPOTENT_PAUSE_MAX } else { limits::CHANGE_WAIT_MAX };
         let (arrival, wait) = self.client_wait(caller, params.arrival, timeout.min(pause_max));
-        // A parting connection has no responses either.
-        let has_response = acks != 0 && !channel.producer.is_parting;
         let ticket = self.context.writer().append(AppendRequest {
             arrival,
             timeout,
             wait: if has_response { wait } else { ClientWait::None },
             client: caller.key(),
-            inline_rate: self.context.cluster.inline_terms().rate,
+            inline,
             connection: channel.id,
             pending_produces: counted.0.clone(),
             reservation: params.memory,
             batches,
         });
         let (view, cut_off) = (self.context.view.clone(), self.context.placements.cut_off.clone());
-        PendingProduce { view, topics, ticket, counted, window, cut_off, leaders }
+        PendingProduce { view, topics, ticket, counted, route, window, cut_off, leaders }
+    }
+
+    /// Counts the batches of a produce, and returns the terms on which they may go inline.
+    fn choose_route(
+        &self,
+        channel: &ClientChannel,
+        batches: &[AppendBatch],
+        has_response: bool,
+    ) -> (InlineAccess, RouteWatch) {
+        if !channel.is_own && !batches.is_empty() {
+            let presence = self.context.producers.reports.note_produce();
+            channel.presence.get_or_init(|| presence.clone());
+        }
+        let bytes = batches.iter().map(|append| append.batch.bytes().len()).sum();
+        let records = batches.iter().map(|append| u64::from(append.batch.record_count())).sum();
+        let (need, request) =
+            (has_response && bytes > 0).then(|| channel.need.watch(bytes, records)).unzip();
+        let access = self.context.inline_access(need.unwrap_or(RouteNeed::Unknown));
+        channel.traffic.note_produced(batches, access);
+        (access, RouteWatch { bytes, request, traffic: channel.traffic.clone() })
     }
 
     /// The time from which the time-out of a produce counts, and the end of its client's wait. A request that may have
@@ -273,13 +319,14 @@ impl PendingProduce {
     /// Waits until all batches are decided, the time-out is over, or the broker is cut off. Returns the outcomes of
     /// each topic, in the order of the request.
     pub async fn outcomes(self) -> Vec<Vec<ProduceOutcome>> {
-        let Self { view, topics, ticket, counted, window, cut_off, .. } = self;
+        let Self { view, topics, mut ticket, counted, route, window, cut_off, .. } = self;
         let outcomes = tokio::select! {
             biased;
-            outcomes = ticket => outcomes,
+            outcomes = &mut ticket => outcomes,
             () = cut_off.until_cut_off() => Vec::new(),
         };
-        drop(counted);
+        route.end(ticket.inline_bytes());
+        drop((ticket, counted));
         if let Some((window, arrival)) = window {
             window.lock().note_response(arrival.elapsed());
         }

@@ -120,7 +120,7 @@ impl World {
     /// Nothing tells the clone from a restart, so either may own the bucket. Then clients write to both.
     fn clone_idle_nodes(&mut self) -> Result<(), Violation> {
         self.begin()?;
-        self.client().set_idle(true);
+        self.client().disconnect_producers();
         self.pass(IDLE_MS)?;
         if self.has(RuleDefect::ProofNotRepeated) {
             let machine = self.servers[0].address();
@@ -142,7 +142,7 @@ impl World {
     /// count: the sweep looks for late uploads for longer than a scenario lasts.
     fn leave_idle(&mut self) -> Result<(), Violation> {
         self.begin()?;
-        self.client().set_idle(true);
+        self.client().disconnect_producers();
         self.checker.count("L6");
         let requests = |world: &Self| world.shared.store_requests.load(Ordering::SeqCst);
         let (deadline_ms, mut last_ms) = (self.now_ms + SETTLED_MS_MAX, self.now_ms);
@@ -269,7 +269,7 @@ impl World {
     /// them wrote the copy's last claim.
     fn put_bucket_of_earlier_leader_back(&mut self) -> Result<(), Violation> {
         self.begin()?;
-        self.client().set_idle(true);
+        self.client().disconnect_producers();
         self.pass(IDLE_MS)?;
         let (older, earlier) = (self.copy_bucket(), self.leader().ok_or("there is no leader")?);
         self.shut_down(earlier)?;
@@ -279,7 +279,7 @@ impl World {
         self.begin()?;
         self.pass(COPY_AGE_MS)?;
         // A claim follows the last object. Otherwise the check of later objects would hide the planted defect.
-        self.client().set_idle(true);
+        self.client().disconnect_producers();
         self.until_no_object_is_added()?;
         self.kill_for_good()?;
         self.client().set_idle(false);

@@ -4,7 +4,6 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
 
-use ottla_control_plane::raft::messages::quorum::QuorumRequest;
 use ottla_model::{JobId, Offset};
 
 use super::rule_defect::HAS_FAULT_BEGUN;
@@ -242,18 +241,7 @@ impl World {
     fn undo_hand_over(&mut self, former: usize) -> Result<(), Violation> {
         let next =
             self.until_found("a hand-over", |world| world.leader().filter(|at| *at != former))?;
-        let node = self.servers[next].controller().ok_or("the leader has ended")?;
-        let (control, quorum) = (node.controller().api(), node.controller().quorum().clone());
-        let id = Some(self.servers[former].node_id());
-        self.servers[next].spawn(async move {
-            let members = control.quorum().await.map(|status| status.members).unwrap_or_default();
-            if let Some(member) = members.iter().find(|member| member.node == id) {
-                let _ = quorum.answer(QuorumRequest::TransferLeadership(member.raft_id)).await;
-            }
-        });
-        self.within(RETURN_MS_MAX, "leadership has not returned", |world| {
-            world.leader() == Some(former)
-        })
+        self.transfer_leadership(next, former)
     }
 
     /// D8: the leader renews sessions and commits nothing. Brokers must refuse batches as if they had no session.

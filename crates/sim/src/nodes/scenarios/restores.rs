@@ -97,7 +97,7 @@ impl World {
     /// The bucket does not show that an idle cluster lives. Its controller does.
     fn restore_beside_idle_node(&mut self) -> Result<(), Violation> {
         self.begin()?;
-        self.client().set_idle(true);
+        self.client().disconnect_producers();
         self.pass(IDLE_MS)?;
         let place = self.beside(0);
         if self.has(RuleDefect::ControllersNotAsked) {

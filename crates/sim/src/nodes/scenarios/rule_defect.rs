@@ -141,6 +141,10 @@ pub enum RuleDefect {
     FullStoreNotRecognised,
     /// A controller that stops does not wait for the archive.
     StopCutShort,
+    /// A leader hands over without its lease.
+    LeaseNotLent,
+    /// The leader does not hear that producers are connected.
+    ProducersNotReported,
     /// The store's clock confirms no downtime.
     DowntimeNotConfirmed,
     /// A leader takes its own clock for the store's.
@@ -244,8 +248,11 @@ impl ControlPlane for BrokenRule {
                 Ok(QueryResult::Applied(AppliedIndex(0)))
             }
             (RuleDefect::ArchiveNotAwaited, Query::Archived(_)) => Ok(QueryResult::Archived(None)),
-            (RuleDefect::AliasesNotShared, Query::Aliases { are_needed, .. }) => {
+            (RuleDefect::AliasesNotShared, Query::TopicAliases { are_needed, .. }) => {
                 Ok(QueryResult::Aliases(are_needed))
+            }
+            (RuleDefect::ProducersNotReported, Query::ReportProducers(_)) => {
+                Err(CallError::Unavailable("the report is lost".to_owned()))
             }
             (RuleDefect::SessionAssumed, renewal @ Query::RenewSession(_)) => {
                 self.renew_or_assume(renewal).await
@@ -267,10 +274,10 @@ impl ControlPlane for BrokenRule {
             {
                 self.inner.query(query).await.map(without_records)
             }
-            (RuleDefect::MoveDoublesBatch, query @ Query::InlineExtents { .. }) => {
+            (RuleDefect::MoveDoublesBatch, query @ Query::AppliedInlineExtents { .. }) => {
                 self.inner.query(query).await.map(with_doubled_batch)
             }
-            (RuleDefect::MoveSwapsTransactions, query @ Query::InlineExtents { .. }) => {
+            (RuleDefect::MoveSwapsTransactions, query @ Query::AppliedInlineExtents { .. }) => {
                 self.inner.query(query).await.map(transaction_defects::with_swapped_transactions)
             }
             (RuleDefect::AbortsNotMerged, query @ Query::AssignMerge(_)) => {

@@ -3,6 +3,7 @@
 use std::io;
 use std::net::SocketAddr;
 
+use ottla_control_plane::raft::messages::quorum::QuorumRequest;
 use tokio::sync::oneshot;
 
 use super::RuleDefect;
@@ -25,8 +26,8 @@ const EAGER_SWEEP: [(&str, &str); 3] = [
 ];
 /// In this time a node starts, waits out a lease, acknowledges records and sweeps.
 pub const HARM_MS: u64 = 15_000;
-/// After this time without records, a cluster has released the bucket.
-pub const IDLE_MS: u64 = 12_000;
+/// After this time without producers, a cluster has released the bucket.
+pub const IDLE_MS: u64 = 15_000;
 /// The longest time in which a reader reads everything.
 const READ_MS_MAX: u64 = 10_000;
 
@@ -155,6 +156,21 @@ impl World {
     pub(super) fn end(&mut self) -> Result<(), Violation> {
         self.until_all_progress(RETURN_MS_MAX)?;
         self.read_acknowledged(self.layout.servers[self.servers.len() - 1].kafka_address())
+    }
+
+    /// Runs `ottla quorum transfer-leader`.
+    pub(super) fn transfer_leadership(&mut self, from: usize, to: usize) -> Result<(), Violation> {
+        let node = self.servers[from].controller().ok_or("the leader has ended")?;
+        let control = node.controller().api();
+        let quorum = node.controller().quorum().clone();
+        let id = Some(self.servers[to].node_id());
+        self.servers[from].spawn(async move {
+            let members = control.quorum().await.map(|status| status.members).unwrap_or_default();
+            if let Some(member) = members.iter().find(|member| member.node == id) {
+                let _ = quorum.answer(QuorumRequest::TransferLeadership(member.raft_id)).await;
+            }
+        });
+        self.within(RETURN_MS_MAX, "leadership has not moved", |world| world.leader() == Some(to))
     }
 
     pub(super) fn kill_leader(&mut self) {

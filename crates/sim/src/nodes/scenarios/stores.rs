@@ -1,4 +1,4 @@
-//! The store is full, slow, or away at a start.
+//! The store is full, slow, or away at a start or when a commit needs a claim.
 
 use std::io;
 use std::sync::Arc;
@@ -9,7 +9,8 @@ use ottla_control_plane::state::State;
 use ottla_model::ClusterId;
 use ottla_object_io::faults::{FaultRates, Latency};
 
-use super::steps::{HARM_MS, small_cluster};
+use super::outages::steady;
+use super::steps::{HARM_MS, IDLE_MS, small_cluster};
 use super::{RuleDefect, Scenario};
 use crate::nodes::failures::RETURN_MS_MAX;
 use crate::nodes::layout::{ClientSet, INLINE_IN_NEW_CLUSTER, Layout};
@@ -18,6 +19,11 @@ use crate::protocol::checker::Violation;
 
 /// The longest time of a request to a slow store.
 const SLOW_REQUEST: Duration = Duration::from_secs(3);
+
+/// A batch that needs no request of the store is acknowledged in this time, with the rest of its producer.
+const INLINE_MS_MAX: u64 = 1_000;
+/// The responses to earlier commits have arrived after this time.
+const RESPONDED_MS: u64 = 200;
 
 pub(super) const SCENARIOS: &[Scenario] = &[
     Scenario {
@@ -37,6 +43,18 @@ pub(super) const SCENARIOS: &[Scenario] = &[
         layout: inline_cluster,
         run: World::start_on_refusing_store,
         defect: None,
+    },
+    Scenario {
+        name: "record_after_pause",
+        layout: || steady(inline_cluster()),
+        run: World::write_after_pause,
+        defect: Some((RuleDefect::ProducersNotReported, "L3")),
+    },
+    Scenario {
+        name: "planned_leader_change",
+        layout: || steady(inline_cluster()),
+        run: World::stop_leader_with_lease,
+        defect: Some((RuleDefect::LeaseNotLent, "L3")),
     },
 ];
 
@@ -105,6 +123,45 @@ impl World {
             return Err("I-ACK: the archive lacks records after a stop".to_owned());
         }
         Ok(())
+    }
+
+    /// L3: the first record of a connected producer needs no claim.
+    fn write_after_pause(&mut self) -> Result<(), Violation> {
+        self.begin_inline()?;
+        self.client().set_idle(true);
+        self.pass(2 * IDLE_MS)?;
+        self.servers.iter().for_each(|server| server.store.set_outage(true));
+        self.client().set_idle(false);
+        self.acknowledge_without_store()
+    }
+
+    /// L3: the successor of a leader that stops commits before its own claim.
+    fn stop_leader_with_lease(&mut self) -> Result<(), Violation> {
+        self.begin_inline()?;
+        self.pass(HARM_MS)?;
+        let leader = self.leader().ok_or("there is no leader")?;
+        let others = self.servers.iter().enumerate().filter(|(at, _)| *at != leader);
+        others.for_each(|(_, server)| server.store.set_outage(server.is_controller()));
+        if self.has(RuleDefect::LeaseNotLent) {
+            self.transfer_leadership(leader, self.layout.other_controller(leader))?;
+        }
+        self.servers[leader].stop();
+        self.within(RETURN_MS_MAX, "no other controller leads", |world| {
+            world.leader().is_some_and(|at| at != leader)
+        })?;
+        self.pass(RESPONDED_MS)?;
+        self.acknowledge_without_store()
+    }
+
+    /// A batch is acknowledged at once. The store then returns.
+    fn acknowledge_without_store(&mut self) -> Result<(), Violation> {
+        let before = self.owner.acknowledged();
+        self.within(INLINE_MS_MAX, "a batch waits for a claim", |world| {
+            world.owner.acknowledged() > before
+        })?;
+        self.servers.iter().for_each(|server| server.store.set_outage(false));
+        self.start_all();
+        self.end()
     }
 
     /// The state that the archive has.

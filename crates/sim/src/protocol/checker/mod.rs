@@ -349,7 +349,9 @@ impl Checker {
                 return broken("I-DENSE", format!("{partition}: {extent:?} after {}", log.next));
             }
             match &extent.bytes {
-                ExtentBytes::Inline(run) => self.read_run(partition, run)?,
+                ExtentBytes::Inline(run) | ExtentBytes::Flushed(_, run) => {
+                    self.read_run(partition, run)?
+                }
                 ExtentBytes::Object(range) => {
                     self.read_range(bucket, partition, range, &extent)?;
                 }

@@ -10,7 +10,6 @@ use ottla_model::{Offset, PartitionId, PartitionIndex, TopicId};
 use super::{Topic, Topics, topic_info};
 use crate::change_tracker::ChangeTracker;
 use crate::change_tracker::digest::StateDigest;
-use crate::tables::extents::inline_bytes;
 use crate::tables::partition::Partition;
 use crate::tables::table::{
     Contradiction, FOREIGN_RECORD, RecordBytes, RecordChange, Table, put_or_remove, record,
@@ -207,13 +206,9 @@ impl Topics {
         if extents.first()?.base_offset != first {
             return None;
         }
-        tracker.counts.extents += extents.len() as u64;
-        tracker.counts.inline_bytes += inline_bytes(&extents);
-        tracker.inline.add(id, &extents);
-        self.partition_mut(id)?.extents.push_chunk(extents, |extent| {
-            let key = StateKey::Extents(id, extent.base_offset);
-            tracker.digest.add(&key, |out| extent.put(out))
-        })
+        self.partition_mut(id)?
+            .extents
+            .push_chunk(extents, |extent| tracker.extent_added(id, extent))
     }
 
     fn range_records(&self) -> impl Iterator<Item = RecordBytes> {

@@ -20,9 +20,9 @@ use ottla_model::{
 use super::partition::Admit;
 use crate::change_tracker::ChangeTracker;
 use crate::semantics::{
-    EXTENT_INLINE_OVERHEAD_BYTES, LOSS_FENCES_PRODUCERS_FROM, MARKERS_INLINE_BYTES_MAX,
-    OPEN_TRANSACTIONS_BYTES_MAX, PRODUCER_IDS_SKIPPED, TRANSACTION_BYTES_MAX,
-    TRANSACTION_ENTRY_BYTES, TRANSACTION_GROUPS_MAX, TRANSACTIONAL_IDS_BYTES_MAX,
+    LOSS_FENCES_PRODUCERS_FROM, MARKERS_INLINE_BYTES_MAX, OPEN_TRANSACTIONS_BYTES_MAX,
+    PRODUCER_IDS_SKIPPED, TRANSACTION_BYTES_MAX, TRANSACTION_ENTRY_BYTES, TRANSACTION_GROUPS_MAX,
+    TRANSACTIONAL_IDS_BYTES_MAX, inline_bytes_added,
 };
 pub(crate) use offsets::PendingOffset;
 
@@ -232,9 +232,9 @@ impl Transactions {
         bytes: u64,
         tracker: &ChangeTracker,
     ) -> Result<(), TransactionRefusal> {
-        let overhead = tracker.inline.count() * EXTENT_INLINE_OVERHEAD_BYTES as u64;
+        let added = inline_bytes_added(tracker.counters.feature_level);
         let is_full = self.open_bytes + bytes > OPEN_TRANSACTIONS_BYTES_MAX
-            || tracker.counts.inline_bytes + overhead > MARKERS_INLINE_BYTES_MAX;
+            || tracker.inline_weight() > MARKERS_INLINE_BYTES_MAX + added;
         match bytes {
             0 => Ok(()),
             _ if self.bytes_of(producer) + bytes > TRANSACTION_BYTES_MAX => {

@@ -1,0 +1,71 @@
+//! The loan of a lease to the next leader, so that a planned change of the leader delays no commit.
+//!
+//! A successor needs seven requests for its first claim. Meanwhile it commits under the rest of its predecessor's lease,
+//! which no other history can cut short. The lender does not release its claim. A loan permits no deletion, and no write
+//! to the archive.
+
+use openraft::async_runtime::watch::WatchReceiver as _;
+use ottla_model::MemberAddress;
+use ottla_rpc::{Method, Peers};
+use tokio::time::timeout;
+
+use super::lease::ClaimLease;
+use super::proof::ProofGate;
+use crate::controller::parts::ControllerParts;
+use crate::limits::LOAN_STEP_MAX;
+use crate::raft::Raft;
+use crate::raft::messages::lease_loan::{LeaseGrant, LoanStamp, LoanStep};
+use crate::raft::messages::{decode_reply, encode_request};
+
+/// The lease of the leader before.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct BorrowedLease {
+    pub lease: ClaimLease,
+    /// The lender's number in claims.
+    pub holder: u64,
+    /// The archive had every entry that was applied by then.
+    pub archive_complete: Option<tokio::time::Instant>,
+}
+
+impl BorrowedLease {
+    /// The loan for a leader, by its term and Raft id.
+    pub fn take(parts: &ControllerParts, leader: (u64, u64)) -> Option<Self> {
+        let (start, grant) = parts.loans.take(leader)?;
+        Some(Self {
+            lease: ClaimLease { began: start.at, began_wall: start.wall, length: grant.left },
+            holder: grant.holder,
+            archive_complete: grant.archive_lag.and_then(|lag| start.at.checked_sub(lag)),
+        })
+    }
+}
+
+/// Lends the lease of a term, if it has one. `None`: the successor has no loan.
+pub(crate) async fn lend_lease(
+    raft: &Raft,
+    peers: &Peers,
+    gate: &ProofGate,
+    successor: u64,
+) -> Option<()> {
+    // A leader with a loan lends only the lease of its own claim.
+    let mut proof = gate.proof.subscribe();
+    drop(timeout(LOAN_STEP_MAX, proof.wait_for(|proof| proof.extension.borrowed.is_none())).await);
+    proof.borrow().lease?;
+    let node = raft
+        .metrics()
+        .borrow_watched()
+        .membership_config
+        .membership()
+        .get_node(&successor)?
+        .clone();
+    let member: MemberAddress = node.addr.parse().ok()?;
+    let call = async |step: LoanStep| {
+        let request = encode_request(successor, &step);
+        let reply = peers.call(&member.address, Method::HandOver, request, LOAN_STEP_MAX).await;
+        decode_reply::<LoanStamp>(&reply.ok()?).ok()?.0
+    };
+    let stamp = call(LoanStep::Prepare).await?;
+    let (left, holder) = gate.lend()?;
+    let grant =
+        LeaseGrant { stamp, leader: gate.leader, holder, left, archive_lag: gate.lag().lag() };
+    call(LoanStep::Grant(grant)).await.map(drop)
+}
