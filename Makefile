@@ -29,7 +29,7 @@ endif
 
 test test-release test-long simulations sim faults torture: export OPTIMISED ?= 1
 # These describe the binary that users get.
-release-suites test-long faults torture: export OTTLA_BIN ?= $(CURDIR)/$(RELEASE_BINARY)
+release-suites test-long faults torture bench: export OTTLA_BIN ?= $(CURDIR)/$(RELEASE_BINARY)
 
 help: ## Lists the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z0-9-]+):.*## (.*)/  make \1\t\2/' | expand -t 24
@@ -165,9 +165,10 @@ rustdoc: librdkafka ## Writes the documentation of the source to target/doc, and
 deny: ## Checks all dependencies with cargo-deny (cargo install cargo-deny --locked)
 	$(PHASE) $(CARGO) deny --locked check
 
-bench: build tools ## Measures Ottla beside Apache Kafka on this machine (CLUSTER=1 for three nodes, CASES="throughput start" for some cases)
-	$(CARGO) build --release --locked -p ottla-benches --bin ottla-benches --example apply_speed
-	$(CARGO) run --release --locked -p ottla-benches -- $(or $(CASES),$(if $(CLUSTER),cluster remote))
+bench: export OPTIMISED = 1
+bench: build tools ## Measures Ottla beside Apache Kafka on this machine (CLUSTER=1 for three zones, CASES="throughput start" for some cases)
+	$(BUILD) --config .cargo/bench.toml --bin ottla-benches --example apply_speed
+	target/debug/ottla-benches $(or $(CASES),$(if $(CLUSTER),life offered single-records))
 
 scale: build librdkafka ## Measures one node with many partitions, connections, a backlog (CLUSTER=1 for a cluster, CASES="a b" for some, CASES=flat FOR=10m for what must not grow)
 	$(CARGO) build --release --locked -p ottla-benches -p ottla-control-plane --bin ottla-scale --example retention_speed \

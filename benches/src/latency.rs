@@ -1,11 +1,12 @@
 //! The latency of single records.
 
 use std::sync::Arc;
-use std::sync::mpsc::{Sender, channel};
+use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, ensure};
+use ottla_env::Random;
 use ottla_tests::paced::Latencies;
 use parking_lot::Mutex;
 use rdkafka::Message;
@@ -18,7 +19,7 @@ use rdkafka::producer::{BaseProducer, BaseRecord, Producer, ProducerContext, Thr
 use rdkafka::topic_partition_list::{Offset, TopicPartitionList};
 use tokio::time::Instant;
 
-use crate::produce::{PARTITIONS, RECORD_BYTES, pace};
+use crate::produce::{PARTITIONS, RECORD_BYTES, Values, pace};
 
 /// A record counts as lost after this time.
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -47,26 +48,56 @@ impl ProducerContext for DeliverySender {
     }
 }
 
-/// Sends a record, waits for its acknowledgement, sends the next one.
-pub fn synchronous(bootstrap: &str, topic: &str, records: u64) -> Result<Latencies> {
-    let (sender, deliveries) = channel();
-    // The producer's own thread reports deliveries at once. Without one, `poll` returns only after
-    // its whole timeout, even when a delivery arrived meanwhile.
-    let producer: ThreadedProducer<DeliverySender> =
-        settings(bootstrap).create_with_context(DeliverySender(sender))?;
-    let value = vec![7u8; 100];
-    let mut latencies = Latencies::default();
-    for record in 0..WARM_UP + records {
-        let begin = Instant::now();
-        producer
-            .send(BaseRecord::<(), [u8]>::to(topic).partition(0).payload(&value))
-            .map_err(|(error, _)| error)?;
-        deliveries.recv_timeout(TIMEOUT).context("no acknowledgement")??;
-        if record >= WARM_UP {
-            latencies.push(begin.elapsed());
-        }
+/// A producer that waits for the acknowledgement of each record.
+pub struct SynchronousProducer {
+    // Its own thread reports deliveries at once. Without one, `poll` returns only after its whole timeout.
+    producer: ThreadedProducer<DeliverySender>,
+    deliveries: Receiver<KafkaResult<()>>,
+    topic: String,
+    noise: Vec<u8>,
+}
+
+impl SynchronousProducer {
+    /// One for the first partition of a topic.
+    pub fn new(bootstrap: &str, topic: &str, client_id: &str) -> Result<Self> {
+        let (sender, deliveries) = channel();
+        let producer = settings(bootstrap)
+            .set("client.id", client_id)
+            .create_with_context(DeliverySender(sender))?;
+        Ok(Self {
+            producer,
+            deliveries,
+            topic: topic.to_owned(),
+            noise: Values::Noise.pool(&Random::seeded(1)),
+        })
     }
-    Ok(latencies)
+
+    /// Sends a record of up to a MiB, and returns its latency.
+    pub fn send(&self, bytes: usize) -> Result<Duration> {
+        let begin = Instant::now();
+        let record =
+            BaseRecord::<(), [u8]>::to(&self.topic).partition(0).payload(&self.noise[..bytes]);
+        self.producer.send(record).map_err(|(error, _)| error)?;
+        self.deliveries.recv_timeout(TIMEOUT).context("no acknowledgement")??;
+        Ok(begin.elapsed())
+    }
+
+    /// The latencies of so many records, after a warm-up.
+    pub fn measure(&self, bytes: usize, records: u64) -> Result<Latencies> {
+        let mut latencies = Latencies::default();
+        for record in 0..WARM_UP + records {
+            let latency = self.send(bytes)?;
+            if record >= WARM_UP {
+                latencies.push(latency);
+            }
+        }
+        Ok(latencies)
+    }
+}
+
+/// Measures so many records of 100 bytes with a new [`SynchronousProducer`].
+pub fn synchronous(bootstrap: &str, topic: &str, records: u64) -> Result<Latencies> {
+    SynchronousProducer::new(bootstrap, topic, "synchronous")?.measure(100, records)
 }
 
 /// Records at a fixed rate over all partitions, each timed on its way to a consumer.
@@ -162,7 +193,7 @@ impl<'a> Stream<'a> {
         }
         let producer: BaseProducer<Acknowledged> = settings.create_with_context(acknowledged)?;
         let first = begin.elapsed().as_secs_f64();
-        let mut value = vec![7u8; self.record_bytes];
+        let mut value = Values::Noise.pool(&Random::seeded(1))[..self.record_bytes].to_vec();
         for record in 0..self.records {
             let due = first + record as f64 / self.records_per_second;
             pace(&producer, begin + Duration::from_secs_f64(due));

@@ -49,3 +49,14 @@ pub fn beside_this_program(name: &str) -> Result<PathBuf> {
     );
     Ok(program)
 }
+
+/// The processor time of the child processes that have ended, user and system, in seconds.
+pub fn cpu_seconds_of_ended_children() -> Result<f64> {
+    /// Clock ticks per second of `/proc/self/stat`.
+    const TICKS: f64 = 100.0;
+    let stat = fs::read_to_string("/proc/self/stat")?;
+    // The second field is the command in parentheses.
+    let fields = stat.rsplit(')').next().unwrap_or_default().split_whitespace();
+    let ticks: Result<f64, _> = fields.skip(13).take(2).map(str::parse::<f64>).sum();
+    Ok(ticks? / TICKS)
+}

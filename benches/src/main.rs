@@ -1,9 +1,8 @@
-//! Ottla against Apache Kafka: one after the other on the same machine, with the same client
-//! (librdkafka), the same load and default server settings; and beside them the measures that have
-//! no counterpart in Kafka.
+//! Ottla against Apache Kafka: one after the other on the same machine, with the same clients, the
+//! same load and default server settings; and beside them the measures that have no counterpart in Kafka.
 //!
-//! `make bench` runs all cases, `make bench CASES="throughput apply"` some; every case starts the
-//! servers that it needs. [`targets`] lists the measures and their targets. Figures are medians
+//! `make bench` runs all cases, `make bench CASES="throughput apply"` some; the servers that they need are
+//! started. [`targets`] lists the measures and their targets. Figures are medians
 //! of the runs, in the unit that the table names: MB are millions of bytes; "per CPU second" counts
 //! the processor time of the server, user and system, which is the fairer figure where clients and
 //! server share the cores.
@@ -23,19 +22,26 @@
 //! | `start` | until ready: empty, and with 10,000 partitions |
 //! | `groups` | commits, joins of many members, and members that die |
 //! | `admin` | creation and metadata of 10,000 partitions, configs of 1,000 topics |
-//! | `clients` | producers of ten client libraries on three nodes: throughput, latency and cost; then `classes` |
-//! | `classes` | latency and cost of each write class, against the rate |
-//! | `untuned` | producers with default settings on the inline route: three nodes on a slow store, and one on a directory |
-//! | `transactions` | small transactions of 1 and 50 producers, and Kafka Streams with exactly-once: three nodes on a slow store |
 //! | `transaction-state` | a controller's state after a million transactions |
-//! | `share` | 20 share consumers on 4 partitions, with implicit and explicit acknowledgements: three nodes on a slow store |
 //! | `advice` | the recommended settings of each library on a slow store: backlog at a low rate, batches at full speed |
 //! | `recovery` | the time of a start after a kill, of a drain, and of the backlog after an outage of the store |
 //! | `edge` | the refusal of forged batches, and a fetch beside 1,000 long polls |
-//! | `cluster` | three nodes of each, Ottla's on an S3 server: throughput, traffic between nodes, latency |
-//! | `remote` | latency and objects of such a cluster on a store as slow as a remote one |
+//! | `remote` | latency and objects of a cluster's object route, on a store as slow as a remote one |
 //!
-//! `make bench CLUSTER=1` runs the last two. A run that names no case has those above `clients`.
+//! A run that names no case has those down to `admin`. The next cases share their servers, in [`three_zones`]:
+//!
+//! | Case | Measures |
+//! | --- | --- |
+//! | `life` | the processor time of a byte's produce, merges, read and deletion |
+//! | `offered` | throughput, latency and cost of a default and a tuned Java producer, against the offered load |
+//! | `single-records` | the latency of records of three sizes, after a pause, and during a restart |
+//! | `clients` | producers of ten client libraries at full speed |
+//! | `untuned` | small records of default producers on up to 256 partitions, on both routes |
+//! | `transactions`, `wide-streams` | small transactions of 1 and 50 producers; Kafka Streams with exactly-once |
+//! | `markers` | transactions over 1,000 partitions |
+//! | `share` | 20 share consumers on 4 partitions, with implicit and explicit acknowledgements |
+//!
+//! The name `published` stands for all cases of `docs/performance.md`.
 //!
 //! `groups` starts this program again as `ottla-benches members …`, to have members that it can kill.
 //!
@@ -54,6 +60,7 @@
 #![allow(clippy::print_stdout, reason = "a program for people")]
 
 mod cases;
+mod java_load;
 mod publish;
 mod report;
 mod results;
@@ -61,7 +68,7 @@ mod side;
 mod spread;
 mod targets;
 mod three_zones;
-mod traffic;
+mod warm_up;
 
 use std::{env, mem};
 
@@ -71,6 +78,7 @@ use tokio::time::Instant;
 use report::Report;
 use results::{CaseResult, Provenance};
 use side::Side;
+use three_zones::Rivals;
 
 /// Records of a large load.
 const RECORDS: u64 = 800_000;
@@ -102,6 +110,19 @@ const DEFAULT_CASES: [&str; 13] = [
     "admin",
 ];
 
+/// The cases that run on [`Rivals`].
+const ZONE_CASES: [&str; 9] = [
+    "life",
+    "offered",
+    "single-records",
+    "clients",
+    "untuned",
+    "transactions",
+    "wide-streams",
+    "markers",
+    "share",
+];
+
 #[tokio::main]
 async fn main() -> Result<()> {
     let named: Vec<String> = env::args().skip(1).collect();
@@ -114,14 +135,14 @@ async fn main() -> Result<()> {
             print_results(&saved);
             Ok(())
         }
-        Some("publish") if named[1..] == ["clients"] => publish::clients::run(&root),
+        Some("published") => measure(&publish::cases()).await,
         Some("publish") => publish::run(&root),
         Some(_) => measure(&named).await,
         None => measure(&DEFAULT_CASES.map(str::to_owned)).await,
     }
 }
 
-/// Runs the cases. Each is saved at once, so that a later failure does not lose it.
+/// Runs the cases. Each is saved at once, and one that fails does not end the others.
 async fn measure(cases: &[String]) -> Result<()> {
     let mut bench = Bench {
         runs: setting("OTTLA_BENCH_RUNS", RUNS)?,
@@ -131,22 +152,54 @@ async fn measure(cases: &[String]) -> Result<()> {
     };
     let provenance = Provenance::of(&bench).await?;
     let mut results = Vec::new();
-    let names = |name: &str| cases.iter().any(|case| case == name);
-    let classes = (names("clients") && !names("classes")).then(|| "classes".to_owned());
-    for case in cases.iter().chain(&classes) {
+    let mut failed = Vec::new();
+    let mut rivals: Option<Rivals> = None;
+    for case in cases {
         let begin = Instant::now();
-        run_case(&mut bench, case).await.with_context(|| format!("case {case}"))?;
+        let ran = if ZONE_CASES.contains(&case.as_str()) {
+            let running = match &mut rivals {
+                Some(running) => running,
+                None => rivals.insert(Rivals::start(&bench.sides).await?),
+            };
+            run_zone_case(&mut bench, running, case).await
+        } else {
+            rivals.take().into_iter().for_each(Rivals::end);
+            run_case(&mut bench, case).await
+        };
+        let report = mem::take(&mut bench.report);
+        if let Err(error) = ran {
+            println!("{case} has failed: {error:#}");
+            failed.push(case.as_str());
+            continue;
+        }
         let result = CaseResult {
             case: case.clone(),
             provenance: provenance.clone(),
             seconds: begin.elapsed().as_secs_f64(),
-            report: mem::take(&mut bench.report),
+            report,
         };
         result.save(&ottla_tests::root())?;
         results.push(result);
     }
     print_results(&results);
+    ensure!(failed.is_empty(), "these cases have failed: {}", failed.join(", "));
+    rivals.into_iter().for_each(Rivals::end);
     Ok(())
+}
+
+async fn run_zone_case(bench: &mut Bench, rivals: &mut Rivals, case: &str) -> Result<()> {
+    match case {
+        "life" => cases::life::run(bench, rivals).await,
+        "offered" => cases::offered::run(bench, rivals).await,
+        "single-records" => cases::single_records::run(bench, rivals).await,
+        "clients" => cases::clients::run(bench, rivals).await,
+        "untuned" => cases::untuned::run(bench, rivals).await,
+        "transactions" => cases::transactions::run(bench, rivals).await,
+        "wide-streams" => cases::transactions::run_wide(bench, rivals).await,
+        "markers" => cases::markers::run(bench, rivals).await,
+        "share" => cases::share::run(bench, rivals).await,
+        _ => bail!("{case} is no case of three zones"),
+    }
 }
 
 async fn run_case(bench: &mut Bench, case: &str) -> Result<()> {
@@ -164,21 +217,15 @@ async fn run_case(bench: &mut Bench, case: &str) -> Result<()> {
         "start" => cases::start::run(bench).await,
         "groups" => cases::groups::run(bench).await,
         "admin" => cases::admin::run(bench).await,
-        "clients" => cases::clients::run(bench).await,
-        "classes" => cases::classes::run(bench).await,
-        "untuned" => cases::untuned::run(bench).await,
-        "transactions" => cases::transactions::run(bench).await,
         "transaction-state" => cases::transaction_state::run(bench).await,
-        "share" => cases::share::run(bench).await,
         "advice" => cases::advice::run(bench).await,
         "recovery" => cases::recovery::run(bench).await,
         "edge" => cases::edge::run(bench).await,
-        "cluster" => cases::cluster::run(bench).await,
         "remote" => cases::remote::run(bench).await,
         _ => bail!(
-            "there is no case {case}; there are {}, clients, classes, untuned, transactions, \
-             transaction-state, share, advice, edge, recovery, cluster and remote",
-            DEFAULT_CASES.join(", ")
+            "there is no case {case}; there are {}, transaction-state, advice, edge, recovery, remote, {}",
+            DEFAULT_CASES.join(", "),
+            ZONE_CASES.join(", ")
         ),
     }
 }

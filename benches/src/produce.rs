@@ -77,7 +77,7 @@ impl ProducerContext for DeliveryCounts {
 }
 
 impl Values {
-    fn pool(self, random: &Random) -> Vec<u8> {
+    pub(crate) fn pool(self, random: &Random) -> Vec<u8> {
         let noise = |bytes: usize| -> Vec<u8> {
             (0..bytes.div_ceil(8)).flat_map(|_| random.u64().to_le_bytes()).collect()
         };

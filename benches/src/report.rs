@@ -109,6 +109,9 @@ impl Row {
             Target::TimesKafka(times) => {
                 (format!("≥ {times} × Kafka"), ratio.map(|ratio| ratio >= times))
             }
+            Target::WithinKafka(times) => {
+                (format!("≤ {times} × Kafka"), ratio.map(|ratio| ratio <= times))
+            }
             Target::AtLeast(least) => {
                 (format!("≥ {}", three_digits(least)), median.map(|median| median >= least))
             }

@@ -18,9 +18,10 @@ use tokio::time::Instant;
 
 use crate::Bench;
 use crate::targets::Measure;
+use crate::warm_up::WarmUp;
 
-/// Records that warm a server up; they are enough for a JVM to compile its hot code.
-pub const WARM_UP_RECORDS: u64 = 100_000;
+/// The records of a round of the warm-up.
+const WARM_UP_RECORDS: u64 = 100_000;
 /// The topic of these records.
 pub const WARM_UP: &str = "warm-up";
 
@@ -74,7 +75,7 @@ impl Side {
     }
 
     /// `None` is the binary under test.
-    fn binary(self) -> Option<PathBuf> {
+    pub fn binary(self) -> Option<PathBuf> {
         assert_ne!(self, Self::Kafka, "Kafka is no binary of Ottla");
         baseline().filter(|_| self == Self::Baseline)
     }
@@ -101,10 +102,8 @@ impl Side {
             }
         };
         let mut running = Running { server, scratch };
-        let load = produce::Load::of(WARM_UP, WARM_UP_RECORDS);
-        running.create(WARM_UP, load.partitions).await?;
-        running.timed(|bootstrap| load.run(bootstrap))?;
-        running.warm_up_reading()?;
+        let bootstrap = running.server.bootstrap();
+        running.warm_up(&bootstrap, &[]).await?;
         Ok(running)
     }
 }
@@ -125,6 +124,29 @@ impl Running {
     /// Creates a topic.
     pub async fn create(&self, topic: &str, partitions: i32) -> Result<()> {
         ottla_tests::topic::create(&self.server.bootstrap(), topic, partitions).await
+    }
+
+    /// Writes and reads topics at an address, with these settings of the clients, until the server's rate is steady.
+    pub async fn warm_up(&mut self, address: &str, settings: &[(&str, &str)]) -> Result<()> {
+        let mut warm_up = WarmUp::default();
+        for round in 0.. {
+            // The first topic stays, for the warm-up after a restart.
+            let topic = if round == 0 { WARM_UP.to_owned() } else { format!("{WARM_UP}-{round}") };
+            let writing = produce::Load { settings, ..produce::Load::of(&topic, WARM_UP_RECORDS) };
+            let reading = consume::ReadLoad { settings, ..consume::ReadLoad::of(&topic) };
+            self.create(&topic, writing.partitions).await?;
+            warm_up.add_round(
+                self.timed(|_| writing.run(address).and_then(|()| reading.run(address)))?
+                    .cpu_seconds,
+            );
+            if round > 0 {
+                ottla_tests::topic::delete(&self.server.bootstrap(), &topic).await?;
+            }
+            if warm_up.is_over() {
+                break;
+            }
+        }
+        Ok(())
     }
 
     /// Reads the warm-up topic.
@@ -184,20 +206,19 @@ fn drop_files(folder: &Path) -> Result<()> {
 }
 
 impl Bench {
-    /// The sides of a run, in order.
+    /// The sides of a run. Their order is reversed in every other one: a server inherits the disk's backlog from the one
+    /// before it.
     pub fn sides_in(&self, run: u64) -> Vec<Side> {
-        let sides = [Side::Kafka].into_iter().chain(self.binaries_in(run));
-        sides.filter(|side| self.sides.contains(side)).collect()
+        let mut sides = self.sides.clone();
+        if run.is_multiple_of(2) {
+            sides.reverse();
+        }
+        sides
     }
 
-    /// The same without Kafka. The two binaries swap places in every run: a server inherits the
-    /// disk's backlog from the one before it.
+    /// The same without Kafka.
     pub fn binaries_in(&self, run: u64) -> Vec<Side> {
-        match self.sides.contains(&Side::Baseline) {
-            false => vec![Side::Ottla],
-            true if run.is_multiple_of(2) => vec![Side::Baseline, Side::Ottla],
-            true => vec![Side::Ottla, Side::Baseline],
-        }
+        self.sides_in(run).into_iter().filter(|side| *side != Side::Kafka).collect()
     }
 
     /// Adds MB/s and MB per CPU second.
@@ -231,11 +252,11 @@ mod tests {
     }
 
     #[test]
-    fn the_two_binaries_swap_places_in_every_run() {
+    fn the_sides_swap_places_in_every_run() {
         let paired = bench(&[Kafka, Ottla, Baseline]);
         assert_eq!(paired.sides_in(1), [Kafka, Ottla, Baseline]);
-        assert_eq!(paired.sides_in(2), [Kafka, Baseline, Ottla]);
-        assert_eq!(bench(&[Kafka, Ottla]).sides_in(2), [Kafka, Ottla]);
-        assert_eq!(bench(&[Ottla, Baseline]).sides_in(2), [Baseline, Ottla]);
+        assert_eq!(paired.sides_in(2), [Baseline, Ottla, Kafka]);
+        assert_eq!(bench(&[Kafka, Ottla]).sides_in(2), [Ottla, Kafka]);
+        assert_eq!(paired.binaries_in(2), [Baseline, Ottla]);
     }
 }

@@ -1,106 +1,292 @@
-//! Three nodes of Kafka, or a cluster of Ottla on a store as slow as a remote one, and what they cost.
+//! Three nodes of Kafka, and a cluster of Ottla on a store as slow as a remote one, each in three zones.
+//!
+//! Kafka has three replicas and `min.insync.replicas=2`. Ottla has a controller and a broker in each zone. Nodes reach each
+//! other through forwarders in this process, which delay and count the bytes between zones. Clients have no delay.
+//!
+//! All cases of an invocation share these servers, so each is warmed up once. Those that wait for their turn are idle.
 
-use anyhow::Result;
-use ottla_benches::produce::Load;
+use std::thread;
+use std::time::Duration;
+
+use anyhow::{Context, Result, anyhow};
+use ottla_benches::consume::ReadLoad;
+use ottla_benches::produce::{Load, PARTITIONS};
+use ottla_env::delay;
 use ottla_tests::cluster::Cluster;
 use ottla_tests::fault_proxy::FaultProxy;
 use ottla_tests::kafka::Kafka;
+use ottla_tests::node_network::NodeNetwork;
+use ottla_tests::ottla::Ottla;
 use ottla_tests::versitygw::Versitygw;
 use ottla_tests::{Scratch, remote_store, topic};
 use tokio::task::block_in_place;
 use tokio::time::Instant;
 
-use crate::cases::cluster::ZONES;
-use crate::side::{Side, WARM_UP, WARM_UP_RECORDS};
-use crate::traffic::Traffic;
+use crate::side::Side;
+use crate::warm_up::WarmUp;
 
-const MONTH_SECONDS: f64 = 30.0 * 86_400.0;
+pub const ZONES: [&str; 3] = ["a", "b", "c"];
+
+/// Client ids that name a producer's zone and a consumer's. Ottla's leader is in the third.
+pub const IN_TWO_ZONES: [&str; 2] = ["zone=a", "zone=b"];
+const LEADER: usize = 3;
+
+/// The time from one zone to another. The timer rounds it up to a millisecond.
+const ZONE_DELAY: Duration = Duration::from_micros(100);
+
+/// Both servers delete files and objects after this time, so that a measurement can include it.
+pub const DELETION_DELAY: Duration = Duration::from_secs(5);
+
 /// The list prices of `docs/cost.md`, in dollars: of a request, and of a byte between zones. Listings do not count: the
 /// sweep makes all of half an hour within seconds.
 const REQUEST_PRICES: [(&str, f64); 2] = [("put", 5e-6), ("get", 4e-7)];
 const BYTE_PRICE: f64 = 0.02 / (1u64 << 30) as f64;
+pub const MONTH_SECONDS: f64 = 30.0 * 86_400.0;
+
+/// This part of Kafka's produced bytes reaches a leader in another zone. Ottla's producers can stay in theirs.
+const LEADERS_ELSEWHERE: f64 = 2.0 / 3.0;
+
+const PRODUCERS_PER_ZONE: u64 = 2;
+
+/// The records of a round of the warm-up, in each size of batches.
+const WARM_UP_RECORDS: [(&str, u64); 2] = [("1000000", 60_000), ("16384", 40_000)];
+
+/// The servers of all sides.
+pub struct Rivals(Vec<ThreeZones>);
 
 /// The running servers of one side.
-pub enum ThreeZones {
+pub struct ThreeZones {
+    side: Side,
+    nodes: ZoneNodes,
+    network: NodeNetwork,
+    /// The topics so far.
+    topics: u32,
+    pub scratch: Scratch,
+}
+
+enum ZoneNodes {
     Kafka(Vec<Kafka>),
-    Ottla { cluster: Cluster, _store: Box<(FaultProxy, Versitygw)> },
+    Ottla { cluster: Cluster, s3: Box<Versitygw>, _proxy: FaultProxy },
 }
 
 /// The counters at the beginning of a measurement.
-pub struct CostMeter {
+pub struct UsageMeter {
     begin: Instant,
     request_dollars: f64,
-    traffic: Traffic,
+    crossed_bytes: u64,
+    cpu_seconds: [f64; 2],
+}
+
+/// What a load has taken.
+pub struct ZoneUsage {
+    pub seconds: f64,
+    /// Of all nodes.
+    pub cpu_seconds: f64,
+    /// Of the S3 server.
+    pub store_cpu_seconds: f64,
+    /// The bytes between zones for each produced byte.
+    pub crossings: f64,
+    /// Of store requests, and of bytes between zones.
+    pub dollars: f64,
+}
+
+impl Rivals {
+    pub async fn start(sides: &[Side]) -> Result<Self> {
+        let mut all = Vec::new();
+        for side in sides {
+            println!("starting three zones of {}", side.name());
+            all.push(ThreeZones::start(*side).await?);
+        }
+        Ok(Self(all))
+    }
+
+    pub fn of(&mut self, side: Side) -> Result<&mut ThreeZones> {
+        self.0.iter_mut().find(|servers| servers.side == side).context("the side is not started")
+    }
+
+    /// Ends the servers and removes their files.
+    pub fn end(self) {
+        for ThreeZones { nodes, scratch, .. } in self.0 {
+            drop(nodes);
+            scratch.done();
+        }
+    }
+}
+
+impl ZoneNodes {
+    async fn start(side: Side, scratch: &Scratch, network: &mut NodeNetwork) -> Result<Self> {
+        let delay_ms = DELETION_DELAY.as_millis();
+        if side == Side::Kafka {
+            let settings = format!("log.segment.delete.delay.ms={delay_ms}\n");
+            return Ok(Self::Kafka(
+                Kafka::start_cluster(scratch, ZONES.len(), network, &settings).await?,
+            ));
+        }
+        let s3 = Box::new(Versitygw::start_new(scratch).await?);
+        let proxy = remote_store::start(&s3, 1).await?;
+        let prepare = |_, mut node: Ottla| {
+            node.set_binary(side.binary());
+            node.set_env("OTTLA__SWEEP__CONDEMNED_DELAY", &format!("{delay_ms}ms"));
+            let address = network.forward_to(node.rpc_address().parse()?)?;
+            Ok(node.on_s3_at(&proxy.endpoint()).reached_at(address))
+        };
+        let cluster = Cluster::with_nodes(scratch, ZONES.len(), &ZONES, prepare)?;
+        Ok(Self::Ottla { cluster, s3, _proxy: proxy })
+    }
 }
 
 impl ThreeZones {
-    /// Starts the servers, and warms them up with bulk producers.
-    pub async fn start(side: Side, scratch: &Scratch, seed: u64) -> Result<Self> {
-        let servers = if side == Side::Kafka {
-            Self::Kafka(Kafka::start_cluster(scratch, ZONES.len()).await?)
-        } else {
-            let s3 = Versitygw::start_new(scratch).await?;
-            let proxy = remote_store::start(&s3, seed).await?;
-            let cluster = side.cluster(scratch, &ZONES, &s3)?;
-            let mut cluster = cluster.env("OTTLA__OBJECT_STORE__ENDPOINT", &proxy.endpoint());
-            cluster.start().await?;
-            Self::Ottla { cluster, _store: Box::new((proxy, s3)) }
-        };
-        let (bootstrap, load) = (servers.bootstrap(), Load::of(WARM_UP, WARM_UP_RECORDS));
-        topic::create(&bootstrap, WARM_UP, load.partitions).await?;
-        block_in_place(|| load.run(&bootstrap))?;
-        // Its merges would count as the cost of later loads.
-        topic::delete(&bootstrap, WARM_UP).await?;
-        // The store shares its disk with the Raft logs: its writeback would stall their fsync for 200 ms.
-        block_in_place(rustix::fs::sync);
+    async fn start(side: Side) -> Result<Self> {
+        let scratch = Scratch::new(&format!("bench-zones-{}", side.name()))?;
+        let pairs = (0..ZONES.len()).flat_map(|from| (0..ZONES.len()).map(move |to| (from, to)));
+        let delays = pairs.filter(|(from, to)| from != to).map(|pair| (pair, ZONE_DELAY));
+        let mut network = NodeNetwork::with_delays(delays.collect());
+        let nodes = ZoneNodes::start(side, &scratch, &mut network).await?;
+        let mut servers = Self { side, nodes, network, topics: 0, scratch };
+        servers.start_stopped_nodes().await?;
+        let mut warm_up = WarmUp::default();
+        while !warm_up.is_over() {
+            warm_up.add_round(servers.warm_up_once().await?);
+        }
         Ok(servers)
     }
 
+    /// Starts Ottla's nodes that do not run, and puts all nodes into their zones.
+    pub async fn start_stopped_nodes(&mut self) -> Result<()> {
+        if let Some(cluster) = self.cluster() {
+            cluster.start().await?;
+            cluster.lead_with(LEADER).await?;
+        }
+        let zones = self.process_ids()?.into_iter().zip((0..ZONES.len()).cycle());
+        self.network.set_zones(zones.collect());
+        Ok(())
+    }
+
+    /// Writes large and small batches, and reads them. Returns the processor time.
+    async fn warm_up_once(&mut self) -> Result<f64> {
+        let topic = self.create("warm-up", PARTITIONS).await?;
+        let bootstrap = self.bootstrap();
+        let meter = self.meter().await?;
+        for (batch_bytes, records) in WARM_UP_RECORDS {
+            // Idempotent small batches would wait for each other.
+            let settings = [("batch.size", batch_bytes), ("enable.idempotence", "false")];
+            block_in_place(|| {
+                Load { settings: &settings, ..Load::of(&topic, records) }.run(&bootstrap)
+            })?;
+        }
+        block_in_place(|| ReadLoad::of(&topic).run(&bootstrap))?;
+        let cpu_seconds = self.usage_since(&meter, 0.0).await?.cpu_seconds;
+        self.delete(&topic).await?;
+        Ok(cpu_seconds)
+    }
+
     pub fn bootstrap(&self) -> String {
-        match self {
-            Self::Kafka(nodes) => nodes.iter().map(Kafka::bootstrap).collect::<Vec<_>>().join(","),
-            Self::Ottla { cluster, .. } => cluster.bootstrap(),
+        match &self.nodes {
+            ZoneNodes::Kafka(nodes) => {
+                nodes.iter().map(Kafka::bootstrap).collect::<Vec<_>>().join(",")
+            }
+            ZoneNodes::Ottla { cluster, .. } => cluster.bootstrap(),
         }
     }
 
-    /// The sum of a counter of all of Ottla's nodes; 0 for Kafka.
-    pub async fn total(&self, name: &str, label: (&str, &str)) -> Result<f64> {
+    /// Ottla's nodes; `None` for Kafka.
+    pub fn cluster(&mut self) -> Option<&mut Cluster> {
+        match &mut self.nodes {
+            ZoneNodes::Kafka(_) => None,
+            ZoneNodes::Ottla { cluster, .. } => Some(cluster),
+        }
+    }
+
+    /// Creates a topic with a new name that begins like this, and returns it.
+    pub async fn create(&mut self, prefix: &str, partitions: i32) -> Result<String> {
+        self.topics += 1;
+        let name = format!("{prefix}-{}", self.topics);
+        topic::create(&self.bootstrap(), &name, partitions).await?;
+        Ok(name)
+    }
+
+    /// Deletes a topic, so that its merges do not count as the cost of later loads.
+    pub async fn delete(&mut self, name: &str) -> Result<()> {
+        topic::delete(&self.bootstrap(), name).await?;
+        // The store shares its disk with the Raft logs: its writeback would stall their fsync for 200 ms.
+        block_in_place(rustix::fs::sync);
+        delay(Duration::from_millis(500)).await;
+        Ok(())
+    }
+
+    /// Runs a load of producers in each zone. Returns the bytes of their values.
+    pub fn produce_in_all_zones(&self, load: Load<'_>) -> Result<u64> {
+        let bootstrap = &self.bootstrap();
+        let records = load.records / (PRODUCERS_PER_ZONE * ZONES.len() as u64) * PRODUCERS_PER_ZONE;
+        let produce = |zone: &str| {
+            let settings = [("client.id", &*format!("zone={zone}"))];
+            let load = Load { producers: PRODUCERS_PER_ZONE, records, settings: &settings, ..load };
+            load.run(bootstrap).map(|()| load.bytes())
+        };
+        thread::scope(|scope| {
+            let zones = ZONES.map(|zone| scope.spawn(move || produce(zone)));
+            zones.into_iter().map(|zone| zone.join().map_err(|_| anyhow!("a zone panicked"))?).sum()
+        })
+    }
+
+    /// The sum of a metric of all of Ottla's nodes; 0 for Kafka.
+    pub async fn total(&mut self, name: &str, labels: &[(&str, &str)]) -> Result<f64> {
         let mut total = 0.0;
-        if let Self::Ottla { cluster, .. } = self {
-            for node in cluster.controllers.iter().chain(&cluster.brokers) {
-                total += node.scrape().await?.sum(name, &[label]);
-            }
+        for node in self.cluster().into_iter().flat_map(Cluster::nodes) {
+            total += node.scrape().await?.sum(name, labels);
         }
         Ok(total)
     }
 
-    /// The ids of the nodes' processes.
+    /// The ids of the nodes' processes, with the zones in turn.
     pub fn process_ids(&mut self) -> Result<Vec<u32>> {
-        match self {
-            Self::Kafka(nodes) => nodes.iter_mut().map(|node| node.process().id()).collect(),
-            Self::Ottla { cluster, .. } => {
+        match &mut self.nodes {
+            ZoneNodes::Kafka(nodes) => nodes.iter_mut().map(|node| node.process().id()).collect(),
+            ZoneNodes::Ottla { cluster, .. } => {
                 cluster.nodes().map(|node| node.process()?.id()).collect()
             }
         }
     }
 
-    /// Begins to measure the cost.
-    pub async fn meter(&mut self) -> Result<CostMeter> {
+    /// The processor time of the nodes, and of the S3 server.
+    fn cpu_seconds(&mut self) -> Result<[f64; 2]> {
+        match &mut self.nodes {
+            ZoneNodes::Kafka(nodes) => {
+                let nodes = nodes.iter_mut().map(|node| node.process().cpu_seconds());
+                Ok([nodes.sum::<Result<f64>>()?, 0.0])
+            }
+            ZoneNodes::Ottla { cluster, s3, .. } => {
+                let nodes = cluster.nodes().map(|node| node.process()?.cpu_seconds());
+                Ok([nodes.sum::<Result<f64>>()?, s3.process().cpu_seconds()?])
+            }
+        }
+    }
+
+    /// Begins a measurement.
+    pub async fn meter(&mut self) -> Result<UsageMeter> {
+        let begin = Instant::now();
+        let crossed_bytes = self.network.crossed_bytes();
+        let cpu_seconds = self.cpu_seconds()?;
         let mut request_dollars = 0.0;
         for (op, price) in REQUEST_PRICES {
             request_dollars +=
-                price * self.total("ottla_objectstore_requests_total", ("op", op)).await?;
+                price * self.total("ottla_objectstore_requests_total", &[("op", op)]).await?;
         }
-        let traffic = Traffic::between(&self.process_ids()?).await?;
-        Ok(CostMeter { begin: Instant::now(), request_dollars, traffic })
+        Ok(UsageMeter { begin, request_dollars, crossed_bytes, cpu_seconds })
     }
 
-    /// The cost of a month at the rate since then: store requests, and all bytes between nodes as if they changed their
-    /// zone.
-    pub async fn dollars_per_month(&mut self, since: &CostMeter) -> Result<f64> {
+    /// Ends a measurement in which so many bytes were produced.
+    pub async fn usage_since(&mut self, since: &UsageMeter, produced: f64) -> Result<ZoneUsage> {
         let now = self.meter().await?;
-        let traffic = now.traffic.bytes_since(&since.traffic) as f64 * BYTE_PRICE;
-        let dollars = now.request_dollars - since.request_dollars + traffic;
-        Ok(dollars * MONTH_SECONDS / (now.begin - since.begin).as_secs_f64())
+        let of_producers =
+            if self.side == Side::Kafka { LEADERS_ELSEWHERE * produced } else { 0.0 };
+        let crossed = (now.crossed_bytes - since.crossed_bytes) as f64 + of_producers;
+        Ok(ZoneUsage {
+            seconds: (now.begin - since.begin).as_secs_f64(),
+            cpu_seconds: now.cpu_seconds[0] - since.cpu_seconds[0],
+            store_cpu_seconds: now.cpu_seconds[1] - since.cpu_seconds[1],
+            crossings: crossed / produced,
+            dollars: now.request_dollars - since.request_dollars + crossed * BYTE_PRICE,
+        })
     }
 }

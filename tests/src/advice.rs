@@ -31,9 +31,6 @@ const fn advice(client: Client, text: &'static str, settings: &'static str) -> A
     Advice { client, text, settings, untuned: if makes_batches { "" } else { "records=100" } }
 }
 
-const LIBRDKAFKA: &str =
-    "`enable.idempotence=true`, `linger.ms=300`; without idempotence `linger.ms=50`";
-
 /// The rows of the page's table. The drivers of Sarama and kafka-go always wait for all acknowledgements.
 pub const PRODUCERS: [Advice; 11] = [
     advice(
@@ -41,8 +38,12 @@ pub const PRODUCERS: [Advice; 11] = [
         "`batch.size=1000000`, `linger.ms=100`, `buffer.memory=134217728`",
         "batch.size=1000000 linger.ms=100 buffer.memory=134217728",
     ),
-    advice(Client::Confluent, LIBRDKAFKA, "linger.ms=300 enable.idempotence=true"),
-    advice(Client::Confluent, LIBRDKAFKA, "linger.ms=50"),
+    advice(Client::Confluent, "`linger.ms=100`", "linger.ms=100"),
+    advice(
+        Client::Confluent,
+        "`enable.idempotence=true`, `linger.ms=100`",
+        "linger.ms=100 enable.idempotence=true",
+    ),
     advice(
         Client::KafkaPython,
         "`batch_size=1000000`, `linger_ms=100`",

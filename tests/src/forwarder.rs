@@ -80,10 +80,20 @@ async fn listen_again(address: SocketAddr, server: SocketAddr) -> TcpListener {
 /// Forwards the bytes of a connection until its end. `transit` is the time that they take in the present state, or
 /// `None` while they do not arrive.
 pub(crate) async fn forward<S>(
+    client: TcpStream,
+    server: TcpStream,
+    state: watch::Receiver<S>,
+    transit: impl Fn(&S, Toward) -> Option<Duration>,
+) {
+    forward_counting(client, server, state, |state, toward, _| transit(state, toward)).await;
+}
+
+/// The same, where `transit` also gets the length of each chunk once, and 0 in its other calls.
+pub(crate) async fn forward_counting<S>(
     mut client: TcpStream,
     mut server: TcpStream,
     state: watch::Receiver<S>,
-    transit: impl Fn(&S, Toward) -> Option<Duration>,
+    transit: impl Fn(&S, Toward, usize) -> Option<Duration>,
 ) {
     for stream in [&client, &server] {
         // It fails on a connection that has ended.
@@ -105,6 +115,7 @@ pub(crate) async fn forward_through<S>(
     // It fails on a connection that has ended.
     let _ = client.set_nodelay(true);
     let Ok(server) = server.await else { return reset(&client) };
+    let transit = |state: &S, toward, _| transit(state, toward);
     if exchange(&mut client, tokio::io::split(server), state, transit).await.is_err() {
         reset(&client);
     }
@@ -114,12 +125,14 @@ async fn exchange<S>(
     client: &mut TcpStream,
     (from_server, to_server): (impl AsyncRead + Unpin, impl AsyncWrite + Unpin),
     state: watch::Receiver<S>,
-    transit: impl Fn(&S, Toward) -> Option<Duration>,
+    transit: impl Fn(&S, Toward, usize) -> Option<Duration>,
 ) -> io::Result<()> {
     let (from_client, to_client) = client.split();
     let (requests, responses) = (state.clone(), state);
-    let requests = copy(from_client, to_server, requests, |now| transit(now, Toward::Server));
-    let responses = copy(from_server, to_client, responses, |now| transit(now, Toward::Client));
+    let requests =
+        copy(from_client, to_server, requests, |now, bytes| transit(now, Toward::Server, bytes));
+    let responses =
+        copy(from_server, to_client, responses, |now, bytes| transit(now, Toward::Client, bytes));
     tokio::try_join!(requests, responses).map(drop)
 }
 
@@ -134,7 +147,7 @@ async fn copy<S>(
     mut from: impl AsyncRead + Unpin,
     mut to: impl AsyncWrite + Unpin,
     mut state: watch::Receiver<S>,
-    transit: impl Fn(&S) -> Option<Duration>,
+    transit: impl Fn(&S, usize) -> Option<Duration>,
 ) -> io::Result<()> {
     let (departures, mut arrivals) = mpsc::channel::<(Instant, io::Result<Vec<u8>>)>(CHUNKS_MAX);
     let state_at_departure = state.clone();
@@ -142,9 +155,9 @@ async fn copy<S>(
         let mut buffer = vec![0; CHUNK_BYTES];
         loop {
             let chunk = from.read(&mut buffer).await.map(|length| buffer[..length].to_vec());
-            let is_last = chunk.as_ref().map_or(true, Vec::is_empty);
-            let time = transit(&state_at_departure.borrow()).unwrap_or_default();
-            if departures.send((Instant::now() + time, chunk)).await.is_err() || is_last {
+            let length = chunk.as_ref().map_or(0, Vec::len);
+            let time = transit(&state_at_departure.borrow(), length).unwrap_or_default();
+            if departures.send((Instant::now() + time, chunk)).await.is_err() || length == 0 {
                 return Ok(());
             }
         }
@@ -156,7 +169,7 @@ async fn copy<S>(
             if !left.is_zero() {
                 delay(left).await;
             }
-            let open = state.wait_for(|state| transit(state).is_some()).await;
+            let open = state.wait_for(|state| transit(state, 0).is_some()).await;
             open.map_err(|_| io::ErrorKind::NotConnected)?;
             let chunk = chunk?;
             if chunk.is_empty() {
@@ -221,7 +234,7 @@ mod tests {
         let (_open, state) = watch::channel(());
         let (mut sender, from) = tokio::io::duplex(CHUNK_BYTES);
         let sent = vec![0; CHUNKS_MAX * CHUNK_BYTES];
-        let copying = copy(from, tokio::io::sink(), state, |()| Some(10 * SOON));
+        let copying = copy(from, tokio::io::sink(), state, |(), _| Some(10 * SOON));
         tokio::select! {
             biased;
             written = within("the sender", SOON, sender.write_all(&sent)) => written.unwrap().unwrap(),

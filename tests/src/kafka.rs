@@ -1,7 +1,8 @@
 //! Apache Kafka: the reference for benchmarks and for the tests themselves.
 
 use std::fs;
-use std::path::Path;
+use std::net::{Ipv4Addr, SocketAddr};
+
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -9,6 +10,7 @@ use ottla_env::delay;
 use tokio::process::Command;
 use tokio::time::Instant;
 
+use crate::node_network::NodeNetwork;
 use crate::process::{Process, run};
 use crate::raw::RawClient;
 use crate::{Scratch, jvm, ports, tool};
@@ -48,9 +50,7 @@ impl Kafka {
         listeners: &[&str],
         settings: &str,
     ) -> Result<Self> {
-        let mut nodes =
-            Self::start_nodes(scratch, 1, listeners, settings, &jvm::SHORT_LIVED).await?;
-        nodes.pop().context("no node")
+        Self::start_one(scratch, listeners, settings, &jvm::SHORT_LIVED).await
     }
 
     /// A server with the JVM flags of Kafka's start script, and with more settings: lines of a properties file.
@@ -64,38 +64,62 @@ impl Kafka {
         listeners: &[&str],
         settings: &str,
     ) -> Result<Self> {
-        let mut nodes = Self::start_nodes(scratch, 1, listeners, settings, &JVM).await?;
-        nodes.pop().context("no node")
+        Self::start_one(scratch, listeners, settings, &JVM).await
     }
 
     /// Starts the nodes of a cluster and waits until each of them knows all. A topic without another
     /// replication factor has a replica on every node, of which a majority acknowledges.
-    pub async fn start_cluster(scratch: &Scratch, nodes: usize) -> Result<Vec<Self>> {
-        Self::start_nodes(scratch, nodes, &[], "", &JVM).await
-    }
-
-    async fn start_nodes(
+    /// The nodes reach each other through the network.
+    pub async fn start_cluster(
         scratch: &Scratch,
         nodes: usize,
-        listeners: &[&str],
-        more: &str,
-        jvm_flags: &[&str],
+        network: &mut NodeNetwork,
+        settings: &str,
     ) -> Result<Vec<Self>> {
         let ports: Vec<(u16, u16)> =
             (0..nodes).map(|_| Ok((ports::free()?, ports::free()?))).collect::<Result<_>>()?;
-        let voters: Vec<String> = (1..)
-            .zip(&ports)
-            .map(|(id, (_, controller))| format!("{id}@127.0.0.1:{controller}"))
-            .collect();
+        let local = |port| SocketAddr::from((Ipv4Addr::LOCALHOST, port));
+        let mut voters = Vec::new();
+        for (id, (_, controller)) in (1..).zip(&ports) {
+            voters.push(format!("{id}@{}", network.forward_to(local(*controller))?));
+        }
         let mut cluster = Vec::new();
         for (id, ports) in (1..).zip(&ports) {
-            let settings = scratch.path().join(format!("kafka-{id}.properties"));
-            fs::write(&settings, properties(scratch, id, *ports, &voters, listeners) + more)?;
-            let process = start(scratch, id, &settings, jvm_flags).await?;
+            let own = local(ports::free()?);
+            let text = properties(scratch, id, *ports, &voters, &[&format!("NODES://{own}")]);
+            let between = format!(
+                "advertised.listeners=PLAINTEXT://{},NODES://{}\n\
+                 inter.broker.listener.name=NODES\n\
+                 listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,NODES:PLAINTEXT\n",
+                local(ports.0),
+                network.forward_to(own)?
+            );
+            let process = start(scratch, id, &(text + &between + settings), &JVM).await?;
             cluster.push(Self { port: ports.0, process });
         }
+        Self::until_ready(&mut cluster).await?;
+        Ok(cluster)
+    }
+
+    async fn start_one(
+        scratch: &Scratch,
+        listeners: &[&str],
+        settings: &str,
+        jvm_flags: &[&str],
+    ) -> Result<Self> {
+        let port = ports::free()?;
+        let controller = ports::free()?;
+        let voters = [format!("1@127.0.0.1:{controller}")];
+        let text = properties(scratch, 1, (port, controller), &voters, listeners) + settings;
+        let mut node = Self { port, process: start(scratch, 1, &text, jvm_flags).await? };
+        Self::until_ready(std::slice::from_mut(&mut node)).await?;
+        Ok(node)
+    }
+
+    async fn until_ready(cluster: &mut [Self]) -> Result<()> {
+        let nodes = cluster.len();
         let begin = Instant::now();
-        for server in &mut cluster {
+        for server in cluster {
             while !server.knows(nodes).await {
                 server.process.check_running()?;
                 ensure!(
@@ -105,7 +129,7 @@ impl Kafka {
                 delay(READY_POLL).await;
             }
         }
-        Ok(cluster)
+        Ok(())
     }
 
     async fn knows(&self, nodes: usize) -> bool {
@@ -159,9 +183,11 @@ fn properties(
 async fn start(
     scratch: &Scratch,
     id: usize,
-    settings: &Path,
+    properties: &str,
     jvm_flags: &[&str],
 ) -> Result<Process> {
+    let settings = &scratch.path().join(format!("kafka-{id}.properties"));
+    fs::write(settings, properties)?;
     let classes = format!("{}/*", tool("kafka")?.display());
     let mut format = Command::new("java");
     format.args(jvm::SHORT_LIVED).args(["-cp", &classes, "kafka.tools.StorageTool", "format"]);

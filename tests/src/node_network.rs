@@ -9,6 +9,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::net::SocketAddr;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::Result;
@@ -64,6 +65,8 @@ struct NetworkState {
     zones: BTreeMap<u32, usize>,
     /// The sockets of processes that are or were in a zone or beside a cut.
     owners: BTreeMap<Ports, u32>,
+    /// The bytes that have changed their zone.
+    crossed_bytes: AtomicU64,
 }
 
 impl NetworkState {
@@ -76,8 +79,8 @@ impl NetworkState {
         beside_cuts.chain(self.zones.keys()).copied().collect()
     }
 
-    /// The time that bytes take, or `None` when there is a cut.
-    fn transit(&self, from: Ports, to: Ports) -> Option<Duration> {
+    /// Counts so many bytes. Returns the time that they take, or `None` when there is a cut.
+    fn transit(&self, from: Ports, to: Ports, bytes: usize) -> Option<Duration> {
         let (Some(from), Some(to)) = (self.owners.get(&from), self.owners.get(&to)) else {
             return Some(Duration::ZERO);
         };
@@ -85,6 +88,9 @@ impl NetworkState {
             return None;
         }
         let zones = self.zones.get(from).copied().zip(self.zones.get(to).copied());
+        if zones.is_some_and(|(from, to)| from != to) {
+            self.crossed_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
+        }
         Some(zones.and_then(|zones| self.delays.get(&zones).copied()).unwrap_or_default())
     }
 }
@@ -113,6 +119,11 @@ impl NodeNetwork {
             forward(caller, called, state.clone(), identify.clone())
         }));
         Ok(address)
+    }
+
+    /// The bytes that have changed their zone so far. Those of a connection count once its delay has begun.
+    pub fn crossed_bytes(&self) -> u64 {
+        self.state.borrow().crossed_bytes.load(Ordering::Relaxed)
     }
 
     /// Replaces all cuts. A process that starts later is beside none of them.
@@ -177,9 +188,9 @@ async fn forward(
         // Without a cut only the delay depends on it, which may begin later.
         let _ = identify.try_send(identified);
     }
-    forwarder::forward(caller, called, state, |state, toward| match toward {
-        Toward::Server => state.transit(at_caller, at_called),
-        Toward::Client => state.transit(at_called, at_caller),
+    forwarder::forward_counting(caller, called, state, |state, toward, bytes| match toward {
+        Toward::Server => state.transit(at_caller, at_called, bytes),
+        Toward::Client => state.transit(at_called, at_caller, bytes),
     })
     .await;
 }
@@ -198,7 +209,9 @@ fn sockets_of(processes: &BTreeSet<u32>) -> BTreeMap<Ports, u32> {
             inodes.extend(inode.map(|inode| (inode.to_owned(), process)));
         }
     }
-    let table = fs::read_to_string("/proc/net/tcp").unwrap_or_default();
+    // The sockets of a JVM are in the second table, whatever their address.
+    let tables = ["/proc/net/tcp", "/proc/net/tcp6"]
+        .map(|path| fs::read_to_string(path).unwrap_or_default());
     // Most lines are about closed connections, which the system remembers for a minute.
     let is_closed = |line: &&str| line.split_ascii_whitespace().nth(3) == Some(TIME_WAIT);
     let socket = |line: &str| {
@@ -210,7 +223,7 @@ fn sockets_of(processes: &BTreeSet<u32>) -> BTreeMap<Ports, u32> {
         let owner = inodes.get(*columns.get(9)?)?;
         Some(((port(1)?, port(2)?), *owner))
     };
-    table.lines().filter(|line| !is_closed(line)).filter_map(socket).collect()
+    tables.concat().lines().filter(|line| !is_closed(line)).filter_map(socket).collect()
 }
 
 #[cfg(test)]

@@ -1,8 +1,8 @@
-//! The producer of every client library on [three nodes](crate::three_zones): with its defaults at a low rate and at full
-//! speed, and on Ottla with the settings that `docs/clients.md` recommends.
+//! The producer of every client library at full speed in [three zones](crate::three_zones): with its defaults, and on Ottla
+//! with the settings that `docs/clients.md` recommends.
 //!
 //! Each writes records of 1 KiB to one partition. Libraries count deliveries in different ways, so one consumer measures
-//! all: the records that reach it, and their age by their timestamp. A run takes six minutes.
+//! all: the records that reach it, and their age by their timestamp.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use ottla_env::Clock;
 use ottla_tests::advice::{Advice, PRODUCERS};
 use ottla_tests::driver::Client;
 use ottla_tests::paced::Latencies;
-use ottla_tests::{Scratch, topic};
+
 use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::topic_partition_list::{Offset, TopicPartitionList};
 use rdkafka::{ClientConfig, Message};
@@ -21,14 +21,12 @@ use tokio::time::Instant;
 
 use crate::Bench;
 use crate::side::Side;
-use crate::three_zones::ThreeZones;
+use crate::three_zones::{Rivals, ThreeZones};
 
 /// The names of the loads in the report.
-pub const LOW_RATE: &str = "200 records/s";
-pub const FULL_SPEED: &str = "full speed";
+pub const DEFAULTS: &str = "defaults";
 pub const RECOMMENDED: &str = "recommended";
-/// The low rate.
-const PAUSE: Duration = Duration::from_millis(5);
+
 /// Time between a producer's first record and the measurement: its batches have their usual size by then.
 const WARM_UP: Duration = Duration::from_millis(1_500);
 const MEASURED: Duration = Duration::from_secs(3);
@@ -38,45 +36,45 @@ const RECORD_WITHIN: Duration = Duration::from_secs(30);
 /// One producer.
 struct Trial {
     client: Client,
-    load: &'static str,
+    /// Its name in the report.
+    label: String,
     settings: &'static str,
 }
 
-pub async fn run(bench: &mut Bench) -> Result<()> {
+pub async fn run(bench: &mut Bench, rivals: &mut Rivals) -> Result<()> {
     for run in 1..=bench.runs {
         for side in bench.sides_in(run) {
             println!("clients, run {run} of {}", bench.runs);
-            let scratch = Scratch::new(&format!("bench-clients-{}", side.name()))?;
-            let mut servers = ThreeZones::start(side, &scratch, run).await?;
-            for (number, trial) in trials(side).iter().enumerate() {
-                let name = format!("{}-{number}", trial.client.name());
-                let figures = trial.measure(&mut servers, &scratch, &name).await.context(name)?;
-                let label = format!("{}, {}", trial.client.name(), trial.load);
+            for trial in trials(side) {
+                let figures = trial.measure(rivals.of(side)?).await.context(trial.label.clone())?;
                 for (column, unit, figure) in figures {
-                    bench.report.add_named(&format!("{label}: {column}"), unit, side, figure);
+                    bench.report.add_named(
+                        &format!("{}: {column}", trial.label),
+                        unit,
+                        side,
+                        figure,
+                    );
                 }
             }
-            drop(servers);
-            scratch.done();
         }
     }
     Ok(())
 }
 
-/// The low rates come first: merges and writeback outlast a producer at full speed.
+/// A library's second recommendation is that for idempotence.
 fn trials(side: Side) -> Vec<Trial> {
-    let mut libraries = PRODUCERS.to_vec();
-    libraries.dedup_by_key(|advice| advice.client);
-    let loads = [LOW_RATE, FULL_SPEED, RECOMMENDED].into_iter();
-    let loads = loads.filter(|load| *load != RECOMMENDED || side != Side::Kafka);
-    let of_load = |load: &'static str| {
-        libraries.iter().map(move |&Advice { client, settings, untuned, .. }| Trial {
-            client,
-            load,
-            settings: if load == RECOMMENDED { settings } else { untuned },
-        })
-    };
-    loads.flat_map(of_load).collect()
+    let mut trials = Vec::new();
+    let mut previous = None;
+    for Advice { client, settings, untuned, .. } in PRODUCERS {
+        let is_second = previous.replace(client) == Some(client);
+        let name = format!("{}{}", client.name(), if is_second { ", idempotent" } else { "" });
+        let untuned = if is_second { "enable.idempotence=true" } else { untuned };
+        trials.push(Trial { client, label: format!("{name}, {DEFAULTS}"), settings: untuned });
+        if side != Side::Kafka {
+            trials.push(Trial { client, label: format!("{name}, {RECOMMENDED}"), settings });
+        }
+    }
+    trials
 }
 
 impl Trial {
@@ -84,30 +82,30 @@ impl Trial {
     async fn measure(
         &self,
         servers: &mut ThreeZones,
-        scratch: &Scratch,
-        name: &str,
-    ) -> Result<[(&'static str, &'static str, f64); 4]> {
-        let (bootstrap, log) = (servers.bootstrap(), scratch.path().join(format!("{name}.log")));
-        topic::create(&bootstrap, name, 1).await?;
-        let pause = if self.load == LOW_RATE { PAUSE } else { Duration::ZERO };
-        let mut producer = self.client.load(&bootstrap, name, self.settings, pause, &log)?;
-        let consumer = consumer(&bootstrap, name)?;
+    ) -> Result<[(&'static str, &'static str, f64); 3]> {
+        let bootstrap = servers.bootstrap();
+        let name = servers.create(self.client.name(), 1).await?;
+        let log = servers.scratch.path().join(format!("{name}.log"));
+        let mut producer =
+            self.client.load(&bootstrap, &name, self.settings, Duration::ZERO, &log)?;
+        let consumer = consumer(&bootstrap, &name)?;
         block_in_place(|| read(&consumer, Duration::ZERO).and_then(|_| read(&consumer, WARM_UP)))?;
-        let (warm_at, meter) = (Instant::now(), servers.meter().await?);
+        let warm_at = Instant::now();
+        let meter = servers.meter().await?;
         // The records that have arrived while the meter was read are late by that time.
         let caught_up = 2 * warm_at.elapsed();
         block_in_place(|| read(&consumer, caught_up))?;
         let (ages, took) = block_in_place(|| read(&consumer, MEASURED))?;
-        let dollars = servers.dollars_per_month(&meter).await?;
+        let rate = (ages.count() * RECORD_BYTES) as f64 / took.as_secs_f64();
+        let bytes = rate * warm_at.elapsed().as_secs_f64();
+        let usage = servers.usage_since(&meter, bytes).await?;
         producer.kill().await?;
         drop(consumer);
-        topic::delete(&bootstrap, name).await?;
-        let megabytes = (ages.count() * RECORD_BYTES) as f64 / 1e6;
+        servers.delete(&name).await?;
         Ok([
-            ("throughput", "MB/s", megabytes / took.as_secs_f64()),
+            ("throughput", "MB/s", rate / 1e6),
             ("p50", "ms", ages.quantile_ms(0.5)),
-            ("p99", "ms", ages.quantile_ms(0.99)),
-            ("cost", "$ a month", dollars),
+            ("cost", "$ per TB", usage.dollars * 1e12 / bytes),
         ])
     }
 }

@@ -1,10 +1,11 @@
-//! A cluster of Ottla over an S3 server that takes as long as a remote one ([`remote_store`]).
+//! The object route of a cluster of Ottla, over an S3 server that takes as long as a remote one ([`remote_store`]).
 
 use std::time::Duration;
 
 use anyhow::Result;
 use ottla_benches::latency::{Stream, synchronous};
 use ottla_benches::produce::PARTITIONS;
+use ottla_benches::waiting::AwaitedRecords;
 use ottla_tests::cluster::Cluster;
 use ottla_tests::ottla::Ottla;
 use ottla_tests::paced::Paced;
@@ -12,13 +13,13 @@ use ottla_tests::scrape::Scrape;
 use ottla_tests::versitygw::Versitygw;
 use ottla_tests::{Scratch, remote_store, topic};
 
-use super::cluster::{IN_TWO_ZONES, ZONES};
 use crate::Bench;
 use crate::side::Side;
 use crate::targets::{
     REMOTE_COMMIT, REMOTE_LONE, REMOTE_POLL, REMOTE_PRODUCE, REMOTE_PUTS, REMOTE_STORE,
-    REMOTE_SYNCHRONOUS,
+    REMOTE_SYNCHRONOUS, REMOTE_WAKE_UP,
 };
+use crate::three_zones::{IN_TWO_ZONES, ZONES};
 
 /// Below the 8 objects per second that a broker seals early.
 const LONE_RATE: f64 = 4.0;
@@ -41,7 +42,9 @@ pub async fn run(bench: &mut Bench) -> Result<()> {
             let s3 = Versitygw::start_new(&scratch).await?;
             let proxy = remote_store::start(&s3, run).await?;
             let cluster = side.cluster(&scratch, &ZONES, &s3)?;
-            let mut cluster = cluster.env("OTTLA__OBJECT_STORE__ENDPOINT", &proxy.endpoint());
+            let mut cluster = cluster
+                .objects_only("the case measures objects")
+                .env("OTTLA__OBJECT_STORE__ENDPOINT", &proxy.endpoint());
             cluster.start().await?;
 
             let mut of_hundred = None;
@@ -122,6 +125,14 @@ async fn measure_clients(bench: &mut Bench, side: Side, cluster: &Cluster) -> Re
     let latencies = tokio::task::block_in_place(|| stream.run(&bootstrap))?;
     println!("  acknowledged: {:.0} ms, p50", latencies.acknowledged.quantile_ms(0.5));
     bench.add_latencies(REMOTE_POLL, side, &latencies.consumed);
+
+    let awaited = AwaitedRecords {
+        topic: "awaited".to_owned(),
+        written_at: cluster.brokers[0].bootstrap(),
+        read_at: cluster.brokers[1].bootstrap(),
+        during: 2 * LOAD,
+    };
+    bench.add_latencies(REMOTE_WAKE_UP, side, &awaited.run().await?.since_acknowledged);
     Ok(())
 }
 

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use ottla_benches::produce::Load;
-use ottla_tests::{Scratch, jvm, process, share, topic};
+use ottla_tests::{jvm, process, share, topic};
 use tokio::task::block_in_place;
 
 use crate::Bench;
-use crate::targets::SHARE;
-use crate::three_zones::ThreeZones;
+use crate::targets::zones::SHARE;
+use crate::three_zones::Rivals;
 
 const TOPIC: &str = "jobs";
 const PARTITIONS: i32 = 4;
@@ -18,14 +18,14 @@ const PARTITIONS: i32 = 4;
 const WARM_UP: [&str; 2] = ["implicit-warm", "explicit-warm"];
 const LOAD_WITHIN: Duration = Duration::from_secs(600);
 
-pub async fn run(bench: &mut Bench) -> Result<()> {
+pub async fn run(bench: &mut Bench, rivals: &mut Rivals) -> Result<()> {
     for run in 1..=bench.runs {
         for side in bench.sides_in(run) {
             println!("share, run {run} of {}", bench.runs);
-            let scratch = Scratch::new(&format!("bench-share-{}", side.name()))?;
-            let mut servers = ThreeZones::start(side, &scratch, run).await?;
-            let (bootstrap, groups) =
-                (&servers.bootstrap(), [WARM_UP, SHARE.map(|one| one.0)].concat());
+            let servers = rivals.of(side)?;
+            let bootstrap = &servers.bootstrap();
+            let groups = [WARM_UP, SHARE.map(|(group, _)| group)].concat();
+            let groups: Vec<String> = groups.iter().map(|group| format!("{group}-{run}")).collect();
             topic::create(bootstrap, TOPIC, PARTITIONS).await?;
             for group in &groups {
                 share::configure(bootstrap, group, &[]).await?;
@@ -45,8 +45,7 @@ pub async fn run(bench: &mut Bench) -> Result<()> {
             for (measure, figure) in SHARE.into_iter().flat_map(|one| one.1).zip(figures) {
                 bench.report.add(measure, side, figure.parse().with_context(|| output.clone())?);
             }
-            drop(servers);
-            scratch.done();
+            servers.delete(TOPIC).await?;
         }
     }
     Ok(())

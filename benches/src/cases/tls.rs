@@ -17,7 +17,7 @@ use ottla_tls::testing::TestAuthority;
 
 use super::throughput::{TAIL_RECORDS, TAIL_ROUNDS};
 use crate::Bench;
-use crate::side::{Running, Side, WARM_UP, WARM_UP_RECORDS};
+use crate::side::{Running, Side};
 use crate::targets::{TLS_PRODUCE, TLS_TAIL};
 
 pub async fn run(bench: &mut Bench) -> Result<()> {
@@ -37,11 +37,10 @@ pub async fn run(bench: &mut Bench) -> Result<()> {
             let address = format!("127.0.0.1:{}", ports::free()?);
             let mut running = start(side, &address, &keys).await?;
             let (all, tail) = (writing("all", bench.records), writing("tail", TAIL_RECORDS));
-            for topic in [WARM_UP, all.topic, tail.topic] {
+            for topic in [all.topic, tail.topic] {
                 running.create(topic, all.partitions).await?;
             }
-            running.timed(|_| writing(WARM_UP, 2 * WARM_UP_RECORDS).run(&address))?;
-            running.timed(|_| reading(WARM_UP, 2).run(&address))?;
+            running.warm_up(&address, settings).await?;
 
             let produced = running.timed(|_| all.run(&address))?;
             bench.add_throughput(TLS_PRODUCE, side, all.bytes(), &produced);

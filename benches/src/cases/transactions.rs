@@ -4,40 +4,47 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use ottla_tests::{Scratch, jvm, process, topic};
+use ottla_tests::{jvm, process};
 
 use crate::Bench;
-use crate::targets::TRANSACTIONS;
-use crate::three_zones::ThreeZones;
+use crate::targets::zones::{TRANSACTIONS, TransactionLoad, WIDE_STREAMS};
+use crate::three_zones::Rivals;
 
-const PARTITIONS: i32 = 4;
-const LOAD_WITHIN: Duration = Duration::from_secs(180);
+const LOAD_WITHIN: Duration = Duration::from_secs(300);
 
-pub async fn run(bench: &mut Bench) -> Result<()> {
+pub async fn run(bench: &mut Bench, rivals: &mut Rivals) -> Result<()> {
+    measure(bench, rivals, &TRANSACTIONS).await
+}
+
+pub async fn run_wide(bench: &mut Bench, rivals: &mut Rivals) -> Result<()> {
+    measure(bench, rivals, &[WIDE_STREAMS]).await
+}
+
+async fn measure(bench: &mut Bench, rivals: &mut Rivals, loads: &[TransactionLoad]) -> Result<()> {
     for run in 1..=bench.runs {
         for side in bench.sides_in(run) {
             println!("transactions, run {run} of {}", bench.runs);
-            let scratch = Scratch::new(&format!("bench-transactions-{}", side.name()))?;
-            let servers = ThreeZones::start(side, &scratch, run).await?;
-            let bootstrap = &servers.bootstrap();
-            for name in ["ledger", "source", "sink"] {
-                topic::create(bootstrap, name, PARTITIONS).await?;
-            }
-            for (load, measures) in TRANSACTIONS {
+            let servers = rivals.of(side)?;
+            for TransactionLoad { argument, partitions, measures } in loads {
+                let topics = [
+                    servers.create("source", *partitions).await?,
+                    servers.create("sink", *partitions).await?,
+                ];
                 let mut command = jvm::command("java/jars")?;
-                command.arg(format!("-Djava.io.tmpdir={}", scratch.path().display()));
-                command.args(["TransactionLoad", bootstrap, load]);
+                command.arg(format!("-Djava.io.tmpdir={}", servers.scratch.path().display()));
+                command.args(["TransactionLoad", &servers.bootstrap(), argument]).args(&topics);
                 let output = process::run(command, LOAD_WITHIN).await?;
-                for (measure, figure) in measures.into_iter().zip(output.split_whitespace()) {
+                for (measure, figure) in measures.iter().zip(output.split_whitespace()) {
                     bench.report.add(
-                        measure,
+                        *measure,
                         side,
                         figure.parse().with_context(|| output.clone())?,
                     );
                 }
+                for topic in &topics {
+                    servers.delete(topic).await?;
+                }
             }
-            drop(servers);
-            scratch.done();
         }
     }
     Ok(())

@@ -1,107 +1,51 @@
-//! `ottla-benches publish clients`: the tables of the cases `clients` and `classes`, and the plot of the classes.
+//! The table of the case `clients`.
 
-use std::fs;
-use std::path::Path;
-
-use anyhow::{Context, Result, ensure};
-
-use super::{PAGE, PLOTS, RUNS_MIN, curves, filled};
-use crate::cases::classes::{CLASSES, FIGURES, RATES, label};
-use crate::cases::clients::{FULL_SPEED, LOW_RATE, RECOMMENDED};
+use crate::cases::clients::{DEFAULTS, RECOMMENDED};
 use crate::report::Row;
-use crate::results::{self, CaseResult};
-use crate::spread::{Spread, table, three_digits};
+use crate::spread::{Spread, cell, table, three_digits};
 
-/// Replaces the regions of both cases, and leaves the others.
-pub fn run(root: &Path) -> Result<()> {
-    let saved = results::load(root)?;
-    let (clients, classes) = (result(&saved, "clients")?, result(&saved, "classes")?);
-    let libraries = [LOW_RATE, FULL_SPEED].map(|load| libraries(clients, load)).join("\n");
-    let picture = "![Latency and cost of each class against the rate](plots/classes.svg)";
-    let contents = [
-        ("clients", format!("{}\n\n{libraries}", origin(clients))),
-        ("classes", format!("{}\n\n{picture}", origin(classes))),
-    ];
-    let page = filled(&root.join(PAGE), &contents)?;
-    let panels = FIGURES.map(|(name, unit)| {
-        let figure =
-            |class, rate| median(&row(classes, &format!("{}: {name}", label(class, rate)))?.ottla);
-        let curves = CLASSES.map(|class| RATES.map(|rate| figure(class, rate)));
-        (format!("{name}, {unit}"), curves)
+/// A row for each library: its throughput with its range, and the medians of its cost on Ottla.
+pub fn libraries(rows: &[&Row]) -> String {
+    let suffix = format!(", {DEFAULTS}: throughput");
+    let lines = rows.iter().filter_map(|row| {
+        let library = row.name.strip_suffix(&suffix)?;
+        let samples = |load: &str, column: &str| {
+            let name = format!("{library}, {load}: {column}");
+            rows.iter().find(|row| row.name == name).map_or(&[][..], |row| &row.ottla)
+        };
+        let cost = |load| {
+            Spread::of(samples(load, "cost"))
+                .map(|cost| three_digits(cost.median))
+                .unwrap_or_default()
+        };
+        Some([
+            library.to_owned(),
+            cell(&row.kafka),
+            cell(&row.ottla),
+            cost(DEFAULTS),
+            cell(samples(RECOMMENDED, "throughput")),
+            cost(RECOMMENDED),
+        ])
     });
-    fs::write(root.join(PLOTS).join("classes.svg"), curves::svg(&panels))?;
-    fs::write(root.join(PAGE), page)?;
-    println!("Wrote {PAGE} and {PLOTS}/classes.svg.");
-    Ok(())
-}
-
-fn result<'a>(saved: &'a [CaseResult], case: &str) -> Result<&'a CaseResult> {
-    let result = saved.iter().find(|result| result.case == case);
-    let result = result.with_context(|| format!("{case} is not measured; run make bench"))?;
-    let has_runs = result.report.rows().iter().all(|row| row.ottla.len() >= RUNS_MIN);
-    ensure!(has_runs, "{case} has fewer than {RUNS_MIN} runs");
-    ensure!(result.provenance.inherited_settings.is_empty(), "{case} ran with OTTLA__ settings");
-    Ok(result)
-}
-
-fn origin(result: &CaseResult) -> String {
-    let provenance = &result.provenance;
-    let build =
-        if provenance.is_debug_build { ", with a debug build of the benchmark" } else { "" };
-    format!("`{}`{build}.", provenance.command(&[&result.case]))
-}
-
-fn row<'a>(result: &'a CaseResult, name: &str) -> Option<&'a Row> {
-    result.report.rows().iter().find(|row| row.name == name)
-}
-
-fn median(samples: &[f64]) -> Option<f64> {
-    Spread::of(samples).map(|spread| spread.median)
-}
-
-/// A row for each library. A cell has Ottla's median, and Kafka's in brackets.
-fn libraries(result: &CaseResult, load: &str) -> String {
-    let suffix = format!(", {load}: p50");
-    let names = result.report.rows().iter().filter_map(|row| row.name.strip_suffix(&suffix));
-    let cell = |name: String| {
-        let row = row(result, &name)?;
-        let kafka = median(&row.kafka).map(|kafka| format!(" ({})", three_digits(kafka)));
-        Some(three_digits(median(&row.ottla)?) + &kafka.unwrap_or_default())
-    };
-    let rows = names.map(|library| {
-        let of = |load, column| cell(format!("{library}, {load}: {column}")).unwrap_or_default();
-        let [p50, p99, cost] = ["p50", "p99", "cost"].map(|column| of(load, column));
-        [library.to_owned(), of(load, "throughput"), p50, p99, cost, of(RECOMMENDED, "throughput")]
-    });
-    let head = format!("Defaults, {load}");
-    if load == FULL_SPEED {
-        return table(
-            [&head, "MB/s", "p50, ms", "p99, ms", "$ a month", "MB/s, recommended"],
-            rows,
-        );
-    }
-    let rows =
-        rows.map(|[library, throughput, p50, p99, cost, _]| [library, throughput, p50, p99, cost]);
-    table([&head, "MB/s", "p50, ms", "p99, ms", "$ a month"], rows)
+    table(
+        ["Library", "Kafka, MB/s", "Ottla, MB/s", "$ per TB", "Recommended, MB/s", "$ per TB"],
+        lines,
+    )
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::report::Report;
-    use crate::results::Provenance;
     use crate::side::Side;
 
     #[test]
-    fn a_cell_has_both_sides_and_a_missing_figure_is_empty() {
+    fn a_row_has_both_sides_and_a_missing_figure_is_empty() {
         let mut report = Report::default();
-        report.add_named("java, full speed: p50", "ms", Side::Ottla, 20.0);
-        report.add_named("java, full speed: p50", "ms", Side::Kafka, 10.0);
-        report.add_named("java, recommended: throughput", "MB/s", Side::Ottla, 30.0);
-        let (case, provenance) = ("clients".to_owned(), Provenance::default());
-        let result = CaseResult { case, provenance, seconds: 1.0, report };
-        let text = libraries(&result, FULL_SPEED);
-        assert!(text.ends_with("| java |  | 20.0 (10.0) |  |  | 30.0 |\n"), "{text}");
-        assert_eq!(libraries(&result, LOW_RATE), "");
+        report.add_named("java, defaults: throughput", "MB/s", Side::Ottla, 20.0);
+        report.add_named("java, defaults: throughput", "MB/s", Side::Kafka, 10.0);
+        report.add_named("java, recommended: cost", "$ per TB", Side::Ottla, 3.0);
+        let text = libraries(&report.rows().iter().collect::<Vec<_>>());
+        assert!(text.ends_with("| java | 10.0 | 20.0 |  |  | 3.00 |\n"), "{text}");
     }
 }

@@ -4,7 +4,7 @@
 //! all of its rows, won or lost, or not at all ([`check`]). Targets and the baseline are never published.
 //! No file changes before all pages are rendered.
 
-pub mod clients;
+mod clients;
 mod curves;
 mod plot;
 mod regions;
@@ -19,10 +19,10 @@ use anyhow::{Context, Result, ensure};
 use crate::report::Row;
 use crate::results::{self, CaseResult, Provenance};
 use crate::spread::{cell, ratio, ratio_cell, table};
-use crate::targets::{
-    CATCH_UP_WARM, CLUSTER_ACKNOWLEDGED, CLUSTER_BYTES, CLUSTER_CPU_ALL, Measure, PRODUCE,
-    SYNCHRONOUS, TAIL,
+use crate::targets::zones::{
+    BULK_CROSSINGS, JAVA_CPU, JAVA_FULL_SPEED, LIFE, LIFE_WITH_STORE, SYNCHRONOUS_SIZES,
 };
+use crate::targets::{CATCH_UP_WARM, Measure};
 
 const PAGE: &str = "docs/performance.md";
 const README: &str = "README.md";
@@ -34,38 +34,60 @@ const RUNS_MIN: usize = 3;
 struct Section {
     region: &'static str,
     cases: &'static [&'static str],
-    /// The title of its plot. A section with a title compares Ottla with Kafka.
-    comparison: Option<&'static str>,
+    shape: SectionShape,
 }
 
-const SECTIONS: [Section; 5] = [
+/// The content of a section.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum SectionShape {
+    /// A table of Ottla's figures.
+    Alone,
+    /// A table of both sides.
+    Compared,
+    /// The same with a bar chart of this title.
+    Bars(&'static str),
+    /// The same, with the curves of the case `offered`.
+    Curves,
+    /// The table of the case `clients`.
+    Libraries,
+}
+
+const SECTIONS: [Section; 8] = [
+    Section { region: "life", cases: &["life"], shape: SectionShape::Compared },
+    Section { region: "offered", cases: &["offered"], shape: SectionShape::Curves },
+    Section { region: "single-records", cases: &["single-records"], shape: SectionShape::Compared },
+    Section { region: "clients", cases: &["clients"], shape: SectionShape::Libraries },
+    Section { region: "share", cases: &["share"], shape: SectionShape::Compared },
+    // The last in three zones: Kafka needs minutes to delete its 6,000 replicas.
+    Section {
+        region: "transactions",
+        cases: &["transactions", "markers", "wide-streams"],
+        shape: SectionShape::Compared,
+    },
     Section {
         region: "one-node",
-        cases: &["throughput", "one", "merged", "latency"],
-        comparison: Some("One node of Kafka and of Ottla"),
+        cases: &["throughput", "tls"],
+        shape: SectionShape::Bars("One node of Kafka and of Ottla"),
     },
-    Section { region: "tls", cases: &["tls"], comparison: Some("One node of each, over TLS") },
-    Section {
-        region: "three-nodes",
-        cases: &["cluster"],
-        comparison: Some("Three nodes of Kafka and of Ottla"),
-    },
-    Section { region: "slow-store", cases: &["remote"], comparison: None },
-    Section { region: "footprint", cases: &["memory", "start"], comparison: None },
+    Section { region: "footprint", cases: &["memory", "start"], shape: SectionShape::Alone },
 ];
 
-/// The rows of the README. The last three are of one case, so the processor time of three nodes
-/// never appears without the latency of the same runs.
+/// The rows of the README.
 const HEADLINE: [Measure; 8] = [
-    PRODUCE[0],
-    PRODUCE[1],
-    TAIL[0],
+    LIFE,
+    LIFE_WITH_STORE,
+    BULK_CROSSINGS,
+    JAVA_CPU,
+    JAVA_FULL_SPEED,
+    SYNCHRONOUS_SIZES[0].1,
+    SYNCHRONOUS_SIZES[2].1,
     CATCH_UP_WARM[0],
-    SYNCHRONOUS,
-    CLUSTER_CPU_ALL,
-    CLUSTER_ACKNOWLEDGED[0],
-    CLUSTER_BYTES,
 ];
+
+/// The cases of all sections.
+pub fn cases() -> Vec<String> {
+    SECTIONS.iter().flat_map(|section| section.cases).map(|case| (*case).to_owned()).collect()
+}
 
 /// Publishes the results that are saved in a checkout, and prints the cases that it leaves out.
 pub fn run(root: &Path) -> Result<()> {
@@ -124,7 +146,10 @@ fn check(result: &CaseResult, section: &Section) -> Result<()> {
     ensure!(inherited_settings.is_empty(), "measured with {}", inherited_settings.join(", "));
     let rows = result.report.rows();
     let has_kafka = rows.iter().any(|row| !row.kafka.is_empty());
-    ensure!(has_kafka || section.comparison.is_none(), "measured without Kafka");
+    ensure!(
+        has_kafka || section.shape == SectionShape::Alone || result.case == "markers",
+        "measured without Kafka"
+    );
     for row in rows {
         let enough = row.ottla.len() >= RUNS_MIN && !(1..RUNS_MIN).contains(&row.kafka.len());
         ensure!(enough, "\"{}\" has fewer than {RUNS_MIN} runs", row.name);
@@ -141,13 +166,31 @@ impl Section {
             let command = Provenance::default().command(self.cases);
             return (format!("The published run lacks this table; `{command}` measures it."), None);
         }
-        let Some(title) = self.comparison else {
-            let cells =
-                rows.iter().map(|row| [row.name.clone(), row.unit.clone(), cell(&row.ottla)]);
-            return (table(["Measure", "Unit", "Ottla"], cells), None);
-        };
-        let picture = format!("![{title}: the table above as bars](plots/{}.svg)", self.region);
-        (format!("{}\n{picture}", comparison(&rows)), plot::svg(title, &rows))
+        let picture = |title: &str| format!("![{title}](plots/{}.svg)", self.region);
+        match self.shape {
+            SectionShape::Alone => {
+                let cells =
+                    rows.iter().map(|row| [row.name.clone(), row.unit.clone(), cell(&row.ottla)]);
+                (table(["Measure", "Unit", "Ottla"], cells), None)
+            }
+            SectionShape::Compared => (comparison(&rows), None),
+            SectionShape::Bars(title) => {
+                let picture = picture(&format!("{title}: the table above as bars"));
+                (format!("{}\n{picture}", comparison(&rows)), plot::svg(title, &rows))
+            }
+            SectionShape::Curves => {
+                let (points, others): (Vec<&Row>, Vec<&Row>) =
+                    rows.iter().partition(|row| curves::is_point(row));
+                let picture = picture("Throughput, cost and latency against the offered load");
+                let content = format!(
+                    "{picture}\n\n{}\n{}",
+                    curves::cost_table(&points),
+                    comparison(&others)
+                );
+                (content, Some(curves::svg(&points)))
+            }
+            SectionShape::Libraries => (clients::libraries(&rows), None),
+        }
     }
 }
 
@@ -184,6 +227,7 @@ fn commands(results: &[&CaseResult]) -> String {
         }
     }
     let cells = groups.iter().map(|(provenance, cases)| {
+        let cases = if *cases == self::cases() { &["published"][..] } else { cases };
         let command = format!("`{}`", provenance.command(cases));
         [command, provenance.version.clone(), provenance.date.clone()]
     });

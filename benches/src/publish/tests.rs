@@ -5,6 +5,7 @@ use ottla_tests::Scratch;
 use super::*;
 use crate::report::Report;
 use crate::side::Side;
+use crate::targets::PRODUCE;
 
 fn checkout(test: &str) -> Result<Scratch> {
     let scratch = Scratch::new(&format!("publish-{test}"))?;
@@ -31,31 +32,29 @@ fn result(case: &str, measures: &[Measure], runs: u32) -> CaseResult {
 fn invocations_add_up_and_losses_stand_beside_wins() -> Result<()> {
     let scratch = checkout("pages")?;
     let root = scratch.path();
-    result("throughput", &PRODUCE, 5).save(root)?;
-    result("throughput", &PRODUCE, 3).save(root)?;
-    let mut cluster = result("cluster", &[CLUSTER_CPU_ALL, CLUSTER_ACKNOWLEDGED[0]], 3);
-    cluster.provenance.variables.push("OTTLA_BENCH_RECORDS=9".to_owned());
-    cluster.save(root)?;
+    result("throughput", &CATCH_UP_WARM, 5).save(root)?;
+    result("throughput", &CATCH_UP_WARM, 3).save(root)?;
+    let mut single = result("single-records", &[SYNCHRONOUS_SIZES[0].1], 3);
+    single.provenance.variables.push("OTTLA_BENCH_RECORDS=9".to_owned());
+    single.save(root)?;
     run(root)?;
 
     let read = |path| fs::read_to_string(root.join(path));
     for text in [read(PAGE)?, read(README)?] {
         assert!(text.contains("| MB/s | 101 (100–102) | 201 (200–202) | 1.99 | Ottla |"), "{text}");
-        assert!(
-            text.contains("latency, p50 | ms | 101 (100–102) | 201 (200–202) | 1.99 | Kafka |")
-        );
+        assert!(text.contains("1 KB, p50 | ms | 101 (100–102) | 201 (200–202) | 1.99 | Kafka |"));
         assert!(
             !text.contains("777,777") && !text.contains("Target") && !text.contains("missed**")
         );
     }
-    assert!(read(PAGE)?.contains("`OTTLA_BENCH_RECORDS=9 make bench CASES=\"cluster\"`"));
-    assert!(read("docs/plots/three-nodes.svg")?.contains(CLUSTER_CPU_ALL.name));
+    assert!(read(PAGE)?.contains("`OTTLA_BENCH_RECORDS=9 make bench CASES=\"single-records\"`"));
+    assert!(read("docs/plots/one-node.svg")?.contains(CATCH_UP_WARM[0].name));
 
     // A result that cannot be published leaves neither rows nor a plot behind.
-    result("cluster", &[CLUSTER_CPU_ALL], 2).save(root)?;
+    result("throughput", &CATCH_UP_WARM, 2).save(root)?;
     run(root)?;
-    assert!(!read(README)?.contains("Three nodes") && !read(PAGE)?.contains("three-nodes.svg"));
-    assert!(!root.join("docs/plots/three-nodes.svg").exists());
+    assert!(!read(README)?.contains("Catch up") && !read(PAGE)?.contains("one-node.svg"));
+    assert!(!root.join("docs/plots/one-node.svg").exists());
     scratch.done();
     Ok(())
 }
@@ -86,7 +85,7 @@ fn an_error_changes_no_file() -> Result<()> {
     fs::write(root.join(README), "no markers")?;
     assert!(error().contains("bench:headline"));
 
-    let mut elsewhere = result("latency", &[SYNCHRONOUS], 3);
+    let mut elsewhere = result("life", &[LIFE], 3);
     elsewhere.provenance.machine = "another".to_owned();
     elsewhere.save(root)?;
     assert!(error().contains("several machines"));

@@ -63,7 +63,7 @@ func load(ctx context.Context) {
 	client := open(kgo.DefaultProduceTopic(*records.Topic))
 	records.Load(func() {
 		// Waits while the client has too many records.
-		client.Produce(ctx, &kgo.Record{Value: records.LoadValue}, func(_ *kgo.Record, err error) {
+		client.Produce(ctx, &kgo.Record{Value: records.LoadValue()}, func(_ *kgo.Record, err error) {
 			if err != nil {
 				log.Fatal(err)
 			}

@@ -93,7 +93,7 @@ func load(ctx context.Context) {
 	records.Set()
 	records.Load(func() {
 		pending <- struct{}{}
-		if err := enqueue(ctx, writer, kafka.Message{Value: records.LoadValue}); err != nil {
+		if err := enqueue(ctx, writer, kafka.Message{Value: records.LoadValue()}); err != nil {
 			log.Fatal(err)
 		}
 	})

@@ -77,7 +77,7 @@ func load(context.Context) {
 		}
 	}()
 	records.Load(func() {
-		producer.Input() <- &sarama.ProducerMessage{Topic: *records.Topic, Value: sarama.ByteEncoder(records.LoadValue)}
+		producer.Input() <- &sarama.ProducerMessage{Topic: *records.Topic, Value: sarama.ByteEncoder(records.LoadValue())}
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"flag"
 	"fmt"
 	"log"
+	"math/rand"
 	"os"
 	"sort"
 	"strings"
@@ -16,8 +17,23 @@ import (
 
 const alphabet = "abcdefghijklmnopqrstuvwxyz234567"
 
-// LoadValue is the value of each record of a load.
-var LoadValue = make([]byte, 1024)
+const loadBytes = 1024
+
+var (
+	// noise is longer than a batch, so that no batch compresses.
+	noise   []byte
+	noiseAt int
+)
+
+// LoadValue returns the value of the next record of a load.
+func LoadValue() []byte {
+	if noise == nil {
+		noise = make([]byte, 4<<20)
+		rand.New(rand.NewSource(1)).Read(noise)
+	}
+	noiseAt = (noiseAt + loadBytes) % len(noise)
+	return noise[noiseAt : noiseAt+loadBytes]
+}
 
 // The arguments of the driver.
 var (

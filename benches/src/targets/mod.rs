@@ -3,6 +3,8 @@
 //! Targets are for developers: the console shows them, the published tables do not. A name must be
 //! clear without the row above it, because the README shows single rows.
 
+pub mod zones;
+
 use serde::{Deserialize, Serialize};
 
 /// A row of the table.
@@ -21,6 +23,8 @@ pub struct Measure {
 pub enum Target {
     /// At least this many times Kafka's.
     TimesKafka(f64),
+    /// At most this many times Kafka's.
+    WithinKafka(f64),
     /// At least this.
     AtLeast(f64),
     /// At most this.
@@ -79,12 +83,12 @@ pub const TLS_TAIL: [Measure; 2] = [
 /// After a restart, with the page cache dropped.
 pub const CATCH_UP: [Measure; 2] = [
     measure("Catch up, cold page cache", WALL, Target::None),
-    measure("Catch up, cold page cache", CPU, TimesKafka(1.0)),
+    measure("Catch up, cold page cache", CPU, TimesKafka(1.2)),
 ];
 /// The same with the page cache as the producers left it.
 pub const CATCH_UP_WARM: [Measure; 2] = [
     measure("Catch up, warm page cache", WALL, Target::None),
-    measure("Catch up, warm page cache", CPU, Target::None),
+    measure("Catch up, warm page cache", CPU, TimesKafka(1.2)),
 ];
 /// Small pieces of 1,000 partitions, as brokers wrote them.
 pub const CATCH_UP_UNMERGED: [Measure; 2] = [
@@ -163,7 +167,7 @@ pub const END_TO_END: [Measure; 2] = [
     measure("Produce to poll, p99", "ms", AtMost(20.0)),
 ];
 /// One record at a time, each after the acknowledgement of the last.
-pub const SYNCHRONOUS: Measure = measure("Synchronous produce, p50", "ms", AtMost(6.0));
+pub const SYNCHRONOUS: Measure = measure("Synchronous produce, p50", "ms", AtMost(1.5));
 /// 1,600 batches in one command.
 pub const APPLY_RATE: Measure = measure("Commit apply, one core", "batches/s", AtLeast(500_000.0));
 /// The time of one command.
@@ -184,32 +188,10 @@ pub const START_STOPPED: Measure =
 pub const START_KILLED: Measure =
     measure("Start, 10,000 partitions, after kill -9", "s", AtMost(3.0));
 
-/// Producers in three zones, three nodes. The processor time is that of all nodes, but not of Ottla's
-/// S3 server.
-pub const CLUSTER_PRODUCE: [Measure; 2] = [
-    measure("Three nodes: produce", WALL, Target::None),
-    measure("Three nodes: produce", CPU, TimesKafka(2.0)),
-];
-/// The same with the processor time of the S3 server.
-pub const CLUSTER_CPU_ALL: Measure =
-    measure("Three nodes: produce, with the S3 server", CPU, Target::None);
-/// Bytes that nodes send to each other, for each produced MB.
-pub const CLUSTER_BYTES: Measure =
-    measure("Three nodes: traffic between nodes", "kB per MB", AtMost(50.0));
-/// From the call of produce to the acknowledgement.
-pub const CLUSTER_ACKNOWLEDGED: [Measure; 2] = [
-    measure("Three nodes: produce latency, p50", "ms", Target::None),
-    measure("Three nodes: produce latency, p99", "ms", Target::None),
-];
-/// From the call of produce to the record's arrival at a consumer in another zone.
-pub const CLUSTER_POLL: [Measure; 2] = [
-    measure("Three nodes: produce to poll, p50", "ms", Target::None),
-    measure("Three nodes: produce to poll, p99", "ms", Target::None),
-];
 /// From a record's acknowledgement by a broker to its arrival at a consumer that waits at another one.
-pub const CLUSTER_WAKE_UP: [Measure; 2] = [
-    measure("Three nodes: acknowledgement to fetch, p50", "ms", Target::None),
-    measure("Three nodes: acknowledgement to fetch, p99", "ms", AtMost(20.0)),
+pub const REMOTE_WAKE_UP: [Measure; 2] = [
+    measure("Slow store: acknowledgement to fetch, p50", "ms", Target::None),
+    measure("Slow store: acknowledgement to fetch, p99", "ms", AtMost(20.0)),
 ];
 
 /// The latency of the slow store's writes, as the brokers measure it.
@@ -296,84 +278,6 @@ pub const DESCRIBE_CONFIGS: [Measure; 2] = [
     measure("DescribeConfigs of 1,000 topics", "CPU ms per request", Target::None),
 ];
 
-/// Idempotent librdkafka with its defaults at 200 records a second, by the number of partitions.
-pub const UNTUNED_POLL: [(i32, [Measure; 2]); 3] = [
-    (
-        1,
-        [
-            measure("Untuned librdkafka, 1 partition: produce to poll, p50", "ms", AtMost(20.0)),
-            measure("Untuned librdkafka, 1 partition: produce to poll, p99", "ms", AtMost(100.0)),
-        ],
-    ),
-    (
-        16,
-        [
-            measure("Untuned librdkafka, 16 partitions: produce to poll, p50", "ms", AtMost(20.0)),
-            measure("Untuned librdkafka, 16 partitions: produce to poll, p99", "ms", AtMost(100.0)),
-        ],
-    ),
-    (
-        256,
-        [
-            measure("Untuned librdkafka, 256 partitions: produce to poll, p50", "ms", AtMost(30.0)),
-            measure(
-                "Untuned librdkafka, 256 partitions: produce to poll, p99",
-                "ms",
-                AtMost(100.0),
-            ),
-        ],
-    ),
-];
-/// The PUTs of all nodes during the first of these.
-pub const UNTUNED_PUTS: Measure =
-    measure("Untuned librdkafka, 1 partition: PUTs", "per second", Target::None);
-/// The same streams on the object route, by their partitions.
-pub const BULK_POLL: [(i32, Measure); 3] = [
-    (1, measure("Untuned librdkafka, bulk, 1 partition: p99", "ms", AtMost(2_000.0))),
-    (16, measure("Untuned librdkafka, bulk, 16 partitions: p99", "ms", AtMost(2_000.0))),
-    (256, measure("Untuned librdkafka, bulk, 256 partitions: p99", "ms", AtMost(2_000.0))),
-];
-/// Four producers at full speed, on a standard topic.
-pub const BULK_INLINE: Measure = measure("Bulk producers: bytes that go inline", "%", AtMost(2.0));
-/// `kafka-producer-perf-test`, asked for 10,000 records a second. Its p99 should be Kafka's at most.
-pub const UNTUNED_JAVA: [Measure; 2] = [
-    measure("Untuned Java, asked for 10,000 records/s", "records/s", AtLeast(9_900.0)),
-    measure("Untuned Java: produce latency, p99", "ms", Target::None),
-];
-/// One synchronous producer on three nodes.
-pub const LOW_LATENCY: Measure =
-    measure("Synchronous produce, low-latency topic, p99", "ms", AtMost(15.0));
-/// The same on one node, with a standard topic.
-pub const INLINE_SYNCHRONOUS: Measure =
-    measure("Synchronous produce on one node, inline, p50", "ms", AtMost(1.5));
-/// The loads of the case `transactions`, by their argument.
-pub const TRANSACTIONS: [(&str, [Measure; 2]); 3] = [
-    (
-        "1",
-        [
-            measure("Transactions of 1 producer", "commits/s", TimesKafka(1.0)),
-            measure("Commit of 1 producer, p99", "ms", AtMost(20.0)),
-        ],
-    ),
-    (
-        "50",
-        [
-            measure("Transactions of 50 producers", "commits/s", TimesKafka(1.0)),
-            measure("Commit of 50 producers, p99", "ms", AtMost(20.0)),
-        ],
-    ),
-    (
-        "streams",
-        [
-            measure(
-                "Streams with exactly-once, offered 1,000 records/s",
-                "records/s",
-                AtLeast(980.0),
-            ),
-            measure("Streams with exactly-once, end to end, p99", "ms", AtMost(400.0)),
-        ],
-    ),
-];
 /// A million records after their merges: without transactions, and each in its own.
 pub const TRANSACTION_STATE: [[Measure; 2]; 2] = [
     [
@@ -388,15 +292,3 @@ pub const TRANSACTION_STATE: [[Measure; 2]; 2] = [
 /// Of the 100,000 aborted transactions among them.
 pub const ABORTED_RANGES: Measure =
     measure("Aborted ranges left in the state", "ranges", Target::None);
-/// The groups of the case `share`.
-pub const SHARE: [(&str, [Measure; 2]); 2] = [
-    ("implicit", shared("Share group, implicit acknowledgements")),
-    ("explicit", shared("Share group, explicit acknowledgements")),
-];
-
-const fn shared(name: &'static str) -> [Measure; 2] {
-    [
-        measure(name, "records/s", TimesKafka(1.0)),
-        measure(name, "records per CPU second", TimesKafka(2.0)),
-    ]
-}

@@ -1,0 +1,80 @@
+//! A Java producer that offers records of 1,000 random bytes at a rate. All its loads run in one JVM, which stays warm.
+//! `tests/clients/java/OfferedLoad.java` has the program.
+
+use std::process::Stdio;
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail};
+use ottla_tests::jvm;
+use ottla_tests::wait::within;
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
+use tokio::process::{Child, ChildStdin, ChildStdout};
+
+use crate::three_zones::{ThreeZones, ZoneUsage};
+
+const RECORD_BYTES: f64 = 1_000.0;
+const PARTITIONS: i32 = 6;
+
+/// A load is measured for this many seconds, and for the time of this many records, at least.
+const SECONDS_MIN: f64 = 5.0;
+const RECORDS_MIN: f64 = 1_100.0;
+
+const LINE_WITHIN: Duration = Duration::from_secs(120);
+
+/// The JVM. It ends when this is dropped.
+pub struct JavaLoad {
+    _process: Child,
+    input: ChildStdin,
+    output: Lines<BufReader<ChildStdout>>,
+}
+
+/// The figures of a load.
+pub struct JavaFigures {
+    /// Acknowledged.
+    pub megabytes_per_second: f64,
+    pub p50_ms: f64,
+    pub p99_ms: f64,
+    pub usage: ZoneUsage,
+}
+
+impl JavaLoad {
+    pub fn start() -> Result<Self> {
+        let mut command = jvm::command("java/jars")?;
+        command.args(["-XX:TieredStopAtLevel=4", "-Xmx1G", "OfferedLoad"]);
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null());
+        let mut process = command.kill_on_drop(true).spawn().context("start java")?;
+        let input = process.stdin.take().context("no input")?;
+        let output = BufReader::new(process.stdout.take().context("no output")?).lines();
+        Ok(Self { _process: process, input, output })
+    }
+
+    /// Offers so many MB/s to a new topic. `settings` are `name=value`, with spaces between them.
+    pub async fn offer(
+        &mut self,
+        servers: &mut ThreeZones,
+        offered: f64,
+        settings: &str,
+    ) -> Result<JavaFigures> {
+        let topic = servers.create("offered", PARTITIONS).await?;
+        let rate = offered * 1e6 / RECORD_BYTES;
+        let seconds = (RECORDS_MIN / rate).max(SECONDS_MIN).ceil();
+        let line = format!("{} {topic} {rate} {seconds} {settings}\n", servers.bootstrap());
+        self.input.write_all(line.as_bytes()).await?;
+        self.next_line().await?;
+        let meter = servers.meter().await?;
+        let printed = self.next_line().await?;
+        let figures: Result<Vec<f64>, _> = printed.split(' ').map(str::parse).collect();
+        let Ok(&[records, p50_ms, p99_ms]) = figures.as_deref() else {
+            bail!("unexpected figures: {printed}");
+        };
+        let bytes = records * RECORD_BYTES;
+        let usage = servers.usage_since(&meter, bytes).await?;
+        servers.delete(&topic).await?;
+        Ok(JavaFigures { megabytes_per_second: bytes / 1e6 / seconds, p50_ms, p99_ms, usage })
+    }
+
+    async fn next_line(&mut self) -> Result<String> {
+        let line = within("the Java producer", LINE_WITHIN, self.output.next_line()).await??;
+        line.context("the Java producer has ended")
+    }
+}

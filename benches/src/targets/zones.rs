@@ -1,0 +1,192 @@
+//! The measures of the cases in [three zones](crate::three_zones).
+
+use super::Target::{AtLeast, AtMost, TimesKafka, WithinKafka};
+use super::{CPU, Measure, Target, WALL, measure};
+
+const STAGE: &str = "CPU seconds per GB";
+const CROSSINGS: &str = "bytes per byte";
+
+/// The processor time of all nodes.
+pub const LIFE: Measure = measure("Whole life of a byte", CPU, TimesKafka(3.0));
+
+/// The same with that of the S3 server.
+pub const LIFE_WITH_STORE: Measure =
+    measure("Whole life of a byte, with the S3 server", CPU, Target::None);
+
+/// Six producers, 64 partitions.
+pub const LIFE_PRODUCE: Measure = measure("Produce", STAGE, Target::None);
+
+/// It should take half as long as the produce.
+pub const LIFE_MERGE: Measure = measure("One merge", STAGE, Target::None);
+
+/// Four consumers in one zone.
+pub const LIFE_READ: Measure = measure("One read", STAGE, Target::None);
+
+/// With the wait for it.
+pub const LIFE_DELETION: Measure = measure("Deletion", STAGE, Target::None);
+
+/// During all stages.
+pub const LIFE_STORE: Measure = measure("The S3 server, whole life", STAGE, Target::None);
+
+/// On a standard topic.
+pub const BULK_INLINE: Measure = measure("Bulk producers: bytes that go inline", "%", AtMost(2.0));
+
+/// At full speed.
+pub const BULK_RATE: Measure = measure("Bulk producers", WALL, Target::None);
+
+/// While they produce.
+pub const BULK_CROSSINGS: Measure =
+    measure("Bulk producers: traffic between zones", CROSSINGS, AtMost(0.05));
+
+/// Six partitions.
+pub const JAVA_RATE: Measure =
+    measure("Default Java producer, offered 20 MB/s", WALL, AtLeast(19.5));
+
+/// The processor time of all nodes.
+pub const JAVA_CPU: Measure =
+    measure("Default Java producer, offered 20 MB/s", CPU, TimesKafka(2.0));
+
+/// Until the acknowledgement.
+pub const JAVA_LATENCY: Measure =
+    measure("Default Java producer, offered 20 MB/s: p50", "ms", Target::None);
+
+/// The inline route against three replicas.
+pub const JAVA_CROSSINGS: Measure =
+    measure("Default Java producer: traffic between zones", CROSSINGS, AtMost(2.75));
+
+/// Offered more than the machine takes.
+pub const JAVA_FULL_SPEED: Measure =
+    measure("Default Java producer, full speed", WALL, TimesKafka(1.5));
+
+/// One record at a time, by its bytes.
+pub const SYNCHRONOUS_SIZES: [(usize, Measure); 3] = [
+    (1_000, measure("Synchronous produce of 1 KB, p50", "ms", WithinKafka(2.0))),
+    (20_000, measure("Synchronous produce of 20 KB, p50", "ms", WithinKafka(2.0))),
+    (200_000, measure("Synchronous produce of 200 KB, p50", "ms", WithinKafka(2.0))),
+];
+
+/// 200 records a second in 16 partitions, to a consumer in another zone.
+pub const ZONES_POLL: [Measure; 2] = [
+    measure("Produce to poll in another zone, p50", "ms", AtMost(20.0)),
+    measure("Produce to poll in another zone, p99", "ms", AtMost(100.0)),
+];
+
+/// One sample in each run.
+pub const AFTER_PAUSE: Measure =
+    measure("First record after nine idle seconds", "ms", AtMost(20.0));
+
+/// Of a synchronous producer.
+pub const DURING_RESTART: Measure =
+    measure("Longest write while the leading controller restarts", "ms", AtMost(250.0));
+
+/// Beside records in objects.
+pub const MARKER_RATE: Measure =
+    measure("Transaction markers, offered 32,000 a second", "markers/s", AtLeast(30_000.0));
+
+/// It would grow if the move fell behind.
+pub const MARKER_BACKLOG: Measure =
+    measure("Longest wait of a marker for its move", "s", AtMost(10.0));
+
+/// A load of `TransactionLoad.java`.
+pub struct TransactionLoad {
+    /// A number of producers, or `streams`.
+    pub argument: &'static str,
+    pub partitions: i32,
+    pub measures: [Measure; 2],
+}
+
+/// The loads of the case `transactions`.
+pub const TRANSACTIONS: [TransactionLoad; 3] = [
+    TransactionLoad {
+        argument: "50",
+        partitions: 4,
+        measures: [
+            measure("Transactions of 50 producers", "commits/s", TimesKafka(1.0)),
+            measure("Commit of 50 producers, p50", "ms", Target::None),
+        ],
+    },
+    TransactionLoad {
+        argument: "1",
+        partitions: 4,
+        measures: [
+            measure("Transactions of 1 producer", "commits/s", TimesKafka(1.0)),
+            measure("Commit of 1 producer, p50", "ms", AtMost(20.0)),
+        ],
+    },
+    TransactionLoad {
+        argument: "streams",
+        partitions: 4,
+        measures: [
+            measure("Streams, 4 partitions", "records/s", AtLeast(980.0)),
+            measure("Streams, 4 partitions: end to end, p99", "ms", AtMost(400.0)),
+        ],
+    },
+];
+
+/// The load of the case `wide-streams`.
+pub const WIDE_STREAMS: TransactionLoad = TransactionLoad {
+    argument: "streams",
+    partitions: 1_000,
+    measures: [
+        measure("Streams, 1,000 partitions", "records/s", AtLeast(980.0)),
+        measure("Streams, 1,000 partitions: end to end, p99", "ms", Target::None),
+    ],
+};
+
+/// Idempotent librdkafka with its defaults at 200 records a second, by the number of partitions.
+pub const UNTUNED_POLL: [(i32, [Measure; 2]); 3] = [
+    (
+        1,
+        [
+            measure("Untuned librdkafka, 1 partition: produce to poll, p50", "ms", AtMost(20.0)),
+            measure("Untuned librdkafka, 1 partition: produce to poll, p99", "ms", AtMost(100.0)),
+        ],
+    ),
+    (
+        16,
+        [
+            measure("Untuned librdkafka, 16 partitions: produce to poll, p50", "ms", AtMost(20.0)),
+            measure("Untuned librdkafka, 16 partitions: produce to poll, p99", "ms", AtMost(100.0)),
+        ],
+    ),
+    (
+        256,
+        [
+            measure("Untuned librdkafka, 256 partitions: produce to poll, p50", "ms", AtMost(30.0)),
+            measure(
+                "Untuned librdkafka, 256 partitions: produce to poll, p99",
+                "ms",
+                AtMost(100.0),
+            ),
+        ],
+    ),
+];
+/// The PUTs of all nodes during the first of these.
+pub const UNTUNED_PUTS: Measure =
+    measure("Untuned librdkafka, 1 partition: PUTs", "per second", Target::None);
+/// The same streams on the object route, by their partitions.
+pub const BULK_POLL: [(i32, Measure); 3] = [
+    (1, measure("Untuned librdkafka, bulk, 1 partition: p99", "ms", AtMost(2_000.0))),
+    (16, measure("Untuned librdkafka, bulk, 16 partitions: p99", "ms", AtMost(2_000.0))),
+    (256, measure("Untuned librdkafka, bulk, 256 partitions: p99", "ms", AtMost(2_000.0))),
+];
+/// `kafka-producer-perf-test`, asked for 10,000 records a second. Its p99 should be Kafka's at most.
+pub const UNTUNED_JAVA: [Measure; 2] = [
+    measure("Untuned Java, asked for 10,000 records/s", "records/s", AtLeast(9_900.0)),
+    measure("Untuned Java: produce latency, p99", "ms", Target::None),
+];
+/// One synchronous producer on three nodes.
+pub const LOW_LATENCY: Measure =
+    measure("Synchronous produce, low-latency topic, p99", "ms", AtMost(15.0));
+/// The groups of the case `share`.
+pub const SHARE: [(&str, [Measure; 2]); 2] = [
+    ("implicit", shared("Share group, implicit acknowledgements")),
+    ("explicit", shared("Share group, explicit acknowledgements")),
+];
+
+const fn shared(name: &'static str) -> [Measure; 2] {
+    [
+        measure(name, "records/s", TimesKafka(1.0)),
+        measure(name, "records per CPU second", TimesKafka(2.0)),
+    ]
+}
