@@ -52,6 +52,15 @@ impl CachedReads {
         }
     }
 
+    /// When the read was added that [`Self::pop`] would evict.
+    pub fn next_evicted(&self) -> Option<Instant> {
+        self.0.next_evicted()
+    }
+
+    pub fn has_demoted(&self) -> bool {
+        self.0.has_demoted()
+    }
+
     /// Evicts demoted reads until they have at most so many bytes.
     pub fn keep_demoted(&mut self, bytes_max: usize) {
         self.0.keep_demoted(bytes_max);

@@ -85,6 +85,15 @@ impl<K: Ord + Copy, V> Fifo<K, V> {
         self.take(&key).map(|entry| entry.pushed)
     }
 
+    /// When the value was added that [`Self::pop`] would evict.
+    pub(crate) fn next_evicted(&self) -> Option<Instant> {
+        Some(self.entries.get(self.order.first_key_value()?.1)?.pushed)
+    }
+
+    pub(crate) fn has_demoted(&self) -> bool {
+        self.demoted_bytes > 0
+    }
+
     /// Evicts demoted values until they have at most so many bytes.
     pub(crate) fn keep_demoted(&mut self, bytes_max: usize) {
         while self.demoted_bytes > bytes_max && self.pop().is_some() {}

@@ -5,8 +5,9 @@
 //! The cache has two parts, each with a budget in bytes. The *tail* part holds written objects and the
 //! blocks read for fetches of recent data. The *catch-up* part holds the blocks read for fetches of
 //! older data. A consumer that reads a day of old records replaces only the second part. It costs
-//! neither producers nor other consumers anything: the cache resists scans. Catch-up borrows what the
-//! tail leaves free, and returns it when the tail grows.
+//! neither producers nor consumers at the tail anything: the cache resists scans. Catch-up borrows what the
+//! tail leaves free, and returns it when the tail grows. Rather than evict blocks that it has not served yet, it also
+//! takes the room of entries that the tail's readers have long passed.
 //!
 //! Each part evicts its oldest entry first. A log is read in the order in which it was written, by
 //! readers at a few positions. An entry's value falls with its age, and a hit says little about the
@@ -54,7 +55,7 @@ use tokio::time::Instant;
 
 use crate::limits::{
     BLOCK_BYTES, CACHE_BYTES_DEFAULT, CACHE_CATCH_UP_PERCENT, CACHE_ENTRY_OVERHEAD_BYTES,
-    SERVED_BYTES_KEPT,
+    SERVED_BYTES_KEPT, TAIL_KEPT_MIN,
 };
 use crate::write::WrittenObjects;
 
@@ -156,8 +157,25 @@ impl CacheState {
         }
         // The tail is within its budget, so this ends before catch-up loses its own part.
         while self.bytes() > self.bytes_max {
-            self.catch_up.pop();
+            if self.catch_up.has_demoted() || !self.evict_passed_tail() {
+                self.catch_up.pop();
+            }
         }
+    }
+
+    /// Evicts an entry of the tail that is older than [`TAIL_KEPT_MIN`], if there is one.
+    fn evict_passed_tail(&mut self) -> bool {
+        let is_passed =
+            |added: Option<Instant>| added.is_some_and(|added| added.elapsed() >= TAIL_KEPT_MIN);
+        let evicted = if is_passed(self.written.next_evicted()) {
+            self.written.pop()
+        } else if is_passed(self.tail.next_evicted()) {
+            self.tail.pop()
+        } else {
+            None
+        };
+        self.evicted_up_to = self.evicted_up_to.max(evicted);
+        evicted.is_some()
     }
 }
 

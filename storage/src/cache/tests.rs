@@ -13,7 +13,7 @@ use ottla_test_kit::values::{merged_name, object_name};
 use tokio::time::Instant;
 
 use super::{BlockKey, BlockReader, Cache, ReadClass, block_ranges};
-use crate::limits::{BLOCK_BYTES, CACHE_ENTRY_OVERHEAD_BYTES, CATCH_UP_READS_MAX};
+use crate::limits::{BLOCK_BYTES, CACHE_ENTRY_OVERHEAD_BYTES, CATCH_UP_READS_MAX, TAIL_KEPT_MIN};
 use crate::write::WrittenObjects as _;
 
 const CLUSTER: ClusterId = ClusterId(5);
@@ -79,6 +79,25 @@ async fn consecutive_blocks_are_read_together_and_cached() {
     assert_eq!(world.metrics.fetch.cache_hits.get(), 2);
     let overhead = 4 * CACHE_ENTRY_OVERHEAD_BYTES;
     assert_eq!(world.cache.bytes(), object.size as usize + overhead);
+}
+
+#[tokio::test(start_paused = true)]
+async fn catch_up_keeps_unserved_blocks_in_place_of_an_old_tail_only() {
+    let world = World::new(20 * MIB);
+    let old = write(&world.cache, 100, 8 * MIB);
+    ottla_env::delay(TAIL_KEPT_MIN).await;
+    let recent = write(&world.cache, 101, 7 * MIB);
+    let object = world.object(1, 20 * BLOCK_BYTES).await;
+    for (blocks, is_first_kept) in [(0..12, true), (12..20, false)] {
+        for block in blocks {
+            world.read(&object, block..block + 1, ReadClass::CatchUp).await;
+        }
+        assert_eq!(
+            world.cache.contains(&BlockKey { object: object.name, block: 0 }),
+            is_first_kept
+        );
+        assert!(world.cache.written(&old).is_none() && world.cache.written(&recent).is_some());
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -57,6 +57,9 @@ pub const CACHE_BYTES_DEFAULT: usize = 256 << 20;
 /// of older data, and never costs the tail anything.
 pub const CACHE_CATCH_UP_PERCENT: usize = 20;
 
+/// Catch-up never evicts a younger entry of the tail. Consumers at the tail are seconds behind at most.
+pub const TAIL_KEPT_MIN: Duration = Duration::from_secs(10);
+
 /// Completely served reads that the cache keeps from a store without request prices. A reader a little behind finds
 /// them. Beyond that, new reads reuse their memory, which saves a third of the CPU of a replay.
 pub const SERVED_BYTES_KEPT: usize = 32 << 20;
