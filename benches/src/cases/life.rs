@@ -60,7 +60,8 @@ async fn measure(bench: &mut Bench, side: Side, servers: &mut ThreeZones) -> Res
     topic::delete(&bootstrap, &name).await?;
     delay(DELETION_DELAY * 3 / 2).await;
     let sweep = run_command(servers, "sweep run --force --yes -o json").await?;
-    let deleted = with_command(servers.usage_since(&meter, 0.0).await?, sweep.as_ref());
+    let deleting = servers.usage_since(&meter, 0.0).await?;
+    let deleted = with_command(beyond_idle(servers, deleting).await?, sweep.as_ref());
 
     // Each stage, with the bytes that it has handled and its times in a life.
     let mut stages = vec![(LIFE_PRODUCE, &produced, bytes, 1.0)];
@@ -85,7 +86,17 @@ async fn measure(bench: &mut Bench, side: Side, servers: &mut ThreeZones) -> Res
     }
     bench.report.add(BULK_RATE, side, bytes / 1e6 / produced.seconds);
     bench.report.add(BULK_CROSSINGS, side, produced.crossings);
+    block_in_place(rustix::fs::sync);
     Ok(())
+}
+
+/// A usage without that of idle nodes in the same time. A deletion is mostly a wait.
+async fn beyond_idle(servers: &mut ThreeZones, usage: ZoneUsage) -> Result<ZoneUsage> {
+    let meter = servers.meter().await?;
+    delay(DELETION_DELAY).await;
+    let idle = servers.usage_since(&meter, 0.0).await?;
+    let cpu_seconds = usage.cpu_seconds - idle.cpu_seconds * usage.seconds / idle.seconds;
+    Ok(ZoneUsage { cpu_seconds: cpu_seconds.max(0.0), ..usage })
 }
 
 /// The bytes that have gone inline, and into objects.

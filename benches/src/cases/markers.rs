@@ -21,9 +21,9 @@ use crate::three_zones::Rivals;
 
 const PARTITIONS: i32 = 1_000;
 
-/// Each commits two transactions a second: 32,000 markers in all.
-const PRODUCERS: u32 = 16;
-const PERIOD: Duration = Duration::from_millis(500);
+/// Each commits a transaction a second: 32,000 markers in all.
+const PRODUCERS: u32 = 32;
+const PERIOD: Duration = Duration::from_secs(1);
 
 const LOAD: Duration = Duration::from_secs(30);
 

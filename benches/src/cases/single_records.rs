@@ -40,6 +40,8 @@ pub async fn run(bench: &mut Bench, rivals: &mut Rivals) -> Result<()> {
                 let latencies = block_in_place(|| producer.measure(bytes, RECORDS))?;
                 bench.report.add(measure, side, latencies.quantile_ms(0.5));
             }
+            // The writeback of the store would stall the Raft logs on the same disk.
+            block_in_place(rustix::fs::sync);
             measure_stream(bench, side, servers).await?;
             delay(PAUSE).await;
             let first = block_in_place(|| producer.send(SMALL_BYTES))?;

@@ -7,22 +7,29 @@ use anyhow::{Context, Result};
 use ottla_tests::{jvm, process};
 
 use crate::Bench;
+use crate::side::Side;
 use crate::targets::zones::{TRANSACTIONS, TransactionLoad, WIDE_STREAMS};
 use crate::three_zones::Rivals;
 
 const LOAD_WITHIN: Duration = Duration::from_secs(300);
 
 pub async fn run(bench: &mut Bench, rivals: &mut Rivals) -> Result<()> {
-    measure(bench, rivals, &TRANSACTIONS).await
+    measure(bench, rivals, &TRANSACTIONS, Bench::sides_in).await
 }
 
+/// Without Kafka, whose 6,000 replicas would need a larger machine.
 pub async fn run_wide(bench: &mut Bench, rivals: &mut Rivals) -> Result<()> {
-    measure(bench, rivals, &[WIDE_STREAMS]).await
+    measure(bench, rivals, &[WIDE_STREAMS], Bench::binaries_in).await
 }
 
-async fn measure(bench: &mut Bench, rivals: &mut Rivals, loads: &[TransactionLoad]) -> Result<()> {
+async fn measure(
+    bench: &mut Bench,
+    rivals: &mut Rivals,
+    loads: &[TransactionLoad],
+    sides_in: fn(&Bench, u64) -> Vec<Side>,
+) -> Result<()> {
     for run in 1..=bench.runs {
-        for side in bench.sides_in(run) {
+        for side in sides_in(bench, run) {
             println!("transactions, run {run} of {}", bench.runs);
             let servers = rivals.of(side)?;
             for TransactionLoad { argument, partitions, measures } in loads {

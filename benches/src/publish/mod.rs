@@ -52,18 +52,14 @@ enum SectionShape {
     Libraries,
 }
 
-const SECTIONS: [Section; 8] = [
+const SECTIONS: [Section; 9] = [
     Section { region: "life", cases: &["life"], shape: SectionShape::Compared },
     Section { region: "offered", cases: &["offered"], shape: SectionShape::Curves },
     Section { region: "single-records", cases: &["single-records"], shape: SectionShape::Compared },
     Section { region: "clients", cases: &["clients"], shape: SectionShape::Libraries },
     Section { region: "share", cases: &["share"], shape: SectionShape::Compared },
-    // The last in three zones: Kafka needs minutes to delete its 6,000 replicas.
-    Section {
-        region: "transactions",
-        cases: &["transactions", "markers", "wide-streams"],
-        shape: SectionShape::Compared,
-    },
+    Section { region: "transactions", cases: &["transactions"], shape: SectionShape::Compared },
+    Section { region: "wide", cases: &["markers", "wide-streams"], shape: SectionShape::Alone },
     Section {
         region: "one-node",
         cases: &["throughput", "tls"],
@@ -146,10 +142,7 @@ fn check(result: &CaseResult, section: &Section) -> Result<()> {
     ensure!(inherited_settings.is_empty(), "measured with {}", inherited_settings.join(", "));
     let rows = result.report.rows();
     let has_kafka = rows.iter().any(|row| !row.kafka.is_empty());
-    ensure!(
-        has_kafka || section.shape == SectionShape::Alone || result.case == "markers",
-        "measured without Kafka"
-    );
+    ensure!(has_kafka || section.shape == SectionShape::Alone, "measured without Kafka");
     for row in rows {
         let enough = row.ottla.len() >= RUNS_MIN && !(1..RUNS_MIN).contains(&row.kafka.len());
         ensure!(enough, "\"{}\" has fewer than {RUNS_MIN} runs", row.name);

@@ -22,7 +22,7 @@ pub const LIFE_MERGE: Measure = measure("One merge", STAGE, Target::None);
 /// Four consumers in one zone.
 pub const LIFE_READ: Measure = measure("One read", STAGE, Target::None);
 
-/// With the wait for it.
+/// Without the time of idle nodes during the wait for it.
 pub const LIFE_DELETION: Measure = measure("Deletion", STAGE, Target::None);
 
 /// During all stages.

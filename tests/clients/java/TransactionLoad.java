@@ -38,6 +38,8 @@ public final class TransactionLoad {
     private static final long MEASURED = TimeUnit.SECONDS.toNanos(8);
     private static final long STREAM_PAUSE = TimeUnit.MILLISECONDS.toNanos(1);
 
+    private static final long CAUGHT_UP = TimeUnit.SECONDS.toNanos(2);
+    private static final long CATCH_UP_MAX = TimeUnit.SECONDS.toNanos(150);
     /** The producers continue until so many commits are measured. */
     private static final int COMMITS_MIN = 200;
     private static final AtomicInteger COMMITS = new AtomicInteger();
@@ -138,17 +140,20 @@ public final class TransactionLoad {
         reader.assign(reader.partitionsFor(sink).stream()
                 .map(partition -> new TopicPartition(sink, partition.partition())).toList());
         List<Long> times = new ArrayList<>();
-        // The warm-up begins with the first record that has passed.
-        long from = Long.MAX_VALUE - MEASURED;
+        // The warm-up begins when Streams has caught up with the records from before its start.
+        long from = System.nanoTime() + CATCH_UP_MAX;
         for (long sent = 0, next = System.nanoTime(); System.nanoTime() < from + MEASURED;) {
             for (; next < System.nanoTime(); next += STREAM_PAUSE, sent++) {
                 producer.send(new ProducerRecord<>(source, Long.toString(sent), Long.toString(next)));
             }
             for (ConsumerRecord<String, String> record : reader.poll(Duration.ofMillis(2))) {
                 long now = System.nanoTime();
-                from = Math.min(from, now + WARM_UP);
+                long latency = now - Long.parseLong(record.value());
+                if (latency < CAUGHT_UP) {
+                    from = Math.min(from, now + WARM_UP);
+                }
                 if (now >= from) {
-                    times.add(now - Long.parseLong(record.value()));
+                    times.add(latency);
                 }
             }
         }
