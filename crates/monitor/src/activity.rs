@@ -35,6 +35,8 @@ const SAMPLED: [(&str, &str, &str); 14] = [
 pub struct NodeActivity {
     /// The time that it covers.
     pub seconds: f64,
+    /// The node's zone; empty if it states none.
+    pub zone: String,
     /// The rates of counters and the values of gauges, unless they are 0.
     pub values: BTreeMap<String, f64>,
     /// The observations of histograms.

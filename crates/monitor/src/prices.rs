@@ -1,5 +1,7 @@
 //! List prices, for `ottla cluster cost`, findings and metrics.
 
+use std::collections::BTreeSet;
+
 /// The days of a month.
 pub const MONTH_DAYS: u32 = 30;
 /// Its seconds.
@@ -19,10 +21,14 @@ pub const PRICES: [(&str, f64); 7] = [
     ("cross-zone", 0.02),
 ];
 
-/// How often an inline byte changes its zone, with one controller in each: on its ways to the leader, unless it begins in
-/// the leader's zone, and to every follower. Brokers and compactors read it from the controller that names their zone.
-pub fn zone_crossings(controllers: usize) -> f64 {
-    let followers = controllers.saturating_sub(1) as f64;
+/// How often an inline byte changes its zone: on its way to the leader, unless it begins in the leader's zone, and to every
+/// follower in another. Brokers and compactors read it from the controller that names their zone.
+///
+/// The controllers are taken to be spread over the zones of all nodes. A node without a zone counts as a zone of its own.
+pub fn zone_crossings<'a>(controllers: usize, node_zones: impl Iterator<Item = &'a str>) -> f64 {
+    let (unknown, stated): (Vec<&str>, Vec<&str>) = node_zones.partition(|zone| zone.is_empty());
+    let zones = unknown.len() + BTreeSet::from_iter(stated).len();
+    let followers = controllers.min(zones).saturating_sub(1) as f64;
     followers + followers / (followers + 1.0)
 }
 

@@ -4,6 +4,7 @@
 //! prices. Stored bytes come from the control plane, by topic.
 
 use std::collections::BTreeMap;
+use std::iter;
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -87,6 +88,13 @@ impl NodeCounters {
         let window = Duration::try_from_secs_f64(seconds.max(1.0)).ok().filter(|_| seconds > -1.0);
         Ok(Self { window: window.ok_or(NoRates::ClockAhead)?, text })
     }
+
+    /// The node's zone; empty if it states none.
+    fn zone(&self) -> &str {
+        let mut samples = self.text.lines().filter_map(Sample::parse);
+        let info = samples.find(|sample| sample.name == "ottla_node_info");
+        info.and_then(|sample| sample.label("zone")).unwrap_or_default()
+    }
 }
 
 /// The start of the node that has these metrics, in seconds since 1970.
@@ -105,9 +113,14 @@ pub async fn estimate(
     nodes: impl Iterator<Item = &NodeCounters>,
     overrides: &[Price],
 ) -> Result<Vec<CostLine>, OperationError> {
-    let mut lines = counted(nodes);
+    let nodes: Vec<&NodeCounters> = nodes.collect();
+    let mut lines = counted(nodes.iter().copied());
     if let Some(inline) = lines.iter_mut().find(|line| line.cause == INLINE) {
-        inline.per_month *= zone_crossings(access.control.quorum().await?.members.len());
+        let controllers = access.control.quorum().await?.members.len();
+        // A controller whose counters are missing has no known zone.
+        let missing = iter::repeat_n("", controllers.saturating_sub(nodes.len()));
+        let zones = nodes.iter().map(|node| node.zone()).chain(missing);
+        inline.per_month *= zone_crossings(controllers, zones);
     }
     lines.extend(stored(access).await?);
     let mut prices: BTreeMap<&str, f64> = PRICES.into();
@@ -258,7 +271,17 @@ mod tests {
         assert_eq!(cost(inline), Some(("cross-zone", INLINE.to_owned(), 1.0)));
         assert_eq!(cost(r#"ottla_produce_route_bytes_total{route="inline"} 0"#), None);
         assert_eq!(cost(r#"ottla_produce_route_bytes_total{route="object"} 5"#), None);
-        assert_eq!([1, 3].map(zone_crossings), [0.0, 2.0 + 2.0 / 3.0]);
+        let crossings = |controllers, zones: [&str; 3]| {
+            let node = |zone| NodeCounters {
+                window: Duration::ZERO,
+                text: format!("ottla_node_info{{node_id=\"1\",zone=\"{zone}\"}} 1"),
+            };
+            zone_crossings(controllers, zones.map(node).iter().map(NodeCounters::zone))
+        };
+        assert_eq!(crossings(3, ["a", "b", "c"]), 2.0 + 2.0 / 3.0);
+        assert_eq!(crossings(3, ["", "", ""]), 2.0 + 2.0 / 3.0);
+        assert_eq!(crossings(3, ["a", "a", "a"]), 0.0);
+        assert_eq!(crossings(1, ["a", "b", "c"]), 0.0);
     }
 
     #[test]

@@ -45,11 +45,13 @@ use self::groups::ObservedGroups;
 use self::purge::ObservedPurge;
 use self::topics::ObservedTopics;
 use crate::activity::NodeActivity;
+
 use crate::health::{Diagnosis, Finding, NodeAnswer};
 use crate::inspection::{InspectionReply, ObservedPage, ObservedPart, reply};
 use crate::limits::{
     FIRST_OBSERVATION_WAIT, HISTORY_POINTS_MAX, LEADERSHIP_POLL, OBSERVATION_TIME_MAX, PAGE_BYTES,
 };
+use crate::prices::zone_crossings;
 use crate::{BrokerReport, ClusterReporter};
 
 pub use self::checks::is_notable;
@@ -82,7 +84,9 @@ struct Observation {
     time_ms: i64,
     /// Those that serve clients.
     brokers: Vec<BrokerReport>,
-    controllers: usize,
+    /// How often an inline byte changes its zone.
+    inline_crossings: f64,
+
     /// By node id.
     activities: BTreeMap<i32, NodeActivity>,
     topics: ObservedTopics,
@@ -178,7 +182,8 @@ impl Observer {
             }
         }
         if let Ok(leader) = &facts.leader {
-            seen.controllers = leader.cluster.controllers.len();
+            let zones = seen.activities.values().map(|activity| activity.zone.as_str());
+            seen.inline_crossings = zone_crossings(leader.cluster.controllers.len(), zones);
             seen.brokers.clone_from(&leader.cluster.brokers);
             seen.brokers.retain(|one| one.state == "serving" && !one.endpoints.is_empty());
         }

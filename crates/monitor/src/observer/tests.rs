@@ -208,7 +208,8 @@ fn found(
     change(&mut activity, &mut objects);
     activity.clients.retain(|client| is_notable(client, "a", 2 << 20));
     let (brokers, activities) = ([(1, "a"), (2, "b")].map(broker).into(), [(1, activity)].into());
-    let seen = Observation { brokers, activities, objects, controllers: 3, ..Default::default() };
+    let inline_crossings = crate::prices::zone_crossings(3, ["a", "b", "c"].into_iter());
+    let seen = Observation { brokers, activities, objects, inline_crossings, ..Default::default() };
     let text = |one: Finding| {
         one.dollars_per_month.map_or(one.id.clone(), |cost| format!("{} ${cost:.0}", one.id))
     };

@@ -81,7 +81,7 @@ impl Observation {
     }
 
     pub(super) fn inline_cost(&self, bytes_per_second: f64) -> f64 {
-        prices::of_rate("cross-zone", bytes_per_second * prices::zone_crossings(self.controllers))
+        prices::of_rate("cross-zone", bytes_per_second * self.inline_crossings)
     }
 
     pub(super) fn storage(&self) -> StorageFigures {

@@ -101,6 +101,7 @@ impl OwnHealth {
     fn take_activity(&self) -> NodeActivity {
         let options = &self.options;
         let mut activity = self.sampler.lock().take(&self.metrics);
+        activity.zone = options.broker.az.0.to_string();
         if let Some(service) = self.service() {
             add_traffic(&mut activity, &service, (self.local.id().0, &options.broker.az.0));
         }

@@ -62,7 +62,7 @@ pub struct ConnectionTraffic {
     pub zone: String,
     /// The known defect of the client's library, with its remedy.
     pub defect: Option<&'static str>,
-    /// The settings with which a producer of its library keeps up on objects.
+    /// The settings with which its producer would use objects.
     pub object_settings: &'static str,
     /// The traffic during `window`.
     pub counts: TrafficCounts,
@@ -81,6 +81,8 @@ pub(super) struct BrokerTraffic {
 struct ChannelCounts {
     caller: Caller,
     total: TrafficCounts,
+    /// The way to objects for its last produce, if the settings of its library are none.
+    object_remedy: Option<&'static str>,
     /// The totals at two earlier times. Rates are measured from the first.
     marks: [(Instant, TrafficCounts); 2],
 }
@@ -104,8 +106,12 @@ impl Drop for ListedConnection {
 impl TrafficMeter {
     pub(super) fn new(broker: Arc<BrokerTraffic>, caller: &Caller) -> Self {
         let total = TrafficCounts::default();
-        let counts =
-            ChannelCounts { caller: caller.clone(), total, marks: [(Instant::now(), total); 2] };
+        let counts = ChannelCounts {
+            caller: caller.clone(),
+            total,
+            object_remedy: None,
+            marks: [(Instant::now(), total); 2],
+        };
         Self { own: Arc::new(Mutex::new(counts)), broker }
     }
 
@@ -125,7 +131,13 @@ impl TrafficMeter {
         self.own.lock().total.inline_bytes += bytes as u64;
     }
 
-    pub(super) fn note_produced(&self, batches: &[AppendBatch], access: InlineAccess) {
+    pub(super) fn note_produced(
+        &self,
+        batches: &[AppendBatch],
+        access: InlineAccess,
+        object_remedy: Option<&'static str>,
+    ) {
+        self.own.lock().object_remedy = object_remedy;
         self.add(batches.iter().map(|AppendBatch { partition, batch, class, .. }| {
             let length = batch.bytes().len();
             let counts = TrafficCounts {
@@ -191,12 +203,14 @@ impl Service {
         let all: Vec<_> = self.traffic.connections.lock().values().cloned().collect();
         let (context, now) = (&self.context, Instant::now());
         all.into_iter().map(move |counts| {
+            let object_remedy = counts.lock().object_remedy;
             let (caller, counts, window) = counts.lock().recent(now);
             let placement = context.placement(&caller.listener);
             let zone =
                 client_zone(&context.options, &caller, &placement).unwrap_or_default().to_owned();
             let defect = known_defect(&caller.software, context.cluster.feature_level());
-            let object_settings = object_settings(&caller.software);
+            let object_settings =
+                object_remedy.unwrap_or_else(|| object_settings(&caller.software));
             ConnectionTraffic { caller, zone, defect, object_settings, counts, window }
         })
     }

@@ -177,10 +177,7 @@ pub(super) fn costly_producers(seen: &Observation) -> Option<Finding> {
             rate(*bytes)
         )
     });
-    let message = format!(
-        "producers that wait for acknowledgements write {} inline, which crosses zones",
-        rate(bytes)
-    );
+    let message = format!("producers write {} inline, which crosses zones", rate(bytes));
     let remedy = "if they can wait 100 to 300 ms for an acknowledgement, give them these settings";
     (!costly.is_empty()).then(|| {
         Finding::new("costly_producers", None, message, remedy)

@@ -21,7 +21,12 @@ pub(super) fn merges(seen: &Observation, options: &ObserverOptions) -> Option<Fi
                     unmerged.objects,
                     human_bytes(unmerged.live_bytes)
                 ),
-                format!("merge.age and merge.interval explain {usual} s"),
+                match usual {
+                    0 => {
+                        "no compactor answers, or its merge.age and merge.interval are 0".to_owned()
+                    }
+                    _ => format!("merge.age and merge.interval explain {usual} s"),
+                },
             ];
             Finding::new(
                 "merges_behind",

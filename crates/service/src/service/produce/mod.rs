@@ -18,6 +18,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use ottla_control_api::topic_configs::WriteClass;
 use ottla_env::net::PeerClose;
 use ottla_format::command::BatchOutcome;
 use ottla_model::{Offset, PartitionId, ProducerId, ResourceType, TimestampMs};
@@ -29,7 +30,7 @@ use ottla_storage::write::{
 };
 use tokio::time::Instant;
 
-use self::need::WatchedRequest;
+use self::need::{RequestFacts, WatchedRequest};
 use super::traffic::TrafficMeter;
 use super::{AclOperation, Caller, ClientChannel, ClientTopic, PartitionsOf, Service, TopicKey};
 use crate::limits;
@@ -96,6 +97,15 @@ impl RouteWatch {
             request.note_object();
         }
     }
+}
+
+/// The change that would move a request to objects, where the batch settings of its library would not.
+fn object_remedy(batches: &[AppendBatch], facts: RequestFacts) -> Option<&'static str> {
+    let is_low_latency = batches.iter().any(|append| append.class == WriteClass::LowLatency);
+    if is_low_latency || facts.has_lingered || facts.is_full {
+        return Some("ottla.write.class=bulk on its topics");
+    }
+    (facts.records == 1).then_some("asynchronous sends in batches of 100 ms")
 }
 
 /// The offsets and times of a stored batch.
@@ -234,12 +244,12 @@ impl Service {
             let presence = self.context.producers.reports.note_produce();
             channel.presence.get_or_init(|| presence.clone());
         }
-        let bytes = batches.iter().map(|append| append.batch.bytes().len()).sum();
-        let records = batches.iter().map(|append| u64::from(append.batch.record_count())).sum();
+        let facts = RequestFacts::of(batches, self.context.clock.now());
+        let bytes = facts.bytes;
         let (need, request) =
-            (has_response && bytes > 0).then(|| channel.need.watch(bytes, records)).unzip();
+            (has_response && bytes > 0).then(|| channel.need.watch(facts)).unzip();
         let access = self.context.inline_access(need.unwrap_or(RouteNeed::Unknown));
-        channel.traffic.note_produced(batches, access);
+        channel.traffic.note_produced(batches, access, object_remedy(batches, facts));
         (access, RouteWatch { bytes, request, traffic: channel.traffic.clone() })
     }
 

@@ -10,13 +10,17 @@
 //!
 //! The verdict expires, so that a wrong one costs little. The next object then renews it, for a longer time.
 //!
-//! Two cases need no trial. A producer with megabytes in flight is tuned for objects. One that sends a single record at a
-//! time is synchronous, also when its next record goes to another broker.
+//! Three cases need no trial. A producer with megabytes in flight is tuned for objects. One that sends a single record at a
+//! time is synchronous, also when its next record goes to another broker. One that *lingers* keeps up: its batches have
+//! collected fresh records for a while, and have room for more. Its requests are no evidence, however frequent they are.
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_storage::write::RouteNeed;
+use ottla_model::TimestampMs;
+use ottla_storage::write::{AppendBatch, RouteNeed};
+use ottla_wire::batch::parse_head;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -25,6 +29,15 @@ const BULK_BYTES_MIN: usize = 3 << 19;
 
 /// It counts as tuned for this time.
 const BULK_KEPT: Duration = Duration::from_secs(5);
+
+/// A batch has lingered if its timestamps span this many milliseconds. Default lingers are at most 10.
+const LINGER_MS_MIN: i64 = 40;
+
+/// With an older last record, in milliseconds, its producer is behind, or its timestamps are not those of its sends.
+const LINGERED_AGE_MS_MAX: u64 = 1_000;
+
+/// A longer batch is full for most libraries.
+const LINGERED_BYTES_MAX: usize = 900_000;
 
 /// The time over which requests are counted, and that of a trial.
 const SPAN: Duration = Duration::from_millis(200);
@@ -50,6 +63,39 @@ const GROWTH: u32 = 4;
 /// The need of a connection's producer, shared with its pending produces.
 #[derive(Clone, Debug, Default)]
 pub(in crate::service) struct SharedNeed(Arc<Mutex<ProducerNeed>>);
+
+/// The batches of a request, as far as they tell of its producer.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct RequestFacts {
+    pub bytes: usize,
+    pub records: u64,
+    /// The longest batch spans a linger, and its last record is fresh.
+    pub has_lingered: bool,
+    /// A batch has about the default maximum of most libraries.
+    pub is_full: bool,
+}
+
+impl RequestFacts {
+    pub fn of(batches: &[AppendBatch], now: TimestampMs) -> Self {
+        let all = || batches.iter().map(|append| append.batch.bytes());
+        // A quiet partition's batch may linger beside that of a partition that is behind.
+        let longest =
+            all().max_by_key(|bytes| bytes.len()).and_then(|bytes| parse_head(bytes).ok());
+        Self {
+            bytes: all().map(|bytes| bytes.len()).sum(),
+            records: batches.iter().map(|append| u64::from(append.batch.record_count())).sum(),
+            has_lingered: longest.is_some_and(|header| {
+                spans_linger(header.base_timestamp..=header.max_timestamp, now)
+            }),
+            is_full: all().any(|bytes| bytes.len() > LINGERED_BYTES_MAX),
+        }
+    }
+}
+
+fn spans_linger(times_ms: RangeInclusive<i64>, now: TimestampMs) -> bool {
+    times_ms.end().saturating_sub(*times_ms.start()) >= LINGER_MS_MIN
+        && now.0.abs_diff(*times_ms.end()) <= LINGERED_AGE_MS_MAX
+}
 
 /// A request that is in flight until this is dropped.
 pub(super) struct WatchedRequest {
@@ -89,10 +135,10 @@ struct RequestRate {
 
 impl SharedNeed {
     /// Notes a request whose client expects a response.
-    pub(super) fn watch(&self, bytes: usize, records: u64) -> (RouteNeed, WatchedRequest) {
+    pub(super) fn watch(&self, request: RequestFacts) -> (RouteNeed, WatchedRequest) {
         let sent = Instant::now();
-        let need = self.0.lock().note_request(bytes, records, sent);
-        (need, WatchedRequest { of: self.clone(), bytes, sent })
+        let need = self.0.lock().note_request(request, sent);
+        (need, WatchedRequest { of: self.clone(), bytes: request.bytes, sent })
     }
 }
 
@@ -112,9 +158,9 @@ impl Drop for WatchedRequest {
 }
 
 impl ProducerNeed {
-    fn note_request(&mut self, bytes: usize, records: u64, now: Instant) -> RouteNeed {
+    fn note_request(&mut self, request: RequestFacts, now: Instant) -> RouteNeed {
         self.pending += 1;
-        self.pending_bytes += bytes;
+        self.pending_bytes += request.bytes;
         self.window = self.window.max(self.pending);
         if self.pending_bytes > BULK_BYTES_MIN {
             self.bulk_until = Some(now + BULK_KEPT);
@@ -124,9 +170,12 @@ impl ProducerNeed {
             self.rate = RequestRate::default();
             return RouteNeed::Bulk;
         }
-        self.begin_trial_when_due(now);
-        self.rate.count(now);
-        let is_synchronous = self.window == 1 && self.objects >= 2 && records == 1;
+        let is_evidence = request.is_full || !request.has_lingered;
+        if is_evidence {
+            self.begin_trial_when_due(now);
+        }
+        self.rate.count(is_evidence.into(), now);
+        let is_synchronous = self.window == 1 && self.objects >= 2 && request.records == 1;
         if is_synchronous || self.waiting_until > Some(now) {
             RouteNeed::Waiting
         } else {
@@ -175,14 +224,14 @@ impl ProducerNeed {
 }
 
 impl RequestRate {
-    fn count(&mut self, now: Instant) {
+    fn count(&mut self, requests: u32, now: Instant) {
         let mut start = self.times.map_or(now, |(start, _)| start);
         if now >= start + SPAN {
             self.last = if now < start + 2 * SPAN { self.present } else { 0 };
             self.present = 0;
             start = now;
         }
-        self.present += 1;
+        self.present += requests;
         self.times = Some((start, now));
     }
 }
@@ -207,10 +256,17 @@ mod tests {
         pause: u64,
         bytes: usize,
         records: u64,
+        has_lingered: bool,
     }
 
-    const SYNCHRONOUS: Sender =
-        Sender { window: 1, period: 1, pause: 0, bytes: 200_000, records: 100 };
+    const SYNCHRONOUS: Sender = Sender {
+        window: 1,
+        period: 1,
+        pause: 0,
+        bytes: 200_000,
+        records: 100,
+        has_lingered: false,
+    };
 
     /// The percentage of requests that are inline in each of some stages of 20 s. An object takes 50 to 110 ms.
     async fn inline_percents(stages: &[Sender]) -> Vec<u64> {
@@ -231,7 +287,10 @@ mod tests {
                     next = next.max(now + sender.pause);
                 }
                 if now >= next && in_flight.len() < sender.window {
-                    let (verdict, request) = need.watch(sender.bytes, sender.records);
+                    let Sender { bytes, records, has_lingered, .. } = *sender;
+                    let is_full = bytes > LINGERED_BYTES_MAX;
+                    let (verdict, request) =
+                        need.watch(RequestFacts { bytes, records, has_lingered, is_full });
                     let is_inline = verdict == RouteNeed::Waiting;
                     let wait = if is_inline { 3 } else { 50 + random.below(60) };
                     in_flight.push_back((now + wait, is_inline, request));
@@ -266,6 +325,23 @@ mod tests {
             let percents = inline_percents(&[sender; 2]).await;
             assert!(percents.iter().all(|percent| *percent <= 2), "{sender:?}: {percents:?}");
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_producer_that_lingers_stays_on_objects_until_its_batches_are_full() {
+        let lingering = Sender { period: 40, has_lingered: true, ..SYNCHRONOUS };
+        let full = Sender { period: 20, bytes: 1_000_000, ..lingering };
+        let percents = inline_percents(&[lingering, full]).await;
+        assert!(percents[0] == 0 && percents[1] >= 95, "{percents:?}");
+    }
+
+    #[test]
+    fn only_fresh_timestamps_show_a_linger() {
+        let now = TimestampMs(10_000);
+        assert!(spans_linger(9_800..=9_900, now));
+        assert!(!spans_linger(9_990..=10_000, now), "a default linger");
+        assert!(!spans_linger(1_000..=8_000, now), "a backlog, or copied timestamps");
+        assert!(!spans_linger(i64::MIN..=i64::MAX, now));
     }
 
     #[tokio::test(start_paused = true)]
