@@ -108,6 +108,21 @@ async fn a_new_cluster_writes_inline_from_its_first_record_on() -> Result<()> {
     Ok(())
 }
 
+#[tokio::test]
+async fn inline_records_cost_no_traffic_in_a_cluster_of_one_zone() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("cluster-one-zone")?;
+    let mut cluster = Cluster::new(&scratch, 3, &[ZONES[0]; 3], None)?;
+    cluster.start().await?;
+    topic::create(&cluster.brokers[0].bootstrap(), "small", 1).await?;
+    produce_small(&cluster.brokers[0], "small").await?;
+    let cost = cluster.ask("cluster cost").await?;
+    let inline = cost.lines().find(|line| line.contains("inline records"));
+    ensure!(inline.is_some_and(|line| line.contains(" 0 B ")), "{cost}");
+    scratch.done();
+    Ok(())
+}
+
 /// Sends so many records of 200 KB at a time, and waits for their responses.
 async fn produce_long(client: &mut RawClient, name: &str, at_once: usize) -> Result<()> {
     let batch = topic::batch(&["x".repeat(200_000)], 1_000, None)?;

@@ -9,8 +9,9 @@ use serde::{Deserialize, Serialize};
 use super::facts::{ClusterFacts, NodeAnswer};
 
 /// The metrics of a node's usage, by the beginning of their names.
-const USAGE_METRICS: [&str; 6] = [
+const USAGE_METRICS: [&str; 7] = [
     "process_start_time_seconds",
+    "ottla_node_info",
     "ottla_objectstore_requests_total",
     "ottla_objectstore_bytes_total",
     "ottla_kafka_sent_bytes_total",
