@@ -45,7 +45,6 @@ use self::groups::ObservedGroups;
 use self::purge::ObservedPurge;
 use self::topics::ObservedTopics;
 use crate::activity::NodeActivity;
-
 use crate::health::{Diagnosis, Finding, NodeAnswer};
 use crate::inspection::{InspectionReply, ObservedPage, ObservedPart, reply};
 use crate::limits::{
@@ -86,7 +85,6 @@ struct Observation {
     brokers: Vec<BrokerReport>,
     /// How often an inline byte changes its zone.
     inline_crossings: f64,
-
     /// By node id.
     activities: BTreeMap<i32, NodeActivity>,
     topics: ObservedTopics,
