@@ -23,6 +23,7 @@ use serde_json::Value;
 /// `the_binary_needs_nothing_that_only_tests_need`.
 const MAY_USE: &[(&str, &str)] = &[
     ("model", ""),
+    ("schemas", ""),
     ("env", "model"),
     ("telemetry", "model"),
     ("config", "model"),
@@ -61,6 +62,12 @@ const MAY_USE: &[(&str, &str)] = &[
         "client",
         "model env telemetry config wire object-io tls sasl client-files rpc control-api \
          authorizer monitor",
+    ),
+    ("http-server", "model env telemetry tls sasl authorizer service"),
+    ("registry", "model env telemetry format control-api schemas service http-server"),
+    (
+        "rest",
+        "model env telemetry rpc control-api groups wire schemas service http-server registry",
     ),
     (
         "http",
@@ -115,14 +122,15 @@ const OWNERS: &[(&str, &[&str])] = &[
     ("rustls-webpki", &["ottla-tls"]),
     ("jsonwebtoken", &["ottla-sasl"]),
     ("prometheus", &["ottla-telemetry"]),
-    ("prost", &["ottla-rpc", "ottla-monitor"]),
+    ("prost", &["ottla-rpc", "ottla-monitor", "ottla-schemas"]),
+    ("prost-reflect", &["ottla-schemas"]),
     ("opentelemetry-proto", &["ottla-monitor"]),
     ("tonic", &["ottla-rpc"]),
     ("tracing-subscriber", &["ottla-telemetry", "ottla-tests"]),
     ("clap", &["ottla", "ottla-fuzz", "ottla-tests"]),
     ("tikv-jemallocator", &["ottla", "ottla-control-plane", "ottla-fuzz"]),
     ("tikv-jemalloc-ctl", &["ottla", "ottla-fuzz"]),
-    ("axum", &["ottla-http"]),
+    ("axum", &["ottla-http", "ottla-http-server", "ottla-registry", "ottla-rest"]),
     ("rand", &["ottla-env"]),
     ("rdkafka", &["ottla-tests", "ottla-benches"]),
     // The client for the errors of `kafka-protocol`.
