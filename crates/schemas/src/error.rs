@@ -1,0 +1,72 @@
+//! The errors of schemas and of payloads.
+
+use crate::BudgetExceeded;
+use crate::json::JsonSyntaxError;
+
+/// A schema is invalid, or it exceeds a limit.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{message}")]
+pub struct SchemaError {
+    message: String,
+    is_limit: bool,
+}
+
+impl SchemaError {
+    /// The schema breaks a rule of its format.
+    pub fn invalid(message: impl Into<String>) -> Self {
+        Self { message: message.into(), is_limit: false }
+    }
+
+    /// The schema exceeds a limit of size, depth or work.
+    pub fn limit(message: impl Into<String>) -> Self {
+        Self { message: message.into(), is_limit: true }
+    }
+
+    /// True if a limit of size, depth or work is the cause.
+    pub fn is_limit(&self) -> bool {
+        self.is_limit
+    }
+
+    /// Puts `place` and a colon before the message.
+    pub fn within(self, place: impl std::fmt::Display) -> Self {
+        Self { message: format!("{place}: {}", self.message), is_limit: self.is_limit }
+    }
+}
+
+impl From<BudgetExceeded> for SchemaError {
+    fn from(_: BudgetExceeded) -> Self {
+        Self::limit("the schema takes too much work to process; simplify it or split it")
+    }
+}
+
+impl From<JsonSyntaxError> for SchemaError {
+    fn from(error: JsonSyntaxError) -> Self {
+        Self { message: error.to_string(), is_limit: error.is_limit() }
+    }
+}
+
+/// A payload does not fit its schema. The message has the path of the field.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{message}")]
+pub struct PayloadError {
+    message: String,
+}
+
+impl PayloadError {
+    /// An error with this message.
+    pub fn new(message: impl Into<String>) -> Self {
+        Self { message: message.into() }
+    }
+}
+
+impl From<BudgetExceeded> for PayloadError {
+    fn from(_: BudgetExceeded) -> Self {
+        Self::new("the payload takes too much work for its size")
+    }
+}
+
+impl From<JsonSyntaxError> for PayloadError {
+    fn from(error: JsonSyntaxError) -> Self {
+        Self::new(error.to_string())
+    }
+}
