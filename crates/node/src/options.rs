@@ -237,6 +237,7 @@ fn broker_options(
         internal: cluster.advertise.clone(),
         // Its port is known when it listens.
         admin: None,
+        registry: None,
         node_id: cluster.node_id,
         az: Az(config.node.zone.clone()),
         log_dir: log_dir(store),

@@ -26,6 +26,8 @@ pub struct BrokerOptions {
     pub internal: HostPort,
     /// The address of the node's admin listener, which tools may look up.
     pub admin: Option<SocketAddr>,
+    /// The address of the node's schema registry, which tools may look up.
+    pub registry: Option<SocketAddr>,
     /// The broker's id, as clients see it.
     pub node_id: BrokerId,
     /// The zone it runs in.
@@ -156,6 +158,7 @@ impl Default for BrokerOptions {
             listeners: vec![ListenerOptions::default()],
             internal: HostPort::default(),
             admin: None,
+            registry: None,
             node_id: BrokerId(1),
             az: Az::default(),
             client_zones: ClientZones::default(),

@@ -369,6 +369,13 @@ const OTHER_CONFIGS: &[BrokerConfig] = &[
         "86400000",
         "The time within which deleted, expired and compacted records leave the bucket.",
     ),
+    setting(
+        "ottla.registry.listen",
+        STRING,
+        "registry.listen",
+        |options| options.registry.map(|address| address.to_string()).unwrap_or_default(),
+        "The address of the schema registry; `ottla schema` discovers it here.",
+    ),
     live(
         "ottla.sweep.paused",
         BOOLEAN,
