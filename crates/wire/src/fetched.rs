@@ -135,18 +135,27 @@ pub fn end_of(header: &BatchHeader) -> i64 {
     header.base_offset.saturating_add(i64::from(header.last_offset_delta) + 1)
 }
 
-fn record<'a>(
-    bytes: &'a [u8],
+/// Removes the start of a record. Returns its offset and its timestamp, in a record without content.
+pub(crate) fn record_start(
+    rest: &mut &[u8],
     header: &BatchHeader,
-    headers_max: usize,
-) -> Option<FetchedRecord<'a>> {
-    let (_attributes, mut rest) = bytes.split_first()?;
-    let created = header.base_timestamp.wrapping_add(varint::take_signed(&mut rest)?);
+) -> Option<FetchedRecord<'static>> {
+    let _attributes = rest.split_off_first()?;
+    let created = header.base_timestamp.wrapping_add(varint::take_signed(rest)?);
     let timestamp = match header.timestamp_type() {
         TimestampType::CreateTime => created,
         TimestampType::LogAppendTime => header.max_timestamp,
     };
-    let offset = header.base_offset.checked_add(varint::take_signed(&mut rest)?)?;
+    let offset = header.base_offset.checked_add(varint::take_signed(rest)?)?;
+    Some(FetchedRecord { offset, timestamp, ..FetchedRecord::default() })
+}
+
+pub(crate) fn record<'a>(
+    mut rest: &'a [u8],
+    header: &BatchHeader,
+    headers_max: usize,
+) -> Option<FetchedRecord<'a>> {
+    let FetchedRecord { offset, timestamp, .. } = record_start(&mut rest, header)?;
     let (key, value) = (nullable(&mut rest)?, nullable(&mut rest)?);
     let mut headers = Vec::new();
     for _ in 0..varint::take_signed(&mut rest)? {

@@ -15,7 +15,7 @@
 //! seconds and gigabytes.
 //!
 //! In reading order: [`frame`], [`request`], [`shape`], [`apis`], [`codec`], [`response`], [`fetch_response`], [`share_fetch_response`],
-//! [`batch`], [`batch_error`], [`decompress`], [`compress`], [`records`], [`verify`], [`fetched`], [`otlp`], [`limits`].
+//! [`batch`], [`batch_error`], [`decompress`], [`compress`], [`records`], [`verify`], [`fetched`], [`record_cursor`], [`otlp`], [`limits`].
 
 pub mod apis;
 pub mod batch;
@@ -32,6 +32,7 @@ mod lz4_frame;
 pub mod otlp;
 #[cfg(test)]
 mod packing;
+pub mod record_cursor;
 pub mod records;
 pub mod request;
 pub mod response;

@@ -54,12 +54,23 @@ impl BatchBuilder {
         bytes_max: usize,
     ) -> bool {
         assert!(self.codec.is_none(), "a compressed batch takes no more records");
-        let content_bytes = [record.key, record.value].into_iter().flatten().map(<[u8]>::len);
-        if self.bytes() + content_bytes.sum::<usize>() > bytes_max {
+        let header_bytes = record
+            .headers
+            .iter()
+            .map(|(name, value)| nullable_bytes(Some(name)) + nullable_bytes(*value));
+        let length = 1
+            + signed_bytes(deltas.time_ms)
+            + signed_bytes(deltas.offset)
+            + nullable_bytes(record.key)
+            + nullable_bytes(record.value)
+            + signed_bytes(record.headers.len() as i64)
+            + header_bytes.sum::<usize>();
+        if self.bytes() + signed_bytes(length as i64) + length > bytes_max {
             return false;
         }
-        let before = self.body.len();
         let body = &mut self.body;
+        varint::put_signed(body, length as i64);
+        let start = body.len();
         // Attributes.
         body.push(0);
         varint::put_signed(body, deltas.time_ms);
@@ -71,15 +82,14 @@ impl BatchBuilder {
             put_nullable(Some(name), body);
             put_nullable(*value, body);
         }
-        let mut length = Vec::new();
-        varint::put_signed(&mut length, (body.len() - before) as i64);
-        body.splice(before..before, length);
-        let fits = self.bytes() <= bytes_max;
-        match fits {
-            true => self.count += 1,
-            false => self.body.truncate(before),
-        }
-        fits
+        assert_eq!(body.len() - start, length, "a record has the length that precedes it");
+        self.count += 1;
+        true
+    }
+
+    /// An empty batch with room for records of these bytes.
+    pub fn with_capacity(bytes: usize) -> Self {
+        Self { body: Vec::with_capacity(bytes), ..Self::default() }
     }
 
     /// The length of the batch so far.
@@ -131,6 +141,16 @@ impl BatchBuilder {
         let codec = self.codec.unwrap_or(Compression::None);
         [&header.for_body(codec, &self.body)[..], &self.body].concat().into()
     }
+}
+
+/// The length of a signed varint.
+fn signed_bytes(value: i64) -> usize {
+    let zigzag = ((value << 1) ^ (value >> 63)).cast_unsigned();
+    (zigzag | 1).ilog2() as usize / 7 + 1
+}
+
+fn nullable_bytes(bytes: Option<&[u8]>) -> usize {
+    bytes.map_or(1, |bytes| signed_bytes(bytes.len() as i64) + bytes.len())
 }
 
 fn put_nullable(bytes: Option<&[u8]>, out: &mut Vec<u8>) {
