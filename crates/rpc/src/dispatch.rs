@@ -161,6 +161,10 @@ impl AcceptedConnection {
             Method::Report => self.services.health()?.report(request).await,
             Method::Inspect => self.services.health()?.inspect(request).await,
             Method::Forward => self.services.groups()?.forward(request).await,
+            Method::Instance => match self.services.consumers() {
+                Some(consumers) => consumers.answer(request).await,
+                None => Ok(Bytes::new()),
+            },
             Method::Query => self.services.control()?.query(&peer, request).await,
             Method::Witness => self.services.witness()?.witness(&peer, request).await,
         }

@@ -55,7 +55,7 @@ pub use peers::{Peers, RpcStream};
 pub use relay::relay;
 pub use server::RpcServer;
 pub use services::{
-    BlocksService, ControlService, GroupsService, HealthService, MessageStream, RaftService,
-    ReplyStream, Services, WitnessService,
+    BlocksService, ConsumersService, ControlService, GroupsService, HealthService, MessageStream,
+    RaftService, ReplyStream, Services, WitnessService,
 };
 pub use transport::{NodeStream, NodeTransport, NodeTunnel};

@@ -10,13 +10,14 @@ pub(crate) enum ServiceKind {
     Blocks,
     Health,
     Groups,
+    Consumers,
 }
 
 impl ServiceKind {
     /// Calls and streams at a time on its connection.
     pub const fn calls_max(self) -> u32 {
         match self {
-            Self::Groups => WAITING_CALLS_PER_CONNECTION_MAX,
+            Self::Groups | Self::Consumers => WAITING_CALLS_PER_CONNECTION_MAX,
             _ => CALLS_PER_CONNECTION_MAX,
         }
     }
@@ -98,6 +99,8 @@ methods! {
         Inspect = Health "inspect",
         /// A client's request about a group, for the broker that coordinates it.
         Forward = Groups "forward",
+        /// An HTTP client's request for a consumer instance that the broker may own.
+        Instance = Consumers "instance",
     }
 }
 

@@ -99,6 +99,14 @@ pub trait GroupsService: Send + Sync + 'static {
     async fn forward(&self, request: Bytes) -> Result<Bytes, RpcError>;
 }
 
+/// The consumer instances of this node's REST API, for the HTTP clients of other brokers. A node without it replies
+/// with no bytes, so that callers can tell it from one that is away.
+#[async_trait]
+pub trait ConsumersService: Send + Sync + 'static {
+    /// Answers a request that another broker has received.
+    async fn answer(&self, request: Bytes) -> Result<Bytes, RpcError>;
+}
+
 /// The services that this node offers; cheap to clone. They can be added while the server runs. A call for a
 /// missing one is [`RpcError::Unreachable`].
 #[derive(Clone, Default)]
@@ -112,6 +120,7 @@ struct OfferedServices {
     witness: Option<Arc<dyn WitnessService>>,
     health: Option<Arc<dyn HealthService>>,
     groups: Option<Arc<dyn GroupsService>>,
+    consumers: Option<Arc<dyn ConsumersService>>,
 }
 
 impl Services {
@@ -157,6 +166,15 @@ impl Services {
         self.with(|offered| offered.groups.clone()).ok_or_else(|| missing("groups"))
     }
 
+    /// Offers consumer instances from now on.
+    pub fn offer_consumers(&self, service: Arc<dyn ConsumersService>) {
+        self.with(|offered| offered.consumers = Some(service));
+    }
+
+    pub(crate) fn consumers(&self) -> Option<Arc<dyn ConsumersService>> {
+        self.with(|offered| offered.consumers.clone())
+    }
+
     pub(crate) fn raft(&self) -> Result<Arc<dyn RaftService>, RpcError> {
         self.with(|offered| offered.raft.clone()).ok_or_else(|| missing("Raft"))
     }
@@ -180,15 +198,18 @@ fn missing(service: &str) -> RpcError {
 
 impl fmt::Debug for Services {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.with(|OfferedServices { raft, control, blocks, witness, health, groups }| {
-            f.debug_struct("Services")
-                .field("raft", &raft.is_some())
-                .field("control", &control.is_some())
-                .field("blocks", &blocks.is_some())
-                .field("witness", &witness.is_some())
-                .field("health", &health.is_some())
-                .field("groups", &groups.is_some())
-                .finish()
-        })
+        self.with(
+            |OfferedServices { raft, control, blocks, witness, health, groups, consumers }| {
+                f.debug_struct("Services")
+                    .field("raft", &raft.is_some())
+                    .field("control", &control.is_some())
+                    .field("blocks", &blocks.is_some())
+                    .field("witness", &witness.is_some())
+                    .field("health", &health.is_some())
+                    .field("groups", &groups.is_some())
+                    .field("consumers", &consumers.is_some())
+                    .finish()
+            },
+        )
     }
 }
