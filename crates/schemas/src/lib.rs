@@ -4,16 +4,21 @@
 //! so a reference never causes a request or opens a file. Work is counted in steps of a
 //! [`WorkBudget`], so every broker accepts and refuses the same input.
 
+mod avro;
 mod budget;
 mod error;
 mod format;
+pub mod framing;
 mod incompatibility;
 pub mod json;
 pub mod limits;
 mod payload;
+mod schema;
+mod varint;
 
 pub use budget::{BudgetExceeded, WorkBudget};
 pub use error::{PayloadError, SchemaError};
 pub use format::{ReferencedSchema, SchemaFormat};
 pub use incompatibility::Incompatibility;
 pub use payload::{EncodedPayload, SchemaKey, SchemaPayload};
+pub use schema::Schema;

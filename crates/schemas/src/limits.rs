@@ -30,3 +30,6 @@ pub const INCOMPATIBILITIES_MAX: usize = 100;
 
 /// The characters of a user's value that an error message quotes.
 pub const QUOTED_CHARS_MAX: usize = 80;
+
+/// The message indexes of one Protobuf record: one for each level of nested messages.
+pub const MESSAGE_INDEXES_MAX: usize = 100;
