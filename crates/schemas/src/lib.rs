@@ -13,6 +13,7 @@ mod incompatibility;
 pub mod json;
 pub mod limits;
 mod payload;
+mod protobuf;
 mod schema;
 mod varint;
 

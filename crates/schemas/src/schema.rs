@@ -2,6 +2,7 @@
 
 use crate::avro::AvroSchema;
 use crate::limits::SCHEMA_BYTES_MAX;
+use crate::protobuf::ProtobufSchema;
 use crate::{
     EncodedPayload, Incompatibility, PayloadError, ReferencedSchema, SchemaError, SchemaFormat,
     SchemaPayload, WorkBudget,
@@ -12,6 +13,7 @@ pub struct Schema(ParsedSchema);
 
 enum ParsedSchema {
     Avro(AvroSchema),
+    Protobuf(Box<ProtobufSchema>),
 }
 
 /// Evaluates `$call` with `$schema` bound to the format's own type.
@@ -19,6 +21,7 @@ macro_rules! in_any_format {
     ($parsed:expr, $schema:ident => $call:expr) => {
         match $parsed {
             ParsedSchema::Avro($schema) => $call,
+            ParsedSchema::Protobuf($schema) => $call,
         }
     };
 }
@@ -40,7 +43,7 @@ impl Schema {
         Ok(Self(match format {
             SchemaFormat::Avro => ParsedSchema::Avro(AvroSchema::parse(text, references, budget)?),
             SchemaFormat::Protobuf => {
-                return Err(SchemaError::invalid("PROTOBUF is not supported"));
+                ParsedSchema::Protobuf(Box::new(ProtobufSchema::parse(text, references, budget)?))
             }
             SchemaFormat::Json => return Err(SchemaError::invalid("JSON is not supported")),
         }))
@@ -50,6 +53,7 @@ impl Schema {
     pub fn format(&self) -> SchemaFormat {
         match &self.0 {
             ParsedSchema::Avro(_) => SchemaFormat::Avro,
+            ParsedSchema::Protobuf(_) => SchemaFormat::Protobuf,
         }
     }
 
@@ -66,7 +70,8 @@ impl Schema {
     /// Protobuf's file descriptor in base64, for `format=serialized`.
     pub fn serialized(&self) -> Option<String> {
         match &self.0 {
-            ParsedSchema::Avro(_) => None,
+            ParsedSchema::Protobuf(schema) => Some(schema.serialized()),
+            _ => None,
         }
     }
 
@@ -77,8 +82,12 @@ impl Schema {
     }
 
     /// The name of a record's type in the subjects of the record name strategies.
-    pub fn record_name(&self, _message_indexes: &[u32]) -> Option<String> {
-        self.as_avro()?.record_name().map(str::to_owned)
+    pub fn record_name(&self, message_indexes: &[u32]) -> Option<String> {
+        let name = match &self.0 {
+            ParsedSchema::Avro(schema) => schema.record_name(),
+            ParsedSchema::Protobuf(schema) => schema.record_name(message_indexes),
+        };
+        name.map(str::to_owned)
     }
 
     /// The further checks of a new registration. An import skips them.
@@ -97,8 +106,14 @@ impl Schema {
         writer: &Schema,
         budget: &mut WorkBudget,
     ) -> Result<Vec<Incompatibility>, SchemaError> {
-        if self.format() != writer.format() {
-            return Ok(vec![Incompatibility {
+        match (&self.0, &writer.0) {
+            (ParsedSchema::Avro(reader), ParsedSchema::Avro(writer)) => {
+                reader.incompatibilities(writer, budget)
+            }
+            (ParsedSchema::Protobuf(reader), ParsedSchema::Protobuf(writer)) => {
+                reader.incompatibilities(writer, budget)
+            }
+            _ => Ok(vec![Incompatibility {
                 path: "/".to_owned(),
                 rule: "SCHEMA_TYPE_CHANGED",
                 description: format!(
@@ -106,12 +121,7 @@ impl Schema {
                     self.format(),
                     writer.format()
                 ),
-            }]);
-        }
-        match (&self.0, &writer.0) {
-            (ParsedSchema::Avro(reader), ParsedSchema::Avro(writer)) => {
-                reader.incompatibilities(writer, budget)
-            }
+            }]),
         }
     }
 
@@ -137,6 +147,7 @@ impl Schema {
     fn as_avro(&self) -> Option<&AvroSchema> {
         match &self.0 {
             ParsedSchema::Avro(schema) => Some(schema),
+            _ => None,
         }
     }
 }
