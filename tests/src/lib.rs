@@ -38,6 +38,7 @@ pub mod server;
 pub mod versitygw;
 
 pub mod advice;
+pub mod api_client;
 pub mod codecs;
 pub mod committed;
 pub mod connect;

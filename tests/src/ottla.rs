@@ -123,6 +123,12 @@ impl Ottla {
         self.environment.push((name.to_owned(), value.to_owned()));
     }
 
+    /// The value of an environment variable that the test has set.
+    pub fn variable(&self, name: &str) -> Option<&str> {
+        let found = self.environment.iter().find(|(present, _)| present == name);
+        found.map(|(_, value)| value.as_str())
+    }
+
     /// Removes an environment variable for the next start.
     pub fn remove_env(&mut self, name: &str) {
         self.environment.retain(|(present, _)| present != name);

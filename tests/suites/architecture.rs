@@ -63,8 +63,8 @@ const MAY_USE: &[(&str, &str)] = &[
         "model env telemetry config wire object-io tls sasl client-files rpc control-api \
          authorizer monitor",
     ),
-    ("http-server", "model env telemetry tls sasl authorizer service"),
-    ("registry", "model env telemetry format control-api schemas service http-server"),
+    ("http-server", "model env telemetry tls sasl authorizer storage groups service"),
+    ("registry", "model env telemetry format control-api authorizer schemas service http-server"),
     (
         "rest",
         "model env telemetry rpc control-api groups wire schemas service http-server registry",
@@ -72,12 +72,13 @@ const MAY_USE: &[(&str, &str)] = &[
     (
         "http",
         "model env telemetry rpc control-api control-plane tls sasl authorizer monitor wire \
-         groups service",
+         groups service http-server",
     ),
     (
         "node",
         "model env telemetry config format object-io rpc control-api control-plane format-1 \
-         storage broker http tls sasl authorizer monitor groups service jobs test-kit client",
+         storage broker http tls sasl authorizer monitor groups service jobs test-kit client \
+         http-server registry rest",
     ),
     (
         "operations",
@@ -90,7 +91,8 @@ const MAY_USE: &[(&str, &str)] = &[
     (
         "sim",
         "model env telemetry config format wire object-io sasl control-api storage \
-         control-plane broker node operations simulated-system test-kit archive groups",
+         control-plane broker node operations simulated-system test-kit archive groups \
+         service schemas registry",
     ),
 ];
 

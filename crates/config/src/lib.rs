@@ -59,8 +59,9 @@ pub use notation::units::{ByteSize, parse_duration, parse_size, show_duration};
 pub use reference::reference_markdown;
 pub use settings::{
     Admin, Audiences, Cache, Config, Console, Controller, Fetch, Kafka, KafkaAddressing,
-    KafkaSecurity, Log, LogFormat, Monitoring, NameList, Node, Oauth, ObjectStore, Produce, Rpc,
-    RpcTls, SaslMechanisms, Security, SuperUsers, Sweep, Tls, settings,
+    KafkaSecurity, Log, LogFormat, Monitoring, NameList, Node, Oauth, ObjectStore, Produce,
+    RegistrySettings, RestSettings, Rpc, RpcTls, SaslMechanisms, Security, SuperUsers, Sweep, Tls,
+    settings,
 };
 pub use source::meaning::read_secret;
 pub use text_file::read_text;

@@ -1,1 +1,58 @@
-//! The listener of the HTTP APIs for applications.
+//! The HTTP listener for applications, which the schema registry and the REST API share.
+//!
+//! An API is a [`RouteTable`]: for each operation an [`HttpRoute`] and a handler from an [`HttpRequest`] to a response.
+//! [`HttpServer`] serves it, and hands every handler an authenticated [`HttpCaller`] whose quotas have room.
+//!
+//! # Cancellation
+//!
+//! The future of a handler, and the stream of a response, are dropped when the client leaves or stalls, when its login
+//! ends, and at the end of a drain. Long work selects on [`HttpCaller::until_ended`].
+//!
+//! # Absent knowledge
+//!
+//! This crate knows no settings and no operation of either API. The admin listener has its own connections and limits,
+//! and uses only `hosts`, `credentials` and two functions of `openapi`.
+//!
+//! | Module | Job |
+//! | --- | --- |
+//! | `server`, `roster` | accept, the limit of connections, timeouts and the drain |
+//! | `connection`, `activity` | one connection, and the record of its progress |
+//! | `dispatch` | the way of one request |
+//! | `table`, `route`, `path`, `openapi` | the operations of an API, and their description |
+//! | `request`, `body`, `caller`, `memory` | a request as its handler sees it |
+//! | `gate`, `logins`, `hosts`, `credentials` | origins, hosts and logins |
+//! | `error`, `media`, [`limits`] | error objects, media types and bounds |
+
+mod activity;
+mod body;
+mod caller;
+mod connection;
+mod credentials;
+mod dispatch;
+mod error;
+mod gate;
+mod hosts;
+pub mod limits;
+mod logins;
+mod media;
+mod memory;
+mod openapi;
+mod path;
+mod request;
+mod roster;
+mod route;
+mod server;
+mod table;
+
+pub use body::BodyChunks;
+pub use caller::HttpCaller;
+pub use credentials::{GateRefusal, HttpPeer, HttpTls};
+pub use error::{HttpError, HttpResponse, HttpResult};
+pub use gate::HttpSecurity;
+pub use hosts::AllowedHosts;
+pub use memory::{HttpMemory, HttpReservation};
+pub use openapi::{bound_integers, query_parameters};
+pub use request::{HttpRequest, no_content};
+pub use route::HttpRoute;
+pub use server::{HttpServer, HttpServerParts};
+pub use table::{HttpApi, HttpApiInfo, RouteTable};

@@ -12,6 +12,6 @@ mod admin;
 pub mod limits;
 
 pub use admin::{
-    Admin, AdminLogin, AdminSecurity, AdminTls, AllowedHosts, ApiList, ClientList, LogFilterChange,
-    LogFilterOutcome, NodeList, Phase, Revocation, RevocationOutcome, openapi,
+    Admin, AdminLogin, AdminSecurity, ApiList, ClientList, LogFilterChange, LogFilterOutcome,
+    NodeList, Phase, Revocation, RevocationOutcome, openapi,
 };

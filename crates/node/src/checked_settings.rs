@@ -84,6 +84,10 @@ fn check_listeners(options: &NodeOptions) -> Result<(), OptionsError> {
     listeners.extend(options.operator.admin_listen.map(|listen| (admin, listen)));
     let monitoring = "the monitoring listener (admin.monitoring_listen)".to_owned();
     listeners.extend(options.security.monitoring_listen().map(|listen| (monitoring, listen)));
+    for http in options.operator.http.iter().filter(|http| !http.is_optional) {
+        let name = format!("{} ({}.listen)", http.api.title(), http.api.section());
+        listeners.push((name, http.listen));
+    }
     let is_broker = options.cluster.roles.has(Role::Broker);
     for (index, one) in options.broker.listeners.iter().enumerate().filter(|_| is_broker) {
         let (listen, advertise) = match index {

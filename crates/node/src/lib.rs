@@ -14,6 +14,7 @@
 //! 5. The controller serves other nodes. It may lead since it takes part in elections.
 //! 6. The leader claims the object store; other nodes prove that theirs is the same (`bucket`). It gets a height of this start (`stale_copy`).
 //! 7. The broker claims its id (`node_id`), registers, catches up with the metadata, and opens its listener.
+//!    The schema registry and the REST API follow (`http_listeners`).
 //! 8. The jobs start (`jobs`), and the node is ready.
 //!
 //! A node skips the steps of roles that it does not have. One with all of them is the smallest cluster.
@@ -21,7 +22,7 @@
 //! Settings always give a node its listeners. A program that embeds one can remove each from its [`NodeOptions`], and
 //! use [`Node::service`]. A node changes nothing in its process: no limit, no signal and no log.
 //!
-//! A stop begins with the broker, which drains while the controller still commits for it. The other
+//! A stop begins with those two and the broker, which drains while the controller still commits for it. The other
 //! parts follow, the listeners last.
 //!
 //! # Failure
@@ -39,6 +40,7 @@ mod environment;
 mod fence_check;
 mod find_cluster;
 mod health;
+mod http_listeners;
 mod jobs;
 mod limits;
 mod listener_options;
@@ -71,6 +73,7 @@ pub use cluster_options::ClusterOptions;
 pub use controller::controller_settings;
 pub use environment::{ControllerObserver, NodeEnvironment, Wrapper};
 pub use fence_check::require_fence;
+pub use http_listeners::{HttpApiKind, HttpListenerOptions};
 pub use jobs::{JobOptions, JobSurroundings, StoredKind};
 pub use limits::DRAIN_MAX;
 pub use memory::{MachineMemory, MemoryPlan};

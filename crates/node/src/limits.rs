@@ -67,6 +67,10 @@ const _: () = assert!(open_files_max(STORE_REQUESTS_MAX) <= FILES_KEPT);
 const _: () =
     assert!(open_files_max(ottla_object_io::limits::DIRECTORY_OPEN_FILES_MAX) <= FILES_KEPT);
 
+/// Each HTTP listener for applications gets at most one part in this many of the files for clients. Kafka's listeners
+/// get the rest.
+pub const HTTP_FILES_SHARE: usize = 4;
+
 /// The pause between two looks at the feature level, while a broker cannot declare its offsets retention.
 pub const DECLARATION_PAUSE: Duration = Duration::from_secs(2);
 

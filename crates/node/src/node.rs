@@ -26,6 +26,7 @@ use crate::controller::{
 use crate::environment::{NodeEnvironment, Wrapper};
 use crate::find_cluster::find_cluster;
 use crate::health::{OwnHealth, start_health, start_reporting};
+use crate::http_listeners::{HttpApiKind, HttpListeners};
 use crate::jobs::NodeJobs;
 use crate::limits::{DRAIN_MAX, DRAIN_RESERVE};
 use crate::lone_rpc::{StartRpc, start_rpc_anywhere};
@@ -50,6 +51,7 @@ pub struct Node {
     health: Option<StoppableTask>,
     broker: Option<Broker>,
     declaration: Option<StoppableTask>,
+    http: HttpListeners,
     /// `None` without a canary and without a receiver of metrics.
     reporting: Option<StoppableTask>,
     jobs: Option<NodeJobs>,
@@ -105,6 +107,7 @@ impl Node {
             health: None,
             broker: None,
             declaration: None,
+            http: HttpListeners::default(),
             reporting: None,
             jobs: None,
             metrics,
@@ -132,6 +135,7 @@ impl Node {
         disk: Option<Arc<dyn Disk>>,
         (wrap_store, wrap_control): (Wrapper<dyn Store>, Wrapper<dyn ControlPlane>),
     ) -> Result<(), NodeStartError> {
+        self.http = HttpListeners::reserve(context.options)?;
         let Some(disk) = disk else {
             let listed = &context.options.cluster.controllers;
             self.rpc.join(find_cluster(&self.rpc.peers, listed).await);
@@ -204,6 +208,7 @@ impl Node {
         if let Some(broker) = &self.broker {
             own.set_service(broker.weak_service());
             self.admin.iter().for_each(|admin| admin.set_service(broker.weak_service()));
+            self.http.start(broker.service(), &self.security)?;
         }
         self.reporting = start_reporting(context, &self.rpc, &own);
         if context.options.cluster.roles.has(Role::Compactor) {
@@ -239,6 +244,7 @@ impl Node {
         broker.node_id = self.node_id();
         broker.internal = self.rpc.address.clone();
         broker.admin = self.admin_address();
+        broker.edge.connections_max = self.http.kafka_connections_max(broker.edge.connections_max);
         let author = self.broker.insert(Broker::start(broker, parts).await?).author();
         let retention = options.broker.groups.offsets_retention;
         let declaration =
@@ -270,6 +276,11 @@ impl Node {
     /// The address of the listener for probes and metrics alone; `None` without one.
     pub fn monitoring_address(&self) -> Option<SocketAddr> {
         self.admin.as_ref()?.monitoring_address()
+    }
+
+    /// The address of the schema registry or of the REST API; `None` if it is off.
+    pub fn http_address(&self, api: HttpApiKind) -> Option<SocketAddr> {
+        self.http.address(api)
     }
 
     /// The node's id: with `node.id = auto`, the one that it has chosen.
@@ -307,6 +318,7 @@ impl Node {
             task = if_some(self.health.as_ref().map(StoppableTask::failed)) => NodeEnd::Task(task),
             task = if_some(self.declaration.as_ref().map(StoppableTask::failed)) => NodeEnd::Task(task),
             task = if_some(self.reporting.as_ref().map(StoppableTask::failed)) => NodeEnd::Task(task),
+            task = self.http.failed() => NodeEnd::Task(task),
             task = self.security.failed() => NodeEnd::Task(task),
             task = self.rpc.failed() => NodeEnd::Task(task),
             task = if_some(self.admin.as_ref().map(Admin::failed)) => NodeEnd::Task(task),
@@ -329,6 +341,7 @@ impl Node {
     /// A node that has not started has acknowledged nothing, and has no deadline for its archive.
     async fn stop_parts(self, archive_deadline: Option<Instant>) -> Result<(), IncompleteArchive> {
         self.set_phase(Phase::Draining);
+        self.http.stop().await;
         for task in [self.reporting, self.declaration].into_iter().flatten() {
             task.stop().await;
         }

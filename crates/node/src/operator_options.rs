@@ -1,4 +1,4 @@
-//! The options of all that serves operators: the admin listener, the observer, the canary and the push of metrics.
+//! The options of the HTTP listeners and of monitoring: the observer, the canary and the push of metrics.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -7,6 +7,7 @@ use ottla_config::{Config, Secret};
 use ottla_monitor::observer::ObserverOptions;
 use ottla_monitor::push::{OtlpReceiver, PushReceiver, StatsdReceiver};
 
+use crate::http_listeners::HttpListenerOptions;
 use crate::options_error::{OptionsError, require};
 
 /// The shortest interval of the canary. Each round trip writes an object.
@@ -15,8 +16,10 @@ const CANARY_INTERVAL_MIN: Duration = Duration::from_millis(500);
 /// See the module.
 #[derive(Clone, Debug)]
 pub struct OperatorOptions {
-    /// The address of the admin listener. `None`: the node serves no HTTP.
+    /// The address of the admin listener. `None`: no such listener.
     pub admin_listen: Option<SocketAddr>,
+    /// The listeners of the schema registry and of the REST API.
+    pub http: Vec<HttpListenerOptions>,
     pub(crate) observer: ObserverOptions,
     pub(crate) canary_interval: Option<Duration>,
     pub(crate) receivers: Vec<PushReceiver>,
@@ -45,6 +48,7 @@ impl OperatorOptions {
             .map(|address| StatsdReceiver::new(address, section.statsd_tags));
         Ok(Self {
             admin_listen: Some(config.admin.listen),
+            http: HttpListenerOptions::of(config),
             observer: ObserverOptions {
                 interval: section.interval,
                 stall_time: section.stall_time,

@@ -10,6 +10,7 @@ use ottla_model::{BrokerId, ClusterId, HostPort, TimestampMs};
 use ottla_object_io::{ClaimError, OpenError, StoreError, known_remedy};
 use tokio::task::JoinError;
 
+use crate::http_listeners::HttpApiKind;
 use crate::node_end::NodeEnd;
 use crate::options_error::OptionsError;
 use crate::time_text::utc;
@@ -31,6 +32,20 @@ pub enum NodeStartError {
     /// The listener for probes and metrics cannot bind its address.
     #[error("cannot listen on {address} for monitoring (change admin.monitoring_listen)")]
     MonitoringListen {
+        /// The address.
+        address: SocketAddr,
+        /// The system's error.
+        source: io::Error,
+    },
+    /// The schema registry or the REST API cannot bind its address.
+    #[error(
+        "cannot listen on {address} for {} (choose another address with --{}-listen)",
+        api.title(),
+        api.section()
+    )]
+    HttpListen {
+        /// The API.
+        api: HttpApiKind,
         /// The address.
         address: SocketAddr,
         /// The system's error.

@@ -1,6 +1,7 @@
 //! All settings. A new one needs an entry in its section, its use in `ottla_node::options`, and
 //! `cargo run -p ottla -- docs --write`.
 
+mod http;
 mod kafka;
 mod monitoring;
 mod ports;
@@ -12,6 +13,7 @@ use std::time::Duration;
 
 use ottla_model::GroupMigration;
 
+pub use self::http::{RegistrySettings, RestSettings};
 pub use self::kafka::{Kafka, KafkaAddressing, KafkaSecurity};
 pub use self::monitoring::{Console, Monitoring};
 pub use self::ports::{Admin, NameList, Rpc, RpcTls};
@@ -322,6 +324,8 @@ config! {
     tls: Tls,
     groups: Groups,
     consumer_groups: ConsumerGroups,
+    registry: RegistrySettings,
+    rest: RestSettings,
     rpc: Rpc,
     controller: Controller,
     admin: Admin,

@@ -61,6 +61,8 @@ section! {
         /// Further names that admin requests may have in their `Host` header, comma-separated:
         /// `ottla.example.com,*.ops.example.com`, or `*` for all. IP addresses, private names such
         /// as `*.svc` and `*.local`, and this node's advertised and certified names need no entry.
+        /// Without security, it also applies to `registry.listen` and `rest.listen`: to browsers,
+        /// and on loopback to all clients.
         allowed_hosts: NameList = "";
     }
 }

@@ -18,7 +18,8 @@ use hyper_util::rt::TokioIo;
 use hyper_util::service::TowerToHyperService;
 use ottla_env::delay;
 use ottla_env::net::{Listener, Socket};
-use ottla_tls::{Accepted, Acceptor, PeerCertificate};
+use ottla_http_server::HttpPeer;
+use ottla_tls::Acceptor;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::timeout;
 
@@ -40,11 +41,8 @@ pub(super) enum PortPurpose {
 /// The other end of a connection.
 #[derive(Clone, Debug)]
 pub(super) struct AdminClient {
-    pub address: IpAddr,
+    pub peer: HttpPeer,
     pub port: PortPurpose,
-    pub is_encrypted: bool,
-    /// Its certificate, with a verified chain.
-    pub certificate: Option<Arc<PeerCertificate>>,
 }
 
 /// The parts that the connections of a port share.
@@ -91,15 +89,9 @@ impl AdminPort {
 
     /// Answers one request.
     async fn answer(&self, socket: Socket, address: IpAddr) -> Result<(), String> {
-        let accepted = match &self.acceptor {
-            Some(acceptor) => acceptor.accept_or_plain(socket, address).await,
-            None => Ok(Accepted::Plain(socket)),
-        };
-        let (socket, is_encrypted, certificate) = match accepted.map_err(|e| e.to_string())? {
-            Accepted::Tls(secured) => (secured.socket, true, secured.peer),
-            Accepted::Plain(socket) => (socket, false, None),
-        };
-        let client = AdminClient { address, port: self.purpose, is_encrypted, certificate };
+        let accepted = HttpPeer::accept(self.acceptor.as_ref(), socket, address).await;
+        let (socket, peer) = accepted.map_err(|error| error.to_string())?;
+        let client = AdminClient { peer, port: self.purpose };
         let routes = TowerToHyperService::new(self.router.clone());
         let service = service_fn(move |mut request: Request<Incoming>| {
             request.extensions_mut().insert(client.clone());

@@ -10,18 +10,16 @@ use axum::http::{HeaderMap, StatusCode, header};
 use ottla_authorizer::{AuditEntry, Authorizer, AuthorizerOptions, Requester};
 use ottla_control_api::names::NameScopes;
 use ottla_env::delay;
+use ottla_http_server::{AllowedHosts, GateRefusal, HttpPeer, HttpTls};
 use ottla_model::{AclOperation, AclResource, Principal, ResourceType};
 use ottla_monitor::health::Finding;
 use ottla_rpc::is_same_holder;
 use ottla_sasl::limits::FAILURE_DELAY;
 use ottla_sasl::{Authenticator, LoginError};
 use ottla_telemetry::Metrics;
-use ottla_tls::{
-    AcceptOptions, Acceptor, Certificates, ClientAuth, PeerCertificate, PeerUsage, PrincipalRules,
-};
+use ottla_tls::{Acceptor, PeerCertificate};
 
 use super::connections::{AdminClient, PortPurpose};
-use super::hosts::{AllowedHosts, is_cross_site};
 use super::sessions::{ConsoleSessions, token_of};
 use super::user::AdminUser;
 use super::{COMMAND_HEADER, HttpRefusal, LOG_TARGET};
@@ -32,7 +30,9 @@ pub struct AdminSecurity {
     /// The scopes of names. A user with one sees no text that may have a name of another.
     pub names: NameScopes,
     /// `None`: no HTTPS.
-    pub tls: Option<AdminTls>,
+    pub tls: Option<HttpTls>,
+    /// Whether the holder of this node's certificate is a super user. Only if it opens the RPC port too.
+    pub trusts_own_certificate: bool,
     /// `None`: requests need no credential.
     pub login: Option<AdminLogin>,
     /// The names of this node.
@@ -43,19 +43,6 @@ pub struct AdminSecurity {
     pub exposes_names: bool,
     /// Whether the console, and the operations on records and offsets, are served.
     pub has_console: bool,
-}
-
-/// HTTPS, and client certificates as credentials.
-#[derive(Clone)]
-pub struct AdminTls {
-    /// The node's certificate, and the authorities of clients.
-    pub certificates: Arc<Certificates>,
-    /// The bounds of handshakes.
-    pub accept: AcceptOptions,
-    /// The principals of certificates.
-    pub rules: PrincipalRules,
-    /// Whether the holder of this node's certificate is a super user. Only if it opens the RPC port too.
-    pub trusts_own_certificate: bool,
 }
 
 /// Users and their rights.
@@ -96,7 +83,7 @@ impl<'a> AdminRequest<'a> {
         Requester {
             principal: &user.principal,
             groups: user.groups(),
-            host: self.client.address,
+            host: self.client.peer.address,
             client_id: "",
             listener: "admin",
             request: self.line,
@@ -126,15 +113,8 @@ impl AdminGate {
 
     /// The handshakes of one port, if the node has a certificate.
     pub fn acceptor(&self, purpose: PortPurpose, metrics: &Arc<Metrics>) -> Option<Acceptor> {
-        let AdminTls { certificates, accept, .. } = self.security.tls.as_ref()?;
-        let asks = purpose == PortPurpose::Admin
-            && self.security.login.is_some()
-            && certificates.has_authorities();
-        let client_auth = if asks { ClientAuth::Requested } else { ClientAuth::None };
-        // A node's own certificate may lack clientAuth. `holder_of` checks the usage of others.
-        let usage = PeerUsage::Either;
-        let options = AcceptOptions { client_auth, usage, alpn: &["http/1.1"], ..accept.clone() };
-        Some(Acceptor::new(Arc::clone(certificates), options, Arc::clone(metrics)))
+        let has_logins = purpose == PortPurpose::Admin && self.security.login.is_some();
+        Some(self.security.tls.as_ref()?.acceptor(has_logins, metrics))
     }
 
     /// Admits a request. The caller finishes the entry with the outcome.
@@ -150,8 +130,7 @@ impl AdminGate {
 
     /// Refuses a request that a page of another site has caused.
     pub fn check_origin(&self, request: AdminRequest<'_>) -> Result<(), HttpRefusal> {
-        let checked = self.check_browser(request.headers);
-        checked.map_err(|(reason, text)| self.deny(request, reason, (StatusCode::FORBIDDEN, text)))
+        self.check_browser(request.headers).map_err(|refusal| self.refuse(request, refusal))
     }
 
     /// Refuses a credential that has crossed a network without the encryption that this node offers.
@@ -159,12 +138,11 @@ impl AdminGate {
         if !self.needs_https(request.client) {
             return Ok(());
         }
-        let text = "this node accepts credentials only over HTTPS: use https:// on this port\n";
-        Err(self.deny(request, "credential_without_tls", (StatusCode::FORBIDDEN, text.to_owned())))
+        Err(self.refuse(request, GateRefusal::without_tls()))
     }
 
     pub fn needs_https(&self, client: &AdminClient) -> bool {
-        self.security.tls.is_some() && !client.is_encrypted && !client.address.is_loopback()
+        self.security.tls.is_some() && client.peer.is_exposed()
     }
 
     /// The first half of [`admit`](Self::admit): the user of a request.
@@ -239,7 +217,7 @@ impl AdminGate {
         let Some(login) = &self.security.login else {
             return !self.is_scoped(&AdminUser::anonymous());
         };
-        if !headers.contains_key(header::AUTHORIZATION) && client.certificate.is_none() {
+        if !headers.contains_key(header::AUTHORIZATION) && client.peer.certificate.is_none() {
             return false;
         }
         let request = AdminRequest { client, headers, line: "GET /metrics" };
@@ -253,15 +231,8 @@ impl AdminGate {
         user.is_node || login.authorizer.as_ref().is_none_or(may_describe)
     }
 
-    /// The error has the reason for the audit log, and the text for the client.
-    fn check_browser(&self, headers: &HeaderMap) -> Result<(), (&'static str, String)> {
-        let own = self.security.tls.as_ref().and_then(|tls| tls.certificates.own());
-        let is_certified = |host: &str| own.as_ref().is_some_and(|own| own.is_valid_for(host));
-        self.security.hosts.check(headers, is_certified).map_err(|text| ("unknown_host", text))?;
-        if is_cross_site(headers) {
-            return Err(("cross_site", "pages of other sites cannot use this port\n".to_owned()));
-        }
-        Ok(())
+    fn check_browser(&self, headers: &HeaderMap) -> Result<(), GateRefusal> {
+        self.security.hosts.check_browser(headers, self.security.tls.as_ref())
     }
 
     async fn authenticate(
@@ -269,18 +240,13 @@ impl AdminGate {
         login: &AdminLogin,
         request: AdminRequest<'_>,
     ) -> Result<AdminUser, HttpRefusal> {
-        let AdminClient { address, certificate, .. } = request.client;
-        let refuse = |status, reason, text: &str| {
-            Err(self.deny(request, reason, (status, format!("{text}\n"))))
-        };
+        let HttpPeer { address, certificate, .. } = &request.client.peer;
+        let refuse = |refusal| Err(self.refuse(request, refusal));
         let Some(credential) = request.headers.get(header::AUTHORIZATION) else {
             let Some(certificate) = certificate else {
-                let text = "this request needs a credential: a user and a password (such as \
-                            security.bootstrap_user), a bearer token, or a client certificate";
-                return refuse(StatusCode::UNAUTHORIZED, "no_credential", text);
+                return refuse(GateRefusal::no_credential());
             };
-            let text = "this certificate is no client's, or tls.principal_mapping_rules has no rule for it";
-            let unmapped = || refuse(StatusCode::UNAUTHORIZED, "invalid_credential", text);
+            let unmapped = || refuse(GateRefusal::unmapped_certificate());
             return self.holder_of(login, certificate).map_or_else(unmapped, Ok);
         };
         self.check_encryption(request)?;
@@ -294,18 +260,14 @@ impl AdminGate {
         };
         match checked {
             Ok(login) => Ok(AdminUser { session, ..login.into() }),
-            Err(LoginError::Unavailable(reason)) => {
-                let text = format!("this node cannot check the credential: {reason}\n");
-                Err((StatusCode::SERVICE_UNAVAILABLE, text))
-            }
+            Err(error @ LoginError::Unavailable(_)) => refuse(GateRefusal::of_login(&error)),
             Err(_) if session.is_some() => {
                 let text = "this session has ended, or belongs to another node; log in again";
-                refuse(StatusCode::UNAUTHORIZED, "invalid_credential", text)
+                refuse(GateRefusal::invalid_credential(text))
             }
             Err(error) => {
                 tracing::info!(target: LOG_TARGET, client = %address, %error, "a login failed");
-                let refusal =
-                    refuse(StatusCode::UNAUTHORIZED, "invalid_credential", "invalid credentials");
+                let refusal = refuse(GateRefusal::of_login(&error));
                 delay(FAILURE_DELAY).await;
                 refusal
             }
@@ -313,15 +275,12 @@ impl AdminGate {
     }
 
     fn holder_of(&self, users: &AdminLogin, certificate: &PeerCertificate) -> Option<AdminUser> {
-        let AdminTls { certificates, rules, trusts_own_certificate, .. } =
-            self.security.tls.as_ref()?;
-        let own = certificates.own().filter(|_| *trusts_own_certificate);
+        let tls = self.security.tls.as_ref()?;
+        let own = tls.certificates.own().filter(|_| self.security.trusts_own_certificate);
         let is_node = own.is_some_and(|own| is_same_holder(&own, certificate));
         let principal = match is_node {
             true => Principal::user(certificate.subject()),
-            false => {
-                rules.principal(certificate.subject()).filter(|_| certificate.may_be_client())?
-            }
+            false => tls.principal_of(certificate)?,
         };
         Some(AdminUser { is_node, ..users.authenticator.login_by_certificate(principal).into() })
     }
@@ -362,6 +321,14 @@ impl AdminGate {
             ),
         };
         Err((status, reason + "\n"))
+    }
+
+    fn refuse(&self, request: AdminRequest<'_>, refusal: GateRefusal) -> HttpRefusal {
+        let answer = (refusal.status, refusal.text + "\n");
+        match refusal.reason {
+            Some(reason) => self.deny(request, reason, answer),
+            None => answer,
+        }
     }
 
     /// Audits the refusal of a client that has not authenticated.

@@ -7,7 +7,7 @@
 //! | --- | --- |
 //! | `connections` | bounded connections, with HTTP and HTTPS on one port |
 //! | `routes` | the table of all routes, each with the right that it needs |
-//! | `gate`, `hosts`, `user` | the checks of a request: host, origin, credential and right |
+//! | `gate`, `user` | the checks of a request: host, origin, credential and right |
 //! | `handlers`, `tunnel` | the answers |
 //! | `api`, `console`, `sessions` | the JSON API under `/v1`, the files of the console, and its logins |
 
@@ -16,7 +16,6 @@ mod connections;
 mod console;
 mod gate;
 mod handlers;
-mod hosts;
 mod routes;
 mod sessions;
 #[cfg(test)]
@@ -47,8 +46,7 @@ pub use self::api::{
     ApiList, ClientList, LogFilterChange, LogFilterOutcome, NodeList, Revocation,
     RevocationOutcome, openapi,
 };
-pub use self::gate::{AdminLogin, AdminSecurity, AdminTls};
-pub use self::hosts::AllowedHosts;
+pub use self::gate::{AdminLogin, AdminSecurity};
 
 /// The name by which `log.filter` selects these lines.
 const LOG_TARGET: &str = "ottla::admin";

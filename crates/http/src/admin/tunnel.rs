@@ -63,10 +63,10 @@ impl OpenTunnel {
     async fn carry(self, vital: VitalTasks) {
         let Self { command, controller, gate, client, user, room: _room } = self;
         let Ok(command) = command.await else { return };
-        let operator = Operator { principal: user.principal.clone(), address: client.address };
+        let operator = Operator { principal: user.principal.clone(), address: client.peer.address };
         let ended = tokio::select! {
             biased;
-            () = gate.until_ended(&user, client.certificate.as_deref()) => Err("its credential has ended".to_owned()),
+            () = gate.until_ended(&user, client.peer.certificate.as_deref()) => Err("its credential has ended".to_owned()),
             ended = Box::pin(relay(TokioIo::new(command), controller, &operator, vital)) => ended,
         };
         tracing::debug!(target: LOG_TARGET, ?ended, "a tunnel has closed");

@@ -21,6 +21,7 @@ use ottla_storage::limits::{
     CACHE_BYTES_DEFAULT, PRODUCE_BYTES, fetch_blocks_bytes, merge_bytes, other_blocks_bytes,
 };
 
+use crate::http_listeners::HttpListenerOptions;
 use crate::limits::{
     ALLOCATOR_SHARE, CACHE_BYTES_MIN, CACHE_SHARE, CONTROLLER_RESERVE_BYTES, PROCESS_RESERVE_BYTES,
 };
@@ -44,6 +45,7 @@ pub struct MemoryPlan {
     is_compactor: bool,
     is_controller: bool,
     has_tls: bool,
+    http_listeners: usize,
     /// The scale of all bounds that are not set.
     pub scale: MemoryScale,
 }
@@ -65,6 +67,7 @@ impl MemoryPlan {
             is_broker: config.node.roles.has(Role::Broker),
             is_compactor: config.node.roles.has(Role::Compactor),
             has_tls: config.tls.certificate_file.is_some(),
+            http_listeners: HttpListenerOptions::of(config).len(),
             is_controller: config.node.roles.has(Role::Controller),
             scale: MemoryScale::SMALLEST,
         };
@@ -127,7 +130,8 @@ impl MemoryPlan {
         let others = request_budgets_bytes(scale)
             + group_budgets_bytes(scale)
             + other_blocks_bytes(scale)
-            + CONNECTIONS.at(scale) * (SMALL_FRAME_BYTES + of_tls);
+            + CONNECTIONS.at(scale) * (SMALL_FRAME_BYTES + of_tls)
+            + ottla_http_server::limits::memory_bytes(scale, self.http_listeners, of_tls);
         self.load_bytes(scale) + if self.is_broker { others as u64 } else { 0 }
     }
 

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use ottla_config::{Config, Console, Secret};
-use ottla_http::AllowedHosts;
+use ottla_http_server::AllowedHosts;
 use ottla_sasl::OidcClient;
 use ottla_service::ListenerOptions;
 

@@ -28,7 +28,8 @@ use ottla_control_api::names::NameScopes;
 use ottla_control_api::remote::ControlPlaneService;
 use ottla_control_api::security::SecurityStore;
 use ottla_env::{Clock, Random, StoppableTask};
-use ottla_http::{AdminLogin, AdminSecurity, AdminTls};
+use ottla_http::{AdminLogin, AdminSecurity};
+use ottla_http_server::{AllowedHosts, HttpSecurity, HttpTls};
 use ottla_model::Principal;
 use ottla_monitor::health::Finding;
 use ottla_rpc::{ControlService, NodeTransport};
@@ -42,6 +43,7 @@ use self::rpc_port::NodeTlsOptions;
 use self::sasl::SaslSettings;
 use self::tls::TlsOptions;
 use crate::cluster_options::ClusterOptions;
+use crate::http_listeners::HttpListenerOptions;
 use crate::options::NodeOptions;
 use crate::options_error::OptionsError;
 
@@ -202,12 +204,12 @@ impl NodeSecurity {
         });
         let admin = AdminSecurity {
             names: options.names.clone(),
-            tls: tls.clone().map(|(tls, certificates)| AdminTls {
+            tls: tls.clone().map(|(tls, certificates)| HttpTls {
                 certificates,
                 accept: tls.accept_options("admin"),
                 rules: tls.rules.clone(),
-                trusts_own_certificate: options.admin.trusts_own_certificate,
             }),
+            trusts_own_certificate: options.admin.trusts_own_certificate,
             login,
             hosts: options.admin.hosts.clone(),
             is_audited: options.is_on,
@@ -224,6 +226,19 @@ impl NodeSecurity {
         }
         let transport = for_nodes.map_or(NodeTransport::Plaintext, NodeTransport::Tls);
         Ok(Self { broker, admin, transport, warnings, tasks })
+    }
+
+    /// The protections of the schema registry or of the REST API. With any security they need a credential, whatever
+    /// `admin.authentication` says: they reach all that a Kafka listener does.
+    pub fn for_applications(&self, listener: &HttpListenerOptions) -> HttpSecurity {
+        let mut tls = self.admin.tls.clone();
+        tls.iter_mut().for_each(|tls| tls.accept.port = listener.api.section());
+        let names = self.admin.hosts.names.clone();
+        HttpSecurity {
+            tls,
+            authenticator: self.broker.authenticator.clone(),
+            hosts: AllowedHosts { names, exempts_programs: !is_local(listener.listen) },
+        }
     }
 
     /// Loads the users, ACLs and quotas, and keeps them current.

@@ -11,6 +11,7 @@ use ottla_rpc::NodeTlsMode;
 use ottla_tls::Certificates;
 
 use super::is_local;
+use crate::http_listeners::HttpApiKind;
 use crate::limits::{CERTIFICATE_WARNING_MAX, CERTIFICATE_WARNING_SHARE};
 use crate::options::NodeOptions;
 use crate::time_text::utc;
@@ -57,6 +58,14 @@ pub(super) fn unsecured_listeners(options: &NodeOptions) -> Vec<Finding> {
     };
     if let Some(remedy) = remedy {
         warn("the RPC listener", options.cluster.listen, "control the cluster", remedy);
+    }
+    for http in options.operator.http.iter().filter(|_| !security.is_on) {
+        let risk = match http.api {
+            HttpApiKind::Registry => "register and delete schemas",
+            HttpApiKind::Rest => "read, write and delete topics",
+        };
+        let remedy = "set security.bootstrap_user, tls.certificate_file and tls.key_file";
+        warn(http.api.title(), http.listen, risk, remedy);
     }
     if let Some(listen) = options.operator.admin_listen.filter(|_| !security.admin.needs_credential)
     {

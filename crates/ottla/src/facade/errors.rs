@@ -22,6 +22,7 @@ pub fn of_start(error: NodeStartError) -> Error {
     match error {
         NodeStartError::AdminListen { source, .. }
         | NodeStartError::MonitoringListen { source, .. }
+        | NodeStartError::HttpListen { source, .. }
         | NodeStartError::RpcListen { source, .. } => Error::new(source).context(context),
         NodeStartError::ReadMarker(cause) | NodeStartError::FenceProbe { source: cause, .. } => {
             Error::new(cause).context(context)

@@ -105,6 +105,8 @@ impl NodeOptions {
 
     pub(super) fn into_inner(mut self) -> ottla_node::NodeOptions {
         self.write.operator.admin_listen = Some(self.admin_listen);
+        // An embedded node opens only the ports that its options show.
+        self.write.operator.http.clear();
         ottla_node::NodeOptions {
             cluster: self.cluster,
             has_rpc_listener: true,

@@ -14,11 +14,15 @@ pub struct Banner<'a> {
     pub kafka: Option<HostPort>,
     /// The protocol at that address.
     pub protocol: SecurityProtocol,
+    /// The address of the schema registry.
+    pub registry: Option<SocketAddr>,
+    /// The address of the REST API.
+    pub rest: Option<SocketAddr>,
     /// The address of the admin listener.
     pub admin: Option<SocketAddr>,
-    /// Whether it speaks HTTPS.
+    /// Whether these three speak HTTPS.
     pub has_https: bool,
-    /// Whether it serves the console.
+    /// Whether the admin listener serves the console.
     pub has_console: bool,
     /// The address of the listener for probes and metrics alone.
     pub monitoring: Option<SocketAddr>,
@@ -47,6 +51,10 @@ impl Banner<'_> {
             let protocol = if is_open { String::new() } else { format!("  ({})", self.protocol) };
             line("Kafka clients", format!("{kafka}{protocol}"));
         }
+        let scheme = if self.has_https { "https" } else { "http" };
+        for (name, address) in [("Schema registry", self.registry), ("REST API", self.rest)] {
+            address.inspect(|address| line(name, format!("{scheme}://{address}")));
+        }
         if let Some(admin) = admin {
             let https = if self.has_https { "; also https" } else { "" };
             line("Admin", format!("http://{admin}  (/livez /readyz /metrics{https})"));
@@ -55,10 +63,7 @@ impl Banner<'_> {
             if admin.ip().is_unspecified() {
                 admin.set_ip(Ipv4Addr::LOCALHOST.into());
             }
-            line(
-                "Console",
-                format!("{}://{admin}/", if self.has_https { "https" } else { "http" }),
-            );
+            line("Console", format!("{scheme}://{admin}/"));
         }
         if let Some(monitoring) = self.monitoring {
             line("Monitoring", format!("http://{monitoring}"));

@@ -12,7 +12,8 @@ use banner::Banner;
 use ottla_client::failure::Failure;
 use ottla_config::{LoadedConfig, LogFormat, Role};
 use ottla_node::{
-    CheckedSettings, DRAIN_MAX, MachineMemory, Node, NodeEnd, NodeEnvironment, NodeOptions,
+    CheckedSettings, DRAIN_MAX, HttpApiKind, MachineMemory, Node, NodeEnd, NodeEnvironment,
+    NodeOptions,
 };
 use ottla_operations::record_start;
 use ottla_telemetry::logs;
@@ -128,6 +129,8 @@ fn banner<'a>(node: &Node, options: &'a NodeOptions) -> Banner<'a> {
     Banner {
         kafka,
         protocol: options.broker.listeners[0].protocol,
+        registry: node.http_address(HttpApiKind::Registry),
+        rest: node.http_address(HttpApiKind::Rest),
         admin: node.admin_address(),
         has_https: options.security.has_https(),
         has_console: options.security.has_console(),

@@ -16,7 +16,8 @@ group! {
         /// fetch_passes (fetches of many partitions while they collect records), fetch_sessions
         /// (partitions in fetch sessions), answers (large responses that clients have not read
         /// yet), groups (consumer groups and their members), group_requests (requests queued for
-        /// their group, and offset commits until answered), connections (socket read buffers). The
+        /// their group, and offset commits until answered), connections (socket read buffers),
+        /// http_bodies (HTTP requests), http_answers (large HTTP responses not read yet). The
         /// sizes of state and view are estimated from their entry counts. Resident memory beyond
         /// the sum is not attributed to an owner.
         bytes: GaugeVec<1> = "ottla_memory_bytes", labels ["owner"];

@@ -21,6 +21,7 @@ mod define;
 mod fault;
 mod fetch;
 mod handle;
+mod http;
 mod inline;
 mod jobs;
 mod kafka;
@@ -49,6 +50,7 @@ pub use handle::{
     Counter, CounterVec, FloatGaugeVec, Gauge, GaugeVec, Histogram, HistogramVec, RatioGauge,
     SecondsCounter,
 };
+pub use http::HttpMetrics;
 pub use inline::InlineMetrics;
 pub use jobs::JobMetrics;
 pub use kafka::KafkaMetrics;
@@ -111,6 +113,7 @@ pub struct Metrics {
 /// The parts that the library does not show as fields.
 #[derive(Debug)]
 struct PrivateMetrics {
+    http: HttpMetrics,
     inline: InlineMetrics,
     jobs: JobMetrics,
     security: SecurityMetrics,
@@ -140,6 +143,7 @@ impl Metrics {
             zone: ZoneMetrics::register(&registry),
             faults: Faults::new(FaultMetrics::register(&registry).active),
             rest: PrivateMetrics {
+                http: HttpMetrics::register(&registry),
                 inline: InlineMetrics::register(&registry),
                 jobs: JobMetrics::register(&registry),
                 security: SecurityMetrics::register(&registry),
@@ -149,6 +153,11 @@ impl Metrics {
                 registry,
             },
         })
+    }
+
+    /// The listeners of the schema registry and of the REST API.
+    pub fn http(&self) -> &HttpMetrics {
+        &self.rest.http
     }
 
     /// Share groups.
@@ -205,6 +214,7 @@ impl Metrics {
             RpcMetrics::inventory(),
             StateMetrics::inventory(),
             KafkaMetrics::inventory(),
+            HttpMetrics::inventory(),
             ClientMetrics::inventory(),
             MemoryMetrics::inventory(),
             MergeMetrics::inventory(),

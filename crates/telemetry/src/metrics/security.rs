@@ -11,7 +11,7 @@ group! {
         certificate_not_after: GaugeVec<1> = "ottla_tls_certificate_not_after_timestamp_seconds", labels ["certificate"];
         /// Changes of certificate files, by outcome: ok, or failed (the previous files stay in use).
         reloads: CounterVec<1> = "ottla_tls_reloads_total", labels ["outcome"];
-        /// TLS handshakes of accepted connections, by port (kafka, rpc, admin) and outcome.
+        /// TLS handshakes of accepted connections, by port (kafka, rpc, admin, registry, rest) and outcome.
         handshakes: CounterVec<2> = "ottla_tls_handshakes_total", labels ["port", "outcome"];
         /// Checks of a password or token, by mechanism and outcome.
         authentications: CounterVec<2> = "ottla_authentications_total", labels ["mechanism", "outcome"];

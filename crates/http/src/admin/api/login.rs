@@ -105,7 +105,7 @@ pub(super) async fn finish_oidc(call: &ApiCall, input: OidcCode) -> ApiResult<Se
         verifier: &input.verifier,
         redirect_uri: &input.redirect_uri,
     };
-    let login = client.redeem(authenticator, code, call.client.address).await;
+    let login = client.redeem(authenticator, code, call.client.peer.address).await;
     let login = login.map_err(|error| {
         let ApiError { status, message, .. } = failed(error);
         gate.deny(call.request(), "invalid_credential", (status, message))

@@ -122,7 +122,7 @@ async fn run(
         ApiRight::Session(_) => entry,
         _ => entry.with("input", String::from_utf8_lossy(&input)),
     };
-    let ended = call.shared.gate.until_ended(&call.user, call.client.certificate.as_deref());
+    let ended = call.shared.gate.until_ended(&call.user, call.client.peer.certificate.as_deref());
     let result = tokio::select! {
         biased;
         () = ended, if head.method == Method::GET => {
@@ -174,7 +174,7 @@ impl ApiCall {
             .iter()
             .any(|name| self.headers.contains_key(*name));
         self.shared.gate.security.login.is_none()
-            && (is_proxied || !self.client.address.is_loopback())
+            && (is_proxied || !self.client.peer.address.is_loopback())
     }
 
     /// Runs the operation. One of the service layer waits for its user's quotas first, and then for a turn.
@@ -197,7 +197,7 @@ impl ApiCall {
     }
 
     fn key(&self) -> ClientKey {
-        ClientKey::of_address(self.client.address).with_principal(&self.user.principal)
+        ClientKey::of_address(self.client.peer.address).with_principal(&self.user.principal)
     }
 
     async fn reporter(&self) -> ApiResult<&ClusterReporter> {
@@ -210,7 +210,7 @@ impl ApiCall {
         let service = service.ok_or_else(|| {
             "no broker runs on this node; use the admin port of a broker".to_owned()
         })?;
-        let address = SocketAddr::new(self.client.address, 0);
+        let address = SocketAddr::new(self.client.peer.address, 0);
         let mut caller =
             service.local_caller(self.user.principal.clone(), address, "ottla-console");
         caller.api = self.operation.line;

@@ -1,9 +1,9 @@
 //! The OpenAPI description, from the table of operations and the types of their functions.
 
+use ottla_http_server::{bound_integers, query_parameters};
 use schemars::Schema;
 use schemars::generate::SchemaSettings;
-use schemars::transform::{RecursiveTransform, Transform as _};
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use super::table::{ApiOperation, ApiRight, NoFields, OPERATIONS};
 use super::{ApiCall, ApiError, ApiResult, COMMAND_HEADER};
@@ -51,18 +51,11 @@ pub fn openapi() -> Value {
     })
 }
 
-/// OpenAPI has no formats for unsigned integers, so their ranges are spelled out.
-fn bound_unsigned(schema: &mut Schema) {
-    if schema.get("format").and_then(Value::as_str).is_some_and(|format| format.starts_with("uint"))
-    {
-        schema.ensure_object().entry("maximum").or_insert(u64::MAX.into());
-    }
-}
-
 fn described(operation: &ApiOperation, [mut input, output]: [Schema; 2]) -> Value {
-    RecursiveTransform(bound_unsigned).transform(&mut input);
+    bound_integers(&mut input);
     let error = json!({"$ref": "#/components/responses/Error"});
-    let mut parameters = if operation.has_body() { Vec::new() } else { query(input.as_value()) };
+    let mut parameters =
+        if operation.has_body() { Vec::new() } else { query_parameters(input.as_value()) };
     if operation.has_header() {
         parameters.push(json!({"name": COMMAND_HEADER, "in": "header", "required": true, "schema": {"type": "string"}}));
     }
@@ -79,20 +72,6 @@ fn described(operation: &ApiOperation, [mut input, output]: [Schema; 2]) -> Valu
         described["security"] = json!([]);
     }
     described
-}
-
-fn query(input: &Value) -> Vec<Value> {
-    let parameter = |(name, schema): (&String, &Value)| {
-        let mut schema: Map<String, Value> = schema.as_object().cloned().unwrap_or_default();
-        // A query has no null.
-        if let Some(kind) = schema.get_mut("type").filter(|kind| kind.is_array()) {
-            *kind = kind[0].take();
-        }
-        let is_required =
-            input["required"].as_array().is_some_and(|all| all.iter().any(|one| one == name));
-        json!({"name": name, "in": "query", "required": is_required, "description": schema.remove("description"), "schema": schema})
-    };
-    input["properties"].as_object().into_iter().flatten().map(parameter).collect()
 }
 
 fn content(schema: &Schema) -> Value {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use ottla_authorizer::{Authorizer, AuthorizerOptions};
 use ottla_env::{Clock, net};
+use ottla_http_server::{AllowedHosts, HttpPeer, HttpTls};
 use ottla_model::admin_port::realm_of;
 use ottla_model::{
     AclBinding, AclOperation, AclPermission, AclResource, ClientKey, PatternType, Principal,
@@ -74,16 +75,16 @@ impl SecuredAdmin {
             oidc: None,
             authorizer: Some(Arc::new(Authorizer::fixed(options, acls.map(on_cluster), &metrics))),
         };
-        let tls = AdminTls {
+        let tls = HttpTls {
             certificates: authority.with(&own),
             accept: AcceptOptions::new("admin"),
             rules: PrincipalRules::default(),
-            trusts_own_certificate: true,
         };
         let (tls, login, hosts) = (Some(tls), Some(login), AllowedHosts::default());
         let security = AdminSecurity {
             names: Default::default(),
             tls,
+            trusts_own_certificate: true,
             login,
             hosts,
             is_audited: true,
@@ -248,8 +249,8 @@ async fn a_password_from_another_machine_needs_https() {
     let headers = [(axum::http::header::AUTHORIZATION, basic("right").parse().unwrap())];
     let (headers, address) = (headers.into_iter().collect(), IpAddr::from([10, 0, 0, 9]));
     for is_encrypted in [false, true] {
-        let client =
-            AdminClient { address, port: PortPurpose::Admin, is_encrypted, certificate: None };
+        let peer = HttpPeer { address, is_encrypted, certificate: None };
+        let client = AdminClient { peer, port: PortPurpose::Admin };
         let request = AdminRequest { client: &client, headers: &headers, line: "GET /cluster" };
         assert_eq!(gate.admit(request, AdminRight::Describe).await.is_ok(), is_encrypted);
     }
@@ -261,11 +262,11 @@ async fn the_certificate_for_clients_opens_no_tunnel_to_a_stricter_rpc_port() {
     headers.insert(COMMAND_HEADER, axum::http::HeaderValue::from_static("1"));
     for is_trusted in [true, false] {
         let mut security = SecuredAdmin::start().security;
-        let tls = security.tls.as_mut().unwrap();
-        tls.trusts_own_certificate = is_trusted;
+        security.trusts_own_certificate = is_trusted;
+        let tls = security.tls.as_ref().unwrap();
         let (address, certificate) = (IpAddr::from([10, 0, 0, 9]), tls.certificates.own());
-        let client =
-            AdminClient { address, port: PortPurpose::Admin, is_encrypted: true, certificate };
+        let peer = HttpPeer { address, is_encrypted: true, certificate };
+        let client = AdminClient { peer, port: PortPurpose::Admin };
         let request = AdminRequest { client: &client, headers: &headers, line: "POST /tunnel/a:1" };
         let gate = AdminGate::new(security, &Metrics::new());
         assert_eq!(

@@ -8,6 +8,8 @@ use std::net::IpAddr;
 
 use axum::http::{HeaderMap, header};
 
+use crate::credentials::{GateRefusal, HttpTls};
+
 /// Top-level domains that public DNS never delegates. `svc` ends the names of Kubernetes' Services.
 const PRIVATE_DOMAINS: [&str; 6] =
     [".localhost", ".local", ".localdomain", ".internal", ".svc", ".home.arpa"];
@@ -22,8 +24,21 @@ pub struct AllowedHosts {
 }
 
 impl AllowedHosts {
+    /// Refuses a request that a page of another site has caused.
+    pub fn check_browser(
+        &self,
+        headers: &HeaderMap,
+        tls: Option<&HttpTls>,
+    ) -> Result<(), GateRefusal> {
+        let is_certified = |host: &str| {
+            tls.and_then(|tls| tls.certificates.own()).is_some_and(|own| own.is_valid_for(host))
+        };
+        self.check(headers, is_certified).map_err(GateRefusal::unknown_host)?;
+        if is_cross_site(headers) { Err(GateRefusal::cross_site()) } else { Ok(()) }
+    }
+
     /// Checks the header `Host`. `is_certified` says whether the node's certificate has a name.
-    pub(super) fn check(
+    fn check(
         &self,
         headers: &HeaderMap,
         is_certified: impl Fn(&str) -> bool,
@@ -37,7 +52,7 @@ impl AllowedHosts {
             if !self.allows(&host) && !is_certified(&host) {
                 return Err(format!(
                     "this node does not know the host name {host:?}; use its IP address, or add the \
-                     name to admin.allowed_hosts\n"
+                     name to admin.allowed_hosts"
                 ));
             }
         }
@@ -74,7 +89,7 @@ fn is_of_browser(headers: &HeaderMap) -> bool {
 }
 
 /// Whether a page of another origin has caused the request. A link that a person follows does not count.
-pub(super) fn is_cross_site(headers: &HeaderMap) -> bool {
+pub(crate) fn is_cross_site(headers: &HeaderMap) -> bool {
     let text = |name: &str| headers.get(name).map(|value| value.to_str().unwrap_or("?"));
     let is_foreign = |origin: &str| {
         let authority = origin.split_once("://").map(|(_, authority)| authority);

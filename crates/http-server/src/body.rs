@@ -1,0 +1,155 @@
+//! The body of a request: as a whole under the memory budget, or as a stream.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use http_body_util::BodyExt as _;
+use hyper::body::{Body as _, Incoming};
+use tokio::time::{Instant, timeout, timeout_at};
+
+use crate::activity::ConnectionActivity;
+use crate::caller::HttpCaller;
+use crate::error::{HttpError, HttpResult};
+use crate::limits::{
+    BODY_RATE_MIN, BODY_TIME_MIN, DISCARD_TIME_MAX, SMALL_BODY_BYTES, STREAM_SILENCE_MAX,
+};
+use crate::memory::{HttpReservation, in_time, too_large};
+
+/// The unread part of a body. When it is dropped, the connection gets the rest, to [`discard`] it.
+pub(crate) struct PendingBody {
+    /// `None` after its end.
+    incoming: Option<Incoming>,
+    activity: Arc<ConnectionActivity>,
+}
+
+/// A complete body with its memory.
+pub(crate) struct WholeBody {
+    pub bytes: Bytes,
+    pub reservation: Option<HttpReservation>,
+}
+
+impl PendingBody {
+    pub fn new(incoming: Incoming, activity: Arc<ConnectionActivity>) -> Self {
+        Self { incoming: Some(incoming).filter(|body| !body.is_end_stream()), activity }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.incoming.is_none()
+    }
+
+    pub fn take(&mut self) -> Self {
+        Self { incoming: self.incoming.take(), activity: Arc::clone(&self.activity) }
+    }
+
+    /// Cancel safe.
+    async fn next_chunk(&mut self) -> HttpResult<Option<Bytes>> {
+        while let Some(incoming) = &mut self.incoming {
+            let frame = incoming.frame().await;
+            if incoming.is_end_stream() || !matches!(frame, Some(Ok(_))) {
+                self.incoming = None;
+            }
+            let frame = frame.transpose().map_err(|error| {
+                HttpError::of_code(400, format!("the body is incomplete: {error}"))
+            })?;
+            if let Some(chunk) = frame.and_then(|frame| frame.into_data().ok()) {
+                return Ok(Some(chunk));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Reads all. Memory is reserved as the bytes arrive, so a length that a client only claims costs nothing.
+    pub async fn read(&mut self, caller: &HttpCaller, bytes_max: usize) -> HttpResult<WholeBody> {
+        let budget = &caller.memory().bodies;
+        let bytes_max = bytes_max.min(budget.total() / 2);
+        let length = self.incoming.as_ref().map_or(Some(0), |body| body.size_hint().exact());
+        let length = length.map_or(bytes_max, |length| length.try_into().unwrap_or(usize::MAX));
+        if length > bytes_max {
+            return Err(too_large(bytes_max));
+        }
+        let frame = (length > SMALL_BODY_BYTES).then(|| budget.begin_frame(caller.key(), length));
+        let mut frame = frame.transpose().map_err(|error| too_large(error.max))?;
+        let mut bytes = Vec::new();
+        let mut deadline = Instant::now() + BODY_TIME_MIN;
+        while let Some(chunk) =
+            timeout_at(deadline, self.next_chunk()).await.map_err(too_slow)??
+        {
+            let received = bytes.len() + chunk.len();
+            if received > length {
+                return Err(too_large(bytes_max));
+            }
+            if received > bytes.capacity() {
+                let capacity = (2 * bytes.capacity()).clamp(received, length);
+                if let Some(frame) = &mut frame {
+                    let began = Instant::now();
+                    in_time(frame.grow(capacity - bytes.capacity())).await?;
+                    deadline += began.elapsed();
+                }
+                bytes.reserve_exact(capacity - bytes.len());
+            }
+            bytes.extend_from_slice(&chunk);
+            let earned = Duration::from_secs(chunk.len() as u64) / BODY_RATE_MIN;
+            deadline = (deadline + earned).min(Instant::now() + BODY_TIME_MIN);
+        }
+        Ok(WholeBody { bytes: bytes.into(), reservation: frame.map(|frame| frame.finish()) })
+    }
+}
+
+impl Drop for PendingBody {
+    fn drop(&mut self) {
+        if let Some(incoming) = self.incoming.take() {
+            self.activity.leave_unread(incoming);
+        }
+    }
+}
+
+fn too_slow(_: tokio::time::error::Elapsed) -> HttpError {
+    HttpError::of_code(408, "the body arrives too slowly; send the request again")
+}
+
+/// Reads a body to its end, so that its connection can carry another request. Returns whether that has succeeded.
+pub(crate) async fn discard(mut body: Incoming) -> bool {
+    let to_end = async {
+        while let Some(frame) = body.frame().await {
+            frame?;
+        }
+        Ok::<(), hyper::Error>(())
+    };
+    matches!(timeout(DISCARD_TIME_MAX, to_end).await, Ok(Ok(())))
+}
+
+/// The body of a streamed request. Its reader reserves memory for what it keeps.
+pub struct BodyChunks {
+    body: PendingBody,
+    /// The start of the present wait, which a cancelled call leaves behind.
+    silent_since: Option<Instant>,
+}
+
+impl BodyChunks {
+    pub(crate) fn new(body: PendingBody) -> Self {
+        Self { body, silent_since: None }
+    }
+
+    /// The next bytes; `None` at the end, and after an error. Cancel safe.
+    ///
+    /// # Errors
+    /// When the client is silent for long or breaks off, its login ends, or the node stops.
+    pub async fn next(&mut self) -> Option<HttpResult<Bytes>> {
+        if self.body.is_empty() {
+            return None;
+        }
+        let activity = Arc::clone(&self.body.activity);
+        let deadline = *self.silent_since.get_or_insert_with(Instant::now) + STREAM_SILENCE_MAX;
+        let chunk = tokio::select! {
+            biased;
+            end = activity.until_ended() => Err(end.into()),
+            chunk = timeout_at(deadline, self.body.next_chunk()) => chunk.map_err(too_slow).flatten(),
+        };
+        self.silent_since = None;
+        if chunk.is_err() {
+            self.body.incoming = None;
+        }
+        chunk.transpose()
+    }
+}

@@ -1,0 +1,217 @@
+//! The way of one request: route, origin, login, media types, quota, handler and metrics.
+
+use std::sync::Arc;
+
+use axum::http::request::Parts;
+use axum::http::{HeaderValue, Method, StatusCode, header};
+use hyper::Request;
+use hyper::body::Incoming;
+use ottla_env::delay;
+use ottla_model::ClientKey;
+use ottla_service::{Caller, QuotaUse, Service};
+use ottla_tls::Acceptor;
+use tokio::time::Instant;
+
+use crate::activity::ConnectionActivity;
+use crate::body::{PendingBody, discard};
+use crate::caller::HttpCaller;
+use crate::credentials::HttpPeer;
+use crate::error::{HttpError, HttpResponse, HttpResult};
+use crate::gate::{GateRequest, HttpGate};
+use crate::limits::QUOTA_WAIT_MAX;
+use crate::media;
+use crate::memory::HttpMemory;
+use crate::request::HttpRequest;
+use crate::route::HttpRoute;
+use crate::table::{FoundRoute, HttpApi, RouteAction, RouteMiss, RouteSeries, ServedRoute};
+
+/// The operation of a request without a route, in metrics and in the audit log.
+const NO_OPERATION: &str = "unknown";
+
+/// The parts that the connections of a listener share.
+pub(crate) struct HttpPort {
+    pub api: HttpApi,
+    pub gate: HttpGate,
+    pub acceptor: Option<Acceptor>,
+    pub service: Service,
+    pub memory: HttpMemory,
+}
+
+/// The parts that the requests of a connection share.
+pub(crate) struct HttpConnection {
+    pub port: Arc<HttpPort>,
+    pub peer: HttpPeer,
+    pub activity: Arc<ConnectionActivity>,
+    /// The client before any login.
+    pub anonymous: Caller,
+}
+
+/// A response, with the client whose memory it uses.
+pub(crate) struct ClientResponse {
+    pub response: HttpResponse,
+    pub client: ClientKey,
+}
+
+impl HttpConnection {
+    pub async fn answer(&self, request: Request<Incoming>) -> ClientResponse {
+        let began = Instant::now();
+        let (head, body) = request.into_parts();
+        let body = PendingBody::new(body, Arc::clone(&self.activity));
+        let awaits_continue = head.headers.contains_key(header::EXPECT);
+        let found = self.port.api.find(&head.method, head.uri.path());
+        let served = found.as_ref().ok().map(|found| found.served);
+        let api_types = self.port.api.info.media_types;
+        let offers = served.map_or(api_types, |served| served.route.produces);
+        let accepted = media::negotiate(&head.headers, offers);
+        let error_type = accepted.filter(|name| media::is_json(name));
+        let error_type = error_type.or(api_types.first().copied()).unwrap_or(media::JSON);
+        let mut client = self.anonymous.key();
+        let admitted = self.admit(&head, served).await;
+        let mut response = match (admitted, found) {
+            (Ok(caller), Ok(found)) => {
+                client = caller.key();
+                let result = self.run(found, head, body, caller, accepted).await;
+                result.unwrap_or_else(|error| error.response(error_type))
+            }
+            (Ok(_), Err(miss)) => {
+                drop(body);
+                missed(miss, error_type)
+            }
+            (Err(refusal), _) => {
+                drop(body);
+                refusal.response(error_type)
+            }
+        };
+        if let Some(unread) = self.activity.take_unread()
+            && (awaits_continue || !Box::pin(discard(unread)).await)
+        {
+            response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
+        }
+        // Responses have users' text, which a browser must never take for a page.
+        let no_sniffing = HeaderValue::from_static("nosniff");
+        response.headers_mut().insert(header::X_CONTENT_TYPE_OPTIONS, no_sniffing);
+        self.count(served, response.status(), began);
+        ClientResponse { response, client }
+    }
+
+    async fn admit(&self, head: &Parts, served: Option<&ServedRoute>) -> HttpResult<Caller> {
+        let operation = served.map_or(NO_OPERATION, |served| served.route.id);
+        let request = GateRequest { peer: &self.peer, headers: &head.headers, operation };
+        self.port.gate.check_origin(request)?;
+        let mut caller = Caller { api: operation, ..self.anonymous.clone() };
+        let is_open = served.is_some_and(|served| matches!(served.action, RouteAction::Describe));
+        if !is_open && let Some(login) = self.port.gate.log_in(request).await? {
+            caller.log_in(Arc::clone(&login.login));
+            self.activity.note_login(login);
+        }
+        Ok(caller)
+    }
+
+    async fn run(
+        &self,
+        found: FoundRoute<'_>,
+        head: Parts,
+        body: PendingBody,
+        caller: Caller,
+        accepted: Option<&'static str>,
+    ) -> HttpResult<HttpResponse> {
+        let HttpPort { api, service, memory, .. } = &*self.port;
+        let route = &found.served.route;
+        let content_type = media::of_body(&head.headers);
+        if let Some(content_type) = &content_type {
+            self.check_form(&head, content_type)?;
+            if route.body.is_some() && !body.is_empty() {
+                check_consumed(route, content_type)?;
+            }
+        }
+        let accepted = accepted.ok_or_else(|| {
+            let offers = route.produces.join(", ");
+            HttpError::of_code(406, format!("Accept must allow one of {offers}"))
+        })?;
+        let RouteAction::Handle(handler) = &found.served.action else {
+            return Ok(media::response(StatusCode::OK, accepted, api.openapi_bytes().into()));
+        };
+        self.until_quota_allows(&caller, route.quota).await?;
+        memory.until_answers_read(caller.key()).await?;
+        let caller = HttpCaller::new(caller, Arc::clone(&self.activity), memory.clone());
+        let request = HttpRequest {
+            head,
+            body,
+            caller: caller.clone(),
+            parameters: found.parameters,
+            content_type,
+            accepted,
+            is_encrypted: self.peer.is_encrypted,
+            reservation: None,
+        };
+        let is_read = route.method == Method::GET && caller.login.is_some();
+        tokio::select! {
+            biased;
+            end = self.activity.until_login_ended(), if is_read => Err(end.into()),
+            result = service.timed(&caller, handler(request)) => result,
+        }
+    }
+
+    /// Refuses what an old browser could post without an `Origin`. A page cannot add a CloudEvent's header unasked.
+    fn check_form(&self, head: &Parts, content_type: &str) -> HttpResult<()> {
+        let is_form = head.method == Method::POST
+            && media::OF_FORMS.contains(&content_type)
+            && !head.headers.contains_key("ce-specversion");
+        if is_form && self.port.gate.authenticator().is_none() {
+            let text = format!(
+                "a web page could send {content_type}; set Content-Type to a media type of this \
+                 operation, such as application/json"
+            );
+            return Err(HttpError::of_code(415, text));
+        }
+        Ok(())
+    }
+
+    async fn until_quota_allows(&self, caller: &Caller, wanted: QuotaUse) -> HttpResult<()> {
+        match self.port.service.quota_pause(caller, wanted) {
+            pause if pause > QUOTA_WAIT_MAX => return Err(HttpError::throttled(pause)),
+            pause if pause.is_zero() => {}
+            pause => delay(pause).await,
+        }
+        Ok(())
+    }
+
+    fn count(&self, served: Option<&ServedRoute>, status: StatusCode, began: Instant) {
+        let metrics = self.port.service.metrics().http();
+        let api = self.port.api.info.name;
+        let Some(served) = served else {
+            return metrics.requests.with([api, NO_OPERATION, status.as_str()]).inc();
+        };
+        let operation = served.route.id;
+        let series = served.series.get_or_init(|| RouteSeries {
+            successes: metrics.requests.with([api, operation, StatusCode::OK.as_str()]),
+            seconds: metrics.request_seconds.with([api, operation]),
+        });
+        series.seconds.time(began.elapsed());
+        match status {
+            StatusCode::OK => series.successes.inc(),
+            _ => metrics.requests.with([api, operation, status.as_str()]).inc(),
+        }
+    }
+}
+
+fn check_consumed(route: &HttpRoute, content_type: &str) -> HttpResult<()> {
+    if route.consumes.iter().any(|name| *name == content_type || *name == media::ANY) {
+        return Ok(());
+    }
+    let known = route.consumes.join(", ");
+    Err(HttpError::of_code(415, format!("Content-Type is {content_type}; use one of {known}")))
+}
+
+fn missed(miss: RouteMiss, media_type: &'static str) -> HttpResponse {
+    match miss {
+        RouteMiss::Path(error) => error.response(media_type),
+        RouteMiss::Method(allowed) => {
+            let error = HttpError::of_code(405, format!("this path takes {allowed}"));
+            let mut response = error.response(media_type);
+            let allowed = allowed.try_into().expect("names of methods are valid in a header");
+            response.headers_mut().insert(header::ALLOW, allowed);
+            response
+        }
+    }
+}

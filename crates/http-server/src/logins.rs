@@ -1,0 +1,94 @@
+//! The memory of recent logins. HTTP repeats its credential in every request, and a password costs a key derivation.
+//!
+//! A remembered login is compared with the present credentials at every use, so a change or a revocation applies at
+//! once. Its key includes the client's address: guesses from elsewhere get no faster answer than the authenticator's.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use ottla_sasl::{Authenticator, Login, LoginError, LoginStanding, secret_bytes};
+use parking_lot::RwLock;
+use sha2::{Digest as _, Sha256};
+use tokio::time::Instant;
+
+use crate::limits::{LOGIN_MEMORY_TIME, LOGINS_MAX};
+
+/// A login, with the time at which a Kafka client would have to authenticate again.
+#[derive(Clone)]
+pub(crate) struct TimedLogin {
+    pub login: Arc<Login>,
+    expires: Option<Instant>,
+}
+
+impl TimedLogin {
+    pub fn new(login: Login, authenticator: &Authenticator) -> Self {
+        let lifetime = authenticator.session_lifetime(&login);
+        let expires = lifetime.and_then(|lifetime| Instant::now().checked_add(lifetime));
+        Self { login: Arc::new(login), expires }
+    }
+
+    /// False once its credential has expired, or is deleted, replaced or revoked.
+    pub fn is_current(&self, authenticator: &Authenticator, now: Instant) -> bool {
+        self.expires.is_none_or(|expires| now < expires)
+            && authenticator.standing(&self.login) == LoginStanding::Valid
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct LoginKey {
+    /// The salted hash of the header.
+    digest: [u8; 32],
+    address: IpAddr,
+}
+
+struct RememberedLogin {
+    login: TimedLogin,
+    until: Instant,
+}
+
+/// Checks the header `Authorization`, and remembers the successes.
+pub(crate) struct LoginCache {
+    pub authenticator: Arc<Authenticator>,
+    salt: [u8; 16],
+    logins: RwLock<BTreeMap<LoginKey, RememberedLogin>>,
+}
+
+impl LoginCache {
+    pub fn new(authenticator: Arc<Authenticator>) -> Self {
+        Self { authenticator, salt: secret_bytes(), logins: RwLock::default() }
+    }
+
+    pub async fn check(&self, header: &[u8], address: IpAddr) -> Result<TimedLogin, LoginError> {
+        let digest = Sha256::new().chain_update(self.salt).chain_update(header).finalize().into();
+        let key = LoginKey { digest, address };
+        if let Some(login) = self.recall(key) {
+            return Ok(login);
+        }
+        let header = String::from_utf8_lossy(header);
+        let login = Box::pin(self.authenticator.check_http(&header, address)).await?;
+        let login = TimedLogin::new(login, &self.authenticator);
+        self.remember(key, login.clone());
+        Ok(login)
+    }
+
+    fn recall(&self, key: LoginKey) -> Option<TimedLogin> {
+        let now = Instant::now();
+        let login = self.logins.read().get(&key).filter(|known| now < known.until)?.login.clone();
+        login.is_current(&self.authenticator, now).then_some(login)
+    }
+
+    fn remember(&self, key: LoginKey, login: TimedLogin) {
+        let now = Instant::now();
+        let mut logins = self.logins.write();
+        if logins.len() >= LOGINS_MAX {
+            logins.retain(|_, known| now < known.until);
+            // The order of hashes is arbitrary. The room that remains makes this pass rare.
+            while logins.len() > LOGINS_MAX - LOGINS_MAX / 10 {
+                logins.pop_first();
+            }
+        }
+        logins.insert(key, RememberedLogin { login, until: now + LOGIN_MEMORY_TIME });
+        assert!(logins.len() <= LOGINS_MAX, "I-BOUND: remembered logins");
+    }
+}
