@@ -11,6 +11,7 @@ mod format;
 pub mod framing;
 mod incompatibility;
 pub mod json;
+mod json_schema;
 pub mod limits;
 mod payload;
 mod protobuf;

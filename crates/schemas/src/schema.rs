@@ -1,6 +1,7 @@
 //! A parsed schema of any format.
 
 use crate::avro::AvroSchema;
+use crate::json_schema::JsonSchema;
 use crate::limits::SCHEMA_BYTES_MAX;
 use crate::protobuf::ProtobufSchema;
 use crate::{
@@ -14,6 +15,7 @@ pub struct Schema(ParsedSchema);
 enum ParsedSchema {
     Avro(AvroSchema),
     Protobuf(Box<ProtobufSchema>),
+    Json(JsonSchema),
 }
 
 /// Evaluates `$call` with `$schema` bound to the format's own type.
@@ -22,6 +24,7 @@ macro_rules! in_any_format {
         match $parsed {
             ParsedSchema::Avro($schema) => $call,
             ParsedSchema::Protobuf($schema) => $call,
+            ParsedSchema::Json($schema) => $call,
         }
     };
 }
@@ -45,7 +48,7 @@ impl Schema {
             SchemaFormat::Protobuf => {
                 ParsedSchema::Protobuf(Box::new(ProtobufSchema::parse(text, references, budget)?))
             }
-            SchemaFormat::Json => return Err(SchemaError::invalid("JSON is not supported")),
+            SchemaFormat::Json => ParsedSchema::Json(JsonSchema::parse(text, references, budget)?),
         }))
     }
 
@@ -54,6 +57,7 @@ impl Schema {
         match &self.0 {
             ParsedSchema::Avro(_) => SchemaFormat::Avro,
             ParsedSchema::Protobuf(_) => SchemaFormat::Protobuf,
+            ParsedSchema::Json(_) => SchemaFormat::Json,
         }
     }
 
@@ -86,6 +90,7 @@ impl Schema {
         let name = match &self.0 {
             ParsedSchema::Avro(schema) => schema.record_name(),
             ParsedSchema::Protobuf(schema) => schema.record_name(message_indexes),
+            ParsedSchema::Json(schema) => schema.title(),
         };
         name.map(str::to_owned)
     }
@@ -111,6 +116,9 @@ impl Schema {
                 reader.incompatibilities(writer, budget)
             }
             (ParsedSchema::Protobuf(reader), ParsedSchema::Protobuf(writer)) => {
+                reader.incompatibilities(writer, budget)
+            }
+            (ParsedSchema::Json(reader), ParsedSchema::Json(writer)) => {
                 reader.incompatibilities(writer, budget)
             }
             _ => Ok(vec![Incompatibility {

@@ -1,0 +1,238 @@
+//! The compilation of a schema's JSON to its graph.
+//!
+//! Only the subschemas that the root reaches are compiled. They wait in a queue, so a long chain of
+//! references needs no stack.
+
+mod keywords;
+mod references;
+mod resources;
+mod types;
+mod uri;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use super::identity::identity_of;
+use super::limits::text_steps;
+use super::node::{
+    JsonCombination, JsonCombinator, JsonConditional, JsonNodeId, JsonResourceId, JsonRule,
+    JsonSchemaGraph, JsonSchemaNode, JsonUnevaluated,
+};
+use super::pattern::JsonPattern;
+use crate::json::JsonValue;
+use crate::{SchemaError, WorkBudget};
+use keywords::{JsonKeywords, malformed};
+use resources::{JsonResourceIndex, JsonSchemaDraft, LocatedSchema};
+
+/// The annotations whose values are strings.
+const TEXT_ANNOTATIONS: [&str; 6] = ["$schema", "$id", "$anchor", "title", "description", "format"];
+
+/// A schema that a `$ref` may name.
+pub struct ReferencedDocument<'a> {
+    pub name: &'a str,
+    pub value: JsonValue,
+}
+
+/// A subschema that has a node, and no rule in it yet.
+struct QueuedSubschema<'a> {
+    node: JsonNodeId,
+    schema: LocatedSchema<'a>,
+    path: String,
+}
+
+struct JsonSchemaCompiler<'a> {
+    index: JsonResourceIndex<'a>,
+    graph: JsonSchemaGraph,
+    nodes_by_value: BTreeMap<*const JsonValue, JsonNodeId>,
+    queue: VecDeque<QueuedSubschema<'a>>,
+    patterns: BTreeMap<&'a str, Arc<JsonPattern>>,
+    budget: &'a mut WorkBudget,
+}
+
+pub fn compile(
+    root: &JsonValue,
+    documents: &[ReferencedDocument<'_>],
+    budget: &mut WorkBudget,
+) -> Result<JsonSchemaGraph, SchemaError> {
+    let mut compiler = JsonSchemaCompiler {
+        index: JsonResourceIndex::new(root, documents, budget)?,
+        graph: JsonSchemaGraph::default(),
+        nodes_by_value: BTreeMap::new(),
+        queue: VecDeque::new(),
+        patterns: BTreeMap::new(),
+        budget,
+    };
+    let resource = JsonResourceId::default();
+    let first_nodes = [
+        compiler.add_node(JsonRule::Anything, resource),
+        compiler.add_node(JsonRule::Nothing, resource),
+        compiler.enqueue(LocatedSchema { value: root, resource }, "#".to_owned())?,
+    ];
+    assert_eq!(first_nodes, [JsonNodeId::ANYTHING, JsonNodeId::NOTHING, JsonNodeId::ROOT]);
+    while let Some(queued) = compiler.queue.pop_front() {
+        let node = compiler.compile_node(queued.schema, queued.path)?;
+        compiler.graph.nodes[queued.node.0] = node;
+    }
+    // The rules hold names and values of the documents, in about the same form.
+    let trees = documents.iter().map(|document| &document.value).chain([root]);
+    let tree_bytes: usize = trees.map(JsonValue::memory_bytes).sum();
+    let mut graph = compiler.graph;
+    graph.nodes.shrink_to_fit();
+    graph.memory_bytes += tree_bytes + size_of_val(graph.nodes.as_slice());
+    Ok(graph)
+}
+
+impl<'a> JsonSchemaCompiler<'a> {
+    fn add_node(&mut self, rule: JsonRule, resource: JsonResourceId) -> JsonNodeId {
+        self.graph.nodes.push(JsonSchemaNode { rule, resource, ..JsonSchemaNode::default() });
+        JsonNodeId(self.graph.nodes.len() - 1)
+    }
+
+    /// The node of a subschema, which is compiled once.
+    fn enqueue(
+        &mut self,
+        schema: LocatedSchema<'a>,
+        path: String,
+    ) -> Result<JsonNodeId, SchemaError> {
+        // The queue holds the path, so it costs more than a copy.
+        self.budget.spend(8 * text_steps(&path))?;
+        if let Some(node) = self.nodes_by_value.get(&std::ptr::from_ref(schema.value)) {
+            return Ok(*node);
+        }
+        let node = self.add_node(JsonRule::Anything, schema.resource);
+        self.nodes_by_value.insert(schema.value, node);
+        self.queue.push_back(QueuedSubschema { node, schema, path });
+        Ok(node)
+    }
+
+    /// The node of `value`, which is at `suffix` below `parent`.
+    fn child(
+        &mut self,
+        parent: &JsonKeywords<'a>,
+        suffix: &str,
+        value: &'a JsonValue,
+    ) -> Result<JsonNodeId, SchemaError> {
+        self.enqueue(self.index.locate(value, parent.resource), parent.path_of(suffix))
+    }
+
+    /// The node of a keyword whose value is a schema.
+    fn subschema(
+        &mut self,
+        parent: &JsonKeywords<'a>,
+        keyword: &str,
+    ) -> Result<Option<JsonNodeId>, SchemaError> {
+        parent.get(keyword).map(|value| self.child(parent, keyword, value)).transpose()
+    }
+
+    fn compile_node(
+        &mut self,
+        schema: LocatedSchema<'a>,
+        path: String,
+    ) -> Result<JsonSchemaNode, SchemaError> {
+        let LocatedSchema { value, resource } = schema;
+        let rule = match value {
+            JsonValue::Bool(true) => JsonRule::Anything,
+            JsonValue::Bool(false) => JsonRule::Nothing,
+            JsonValue::Object(object) => {
+                self.budget.spend(32)?;
+                let draft = self.index.draft(resource);
+                self.compile_rule(&JsonKeywords { object, resource, draft, path })?
+            }
+            other => return Err(malformed(&path, "a schema (an object or a boolean)", other)),
+        };
+        Ok(JsonSchemaNode {
+            rule,
+            resource,
+            has_default: value.get("default").is_some(),
+            is_connect_bytes: value.get("connect.type").and_then(JsonValue::as_str)
+                == Some("bytes"),
+        })
+    }
+
+    fn compile_rule(&mut self, keywords: &JsonKeywords<'a>) -> Result<JsonRule, SchemaError> {
+        for annotation in TEXT_ANNOTATIONS {
+            keywords.text(annotation)?;
+        }
+        let mut rules = self.reference_rules(keywords)?;
+        // Before 2019-09, a `$ref` replaces the keywords beside it.
+        if rules.is_empty() || keywords.draft >= JsonSchemaDraft::Draft2019 {
+            rules.extend(self.type_rules(keywords)?);
+            rules.extend(self.value_rules(keywords)?);
+            rules.extend(self.logic_rules(keywords)?);
+        }
+        let rule = self.combine(JsonCombinator::All, rules, keywords.resource);
+        let properties = self.subschema(keywords, "unevaluatedProperties")?;
+        let items = self.subschema(keywords, "unevaluatedItems")?;
+        if properties.is_none() && items.is_none() {
+            return Ok(rule);
+        }
+        let siblings = self.add_node(rule, keywords.resource);
+        Ok(JsonRule::Unevaluated(JsonUnevaluated { siblings, properties, items }))
+    }
+
+    /// One rule for several that no keyword of the text combines.
+    fn combine(
+        &mut self,
+        combinator: JsonCombinator,
+        mut rules: Vec<JsonRule>,
+        resource: JsonResourceId,
+    ) -> JsonRule {
+        if rules.len() <= 1 {
+            return rules.pop().unwrap_or_default();
+        }
+        let members = rules.into_iter().map(|rule| self.add_node(rule, resource)).collect();
+        JsonRule::Combined(Box::new(JsonCombination { combinator, members, is_written: false }))
+    }
+
+    /// The rules of `enum` and `const`.
+    fn value_rules(&mut self, keywords: &JsonKeywords<'a>) -> Result<Vec<JsonRule>, SchemaError> {
+        let constant = keywords.get("const").map(std::slice::from_ref);
+        let mut rules = Vec::new();
+        for (keyword, values) in [("enum", keywords.array("enum")?), ("const", constant)] {
+            let Some(values) = values else { continue };
+            let identities = values.iter().map(|value| identity_of(value, self.budget));
+            let identities = identities.collect::<Result<_, _>>()?;
+            rules.push(JsonRule::Values { keyword, identities });
+        }
+        Ok(rules)
+    }
+
+    /// The rules of `allOf`, `anyOf`, `oneOf`, `not` and `if`.
+    fn logic_rules(&mut self, keywords: &JsonKeywords<'a>) -> Result<Vec<JsonRule>, SchemaError> {
+        let mut rules = Vec::new();
+        for combinator in [JsonCombinator::All, JsonCombinator::Any, JsonCombinator::One] {
+            let keyword = combinator.keyword();
+            let Some(values) = keywords.array(keyword)? else { continue };
+            let mut by_identity = BTreeMap::new();
+            let mut members = Vec::new();
+            for (position, value) in values.iter().enumerate() {
+                let first = *by_identity.entry(identity_of(value, self.budget)?).or_insert(value);
+                members.push(self.child(keywords, &format!("{keyword}/{position}"), first)?);
+            }
+            let combination = JsonCombination { combinator, members, is_written: true };
+            rules.push(JsonRule::Combined(Box::new(combination)));
+        }
+        rules.extend(self.subschema(keywords, "not")?.map(JsonRule::Not));
+        if let Some(condition) = self.subschema(keywords, "if")? {
+            rules.push(JsonRule::Conditional(JsonConditional {
+                condition,
+                when_true: self.subschema(keywords, "then")?.unwrap_or(JsonNodeId::ANYTHING),
+                when_false: self.subschema(keywords, "else")?.unwrap_or(JsonNodeId::ANYTHING),
+            }));
+        }
+        Ok(rules)
+    }
+
+    /// The compiled form of a pattern at `path`. Equal patterns share it.
+    fn pattern(&mut self, source: &'a str, path: &str) -> Result<Arc<JsonPattern>, SchemaError> {
+        if let Some(pattern) = self.patterns.get(source) {
+            return Ok(Arc::clone(pattern));
+        }
+        let pattern = JsonPattern::new(source, self.budget).map_err(|error| error.within(path))?;
+        if let Some(reason) = pattern.flaw() {
+            self.graph.first_flaw.get_or_insert(format!("{path}: invalid pattern: {reason}"));
+        }
+        self.graph.memory_bytes += pattern.memory_bytes;
+        Ok(Arc::clone(self.patterns.entry(source).or_insert(Arc::new(pattern))))
+    }
+}

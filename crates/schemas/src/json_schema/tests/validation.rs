@@ -1,0 +1,139 @@
+use super::{chain, schema, validate};
+
+/// Each line has a schema, values that fit, and values that do not. Spaces separate the values.
+fn check(table: &str) {
+    for line in table.lines().map(str::trim).filter(|line| !line.is_empty()) {
+        let columns: Vec<&str> = line.split(" | ").collect();
+        let parsed = schema(columns[0]);
+        for value in columns[1].split(' ') {
+            assert_eq!(validate(&parsed, value), Ok(()), "{value} in {}", columns[0]);
+        }
+        for value in columns[2].split(' ') {
+            let error = validate(&parsed, value).expect_err(&format!("{value} in {}", columns[0]));
+            assert!(error.to_string().starts_with('#'), "{value} in {}: {error}", columns[0]);
+        }
+    }
+}
+
+#[test]
+fn numbers_are_compared_exactly() {
+    check(
+        "{'maximum':9007199254740992} | 9007199254740992 -1e400 'a' | 9007199254740993 1e400
+         {'exclusiveMinimum':-0.1} | -0.09999999999999999999 0 -0 | -0.1 -1e-1 -10
+         {D4,'minimum':1,'exclusiveMinimum':true} | 1.01 | 1 1.0
+         {'multipleOf':0.01} | 19.99 0 1e99999999999999999999 -0.3 | 0.001 1e-400
+         {'multipleOf':12} | 3e2 120 | 1e300 6 1.2
+         {'type':'integer'} | 1 1.0 1e2 -0.0 | 1.5 1e-1 '1'
+         {D4,'type':'integer'} | 1 | 1.0
+         {'enum':[100,{'a':1,'b':[0]}]} | 1e2 100.0 {'b':[-0],'a':1.0} | '100' {'a':1} true",
+    );
+}
+
+#[test]
+fn strings_follow_ecmascript() {
+    check(
+        r"{'minLength':2,'maxLength':2} | '😀😀' 'ab' 5 | '😀' 'abc'
+          {'pattern':'^\\d+\\w$'} | '12a' | '١٢a' '1é' '12a\n'
+          {'pattern':'b{'} | 'ab{c' | 'b'
+          {'pattern':'^[\\w-.[&]+\\/\\<$'} | 'a-.[&/<' | ',/<'
+          {'pattern':'^[\\s-a+--]\\cJ[^]$'} | '-\n\n' ',\nx' | 'b\nx'
+          {'pattern':'^\\p{L}{1,200}\\ud83d\\ude00$'} | 'Äß😀' | '1😀'
+          {'pattern':'\\bab\\b'} | '-ab-' | 'cab'
+          {'pattern':'^(?=.*[A-Z])(?!.*_)(.)\\1'} | 'aaB' | 'aab' 'aaB_' 'abB'",
+    );
+}
+
+#[test]
+fn arrays_and_objects_follow_their_draft() {
+    check(
+        "{'items':[{'type':'null'}],'additionalItems':false} | [] [null] | [1] [null,null]
+         {'items':{'type':'null'},'additionalItems':false} | [null,null] | [null,1]
+         {D2020,'prefixItems':[{'type':'null'}],'items':{'const':1}} | [null,1] | [1] [null,2]
+         {'prefixItems':[false],'minItems':1} | [1] | []
+         {'uniqueItems':true} | [1,'1',[1],true] | [1,1.0] [{'a':1,'b':2},{'b':2,'a':1}]
+         {D2019,'contains':{'const':1},'maxContains':1} | [1,2] | [] [1,1]
+         {'patternProperties':{'^x':{'const':1}},'additionalProperties':false} | {'xa':1} | {'xa':2} {'a':1}
+         {'dependencies':{'a':['b'],'c':{'maxProperties':1}}} | {'a':1,'b':1} {'c':1} | {'a':1} {'c':1,'d':1}
+         {'propertyNames':{'maxLength':1},'required':['a']} | {'a':1} 1 | {} {'a':1,'bb':1}
+         {'if':{'minimum':5},'then':{'const':7},'else':{'const':1}} | 7 1 | 6 2
+         {'oneOf':[{'minimum':2},{'maximum':4}],'not':{'const':9}} | 1 5 | 3 9
+         {D2019,'anyOf':[{'properties':{'a':{'const':1}}},{'properties':{'b':true}}],'unevaluatedProperties':false} | {'a':1,'b':1} | {'a':2} {'c':1}
+         {D2020,'prefixItems':[true],'contains':{'const':1},'unevaluatedItems':false} | [0,1] | [0,1,2]",
+    );
+}
+
+#[test]
+fn references_follow_pointers_ids_and_anchors() {
+    check(
+        "{'items':{'$ref':'#'},'type':'array'} | [[],[[]]] | [[1]]
+         {'$ref':'#/definitions/a~1b%25','maximum':0,'definitions':{'a/b%':{'minimum':1}}} | 1 | 0
+         {D2019,'$ref':'#low','maximum':2,'$defs':{'a':{'$anchor':'low','minimum':1}}} | 1 | 0 3
+         {D4,'allOf':[{'$ref':'#low'}],'definitions':{'a':{'id':'#low','minimum':1}}} | 1 | 0
+         {'$id':'http://a.example/x/r','items':{'$id':'y/','items':{'$ref':'z'}},'definitions':{'z':{'$id':'/x/y/z','const':1}}} | [[1]] | [[2]]
+         {D2020,'$dynamicAnchor':'n','$ref':'t','maxItems':1,'$defs':{'t':{'$id':'t','$dynamicAnchor':'n','items':{'$dynamicRef':'#n'}}}} | [[1]] | [[1,2]]
+         {D2019,'$recursiveAnchor':true,'$ref':'t','maxItems':1,'$defs':{'t':{'$id':'t','$recursiveAnchor':true,'items':{'$recursiveRef':'#'}}}} | [[1]] | [[1,2]]",
+    );
+}
+
+#[test]
+fn a_mismatch_names_the_value_and_the_reason() {
+    let order = schema(
+        "{'properties':{'lines':{'items':{'oneOf':[{'type':'null'},{'type':'object','required':['sku'],
+          'properties':{'count':{'type':['integer','null'],'minimum':1}}}]}}}}",
+    );
+    for [line, expected] in [
+        ["{}", "#/lines/1: the required property \"sku\" is missing"],
+        ["{'sku':1,'count':0}", "#/lines/1/count: expected at least 1, found 0"],
+        ["{'sku':1,'count':''}", "#/lines/1/count: expected a number or null, found string"],
+        ["1", "#/lines/1: the value fits no schema of oneOf"],
+    ] {
+        let error = validate(&order, &format!("{{'lines':[null,{line}]}}")).unwrap_err();
+        assert_eq!(error.to_string(), expected);
+    }
+}
+
+#[test]
+fn exponential_work_ends_with_the_budget() {
+    let doubling = chain(60, |next| format!("{{'anyOf':[{next},{{'allOf':[{next}]}}]}}"), "false");
+    let letters = format!("'{}'", "a".repeat(5_000));
+    for [text, value] in [
+        [&doubling, "1"],
+        [r"{'not':{'pattern':'^(a|aa)+\\1(?=b)'}}", &letters],
+        ["{'pattern':'a.{0,9000}b'}", &letters],
+    ] {
+        let error = validate(&schema(text), value).unwrap_err().to_string();
+        assert!(error.contains("too much work"), "{error}");
+    }
+}
+
+#[test]
+fn large_values_of_plain_schemas_stay_within_the_budget() {
+    let numbers: Vec<String> = (0..50_000).map(|number| number.to_string()).collect();
+    assert_eq!(
+        validate(&schema("{'uniqueItems':true}"), &format!("[{}]", numbers.join(","))),
+        Ok(())
+    );
+    let letters = format!("'{}'", "a".repeat(5_000));
+    for pattern in ["^[a-z]{0,5000}$", r"^(?!\\s*$).+", "^([a-z]{4})*$"] {
+        assert_eq!(
+            validate(&schema(&format!("{{'pattern':'{pattern}'}}")), &letters),
+            Ok(()),
+            "{pattern}"
+        );
+    }
+}
+
+#[test]
+fn endless_recursion_ends_within_the_stack() {
+    for text in [
+        "{'$ref':'#'}",
+        "{'anyOf':[{'$ref':'#'}]}",
+        "{'dependencies':{'a':{'$ref':'#'}}}",
+        "{D2020,'if':{'not':{'$ref':'#'}},'unevaluatedProperties':false}",
+    ] {
+        let error = validate(&schema(text), "{'a':1}").unwrap_err().to_string();
+        assert!(error.contains("circular"), "{text}: {error}");
+    }
+    let deep = format!("{}1{}", "{'a':".repeat(250), "}".repeat(250));
+    assert_eq!(validate(&schema("{'additionalProperties':{'$ref':'#'}}"), &deep), Ok(()));
+}
