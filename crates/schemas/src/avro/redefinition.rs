@@ -2,10 +2,11 @@
 //!
 //! A stored text repeats the inner types of its references, so a repeated definition must be legal.
 
+use super::normal_form::{normal_default, normal_properties};
 use super::types::{AvroField, AvroKind, AvroType, AvroTypeId, AvroTypes};
 use crate::json::JsonObject;
 
-/// True if the definitions differ at most in docs, aliases and the order of properties.
+/// True if the definitions differ at most in docs, aliases and what normalisation changes.
 pub fn is_same_definition(types: &AvroTypes, first: &AvroType, second: &AvroType) -> bool {
     let is_same_kind = match (&first.kind, &second.kind) {
         (AvroKind::Primitive(first), AvroKind::Primitive(second)) => first == second,
@@ -34,15 +35,18 @@ fn is_same_type(types: &AvroTypes, first: AvroTypeId, second: AvroTypeId) -> boo
 }
 
 fn is_same_field(types: &AvroTypes, first: &AvroField, second: &AvroField) -> bool {
+    let default = |field: &AvroField| {
+        field.default.as_ref().map(|default| normal_default(types, field.type_id, default))
+    };
     first.name == second.name
-        && first.default == second.default
+        && default(first) == default(second)
         && first.order == second.order
         && has_same_members(&first.properties, &second.properties)
         && is_same_type(types, first.type_id, second.type_id)
 }
 
 fn has_same_members(first: &JsonObject, second: &JsonObject) -> bool {
-    first.len() == second.len() && first.iter().all(|(key, value)| second.get(key) == Some(value))
+    normal_properties(first, None) == normal_properties(second, None)
 }
 
 fn all_pairs<T>(first: &[T], second: &[T], is_same: impl Fn(&T, &T) -> bool) -> bool {
