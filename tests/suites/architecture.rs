@@ -61,10 +61,13 @@ const MAY_USE: &[(&str, &str)] = &[
     (
         "client",
         "model env telemetry config wire object-io tls sasl client-files rpc control-api \
-         authorizer monitor",
+         authorizer monitor schemas",
     ),
     ("http-server", "model env telemetry tls sasl authorizer storage groups service"),
-    ("registry", "model env telemetry format control-api authorizer schemas service http-server"),
+    (
+        "registry",
+        "model env telemetry format wire control-api authorizer schemas service http-server",
+    ),
     (
         "rest",
         "model env telemetry rpc control-api groups wire schemas service http-server registry",
@@ -83,11 +86,11 @@ const MAY_USE: &[(&str, &str)] = &[
     (
         "operations",
         "model env telemetry config format wire object-io rpc control-api control-plane storage \
-         node monitor archive service client sasl authorizer test-kit tls",
+         node monitor archive service client sasl authorizer test-kit tls schemas",
     ),
     ("test-kit", "model env format control-api state jobs telemetry"),
     ("simulated-system", ""),
-    ("fuzz", "model env format format-1 wire tls sasl client-files control-api"),
+    ("fuzz", "model env format format-1 wire tls sasl client-files control-api schemas"),
     (
         "sim",
         "model env telemetry config format wire object-io sasl control-api storage \

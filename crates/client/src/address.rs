@@ -198,7 +198,7 @@ pub async fn broker_configs(
 }
 
 /// The address of a listener on the machine of a broker.
-fn reached_at(listen: SocketAddr, broker: HostPort) -> HostPort {
+pub(crate) fn reached_at(listen: SocketAddr, broker: HostPort) -> HostPort {
     match listen.ip().is_unspecified() {
         true => HostPort { port: listen.port(), ..broker },
         false => HostPort::new(listen.ip().to_string(), listen.port()),

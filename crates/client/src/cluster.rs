@@ -181,7 +181,7 @@ pub struct RetryTimer {
 }
 
 impl RetryTimer {
-    fn lasting(time_max: Duration, note: fn(&str)) -> Self {
+    pub(crate) fn lasting(time_max: Duration, note: fn(&str)) -> Self {
         Self { begin: Instant::now(), time_max, pause: RETRY_PAUSE_MIN, note: Some(note) }
     }
 

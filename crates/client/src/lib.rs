@@ -3,6 +3,7 @@
 //! This crate has no process-wide state. A [`context::ClientContext`] has the credentials and the deadline of one client,
 //! and every connection has one. [`address::ListenerSet`] finds a broker or an admin listener. [`cluster::ClusterClient`]
 //! repeats requests, and the modules about topics, groups, users and the like have their messages.
+//! [`registry::RegistryClient`] speaks to a schema registry.
 
 pub mod acls;
 pub mod address;
@@ -21,6 +22,7 @@ pub mod limits;
 pub mod ports;
 pub mod quotas;
 pub mod reader;
+pub mod registry;
 pub mod sasl;
 pub mod share_groups;
 pub mod topic_changes;

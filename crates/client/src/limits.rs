@@ -115,3 +115,21 @@ pub const PROBE_WITHIN: Duration = Duration::from_secs(3);
 
 /// The part of an answer that a probe reads. A node's metrics name Ottla in their first lines.
 pub const PROBE_ANSWER_BYTES_MAX: u64 = 64 << 10;
+
+/// The time that a schema registry has for an answer. A change waits for the archive in the object store.
+pub const REGISTRY_ANSWER_WITHIN: Duration = Duration::from_secs(60);
+
+/// Bytes of a registry's answer. The names of half a million subjects fit.
+pub const REGISTRY_ANSWER_BYTES_MAX: usize = 64 << 20;
+
+/// The part of a registry's refusal that an error repeats. It may list a hundred incompatibilities.
+pub const REGISTRY_REASON_CHARS_MAX: usize = 4_000;
+
+/// Requests to one registry that are in flight at once, and the connections that are kept for them.
+pub const REGISTRY_REQUESTS_MAX: usize = 16;
+
+/// The schemas that one schema refers to, also through others. Ottla's registry accepts fewer.
+pub const REFERENCED_SCHEMAS_MAX: usize = 10_000;
+
+/// Bytes of those schemas together.
+pub const REFERENCED_BYTES_MAX: usize = 64 << 20;

@@ -66,6 +66,17 @@ client_properties! {
     Key: Path = "ssl.key.location" | "tls.key";
     KeyPem: Secret = "ssl.keystore.key" | "ssl.key.pem";
     KeyPassword: Secret = "ssl.key.password";
+    RegistryUrl: Text = "schema.registry.url" | "registry.hosts";
+    RegistryUserInfo: Secret = "basic.auth.user.info" | "schema.registry.basic.auth.user.info";
+    RegistryToken: Secret = "bearer.auth.token";
+    RegistryTrust: Path =
+        "schema.registry.ssl.truststore.location" | "schema.registry.ssl.ca.location";
+    RegistryTrustPassword: Secret = "schema.registry.ssl.truststore.password";
+    RegistryKeyStore: Path = "schema.registry.ssl.keystore.location";
+    RegistryKeyStorePassword: Secret = "schema.registry.ssl.keystore.password";
+    RegistryCertificate: Path = "schema.registry.ssl.certificate.location";
+    RegistryKey: Path = "schema.registry.ssl.key.location";
+    RegistryKeyPassword: Secret = "schema.registry.ssl.key.password";
 }
 
 impl ClientProperty {
@@ -100,6 +111,7 @@ impl ClientProperty {
             KeyStore => &[Certificate, CertificatePem, Key, KeyPem],
             Certificate | CertificatePem => &[KeyStore, Certificate, CertificatePem],
             Key | KeyPem => &[Key, KeyPem],
+            RegistryUserInfo | RegistryToken => &[RegistryUserInfo, RegistryToken],
             _ => &[],
         }
     }

@@ -7,6 +7,7 @@
 mod keys;
 mod login;
 mod options;
+mod registry;
 
 pub mod secrets;
 mod tls;
@@ -20,6 +21,7 @@ use crate::failure::Failure;
 pub use keys::ClientProperty;
 pub use login::{ClientLogin, SecretPrompts};
 pub use options::ClientOptions;
+pub use registry::RegistryClientOptions;
 pub use tls::TlsClient;
 
 /// The flags that give a login, for the advice of errors.
@@ -44,6 +46,10 @@ pub struct ConnectionSecurity {
     pub profile: Option<String>,
     /// Whether all given addresses are on other machines, so that a loopback address is not the target's.
     pub is_remote: bool,
+    /// Whether the login's secret comes from a profile or a node's settings, and so is only for their hosts.
+    pub is_login_stored: bool,
+    /// The address and the credentials of a schema registry.
+    pub registry: RegistryClientOptions,
 }
 
 impl ConnectionSecurity {
@@ -74,6 +80,7 @@ impl ConnectionSecurity {
             mechanism: options.named(ClientProperty::Mechanism, SaslMechanism::ALL)?,
             login,
             client_id: options.get(ClientProperty::ClientId).map(str::to_owned),
+            registry: RegistryClientOptions::of(options),
             ..Self::default()
         })
     }

@@ -186,6 +186,11 @@ impl ClientOptions {
                 self.0.remove(&Mechanism);
             }
         }
+        let registries = [&self, stronger].map(|options| options.get(ClientProperty::RegistryUrl));
+        if matches!(registries, [Some(own), Some(other)] if own != other) {
+            self.0.remove(&ClientProperty::RegistryUserInfo);
+            self.0.remove(&ClientProperty::RegistryToken);
+        }
         for key in stronger.0.keys().flat_map(|key| key.overridden()) {
             self.0.remove(key);
         }
@@ -195,14 +200,15 @@ impl ClientOptions {
 
     /// Whether a value is a secret.
     pub fn has_secret(&self) -> bool {
-        self.0.keys().any(|key| key.kind() == ClientValueKind::Secret)
+        self.0.iter().any(|(key, value)| is_secret(*key, value))
     }
 
     /// The names and values, with secrets masked.
     pub fn shown(&self) -> BTreeMap<&'static str, &str> {
-        let is_hidden = |key: &ClientProperty| key.kind() == ClientValueKind::Secret;
         let shown = self.0.iter();
-        shown.map(|(key, value)| (key.name(), if is_hidden(key) { MASK } else { value })).collect()
+        shown
+            .map(|(key, value)| (key.name(), if is_secret(*key, value) { MASK } else { value }))
+            .collect()
     }
 
     /// The text of a properties file that means the same in every working directory. It has the secrets.
@@ -215,6 +221,12 @@ impl ClientOptions {
         };
         self.0.iter().map(line).collect()
     }
+}
+
+/// The URL of a registry may have a password.
+fn is_secret(key: ClientProperty, value: &str) -> bool {
+    key.kind() == ClientValueKind::Secret
+        || (key == ClientProperty::RegistryUrl && value.contains('@'))
 }
 
 impl fmt::Debug for ClientOptions {
@@ -266,6 +278,7 @@ mod tests {
             ("user=a\nsasl.mechanism=PLAIN", "token=t", "token=t"),
             ("token=t\nsasl.mechanism=OAUTHBEARER", "user=a", "user=a"),
             ("ssl.keystore.location=s", "tls.cert=c", "tls.cert=c"),
+            ("registry.hosts=a\nbasic.auth.user.info=a:1", "registry.hosts=b", "registry.hosts=b"),
         ] {
             assert!(of(weaker).below(&of(stronger)) == of(expected), "{weaker} below {stronger}");
         }

@@ -6,11 +6,12 @@ use clap::{Args, Subcommand};
 use ottla_client::credentials::secrets::STANDARD_INPUT;
 use ottla_client::credentials::{ClientOptions, ClientProperty, ConnectionSecurity};
 use ottla_client::failure::Failure;
+use ottla_client::registry::RegistryUrl;
 use serde::Serialize;
 
 use crate::cli::change_report::ChangeReport;
 use crate::cli::examples::Examples;
-use crate::cli::target::ProfileFlags;
+use crate::cli::target::{ProfileFlags, RegistryFlag};
 use crate::cli::topic::change::cell;
 use crate::output::{OutputFormat, print_json, print_rows};
 use crate::profiles::ProfileStore;
@@ -91,6 +92,8 @@ pub struct CreateProfileArgs {
     #[command(flatten)]
     flags: ProfileFlags,
     #[command(flatten)]
+    registry: RegistryFlag,
+    #[command(flatten)]
     format: ProfileOutput,
 }
 
@@ -168,6 +171,10 @@ fn create(store: &ProfileStore, args: &CreateProfileArgs) -> Result<(), Failure>
         return Err(Failure::new(format!("profile {name} already exists; --force replaces it")));
     }
     let mut options = args.flags.options()?;
+    if let Some(urls) = args.registry.given() {
+        RegistryUrl::parse_list(urls)?;
+        options.set(ClientProperty::RegistryUrl, urls);
+    }
     // Standard input and pipes have their secrets only once.
     for (file, key, prompt) in [
         (ClientProperty::PasswordFile, ClientProperty::Password, "Password"),

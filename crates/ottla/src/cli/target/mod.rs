@@ -11,11 +11,13 @@
 //! | --- | --- |
 //! | a broker or an admin listener | `listeners` |
 //! | the control plane, or the object store | `stored` |
+//! | the schema registry | `registry` |
 //! | the comparison of two parts | `sighting` |
 //! | credentials and profiles | `login_flags`, `sign_in` |
 
 mod listeners;
 mod login_flags;
+mod registry;
 mod sighting;
 mod sign_in;
 mod stored;
@@ -38,6 +40,7 @@ use crate::output::{print_error, printable};
 
 pub use listeners::NodeAddress;
 pub use login_flags::SECURITY_HEADING;
+pub use registry::RegistryFlag;
 
 /// The heading of the address flags in the help.
 pub const CONNECTION_HEADING: &str = "Connection";

@@ -45,6 +45,7 @@ impl TargetArgs {
         };
         let has_node = self.settings.file.is_some()
             || settings.as_ref().is_some_and(|it| names_node(it) || names_listeners(it));
+        let has_own_secret = has_login_secret(&options);
         let (mut node, mut profile) = (None, None);
         if let Some((name, stored)) = self.profile(explicit.as_ref(), has_node)? {
             if self.given_addresses().is_none() {
@@ -70,7 +71,8 @@ impl TargetArgs {
         }
         let is_remote = self.given_addresses().is_some_and(|given| !given.all().any(is_loopback));
         let security = ConnectionSecurity::new(&options, node, &TerminalPrompts)?;
-        connection::install(ConnectionSecurity { profile, is_remote, ..security });
+        let is_login_stored = !has_own_secret && has_login_secret(&options);
+        connection::install(ConnectionSecurity { profile, is_remote, is_login_stored, ..security });
         Ok(self)
     }
 
@@ -145,6 +147,13 @@ impl TargetArgs {
         (self.has_setting_flags() && self.has_address_flag())
             || self.given_addresses().is_none_or(|given| given.all().all(is_own))
     }
+}
+
+fn has_login_secret(options: &ClientOptions) -> bool {
+    use ClientProperty::{Password, PasswordFile, Token, TokenFile, TokenUrl};
+    [Password, PasswordFile, Token, TokenFile, TokenUrl]
+        .iter()
+        .any(|key| options.get(*key).is_some())
 }
 
 fn read_profile(store: &ProfileStore, name: &str) -> Result<(ClientOptions, ListenerSet), Failure> {
