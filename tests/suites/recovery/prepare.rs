@@ -36,6 +36,14 @@ async fn one_lost_disk_is_replaced_and_three_are_restored_on_request(route: Rout
     cluster.start().await?;
     ensure!(cluster.ask("quorum fill --voters 3").await?.contains("promoted 1 learner"));
     ensure!(cluster.ask("quorum fill --voters 3").await?.contains("has its 3 voters"));
+    // The leader has heard from this voter a moment ago.
+    let follower = (cluster.leader().await? + 1) % 3;
+    cluster.controllers[follower].kill().await?;
+    let filled = cluster.brokers[0].ask("quorum fill --voters 3 --wait 1s").await;
+    ensure!(
+        filled.as_ref().is_err_and(|error| format!("{error:#}").contains("2 of 3 voters")),
+        "{filled:?}"
+    );
 
     for node in cluster.nodes() {
         node.kill().await?;

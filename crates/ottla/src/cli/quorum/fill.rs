@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::Args;
 use ottla_client::failure::{Failure, FailureKind};
-use ottla_control_plane::limits::PROMOTED_LAG_MAX;
+use ottla_control_plane::limits::{MEMBER_SILENT, PROMOTED_LAG_MAX};
 use ottla_env::delay;
 use ottla_monitor::{ClusterReport, ControllerReport};
 use ottla_operations::progress;
@@ -34,16 +34,20 @@ pub struct FillArgs {
     node: NodeArgs,
 }
 
-/// Returns when enough voters answer.
+/// Returns when enough voters have answered since the command began.
 pub async fn fill(FillArgs { voters, wait, node }: &FillArgs) -> Result<(), Failure> {
-    let (deadline, wanted) = (Instant::now() + wait_time(*wait, FILL_WAIT), usize::from(*voters));
+    let wanted = usize::from(*voters);
+    // Until then, the leader may still report a voter that ended just before this command.
+    let conclusive_from = Instant::now() + if wanted > 1 { MEMBER_SILENT } else { Duration::ZERO };
+    let deadline = conclusive_from + wait_time(*wait, FILL_WAIT);
     let (client, _) = node.address.announced_admin().await?;
     let mut promoted = 0;
     let mut step = async || {
+        let is_conclusive = Instant::now() >= conclusive_from;
         let report = client.cluster().await?;
         let answering = voters_of(&report).filter(|one| one.missing_entries.is_some()).count();
         if answering >= wanted {
-            return Ok(());
+            return Ok(is_conclusive);
         }
         if let Some(learner) = next_learner(&report, wanted) {
             client.order(&format!("quorum/promote/{}", learner.raft_id)).await?;
@@ -60,7 +64,8 @@ pub async fn fill(FillArgs { voters, wait, node }: &FillArgs) -> Result<(), Fail
                     return Err(failure.with_advice(advice).with_kind(FailureKind::TimedOut));
                 }
                 Err(failure) => progress::begin(format!("waiting: {failure}")),
-                Ok(()) => return Ok(()),
+                Ok(false) => progress::begin("confirming that the voters answer".to_owned()),
+                Ok(true) => return Ok(()),
             }
             delay(FILL_PAUSE).await;
         }
