@@ -42,6 +42,8 @@ pub enum LostChange {
     Configs,
     /// Users, ACLs, quotas and delegation tokens.
     Security,
+    /// Schemas, and the settings of their subjects.
+    Schemas,
     /// Raises of the feature level.
     FeatureLevel,
 }
@@ -82,6 +84,7 @@ impl LostChange {
             Kind::DeleteOffsets | Kind::DeleteGroup => &[Self::DeletedGroups],
             Kind::ChangeTopicConfigs | Kind::ChangeEntityConfigs | Kind::ChangeJob => &[Self::Configs],
             Kind::ChangeSecurity => &[Self::Security],
+            Kind::ChangeDocuments => &[Self::Schemas],
             Kind::RaiseFeatureLevel => &[Self::FeatureLevel],
             // A loss ends all registrations, leases and memberships, and skips all epochs and producer ids.
             Kind::RegisterBroker
@@ -120,6 +123,7 @@ impl LostChange {
             | Self::ShareOffsets
             | Self::Configs
             | Self::Security
+            | Self::Schemas
             | Self::FeatureLevel => true,
             Self::InlineRecords
             | Self::ObjectRecords
@@ -178,6 +182,9 @@ impl LostChange {
             }
             Self::Security => {
                 ("security", "users, passwords, ACLs, quotas and delegation tokens are as before")
+            }
+            Self::Schemas => {
+                ("schemas", "new ones are gone and deleted ones are back; no id is reused")
             }
             Self::FeatureLevel => ("feature level", "the upgrade must be finalized again"),
         }

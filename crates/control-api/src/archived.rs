@@ -9,6 +9,7 @@
 use std::time::Duration;
 
 use ottla_env::{Random, delay};
+use ottla_model::AppliedIndex;
 use thiserror::Error;
 use tokio::time::{Instant, timeout_at};
 
@@ -41,12 +42,29 @@ pub async fn confirm_archived(
 ) -> Result<(), NotArchived> {
     let latest = Instant::now() + CONFIRMATION_WAIT_MAX;
     let deadline = deadline.map_or(latest, |deadline| deadline.min(latest));
-    timeout_at(deadline, until_archived(control, random)).await.unwrap_or(Err(NotArchived))
+    timeout_at(deadline, until_archived(control, random, None)).await.unwrap_or(Err(NotArchived))
 }
 
-async fn until_archived(control: &dyn ControlPlane, random: &Random) -> Result<(), NotArchived> {
+/// Waits until the archive has one entry of the log, for [`CONFIRMATION_WAIT_MAX`]. An old entry costs one query.
+///
+/// # Errors
+/// Those of [`confirm_archived`].
+pub async fn confirm_entry_archived(
+    control: &dyn ControlPlane,
+    random: &Random,
+    entry: AppliedIndex,
+) -> Result<(), NotArchived> {
+    let deadline = Instant::now() + CONFIRMATION_WAIT_MAX;
+    let archived = until_archived(control, random, Some(entry));
+    timeout_at(deadline, archived).await.unwrap_or(Err(NotArchived))
+}
+
+async fn until_archived(
+    control: &dyn ControlPlane,
+    random: &Random,
+    mut entry: Option<AppliedIndex>,
+) -> Result<(), NotArchived> {
     let mut back_off = BackOff::new(random.clone());
-    let mut entry = None;
     loop {
         let answer = match control.ask(queries::archived(entry)).await {
             // A leader of an earlier version waits for two seconds, and does not tell the outcome.
@@ -70,7 +88,6 @@ mod tests {
 
     use async_trait::async_trait;
     use ottla_format::command::CommandBody;
-    use ottla_model::AppliedIndex;
 
     use super::*;
     use crate::watch::{Watch, WatchStart};

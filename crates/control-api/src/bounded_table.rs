@@ -24,6 +24,8 @@ pub enum BoundedTable {
     BrokerConfigs,
     /// One of the tables that every node follows.
     Security(SecurityTable),
+    /// Documents, which hold the schema registry.
+    Documents,
 }
 
 wire_enum!(BoundedTable, "bounded table", {
@@ -35,11 +37,12 @@ wire_enum!(BoundedTable, "bounded table", {
     6 DeliveryRanges,
     7 BrokerConfigs,
     8 Security(table),
+    9 Documents,
 });
 
 impl BoundedTable {
     /// All of them. A revocation is never refused.
-    pub const ALL: [Self; 12] = [
+    pub const ALL: [Self; 13] = [
         Self::Partitions,
         Self::AssignedReplicas,
         Self::TransactionalIds,
@@ -52,6 +55,7 @@ impl BoundedTable {
         Self::Security(SecurityTable::Quotas),
         Self::Security(SecurityTable::Tokens),
         Self::Security(SecurityTable::GroupConfigs),
+        Self::Documents,
     ];
 }
 
@@ -65,6 +69,7 @@ impl fmt::Display for BoundedTable {
             Self::SharePartitions => "share partitions",
             Self::DeliveryRanges => "unfinished records of share groups",
             Self::BrokerConfigs => "broker configs",
+            Self::Documents => "schemas",
             Self::Security(table) => return table.fmt(f),
         })
     }

@@ -15,13 +15,14 @@ use ottla_model::{
 };
 
 use crate::{
-    AbsentBroker, AssignMerge, BrokerInfo, BucketHour, CondemnedPage, CrowdedTable, DueLetters,
-    ExtentPage, FindExtents, GroupState, GroupSummary, HeldLease, InlinePage, JobStatus,
-    JobSummary, KnownObject, MergeAssignment, MergeCursors, MergeOverview, MergePlan, MergeStep,
-    ObjectStanding, OffsetsTopicPage, OffsetsTopicRead, OldOffsets, OpenRange, PartitionBounds,
-    PartitionCleanup, PlanMerge, ProducerStatus, PurgeBacklog, PurgeProgress, QuorumStatus,
-    Session, ShareCursors, ShareProgress, SurveyedGroup, SurveyedObjects, SurveyedTopic,
-    TimestampQuery, TopicStorage, TransactionDescription, TransactionSummary,
+    AbsentBroker, AssignMerge, BrokerInfo, BucketHour, CondemnedPage, CrowdedTable, DocumentPage,
+    DocumentRead, DueLetters, ExtentPage, FindExtents, GroupState, GroupSummary, HeldLease,
+    InlinePage, JobStatus, JobSummary, KnownObject, MergeAssignment, MergeCursors, MergeOverview,
+    MergePlan, MergeStep, ObjectStanding, OffsetsTopicPage, OffsetsTopicRead, OldOffsets,
+    OpenRange, PartitionBounds, PartitionCleanup, PlanMerge, ProducerStatus, PurgeBacklog,
+    PurgeProgress, QuorumStatus, Session, ShareCursors, ShareProgress, SurveyedGroup,
+    SurveyedObjects, SurveyedTopic, TimestampQuery, TopicStorage, TransactionDescription,
+    TransactionSummary,
 };
 
 /// Defines [`Query`] with its encoding, and the module [`queries`].
@@ -334,6 +335,9 @@ queries! {
         /// Whether it gets them, or keeps them for longer.
         are_needed: bool,
     } as topic_aliases -> Aliases;
+
+    /// A page of documents.
+    63 Documents(reads: Vec<DocumentRead>) as documents -> Documents;
 }
 
 wire_replies! {
@@ -444,4 +448,6 @@ wire_replies! {
     51 Job(status: Option<JobStatus>);
     /// To [`Query::ReportProducers`], in bytes per second.
     52 InlineRate(rate: u64);
+    /// To [`Query::Documents`].
+    53 Documents(page: DocumentPage);
 }

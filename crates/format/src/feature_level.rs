@@ -106,6 +106,9 @@ pub const GROUP_REQUESTS_FROM: FeatureLevel = FeatureLevel(15);
 /// From this level on, the state has definitions of jobs.
 pub const STORED_JOBS_FROM: FeatureLevel = FeatureLevel(15);
 
+/// From this level on, the state has documents.
+pub const DOCUMENTS_FROM: FeatureLevel = FeatureLevel(15);
+
 /// From this level on, an operator can end all logins of a user.
 pub const REVOCATIONS_FROM: FeatureLevel = FeatureLevel(15);
 

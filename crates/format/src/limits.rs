@@ -114,3 +114,15 @@ pub const JOB_DATA_BYTES_MAX: usize = 32 * 1024;
 
 /// The longest text about the failure of a stored job, in bytes.
 pub const JOB_FAILURE_BYTES_MAX: usize = 1_024;
+
+/// The longest key of a document, in bytes.
+pub const DOCUMENT_KEY_BYTES_MAX: usize = 4_096;
+
+/// The largest value of a document. A command and a page of a query each have room for it.
+pub const DOCUMENT_BYTES_MAX: usize = 4 << 20;
+
+/// The memory of a document beside its key and its value.
+pub const DOCUMENT_OVERHEAD_BYTES: usize = 200;
+
+/// The memory of all documents, which every controller holds.
+pub const DOCUMENTS_BYTES_MAX: usize = 512 << 20;

@@ -8,7 +8,7 @@ use ottla_format::command::{SecurityEntry, SecurityTable};
 use crate::State;
 use crate::limits::{CROWDED_PERCENT, USERS_COUNTED_MAX};
 use crate::semantics::{
-    ASSIGNED_REPLICAS_MAX, DELIVERY_RANGES_MAX, ENTITY_CONFIGS_BYTES_MAX,
+    ASSIGNED_REPLICAS_MAX, DELIVERY_RANGES_MAX, DOCUMENTS_BYTES_MAX, ENTITY_CONFIGS_BYTES_MAX,
     OPEN_TRANSACTIONS_BYTES_MAX, PARTITIONS_MAX, SECURITY_TABLE_BYTES_MAX, SHARE_PARTITIONS_MAX,
     TRANSACTIONAL_IDS_BYTES_MAX,
 };
@@ -42,6 +42,7 @@ impl State {
             BoundedTable::BrokerConfigs => {
                 of(self.entity_configs.text_bytes() as usize, ENTITY_CONFIGS_BYTES_MAX)
             }
+            BoundedTable::Documents => of(self.documents.memory_bytes(), DOCUMENTS_BYTES_MAX),
             BoundedTable::Security(table) => {
                 let entries = self.security.counts()[table as usize] as usize;
                 let by_bytes = of(self.security.bytes_of(table), SECURITY_TABLE_BYTES_MAX);
@@ -84,7 +85,7 @@ impl State {
                 }))
             }
             // Not everybody who reads findings may list these.
-            BoundedTable::Security(SecurityTable::Quotas) => None,
+            BoundedTable::Security(SecurityTable::Quotas) | BoundedTable::Documents => None,
             BoundedTable::Security(table) => heaviest(
                 self.security.entries_of(table).map(|entry| (user_of(entry), entry.text_bytes())),
             ),

@@ -51,6 +51,7 @@ mod assertions;
 pub mod change_tracker;
 pub mod changed_records;
 pub mod commands;
+mod documents;
 mod fullness;
 pub mod grace;
 mod inline;

@@ -81,3 +81,6 @@ pub const CROWDED_PERCENT: u64 = 80;
 
 /// The names that the search for a table's main user keeps in memory.
 pub const USERS_COUNTED_MAX: usize = 1_024;
+
+/// A page of documents ends with the one that reaches this size. It has about 4,000 small ones.
+pub const DOCUMENT_PAGE_BYTES: usize = 1 << 20;

@@ -156,6 +156,7 @@ impl State {
                 QueryResult::DueLetters(self.due_letters(groups, *after))
             }
             Query::Lease(job) => QueryResult::Lease(self.lease(*job)),
+            Query::Documents(reads) => QueryResult::Documents(self.document_page(reads)),
             Query::Jobs => QueryResult::Jobs(self.job_summaries()),
             Query::Job(job) => QueryResult::Job(self.job_status(*job)),
             Query::EntityConfigs => QueryResult::EntityConfigs(self.entity_configs()),

@@ -31,11 +31,11 @@ use super::{
     AssignReplicas, ChangeDeliveries, ChangeEntityConfigs, ChangeTopicConfigs, CommitInline,
     CommitMerge, CommitObjects, CommitOffsets, CommitPendingOffsets, CompactedPartition,
     CreatePartitions, CreatePartitionsRefusal, CreateTopic, CreateTopicRefusal, DeleteGroup,
-    DeleteOffsets, EndSession, EndTransaction, ExpiredLocks, Fenced, ForgetObjects, FromBroker,
-    InitTransactions, JobChange, JobRefusal, JobUpdate, LeaseRefusal, LevelRefusal, MergeOutcome,
-    ObjectOutcome, PartitionTrim, PutGroup, RegisterBroker, RegisterRefusal, ReleaseLease,
-    SecurityChange, SecurityRefusal, ShareResult, SkippedSequences, StepTime, TextTooLong,
-    TransactionRef, TransactionRefusal, TrimRefusal,
+    DeleteOffsets, DocumentChange, DocumentRefusal, EndSession, EndTransaction, ExpiredLocks,
+    Fenced, ForgetObjects, FromBroker, InitTransactions, JobChange, JobRefusal, JobUpdate,
+    LeaseRefusal, LevelRefusal, MergeOutcome, ObjectOutcome, PartitionTrim, PutGroup,
+    RegisterBroker, RegisterRefusal, ReleaseLease, SecurityChange, SecurityRefusal, ShareResult,
+    SkippedSequences, StepTime, TextTooLong, TransactionRef, TransactionRefusal, TrimRefusal,
 };
 use crate::codec::{ByteReader, DecodeError};
 use crate::wire_value::{ReplyKind, TypedRequest, wire_replies};
@@ -295,6 +295,9 @@ commands! {
         /// The news.
         update: JobUpdate,
     }) as report_job -> JobReported, levels [15];
+
+    /// Writes and removes documents, if others are unchanged.
+    57 ChangeDocuments(change: DocumentChange) as change_documents -> DocumentsChanged, levels [15];
 }
 
 wire_replies! {
@@ -359,6 +362,8 @@ wire_replies! {
     28 JobChanged(job: Result<JobId, JobRefusal>);
     /// The report is stored, or a newer checkpoint is.
     29 JobReported(stored: Result<(), Fenced>);
+    /// The documents have the new values.
+    30 DocumentsChanged(changed: Result<(), DocumentRefusal>);
 }
 
 /// The replies that rows name.

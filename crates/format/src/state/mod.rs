@@ -33,6 +33,7 @@ mod compaction;
 mod counters;
 mod delivery;
 mod departure;
+mod document;
 mod entity_configs;
 mod extent;
 mod group;
@@ -69,6 +70,7 @@ pub use delivery::{
     DeadCause, DeliveryEntry, DeliveryRange, DeliveryState, LetterPlan, RecordLock, ShareReplyEntry,
 };
 pub use departure::{DepartureEntry, ForgottenEntry};
+pub use document::DocumentEntry;
 pub use extent::{
     EXTENT_INLINE_BYTES_MAX, EXTENT_INLINE_OVERHEAD_BYTES, ExtentEntry, ExtentLocation,
     LONG_INLINE_BYTES_MAX, inline_length_max,
@@ -208,4 +210,6 @@ records! {
     35 ShareReply(broker: BrokerId) => ShareReplyEntry, "the last change of deliveries", levels [14];
     /// A stored job.
     36 Job(job: JobId) => JobEntry, "a stored job", levels [15];
+    /// A document, by the index of the command that created it and its position among that command's writes.
+    37 Document(created: u64, position: u64) => DocumentEntry, "a document", levels [15];
 }

@@ -20,6 +20,7 @@
 
 mod brokers;
 pub mod cluster;
+mod documents;
 mod groups;
 mod inline;
 mod jobs;

@@ -8,6 +8,7 @@ pub mod brokers;
 pub mod compactions;
 pub mod deliveries;
 pub mod departures;
+pub mod documents;
 pub mod entity_configs;
 pub mod expiry_delays;
 pub mod extents;
@@ -147,4 +148,6 @@ tables! {
     deliveries: deliveries::Deliveries,
     /// The definitions and the progress of stored jobs.
     jobs: jobs::JobEntries,
+    /// The values of crates above the service layer.
+    documents: documents::DocumentTable,
 }

@@ -6,6 +6,7 @@ mod assertions;
 mod assignments;
 mod brokers;
 mod commit;
+mod documents;
 mod expiry;
 mod fixture;
 mod golden_log;

@@ -1,5 +1,6 @@
 //! Samples of every kind, which the tests of this folder share.
 
+mod documents;
 mod encoding;
 mod errors;
 mod golden;
@@ -125,6 +126,7 @@ fn queries() -> Vec<Query> {
     .chain(surveys::queries())
     .chain(share::queries())
     .chain(jobs::queries())
+    .chain(documents::queries())
     .chain(inline::queries())
     .collect::<Vec<_>>()
 }
@@ -301,6 +303,7 @@ fn results() -> Vec<QueryResult> {
     results.extend(group_results());
     results.extend(transactions::results().into_iter().chain(merges::results()));
     results.extend(surveys::results().into_iter().chain(share::results()).chain(jobs::results()));
+    results.extend(documents::results());
     results.push(inline::result());
     results
 }
@@ -430,7 +433,13 @@ fn replies() -> Vec<AppliedCommand> {
     let applied = |reply| AppliedCommand { index: AppliedIndex(1 << 40), reply };
     let later = transactions::replies().into_iter().chain([CommandReply::MergeFinished(Ok(()))]);
     let later = later.chain(share::replies()).chain([CommandReply::SequencesSkipped(Ok(()))]);
-    replies.into_iter().chain(later).chain(jobs::replies()).map(applied).collect()
+    replies
+        .into_iter()
+        .chain(later)
+        .chain(jobs::replies())
+        .chain(documents::replies())
+        .map(applied)
+        .collect()
 }
 
 fn broker() -> BrokerInfo {

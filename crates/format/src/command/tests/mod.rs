@@ -1,6 +1,7 @@
 //! Samples of every kind, which the tests of this folder share.
 
 mod catch_up;
+mod documents;
 mod encoding;
 mod from_broker;
 mod share;
@@ -91,6 +92,7 @@ fn samples() -> Vec<Command> {
         catch_up::samples(),
         timed(vec![CommandBody::ChangeSecurity(sample_owned_changes())]),
         stored_jobs::samples(),
+        documents::samples(),
     ]
     .concat()
 }

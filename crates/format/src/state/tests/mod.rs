@@ -348,10 +348,16 @@ fn samples() -> Vec<StateRecord> {
     samples.extend(rewrite_samples());
     samples.extend(share::samples());
     samples.push(job_sample());
+    samples.push(document_sample());
     let long = vec![extent(7), inline(8, EXTENT_INLINE_BYTES_MAX + 1)];
     samples.push(StateRecord::Extents(partition, Offset(70), long));
     samples.sort_by_key(|sample| sample.key().to_bytes());
     samples
+}
+
+fn document_sample() -> StateRecord {
+    let revision = ottla_model::AppliedIndex(301);
+    StateRecord::Document(300, 2, DocumentEntry { key: "a/1".into(), revision, value: "7".into() })
 }
 
 fn job_sample() -> StateRecord {

@@ -44,6 +44,7 @@ fn finding(CrowdedTable { table, percent, main_user }: &CrowdedTable) -> Finding
         BoundedTable::Security(SecurityTable::GroupConfigs) => {
             ("delete the configs of unused groups", "group list")
         }
+        BoundedTable::Documents => ("delete unused subjects permanently", "schema list"),
         BoundedTable::Security(_) => ("delete unused users, and revoke their tokens", "user list"),
     };
     let has_ids = matches!(table, BoundedTable::TransactionalIds | BoundedTable::OpenTransactions);

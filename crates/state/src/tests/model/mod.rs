@@ -253,6 +253,7 @@ impl Model {
             }
             CommandBody::SkipSequences(_)
             | CommandBody::CountDowntime { .. }
+            | CommandBody::ChangeDocuments(_)
             | CommandBody::ChangeJob(_)
             | CommandBody::ReportJob(_) => {
                 unreachable!("these commands have directed tests")
