@@ -107,6 +107,17 @@ impl Authorizer {
         seen.allowed.contains(query) || self.decide_query(&seen, query).0.is_allowed()
     }
 
+    /// The rule that decides an operation. Nothing is audited.
+    pub fn decision(
+        &self,
+        requester: Requester<'_>,
+        operation: AclOperation,
+        kind: ResourceType,
+        name: &str,
+    ) -> AccessDecision {
+        self.decide_query(&self.seen(), query(requester, operation, kind, name)).0
+    }
+
     /// [`Self::authorize`] for the cluster.
     pub fn authorize_cluster(&self, requester: Requester<'_>, operation: AclOperation) -> bool {
         self.authorize(requester, operation, ResourceType::Cluster, AclResource::CLUSTER_NAME)

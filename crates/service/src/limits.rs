@@ -375,3 +375,6 @@ pub const DENIED_PRODUCERS_MAX: usize = 10_000;
 
 /// The topics by which the leader recognises a client with aliases.
 pub const ALIAS_TOPICS_MAX: usize = 32;
+
+/// The time for one read or commit of documents, with its repetitions. It covers an election.
+pub const DOCUMENT_CALL_TIME_MAX: Duration = Duration::from_secs(10);

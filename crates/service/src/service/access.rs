@@ -10,7 +10,7 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use ottla_authorizer::{AuditEntry, Authorizer};
+use ottla_authorizer::{AccessDecision, AuditEntry, Authorizer};
 use ottla_control_api::names::NameScope;
 use ottla_groups::{GroupError, TopicViewer, ViewingClient};
 use ottla_model::{AclOperation, AclResource, GroupId, ResourceType};
@@ -129,6 +129,17 @@ impl<'a> Access<'a> {
     /// Whether the caller has a right. A denial is not audited.
     pub fn permits(self, operation: AclOperation, kind: ResourceType, name: &str) -> bool {
         self.quiet().require(operation, kind, name).is_ok()
+    }
+
+    /// The rule that decides a right; `None` without an authorizer. A denial is not audited.
+    pub fn decision(
+        self,
+        operation: AclOperation,
+        kind: ResourceType,
+        name: &str,
+    ) -> Option<AccessDecision> {
+        let stored = self.scope().stored(kind, name);
+        Some(self.authorizer?.decision(self.caller.requester(), operation, kind, &stored))
     }
 
     /// Whether the caller may use the room that a table keeps for operators: it has ALTER on the cluster.

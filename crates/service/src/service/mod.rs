@@ -37,6 +37,7 @@
 //! | `users`, `tokens` | SCRAM credentials; delegation tokens |
 //! | `revocation`, `owners` | the end of all that rests on a user; the users of background work |
 //! | `jobs` | creates, pauses, deletes and describes stored jobs |
+//! | `documents` | transactions on the values that other crates keep in the state |
 //! | `overview` | groups, partitions and transactions of the whole cluster, from any broker |
 //! | `surroundings` | settings, metrics, routes and the stop, for front ends |
 //! | `traffic`, `canary`, `own_records` | counters by connection and topic; a round trip of the broker's own |
@@ -52,6 +53,7 @@ mod channel;
 mod cluster;
 mod configs;
 mod confirmation;
+mod documents;
 mod fetch;
 mod forwarding;
 mod group_configs;
@@ -81,6 +83,7 @@ pub use acls::DeletedAcls;
 pub use channel::ClientChannel;
 pub use channel::ProducerHabits;
 pub use configs::{ConfigReader, ConfigResource, OtherConfigs, ResourceKind};
+pub use documents::{DocumentCommitError, DocumentTransaction};
 pub use fetch::LongPolls;
 pub use fetch::{
     FetchOptions, FetchOutcome, FetchResult, NoResponseMemory, PendingFetch, TopicRecords,
