@@ -1,0 +1,94 @@
+//! Registers a schema with the id, the version and the GUID that it has in another registry.
+//!
+//! An import overwrites nothing, and can be repeated. It is not compared with other versions, and inherits no annotations.
+
+use ottla_model::AclOperation;
+use uuid::Uuid;
+
+use super::RegistryCall;
+use super::look_up::LookUpOptions;
+use super::register::{PlannedId, PlannedVersion, next_version};
+use crate::error::{RegistryError, RegistryErrorKind, RegistryResult};
+use crate::store::RegistryTransaction;
+use crate::store::values::{SchemaPlace, StoredSchema, StoredVersion};
+use crate::subject::SubjectName;
+use crate::version::{NewSchema, SubjectVersion, Visibility};
+
+impl RegistryCall<'_> {
+    /// `None` after a conflict. Needs ALTER on the cluster: all subjects of a context share its ids.
+    pub(super) async fn try_to_import(
+        &self,
+        transaction: &mut RegistryTransaction<'_>,
+        subject: &SubjectName,
+        request: &NewSchema,
+        versions: &[StoredVersion],
+    ) -> RegistryResult<Option<SubjectVersion>> {
+        self.require_on_cluster(AclOperation::Alter)?;
+        let id = request.wanted_id().expect("an import has an id");
+        let options = LookUpOptions { normalize: false, visibility: Visibility::All };
+        let content = self.candidate(transaction, subject, request, options).await?.content;
+        let guid = request.guid.as_deref().filter(|guid| !guid.is_empty()).map(Uuid::try_parse);
+        let guid =
+            guid.transpose().map_err(|_| RegistryError::invalid_schema("guid is no UUID"))?;
+        let stored = transaction.schema(&SchemaPlace { context: subject.parent(), id }).await?;
+        let (planned_id, schema) = match stored {
+            Some(stored)
+                if stored.content == content && guid.is_none_or(|guid| guid == stored.guid) =>
+            {
+                (PlannedId::Existing(id), stored)
+            }
+            Some(_) => return Err(overwrite(format!("new schema with id {id}"))),
+            None => {
+                let schema =
+                    StoredSchema { guid: guid.unwrap_or_else(|| content.digest()), content };
+                check_guid(transaction, &schema).await?;
+                (PlannedId::Imported(id), schema)
+            }
+        };
+        let present = match request.wanted_version() {
+            Some(wanted) => versions.iter().find(|version| version.number == wanted),
+            None => versions.iter().rfind(|version| version.is_live() && version.value.id == id),
+        };
+        let number = match present {
+            Some(version) if version.value.id != id => {
+                return Err(overwrite(format!("version {} of '{subject}'", version.number)));
+            }
+            Some(version) if version.is_live() => {
+                self.confirm(transaction, version.revision).await?;
+                return Ok(Some(version.with(schema)));
+            }
+            Some(deleted) => {
+                transaction.invalidate_caches();
+                deleted.number
+            }
+            None => request
+                .wanted_version()
+                .map_or_else(|| next_version(subject, versions, request), Ok)?,
+        };
+        let ts = request.ts.unwrap_or(self.service().now().0);
+        let planned = PlannedVersion { subject, versions, number, ts, schema, id: planned_id };
+        self.commit_version(transaction, planned).await
+    }
+}
+
+/// Records name their schema by its GUID alone, so it has one text in all contexts.
+async fn check_guid(
+    transaction: &mut RegistryTransaction<'_>,
+    schema: &StoredSchema,
+) -> RegistryResult<()> {
+    let places = transaction.with_guid(schema.guid).await?;
+    let others = transaction.schemas(&places).await?;
+    match others
+        .iter()
+        .any(|other| other.guid == schema.guid && other.content.text != schema.content.text)
+    {
+        true => Err(overwrite(format!("new schema with GUID {}", schema.guid))),
+        false => Ok(()),
+    }
+}
+
+fn overwrite(what: String) -> RegistryError {
+    RegistryErrorKind::NotPermitted.saying(format!(
+        "Overwrite {what} is not permitted: it belongs to another schema. Import into another context"
+    ))
+}

@@ -1,0 +1,209 @@
+//! Parses schemas with the schemas that they refer to.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use ottla_model::AclOperation;
+use ottla_schemas::{ReferencedSchema, Schema, SchemaFormat, WorkBudget};
+
+use super::RegistryCall;
+use crate::content::{SchemaContent, SchemaReference};
+use crate::error::{RegistryError, RegistryResult};
+use crate::limits::{REFERENCE_DEPTH_MAX, REFERENCED_BYTES_MAX, REFERENCES_MAX};
+use crate::store::RegistryTransaction;
+use crate::store::values::{SchemaPlace, StoredVersion};
+use crate::subject::SubjectName;
+use crate::version::{FoundSchema, Visibility};
+
+/// A reference, with the context in which its subject is read.
+struct PendingReference {
+    context: SubjectName,
+    reference: SchemaReference,
+}
+
+impl RegistryCall<'_> {
+    /// The parsed form of a schema, for records.
+    pub async fn parsed(&self, found: &FoundSchema) -> RegistryResult<Arc<Schema>> {
+        let place = SchemaPlace { context: found.context.clone(), id: found.id };
+        self.parsed_at(&place, Arc::clone(&found.key)).await
+    }
+
+    /// The parsed form of the schema of a version.
+    pub(super) async fn parsed_version(
+        &self,
+        version: &StoredVersion,
+    ) -> RegistryResult<Arc<Schema>> {
+        let place = version.schema();
+        self.parsed_at(&place, self.keys.schema(&place.context, place.id).key()).await
+    }
+
+    async fn parsed_at(&self, place: &SchemaPlace, key: Arc<str>) -> RegistryResult<Arc<Schema>> {
+        let cache = &self.parts.cache;
+        let (cached, epoch) =
+            cache.get(self.service(), self.caller, |entries| entries.parsed.get(&key)).await;
+        if let Some(schema) = cached {
+            return Ok(schema);
+        }
+        let mut transaction = self.begin();
+        let stored = transaction.schemas(std::slice::from_ref(place)).await?.remove(0);
+        let parsed = self.parse(&mut transaction, &place.context, &stored.content, Visibility::All);
+        let schema = Arc::new(Box::pin(parsed).await?);
+        let bytes = schema.memory_bytes();
+        cache.insert(epoch, |entries| entries.parsed.insert(key, Arc::clone(&schema), bytes));
+        Ok(schema)
+    }
+
+    /// Checks the caller's right on each reference, and replaces the version -1 by the latest.
+    pub(super) async fn pin_references(
+        &self,
+        transaction: &mut RegistryTransaction<'_>,
+        subject: &SubjectName,
+        references: &mut [SchemaReference],
+    ) -> RegistryResult<()> {
+        if references.len() > REFERENCES_MAX {
+            return Err(too_many_references());
+        }
+        for reference in references {
+            let target = subject.parse_relative(&reference.subject)?;
+            self.require(AclOperation::Describe, &target)?;
+            if reference.version == -1 {
+                let versions = transaction.versions(&target).await?;
+                let latest = versions.iter().rfind(|version| version.is_live());
+                reference.version = latest.ok_or_else(|| missing(reference))?.number;
+            }
+        }
+        Ok(())
+    }
+
+    /// `visibility` applies to the versions that it refers to directly.
+    pub(super) async fn parse(
+        &self,
+        transaction: &mut RegistryTransaction<'_>,
+        subject: &SubjectName,
+        content: &SchemaContent,
+        visibility: Visibility,
+    ) -> RegistryResult<Schema> {
+        let mut by_name = read_references(transaction, subject, content, visibility).await?;
+        let mut references = Vec::new();
+        order_by_dependency(&content.references, &mut by_name, &mut references);
+        let format = content.format;
+        let text = content.text.clone();
+        let parse =
+            move || Schema::parse(format, &text, &references, &mut WorkBudget::for_schema());
+        Ok(self.service().work_for(self.caller, parse).await?)
+    }
+}
+
+/// All schemas that one refers to, level by level. Of two references with one name, the nearer counts.
+async fn read_references(
+    transaction: &mut RegistryTransaction<'_>,
+    subject: &SubjectName,
+    content: &SchemaContent,
+    mut visibility: Visibility,
+) -> RegistryResult<BTreeMap<String, SchemaContent>> {
+    let mut found = BTreeMap::new();
+    let mut bytes = 0;
+    let mut names = BTreeSet::new();
+    let mut level = pending(subject, content, &mut names);
+    if level.len() < content.references.len() {
+        return Err(RegistryError::invalid_schema("two references have the same name"));
+    }
+    for _ in 0..=REFERENCE_DEPTH_MAX {
+        if level.is_empty() {
+            return Ok(found);
+        }
+        if names.len() > REFERENCES_MAX {
+            return Err(too_many_references());
+        }
+        let versions = read_targets(transaction, &level, visibility).await?;
+        let mut next = Vec::new();
+        // In parts, so that the size is checked before much more than its limit is in memory.
+        for (targets, versions) in level.chunks(16).zip(versions.chunks(16)) {
+            let places: Vec<_> = versions.iter().map(StoredVersion::schema).collect();
+            let schemas = transaction.schemas(&places).await?;
+            for ((target, place), schema) in targets.iter().zip(&places).zip(schemas) {
+                check_format(&target.reference, schema.content.format, content.format)?;
+                bytes += schema.content.text.len();
+                next.extend(pending(&place.context, &schema.content, &mut names));
+                found.insert(target.reference.name.clone(), schema.content);
+            }
+            if bytes > REFERENCED_BYTES_MAX {
+                let text = format!("its references have more than {REFERENCED_BYTES_MAX} bytes");
+                return Err(RegistryError::invalid_schema(text));
+            }
+        }
+        level = next;
+        visibility = Visibility::All;
+    }
+    let text = format!("a chain of its references is longer than {REFERENCE_DEPTH_MAX}");
+    Err(RegistryError::invalid_schema(text))
+}
+
+async fn read_targets(
+    transaction: &mut RegistryTransaction<'_>,
+    level: &[PendingReference],
+    visibility: Visibility,
+) -> RegistryResult<Vec<StoredVersion>> {
+    let mut ranges = Vec::new();
+    for PendingReference { context, reference } in level {
+        let target = context.parse_relative(&reference.subject)?;
+        ranges.push(transaction.keys.versions(&target).number(reference.version).exactly());
+    }
+    let versions = transaction.versions_in(ranges).await?;
+    let visible = |(target, mut found): (&PendingReference, Vec<StoredVersion>)| {
+        let version = found.pop().filter(|version| visibility.shows(version.value.deleted));
+        version.ok_or_else(|| missing(&target.reference))
+    };
+    level.iter().zip(versions).map(visible).collect()
+}
+
+/// The references of a schema whose names are new.
+fn pending(
+    context: &SubjectName,
+    content: &SchemaContent,
+    names: &mut BTreeSet<String>,
+) -> Vec<PendingReference> {
+    let new = content.references.iter().filter(|reference| names.insert(reference.name.clone()));
+    new.map(|reference| PendingReference {
+        context: context.parent(),
+        reference: reference.clone(),
+    })
+    .collect()
+}
+
+/// Moves each schema behind those that it refers to. The recursion is at most [`REFERENCES_MAX`] deep.
+fn order_by_dependency(
+    references: &[SchemaReference],
+    by_name: &mut BTreeMap<String, SchemaContent>,
+    ordered: &mut Vec<ReferencedSchema>,
+) {
+    for reference in references {
+        if let Some((name, content)) = by_name.remove_entry(&reference.name) {
+            order_by_dependency(&content.references, by_name, ordered);
+            ordered.push(ReferencedSchema { name, text: content.text });
+        }
+    }
+}
+
+fn check_format(
+    reference: &SchemaReference,
+    found: SchemaFormat,
+    wanted: SchemaFormat,
+) -> RegistryResult<()> {
+    if found == wanted {
+        return Ok(());
+    }
+    let text =
+        format!("the reference '{}' is {}, not {}", reference.name, found.name(), wanted.name());
+    Err(RegistryError::invalid_schema(text))
+}
+
+fn missing(SchemaReference { name, subject, version }: &SchemaReference) -> RegistryError {
+    RegistryError::invalid_schema(format!(
+        "the reference '{name}' names version {version} of the subject '{subject}', which does not exist: register it first"
+    ))
+}
+
+fn too_many_references() -> RegistryError {
+    RegistryError::invalid_schema(format!("it refers to more than {REFERENCES_MAX} schemas"))
+}

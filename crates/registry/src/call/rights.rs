@@ -1,0 +1,94 @@
+//! The rights on subjects.
+//!
+//! A subject is the topic resource `@subject:NAME`, a name that no topic can have. So Kafka's tools manage these ACLs.
+//! The subjects `T-key` and `T-value` also follow the ACLs of the topic `T`, and a DENY on either resource wins. The
+//! settings of a context need a right on the cluster.
+
+use ottla_authorizer::{AccessDecision, AuditEntry};
+use ottla_model::{AclOperation, ResourceType};
+
+use super::RegistryCall;
+use crate::error::{RegistryErrorKind, RegistryResult};
+use crate::subject::SubjectName;
+
+fn resource_of(subject: &SubjectName) -> String {
+    format!("@subject:{subject}")
+}
+
+fn topic_of(subject: &SubjectName) -> Option<&str> {
+    let name = Some(subject.name()).filter(|_| subject.context().is_empty())?;
+    let topic = name.strip_suffix("-value").or_else(|| name.strip_suffix("-key"))?;
+    (!topic.is_empty() && !topic.starts_with('@')).then_some(topic)
+}
+
+impl RegistryCall<'_> {
+    /// The resource whose ACLs refuse an operation, if any do. Nothing is audited.
+    fn refusing_resource(&self, operation: AclOperation, subject: &SubjectName) -> Option<String> {
+        if self.is_granted || self.service().security().authorizer.is_none() {
+            return None;
+        }
+        let access = self.service().access(self.caller);
+        let resource = resource_of(subject);
+        let own = access.decision(operation, ResourceType::Topic, &resource)?;
+        let Some(topic) = topic_of(subject) else {
+            return (!own.is_allowed()).then_some(resource);
+        };
+        match (own, access.decision(operation, ResourceType::Topic, topic)?) {
+            (AccessDecision::DeniedByAcl, _) => Some(resource),
+            (_, AccessDecision::DeniedByAcl) => Some(topic.to_owned()),
+            (AccessDecision::SuperUser | AccessDecision::AllowedByAcl, _) => None,
+            (_, AccessDecision::AllowedByAcl) => None,
+            (AccessDecision::AllowedWithoutAcls, of_topic) => {
+                (!of_topic.is_allowed()).then(|| topic.to_owned())
+            }
+            _ => Some(resource),
+        }
+    }
+
+    /// Whether the caller may read a subject. A denial is not audited.
+    pub fn may_read(&self, subject: &SubjectName) -> bool {
+        self.refusing_resource(AclOperation::Describe, subject).is_none()
+    }
+
+    pub(super) fn require(
+        &self,
+        operation: AclOperation,
+        subject: &SubjectName,
+    ) -> RegistryResult<()> {
+        let Some(resource) = self.refusing_resource(operation, subject) else { return Ok(()) };
+        // Audits the denial. The ACLs may have changed meanwhile, and the refusal stands.
+        let _ =
+            self.service().access(self.caller).require(operation, ResourceType::Topic, &resource);
+        let principal = &self.caller.principal;
+        Err(RegistryErrorKind::Denied.saying(format!(
+            "{principal} lacks {operation} on the subject '{subject}': grant it with `ottla acl create --subject`"
+        )))
+    }
+
+    pub(super) fn require_on_cluster(&self, operation: AclOperation) -> RegistryResult<()> {
+        if self.is_granted || self.service().access(self.caller).cluster(operation).is_ok() {
+            return Ok(());
+        }
+        let text = format!("{} lacks {operation} on the cluster", self.caller.principal);
+        Err(RegistryErrorKind::Denied.saying(text))
+    }
+
+    /// Every user reads the settings of a context, since they apply to its subjects.
+    pub(super) fn require_to_read_settings(&self, subject: &SubjectName) -> RegistryResult<()> {
+        match subject.is_context() {
+            true => Ok(()),
+            false => self.require(AclOperation::Describe, subject),
+        }
+    }
+
+    pub(super) fn require_to_change_settings(&self, subject: &SubjectName) -> RegistryResult<()> {
+        match subject.is_context() {
+            true => self.require_on_cluster(AclOperation::AlterConfigs),
+            false => self.require(AclOperation::AlterConfigs, subject),
+        }
+    }
+
+    pub(super) fn audit(&self, action: &'static str, subject: &SubjectName) -> AuditEntry {
+        self.service().access(self.caller).audit(action, ResourceType::Topic, &resource_of(subject))
+    }
+}

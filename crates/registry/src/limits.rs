@@ -1,0 +1,66 @@
+//! The bounds of the registry. Those of a single schema are in `ottla_schemas::limits`.
+
+use std::time::Duration;
+
+/// The name of a subject. Import paths of Protobuf and URLs of JSON Schema become subjects.
+pub const SUBJECT_BYTES_MAX: usize = 1_024;
+
+/// The name of a context.
+pub const CONTEXT_BYTES_MAX: usize = 255;
+
+/// The versions of a subject, with the soft-deleted ones. A registration reads the list.
+pub const VERSIONS_MAX: usize = 10_000;
+
+/// The compressed schemas of a subject. A user with one subject cannot fill the table of all.
+pub const SUBJECT_SCHEMAS_BYTES_MAX: usize = 32 << 20;
+
+/// The schemas that one schema refers to, directly or not.
+pub const REFERENCES_MAX: usize = 1_000;
+
+/// The length of a chain of references. Each step costs two queries.
+pub const REFERENCE_DEPTH_MAX: usize = 100;
+
+/// The texts of all schemas that one schema refers to.
+pub const REFERENCED_BYTES_MAX: usize = 16 << 20;
+
+/// The metadata and the rule set of a schema together, and the config of a subject.
+pub const ANNOTATION_BYTES_MAX: usize = 256 << 10;
+
+/// The body of a request: the largest schema with its escapes.
+pub const REQUEST_BYTES_MAX: usize = 8 << 20;
+
+/// A stored schema after its decompression.
+pub const STORED_BYTES_MAX: usize = 4 * REQUEST_BYTES_MAX;
+
+/// The texts in one list of schemas. A client pages through more with `offset` and `limit`.
+pub const LISTED_BYTES_MAX: usize = 32 << 20;
+
+/// The schemas that a list reads at a time, before it compares their size with [`LISTED_BYTES_MAX`].
+pub const LISTED_AT_ONCE: usize = 32;
+
+/// Concurrent lists of subjects or schemas. Each holds all versions of its range.
+pub const LIST_TURNS: usize = 4;
+
+/// The newest versions that a look-up parses to find a schema with another spelling.
+pub const RESPELLED_VERSIONS_MAX: usize = 100;
+
+/// The reasons in one refusal.
+pub const REASONS_MAX: usize = 50;
+
+/// The time for the checks and the attempts of one change.
+pub const CHANGE_TIME_MAX: Duration = Duration::from_secs(15);
+
+/// The memory of each of the two caches: schemas by id, and parsed schemas.
+pub const CACHE_BYTES_MAX: usize = 32 << 20;
+
+/// The time for which a broker trusts its caches. A deletion is acknowledged after it.
+pub const CACHE_TRUST_TIME: Duration = Duration::from_millis(100);
+
+/// The longest wait for the check of the caches. They are used unchecked while no controller answers.
+pub const CACHE_CHECK_TIME_MAX: Duration = Duration::from_secs(1);
+
+/// The time until the next check after one has failed.
+pub const CACHE_CHECK_PAUSE: Duration = Duration::from_secs(2);
+
+/// The ids that each context skips when the cluster gives up the end of its log, in which they may have been assigned.
+pub const IDS_SKIPPED: i64 = 1_000_000;
