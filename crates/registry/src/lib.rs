@@ -1,1 +1,35 @@
-//! The schema registry.
+//! The schema registry: subjects, versions and ids, with the behaviour and the REST API of Confluent's.
+//!
+//! Its data are documents of the replicated state, so every broker serves the same registry. Begin with [`Registry`].
+//!
+//! | Module | Task |
+//! | --- | --- |
+//! | `http` | the routes of `registry.listen` |
+//! | `call` | the operations, with the rights of a caller |
+//! | `cache` | a broker's copies of schemas |
+//! | `store` | keys and values of the documents |
+//! | `version`, `content`, `rule_set`, `settings`, `subject` | the values of requests and responses |
+//! | `error`, [`limits`] | errors with their codes; bounds |
+
+mod cache;
+mod call;
+mod content;
+mod error;
+mod http;
+pub mod limits;
+mod rule_set;
+mod settings;
+mod store;
+mod subject;
+mod version;
+
+pub use call::{
+    Deletion, LookUpOptions, RegisterOptions, Registry, RegistryCall, SchemaListing, SettingSource,
+};
+pub use content::{SchemaContent, SchemaMetadata, SchemaReference};
+pub use error::{RegistryError, RegistryErrorKind, RegistryResult};
+pub use http::http_api;
+pub use rule_set::{ContractRule, RuleSet};
+pub use settings::{CompatibilityLevel, RegistryMode, SubjectConfig};
+pub use subject::{SubjectName, SubjectPrefix};
+pub use version::{FoundSchema, NewSchema, SchemaUse, SubjectVersion, VersionSelector, Visibility};

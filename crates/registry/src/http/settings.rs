@@ -1,0 +1,166 @@
+//! The routes under `/config`, `/mode` and `/contexts`. Without a subject, a setting is that of the context.
+
+use axum::http::StatusCode;
+use ottla_http_server::{HttpRequest, HttpResponse, HttpResult, HttpRoute, RouteTable, no_content};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::parameters::{self, ListWindow, SharedParameters};
+use crate::limits::REQUEST_BYTES_MAX;
+use crate::{
+    CompatibilityLevel, Registry, RegistryMode, SettingSource, SubjectConfig, SubjectName,
+};
+
+/// The fields to set. The level has another name here than in a config that is read.
+#[derive(Serialize, Deserialize, JsonSchema)]
+struct ConfigChange {
+    /// The compatibility level.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    compatibility: Option<String>,
+    #[serde(flatten)]
+    others: SubjectConfig,
+}
+
+/// A mode.
+#[derive(Serialize, Deserialize, JsonSchema)]
+struct ModeBody<M> {
+    /// READWRITE, READONLY, READONLY_OVERRIDE or IMPORT.
+    mode: M,
+}
+
+pub(super) fn add_routes(table: &mut RouteTable<Registry>) {
+    let of_subject = |route: HttpRoute| {
+        route
+            .with_subject()
+            .query_parameter::<bool>("defaultToGlobal", "Falls back to the context's setting.")
+    };
+    let route = HttpRoute::get("/config", "getConfig", "Returns the config of the context.");
+    table.add(route.returns::<SubjectConfig>(), config);
+    let route =
+        HttpRoute::get("/config/{subject}", "getSubjectConfig", "Returns the config of a subject.");
+    table.add(of_subject(route).returns::<SubjectConfig>(), config);
+    for route in [
+        HttpRoute::put("/config", "changeConfig", "Sets fields of the context's config."),
+        HttpRoute::put(
+            "/config/{subject}",
+            "changeSubjectConfig",
+            "Sets fields of a subject's config.",
+        )
+        .with_subject(),
+    ] {
+        table.add(route.body::<ConfigChange>().returns::<ConfigChange>(), change_config);
+    }
+    for route in [
+        HttpRoute::delete(
+            "/config",
+            "deleteConfig",
+            "Removes the context's config, and returns it.",
+        ),
+        HttpRoute::delete(
+            "/config/{subject}",
+            "deleteSubjectConfig",
+            "Removes a subject's config, and returns it.",
+        )
+        .with_subject(),
+    ] {
+        table.add(route.returns::<SubjectConfig>(), delete_config);
+    }
+
+    let route = HttpRoute::get("/mode", "getMode", "Returns the mode of the context.");
+    table.add(route.returns::<ModeBody<RegistryMode>>(), mode);
+    let route =
+        HttpRoute::get("/mode/{subject}", "getSubjectMode", "Returns the mode of a subject.");
+    table.add(of_subject(route).returns::<ModeBody<RegistryMode>>(), mode);
+    for route in [
+        HttpRoute::put("/mode", "changeMode", "Sets the mode of the context."),
+        HttpRoute::put("/mode/{subject}", "changeSubjectMode", "Sets the mode of a subject.")
+            .with_subject(),
+    ] {
+        let route =
+            route.query_parameter::<bool>("force", "Allows IMPORT beside existing versions.");
+        table
+            .add(route.body::<ModeBody<String>>().returns::<ModeBody<RegistryMode>>(), change_mode);
+    }
+    for route in [
+        HttpRoute::delete("/mode", "deleteMode", "Removes the context's mode, and returns it."),
+        HttpRoute::delete(
+            "/mode/{subject}",
+            "deleteSubjectMode",
+            "Removes a subject's mode, and returns it.",
+        )
+        .with_subject(),
+    ] {
+        table.add(route.returns::<ModeBody<RegistryMode>>(), delete_mode);
+    }
+
+    let route = HttpRoute::get("/contexts", "listContexts", "Lists the contexts.");
+    table.add(route.with_window().returns::<Vec<String>>(), contexts);
+    let route = HttpRoute::delete(
+        "/contexts/{name}",
+        "deleteContext",
+        "Deletes a context without versions.",
+    );
+    table.add(route.returns_nothing(StatusCode::NO_CONTENT), delete_context);
+}
+
+fn source(request: &HttpRequest) -> SettingSource {
+    match request.flag("defaultToGlobal") || request.optional_parameter("subject").is_none() {
+        true => SettingSource::Inherited,
+        false => SettingSource::Own,
+    }
+}
+
+async fn config(registry: Registry, request: HttpRequest) -> HttpResult<HttpResponse> {
+    let subject = parameters::subject(&request)?;
+    Ok(request.json(&registry.call(request.caller()).config(&subject, source(&request)).await?))
+}
+
+async fn change_config(registry: Registry, mut request: HttpRequest) -> HttpResult<HttpResponse> {
+    let change: ConfigChange = request.read_json(REQUEST_BYTES_MAX).await?;
+    let level = change.compatibility.as_deref().map(CompatibilityLevel::parse).transpose()?;
+    let compatibility_level = level.or(change.others.compatibility_level);
+    let config = SubjectConfig { compatibility_level, ..change.others.clone() };
+    let subject = parameters::subject(&request)?;
+    registry.call(request.caller()).change_config(&subject, Some(config)).await?;
+    Ok(request.json(&change))
+}
+
+async fn delete_config(registry: Registry, request: HttpRequest) -> HttpResult<HttpResponse> {
+    let subject = parameters::subject(&request)?;
+    Ok(request.json(&registry.call(request.caller()).change_config(&subject, None).await?))
+}
+
+async fn mode(registry: Registry, request: HttpRequest) -> HttpResult<HttpResponse> {
+    let subject = parameters::subject(&request)?;
+    let mode = registry.call(request.caller()).mode(&subject, source(&request)).await?;
+    Ok(request.json(&ModeBody { mode }))
+}
+
+async fn change_mode(registry: Registry, mut request: HttpRequest) -> HttpResult<HttpResponse> {
+    let body: ModeBody<String> = request.read_json(REQUEST_BYTES_MAX).await?;
+    let mode = RegistryMode::parse(&body.mode)?;
+    let subject = parameters::subject(&request)?;
+    registry
+        .call(request.caller())
+        .change_mode(&subject, Some(mode), request.flag("force"))
+        .await?;
+    Ok(request.json(&ModeBody { mode }))
+}
+
+async fn delete_mode(registry: Registry, request: HttpRequest) -> HttpResult<HttpResponse> {
+    let subject = parameters::subject(&request)?;
+    let mode = registry.call(request.caller()).change_mode(&subject, None, false).await?;
+    Ok(request.json(&ModeBody { mode }))
+}
+
+async fn contexts(registry: Registry, request: HttpRequest) -> HttpResult<HttpResponse> {
+    let contexts = registry.call(request.caller()).contexts().await?;
+    let names = contexts.iter().map(|context| format!(".{}", context.context()));
+    Ok(request.json(&ListWindow::of(&request)?.cut(names)))
+}
+
+async fn delete_context(registry: Registry, request: HttpRequest) -> HttpResult<HttpResponse> {
+    let context = SubjectName::of_context(request.parameter("name"))?;
+    registry.call(request.caller()).delete_context(&context).await?;
+    Ok(no_content())
+}
