@@ -34,8 +34,11 @@ release-suites test-long faults torture bench: export OTTLA_BIN ?= $(CURDIR)/$(R
 help: ## Lists the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z0-9-]+):.*## (.*)/  make \1\t\2/' | expand -t 24
 
-run: dev ## Runs a development build of the server: Kafka on 127.0.0.1:9092, data in ./ottla-data
-	target/debug/ottla server
+# The default address of an HTTP listener. Unlike one from the environment, it may be in use.
+http_default = $(if $(OTTLA__$(1)__LISTEN),,OTTLA__$(1)__LISTEN=127.0.0.1:$(2) OTTLA__$(1)__OPTIONAL=true)
+
+run: dev ## Runs a development build: Kafka on 127.0.0.1:9092, the schema registry on 8081, REST on 8082, data in ./ottla-data
+	@$(call http_default,REGISTRY,8081) $(call http_default,REST,8082) target/debug/ottla server
 
 dev: ## Builds the development binary, target/debug/ottla
 	$(BUILD) --bin ottla
@@ -88,9 +91,9 @@ deploy-suites:
 test-kubernetes: build ## Tests the chart on a real Kubernetes; needs root (STEPS="scale drain" for some steps, KEEP=1)
 	$(PHASE) tests/kubernetes/run.sh $(STEPS)
 
-test-flink: dev librdkafka ## Tests Flink's exactly-once sink
-	tests/tools/install.sh flink
-	$(MAKE) suites ONLY="--ignored transactions::flink"
+test-flink: dev librdkafka ## Tests Flink's exactly-once sink and its Avro serializer
+	tests/tools/install.sh flink python
+	$(MAKE) suites ONLY="--ignored flink"
 
 programs: build
 	$(MAKE) test-programs

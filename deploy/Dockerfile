@@ -14,6 +14,6 @@ COPY --from=build /image /
 ENV PATH=/usr/local/bin
 USER 65532:65532
 WORKDIR /
-EXPOSE 9092
+EXPOSE 9092 8081 8082
 ENTRYPOINT ["ottla"]
 CMD ["server", "--config", "/etc/ottla/image.toml"]

@@ -4,6 +4,7 @@
 #   docker compose -f deploy/compose.yaml -f deploy/compose.secure.yaml up --build --wait
 #   kcat -L -b localhost:19092 -X security.protocol=SASL_SSL -X ssl.ca.location=deploy/secrets/node/ca.crt \
 #     -X sasl.mechanism=SCRAM-SHA-512 -X sasl.username=admin -X sasl.password="$(cat deploy/secrets/node/password)"
+#   curl --cacert deploy/secrets/node/ca.crt -u "admin:$(cat deploy/secrets/node/password)" https://localhost:8081/subjects
 #
 # For a running cluster, see docs/security.md.
 x-secure: &secure

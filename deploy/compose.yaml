@@ -3,6 +3,7 @@
 #   docker compose -f deploy/compose.yaml up --build --wait
 #   echo hello | kcat -P -b localhost:19092 -t greetings
 #   kcat -C -b localhost:29092 -t greetings -o beginning -e
+#   curl localhost:8081/subjects localhost:8082/topics
 #   docker compose -f deploy/compose.yaml exec broker-a ottla cluster status
 #
 # The cluster has no security, so its ports are published on loopback only. To secure it, add compose.secure.yaml.
@@ -46,6 +47,8 @@ x-broker: &broker
   OTTLA__KAFKA__LISTEN: 0.0.0.0:9092
   OTTLA__KAFKA__LISTENERS: HOST://0.0.0.0:9095
   OTTLA__RPC__LISTEN: 0.0.0.0:9093
+  OTTLA__REGISTRY__LISTEN: 0.0.0.0:8081
+  OTTLA__REST__LISTEN: 0.0.0.0:8082
 
 services:
   controller-1:
@@ -72,7 +75,8 @@ services:
       OTTLA__KAFKA__ADVERTISE: broker-a:9092
       OTTLA__KAFKA__ADVERTISED_LISTENERS: HOST://localhost:19092
       OTTLA__RPC__ADVERTISE: broker-a:9093
-    ports: ["127.0.0.1:19092:9095"]
+    # Every broker serves the schema registry and the REST API. One is enough for this machine.
+    ports: ["127.0.0.1:19092:9095", "127.0.0.1:8081:8081", "127.0.0.1:8082:8082"]
   broker-b:
     <<: *node
     environment:

@@ -147,8 +147,24 @@ def test_a_setting_restarts_only_the_nodes_that_it_concerns():
         return {old["metadata"]["labels"]["app.kubernetes.io/component"] for old, new in zip(before, after) if old != new}
 
     assert changed("--set=settings.produce.linger=1s") == {"broker"}
+    assert changed("--set=schemaRegistry.enabled=true,restApi.enabled=true") == {"broker"}
     assert changed("--set=settings.log.format=json") == {"broker", "controller"}
     assert changed("--set=restore.enabled=true") == set()
+
+
+@pytest.mark.parametrize("value, api, port", [("schemaRegistry", "registry", 8081), ("restApi", "rest", 8082)])
+def test_an_http_api_is_off_until_its_value_gives_it_a_service_a_name_and_a_rule(value, api, port):
+    secured = (BUCKET, f"--values={CHART}/values-secure.yaml", "--set=networkPolicy.enabled=true")
+    # An upgrade with --reuse-values lacks the value.
+    assert not re.search(r"\b808[12]\b", json.dumps(render(*secured, f"--set={value}=null")))
+    resources = render(*secured, f"--set={value}.enabled=true")
+    assert named(resources, "ConfigMap", "prod-ottla-broker")["data"][f"OTTLA__{api.upper()}__LISTEN"] == f"0.0.0.0:{port}"
+    assert named(resources, "Service", f"prod-ottla-{api}")["spec"]["ports"] == [
+        {"name": api, "port": port, "targetPort": api, "appProtocol": "https"}
+    ]
+    assert f"prod-ottla-{api}.data.svc" in named(resources, "Certificate", "prod-ottla")["spec"]["dnsNames"]
+    rules = named(resources, "NetworkPolicy", "prod-ottla")["spec"]["ingress"]
+    assert [{"port": 9092} in rule["ports"] for rule in rules if {"port": port} in rule["ports"]] == [True]
 
 
 def test_settings_and_declarations_keep_their_values():
@@ -183,6 +199,7 @@ def test_settings_and_declarations_keep_their_values():
         ("external.sourceRanges={192.0.2.0/24}", "need external.type=LoadBalancer"),
         ("zones={a,A}", "twice"),
         ("zones={admin}", "reserved"),
+        ("zones={rest},restApi.enabled=true", "reserved"),
         ("zones={a b}", "/zones/0"),
         ("settings.produce.lingre=1s", "lingre"),
         ("settings.object_store.secret_access_key=secret", "is a secret"),

@@ -108,6 +108,8 @@ ip address add 192.0.2.1/32 dev lo
 ottla=root/usr/local/bin/ottla
 server="env -i {shlex.join(config["Env"])} $(command -v chroot) --userspec={config["User"]} root {" ".join(config["Entrypoint"] + config["Cmd"])}"
 {FIRST_RECORD}
+test "$(curl -fsS 192.0.2.1:8081/subjects)" = "[]"
+curl -fsS 192.0.2.1:8082/topics | grep greetings
 $ottla cluster test --bootstrap 192.0.2.1:9092
 {STOP}"""
     assert "localhost:9092" in isolated(script, tmp_path)

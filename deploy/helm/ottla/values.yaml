@@ -202,6 +202,14 @@ external:
   # @schema {"$ref": "#/definitions/strings"}
   annotations: {}
 
+schemaRegistry:
+  # Serve the [schema registry](../registry.md) from every broker, as the Service `RELEASE-registry` on port 8081.
+  enabled: false
+
+restApi:
+  # Serve the [REST API](../rest.md) from every broker, as the Service `RELEASE-rest` on port 8082.
+  enabled: false
+
 # Topics, in the format of `ottla apply`. A hook applies these four lists after each install and upgrade.
 # @schema {"items": {"$ref": "#/definitions/topic"}}
 topics: []
@@ -230,7 +238,7 @@ settings: {}
 networkPolicy:
   # Restrict the traffic to the pods. Only the release's own pods reach the RPC port.
   enabled: false
-  # Peers that reach the Kafka ports. The default is the release's namespace.
+  # Peers that reach the Kafka ports, the schema registry and the REST API. The default is the release's namespace.
   # @schema {"$ref": "#/definitions/objects"}
   clients: [{"podSelector": {}}]
   # Peers that reach the admin port.

@@ -11,6 +11,8 @@ external:
   loadBalancerClass: service.k8s.aws/nlb
   sourceRanges: [192.0.2.0/24]
 compactors: {dedicated: true}
+schemaRegistry: {enabled: true}
+restApi: {enabled: true}
 networkPolicy: {enabled: true}
 serviceMonitor: {enabled: true, topicsAndGroups: true, labels: {release: prometheus}}
 prometheusRule: {enabled: true, pageSeverity: critical, disabled: [OttlaConsumerLagging]}

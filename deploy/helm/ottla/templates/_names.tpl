@@ -106,3 +106,10 @@ The groups of brokers as a JSON list: one for each zone, or one without a name. 
 {{- end -}}
 {{ toJson $zones }}
 {{- end }}
+
+{{/* The line of a Service's spec that keeps its clients in their zone. */}}
+{{- define "ottla.preferOwnZone" }}
+  {{- if semverCompare ">=1.31-0" .Capabilities.KubeVersion.Version }}
+  trafficDistribution: {{ ternary "PreferSameZone" "PreferClose" (semverCompare ">=1.34-0" .Capabilities.KubeVersion.Version) }}
+  {{- end }}
+{{- end }}

@@ -165,6 +165,9 @@ spec:
         - {name: metrics, containerPort: 9097}
         {{- if .zone }}
         - {name: kafka, containerPort: 9092}
+        {{- range $api, $port := include "ottla.httpPorts" $root | fromJson }}
+        - {name: {{ $api }}, containerPort: {{ $port }}}
+        {{- end }}
         {{- if ne $values.external.type "none" }}
         - {name: outside, containerPort: 9096}
         {{- end }}

@@ -2,6 +2,14 @@
 {{- define "ottla.anyHost" }}{{ ternary "[::]" "0.0.0.0" .Values.ipv6 }}{{ end }}
 {{- define "ottla.podHost" }}{{ ternary "[$(POD_IP)]" "$(POD_IP)" .Values.ipv6 }}{{ end }}
 
+{{/* The HTTP listeners for applications that are on, as a JSON map from the section of their settings to their port. */}}
+{{- define "ottla.httpPorts" -}}
+{{- $ports := dict -}}
+{{- if (.Values.schemaRegistry).enabled }}{{ $_ := set $ports "registry" "8081" }}{{ end -}}
+{{- if (.Values.restApi).enabled }}{{ $_ := set $ports "rest" "8082" }}{{ end -}}
+{{ toJson $ports }}
+{{- end }}
+
 {{/* The settings that are the same in all pods of a role, as a JSON map from `section.key` to a string. */}}
 {{- define "ottla.settings" -}}
 {{- $any := include "ottla.anyHost" . -}}
@@ -11,6 +19,7 @@
 {{- $all = merge $all (dict "admin.monitoring_listen" (print $any ":9097") "kafka.security_protocol" $protocol) -}}
 {{- $all = merge $all (dict "object_store.url" $store.url "object_store.region" $store.region "object_store.endpoint" $store.endpoint) -}}
 {{- if (.Values.serviceMonitor).topicsAndGroups }}{{ $_ := set $all "monitoring.expose_names" "true" }}{{ end -}}
+{{- range $api, $port := include "ottla.httpPorts" . | fromJson }}{{ $_ := set $all (print $api ".listen") (print $any ":" $port) }}{{ end -}}
 {{- if hasPrefix "http://" $store.endpoint }}{{ $_ := set $all "object_store.allow_http" "true" }}{{ end -}}
 
 {{- if not .Values.singleNode -}}
@@ -81,7 +90,7 @@ The data of a ConfigMap: (list $ IS_OF_BROKERS). The brokers have a second one, 
 A change of it restarts no controller.
 */}}
 {{- define "ottla.variables" -}}
-{{- $ofBrokers := "^(produce|fetch|cache|groups|consumer_groups)\\.|^kafka\\.(listen|advertise|client_zones|balanced|fallback)" -}}
+{{- $ofBrokers := "^(produce|fetch|cache|groups|consumer_groups|registry|rest)\\.|^kafka\\.(listen|advertise|client_zones|balanced|fallback)" -}}
 {{- $variables := dict -}}
 {{- range $name, $value := include "ottla.settings" (first .) | fromJson -}}
 {{- if and $value (eq (regexMatch $ofBrokers $name) (last $)) -}}

@@ -31,6 +31,7 @@ spec:
 {{- $addresses := list }}
 {{- with include "ottla.brokerDomain" . }}{{ $names = append $names (print "*." .) }}{{ end }}
 {{- $services := list $name (print $name "-admin") }}
+{{- range $api, $_ := include "ottla.httpPorts" . | fromJson }}{{ $services = append $services (print $name "-" $api) }}{{ end }}
 {{- range include "ottla.zones" . | fromJsonArray }}
 {{- $services = append $services (print $name .suffix) }}
 {{- if ne $.Values.external.type "none" }}

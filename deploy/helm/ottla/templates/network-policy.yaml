@@ -16,7 +16,7 @@ spec:
       from: {{- concat $release $policy.operators | toYaml | nindent 8 }}
     - ports: [{port: 9097}]
       from: {{- concat $release $policy.monitoring | toYaml | nindent 8 }}
-    - ports: [{port: 9092}, {port: 9100, endPort: 9115}]
+    - ports: [{port: 9092}, {port: 9100, endPort: 9115}{{ range include "ottla.httpPorts" . | fromJson }}, {port: {{ . }}}{{ end }}]
       from: {{- concat $release $policy.clients | toYaml | nindent 8 }}
     {{- if ne .Values.external.type "none" }}
     - ports: [{port: 9096}]

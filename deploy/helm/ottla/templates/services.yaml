@@ -9,9 +9,7 @@ apiVersion: v1
 kind: Service
 metadata: {{- include "ottla.metadata" (list $ $suffix) | nindent 2 }}
 spec:
-  {{- if semverCompare ">=1.31-0" $.Capabilities.KubeVersion.Version }}
-  trafficDistribution: {{ ternary "PreferSameZone" "PreferClose" (semverCompare ">=1.34-0" $.Capabilities.KubeVersion.Version) }}
-  {{- end }}
+  {{- include "ottla.preferOwnZone" $ }}
   selector: {{- $brokers | nindent 4 }}
   ports:
     - {name: kafka, port: 9092, targetPort: {{ $port }}, appProtocol: tcp}
@@ -26,6 +24,17 @@ spec:
   selector: {{- $brokers | nindent 4 }}
   ports:
     - {name: admin, port: 9094, targetPort: admin}
+{{- range $api, $port := include "ottla.httpPorts" . | fromJson }}
+---
+apiVersion: v1
+kind: Service
+metadata: {{- include "ottla.metadata" (list $ (print "-" $api)) | nindent 2 }}
+spec:
+  {{- include "ottla.preferOwnZone" $ }}
+  selector: {{- $brokers | nindent 4 }}
+  ports:
+    - {name: {{ $api }}, port: {{ $port }}, targetPort: {{ $api }}, appProtocol: {{ ternary "https" "http" $.Values.tls.enabled }}}
+{{- end }}
 {{- if eq .Values.brokers.advertise "serviceName" }}
 ---
 apiVersion: v1
