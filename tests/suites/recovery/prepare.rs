@@ -45,7 +45,7 @@ async fn one_lost_disk_is_replaced_and_three_are_restored_on_request(route: Rout
         "{filled:?}"
     );
 
-    for node in cluster.nodes() {
+    for node in cluster.nodes().filter(|node| node.is_running()) {
         node.kill().await?;
     }
     for (at, controller) in cluster.controllers.iter_mut().enumerate() {
