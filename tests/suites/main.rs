@@ -26,6 +26,7 @@ mod objects;
 mod operate;
 mod protocol;
 mod recovery;
+mod registry;
 mod releases;
 mod restart;
 mod routing;

@@ -1,0 +1,71 @@
+//! A subject follows its own ACLs, and those of its topic.
+
+use anyhow::{Result, ensure};
+use ottla_tests::Scratch;
+use ottla_tests::ottla::Ottla;
+use ottla_tests::security::{ADMIN, PASSWORD, SecurityFiles};
+use ottla_tests::wait::{SOON, Wait};
+use serde_json::json;
+
+use super::register;
+
+#[tokio::test]
+async fn a_user_sees_and_changes_only_its_subjects() -> Result<()> {
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("registry-rights")?;
+    let files = SecurityFiles::new(&scratch)?;
+    let mut server = files.secure(Ottla::new(&scratch, "server")?.with_http()?);
+    server.start().await?;
+    files.create_user(&server, "ada").await?;
+    files.ask(&server, "acl create --allow-principal ada --topic orders --operation write").await?;
+    let secured = server.registry().over_tls(files.authority.trusted());
+    let admin = &secured.basic(ADMIN, PASSWORD);
+    let ada = &secured.basic("ada", PASSWORD);
+    let shared = json!({"schema": "\"string\""});
+    let secret = json!({"schema": r#"{"type":"fixed","name":"Salary","size":8}"#});
+    register(admin, "payroll-key", &shared).await?;
+    register(admin, "payroll-value", &secret).await?;
+
+    ensure!(secured.get("/subjects").await?.status == 401);
+    ada.get("/schemas/ids/1").await?.error(40301)?;
+    ensure!(register(ada, "orders-value", &shared).await?["id"] == 1);
+    ensure!(
+        ada.get("/schemas/ids/1?subject=payroll-key").await?.json(200)?["subject"]
+            == "orders-value"
+    );
+    for path in ["/subjects", "/schemas/ids/1/subjects"] {
+        ensure!(ada.get(path).await?.json(200)? == json!(["orders-value"]), "{path}");
+    }
+    ensure!(!ada.get("/schemas").await?.text().contains("payroll"));
+    ensure!(!ada.get("/schemas/ids/2").await?.error(40301)?.contains("payroll"));
+    let reference = json!([{"name": "Salary", "subject": "payroll-value", "version": 1}]);
+    let referring = json!({"schema": "[\"null\",\"Salary\"]", "references": reference});
+    admin.put("/config/nickname", &json!({"alias": "payroll-value"})).await?.json(200)?;
+    admin.put("/mode/orders-key", &json!({"mode": "IMPORT"})).await?.json(200)?;
+    for refused in [
+        ada.get("/subjects/payroll-value/versions/1").await?,
+        ada.get("/subjects/nickname/versions/1").await?,
+        ada.post("/subjects/payroll-value", &secret).await?,
+        ada.post("/subjects/orders-value/versions", &referring).await?,
+        ada.post("/subjects/orders-key/versions", &json!({"schema": "\"int\"", "id": 9})).await?,
+        ada.delete("/subjects/orders-value").await?,
+        ada.put("/config/orders-value", &json!({"compatibility": "NONE"})).await?,
+        ada.put("/mode", &json!({"mode": "READONLY"})).await?,
+    ] {
+        refused.error(40301)?;
+    }
+
+    files
+        .ask(
+            &server,
+            "acl create --deny-principal ada --topic @subject:orders-value --operation describe",
+        )
+        .await?;
+    let wait = Wait::new("the refusal of a cached schema", SOON);
+    while ada.get("/schemas/ids/1").await?.status != 403 {
+        wait.pause().await?;
+    }
+    server.until_logged(&["RegisterSchema", "@subject:orders-value", "User:ada"]).await?;
+    scratch.done();
+    Ok(())
+}
