@@ -7,6 +7,10 @@ pub const SCHEMA_BYTES_MAX: usize = 4 << 20;
 /// Recursion over a tree of this depth fits a thread's stack of 2 MiB.
 pub const JSON_DEPTH_MAX: usize = 256;
 
+/// The values in one JSON text. A record of 1 MiB has half as many at most. In a tree, a value of
+/// two bytes takes about a hundred.
+pub const JSON_VALUES_MAX: usize = 1_000_000;
+
 /// The characters of one JSON number. Arithmetic on longer ones takes quadratic time.
 pub const JSON_NUMBER_CHARS_MAX: usize = 1000;
 

@@ -1,7 +1,7 @@
 //! The parser of JSON text (RFC 8259).
 
 use super::{JsonNumber, JsonObject, JsonValue};
-use crate::limits::{JSON_DEPTH_MAX, JSON_NUMBER_CHARS_MAX};
+use crate::limits::{JSON_DEPTH_MAX, JSON_NUMBER_CHARS_MAX, JSON_VALUES_MAX};
 
 /// A text is not JSON, or it exceeds a limit.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -16,7 +16,7 @@ pub struct JsonSyntaxError {
 }
 
 impl JsonSyntaxError {
-    /// True if the depth or the length of a number is the cause.
+    /// True if the depth, the number of values or the length of a number is the cause.
     pub fn is_limit(&self) -> bool {
         self.is_limit
     }
@@ -24,18 +24,20 @@ impl JsonSyntaxError {
 
 /// Parses one JSON value. The time and the memory are proportional to the text.
 pub fn parse(text: &str) -> Result<JsonValue, JsonSyntaxError> {
-    JsonParser { text, position: 0, allows_comments: false }.document()
+    JsonParser { text, position: 0, values: 0, allows_comments: false }.document()
 }
 
 /// Like [`parse`], but skips `//` and `/* */` comments, as Java's Avro does.
 pub fn parse_with_comments(text: &str) -> Result<JsonValue, JsonSyntaxError> {
-    JsonParser { text, position: 0, allows_comments: true }.document()
+    JsonParser { text, position: 0, values: 0, allows_comments: true }.document()
 }
 
 struct JsonParser<'a> {
     text: &'a str,
     /// The offset of the next byte. It is always at the start of a character.
     position: usize,
+    /// The values that have begun.
+    values: usize,
     allows_comments: bool,
 }
 
@@ -51,7 +53,11 @@ impl<'a> JsonParser<'a> {
 
     fn value(&mut self, depth: usize) -> Result<JsonValue, JsonSyntaxError> {
         self.skip_space()?;
+        self.values += 1;
         match self.peek() {
+            _ if self.values > JSON_VALUES_MAX => {
+                Err(self.limit(format!("the text has over {JSON_VALUES_MAX} values")))
+            }
             Some(b'{' | b'[') if depth >= JSON_DEPTH_MAX => {
                 Err(self.limit(format!("the nesting is deeper than {JSON_DEPTH_MAX} levels")))
             }

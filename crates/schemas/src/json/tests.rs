@@ -1,5 +1,5 @@
 use super::*;
-use crate::limits::JSON_DEPTH_MAX;
+use crate::limits::{JSON_DEPTH_MAX, JSON_VALUES_MAX};
 
 fn number(text: &str) -> JsonNumber {
     parse(text).unwrap().as_number().unwrap().clone()
@@ -36,7 +36,8 @@ fn invalid_text_is_refused_with_its_line_and_column() {
 }
 
 #[test]
-fn the_depth_is_bounded() {
+fn the_depth_and_the_number_of_values_are_bounded() {
+    assert!(parse(&format!("[{}[]]", "[],".repeat(JSON_VALUES_MAX))).unwrap_err().is_limit());
     let nested = |depth: usize| "[".repeat(depth) + &"]".repeat(depth);
     assert!(parse(&nested(JSON_DEPTH_MAX)).is_ok());
     assert!(parse(&nested(JSON_DEPTH_MAX + 1)).unwrap_err().is_limit());
