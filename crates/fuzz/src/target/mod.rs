@@ -7,6 +7,7 @@ mod format_1;
 mod formats;
 mod logins;
 mod requests;
+mod schemas;
 mod transport;
 
 use std::error::Error;
@@ -45,6 +46,7 @@ pub fn all() -> Vec<Target> {
         logins::TARGETS,
         certificates::TARGETS,
         client_files::TARGETS,
+        schemas::TARGETS,
     ]
     .concat()
 }
