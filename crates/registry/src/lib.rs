@@ -5,6 +5,7 @@
 //! | Module | Task |
 //! | --- | --- |
 //! | `http` | the routes of `registry.listen` |
+//! | `validation` | the check of produced records, for `ottla.schema.validation` |
 //! | `call` | the operations, with the rights of a caller |
 //! | `cache` | a broker's copies of schemas |
 //! | `store` | keys and values of the documents |
@@ -21,6 +22,7 @@ mod rule_set;
 mod settings;
 mod store;
 mod subject;
+mod validation;
 mod version;
 
 pub use call::{
@@ -32,4 +34,5 @@ pub use http::http_api;
 pub use rule_set::{ContractRule, RuleSet};
 pub use settings::{CompatibilityLevel, RegistryMode, SubjectConfig};
 pub use subject::{SubjectName, SubjectPrefix};
+pub use validation::install_validator;
 pub use version::{FoundSchema, NewSchema, SchemaUse, SubjectVersion, VersionSelector, Visibility};

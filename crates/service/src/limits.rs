@@ -217,6 +217,10 @@ pub const SMALL_BATCH_BYTES: usize = 64 * 1024;
 /// least. Clients send the others again, and learn of the next ones then.
 pub const RECORD_ERRORS_MAX: usize = 4_096;
 
+/// The time for the schema validation of one produce. Batches that are left are sent again, within
+/// the 30 s for which Kafka's clients wait.
+pub const SCHEMA_VALIDATION_TIME_MAX: Duration = Duration::from_secs(10);
+
 /// Partitions of one topic when it is created or grown.
 pub const PARTITIONS_PER_TOPIC_MAX: i32 = 100_000;
 

@@ -8,11 +8,13 @@
 //! ([`TopicInfo`](crate::view::TopicInfo)).
 
 mod defaults;
+mod schema_validation;
 mod settings;
 mod table;
 mod write_class;
 
 pub use defaults::TopicDefaults;
+pub use schema_validation::SchemaValidation;
 pub use settings::{CompactionSettings, Retention, TopicCodec, TopicSettings};
 pub use table::TOPIC_CONFIGS;
 pub use write_class::WriteClass;
@@ -41,6 +43,9 @@ pub const HOLD_GROUPS: &str = "ottla.retention.hold.groups";
 
 /// The longest that records are kept beyond their retention.
 pub const HOLD_MAX: &str = "ottla.retention.hold.max.ms";
+
+/// The check of records against the schema registry.
+pub const SCHEMA_VALIDATION: &str = "ottla.schema.validation";
 
 /// The replicas of partitions. Below feature level 9, brokers keep every assignment in it.
 pub const REPLICAS: &str = "ottla.replicas";

@@ -6,7 +6,7 @@ use std::time::Duration;
 use ottla_format::wire_value::wire_enum;
 use ottla_model::TimestampType;
 
-use super::{HOLD_MAX, LINGER, WRITE_CLASS, WriteClass, find};
+use super::{HOLD_MAX, LINGER, SCHEMA_VALIDATION, SchemaValidation, WRITE_CLASS, WriteClass, find};
 
 /// The values of a topic's configs, Kafka's defaults included.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,6 +25,8 @@ pub struct TopicSettings {
     pub linger: Option<Duration>,
     /// `ottla.write.class`, when it is set.
     pub write_class: Option<WriteClass>,
+    /// `ottla.schema.validation`
+    pub schema_validation: SchemaValidation,
     /// Whether `cleanup.policy` includes `delete`: without it, no record is deleted before its topic.
     pub is_deletable: bool,
     /// `None` when records stay until a request deletes them.
@@ -121,6 +123,7 @@ impl TopicSettings {
             keys_required: policies().any(|policy| policy == "compact"),
             linger: linger.map(Duration::from_millis),
             write_class: set(WRITE_CLASS).and_then(|name| WriteClass::parse(name.trim())),
+            schema_validation: SchemaValidation::parse(text(SCHEMA_VALIDATION)),
             is_deletable,
             retention: Some(retention).filter(|_| is_limited && is_deletable),
             segment_ms: number("segment.ms"),

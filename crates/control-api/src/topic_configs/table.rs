@@ -1,8 +1,8 @@
 //! The entries of the table.
 
 use super::{
-    ConfigEffect, ConfigType, HOLD_GROUPS, HOLD_MAX, LINGER, REPLICAS, TopicConfig, WRITE_CLASS,
-    WriteClass,
+    ConfigEffect, ConfigType, HOLD_GROUPS, HOLD_MAX, LINGER, REPLICAS, SCHEMA_VALIDATION,
+    SchemaValidation, TopicConfig, WRITE_CLASS, WriteClass,
 };
 
 const fn kept(
@@ -178,6 +178,13 @@ pub const TOPIC_CONFIGS: &[TopicConfig] = &[
         "604800000",
         "How much longer than retention.ms records are kept for groups that have not consumed \
          them.",
+    ),
+    honoured(
+        SCHEMA_VALIDATION,
+        ConfigType::OneOf(SchemaValidation::NAMES),
+        SchemaValidation::None.name(),
+        "The check of produced records. `id`: a record names a schema that is registered for the \
+         topic. `full`: its payload also fits that schema.",
     ),
     honoured(
         WRITE_CLASS,

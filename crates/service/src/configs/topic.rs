@@ -6,10 +6,12 @@ use std::time::Duration;
 
 use ottla_control_api::names::ClientTopic;
 use ottla_control_api::topic_configs::{
-    self, LINGER, REPLICAS, REPLICAS_DECLARED, TopicConfig, TopicDefaults, WRITE_CLASS, WriteClass,
+    self, LINGER, REPLICAS, REPLICAS_DECLARED, SCHEMA_VALIDATION, SchemaValidation, TopicConfig,
+    TopicDefaults, WRITE_CLASS, WriteClass,
 };
 use ottla_control_api::view::TopicInfo;
 use ottla_control_api::{CallErrorKind, retry};
+use ottla_format::feature_level::DOCUMENTS_FROM;
 use ottla_format::limits::{CONFIG_VALUE_BYTES_MAX, CONFIGS_BYTES_MAX};
 use ottla_model::FeatureLevel;
 use tokio::time::Instant;
@@ -122,11 +124,21 @@ pub(crate) async fn has_level(
     }
 }
 
-/// Refuses configs of a topic that are too long for the cluster's feature level.
+/// Refuses configs of a topic that are too long or too new for the cluster's feature level.
 pub(crate) async fn check_level(
     context: &Context,
     configs: &BTreeMap<String, String>,
 ) -> Result<(), ServiceError> {
+    let validation = configs.get(SCHEMA_VALIDATION);
+    let validates = validation.is_some_and(|level| level != SchemaValidation::None.name());
+    // A broker of an earlier release would store the records unchecked.
+    if validates && !has_level(context, DOCUMENTS_FROM).await? {
+        let message = format!(
+            "{SCHEMA_VALIDATION} needs feature level {}: run `ottla cluster upgrade finalize`",
+            DOCUMENTS_FROM.0
+        );
+        return Err(ServiceError::new(Kind::InvalidConfig, message));
+    }
     let is_long = topic_configs::bytes(configs) > CONFIGS_BYTES_MAX
         || configs.values().any(|value| value.len() > CONFIG_VALUE_BYTES_MAX);
     if !is_long || has_level(context, ASSIGNMENTS_FROM).await? {

@@ -1,7 +1,7 @@
 //! The checks of a produce's batches, and the errors of rejected ones.
 
 use bytes::Bytes;
-use ottla_control_api::topic_configs::{TopicSettings, WriteClass};
+use ottla_control_api::topic_configs::{SchemaValidation, TopicSettings, WriteClass};
 use ottla_format::command::{BatchTransaction, IdFingerprint};
 use ottla_model::{PartitionId, ResourceType, TimestampMs, TimestampType};
 use ottla_storage::write::AppendBatch;
@@ -10,6 +10,7 @@ use ottla_wire::batch_error::BatchError;
 use ottla_wire::verify::{ReceivedBatch, RecordRules, TimestampLimits};
 use tokio::time::Instant;
 
+use super::schemas;
 use crate::limits;
 use crate::record_check::UncheckedBatch;
 use crate::routing::departures::Departures;
@@ -18,7 +19,7 @@ use crate::routing::route::LeaderHint;
 use crate::service::access::AnyTopicMemo;
 use crate::service::repeated::RepeatedPartitions;
 use crate::service::resolver::{AclOperation, is_internal, partition_of};
-use crate::service::{Caller, PartitionsOf, Service, TopicKey};
+use crate::service::{Caller, ClientTopic, PartitionsOf, Service, TopicKey};
 use crate::service_error::{NamedBy, ServiceError, ServiceErrorKind as Kind};
 
 /// Why a batch is not stored.
@@ -68,6 +69,8 @@ struct ReceivedPartition {
     class: WriteClass,
     batch: ReceivedBatch,
     transaction: Option<BatchTransaction>,
+    /// The topic, if its records are checked against schemas.
+    validated: Option<ClientTopic>,
 }
 
 /// The partitions of a topic whose batch headers were checked.
@@ -78,7 +81,7 @@ type ReceivedTopic = (NamedBy, Vec<(i32, Result<ReceivedPartition, BatchRejectio
 pub(super) struct BatchTerms<'a> {
     pub acks: i16,
     pub allows_zstd: bool,
-    /// Whether `max.message.bytes` does not apply.
+    /// Whether `max.message.bytes` and `ottla.schema.validation` do not apply.
     pub is_own: bool,
     /// The partitions that are refused because they have moved.
     pub departures: Option<&'a Departures>,
@@ -133,7 +136,7 @@ pub(super) fn followed_departures(
     (is_followed || !departures.could_store).then_some(departures)
 }
 
-/// Checks all batches of a request. Waits for the check of compressed records.
+/// Checks all batches of a request. Waits for the check of compressed records, and for schema validation.
 pub(super) async fn check_batches(
     service: &Service,
     caller: &Caller,
@@ -172,7 +175,21 @@ pub(super) async fn check_batches(
         });
         PartitionsOf::new(named_by, partitions)
     };
-    received.into_iter().map(checked_topic).collect()
+    let validated = validated_topics(&received);
+    let mut checked: Vec<_> = received.into_iter().map(checked_topic).collect();
+    if !validated.is_empty() {
+        Box::pin(schemas::validate(service, caller, validated, &mut checked)).await;
+    }
+    checked
+}
+
+/// The topics that need schema validation, each with its position.
+fn validated_topics(received: &[ReceivedTopic]) -> Vec<(usize, ClientTopic)> {
+    let validated = |(position, (_, partitions)): (usize, &ReceivedTopic)| {
+        let first = partitions.iter().find_map(|(_, received)| received.as_ref().ok())?;
+        Some((position, first.validated.clone()?))
+    };
+    received.iter().enumerate().filter_map(validated).collect()
 }
 
 fn unchecked_batches(received: &[ReceivedTopic], now: TimestampMs) -> Vec<UncheckedBatch> {
@@ -244,7 +261,10 @@ fn check_headers(
                 false => None,
             };
             let class = inline.class_of(topic.name.as_str(), settings);
-            Ok(ReceivedPartition { partition, settings: *settings, class, batch, transaction })
+            let validates = settings.schema_validation != SchemaValidation::None && !terms.is_own;
+            let validated = validates.then(|| topic.clone());
+            let settings = *settings;
+            Ok(ReceivedPartition { partition, settings, class, batch, transaction, validated })
         };
         let partitions = named.partitions.into_iter();
         let partitions = partitions.map(|(index, bytes)| (index, receive(index, bytes)));

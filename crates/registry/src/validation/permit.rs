@@ -1,0 +1,171 @@
+//! Decides whether the records of a topic may use a schema.
+//!
+//! A schema needs a live version under `<topic>-value` (or `<topic>-key`), or under
+//! `<topic>-<record name>`. A subject that is only a record's name ties the schema to no topic, so
+//! it does not count.
+
+use std::sync::Arc;
+
+use ottla_control_api::topic_configs::SchemaValidation;
+use ottla_schemas::{Schema, SchemaKey};
+use ottla_service::ClientTopic;
+use uuid::Uuid;
+
+use crate::call::RegistryCall;
+use crate::error::{RegistryErrorKind, RegistryResult};
+use crate::subject::SubjectName;
+use crate::version::{FoundSchema, SchemaUse, Visibility};
+
+/// The key or the value of a record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum RecordSide {
+    Key,
+    Value,
+}
+
+/// A schema that keys or values name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct SchemaClaim {
+    pub side: RecordSide,
+    pub key: SchemaKey,
+}
+
+/// The source of the registry's answers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Freshness {
+    /// The broker's caches, which may lack a recent registration.
+    Cached,
+    /// The leader.
+    Current,
+}
+
+/// The subjects of a topic, after their aliases.
+pub struct TopicSubjects {
+    pub value: SubjectName,
+    /// `None` if it has no live version. Keys are not checked then.
+    pub key: Option<SubjectName>,
+}
+
+/// The records that may use a schema.
+pub struct SchemaPermit {
+    /// True if the schema is under the topic's own subject.
+    pub covers_all_records: bool,
+    /// The names of the types whose records it covers otherwise.
+    pub record_names: Vec<String>,
+    /// The reason for all other records.
+    pub refusal: String,
+    /// `None` if no record needs it.
+    pub parsed: Option<Arc<Schema>>,
+}
+
+/// The look-ups for the batches of one topic.
+pub struct PermitLookUp<'a> {
+    pub call: &'a RegistryCall<'a>,
+    pub topic: &'a ClientTopic,
+    pub subjects: &'a TopicSubjects,
+    pub freshness: Freshness,
+}
+
+impl RecordSide {
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Key => "key",
+            Self::Value => "value",
+        }
+    }
+
+    fn subject(self, topic: &ClientTopic) -> RegistryResult<SubjectName> {
+        SubjectName::parse(&format!("{}-{}", topic.name.as_str(), self.name()))
+    }
+}
+
+impl TopicSubjects {
+    /// Asks the leader.
+    pub async fn read(call: &RegistryCall<'_>, topic: &ClientTopic) -> RegistryResult<Self> {
+        let value = call.unaliased(&RecordSide::Value.subject(topic)?).await?;
+        let key = RecordSide::Key.subject(topic)?;
+        let key = match call.versions(&key, Visibility::Live).await {
+            Ok(_) => Some(call.unaliased(&key).await?),
+            Err(error) if error.is_not_found() => None,
+            Err(error) => return Err(error),
+        };
+        Ok(Self { value, key })
+    }
+}
+
+impl SchemaPermit {
+    /// A permit for no record.
+    pub fn refused(refusal: String) -> Self {
+        Self { covers_all_records: false, record_names: Vec::new(), refusal, parsed: None }
+    }
+}
+
+impl PermitLookUp<'_> {
+    /// Fails only if the registry has no answer.
+    pub async fn permit(&self, claim: SchemaClaim) -> RegistryResult<SchemaPermit> {
+        let subject = match (claim.side, &self.subjects.key) {
+            (RecordSide::Key, Some(subject)) => subject,
+            _ => &self.subjects.value,
+        };
+        let name = match claim.key {
+            SchemaKey::Id(id) => id.to_string(),
+            SchemaKey::Guid(guid) => Uuid::from_bytes(guid).to_string(),
+        };
+        let refusal = format!("schema {name} is not registered under the subject '{subject}'");
+        match self.decide(claim.key, subject, SchemaPermit::refused(refusal.clone())).await {
+            Err(error) if error.is_not_found() => Ok(SchemaPermit::refused(refusal)),
+            Err(error) if error.kind == RegistryErrorKind::InvalidSchema => {
+                Ok(SchemaPermit::refused(format!("schema {name} cannot be used: {error}")))
+            }
+            decided => decided,
+        }
+    }
+
+    /// Adds the records that the schema's versions cover to `permit`.
+    async fn decide(
+        &self,
+        key: SchemaKey,
+        subject: &SubjectName,
+        mut permit: SchemaPermit,
+    ) -> RegistryResult<SchemaPermit> {
+        let found = self.find(key, subject).await?;
+        let current = match self.freshness {
+            Freshness::Cached => None,
+            Freshness::Current => Some(self.call.uses(&found).await?),
+        };
+        let live = current.as_ref().unwrap_or(&found.uses).iter().filter(|used| !used.is_deleted);
+        permit.covers_all_records = live.clone().any(|used| used.subject == *subject);
+        if !permit.covers_all_records {
+            permit.record_names = live.filter_map(|used| self.record_name(used)).collect();
+        }
+        let is_full = self.topic.settings.schema_validation == SchemaValidation::Full;
+        if permit.covers_all_records && is_full || !permit.record_names.is_empty() {
+            permit.parsed = Some(self.call.parsed(&found).await?);
+        }
+        Ok(permit)
+    }
+
+    async fn find(
+        &self,
+        key: SchemaKey,
+        subject: &SubjectName,
+    ) -> RegistryResult<Arc<FoundSchema>> {
+        let context = subject.parent();
+        if self.freshness == Freshness::Current {
+            // With a subject, the look-up renews a cached entry that lacks it.
+            let found = self.call.by_key(key, Some(subject)).await?;
+            if found.context == context {
+                return Ok(found);
+            }
+        }
+        self.call.by_key(key, Some(&context)).await
+    }
+
+    /// The record name in a subject `<topic>-<record name>`.
+    fn record_name(&self, used: &SchemaUse) -> Option<String> {
+        let name = used.subject.name().strip_prefix(self.topic.name.as_str())?.strip_prefix('-')?;
+        // "orders-eu-value" belongs to the topic "orders-eu", whatever the title of its schema.
+        let is_of_a_topic = matches!(name.rsplit('-').next(), Some("key" | "value"));
+        (used.subject.context().is_empty() && !is_of_a_topic).then(|| name.to_owned())
+    }
+}
