@@ -24,7 +24,7 @@ pub struct ContentLimits {
     pub headers_max: usize,
 }
 
-/// A record that a [`RecordCursor`] has read.
+/// A record that a [`FetchedBatchCursor`] has read.
 #[derive(Debug, PartialEq, Eq)]
 pub enum CursorRecord<'a> {
     /// A record within the limits.
@@ -34,13 +34,13 @@ pub enum CursorRecord<'a> {
 }
 
 /// A position in the records of a batch.
-pub struct RecordCursor<'a> {
+pub struct FetchedBatchCursor<'a> {
     header: BatchHeader,
     plain: Box<dyn BufRead + 'a>,
     buffer: Vec<u8>,
 }
 
-impl<'a> RecordCursor<'a> {
+impl<'a> FetchedBatchCursor<'a> {
     /// Verifies the checksum of one batch. A control batch has no records.
     pub fn new(bytes: &'a [u8], scratch: &'a mut Scratch) -> io::Result<Self> {
         let header = batch::check(bytes).map_err(io::Error::other)?;
@@ -139,7 +139,7 @@ mod tests {
             let producer = ProducerIdAndEpoch { id: ProducerId(1), epoch: ProducerEpoch(0) };
             let bytes = builder.compressed(codec, 1).unwrap().finish(producer, TimestampMs(5));
             let mut scratch = Scratch::default();
-            let mut cursor = RecordCursor::new(&bytes, &mut scratch).unwrap();
+            let mut cursor = FetchedBatchCursor::new(&bytes, &mut scratch).unwrap();
             let limits = ContentLimits { bytes_max: 1_000, headers_max: 0 };
             let at =
                 |offset, value| FetchedRecord { offset, timestamp: 5, value, ..Default::default() };

@@ -9,7 +9,7 @@ use ottla_schemas::framing::{self, KEY_SCHEMA_HEADER, VALUE_SCHEMA_HEADER};
 use ottla_service::{BatchRejection, ServiceError, ServiceErrorKind, TopicBatches};
 use ottla_wire::decompress::Scratch;
 use ottla_wire::fetched::FetchedRecord;
-use ottla_wire::record_cursor::{ContentLimits, CursorRecord, RecordCursor};
+use ottla_wire::record_cursor::{ContentLimits, CursorRecord, FetchedBatchCursor};
 use tokio::time::Instant;
 
 use super::limits::{HEADERS_MAX, NAMED_SCHEMAS_MAX, REASON_CHARS_MAX, RECORD_BYTES_MAX};
@@ -150,7 +150,7 @@ impl RecordScan {
         let bytes_max = RECORD_BYTES_MAX.max(batch.len());
         let limits = ContentLimits { bytes_max, headers_max: HEADERS_MAX };
         let unreadable = |error: std::io::Error| format!("it cannot be read: {error}");
-        let mut cursor = match RecordCursor::new(batch, scratch) {
+        let mut cursor = match FetchedBatchCursor::new(batch, scratch) {
             Ok(cursor) => cursor,
             Err(error) => {
                 _ = visit(0, Err(unreadable(error)));
