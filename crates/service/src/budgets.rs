@@ -3,7 +3,8 @@
 //! The budget of Produce requests is the writer's. The essay of `connection` lists the waits for
 //! each budget, and why none of them lasts for ever.
 
-use ottla_storage::budget::{Budget, BudgetMetrics};
+use ottla_storage::budget::BudgetMetrics;
+pub use ottla_storage::budget::{Budget, Reservation};
 use ottla_telemetry::Metrics;
 use ottla_telemetry::metrics::SecondsCounter;
 

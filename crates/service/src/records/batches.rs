@@ -29,7 +29,8 @@ pub enum Partitioner {
 }
 
 impl Partitioner {
-    fn partition(self, key: Option<&[u8]>, partitions: i32, turn: u32) -> i32 {
+    /// The partition of a record, among `partitions`. `turn` chooses that of a record without a key.
+    pub fn partition(self, key: Option<&[u8]>, partitions: i32, turn: u32) -> i32 {
         let hash = match (self, key) {
             (_, None) | (Self::Librdkafka, Some([])) => turn,
             (Self::Java, Some(key)) => java_hash(key),

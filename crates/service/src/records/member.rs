@@ -29,8 +29,12 @@ pub(super) struct LocalMember {
     /// Its partitions, each with the name of its topic.
     pub assigned: BTreeMap<PartitionId, ClientName>,
     pub next_heartbeat: Instant,
+    pub topics: BTreeSet<Arc<str>>,
+    /// A regular expression for further topics; an empty one ends such a subscription.
+    pub pattern: Option<Arc<str>>,
+    /// The partitions that it does not give up yet.
+    pub held: BTreeSet<PartitionId>,
     kind: GroupKind,
-    topics: BTreeSet<Arc<str>>,
     /// A new assignment that `assigned` does not have yet.
     announced: Option<BTreeSet<PartitionId>>,
 }
@@ -53,6 +57,8 @@ impl LocalMember {
             next_heartbeat: Instant::now(),
             kind,
             topics: topics.iter().copied().map(Arc::from).collect(),
+            pattern: None,
+            held: BTreeSet::new(),
             announced: None,
         }
     }
@@ -92,6 +98,12 @@ impl LocalMember {
         left.or_else(|error| if is_fenced(error.kind) { Ok(()) } else { Err(error) })
     }
 
+    pub fn holds_revoked(&self) -> bool {
+        self.announced.as_ref().is_some_and(|announced| {
+            self.assigned.keys().any(|partition| !announced.contains(partition))
+        })
+    }
+
     /// Returns the time until the next one.
     async fn heartbeat(&mut self, epoch: i32) -> Result<Duration, ServiceError> {
         let groups = self.service.groups(&self.caller);
@@ -113,7 +125,7 @@ impl LocalMember {
             rack: None,
             rebalance_timeout_ms: (!is_shared).then_some(REBALANCE_TIMEOUT_MS),
             topics: Some(self.topics.clone()),
-            regex: None,
+            regex: self.pattern.clone(),
             assignor: None,
             owned: Some(self.assigned.keys().copied().filter(|_| !is_shared).collect()),
             classic: None,
@@ -132,14 +144,15 @@ impl LocalMember {
     async fn take_assignment(&mut self) -> Result<(), ServiceError> {
         let Some(announced) = self.announced.clone() else { return Ok(()) };
         let before = self.assigned.len();
-        self.assigned.retain(|partition, _| announced.contains(partition));
+        self.assigned
+            .retain(|partition, _| announced.contains(partition) || self.held.contains(partition));
         if self.assigned.len() < before {
             // The next owner waits for it.
             self.next_heartbeat = Instant::now();
         }
         let ids: BTreeSet<TopicId> = announced.iter().map(|partition| partition.topic).collect();
         let groups = self.service.groups(&self.caller);
-        let mut is_complete = true;
+        let mut is_complete = !self.holds_revoked();
         for topic in groups.topics_by_id(AclOperation::Read, ids.into_iter().collect()).await {
             match topic {
                 Ok(topic) => {

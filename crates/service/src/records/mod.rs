@@ -8,12 +8,14 @@
 //! | `producer`, `batches` | idempotent and transactional writes; partitions and batches of new records |
 //! | `group_consumer` | a member of a consumer group (KIP-848) |
 //! | `share_consumer` | a member of a share group (KIP-932) |
-//! | `member` | the heartbeats of both |
+//! | `membership` | a member of a consumer group that reads nothing by itself |
+//! | `member` | the heartbeats of all three |
 //! | `record`, `retry` | the records; the errors that pass |
 
 mod batches;
 mod group_consumer;
 mod member;
+mod membership;
 mod producer;
 mod record;
 mod retry;
@@ -21,8 +23,10 @@ mod share_consumer;
 
 pub use batches::Partitioner;
 pub use group_consumer::{GroupConsumer, GroupConsumerOptions, StartPosition};
-pub use ottla_format::command::AcknowledgeType;
+pub use membership::GroupMembership;
+pub use ottla_format::command::{AcknowledgeType, Acknowledgement, AcquiredRange, CommittedOffset};
 pub use ottla_wire::batch::Compression;
 pub use producer::{RecordProducer, RecordProducerOptions, RecordReceipt};
 pub use record::{ConsumedRecord, NewRecord, RecordHeader};
+pub use retry::is_transient;
 pub use share_consumer::{ShareConsumer, SharedRecord};

@@ -55,7 +55,8 @@ pub struct ConsumedRecord {
 }
 
 impl NewRecord {
-    pub(super) fn content(&self) -> FetchedRecord<'_> {
+    /// Its key, its value and its headers, for a batch.
+    pub fn content(&self) -> FetchedRecord<'_> {
         FetchedRecord {
             key: self.key.as_deref(),
             value: self.value.as_deref(),

@@ -14,7 +14,7 @@ pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(100);
 pub(super) const RETRY_TIME: Duration = Duration::from_secs(60);
 
 /// Whether the same request can succeed later.
-pub(super) fn is_transient(kind: Kind) -> bool {
+pub fn is_transient(kind: Kind) -> bool {
     matches!(
         kind,
         Kind::TimedOut

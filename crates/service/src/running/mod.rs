@@ -197,9 +197,9 @@ impl RegisteredService {
         let group_loading = vital.spawn("the group loader", load_groups(context.clone()));
         let refresh = refresh_settings(context.clone());
         let settings_refresh = vital.spawn("the cluster config refresh", refresh);
-        let peers = parts.zone.as_ref().map(|member| member.peers.clone());
+        let zone = parts.zone.as_ref();
         let service =
-            Arc::new(Service::new(context, parts.security, peers, earlier_releases, fence));
+            Arc::new(Service::new(context, parts.security, zone, earlier_releases, fence));
         parts.zone.inspect(|member| {
             member.services.offer_groups(Arc::new(ForwardingPort(Arc::downgrade(&service))))
         });

@@ -92,8 +92,8 @@ pub use fetch::{
 pub(crate) use forwarding::ForwardingPort;
 pub use forwarding::{EarlierReleases, is_of_earlier_release};
 pub use groups::{
-    CommitAuthor, CommitTransaction, GroupOffsetsFailure, GroupOffsetsRequest, GroupOffsetsResult,
-    GroupService, TopicOffsets,
+    CommitAuthor, CommitTransaction, ConsumerGroupSummary, GroupOffsetsFailure,
+    GroupOffsetsRequest, GroupOffsetsResult, GroupService, TopicOffsets,
 };
 pub use metering::QuotaUse;
 pub use offsets::{FoundOffset, OffsetTarget};
@@ -104,6 +104,7 @@ pub use ottla_storage::read::{FetchedRecords, IsolationLevel};
 pub use overview::{GroupOverview, MemberOverview};
 pub use produce::{
     AcknowledgedBatch, BatchRejection, PendingProduce, ProduceOutcome, ProduceParams,
+    SchemaValidator, TopicBatches,
 };
 pub use quotas::QuotaAlteration;
 pub use resolver::TopicKey;
@@ -111,7 +112,9 @@ pub use resolver::TopicKey;
 pub use resolver::TopicLookup;
 pub use resolver::{AclOperation, is_internal, partition_of};
 pub use revocation::RevokedAccess;
-pub use share::{ShareFetchOptions, ShareReply, ShareRequest, ShareTopicProgress};
+pub use share::{
+    ShareFetchOptions, ShareReply, ShareRequest, ShareTopicProgress, WorkerDelivery, WorkerLocks,
+};
 pub use tokens::IssuedToken;
 
 pub use topics::{
@@ -130,12 +133,13 @@ pub use crate::routing::libraries::FollowedRefusals;
 pub use crate::routing::route::{LeaderEndpoint, LeaderHint};
 pub use crate::service_error::{ServiceError, ServiceErrorKind, TokenRefusal};
 
-use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, OnceLock, Weak};
 
 use ottla_control_api::security::{SecurityChange, SecurityError};
 use ottla_env::net::PeerClose;
-use ottla_rpc::Peers;
+use ottla_rpc::{Peers, Services};
+use ottla_storage::zone::ZoneMember;
 use tokio::time::Instant;
 
 use self::resolver::Resolver;
@@ -158,16 +162,19 @@ pub struct Service {
     share: Arc<ShareDelivery>,
     /// The other nodes; `None` for a broker that reaches none.
     peers: Option<Peers>,
+    /// The services that it offers to them.
+    offered: Option<Services>,
     earlier_releases: &'static dyn EarlierReleases,
     fence: Arc<RequestFence>,
     commits: Arc<groups::RecentCommits>,
+    schema_validator: Arc<OnceLock<Weak<dyn SchemaValidator>>>,
 }
 
 impl Service {
     pub(crate) fn new(
         context: Arc<Context>,
         security: BrokerSecurity,
-        peers: Option<Peers>,
+        zone: Option<&ZoneMember>,
         earlier_releases: &'static dyn EarlierReleases,
         fence: RequestFence,
     ) -> Self {
@@ -180,10 +187,12 @@ impl Service {
             quotas,
             channels: Arc::default(),
             traffic: Arc::default(),
-            peers,
+            peers: zone.map(|member| member.peers.clone()),
+            offered: zone.map(|member| member.services.clone()),
             earlier_releases,
             fence: Arc::new(fence),
             commits: Arc::default(),
+            schema_validator: Arc::default(),
         }
     }
 

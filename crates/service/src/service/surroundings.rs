@@ -5,6 +5,7 @@ use std::sync::Arc;
 use ottla_control_api::BrokerInfo;
 use ottla_env::Random;
 use ottla_model::{ClusterId, FeatureLevel, LEADER_EPOCH, TimestampMs};
+use ottla_rpc::{Peers, Services};
 use ottla_storage::budget::Budget;
 use ottla_telemetry::Metrics;
 
@@ -77,6 +78,24 @@ impl Service {
     /// Waits until the broker stops.
     pub async fn until_draining(&self) {
         self.context.until_draining().await;
+    }
+
+    /// The way to the other nodes, and the services that this one offers to them; `None` without an RPC port.
+    pub fn rpc_port(&self) -> Option<(&Peers, &Services)> {
+        self.peers.as_ref().zip(self.offered.as_ref())
+    }
+
+    /// The other registered brokers that serve clients, also those that drain.
+    pub fn other_brokers(&self) -> Vec<BrokerInfo> {
+        let is_other = |broker: &&BrokerInfo| {
+            broker.author.broker != self.context.options.node_id && broker.profile.serves_clients()
+        };
+        self.context.view.brokers().iter().filter(is_other).cloned().collect()
+    }
+
+    /// Waits until this broker knows all brokers and topics that the leader knows now. Returns whether it does.
+    pub async fn reach_leader(&self) -> bool {
+        self.context.reader.reach_leader().await.is_ok()
     }
 
     /// The placement of partitions for the clients of a listener.

@@ -43,6 +43,8 @@ struct ShareSessionState {
     /// The partition that must be offered before its member acquires any record.
     reserved: Option<PartitionId>,
     redirected: Option<Instant>,
+    /// Whether its records stay locked after its end.
+    keeps_locks: bool,
     memory: Reservation,
 }
 
@@ -71,6 +73,7 @@ impl ShareDelivery {
             served: Vec::new(),
             reserved: None,
             redirected: None,
+            keeps_locks: false,
             memory,
         };
         let session = if let Some(former) = owner.0.get(&member) {
@@ -173,6 +176,11 @@ impl ShareSession {
         is_far && state.redirected.get_or_insert_with(Instant::now).elapsed() < REDIRECT_TIME
     }
 
+    /// Leaves its records locked after its end.
+    pub fn keep_locks(&self) {
+        self.state.lock().keeps_locks = true;
+    }
+
     /// Whether it must acquire no more records.
     pub fn is_closed(&self) -> bool {
         *self.is_closed.borrow()
@@ -194,9 +202,10 @@ impl Drop for ShareSession {
             sessions.remove(&self.member);
         }
         let (group, member) = self.member.clone();
-        self.delivery
-            .queue
-            .post(group, ShareOperation::Close { member, connection: Some(self.connection) });
+        if !self.state.get_mut().keeps_locks {
+            let close = ShareOperation::Close { member, connection: Some(self.connection) };
+            self.delivery.queue.post(group, close);
+        }
         self.delivery.context.metrics.share().sessions.dec();
     }
 }

@@ -1,16 +1,18 @@
 //! Produce: checks batches, and appends the valid ones to the write path's buffer.
 //!
 //! Bytes are stored as received. One invalid partition never fails another. Before the append, only the check of
-//! compressed records, a skip of sequences and the refusal of a blocked producer wait.
+//! compressed records, schema validation, a skip of sequences and the refusal of a blocked producer wait.
 //! Batches are stored in the order in which their calls return.
 
 mod blocked;
 mod check;
 mod need;
+mod schemas;
 mod skipped;
 
 pub use check::BatchRejection;
 pub(super) use need::SharedNeed;
+pub use schemas::{SchemaValidator, TopicBatches};
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -278,6 +280,25 @@ impl Service {
         self.resolver(caller).quiet().topic(AclOperation::Write, TopicKey::Name(name)).ok()
     }
 
+    /// A topic that the caller may write, with the bytes of its longest batch. A missing one is created, if the
+    /// broker's settings allow it.
+    pub async fn topic_to_write(
+        &self,
+        caller: &Caller,
+        name: &str,
+    ) -> Result<(ClientTopic, usize), Kind> {
+        let topic = match self.resolver(caller).topic(AclOperation::Write, TopicKey::Name(name)) {
+            Err(Kind::UnknownTopic) => {
+                let found =
+                    Box::pin(self.describe_topics(caller, vec![TopicKey::Name(name)], true));
+                found.await.pop().unwrap_or(Err(Kind::UnknownTopic))?
+            }
+            topic => topic?,
+        };
+        let batch_bytes_max = self.context.cluster.of_topic(&topic).batch_bytes_max;
+        Ok((topic, batch_bytes_max))
+    }
+
     /// The number of partitions of a topic that the caller writes, if it exists.
     pub fn partition_count(&self, caller: &Caller, name: &str) -> Option<usize> {
         usize::try_from(self.writable_topic(caller, name)?.partitions).ok()
@@ -319,6 +340,12 @@ impl PendingProduce {
     pub fn rejections(&self) -> impl Iterator<Item = &BatchRejection> {
         let partitions = self.topics.iter().flat_map(|topic| &topic.partitions);
         partitions.filter_map(|(_, appended)| appended.as_ref().err())
+    }
+
+    /// For each batch, in the order of the request: its rejection, or `None` if it is in the buffer.
+    pub fn rejected_batches(&self) -> impl Iterator<Item = Option<&BatchRejection>> {
+        let partitions = self.topics.iter().flat_map(|topic| &topic.partitions);
+        partitions.map(|(_, appended)| appended.as_ref().err())
     }
 
     /// The endpoints of the leaders that those rejections name.

@@ -22,7 +22,8 @@ use crate::service::access::CHECK_PAUSE;
 use crate::service::fetch::LongPoll;
 use crate::service::traffic::TrafficMeter;
 use crate::service::{
-    AclOperation, LeaderEndpoint, LeaderHint, ServiceError, ServiceErrorKind as Kind, TopicKey,
+    AclOperation, LeaderEndpoint, LeaderHint, Service, ServiceError, ServiceErrorKind as Kind,
+    TopicKey,
 };
 use crate::share::limits::{CURSOR_AGE_MAX, OFFER_WAIT, RETRY_PAUSE};
 
@@ -240,6 +241,20 @@ impl PendingExchange {
     }
 }
 
+/// Adds stored verdicts to the metrics.
+pub(super) fn count_verdicts(service: &Service, verdicts: &[Acknowledgement]) {
+    let metrics = service.context.metrics.share();
+    for (offsets, verdict) in verdicts {
+        let name = match verdict {
+            AcknowledgeType::Accept => "accept",
+            AcknowledgeType::Release => "release",
+            AcknowledgeType::Reject => "reject",
+            AcknowledgeType::Renew => "renew",
+        };
+        metrics.acknowledged.with([name]).add(offsets.end.0.abs_diff(offsets.start.0));
+    }
+}
+
 impl OfferSource {
     async fn until_acls_change(&self, since: Option<u64>) {
         let Some((authorizer, since)) = self.service.security().authorizer.as_ref().zip(since)
@@ -306,15 +321,7 @@ impl OfferSource {
         }
         let confirmed =
             sent.iter().filter(|(id, _)| reply.partitions[id].acknowledge_error.is_none());
-        for (offsets, verdict) in confirmed.flat_map(|(_, all)| all) {
-            let name = match verdict {
-                AcknowledgeType::Accept => "accept",
-                AcknowledgeType::Release => "release",
-                AcknowledgeType::Reject => "reject",
-                AcknowledgeType::Renew => "renew",
-            };
-            metrics.acknowledged.with([name]).add(offsets.end.0.abs_diff(offsets.start.0));
-        }
+        confirmed.for_each(|(_, verdicts)| count_verdicts(&self.service, verdicts));
         if outcome.acquired.iter().any(|(_, acquired)| !acquired.is_empty()) {
             reply.memory = prepared.memory.take();
         }

@@ -3,6 +3,7 @@
 //! | Module | Task |
 //! | --- | --- |
 //! | `request` | the rights and the session of a fetch or an acknowledgement |
+//! | `workers` | the same for workers without a connection |
 //! | `exchange` | acknowledges and acquires records, and waits for them |
 //! | `offers` | chooses and reads the records to acquire |
 //! | `offsets` | start offsets |
@@ -14,6 +15,7 @@ mod letters;
 mod offers;
 mod offsets;
 mod request;
+mod workers;
 
 use std::time::Duration;
 
@@ -29,6 +31,7 @@ use crate::configs::topic::has_level;
 pub use exchange::ShareReply;
 pub use offsets::ShareTopicProgress;
 pub use request::{ShareFetchOptions, ShareRequest};
+pub use workers::{WorkerDelivery, WorkerLocks};
 
 const fn invalid(message: &'static str) -> ServiceError {
     ServiceError::fixed(Kind::InvalidRequest, message)

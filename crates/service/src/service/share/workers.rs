@@ -1,0 +1,169 @@
+//! Deliveries to workers without a connection, such as those of HTTP.
+//!
+//! Each acquisition locks its records under a member id of its own, which never joins the group. The control plane has
+//! the locks, so any broker takes the verdicts. An acquisition reads all partitions: an assignment would leave some with a
+//! broker that no worker asks.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use ottla_control_api::ShareNumber;
+use ottla_format::command::{Acknowledgement, RecordExchange, ShareOperation, ShareRefusal};
+use ottla_groups::{ConsumerEpoch, ConsumerHeartbeat};
+use ottla_model::{ClientName, PartitionId, PartitionIndex, TopicId};
+
+use super::check_member_id;
+use super::exchange::{PendingExchange, ShareReply, count_verdicts};
+use super::offers::OfferSource;
+use super::request::{ShareFetchOptions, readable};
+use crate::service::{
+    AclOperation, Caller, ClientChannel, Service, ServiceError, ServiceErrorKind as Kind, TopicKey,
+    random_uuid,
+};
+use crate::share::{FINAL_EPOCH, ShareSession};
+
+/// The result of [`Service::acquire_records`].
+pub struct WorkerDelivery {
+    /// The member id under which the records are locked.
+    pub member: Arc<str>,
+    /// The names of the topics.
+    pub topics: BTreeMap<TopicId, ClientName>,
+    /// The records.
+    pub reply: ShareReply,
+    /// Their locks.
+    pub locks: WorkerLocks,
+}
+
+/// The locks of one acquisition. Dropping it releases the records, unless they are [kept](Self::keep).
+pub struct WorkerLocks {
+    session: Arc<ShareSession>,
+    _channel: ClientChannel,
+}
+
+impl WorkerLocks {
+    /// Leaves the records locked until they are acknowledged, their locks expire, or this broker's session ends.
+    pub fn keep(self) {
+        self.session.keep_locks();
+    }
+}
+
+impl Service {
+    /// Acquires records of any partition of these topics. A missing group is created.
+    pub async fn acquire_records(
+        &self,
+        caller: &Caller,
+        name: ClientName,
+        topics: &[String],
+        options: ShareFetchOptions,
+    ) -> Result<WorkerDelivery, ServiceError> {
+        let acls = self.acls_version();
+        let group = self.share_group(caller, AclOperation::Read, name.clone()).await?;
+        let resolver = self.resolver(caller);
+        let lacks = |topic: &String| resolver.lacks(AclOperation::Read, TopicKey::Name(topic));
+        resolver.catch_up(topics.iter().any(lacks)).await;
+        let mut names = BTreeMap::new();
+        let mut partitions = Vec::new();
+        for topic in topics {
+            let topic = resolver.named_topic(AclOperation::Read, topic)?;
+            let id_of = |index| PartitionId { topic: topic.id, index: PartitionIndex(index) };
+            readable(resolver.granted(), id_of(0))?;
+            if names.insert(topic.id, topic.name.clone()).is_none() {
+                partitions.extend((0..topic.partitions).map(id_of));
+            }
+        }
+        let member: Arc<str> = random_uuid(self.random()).to_string().into();
+        let mut channel = self.open_channel(caller);
+        let session = self.share.open_session(
+            &mut channel.share_sessions,
+            (group.clone(), Arc::clone(&member)),
+            (caller.key(), channel.id.0),
+        )?;
+        let mut wanted = session.partitions(&partitions, &[])?;
+        // A busy partition starves no other.
+        let first = self.random().u64() as usize % wanted.len().max(1);
+        wanted.rotate_left(first);
+        let errors = self.refresh_cursors(caller, &group, &wanted).await;
+        if errors.iter().any(|(_, error)| error.kind == Kind::UnknownTopic) {
+            // A member creates the group, and its start offsets keep it.
+            let heartbeat = |epoch| heartbeat_of(caller, &member, epoch, topics);
+            Box::pin(self.share_heartbeat(caller, name.clone(), heartbeat(0))).await?;
+            self.refresh_cursors(caller, &group, &wanted).await;
+            // Otherwise its session ends.
+            drop(Box::pin(self.share_heartbeat(caller, name, heartbeat(FINAL_EPOCH))).await);
+        }
+        let configs = self.context.groups.configs().stored();
+        let lock_ms = configs.of_group(&group).number(ShareNumber::LOCK);
+        let exchange = PendingExchange {
+            source: OfferSource {
+                service: self.clone(),
+                caller: caller.clone(),
+                session: Arc::clone(&session),
+                wanted,
+                options,
+                acls,
+            },
+            acknowledgements: Vec::new(),
+            arrivals: Vec::new(),
+            is_final: false,
+            reply: ShareReply { lock_ms, ..ShareReply::default() },
+            long_poll: channel.long_polls.begin(),
+            traffic: channel.traffic.clone(),
+            _memory: self.context.budgets.fetch_plans.charge(caller.key(), 0),
+        };
+        let reply = Box::pin(exchange.complete()).await;
+        let locks = WorkerLocks { session, _channel: channel };
+        Ok(WorkerDelivery { member, topics: names, reply, locks })
+    }
+
+    /// Stores verdicts on records of one partition that any broker has acquired under this member id. They ascend, and
+    /// succeed or fail together.
+    pub async fn acknowledge_records(
+        &self,
+        caller: &Caller,
+        name: ClientName,
+        member: &str,
+        partition: PartitionId,
+        verdicts: Vec<Acknowledgement>,
+    ) -> Result<(), ServiceError> {
+        let group = self.share_group(caller, AclOperation::Read, name).await?;
+        check_member_id(member)?;
+        let resolver = self.resolver(caller);
+        resolver.catch_up(resolver.lacks(AclOperation::Read, TopicKey::Id(partition.topic))).await;
+        readable(resolver, partition)?;
+        let exchange = RecordExchange {
+            member: member.into(),
+            acknowledgements: vec![(partition, verdicts.clone())],
+            ..RecordExchange::default()
+        };
+        let outcome = self.share.operate(&group, ShareOperation::Exchange(exchange)).await??;
+        let refusal: Option<ShareRefusal> = outcome.refused.first().map(|(_, refusal)| *refusal);
+        if let Some(refusal) = refusal {
+            return Err(refusal.into());
+        }
+        count_verdicts(self, &verdicts);
+        Ok(())
+    }
+}
+
+fn heartbeat_of(
+    caller: &Caller,
+    member: &Arc<str>,
+    epoch: i32,
+    topics: &[String],
+) -> ConsumerHeartbeat {
+    ConsumerHeartbeat {
+        member: ConsumerEpoch { member_id: Arc::clone(member), epoch },
+        instance_id: None,
+        client_id: Arc::clone(&caller.client_id),
+        client_host: caller.client_host().into(),
+        client: caller.key(),
+        rack: None,
+        rebalance_timeout_ms: None,
+        topics: Some(topics.iter().map(|topic| Arc::from(topic.as_str())).collect()),
+        regex: None,
+        assignor: None,
+        owned: Some(Default::default()),
+        classic: None,
+        viewer: None,
+    }
+}
