@@ -7,13 +7,15 @@ use std::future::pending;
 use std::io;
 use std::net::SocketAddr;
 
+use futures_util::FutureExt as _;
 use futures_util::future::{join_all, select_all};
 use ottla_broker::limits::FILES_KEPT;
 use ottla_config::{Config, Role};
 use ottla_env::net::Bound;
 use ottla_http_server::limits::CONNECTIONS;
 use ottla_http_server::{HttpApi, HttpMemory, HttpServer, HttpServerParts};
-use ottla_service::Service;
+use ottla_registry::Registry;
+use ottla_rest::RestState;
 
 use crate::limits::HTTP_FILES_SHARE;
 use crate::options::NodeOptions;
@@ -106,6 +108,8 @@ struct RunningApi {
 pub(crate) struct HttpListeners {
     reserved: Vec<ReservedPort>,
     running: Vec<RunningApi>,
+    /// The consumer instances and other state behind the REST API.
+    rest: Option<RestState>,
     /// The limit of each listener.
     connections_max: usize,
 }
@@ -135,12 +139,13 @@ impl HttpListeners {
     /// Opens the reserved ports.
     pub fn start(
         &mut self,
-        service: &Service,
+        registry: &Registry,
         security: &NodeSecurity,
     ) -> Result<(), NodeStartError> {
         if self.reserved.is_empty() {
             return Ok(());
         }
+        let service = registry.service();
         let memory = HttpMemory::new(service.options().edge.memory, service.metrics());
         for ReservedPort { options, socket } in std::mem::take(&mut self.reserved) {
             let Some(listener) = options.excuse(socket.listen())? else { continue };
@@ -151,7 +156,7 @@ impl HttpListeners {
                 memory: memory.clone(),
                 connections_max: self.connections_max,
             };
-            let started = HttpServer::start(listener, self.routes(api, service), parts);
+            let started = HttpServer::start(listener, self.routes(api, registry), parts);
             let Some(server) = options.excuse(started)? else { continue };
             let connections_max = self.connections_max;
             tracing::info!(address = %server.address(), connections_max, "{} listens", api.title());
@@ -160,26 +165,23 @@ impl HttpListeners {
         Ok(())
     }
 
-    fn routes(&mut self, api: HttpApiKind, _service: &Service) -> HttpApi {
-        let empty = |name| {
-            let info = ottla_http_server::HttpApiInfo {
-                name,
-                title: name,
-                description: "",
-                media_types: &["application/json"],
-            };
-            HttpApi::new(info, ottla_http_server::RouteTable::new(), ())
-        };
+    fn routes(&mut self, api: HttpApiKind, registry: &Registry) -> HttpApi {
         match api {
-            HttpApiKind::Registry => empty("registry"),
-            HttpApiKind::Rest => empty("rest"),
+            HttpApiKind::Registry => ottla_registry::http_api(registry.clone()),
+            HttpApiKind::Rest => {
+                let rest = RestState::start(registry.service().clone(), registry.clone());
+                ottla_rest::http_api(self.rest.insert(rest).clone())
+            }
         }
     }
 
-    /// The address of a running listener.
+    /// The address of a listener, from the reservation of its port on.
     pub fn address(&self, api: HttpApiKind) -> Option<SocketAddr> {
-        let found = self.running.iter().find(|running| running.api == api);
-        found.map(|running| running.server.address())
+        let running = self.running.iter().find(|running| running.api == api);
+        running.map(|running| running.server.address()).or_else(|| {
+            let reserved = self.reserved.iter().find(|reserved| reserved.options.api == api)?;
+            reserved.socket.local_addr().ok()
+        })
     }
 
     /// Waits until a task has panicked, and returns its name. Never returns otherwise.
@@ -187,12 +189,17 @@ impl HttpListeners {
         if self.running.is_empty() {
             return pending().await;
         }
-        select_all(self.running.iter().map(|running| Box::pin(running.server.failed()))).await.0
+        let of_servers = self.running.iter().map(|running| running.server.failed().boxed());
+        let of_rest = self.rest.iter().map(|rest| rest.failed().boxed());
+        select_all(of_servers.chain(of_rest).collect::<Vec<_>>()).await.0
     }
 
     /// Finishes the requests in flight, and closes the ports.
     pub async fn stop(self) {
         join_all(self.running.into_iter().map(|running| running.server.stop())).await;
+        if let Some(rest) = self.rest {
+            rest.stop().await;
+        }
     }
 }
 

@@ -13,7 +13,8 @@ use ottla_env::{Random, StoppableTask, net};
 use ottla_http::{Admin, Phase};
 use ottla_model::{BrokerId, ClusterId, HostPort};
 use ottla_object_io::Store;
-use ottla_service::{BrokerParts, Service};
+use ottla_registry::{Registry, install_validator};
+use ottla_service::{BrokerParts, SchemaValidator, Service};
 use ottla_storage::cache::Cache;
 use ottla_telemetry::Metrics;
 use tokio::time::Instant;
@@ -51,6 +52,10 @@ pub struct Node {
     health: Option<StoppableTask>,
     broker: Option<Broker>,
     declaration: Option<StoppableTask>,
+    /// Every broker has one, also without its listener.
+    registry: Option<Arc<Registry>>,
+    /// The service holds it weakly, since it holds the service.
+    schema_validator: Option<Arc<dyn SchemaValidator>>,
     http: HttpListeners,
     /// `None` without a canary and without a receiver of metrics.
     reporting: Option<StoppableTask>,
@@ -107,6 +112,8 @@ impl Node {
             health: None,
             broker: None,
             declaration: None,
+            registry: None,
+            schema_validator: None,
             http: HttpListeners::default(),
             reporting: None,
             jobs: None,
@@ -208,7 +215,10 @@ impl Node {
         if let Some(broker) = &self.broker {
             own.set_service(broker.weak_service());
             self.admin.iter().for_each(|admin| admin.set_service(broker.weak_service()));
-            self.http.start(broker.service(), &self.security)?;
+            let registry = self.registry.insert(Arc::new(Registry::new(broker.service().clone())));
+            self.admin.iter().for_each(|admin| admin.set_registry(Arc::downgrade(registry)));
+            self.schema_validator = Some(install_validator(registry));
+            self.http.start(registry, &self.security)?;
         }
         self.reporting = start_reporting(context, &self.rpc, &own);
         if context.options.cluster.roles.has(Role::Compactor) {
@@ -244,6 +254,7 @@ impl Node {
         broker.node_id = self.node_id();
         broker.internal = self.rpc.address.clone();
         broker.admin = self.admin_address();
+        broker.registry = self.http.address(HttpApiKind::Registry);
         broker.edge.connections_max = self.http.kafka_connections_max(broker.edge.connections_max);
         let author = self.broker.insert(Broker::start(broker, parts).await?).author();
         let retention = options.broker.groups.offsets_retention;
@@ -261,6 +272,11 @@ impl Node {
     /// The operations of the broker, for code in this process; `None` without that role.
     pub fn service(&self) -> Option<&Service> {
         self.broker.as_ref().map(|broker| broker.service())
+    }
+
+    /// The schema registry, for code in this process; `None` without the role of a broker.
+    pub fn registry(&self) -> Option<&Registry> {
+        self.registry.as_deref()
     }
 
     /// The address for other nodes.
@@ -342,12 +358,14 @@ impl Node {
     async fn stop_parts(self, archive_deadline: Option<Instant>) -> Result<(), IncompleteArchive> {
         self.set_phase(Phase::Draining);
         self.http.stop().await;
+        drop(self.registry);
         for task in [self.reporting, self.declaration].into_iter().flatten() {
             task.stop().await;
         }
         if let Some(broker) = self.broker {
             broker.drain().await;
         }
+        drop(self.schema_validator);
         if let Some(jobs) = self.jobs {
             jobs.stop().await;
         }

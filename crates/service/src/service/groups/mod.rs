@@ -7,12 +7,14 @@ mod describe;
 mod read_offsets;
 mod recent_commits;
 mod reset;
+mod summary;
 
 pub use commit::{CommitAuthor, CommitTransaction};
 pub use read_offsets::{
     GroupOffsetsFailure, GroupOffsetsRequest, GroupOffsetsResult, TopicOffsets,
 };
 pub(super) use recent_commits::RecentCommits;
+pub use summary::ConsumerGroupSummary;
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -277,9 +279,17 @@ impl<'a> GroupService<'a> {
     /// The groups that this broker coordinates and the caller may describe, with their memory. As in Kafka, the
     /// right to describe the cluster shows all of them.
     pub async fn list(self) -> Result<(Vec<ListedGroup<ClientName>>, Reservation), GroupError> {
+        self.list_among(self.virtual_coordinators()).await
+    }
+
+    /// The same for one of other coordinators.
+    async fn list_among(
+        self,
+        shown: Option<(Coordinators, BrokerId)>,
+    ) -> Result<(Vec<ListedGroup<ClientName>>, Reservation), GroupError> {
         let deadline = Instant::now() + LOAD_WAIT;
         let client = self.caller().key();
-        let (groups, memory) = match self.virtual_coordinators() {
+        let (groups, memory) = match shown {
             Some(shown) => self.coordinator.list_of(shown, client, deadline).await?,
             None => self.coordinator.list(client, deadline).await?,
         };
