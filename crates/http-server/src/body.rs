@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use http_body_util::BodyExt as _;
 use hyper::body::{Body as _, Incoming};
+use ottla_storage::budget::FrameReservation;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::activity::ConnectionActivity;
@@ -68,8 +69,8 @@ impl PendingBody {
         if length > bytes_max {
             return Err(too_large(bytes_max));
         }
-        let frame = (length > SMALL_BODY_BYTES).then(|| budget.begin_frame(caller.key(), length));
-        let mut frame = frame.transpose().map_err(|error| too_large(error.max))?;
+        let mut frame: Option<FrameReservation> = None;
+        let mut reserved = 0;
         let mut bytes = Vec::new();
         let mut deadline = Instant::now() + BODY_TIME_MIN;
         while let Some(chunk) =
@@ -81,9 +82,13 @@ impl PendingBody {
             }
             if received > bytes.capacity() {
                 let capacity = (2 * bytes.capacity()).clamp(received, length);
-                if let Some(frame) = &mut frame {
+                if capacity > SMALL_BODY_BYTES {
+                    let begin = || budget.begin_frame(caller.key(), length);
+                    let begun = frame.take().map_or_else(begin, Ok);
+                    let frame = frame.insert(begun.map_err(|error| too_large(error.max))?);
                     let began = Instant::now();
-                    in_time(frame.grow(capacity - bytes.capacity())).await?;
+                    in_time(frame.grow(capacity - reserved)).await?;
+                    reserved = capacity;
                     deadline += began.elapsed();
                 }
                 bytes.reserve_exact(capacity - bytes.len());
@@ -92,7 +97,7 @@ impl PendingBody {
             let earned = Duration::from_secs(chunk.len() as u64) / BODY_RATE_MIN;
             deadline = (deadline + earned).min(Instant::now() + BODY_TIME_MIN);
         }
-        Ok(WholeBody { bytes: bytes.into(), reservation: frame.map(|frame| frame.finish()) })
+        Ok(WholeBody { bytes: bytes.into(), reservation: frame.map(FrameReservation::finish) })
     }
 }
 

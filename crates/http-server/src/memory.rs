@@ -1,10 +1,13 @@
 //! The memory of bodies and of unread responses, which the listeners of a node share.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use ottla_model::ClientKey;
 use ottla_service::budgets::shown_as;
 use ottla_storage::budget::{Budget, MemoryScale, Reservation};
 use ottla_telemetry::Metrics;
+use tokio::sync::watch;
 use tokio::time::timeout;
 
 use crate::error::{HttpError, HttpResult};
@@ -18,12 +21,26 @@ pub type HttpReservation = Reservation;
 pub struct HttpMemory {
     pub(crate) bodies: Budget,
     answers: Budget,
+    /// The bytes of `answers` by client.
+    unread: watch::Sender<BTreeMap<ClientKey, usize>>,
 }
 
 /// A part of a response, which counts until the socket has taken it.
 struct ChargedBytes {
     bytes: Bytes,
+    client: ClientKey,
+    unread: watch::Sender<BTreeMap<ClientKey, usize>>,
     _reservation: Reservation,
+}
+
+impl Drop for ChargedBytes {
+    fn drop(&mut self) {
+        self.unread.send_modify(|unread| {
+            let before = unread.remove(&self.client).unwrap_or_default();
+            let left = before.checked_sub(self.bytes.len()).expect("these bytes were charged");
+            unread.extend((left > 0).then_some((self.client, left)));
+        });
+    }
 }
 
 impl AsRef<[u8]> for ChargedBytes {
@@ -43,13 +60,21 @@ impl HttpMemory {
         Self {
             bodies: budget("http_bodies", BODIES_BYTES.at(scale)),
             answers: budget("http_answers", ANSWERS_BYTES.at(scale)),
+            unread: watch::Sender::default(),
         }
     }
 
-    /// Waits while the client, or all clients together, have too many unread responses.
+    /// Waits while the client has unread responses beyond half of the budget, or any while the budget is exceeded. A
+    /// client that reads its responses never waits for one that does not.
     pub(crate) async fn until_answers_read(&self, client: ClientKey) -> HttpResult<()> {
-        if self.answers.used() >= self.answers.total() / 2 {
-            drop(Box::pin(in_time(self.answers.reserve(client, 1))).await?);
+        let total = self.answers.total();
+        let has_room = |unread: &BTreeMap<ClientKey, usize>| {
+            let is_within = |own| own <= total / 2 && unread.values().sum::<usize>() <= total;
+            unread.get(&client).copied().is_none_or(is_within)
+        };
+        if !has_room(&self.unread.borrow()) {
+            let room = async { self.unread.subscribe().wait_for(has_room).await.is_ok() };
+            Box::pin(in_time(room)).await?;
         }
         Ok(())
     }
@@ -60,7 +85,9 @@ impl HttpMemory {
             return bytes;
         }
         let reservation = self.answers.charge(client, bytes.len());
-        Bytes::from_owner(ChargedBytes { bytes, _reservation: reservation })
+        let unread = self.unread.clone();
+        unread.send_modify(|unread| *unread.entry(client).or_default() += bytes.len());
+        Bytes::from_owner(ChargedBytes { bytes, client, unread, _reservation: reservation })
     }
 }
 
@@ -74,4 +101,24 @@ pub(crate) async fn in_time<T>(wait: impl Future<Output = T>) -> HttpResult<T> {
 pub(crate) fn too_large(bytes_max: usize) -> HttpError {
     let text = format!("the body is longer than {bytes_max} bytes; send less in one request");
     HttpError::of_code(413, text)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn unread_responses_delay_only_their_own_client() {
+        let memory = HttpMemory::new(MemoryScale::SMALLEST, &Metrics::new());
+        let [slow, other] = [1, 2].map(|last| ClientKey::of_address([10, 0, 0, last].into()));
+        let unread = memory.charge_answer(slow, vec![0; 2 * memory.answers.total()].into());
+        assert_eq!(memory.until_answers_read(slow).await.unwrap_err().code, 503);
+        assert!(memory.until_answers_read(other).await.is_ok());
+        let read = async {
+            tokio::task::yield_now().await;
+            drop(unread);
+        };
+        assert!(tokio::join!(memory.until_answers_read(slow), read).0.is_ok());
+        assert_eq!(memory.answers.used(), 0);
+    }
 }

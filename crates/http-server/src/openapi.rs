@@ -111,8 +111,8 @@ impl SchemaGenerators {
                 "schema": schema,
             }));
         }
-        if let Some(make) = route.query {
-            all.extend(query_parameters(&self.input(make)));
+        for make in &route.queries {
+            all.extend(query_parameters(&self.input(*make)));
         }
         for example in &route.examples {
             for parameter in all.iter_mut().filter(|known| known["name"] == example.parameter) {

@@ -23,7 +23,7 @@ pub struct HttpRoute {
     /// Empty: the media types of the API.
     pub(crate) produces: &'static [&'static str],
     pub(crate) parameters: Vec<RouteParameter>,
-    pub(crate) query: Option<SchemaMaker>,
+    pub(crate) queries: Vec<SchemaMaker>,
     pub(crate) body: Option<RouteBody>,
     pub(crate) responses: Vec<RouteResponse>,
     pub(crate) examples: Vec<RouteExample>,
@@ -76,7 +76,7 @@ impl HttpRoute {
             consumes: &[],
             produces: &[],
             parameters: Vec::new(),
-            query: None,
+            queries: Vec::new(),
             body: None,
             responses: Vec::new(),
             examples: Vec::new(),
@@ -147,8 +147,9 @@ impl HttpRoute {
     }
 
     /// Describes the fields of a struct as parameters of the query.
-    pub fn query<T: JsonSchema>(self) -> Self {
-        Self { query: Some(T::json_schema), ..self }
+    pub fn query<T: JsonSchema>(mut self) -> Self {
+        self.queries.push(T::json_schema);
+        self
     }
 
     /// Gives a parameter an example.
