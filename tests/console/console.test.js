@@ -23,6 +23,8 @@ test('every page has its data and a command that works, in both themes', async t
     ['topics', 'topics', ['wages']],
     ['topic', 'topics?topic=orders', ['2592000000', '122']],
     ['records', 'records?topic=orders', ['key-119', MARKUP, '00 ff 10']],
+    ['schemas', 'schemas', ['parcels-value', 'PROTOBUF', MARKUP]],
+    ['subject', 'schemas?subject=parcels-value', ['BACKWARD', 'READWRITE', '6 lines added and 1 removed', MARKUP]],
     ['groups', 'groups', ['billing', '\\u{202e}']],
     ['group', `groups?group=${encodeURIComponent(ODD_GROUP)}`, ['orders: ', 'oldest unread record', 'Reset offsets']],
     ['clients', 'clients', [MARKUP]],
@@ -69,6 +71,34 @@ test('records are found by offset, text and time, and followed', async t => {
   await page.getByLabel('Time (UTC)').fill(later.toJSON().slice(0, 16))
   await page.push('Read')
   await page.sees('1 record · at the end')
+})
+
+test('records are decoded and searched by the schemas that their reader may see', async t => {
+  const page = await openAs(t, 'viewer', 'records?topic=parcels')
+  await page.sees('"grams":1250')
+  await page.locator('summary').first().click()
+  await page.sees('lacks DESCRIBE on the subjects of this schema')
+  await page.locator('summary').last().click()
+  await page.sees('"express": true')
+  await inspect(page, 'decoded')
+  assert.doesNotMatch(await page.locator('main').textContent(), /salary|wages/)
+  assert.match(await runShown(page), /"salary":4321/)
+  for (const [filter, result] of [['salary', '0 records · 2 searched'], ['"grams":1250', '1 record · 2 searched']]) {
+    await page.getByLabel('Filter').fill(filter)
+    await page.push('Read')
+    await page.sees(result)
+  }
+  await page.locator('summary').click()
+  await page.getByText('parcels-value, version 2').click()
+  await page.sees('"name": "express"')
+  await page.getByLabel('Compare with').selectOption('1')
+  assert.match(await page.locator('del').textContent(), /^- +"type": "int"$/)
+  await page.go('schemas')
+  await page.sees('Latest version')
+  assert.equal(await page.locator('tbody tr').count(), 1)
+  for (const path of ['subject?subject=wages-value', 'schema?subject=wages-value']) {
+    assert.equal(await status(await sessionOf(page), 'GET', path), 403, path)
+  }
 })
 
 test('a viewer sees what the ACLs allow, and changes nothing', async t => {

@@ -8,7 +8,7 @@ import { createRequire } from 'node:module'
 // Unlike `import`, this looks in NODE_PATH.
 const require = createRequire(import.meta.url)
 const { Kafka, logLevel } = require('kafkajs')
-const { BINARY, CHROMIUM, CONSOLES, OTTLA_BOOTSTRAP, OTTLA_PASSWORD: password, SCREENSHOTS } = process.env
+const { BINARY, CHROMIUM, CONSOLES, OTTLA_BOOTSTRAP, OTTLA_PASSWORD: password, REGISTRY, SCREENSHOTS } = process.env
 
 export const consoles = CONSOLES.split(' ')
 export const MARKUP = '<img src=x onerror=alert(1)>'
@@ -27,13 +27,33 @@ const browser = await require('playwright-core').chromium.launch({
   args: ['--disable-gpu', '--disable-quic', '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1']
 })
 
+/** Registers a schema as the administrator, and returns its id. */
+async function register (subject, schemaType, schema) {
+  const headers = { authorization: `Basic ${btoa(`admin:${password}`)}`, 'content-type': 'application/json' }
+  const response = await fetch(`${REGISTRY}/subjects/${encodeURIComponent(subject)}/versions`, { method: 'POST', headers, body: JSON.stringify({ schemaType, schema }) })
+  assert.equal(response.status, 200, await response.clone().text())
+  return (await response.json()).id
+}
+
+/** The topic `parcels`, with a record of its own schema, and one of a schema that the viewer may not read. */
+async function prepareSchemas () {
+  const parcel = (...fields) => JSON.stringify({ type: 'record', name: 'Parcel', doc: MARKUP, fields })
+  const city = { name: 'city', type: 'string' }
+  await register('parcels-value', 'AVRO', parcel(city, { name: 'grams', type: 'int' }))
+  await register('parcels-value', 'AVRO', parcel(city, { name: 'grams', type: 'long' }, { name: 'express', type: 'boolean', default: false }))
+  await register(MARKUP, 'JSON', '{}')
+  const hidden = await register('wages-value', 'PROTOBUF', 'syntax = "proto3"; message Wage { int32 salary = 1; }')
+  ottla('topic produce parcels --encode', JSON.stringify({ city: MARKUP, grams: 1250, express: true }))
+  ottla(`topic produce parcels --value-schema ${hidden}`, '{"salary":4321}')
+}
+
 export async function prepare () {
   const allow = (principal, resourceType, resourceName, operation) => ({ principal, resourceType, resourceName, operations: [operation] })
   writeFileSync('password', password)
   writeFileSync('state.json', JSON.stringify({
-    topics: [{ name: 'orders', partitions: 2, configs: { 'retention.ms': '30d' } }, { name: 'wages', partitions: 1 }],
+    topics: [{ name: 'orders', partitions: 2, configs: { 'retention.ms': '30d' } }, { name: 'wages', partitions: 1 }, { name: 'parcels', partitions: 1 }],
     users: [{ name: 'viewer', passwordFile: 'password' }],
-    acls: [allow('viewer', 'topic', 'orders', 'read'), allow('viewer', 'group', 'billing', 'describe'), allow('dana', 'topic', 'wages', 'describe')],
+    acls: [allow('viewer', 'topic', 'orders', 'read'), allow('viewer', 'topic', 'parcels', 'read'), allow('viewer', 'group', 'billing', 'describe'), allow('dana', 'topic', 'wages', 'describe')],
     quotas: [{ user: 'viewer', limits: { consumer_byte_rate: '10MiB' } }]
   }))
   ottla('apply -f state.json')
@@ -45,6 +65,7 @@ export async function prepare () {
   await producer.send({ topic: 'wages', messages: [{ value: 'secret' }] })
   await (await payments.transaction()).send({ topic: 'wages', messages: [{ value: 'open' }] })
   ottla('group reset-offsets billing --topic orders --topic wages --to start --create --yes')
+  await prepareSchemas()
   await consumer.subscribe({ topic: 'orders', fromBeginning: true })
   await consumer.run({ eachMessage: async () => {} })
 }

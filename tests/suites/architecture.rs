@@ -70,12 +70,12 @@ const MAY_USE: &[(&str, &str)] = &[
     ),
     (
         "rest",
-        "model env telemetry rpc control-api groups wire schemas service http-server registry",
+        "model env rpc control-api authorizer groups wire schemas service http-server registry",
     ),
     (
         "http",
         "model env telemetry rpc control-api control-plane tls sasl authorizer monitor wire \
-         groups service http-server",
+         groups schemas service http-server registry",
     ),
     (
         "node",

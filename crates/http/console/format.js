@@ -58,7 +58,7 @@ export function decoded (field, form, isExpanded) {
 }
 
 /** Indents JSON by its tokens: parsed numbers would lose digits, and repeated keys would vanish. */
-function indented (text) {
+export function indented (text) {
   try {
     JSON.parse(text)
   } catch {

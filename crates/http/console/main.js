@@ -8,11 +8,12 @@ import { clients } from './pages/clients.js'
 import { groups } from './pages/groups.js'
 import { overview } from './pages/overview.js'
 import { records } from './pages/records.js'
+import { schemas } from './pages/schemas.js'
 import { security } from './pages/security.js'
 import { storage } from './pages/storage.js'
 import { topics } from './pages/topics.js'
 
-const PAGES = new Map(Object.entries({ overview, topics, records, groups, clients, storage, security }))
+const PAGES = new Map(Object.entries({ overview, topics, records, schemas, groups, clients, storage, security }))
 
 const root = document.documentElement.dataset
 const [nav, main] = [h('nav', { 'aria-label': 'Pages' }), h('main', { tabindex: -1 })]

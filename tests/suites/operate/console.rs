@@ -11,7 +11,7 @@ use ottla_tests::security::{ADMIN, OidcProvider, PASSWORD};
 use ottla_tests::wait::SOON;
 use ottla_tests::{Scratch, http, root, tool};
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer as _};
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::process::Command;
 
 use super::shell;
@@ -23,6 +23,7 @@ async fn people_log_in_and_use_every_page_within_their_rights() -> Result<()> {
     ottla_tests::isolate!(Heavy, "chromium", "console", "node");
     let scratch = Scratch::new("console")?;
     let mut cluster = Cluster::new(&scratch, 1, &["a", "b"], None)?
+        .with_http()?
         .env("OTTLA__MONITORING__INTERVAL", "1s")
         .env("OTTLA__KAFKA__SECURITY_PROTOCOL", "SASL_PLAINTEXT")
         .env("OTTLA__KAFKA__GROUP_INITIAL_REBALANCE_DELAY", "0s")
@@ -52,6 +53,7 @@ async fn people_log_in_and_use_every_page_within_their_rights() -> Result<()> {
         ("OTTLA_USER", ADMIN),
         ("OTTLA_PASSWORD", PASSWORD),
         ("CONSOLES", &urls.join(" ")),
+        ("REGISTRY", &cluster.brokers[0].registry().url()),
     ]);
     tests.envs([
         ("BINARY", binary()?),
@@ -73,13 +75,20 @@ async fn the_api_conforms_to_its_description() -> Result<()> {
     ottla_tests::isolate!(Heavy, "monitoring");
     let scratch = Scratch::new("console-api")?;
     let mut node = Ottla::new(&scratch, "ottla")?
+        .with_http()?
         .env("OTTLA__MONITORING__INTERVAL", "500ms")
         .env("OTTLA__SECURITY__AUTHORIZATION", "true")
         .env("OTTLA__SECURITY__SUPER_USERS", "User:ANONYMOUS")
         .env("OTTLA__SECURITY__BOOTSTRAP_USER", ADMIN)
         .env("OTTLA__SECURITY__BOOTSTRAP_PASSWORD", PASSWORD);
     node.start().await?;
+    let registry = node.registry().basic(ADMIN, PASSWORD);
+    registry
+        .post("/subjects/orders-value/versions", &json!({"schema": "\"int\""}))
+        .await?
+        .json(200)?;
     let script = "unset OTTLA_ADMIN; ottla topic create orders --partitions 2; seq 20 | ottla topic produce orders
+        printf '\\0\\0\\0\\0\\1\\2' | ottla topic produce orders --raw
         ottla group reset-offsets billing --topic orders --to 0 --create --yes
         echo secret | ottla user create alice --new-password-file -
         ottla acl create --allow-principal User:alice --operation read --topic orders

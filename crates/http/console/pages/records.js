@@ -1,7 +1,7 @@
 // The records of a topic: seek, filter and follow.
 
 import { get } from '../api.js'
-import { command, failure, field, fill, form, h, heading, message, select } from '../dom.js'
+import { command, failure, field, fill, form, h, heading, link, message, select } from '../dom.js'
 import { argument, bytes, count, counted, decoded, quoted, utc } from '../format.js'
 import { position } from '../position.js'
 
@@ -23,13 +23,14 @@ export function records (start) {
   let reader
   const read = isLive => {
     const { kind, at, cli: place } = isLive ? { kind: 'end', cli: 'end' } : from.read()
-    const query = { topic: topic.value.trim(), partition: partition.value || null, from: kind, filter: filter.value }
+    const query = { topic: topic.value.trim(), partition: partition.value || null, from: kind, filter: filter.value, decode: true }
     const flags = [kind === 'last' ? `--last ${PAGE_RECORDS}` : `--from ${place}${isLive ? '' : ' --exit'}`, query.partition && `--partition ${query.partition}`]
     const grep = query.filter && ` | grep -F -e ${quoted(query.filter)}`
-    fill(cli, command(`ottla topic consume ${flags.filter(Boolean).join(' ')} ${argument(query.topic)}${grep}`))
+    const showCommand = (...more) => fill(cli, command(`ottla topic consume ${[...flags, ...more].filter(Boolean).join(' ')} ${argument(query.topic)}${grep}`))
+    showCommand()
     history.replaceState(null, '', `#/records?${new URLSearchParams({ topic: query.topic, partition: partition.value })}`)
     follow.ariaPressed = isLive
-    reader = new RecordReader({ ...query, at: kind === 'last' ? PAGE_RECORDS : at }, format, isLive)
+    reader = new RecordReader({ ...query, at: kind === 'last' ? PAGE_RECORDS : at }, format, isLive, () => showCommand('--decode'))
     fill(results, reader.element)
   }
   follow.addEventListener('click', () => {
@@ -64,8 +65,8 @@ class RecordReader {
   skipped = []
   scanned = 0
 
-  constructor (query, format, isLive) {
-    Object.assign(this, { query, format, isLive, isNewestFirst: ['last', 'end'].includes(query.from) })
+  constructor (query, format, isLive, onDecoded) {
+    Object.assign(this, { query, format, isLive, onDecoded, isNewestFirst: ['last', 'end'].includes(query.from) })
     const head = h('div.record-line', h('span.number', 'Partition'), h('span.number', 'Offset'), ['Time (UTC)', 'Key', 'Value'].map(text => h('span', text)))
     const lines = h('div.scroll', { tabindex: 0 }, h('div.records', head, this.rows))
     this.element = h('div.stack', this.isNewestFirst ? [this.status, lines] : [lines, this.status])
@@ -96,6 +97,7 @@ class RecordReader {
     Object.assign(this.query, skips ? { cursor: null, from: 'last', at: SHOWN_MAX / 2 } : { cursor })
     this.hasSkipped ||= skips
     this.scanned += scanned
+    if (this.element.isConnected && items.some(record => record.decodedKey?.json || record.decodedValue?.json)) this.onDecoded()
     this.skipped = [...this.skipped, ...skipped].slice(-5)
     const isOnePartition = items.every(one => one.partition === items[0].partition)
     const shown = new Set([...this.rows.children].map(row => row.dataset.place))
@@ -126,17 +128,26 @@ class RecordReader {
 const place = ({ partition, offset, timestamp }) => [partition, offset, timestamp].join()
 
 function recordRow (record, format) {
-  const { partition, offset, timestamp, key, value, headers } = record
-  const part = (name, bytesOf) => {
+  const { partition, offset, timestamp, headers } = record
+  const sides = [{ name: 'Key', raw: record.key, decoding: record.decodedKey }, { name: 'Value', raw: record.value, decoding: record.decodedValue }]
+  // Text and hex show the stored bytes.
+  const shown = ({ raw, decoding }) => (['auto', 'json'].includes(format.value) && decoding?.json) || raw
+  const part = (name, bytesOf, decoding) => {
     const isCut = bytesOf && atob(bytesOf.base64).length < bytesOf.size
     const note = isCut && h('p.muted', `The first part of ${bytes(bytesOf.size)}. The command above prints all of it.`)
-    return [h('dt', name), h('dd', h(bytesOf ? 'pre' : 'pre.muted', decoded(bytesOf, format.value, true)), note)]
+    return [h('dt', name), h('dd', h(bytesOf ? 'pre' : 'pre.muted', decoded(bytesOf, format.value, true)), note, decoding && schemaNote(decoding))]
   }
   const row = h('details', { 'data-place': place(record), ontoggle: () => row.draw() })
   row.draw = () => fill(row,
     h('summary.record-line', h('span.number', partition), h('span.number', offset), h('code', utc(timestamp)),
-      [key, value].map(one => h(one ? 'code' : 'code.muted', decoded(one, format.value, false)))),
-    row.open && h('dl', part('Key', key), part('Value', value), headers.map(one => part(`Header ${decoded(one.key, 'text', false)}`, one.value))))
+      sides.map(shown).map(bytesOf => h(bytesOf ? 'code' : 'code.muted', decoded(bytesOf, format.value, false)))),
+    row.open && h('dl', sides.map(side => part(side.name, shown(side), side.decoding)), headers.map(one => part(`Header ${decoded(one.key, 'text', false)}`, one.value))))
   row.draw()
   return row
+}
+
+/** The schema of a key or value, and the reason why it is not decoded. */
+function schemaNote ({ schema, error }) {
+  const version = schema?.subject && [', ', link('schemas', { subject: schema.subject, version: schema.version }, `${schema.subject}, version ${schema.version}`)]
+  return [schema && h('p.muted', `${schema.schemaType} schema ${schema.id}`, version), error && message('warning', `not decoded: ${error}`)]
 }

@@ -33,6 +33,7 @@ use ottla_env::net::Listener;
 use ottla_model::admin_port::{COMMAND_HEADER, TUNNEL_PROTOCOL};
 use ottla_monitor::observer::Observer;
 use ottla_monitor::{ClusterReporter, ControllerRoll};
+use ottla_registry::Registry;
 use ottla_service::Service;
 use ottla_telemetry::Metrics;
 use tokio::sync::watch;
@@ -90,6 +91,7 @@ struct ReportSources {
     reporter: OnceLock<ClusterReporter>,
     observer: OnceLock<Arc<Observer>>,
     service: OnceLock<Weak<Service>>,
+    registry: OnceLock<Weak<Registry>>,
 }
 
 /// The reason why a request has no result, with its status.
@@ -159,6 +161,11 @@ impl Admin {
     /// Answers questions about topics, groups and users from now on.
     pub fn set_service(&self, service: Weak<Service>) {
         self.sources.service.get_or_init(|| service);
+    }
+
+    /// Answers questions about schemas, and decodes records, from now on.
+    pub fn set_registry(&self, registry: Weak<Registry>) {
+        self.sources.registry.get_or_init(|| registry);
     }
 
     /// Closes the listener and its connections.

@@ -5,6 +5,7 @@ use std::time::Duration;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use ottla_groups::GroupError;
+use ottla_registry::{RegistryError, RegistryErrorKind};
 use ottla_service::{ServiceError, ServiceErrorKind as Kind};
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -97,6 +98,19 @@ impl From<ServiceError> for ApiError {
                 format!("the cluster cannot answer ({error}); see `ottla doctor`, and retry").into()
             }
         }
+    }
+}
+
+impl From<RegistryError> for ApiError {
+    fn from(error: RegistryError) -> Self {
+        let status = match error.kind {
+            RegistryErrorKind::Denied => StatusCode::FORBIDDEN,
+            RegistryErrorKind::InvalidSubject => StatusCode::NOT_FOUND,
+            RegistryErrorKind::NotPermitted => StatusCode::CONFLICT,
+            _ if error.is_not_found() => StatusCode::NOT_FOUND,
+            _ => StatusCode::SERVICE_UNAVAILABLE,
+        };
+        Self::new(status, error.message)
     }
 }
 

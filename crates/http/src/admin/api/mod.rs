@@ -4,7 +4,7 @@
 //! OpenAPI file all follow from that row. Names are in the query or the body, never in the path: a group may be
 //! called `..`.
 //!
-//! Operations on topics, groups and users call the broker's service layer as the request's user, so Kafka's ACLs and
+//! Operations on topics, groups, users and schemas call the broker's service layer as the request's user, so Kafka's ACLs and
 //! quotas apply. A read ends with its user's credential.
 
 mod cluster;
@@ -15,8 +15,10 @@ mod login;
 mod openapi;
 mod position;
 mod record_page;
+mod record_schemas;
 mod records;
 mod reset;
+mod schemas;
 mod security;
 mod table;
 mod topics;
@@ -31,6 +33,7 @@ use axum::response::{IntoResponse as _, Response};
 use ottla_authorizer::AuditEntry;
 use ottla_model::ClientKey;
 use ottla_monitor::ClusterReporter;
+use ottla_registry::Registry;
 use ottla_service::{Caller, FairSemaphore, QuotaUse, Service};
 use tokio::time::timeout;
 
@@ -49,6 +52,8 @@ pub use self::cluster::{ClientList, LogFilterChange, LogFilterOutcome, NodeList}
 pub use self::list::ApiList;
 pub use self::openapi::openapi;
 pub use self::security::{Revocation, RevocationOutcome};
+
+const NO_BROKER: &str = "no broker runs on this node; use the admin port of a broker";
 
 const CREDENTIAL_ENDED: &str = "the credential has ended during the request; log in again";
 
@@ -207,15 +212,19 @@ impl ApiCall {
     /// The broker of this node, and the user as its caller.
     fn caller(&self) -> ApiResult<(Arc<Service>, Caller)> {
         let service = self.shared.sources.service.get().and_then(Weak::upgrade);
-        let service = service.ok_or_else(|| {
-            "no broker runs on this node; use the admin port of a broker".to_owned()
-        })?;
+        let service = service.ok_or_else(|| NO_BROKER.to_owned())?;
         let address = SocketAddr::new(self.client.peer.address, 0);
         let mut caller =
             service.local_caller(self.user.principal.clone(), address, "ottla-console");
         caller.api = self.operation.line;
         self.user.login.iter().for_each(|login| caller.log_in(Arc::clone(login)));
         Ok((service, caller))
+    }
+
+    /// The schema registry of that broker. It needs no listener.
+    fn registry(&self) -> ApiResult<Arc<Registry>> {
+        let registry = self.shared.sources.registry.get().and_then(Weak::upgrade);
+        Ok(registry.ok_or_else(|| NO_BROKER.to_owned())?)
     }
 }
 

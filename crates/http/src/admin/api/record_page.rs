@@ -1,5 +1,7 @@
 //! A page of records from fetched batches: decoded, filtered and shortened, within bounds that no producer can raise.
 
+use std::time::Duration;
+
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use memchr::memmem::Finder;
@@ -9,6 +11,9 @@ use ottla_wire::decompress::Scratch;
 use ottla_wire::fetched::{AbortedProducers, FetchedRecord, PlainBatch, end_of};
 use schemars::JsonSchema;
 use serde::Serialize;
+use tokio::time::Instant;
+
+use super::record_schemas::{FieldDecoding, PageSchemas, SchemaOfRecord, SchemaSide};
 
 /// The decompressed bytes of one batch, and those that end a request.
 const DECODED_BYTES_MAX: usize = 32 << 20;
@@ -35,6 +40,7 @@ pub(super) struct RecordPage {
 }
 
 #[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
 struct ShownRecord {
     partition: i32,
     offset: i64,
@@ -44,6 +50,22 @@ struct ShownRecord {
     value: Option<ShownBytes>,
     /// The first 100.
     headers: Vec<ShownHeader>,
+    /// With `decode`, for a key that names a schema.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    decoded_key: Option<ShownDecoding>,
+    /// The same for the value.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    decoded_value: Option<ShownDecoding>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct ShownDecoding {
+    /// Null if the schema is unknown, or hidden from the user.
+    schema: Option<SchemaOfRecord>,
+    /// Avro's JSON encoding, Protobuf's JSON mapping, or the document of a JSON Schema.
+    json: Option<ShownBytes>,
+    /// The reason why there is no JSON.
+    error: Option<String>,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -60,6 +82,23 @@ struct ShownBytes {
     base64: String,
 }
 
+/// The fetched records of a partition, and the progress of a page in them.
+pub(super) struct FetchedPartition {
+    pub index: i32,
+    /// The offset of the first record that the page has not seen.
+    pub next: i64,
+    pub records: FetchedRecords,
+    /// The records that the page still takes from them.
+    pub share: usize,
+}
+
+/// The state of a scan that decodes by schema.
+struct SchemaScan {
+    schemas: PageSchemas,
+    /// A few bytes can take milliseconds to decode, so sizes do not bound the time.
+    time_left: Duration,
+}
+
 /// A page while it is filled.
 pub(super) struct RecordScan {
     filter: Box<Finder<'static>>,
@@ -67,6 +106,7 @@ pub(super) struct RecordScan {
     field_bytes: usize,
     decoded_bytes: usize,
     shown_bytes: usize,
+    by_schema: Option<SchemaScan>,
     page: RecordPage,
 }
 
@@ -79,95 +119,153 @@ impl RecordScan {
             field_bytes,
             decoded_bytes: 0,
             shown_bytes: 0,
+            by_schema: None,
             page: RecordPage::default(),
         }
     }
 
+    /// Decodes by schema. The page ends when that has taken `time`.
+    pub fn decode_for(&mut self, time: Duration) {
+        self.by_schema = Some(SchemaScan { schemas: PageSchemas::default(), time_left: time });
+    }
+
+    /// The page's schemas, if the scan has stopped until more are read.
+    pub fn wanted_schemas(&mut self) -> Option<&mut PageSchemas> {
+        let schemas = &mut self.by_schema.as_mut()?.schemas;
+        schemas.has_wanted().then_some(schemas)
+    }
+
     /// The records that the page still takes.
     pub fn room(&self) -> usize {
-        let is_spent = self.decoded_bytes >= DECODED_BYTES_MAX || self.shown_bytes >= PAGE_BYTES;
+        let is_stopped = |scan: &SchemaScan| {
+            scan.time_left.is_zero() || scan.schemas.is_full() || scan.schemas.has_wanted()
+        };
+        let is_spent = self.decoded_bytes >= DECODED_BYTES_MAX
+            || self.shown_bytes >= PAGE_BYTES
+            || self.by_schema.as_ref().is_some_and(is_stopped);
         if is_spent { 0 } else { self.limit - self.page.items.len() }
     }
 
-    /// Adds up to `share` records of a partition from an offset on. Returns the offset of the first that was not seen.
-    pub fn add(
-        &mut self,
-        (partition, mut next): (i32, i64),
-        fetched: &FetchedRecords,
-        mut share: usize,
-    ) -> i64 {
-        let mut aborted = AbortedProducers::new(
-            fetched.aborted.iter().map(|(id, first)| (id.0, first.0)).collect(),
-        );
-        let (batches, mut scratch) = (fetched.pieces.concat(), Scratch::default());
+    /// Adds the next records of a partition, up to its share.
+    pub fn add(&mut self, partition: &mut FetchedPartition) {
+        let aborted = partition.records.aborted.iter().map(|(id, first)| (id.0, first.0));
+        let mut aborted = AbortedProducers::new(aborted.collect());
+        let batches = partition.records.pieces.concat();
+        let mut scratch = Scratch::default();
         for (header, bytes) in batch::walk(&batches).map_while(Result::ok) {
-            if share == 0 || self.room() == 0 {
+            if partition.share == 0 || self.room() == 0 {
                 break;
             }
-            if !aborted.is_aborted(&header) {
+            if !aborted.is_aborted(&header) && end_of(&header) > partition.next {
                 let plain = PlainBatch::within(bytes, DECODED_BYTES_MAX, &mut scratch);
                 let added = plain
                     .as_ref()
                     .map_err(ToString::to_string)
-                    .and_then(|plain| self.add_batch((partition, next), plain, &mut share));
-                self.decoded_bytes += plain.map_or(DECODED_BYTES_MAX, |plain| plain.plain_bytes());
+                    .and_then(|plain| self.add_batch(partition, plain));
+                // A batch that waits for schemas is counted when it is read again. So a large one still advances.
+                if self.wanted_schemas().is_none() {
+                    self.decoded_bytes +=
+                        plain.map_or(DECODED_BYTES_MAX, |plain| plain.plain_bytes());
+                }
                 match added {
-                    Ok(Some(unseen)) => return unseen,
+                    Ok(Some(unseen)) => {
+                        partition.next = unseen;
+                        return;
+                    }
                     Ok(None) => {}
                     Err(reason) => self.page.skipped.push(format!(
-                        "partition {partition}, batch at offset {}: {reason}; try `ottla topic consume`",
-                        header.base_offset
+                        "partition {}, batch at offset {}: {reason}; try `ottla topic consume`",
+                        partition.index, header.base_offset
                     )),
                 }
             }
-            next = next.max(end_of(&header));
+            partition.next = partition.next.max(end_of(&header));
         }
-        next
     }
 
-    /// Returns the offset of the first record that does not fit.
+    /// Returns the offset of the first record that does not fit, or that waits for a schema.
     fn add_batch(
         &mut self,
-        (partition, from): (i32, i64),
+        partition: &mut FetchedPartition,
         batch: &PlainBatch,
-        share: &mut usize,
     ) -> Result<Option<i64>, String> {
-        for record in batch.records_within(HEADERS_MAX) {
+        let mut records = batch.records_within(HEADERS_MAX);
+        while let Some(record) = records.next() {
             let record = record.ok_or("a record is malformed")?;
-            if record.offset < from {
+            if record.offset < partition.next {
                 continue;
             }
-            if *share == 0 || self.room() == 0 {
+            if partition.share == 0 || self.room() == 0 {
+                return Ok(Some(record.offset));
+            }
+            if let Some(SchemaScan { schemas, .. }) = &mut self.by_schema
+                && !schemas.prepare(&record)
+            {
+                for later in records.map_while(|later| later) {
+                    schemas.prepare(&later);
+                }
                 return Ok(Some(record.offset));
             }
             self.page.scanned += 1;
-            if self.matches(&record) {
-                *share -= 1;
-                let FetchedRecord { offset, timestamp, key, value, headers } = record;
-                let (key, value) =
-                    (key.map(|key| self.show(key)), value.map(|value| self.show(value)));
-                let headers = headers.into_iter().map(|(key, value)| ShownHeader {
-                    key: self.show(key),
-                    value: value.map(|value| self.show(value)),
-                });
-                let headers = headers.collect();
-                self.page.items.push(ShownRecord {
-                    partition,
-                    offset,
-                    timestamp,
-                    key,
-                    value,
-                    headers,
-                });
+            if self.add_record(partition.index, record) {
+                partition.share -= 1;
             }
         }
         Ok(None)
+    }
+
+    /// Returns whether the record matches the filter.
+    fn add_record(&mut self, partition: i32, record: FetchedRecord<'_>) -> bool {
+        let decoded_key = self.decode(&record, SchemaSide::Key);
+        let decoded_value = self.decode(&record, SchemaSide::Value);
+        let has_match = |decoding: &Option<FieldDecoding>| {
+            let json = decoding.as_ref().and_then(|decoding| decoding.json.as_ref().ok());
+            json.is_some_and(|json| self.filter.find(json.as_bytes()).is_some())
+        };
+        if !(self.matches(&record) || has_match(&decoded_key) || has_match(&decoded_value)) {
+            return false;
+        }
+        let key = record.key.map(|key| self.show(key));
+        let value = record.value.map(|value| self.show(value));
+        let decoded_key = decoded_key.map(|decoding| self.show_decoding(decoding));
+        let decoded_value = decoded_value.map(|decoding| self.show_decoding(decoding));
+        let headers = record.headers.into_iter().map(|(key, value)| ShownHeader {
+            key: self.show(key),
+            value: value.map(|value| self.show(value)),
+        });
+        let headers = headers.collect();
+        self.page.items.push(ShownRecord {
+            partition,
+            offset: record.offset,
+            timestamp: record.timestamp,
+            key,
+            value,
+            headers,
+            decoded_key,
+            decoded_value,
+        });
+        true
+    }
+
+    fn decode(&mut self, record: &FetchedRecord<'_>, side: SchemaSide) -> Option<FieldDecoding> {
+        let scan = self.by_schema.as_mut()?;
+        let began = Instant::now();
+        let decoding = scan.schemas.decode(record, side)?;
+        scan.time_left = scan.time_left.saturating_sub(began.elapsed());
+        Some(decoding)
     }
 
     fn matches(&self, record: &FetchedRecord<'_>) -> bool {
         let of_headers = record.headers.iter().flat_map(|(key, value)| [Some(*key), *value]);
         let mut fields = [record.key, record.value].into_iter().chain(of_headers);
         fields.any(|field| self.filter.find(field.unwrap_or_default()).is_some())
+    }
+
+    fn show_decoding(&mut self, decoding: FieldDecoding) -> ShownDecoding {
+        let json = decoding.json.as_ref().ok().map(|json| self.show(json.as_bytes()));
+        let error = decoding.json.err();
+        self.shown_bytes += error.as_ref().map_or(0, String::len);
+        ShownDecoding { schema: decoding.schema, json, error }
     }
 
     fn show(&mut self, bytes: &[u8]) -> ShownBytes {

@@ -18,7 +18,7 @@ use tokio::time::Instant;
 
 use super::list::UpTo;
 use super::position::{SeekKind, seek};
-use super::record_page::{RecordPage, RecordScan};
+use super::record_page::{FetchedPartition, RecordPage, RecordScan};
 use super::{ApiCall, ApiError, ApiResult};
 
 /// The partitions of a cursor, which has to fit into a URL.
@@ -48,6 +48,10 @@ pub(super) struct RecordsQuery {
     /// Only records with this text in their key, their value or a header.
     #[serde(default)]
     filter: String,
+    /// Whether keys and values that name a schema are also decoded, and searched as JSON. Needs DESCRIBE on one of the
+    /// schema's subjects.
+    #[serde(default)]
+    decode: bool,
     /// The most records of the page.
     #[serde(default)]
     limit: UpTo<1_000, 50>,
@@ -75,8 +79,11 @@ pub(super) async fn read_records(call: &ApiCall, query: RecordsQuery) -> ApiResu
     let is_unread = |(index, offset): &(i32, i64)| *offset < bounds[*index as usize].last_stable.0;
     let (mut unread, mut done): (RecordCursor, RecordCursor) =
         cursor.into_iter().partition(is_unread);
-    let (mut scan, began) =
-        (RecordScan::new(&query.filter, query.limit.0, query.field_bytes.0), Instant::now());
+    let mut scan = RecordScan::new(&query.filter, query.limit.0, query.field_bytes.0);
+    let began = Instant::now();
+    if query.decode {
+        scan.decode_for(SCAN_TIME_MAX);
+    }
     while !unread.is_empty() && scan.room() > 0 && began.elapsed() < SCAN_TIME_MAX {
         let share = (scan.room() / unread.len()).max(1);
         let wanted: Vec<_> =
@@ -86,18 +93,15 @@ pub(super) async fn read_records(call: &ApiCall, query: RecordsQuery) -> ApiResu
             break;
         };
         let is_empty = fetched.iter().all(|records| records.length == 0);
-        let turn = call.shared.turns.decoding.acquire(call.key()).await;
-        let decode = move || {
-            let _turn = turn;
-            let next = wanted
-                .into_iter()
-                .zip(fetched)
-                .map(|(from, records)| (from.0, scan.add(from, &records, share)));
-            (next.collect::<Vec<_>>(), scan)
-        };
-        let next;
-        (next, scan) = service.work_for(&caller, decode).await;
-        for position in next {
+        let partitions = wanted
+            .into_iter()
+            .zip(fetched)
+            .map(|((index, next), records)| FetchedPartition { index, next, records, share });
+        let mut work = ScanWork { scan, partitions: partitions.collect() };
+        work = work.run(call, &query.topic).await?;
+        scan = work.scan;
+        for partition in work.partitions {
+            let position = (partition.index, partition.next);
             if is_unread(&position) && !is_empty { &mut unread } else { &mut done }
                 .push_back(position);
         }
@@ -105,6 +109,30 @@ pub(super) async fn read_records(call: &ApiCall, query: RecordsQuery) -> ApiResu
     let cursor: Vec<String> =
         unread.iter().chain(&done).map(|(index, offset)| format!("{index}.{offset}")).collect();
     Ok(scan.finish(cursor.join("_"), unread.is_empty()))
+}
+
+/// A page, and the result of one fetch for it.
+struct ScanWork {
+    scan: RecordScan,
+    partitions: Vec<FetchedPartition>,
+}
+
+impl ScanWork {
+    /// Adds the fetched records to the page, and reads the schemas that they need.
+    async fn run(mut self, call: &ApiCall, topic: &str) -> ApiResult<Self> {
+        let (service, caller) = call.caller()?;
+        loop {
+            let turn = call.shared.turns.decoding.acquire(call.key()).await;
+            let decode = move || {
+                let _turn = turn;
+                self.partitions.iter_mut().for_each(|partition| self.scan.add(partition));
+                self
+            };
+            self = service.work_for(&caller, decode).await;
+            let Some(schemas) = self.scan.wanted_schemas() else { return Ok(self) };
+            schemas.read_wanted(&call.registry()?.call(&caller), topic).await;
+        }
+    }
 }
 
 /// Retention may have passed a cursor, which then continues at the log start.

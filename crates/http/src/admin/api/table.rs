@@ -8,7 +8,8 @@ use serde_json::{Number, Value};
 
 use self::ApiRight::{ByAcl, Cluster, Login, Offsets, Open, Records, Session, User};
 use super::{
-    ApiCall, ApiError, ApiResult, cluster, groups, login, openapi, records, reset, security, topics,
+    ApiCall, ApiError, ApiResult, cluster, groups, login, openapi, records, reset, schemas,
+    security, topics,
 };
 use crate::admin::gate::AdminRight::{self, Alter, Describe};
 
@@ -116,6 +117,12 @@ operations! {
     "GET /v1/topic", ByAcl => topics::get_topic;
     /// Committed records of a topic. Needs READ on it.
     "GET /v1/records", Records => records::read_records;
+    /// The subjects that the user may describe, each with its latest version.
+    "GET /v1/subjects", ByAcl => schemas::list_subjects;
+    /// The versions and settings of a subject. Needs DESCRIBE on it.
+    "GET /v1/subject", ByAcl => schemas::get_subject;
+    /// The schema of a version. Needs DESCRIBE on its subject.
+    "GET /v1/schema", ByAcl => schemas::get_schema;
     /// The groups that the user may describe, the stalled ones first and then by lag.
     "GET /v1/groups", ByAcl => groups::list_groups;
     /// A group with its members and offsets. Needs DESCRIBE on it.

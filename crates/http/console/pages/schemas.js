@@ -1,0 +1,124 @@
+// The subjects of the schema registry, and the versions of one subject with their differences.
+
+import { get } from '../api.js'
+import { difference } from '../diff.js'
+import { badge, card, command, failure, field, fill, h, heading, link, select, table, tiles } from '../dom.js'
+import { argument, count, counted, indented, utc } from '../format.js'
+import { list } from '../list.js'
+
+/** The unchanged lines that are shown on each side of a change. */
+const CONTEXT_LINES = 8
+
+export const schemas = query => query.subject ? oneSubject(query) : allSubjects()
+
+function allSubjects () {
+  return [heading('Schemas', command('ottla schema list')), list('subjects', [
+    ['Subject', ({ subject }) => link('schemas', { subject }, subject)],
+    ['Format', latest => latest.schemaType],
+    ['>Latest version', latest => latest.version],
+    ['>Id', latest => latest.id],
+    ['Registered (UTC)', latest => h('code', utc(latest.timestamp))]
+  ], { empty: 'There is no subject that you may see.' })]
+}
+
+function oneSubject (query) {
+  const cli = h('div.row')
+  const body = h('div.stack', { 'aria-busy': true }, h('p.empty', 'Loading…'))
+  get('subject', { subject: query.subject })
+    .then(subject => [settings(subject, query.subject), versions(subject, query, cli)], failure)
+    .then(children => {
+      fill(body, children)
+      body.removeAttribute('aria-busy')
+    })
+  return [heading(query.subject, cli), body]
+}
+
+function settings (subject, name) {
+  const setting = (value, isOwn) => [h('code', value), ' ', badge(isOwn ? 'notice' : 'neutral', isOwn ? 'set' : 'inherited')]
+  const alias = subject.alias && subjectBeside(name, subject.alias)
+  return tiles([
+    ['Versions', [count(subject.versions.length), ' ', subject.deletedVersions.length > 0 && badge('neutral', `${count(subject.deletedVersions.length)} deleted`)]],
+    ['Compatibility', setting(subject.compatibility, subject.hasOwnCompatibility)],
+    ['Mode', setting(subject.mode, subject.hasOwnMode)],
+    ['Normalized', h('code', subject.normalize ? 'yes' : 'no')],
+    ...alias ? [['Alias of', link('schemas', { subject: alias }, h('code', alias))]] : []
+  ])
+}
+
+/** The full name of a subject that another one names. It is in the same context, unless it has its own. */
+const subjectBeside = (subject, other) => other.startsWith(':.') ? other : (subject.match(/^:\.[^:]*:/)?.[0] ?? '') + other
+
+function versions (subject, query, cli) {
+  const deleted = new Set(subject.deletedVersions)
+  const numbers = [...subject.versions, ...deleted].sort((left, right) => right - left)
+  const options = numbers.map(number => [number, deleted.has(number) ? `${number} (deleted)` : number])
+  const version = select(options)
+  const base = select([['', 'Nothing'], ...options])
+  const previous = () => numbers.find(number => number < Number(version.value)) ?? ''
+  version.value = numbers.includes(Number(query.version)) ? query.version : subject.versions.at(-1) ?? numbers[0]
+  // A link to one version shows all of it.
+  base.value = numbers.includes(Number(query.base)) ? query.base : query.version ? '' : previous()
+  const view = h('div.stack')
+  let latest = 0
+  const show = async () => {
+    const own = ++latest
+    view.setAttribute('aria-busy', 'true')
+    const flags = `--version ${version.value}${deleted.has(Number(version.value)) ? ' --deleted' : ''}`
+    fill(cli, command(`ottla schema get ${flags} ${argument(query.subject)}`))
+    const read = number => number && get('schema', { subject: query.subject, version: number })
+    const children = await Promise.all([read(version.value), read(base.value)]).then(([shown, older]) => schemaView(shown, older), failure)
+    if (own !== latest) return
+    fill(view, children)
+    view.removeAttribute('aria-busy')
+  }
+  const change = () => {
+    history.replaceState(null, '', `#/schemas?${new URLSearchParams({ subject: query.subject, version: version.value, base: base.value })}`)
+    show()
+  }
+  version.addEventListener('change', () => {
+    if (base.value) base.value = previous()
+    change()
+  })
+  base.addEventListener('change', change)
+  show()
+  return card('Schema', h('div.row', field('Version', version), field('Compare with', base)), view)
+}
+
+const textOf = ({ schemaType, schema }) => schemaType === 'PROTOBUF' ? schema : indented(schema)
+
+/** The references come first, since two versions can differ in nothing else. */
+const comparedText = shown => shown.references.map(({ name, subject, version }) => `// ${name}: ${subject}, version ${version}\n`).join('') + textOf(shown)
+
+function schemaView (shown, older) {
+  const facts = [shown.schemaType, `id ${shown.id}`, `GUID ${shown.guid}`, `registered ${utc(shown.timestamp)} UTC`]
+  const referenced = ({ subject, version }) => link('schemas', { subject: subjectBeside(shown.subject, subject), version }, subject)
+  return [
+    h('p.muted', facts.join(' · '), shown.isDeleted && [' ', badge('warning', 'deleted')]),
+    shown.references.length > 0 && table([
+      ['Reference', reference => h('code', reference.name)],
+      ['Subject', referenced],
+      ['>Version', reference => reference.version]
+    ], shown.references),
+    older ? differenceView(older, shown) : h('div.schema', h('pre', textOf(shown)))
+  ]
+}
+
+function differenceView (older, shown) {
+  const runs = difference(comparedText(older), comparedText(shown))
+  const total = kind => runs.reduce((sum, run) => sum + (run.kind === kind ? run.lines.length : 0), 0)
+  const marked = (mark, lines) => lines.map(line => `${mark} ${line}`).join('\n')
+  const element = ({ kind, lines }, at) => {
+    if (kind === 'added') return h('ins', h('pre', marked('+', lines)))
+    if (kind === 'removed') return h('del', h('pre', marked('-', lines)))
+    const start = at === 0 ? 0 : CONTEXT_LINES
+    const end = lines.length - (at === runs.length - 1 ? 0 : CONTEXT_LINES)
+    if (end - start < CONTEXT_LINES) return h('pre', marked(' ', lines))
+    return [
+      h('pre', marked(' ', lines.slice(0, start))),
+      h('details', h('summary.muted', counted(end - start, 'unchanged line')), h('pre', marked(' ', lines.slice(start, end)))),
+      h('pre', marked(' ', lines.slice(end)))
+    ]
+  }
+  const summary = `${counted(total('added'), 'line')} added and ${count(total('removed'))} removed, from version ${older.version} to ${shown.version}`
+  return [h('p', summary), h('div.schema', runs.map(element))]
+}
