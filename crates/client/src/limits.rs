@@ -133,3 +133,15 @@ pub const REFERENCED_SCHEMAS_MAX: usize = 10_000;
 
 /// Bytes of those schemas together.
 pub const REFERENCED_BYTES_MAX: usize = 64 << 20;
+
+/// Records that wait for their schemas. The rest of a larger fetch is fetched again.
+pub const UNDECODED_BYTES_MAX: usize = 64 << 20;
+
+/// The parsed schemas that a consumer keeps. Beyond this it forgets all of them.
+pub const CACHED_SCHEMA_BYTES_MAX: usize = 64 << 20;
+
+/// The time in which a consumer does not ask again for a schema that it has failed to read.
+pub const SCHEMA_FAILURE_REUSE: Duration = Duration::from_secs(10);
+
+/// The undecoded records that get a warning. Usually one reason holds for a whole topic.
+pub const DECODE_WARNINGS_MAX: usize = 20;

@@ -71,6 +71,7 @@ impl TopicReader {
     }
 
     /// Fetches once, and passes each record to `accept` with its partition. Returns `false` as soon as `accept` does.
+    /// The next call then continues after that record.
     pub async fn poll(
         &mut self,
         client: &mut ClusterClient,
@@ -92,6 +93,7 @@ impl TopicReader {
                         listed.map(|one| (one.producer_id.0, one.first_offset)).collect(),
                     );
                     if !self.deliver(number, (&records, aborted), &mut accept)? {
+                        self.unread.retain(|_, range| !range.is_empty());
                         return Ok(false);
                     }
                 }
@@ -163,6 +165,7 @@ impl TopicReader {
                     ));
                 }
                 if !accept(partition, &record)? {
+                    unread.start = record.offset.saturating_add(1);
                     return Ok(false);
                 }
             }

@@ -3,6 +3,7 @@
 mod apply;
 mod groups;
 mod records;
+mod schemas;
 mod topics;
 
 use std::time::Duration;

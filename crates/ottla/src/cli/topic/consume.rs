@@ -8,12 +8,13 @@ use ottla_client::cluster::ClusterClient;
 use ottla_client::failure::{Failure, FailureKind};
 use ottla_client::limits::{LAST_RECORDS_BYTES_MAX, LAYOUT_INTERVAL, OUTPUT_BYTES};
 use ottla_client::reader::{ENDLESS, TopicReader};
-use ottla_client::topics::{OffsetRanges, TopicPlacement, offset_ranges};
+use ottla_client::topics::{TopicPlacement, offset_ranges};
 use ottla_model::position::Position;
 use ottla_operations::positions::{offsets_of, out_of_range};
 use tokio::time::Instant;
 
 use super::TopicArg;
+use super::decode::{DecodeArgs, TopicDecoder, poll_decoded};
 use super::position::{position, time};
 use super::record_format::{RecordFields, RecordFormat};
 use crate::cli::target::NodeAddress;
@@ -88,6 +89,8 @@ pub struct ConsumeArgs {
     #[command(flatten)]
     fields: RecordFields,
     #[command(flatten)]
+    decoding: DecodeArgs,
+    #[command(flatten)]
     address: NodeAddress,
     /// Output format: `table` prints raw values, `json` one object per record.
     #[arg(short, long, value_enum, default_value_t = OutputFormat::Table)]
@@ -153,16 +156,18 @@ pub async fn consume(args: &ConsumeArgs) -> Result<(), Failure> {
         }
         range.start = start;
     }
+    let mut decoder = args.decoding.decoder(&args.address, name).await?;
     let has_several = ranges.values().filter(|range| !range.is_empty()).nth(1).is_some();
     if let Some(count) = args.last.filter(|_| has_several || has_gaps) {
-        print_newest(&mut client, name, ranges.clone(), count, &mut out).await?;
+        let reader = TopicReader::new(&client, name, ranges.clone());
+        print_newest(&mut client, reader, decoder.as_mut(), count, &mut out).await?;
         ranges.values_mut().for_each(|range| range.start = range.end);
     }
     if args.follows() {
         ranges.values_mut().for_each(|range| range.end = ENDLESS);
     }
     let reader = TopicReader::new(&client, name, ranges);
-    print_all(&mut client, args, &layout, reader, out).await
+    print_all(&mut client, args, &layout, reader, decoder, out).await
 }
 
 async fn print_all(
@@ -170,16 +175,18 @@ async fn print_all(
     args: &ConsumeArgs,
     layout: &TopicPlacement,
     mut reader: TopicReader,
+    mut decoder: Option<TopicDecoder>,
     mut out: RecordOutput,
 ) -> Result<(), Failure> {
     let idle_max = args.timeout_ms.map(Duration::from_millis).or(DEADLINE.timeout());
     let (mut last_record, mut last_layout) = (Instant::now(), Instant::now());
     while out.left > 0 && !reader.is_done() {
         let left = out.left;
-        let polled = reader.poll(client, |partition, record| {
-            out.format.write(&mut out.buffer, partition, record)?;
-            out.added()
-        });
+        let polled =
+            poll_decoded(&mut reader, client, decoder.as_mut(), |partition, record, decoded| {
+                out.format.write(&mut out.buffer, partition, record, decoded)?;
+                out.added()
+            });
         let polled = polled.await;
         out.flush().and(polled)?;
         if out.left < left {
@@ -200,20 +207,20 @@ async fn print_all(
     Ok(())
 }
 
-/// Prints the newest of the records in these ranges, the oldest first.
+/// Prints the newest of the reader's records, the oldest first.
 async fn print_newest(
     client: &mut ClusterClient,
-    name: &str,
-    ranges: OffsetRanges,
+    mut reader: TopicReader,
+    mut decoder: Option<&mut TopicDecoder>,
     count: u32,
     out: &mut RecordOutput,
 ) -> Result<(), Failure> {
-    let mut reader = TopicReader::new(client, name, ranges);
     let mut newest = NewestRecords::new(count);
     while !reader.is_done() {
-        let polled = reader.poll(client, |partition, record| {
+        let decoder = decoder.as_deref_mut();
+        let polled = poll_decoded(&mut reader, client, decoder, |partition, record, decoded| {
             let mut text = Vec::new();
-            out.format.write(&mut text, partition, record)?;
+            out.format.write(&mut text, partition, record, decoded)?;
             newest.add(partition, record.offset, record.timestamp, text).map(|()| true)
         });
         polled.await?;

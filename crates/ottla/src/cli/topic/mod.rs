@@ -6,8 +6,10 @@ mod alter;
 pub mod change;
 mod consume;
 mod create;
+mod decode;
 mod delete;
 mod describe;
+mod encode;
 mod lines;
 pub mod position;
 mod produce;
@@ -133,6 +135,9 @@ pub enum TopicCommand {
     /// Byte order marks and carriage returns at line ends are dropped, and UTF-16 is converted to
     /// UTF-8. The command stops at the first line that it cannot store, and reports which lines
     /// are stored.
+    ///
+    /// With --encode or a schema, each line is JSON: Avro's JSON encoding, Protobuf's JSON mapping,
+    /// or a document of the JSON Schema. Records get the schema's id, as from Confluent's serializers.
     Produce(ProduceArgs),
     /// Print a topic's records and wait for new ones.
     ///
@@ -140,6 +145,10 @@ pub enum TopicCommand {
     /// output is lossless: `headerList` has every header, and `keyBase64` and `valueBase64` hold
     /// bytes that are not UTF-8. With --timeout, the command ends after that time without a record.
     /// Records of aborted and open transactions are not printed.
+    ///
+    /// With --decode, keys and values are JSON, by the schemas that they name. JSON output then
+    /// also has `keyDecoded` and `valueDecoded`, or `keyError` and `valueError`. A record that
+    /// cannot be decoded gets a warning, and is printed as it is.
     Consume(ConsumeArgs),
 }
 

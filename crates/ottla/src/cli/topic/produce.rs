@@ -22,6 +22,7 @@ use tokio::time::timeout;
 
 use super::TopicArg;
 use super::change::connect;
+use super::encode::{EncodeArgs, LineEncoder};
 use super::lines::LineSplitter;
 use super::record_format::{is_true, property};
 use crate::cli::target::NodeAddress;
@@ -49,6 +50,8 @@ pub struct ProduceArgs {
     /// `parse.key` or `key.separator`, as in Kafka's console producer; repeatable.
     #[arg(long, value_name = "NAME=VALUE", value_parser = property, alias = "reader-property")]
     property: Vec<(String, String)>,
+    #[command(flatten)]
+    encoding: EncodeArgs,
     #[command(flatten)]
     address: NodeAddress,
 }
@@ -82,19 +85,22 @@ pub async fn produce(args: &ProduceArgs) -> Result<(), Failure> {
     let batch_bytes_max = visible_configs(&mut client, name).await?.remove("max.message.bytes");
     let batch_bytes_max = batch_bytes_max.and_then(|config| config.value?.parse().ok());
     let batch_bytes_max = batch_bytes_max.unwrap_or(FRAME_BYTES_MAX).min(FRAME_BYTES_MAX);
+    let encoder = args.encoding.encoder(&args.address, name, separator.is_some()).await?;
+    let form = LineForm { separator, encoder };
     let splitter = LineSplitter::new(args.raw, batch_bytes_max + separator.map_or(0, str::len));
     let mut input = InputLines::of_stdin(splitter)?;
     let request_bytes = PRODUCE_BYTES.min(batch_bytes_max.saturating_sub(BATCH_HEADER_BYTES));
     let (mut writer, mut stored) = (TopicWriter::new(client, name), 0);
     for turn in 0.. {
         let lines = input.next(request_bytes).await;
-        let lines =
+        let mut lines =
             lines.map_err(|reason| Failure::new(reason).with_advice(&outcome(stored, 0)))?;
         if lines.is_empty() {
             break;
         }
         let (mut records, mut count) = (PartitionedRecords::new(), 0);
-        for (key, value) in lines.iter().map_while(|line| split(line, separator)) {
+        let converted = form.convert(&lines, request_bytes);
+        for LineRecord { key, value } in converted.records {
             let spread = key.as_deref().map_or(turn, |key| java_hash(key) as usize);
             let partition = spread.checked_rem(partitions.len()).map_or(0, |at| partitions[at]);
             records.entry(partition).or_default().push((key, value));
@@ -108,18 +114,67 @@ pub async fn produce(args: &ProduceArgs) -> Result<(), Failure> {
             return Err(reason.with_advice(&outcome(stored, in_doubt)));
         }
         stored += count;
-        if let Some(line) = lines.get(count) {
+        let unsent = lines.split_off(count);
+        if let Some(problem) = converted.problem {
             // Editors leave blank lines at the end of a file.
             let is_blank =
-                |line: &Bytes| line.trim_ascii().is_empty() && split(line, separator).is_none();
-            if lines[count..].iter().all(is_blank) && input.all_remaining(is_blank).await {
+                |line: &Bytes| line.trim_ascii().is_empty() && form.record(line).is_err();
+            if unsent.iter().all(is_blank) && input.all_remaining(is_blank).await {
                 break;
             }
-            let reason = lacks_separator(stored + 1, line, separator.unwrap_or_default());
+            let reason = format!("line {}{problem}", stored + 1);
             return Err(Failure::new(reason).with_advice(&outcome(stored, 0)));
         }
+        unsent.into_iter().rev().for_each(|line| input.pending.push_front(line));
     }
     Ok(())
+}
+
+/// The way from a line to a record.
+struct LineForm<'a> {
+    separator: Option<&'a str>,
+    encoder: LineEncoder,
+}
+
+struct LineRecord {
+    key: Option<Bytes>,
+    value: Bytes,
+}
+
+/// The records of the first lines.
+struct ConvertedLines {
+    records: Vec<LineRecord>,
+    /// The flaw of the next line, as the rest of a sentence that begins with its number.
+    problem: Option<String>,
+}
+
+impl LineForm<'_> {
+    fn record(&self, line: &Bytes) -> Result<LineRecord, String> {
+        let (key, value) = split(line, self.separator)
+            .ok_or_else(|| lacks_separator(line, self.separator.unwrap_or_default()))?;
+        let unfit = |reason: String| format!(": {}", printable(&reason));
+        let key = key.map(|key| self.encoder.key(key)).transpose().map_err(unfit)?;
+        Ok(LineRecord { key, value: self.encoder.value(value).map_err(unfit)? })
+    }
+
+    /// Stops before a bad line, and when the request is full: a record can be longer than its line.
+    fn convert(&self, lines: &[Bytes], request_bytes: usize) -> ConvertedLines {
+        let mut records = Vec::new();
+        let mut bytes = 0;
+        for line in lines {
+            let record = match self.record(line) {
+                Ok(record) => record,
+                Err(problem) => return ConvertedLines { records, problem: Some(problem) },
+            };
+            bytes += record.key.as_ref().map_or(0, Bytes::len) + record.value.len();
+            bytes += RECORD_FIELDS_BYTES;
+            if bytes > request_bytes && !records.is_empty() {
+                break;
+            }
+            records.push(record);
+        }
+        ConvertedLines { records, problem: None }
+    }
 }
 
 fn line_numbers(first: usize, count: usize) -> String {
@@ -142,13 +197,13 @@ fn outcome(stored: usize, in_doubt: usize) -> String {
     }
 }
 
-fn lacks_separator(number: usize, line: &[u8], separator: &str) -> String {
+fn lacks_separator(line: &[u8], separator: &str) -> String {
     let detail = match separator {
         _ if line.trim_ascii().is_empty() => " (it is blank)",
         r"\t" => r" (a shell writes a tab as $'\t')",
         _ => "",
     };
-    format!("line {number} has no key separator '{}'{detail}", printable(separator))
+    format!(" has no key separator '{}'{detail}", printable(separator))
 }
 
 /// The lines of standard input.

@@ -12,7 +12,9 @@ use ottla_model::TimestampMs;
 use ottla_node::utc;
 use ottla_wire::fetched::FetchedRecord;
 use serde::Serialize;
+use serde_json::value::RawValue;
 
+use super::decode::{DecodedKeyValue, DecodedText};
 use crate::output::{OutputFormat, json_line, print_error, printable};
 
 /// The parts of a record that are printed before its value, in the order of Kafka's console consumer.
@@ -101,11 +103,14 @@ impl RecordFormat {
         out: &mut Vec<u8>,
         partition: i32,
         record: &FetchedRecord<'_>,
+        decoded: &DecodedKeyValue,
     ) -> Result<(), Failure> {
         match self {
-            Self::Json => out.extend(json_line(&JsonRecord::new(partition, record))?.into_bytes()),
+            Self::Json => {
+                out.extend(json_line(&JsonRecord::new(partition, record, decoded))?.into_bytes());
+            }
             Self::Line { fields, is_terminal } => {
-                fields.write(out, partition, record, *is_terminal)
+                fields.write(out, partition, record, decoded, *is_terminal)
             }
         }
         out.push(b'\n');
@@ -114,7 +119,14 @@ impl RecordFormat {
 }
 
 impl RecordFields {
-    fn write(&self, out: &mut Vec<u8>, partition: i32, record: &FetchedRecord<'_>, escapes: bool) {
+    fn write(
+        &self,
+        out: &mut Vec<u8>,
+        partition: i32,
+        record: &FetchedRecord<'_>,
+        decoded: &DecodedKeyValue,
+        escapes: bool,
+    ) {
         let separator = self.key_separator.as_deref().unwrap_or("\t").as_bytes();
         let put = |out: &mut Vec<u8>, bytes: &[u8]| match escapes {
             true => out.extend(escaped(bytes).into_bytes()),
@@ -141,11 +153,19 @@ impl RecordFields {
             out.extend_from_slice(separator);
         }
         if self.print_key {
-            put(out, record.key.unwrap_or_default());
+            put(out, json_of(&decoded.key).map(str::as_bytes).or(record.key).unwrap_or_default());
             out.extend_from_slice(separator);
         }
-        put(out, record.value.unwrap_or_default());
+        put(out, json_of(&decoded.value).map(str::as_bytes).or(record.value).unwrap_or_default());
     }
+}
+
+fn json_of(decoded: &DecodedText) -> Option<&str> {
+    decoded.as_ref()?.as_deref().ok()
+}
+
+fn reason_of(decoded: &DecodedText) -> Option<&str> {
+    decoded.as_ref()?.as_ref().err().map(String::as_str)
 }
 
 /// Bytes as text for a terminal: `\xff` for those that are not UTF-8.
@@ -166,6 +186,14 @@ struct JsonRecord<'a> {
     timestamp: i64,
     #[serde(flatten)]
     content: JsonKeyValue<'a>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key_decoded: Option<&'a RawValue>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key_error: Option<&'a str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value_decoded: Option<&'a RawValue>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value_error: Option<&'a str>,
     /// The last value of each name.
     headers: BTreeMap<Cow<'a, str>, Option<Cow<'a, str>>>,
     /// All headers, in their order.
@@ -185,13 +213,18 @@ struct JsonKeyValue<'a> {
 }
 
 impl<'a> JsonRecord<'a> {
-    fn new(partition: i32, record: &FetchedRecord<'a>) -> Self {
+    fn new(partition: i32, record: &FetchedRecord<'a>, decoded: &'a DecodedKeyValue) -> Self {
+        let raw = |decoded| serde_json::from_str(json_of(decoded)?).ok();
         let (headers, text) = (record.headers.iter().copied(), String::from_utf8_lossy);
         Self {
             partition,
             offset: record.offset,
             timestamp: record.timestamp,
             content: JsonKeyValue::new(record.key, record.value),
+            key_decoded: raw(&decoded.key),
+            key_error: reason_of(&decoded.key),
+            value_decoded: raw(&decoded.value),
+            value_error: reason_of(&decoded.value),
             headers: headers.clone().map(|(name, value)| (text(name), value.map(text))).collect(),
             header_list: headers
                 .map(|(name, value)| JsonKeyValue::new(Some(name), value))
@@ -227,7 +260,7 @@ mod tests {
             headers: vec![(b"h", Some(b"\xfe")), (b"h", None), (b"\r", Some(b""))],
         };
         let mut out = Vec::new();
-        format.write(&mut out, 2, &record).unwrap();
+        format.write(&mut out, 2, &record, &DecodedKeyValue::default()).unwrap();
         out
     }
 
