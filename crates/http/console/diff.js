@@ -3,7 +3,17 @@
 /** The pairs of lines that are compared. Beyond it, all between the common beginning and end counts as changed. */
 const PAIRS_MAX = 4_000_000
 
-/** Runs of lines, each `{ kind, lines }`. The kinds `removed` and `same` give the old text, `added` and `same` the new one. */
+/**
+ * @typedef {'same' | 'removed' | 'added'} Change
+ * @typedef {{ kind: Change, lines: string[] }} Run
+ * @typedef {(kind: Change, line: string) => void} AddLine
+ */
+
+/**
+ * Runs of lines. The kinds `removed` and `same` give the old text, `added` and `same` the new one.
+ * @param {string} oldText
+ * @param {string} newText
+ */
 export function difference (oldText, newText) {
   const before = oldText.trimEnd().split('\n')
   const after = newText.trimEnd().split('\n')
@@ -12,10 +22,13 @@ export function difference (oldText, newText) {
   while (head < shorter && before[head] === after[head]) head++
   let tail = 0
   while (head + tail < shorter && before.at(-1 - tail) === after.at(-1 - tail)) tail++
+  /** @type {Run[]} */
   const runs = []
+  /** @type {AddLine} */
   const add = (kind, line) => {
-    if (runs.at(-1)?.kind !== kind) runs.push({ kind, lines: [] })
-    runs.at(-1).lines.push(line)
+    const last = runs.at(-1)
+    if (last?.kind === kind) last.lines.push(line)
+    else runs.push({ kind, lines: [line] })
   }
   for (const line of before.slice(0, head)) add('same', line)
   align(before.slice(head, before.length - tail), after.slice(head, after.length - tail), add)
@@ -23,7 +36,12 @@ export function difference (oldText, newText) {
   return runs
 }
 
-/** Passes each line to `add`, and keeps a longest common subsequence. */
+/**
+ * Passes each line to `add`, and keeps a longest common subsequence.
+ * @param {string[]} before
+ * @param {string[]} after
+ * @param {AddLine} add
+ */
 function align (before, after, add) {
   let old = 0
   let fresh = 0

@@ -13,7 +13,12 @@ export function pager (query, total, refresh) {
     h('div.row', button('Previous', skip - limit, skip === 0), button('Next', skip + limit, skip + limit >= total)))
 }
 
-/** A card with the list at a path of the API. */
+/**
+ * A card with the list at a path of the API.
+ * @param {string} path
+ * @param {unknown[]} columns
+ * @param {{ title?: string, cli?: string, empty?: string, sort?: string, limit?: number }} options
+ */
 export function list (path, columns, { title, cli, empty, sort, limit = 50 }) {
   const query = { search: '', skip: 0, limit, sort }
   const change = changes => {

@@ -6,34 +6,68 @@ import { badge, card, command, failure, field, fill, h, heading, link, select, t
 import { argument, count, counted, indented, utc } from '../format.js'
 import { list } from '../list.js'
 
+/**
+ * @typedef {{ subject?: string, version?: string, base?: string }} PageQuery
+ * @typedef {{ subject: string, version: number, id: number, schemaType: string, timestamp: number }} Summary
+ * @typedef {{ name: string, subject: string, version: number }} Reference
+ * @typedef {Summary & { guid: string, isDeleted: boolean, references: Reference[], schema: string }} Schema
+ *
+ * @typedef {object} Subject
+ * @property {number[]} versions
+ * @property {number[]} deletedVersions
+ * @property {string} compatibility
+ * @property {boolean} hasOwnCompatibility
+ * @property {string} mode
+ * @property {boolean} hasOwnMode
+ * @property {boolean} normalize
+ * @property {string | null} alias
+ */
+
+/**
+ * @template Row
+ * @typedef {[title: string, cell: (row: Row) => unknown]} Column
+ */
+
 /** The unchanged lines that are shown on each side of a change. */
 const CONTEXT_LINES = 8
 
-export const schemas = query => query.subject ? oneSubject(query) : allSubjects()
+/** @param {PageQuery} query */
+export const schemas = query => query.subject ? oneSubject(query.subject, query) : allSubjects()
 
 function allSubjects () {
-  return [heading('Schemas', command('ottla schema list')), list('subjects', [
+  /** @type {Column<Summary>[]} */
+  const columns = [
     ['Subject', ({ subject }) => link('schemas', { subject }, subject)],
     ['Format', latest => latest.schemaType],
     ['>Latest version', latest => latest.version],
     ['>Id', latest => latest.id],
     ['Registered (UTC)', latest => h('code', utc(latest.timestamp))]
-  ], { empty: 'There is no subject that you may see.' })]
+  ]
+  return [heading('Schemas', command('ottla schema list')), list('subjects', columns, { empty: 'There is no subject that you may see.' })]
 }
 
-function oneSubject (query) {
+/**
+ * @param {string} name
+ * @param {PageQuery} query
+ */
+function oneSubject (name, query) {
   const cli = h('div.row')
   const body = h('div.stack', { 'aria-busy': true }, h('p.empty', 'Loading…'))
-  get('subject', { subject: query.subject })
-    .then(subject => [settings(subject, query.subject), versions(subject, query, cli)], failure)
+  get('subject', { subject: name })
+    .then(subject => [settings(subject, name), versions(subject, query, cli)], failure)
     .then(children => {
       fill(body, children)
       body.removeAttribute('aria-busy')
     })
-  return [heading(query.subject, cli), body]
+  return [heading(name, cli), body]
 }
 
+/**
+ * @param {Subject} subject
+ * @param {string} name
+ */
 function settings (subject, name) {
+  /** @type {(value: string, isOwn: boolean) => unknown} */
   const setting = (value, isOwn) => [h('code', value), ' ', badge(isOwn ? 'notice' : 'neutral', isOwn ? 'set' : 'inherited')]
   const alias = subject.alias && subjectBeside(name, subject.alias)
   return tiles([
@@ -45,9 +79,18 @@ function settings (subject, name) {
   ])
 }
 
-/** The full name of a subject that another one names. It is in the same context, unless it has its own. */
+/**
+ * The full name of a subject that another one names. It is in the same context, unless it has its own.
+ * @param {string} subject
+ * @param {string} other
+ */
 const subjectBeside = (subject, other) => other.startsWith(':.') ? other : (subject.match(/^:\.[^:]*:/)?.[0] ?? '') + other
 
+/**
+ * @param {Subject} subject
+ * @param {PageQuery} query
+ * @param {Element} cli
+ */
 function versions (subject, query, cli) {
   const deleted = new Set(subject.deletedVersions)
   const numbers = [...subject.versions, ...deleted].sort((left, right) => right - left)
@@ -65,6 +108,7 @@ function versions (subject, query, cli) {
     view.setAttribute('aria-busy', 'true')
     const flags = `--version ${version.value}${deleted.has(Number(version.value)) ? ' --deleted' : ''}`
     fill(cli, command(`ottla schema get ${flags} ${argument(query.subject)}`))
+    /** @param {string} number */
     const read = number => number && get('schema', { subject: query.subject, version: number })
     const children = await Promise.all([read(version.value), read(base.value)]).then(([shown, older]) => schemaView(shown, older), failure)
     if (own !== latest) return
@@ -72,7 +116,7 @@ function versions (subject, query, cli) {
     view.removeAttribute('aria-busy')
   }
   const change = () => {
-    history.replaceState(null, '', `#/schemas?${new URLSearchParams({ subject: query.subject, version: version.value, base: base.value })}`)
+    history.replaceState(null, '', `#/schemas?${new URLSearchParams({ ...query, version: version.value, base: base.value })}`)
     show()
   }
   version.addEventListener('change', () => {
@@ -84,30 +128,45 @@ function versions (subject, query, cli) {
   return card('Schema', h('div.row', field('Version', version), field('Compare with', base)), view)
 }
 
+/** @param {Schema} shown */
 const textOf = ({ schemaType, schema }) => schemaType === 'PROTOBUF' ? schema : indented(schema)
 
-/** The references come first, since two versions can differ in nothing else. */
+/**
+ * The references come first, since two versions can differ in nothing else.
+ * @param {Schema} shown
+ */
 const comparedText = shown => shown.references.map(({ name, subject, version }) => `// ${name}: ${subject}, version ${version}\n`).join('') + textOf(shown)
 
+/**
+ * @param {Schema} shown
+ * @param {Schema | ''} older
+ */
 function schemaView (shown, older) {
   const facts = [shown.schemaType, `id ${shown.id}`, `GUID ${shown.guid}`, `registered ${utc(shown.timestamp)} UTC`]
-  const referenced = ({ subject, version }) => link('schemas', { subject: subjectBeside(shown.subject, subject), version }, subject)
+  /** @type {Column<Reference>[]} */
+  const columns = [
+    ['Reference', reference => h('code', reference.name)],
+    ['Subject', ({ subject, version }) => link('schemas', { subject: subjectBeside(shown.subject, subject), version }, subject)],
+    ['>Version', reference => reference.version]
+  ]
   return [
     h('p.muted', facts.join(' · '), shown.isDeleted && [' ', badge('warning', 'deleted')]),
-    shown.references.length > 0 && table([
-      ['Reference', reference => h('code', reference.name)],
-      ['Subject', referenced],
-      ['>Version', reference => reference.version]
-    ], shown.references),
+    shown.references.length > 0 && table(columns, shown.references),
     older ? differenceView(older, shown) : h('div.schema', h('pre', textOf(shown)))
   ]
 }
 
+/**
+ * @param {Schema} older
+ * @param {Schema} shown
+ */
 function differenceView (older, shown) {
   const runs = difference(comparedText(older), comparedText(shown))
+  /** @param {import('../diff.js').Change} kind */
   const total = kind => runs.reduce((sum, run) => sum + (run.kind === kind ? run.lines.length : 0), 0)
+  /** @type {(mark: string, lines: string[]) => string} */
   const marked = (mark, lines) => lines.map(line => `${mark} ${line}`).join('\n')
-  const element = ({ kind, lines }, at) => {
+  const elements = runs.map(({ kind, lines }, at) => {
     if (kind === 'added') return h('ins', h('pre', marked('+', lines)))
     if (kind === 'removed') return h('del', h('pre', marked('-', lines)))
     const start = at === 0 ? 0 : CONTEXT_LINES
@@ -118,7 +177,7 @@ function differenceView (older, shown) {
       h('details', h('summary.muted', counted(end - start, 'unchanged line')), h('pre', marked(' ', lines.slice(start, end)))),
       h('pre', marked(' ', lines.slice(end)))
     ]
-  }
+  })
   const summary = `${counted(total('added'), 'line')} added and ${count(total('removed'))} removed, from version ${older.version} to ${shown.version}`
-  return [h('p', summary), h('div.schema', runs.map(element))]
+  return [h('p', summary), h('div.schema', elements)]
 }
