@@ -28,6 +28,7 @@ mod protocol;
 mod recovery;
 mod registry;
 mod releases;
+mod rest;
 mod restart;
 mod routing;
 mod security;
