@@ -13,6 +13,9 @@ use ottla_model::{
 };
 use ottla_service::limits::CLIENT_ID_BYTES_MAX;
 
+/// The beginning of the topic resource that stands for a subject of the schema registry.
+pub const SUBJECT_RESOURCE_PREFIX: &str = "@subject:";
+
 const LIST: &str = "a comma or a semicolon does not separate names; write one rule for each. Kafka's tools \
                     store a name that really has one";
 const STAR: &str = "only a literal '*' is a wildcard; give the beginning of the names, with the pattern \
@@ -140,6 +143,12 @@ fn resource_flaw(AclResource { kind, pattern, name }: &AclResource) -> Option<St
         (ResourceType::Cluster, _) => "the cluster needs no name and no pattern type",
         (_, AclBinding::WILDCARD) => is_prefix.then_some(STAR)?,
         (ResourceType::Topic, _) if name.contains('*') => STAR,
+        (ResourceType::Topic, SUBJECT_RESOURCE_PREFIX) if is_prefix => return None,
+        (ResourceType::Topic, _)
+            if let Some(subject) = name.strip_prefix(SUBJECT_RESOURCE_PREFIX) =>
+        {
+            subject_flaw(subject)?
+        }
         (ResourceType::Topic, _) if name.contains(',') => LIST,
         (_, _) if text_flaw(name).is_some() => text_flaw(name)?,
         (ResourceType::Topic, _) => match TopicName::new(name).err()? {
@@ -152,6 +161,11 @@ fn resource_flaw(AclResource { kind, pattern, name }: &AclResource) -> Option<St
         _ => return None,
     };
     Some(flaw.to_owned())
+}
+
+fn subject_flaw(subject: &str) -> Option<&'static str> {
+    let in_default_context = "a subject of the default context is named without :.:";
+    text_flaw(subject).or(subject.starts_with(":.:").then_some(in_default_context))
 }
 
 /// The marks that templates, shells and editors leave in a name.
@@ -205,6 +219,9 @@ mod tests {
             ("User:bob", "topic", "${STAGE}.pay", "variable"),
             ("User:bob", "topic", "löhne", "ASCII letters"),
             ("User:bob", "topic", "hr.*", "prefixed"),
+            ("User:bob", "topic", "@subject:", "empty"),
+            ("User:bob", "topic", "@subject:hr-*", "prefixed"),
+            ("User:bob", "topic", "@subject::.:hr", "default context"),
             ("User:bob", "group", "$STAGE-pay", "variable"),
             ("User:bob", "group", "%STAGE%-pay", "variable"),
             ("User:bob", "group", "a,b", "comma"),

@@ -3,12 +3,13 @@
 use std::net::{IpAddr, Ipv4Addr};
 
 use clap::Args;
-use ottla_authorizer::{AccessQuery, AclIndex, AuthorizerOptions, PatternFilter};
+use ottla_authorizer::{AccessDecision, AccessQuery, AclIndex, AuthorizerOptions, PatternFilter};
 use ottla_client::acls::describe_acls;
 use ottla_client::address::broker_configs;
 use ottla_client::cluster::{ClusterClient, broker_addresses};
 use ottla_client::failure::{Failure, FailureKind};
-use ottla_model::{AclBinding, AclOperation, Principal};
+use ottla_model::{AclBinding, AclOperation, Principal, ResourceType};
+use ottla_operations::rule_flaws::SUBJECT_RESOURCE_PREFIX;
 use serde::Serialize;
 
 use super::selection::{AclOperationArgs, AclResourceArgs, user_principal};
@@ -66,7 +67,11 @@ pub async fn check(args: &CheckAclArgs) -> Result<(), Failure> {
     let mut client = ClusterClient::open(args.node.address.broker().await?).await?;
     let mut acls = Vec::new();
     for (kind, name) in args.operations.with_implied(&args.resources) {
-        acls.extend(describe_acls(&mut client, Some((kind, name)), PatternFilter::Match).await?);
+        for name in [name].into_iter().chain(topic_of_subject(kind, name)) {
+            acls.extend(
+                describe_acls(&mut client, Some((kind, name)), PatternFilter::Match).await?,
+            );
+        }
     }
     acls.sort();
     acls.dedup();
@@ -79,7 +84,12 @@ pub async fn check(args: &CheckAclArgs) -> Result<(), Failure> {
         let from = host.unwrap_or(Ipv4Addr::UNSPECIFIED.into());
         let query =
             AccessQuery { principal: &principal, groups, host: from, operation, kind, name };
-        let found = index.explain(&options, query);
+        let own = index.explain(&options, query);
+        let topic = topic_of_subject(kind, name);
+        let of_topic = topic.map(|name| index.explain(&options, AccessQuery { name, ..query }));
+        let found = of_topic
+            .filter(|of_topic| topic_decides(own.decision, of_topic.decision))
+            .unwrap_or(own);
         let rows = |acls: &[AclBinding]| acls.iter().map(AclRow::from).collect();
         DecisionRow {
             principal: principal.to_string(),
@@ -104,6 +114,24 @@ pub async fn check(args: &CheckAclArgs) -> Result<(), Failure> {
         true => Ok(()),
         false => Err(Failure::new(printable(&format!("{principal} is denied")))
             .with_kind(FailureKind::Denied)),
+    }
+}
+
+/// The topic `T` of the subjects `T-key` and `T-value`, whose ACLs apply to them too.
+fn topic_of_subject(kind: ResourceType, resource: &str) -> Option<&str> {
+    let subject =
+        resource.strip_prefix(SUBJECT_RESOURCE_PREFIX).filter(|_| kind == ResourceType::Topic)?;
+    let topic = subject.strip_suffix("-value").or_else(|| subject.strip_suffix("-key"))?;
+    (!topic.is_empty() && !topic.starts_with('@') && !topic.starts_with(":.")).then_some(topic)
+}
+
+/// Whether the registry follows the decision about a subject's topic. A DENY on either resource wins.
+fn topic_decides(own: AccessDecision, of_topic: AccessDecision) -> bool {
+    match own {
+        AccessDecision::DeniedByAcl | AccessDecision::SuperUser => false,
+        AccessDecision::AllowedWithoutAcls => true,
+        AccessDecision::AllowedByAcl => of_topic == AccessDecision::DeniedByAcl,
+        _ => matches!(of_topic, AccessDecision::DeniedByAcl | AccessDecision::AllowedByAcl),
     }
 }
 

@@ -41,6 +41,7 @@ pub const EXAMPLES: &[Examples] = &[
         &[
             "ottla acl create --allow-principal User:alice --producer --topic orders",
             "ottla acl create --allow-principal bob --consumer --topic orders --group billing",
+            "ottla acl create --allow-principal alice --operation write --subject money",
             "ottla acl create --deny-principal bob --operation all --topic hr. --resource-pattern-type prefixed",
         ],
     ),
@@ -48,6 +49,7 @@ pub const EXAMPLES: &[Examples] = &[
         "ottla acl check",
         &[
             "ottla acl check --principal alice --operation write --topic orders",
+            "ottla acl check --principal alice --operation write --subject orders-value",
             "ottla acl check --principal bob --host 10.0.0.7 --consumer --topic orders --group billing",
         ],
     ),
@@ -204,7 +206,7 @@ async fn matching(
             .await?;
     }
     for (kind, name) in resources {
-        let pattern = selection.pattern(Some(kind)).unwrap_or(of_names);
+        let pattern = selection.pattern_of(kind, name).unwrap_or(of_names);
         acls.extend(describe_acls(client, Some((kind, name)), pattern).await?);
     }
     let is_of_principal =

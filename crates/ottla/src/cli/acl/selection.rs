@@ -6,10 +6,11 @@ use clap::Args;
 use ottla_authorizer::{PatternFilter, supported_operations};
 use ottla_client::acls::principal;
 use ottla_client::failure::Failure;
+use ottla_client::registry::qualified_subject;
 use ottla_model::{
     AclBinding, AclOperation, AclPermission, AclResource, PatternType, Principal, ResourceType,
 };
-use ottla_operations::rule_flaws::acl_flaw;
+use ottla_operations::rule_flaws::{SUBJECT_RESOURCE_PREFIX, acl_flaw};
 
 /// The resources of a command.
 #[derive(Debug, Default, Args)]
@@ -17,6 +18,9 @@ pub struct AclResourceArgs {
     /// Topic; '*' stands for all.
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     topic: Vec<String>,
+    /// Subject of the schema registry, which is the topic resource @subject:NAME; '*' stands for all.
+    #[arg(long, value_name = "NAME", value_parser = subject_resource, alias = "registry-subject")]
+    subject: Vec<String>,
     /// Group; '*' stands for all.
     #[arg(long, value_name = "ID")]
     group: Vec<String>,
@@ -34,11 +38,21 @@ pub struct AclResourceArgs {
     user_principal: Vec<String>,
 }
 
+/// The name of a subject's resource. That of all subjects is the bare prefix.
+fn subject_resource(subject: &str) -> Result<String, &'static str> {
+    match qualified_subject(subject, "").as_str() {
+        "" => Err("a subject's name is not empty"),
+        AclBinding::WILDCARD => Ok(SUBJECT_RESOURCE_PREFIX.to_owned()),
+        name => Ok(format!("{SUBJECT_RESOURCE_PREFIX}{name}")),
+    }
+}
+
 impl AclResourceArgs {
     /// Each with its kind.
     pub fn all(&self) -> Vec<(ResourceType, &str)> {
         let named = [
             (ResourceType::Topic, &self.topic),
+            (ResourceType::Topic, &self.subject),
             (ResourceType::Group, &self.group),
             (ResourceType::TransactionalId, &self.transactional_id),
             (ResourceType::DelegationToken, &self.delegation_token),
@@ -58,10 +72,10 @@ pub struct AclOperationArgs {
     /// Operation, such as read, write, describe or all; repeatable.
     #[arg(long, value_name = "NAME", value_delimiter = ',', alias = "operations")]
     operation: Vec<String>,
-    /// A producer's operations: write, describe and create on topics; write and describe on transactional ids.
+    /// A producer's operations: write, describe and create on topics; write and describe on transactional ids and subjects.
     #[arg(long)]
     producer: bool,
-    /// A consumer's operations: read and describe on topics; read on groups.
+    /// A consumer's operations: read and describe on topics; read on groups; describe on subjects.
     #[arg(long)]
     consumer: bool,
     /// With --producer, also idempotent-write on the cluster. Only clients before Kafka 2.8 need it.
@@ -81,9 +95,12 @@ impl AclOperationArgs {
     }
 
     /// The operations of `--producer` and `--consumer` on a kind of resource. Source: Kafka's `AclCommand`.
-    fn of_roles(&self, kind: ResourceType) -> Vec<AclOperation> {
+    fn of_roles(&self, kind: ResourceType, name: &str) -> Vec<AclOperation> {
         use AclOperation::{Create, Describe, IdempotentWrite, Read, Write};
         let (producer, consumer): (&[_], &[_]) = match kind {
+            ResourceType::Topic if name.starts_with(SUBJECT_RESOURCE_PREFIX) => {
+                (&[Write, Describe], &[Describe])
+            }
             ResourceType::Topic => (&[Write, Describe, Create], &[Read, Describe]),
             ResourceType::Group => (&[], &[Read]),
             ResourceType::TransactionalId => (&[Write, Describe], &[]),
@@ -120,10 +137,15 @@ impl AclOperationArgs {
                 "name a resource, such as --topic, --group or --cluster"
             }
             () if self.is_empty() => "pass --operation, --producer or --consumer",
-            () if (self.producer || self.consumer) && resources.topic.is_empty() => {
+            () if (self.producer || self.consumer)
+                && resources.topic.is_empty()
+                && resources.subject.is_empty() =>
+            {
                 "--producer and --consumer need --topic"
             }
-            () if self.consumer && resources.group.is_empty() => "--consumer needs --group",
+            () if self.consumer && resources.group.is_empty() && !resources.topic.is_empty() => {
+                "--consumer needs --group"
+            }
             () => "",
         };
         if !missing.is_empty() {
@@ -131,7 +153,7 @@ impl AclOperationArgs {
         }
         let (named, mut all) = (self.named()?, BTreeSet::new());
         for (kind, name) in self.with_implied(resources) {
-            let operations = [named.clone(), self.of_roles(kind)].concat();
+            let operations = [named.clone(), self.of_roles(kind, name)].concat();
             let supported = supported_operations(kind);
             let is_supported =
                 |one: &AclOperation| *one == AclOperation::All || supported.contains(one);
@@ -202,6 +224,16 @@ impl AclSelection {
         })
     }
 
+    /// The same for one resource. All subjects are a prefix.
+    pub fn pattern_of(&self, kind: ResourceType, name: &str) -> Option<PatternFilter> {
+        let is_all_subjects = kind == ResourceType::Topic && name == SUBJECT_RESOURCE_PREFIX;
+        if is_all_subjects {
+            Some(PatternFilter::Exact(PatternType::Prefixed))
+        } else {
+            self.pattern(Some(kind))
+        }
+    }
+
     fn sides(&self) -> [(AclPermission, &[String], &[String]); 2] {
         [
             (AclPermission::Allow, &self.allow_principal, &self.allow_host),
@@ -232,7 +264,10 @@ impl AclSelection {
             };
             let is_operation = self.operations.is_empty()
                 || named.contains(&acl.operation)
-                || self.operations.of_roles(acl.resource.kind).contains(&acl.operation);
+                || self
+                    .operations
+                    .of_roles(acl.resource.kind, &acl.resource.name)
+                    .contains(&acl.operation);
             is_operation && (sides.is_empty() || sides.iter().any(is_side))
         })
     }
@@ -281,7 +316,7 @@ impl AclSelection {
     }
 
     fn resource(&self, kind: ResourceType, name: &str) -> Result<AclResource, Failure> {
-        let pattern = match self.pattern(Some(kind)) {
+        let pattern = match self.pattern_of(kind, name) {
             None => PatternType::Literal,
             Some(PatternFilter::Exact(pattern)) => pattern,
             Some(_) => return Err(Failure::of_usage("a new ACL is literal or prefixed")),
@@ -317,6 +352,15 @@ mod tests {
             acls.iter().map(shown).collect::<Vec<_>>().join(", "),
             "PREFIXED t READ, PREFIXED t WRITE, PREFIXED t CREATE, PREFIXED t DESCRIBE, PREFIXED g READ, \
              LITERAL kafka-cluster IDEMPOTENT_WRITE, PREFIXED x WRITE, PREFIXED x DESCRIBE"
+        );
+    }
+
+    #[test]
+    fn a_subject_is_a_topic_resource_and_all_subjects_are_a_prefix() {
+        let flags = "--allow-principal a --consumer --subject * --subject :.test:shop/order.proto";
+        assert_eq!(
+            selection(flags).bindings().unwrap().iter().map(shown).collect::<Vec<_>>(),
+            ["LITERAL @subject::.test:shop/order.proto DESCRIBE", "PREFIXED @subject: DESCRIBE"]
         );
     }
 
