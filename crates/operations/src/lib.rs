@@ -7,7 +7,8 @@
 //! | list, inspect and verify objects | [`objects`] |
 //! | show, run and pause merge and sweep | [`jobs`] |
 //! | show the lag of groups, reset their offsets | [`groups`], [`positions`] |
-//! | export and apply topics, users, ACLs and quotas | [`apply`], [`rule_flaws`] |
+//! | export and apply topics, users, ACLs, quotas and schemas | [`apply`], [`rule_flaws`] |
+//! | list, register, delete and import schemas | [`schemas`] |
 //! | estimate the cost of a month | [`cost`] |
 //! | show versions, raise the feature level | [`upgrade`] |
 //! | check an object store | [`store_check`] |
@@ -41,6 +42,7 @@ pub mod positions;
 pub mod progress;
 mod restore;
 pub mod rule_flaws;
+pub mod schemas;
 pub mod store_check;
 pub mod tunnel;
 pub mod upgrade;

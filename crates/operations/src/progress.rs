@@ -23,6 +23,10 @@ pub enum StepUnit {
     Objects,
     /// Folders of the bucket.
     Folders,
+    /// Subjects of a schema registry.
+    Subjects,
+    /// Versions of subjects.
+    Schemas,
 }
 
 /// The advance of a step.

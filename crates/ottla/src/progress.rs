@@ -97,6 +97,8 @@ fn step_text(WorkStep { name, count }: &WorkStep) -> String {
         StepUnit::Bytes => format!("{} of {}", human_bytes(done), human_bytes(total)),
         StepUnit::Objects => format!("{done} of {total} objects"),
         StepUnit::Folders => format!("{done} of {total} folders"),
+        StepUnit::Subjects => format!("{done} of {total} subjects"),
+        StepUnit::Schemas => format!("{done} of {total} schemas"),
     };
     let percent = (u128::from(done) * 100).checked_div(total.into()).unwrap_or(100);
     format!("{name}: {amounts}, {percent}%")

@@ -25,6 +25,8 @@ sweep.interval = "1s"
 sweep.condemned_delay = "1s"
 "#;
 
+const NODE_1: &str = "ottla server --config ottla.toml --registry-listen 0.0.0.0:8081";
+
 const BROKER_11: &str = "ottla server --config ottla.toml --roles broker --node-id 11 \
     --kafka-listen 10.0.0.11:19092 --kafka-advertise 10.0.0.11:19092 --rpc-listen 10.0.0.11:9093 \
     --admin-listen 10.0.0.11:19094";
@@ -44,17 +46,31 @@ const OPEN_TRANSACTION: &str = "from confluent_kafka import Producer
 p = Producer({'bootstrap.servers': '10.0.0.1:9092', 'transactional.id': 'billing-1'})
 p.init_transactions(); p.begin_transaction(); p.produce('orders', 'open'); p.flush()";
 
-/// The nouns whose examples need a cluster with security.
-const SECURED_NOUNS: [&str; 4] = ["user", "acl", "quota", "profile"];
+/// The nouns whose examples need a cluster with security, or with a schema registry.
+const SECURED_NOUNS: [&str; 5] = ["user", "acl", "quota", "profile", "schema"];
 
 /// Writes the files that their examples name.
 const CREDENTIALS: &str = "for user in admin alice bob; do echo $user-secret > $user.password; done &&
     printf '%s\\n' security.protocol=SASL_PLAINTEXT sasl.username=admin sasl.password=admin-secret \\
     > client.properties";
 
+/// The files that the examples of `ottla schema` name.
+const SCHEMA_FILES: [[&str; 2]; 4] = [
+    ["order.avsc", r#"{"type": "record", "name": "Order", "fields": []}"#],
+    ["money.proto", "syntax = 'proto3'; message Money { int64 cents = 1; }"],
+    [
+        "invoice.proto",
+        "syntax = 'proto3'; import 'money.proto'; message Invoice { Money sum = 1; }",
+    ],
+    [
+        "registry.properties",
+        "schema.registry.url=localhost\nbasic.auth.user.info=admin:admin-secret",
+    ],
+];
+
 const SECURED_SERVER: &str = "OTTLA__KAFKA__SECURITY_PROTOCOL=SASL_PLAINTEXT \
     OTTLA__SECURITY__AUTHORIZATION=true OTTLA__SECURITY__BOOTSTRAP_USER=admin \
-    OTTLA__SECURITY__BOOTSTRAP_PASSWORD_FILE=admin.password ottla server";
+    OTTLA__SECURITY__BOOTSTRAP_PASSWORD_FILE=admin.password ottla server --registry-listen 8081";
 
 /// The words by which an example needs more than a fresh server.
 const NEEDS: [&str; 7] = ["orders", "billing", "ottla.toml", "s3://", "10.0.0.", " 11", "$"];
@@ -182,6 +198,9 @@ async fn the_examples_start_a_server_work_on_a_fresh_one_and_restore_it() -> Res
 async fn run_secured(machine: &mut Machine, examples: &[Example]) -> Result<()> {
     machine.enter_new_directory("secured")?;
     machine.run(CREDENTIALS).await?;
+    for [name, text] in SCHEMA_FILES {
+        fs::write(machine.directory.join(name), text)?;
+    }
     let server = machine.serve("secured", SECURED_SERVER).await?;
     let anonymous = machine.variables.clone();
     let login = [("OTTLA_USER", "admin"), ("OTTLA_PASSWORD", "admin-secret")];
@@ -204,7 +223,7 @@ async fn the_other_examples_work_on_a_cluster() -> Result<()> {
     examples.sort_by_key(|one| (one.page.starts_with("quorum"), one.page == "quorum remove"));
     machine.enter_new_directory("cluster")?;
     write_settings(&machine)?;
-    let mut nodes = vec![machine.serve("node-1", "ottla server --config ottla.toml").await?];
+    let mut nodes = vec![machine.serve("node-1", NODE_1).await?];
     let mut noun = "";
     for page in examples.chunk_by(|one, next| one.page == next.page) {
         write_settings(&machine)?;
@@ -237,6 +256,12 @@ async fn prepare(machine: &mut Machine, noun: &str) -> Result<Option<Process>> {
             machine.run("ottla quorum add-learner 4@10.0.0.4:9093").await?;
             machine.variables.push(("RAFT_ID", raft_id(machine, 4).await?));
             return Ok(Some(controller));
+        }
+        "topic" => {
+            let schema =
+                r#"{"type": "record", "name": "Order", "fields": [{"name": "id", "type": "int"}]}"#;
+            fs::write(machine.directory.join("order.avsc"), schema)?;
+            machine.run("ottla schema register orders-value --file order.avsc").await?;
         }
         "txn" => {
             machine.run(ORDERS).await?;

@@ -53,7 +53,8 @@ pub struct RemoteReference {
 /// One version of a subject.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct RemoteVersion {
-    /// The subject, with its context.
+    /// The subject, with its context. A request has it in its path.
+    #[serde(skip_serializing)]
     pub subject: String,
     /// Its number.
     pub version: i32,
@@ -62,6 +63,9 @@ pub struct RemoteVersion {
     /// Older registries have none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub guid: Option<String>,
+    /// The time of its registration, in milliseconds since 1970. Older registries have none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ts: Option<i64>,
     /// The schema.
     #[serde(flatten)]
     pub content: RemoteSchema,
@@ -69,7 +73,7 @@ pub struct RemoteVersion {
 
 /// The answer of a compatibility check.
 #[derive(Clone, Debug, Deserialize)]
-pub struct CompatibilityVerdict {
+pub struct RemoteVerdict {
     /// Whether a registration would succeed.
     pub is_compatible: bool,
     /// The reasons against it.

@@ -36,11 +36,11 @@ use connection::RegistryConnection;
 
 pub use discovery::AdvertisedRegistry;
 pub use documents::{
-    CompatibilityVerdict, RemoteReference, RemoteSchema, RemoteVersion, VersionChoice,
-    context_prefix, qualified_subject,
+    RemoteReference, RemoteSchema, RemoteVerdict, RemoteVersion, VersionChoice, context_prefix,
+    qualified_subject,
 };
 pub use parsing::{ParsedVersion, parse_remote};
-pub use requests::{RemoteConfig, Visibility};
+pub use requests::{RemoteConfig, RemoteVisibility};
 pub use url::RegistryUrl;
 
 const MEDIA_TYPE: &str = "application/vnd.schemaregistry.v1+json";

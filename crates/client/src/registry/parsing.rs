@@ -7,7 +7,7 @@ use ottla_schemas::{ReferencedSchema, Schema, SchemaFormat, SchemaKey, WorkBudge
 
 use super::RegistryClient;
 use super::documents::{RemoteReference, RemoteSchema, VersionChoice};
-use super::requests::Visibility;
+use super::requests::RemoteVisibility;
 use crate::failure::Failure;
 use crate::limits::{REFERENCED_BYTES_MAX, REFERENCED_SCHEMAS_MAX};
 
@@ -61,7 +61,7 @@ impl RegistryClient {
         subject: &str,
         version: VersionChoice,
     ) -> Result<ParsedVersion, Failure> {
-        let found = self.version(subject, version, Visibility::Live).await?;
+        let found = self.version(subject, version, RemoteVisibility::Live).await?;
         let schema = Box::pin(self.parse(&found.content, &found.subject)).await?;
         Ok(ParsedVersion { id: found.id, version: found.version, schema })
     }
@@ -98,8 +98,11 @@ impl RegistryClient {
                     continue;
                 }
             };
-            let visibility =
-                if reference.version < 0 { Visibility::Live } else { Visibility::WithDeleted };
+            let visibility = if reference.version < 0 {
+                RemoteVisibility::Live
+            } else {
+                RemoteVisibility::WithDeleted
+            };
             let found =
                 self.version(&reference.subject, reference.choice(), visibility).await?.content;
             bytes += found.schema.len() + size_of_val(found.references.as_slice());

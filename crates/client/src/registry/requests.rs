@@ -9,7 +9,7 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
-use super::documents::{CompatibilityVerdict, RemoteSchema, RemoteVersion, VersionChoice};
+use super::documents::{RemoteSchema, RemoteVerdict, RemoteVersion, VersionChoice};
 use super::{RegistryClient, RegistryFailure};
 use crate::failure::Failure;
 use crate::http::percent_encoded;
@@ -21,14 +21,14 @@ type RegistryOutcome<T> = Result<T, RegistryFailure>;
 
 /// Whether a read sees soft-deleted subjects and versions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Visibility {
+pub enum RemoteVisibility {
     /// It does not.
     Live,
     /// It does.
     WithDeleted,
 }
 
-impl Visibility {
+impl RemoteVisibility {
     fn query(self) -> &'static str {
         if self == Self::Live { "deleted=false" } else { "deleted=true" }
     }
@@ -98,7 +98,10 @@ impl RegistryClient {
     }
 
     /// The subjects of all contexts.
-    pub async fn subjects(&self, visibility: Visibility) -> RegistryOutcome<BTreeSet<String>> {
+    pub async fn subjects(
+        &self,
+        visibility: RemoteVisibility,
+    ) -> RegistryOutcome<BTreeSet<String>> {
         let path = format!("/subjects?{}", visibility.query());
         let mut subjects: BTreeSet<String> = self.get(&path).await?;
         // Some registries list only the default context, unless a prefix names another.
@@ -113,7 +116,7 @@ impl RegistryClient {
     pub async fn versions(
         &self,
         subject: &str,
-        visibility: Visibility,
+        visibility: RemoteVisibility,
     ) -> RegistryOutcome<BTreeSet<i32>> {
         let path = format!("{}/versions?{}", subject_path(subject), visibility.query());
         Ok(found(self.get(&path).await)?.unwrap_or_default())
@@ -124,7 +127,7 @@ impl RegistryClient {
         &self,
         subject: &str,
         version: VersionChoice,
-        visibility: Visibility,
+        visibility: RemoteVisibility,
     ) -> RegistryOutcome<RemoteVersion> {
         self.get(&format!("{}/versions/{version}?{}", subject_path(subject), visibility.query()))
             .await
@@ -169,15 +172,8 @@ impl RegistryClient {
 
     /// Registers a version with its number, id and GUID. The subject must be in the mode IMPORT.
     pub async fn import(&self, version: &RemoteVersion) -> RegistryOutcome<()> {
-        let RemoteVersion { subject, version, id, guid, content } = version;
-        let mut body = json!(content);
-        body["version"] = json!(version);
-        body["id"] = json!(id);
-        if let Some(guid) = guid {
-            body["guid"] = json!(guid);
-        }
-        let path = format!("{}/versions", subject_path(subject));
-        self.write::<RemoteId>(Method::POST, &path, &body).await.map(drop)
+        let path = format!("{}/versions", subject_path(&version.subject));
+        self.write::<RemoteId>(Method::POST, &path, version).await.map(drop)
     }
 
     /// Checks a schema against one version, or else as a registration would.
@@ -186,7 +182,7 @@ impl RegistryClient {
         subject: &str,
         schema: &RemoteSchema,
         version: Option<VersionChoice>,
-    ) -> RegistryOutcome<CompatibilityVerdict> {
+    ) -> RegistryOutcome<RemoteVerdict> {
         let version = version.map(|version| format!("/{version}")).unwrap_or_default();
         let path =
             format!("/compatibility{}/versions{version}?verbose=true", subject_path(subject));

@@ -16,8 +16,19 @@ use ottla_sasl::limits::{ITERATIONS_MAX, ITERATIONS_MIN};
 use serde::{Deserialize, Serialize};
 use serde_yaml_ng::{Deserializer, Value};
 
+use super::schemas::{DeclaredSchemas, SchemaEntry};
+
 /// The keys whose values name something.
-const NAMES: [&str; 6] = ["name", "principal", "resourceName", "user", "clientId", "passwordFile"];
+const NAMES: [&str; 8] = [
+    "name",
+    "principal",
+    "resourceName",
+    "user",
+    "clientId",
+    "passwordFile",
+    "subject",
+    "schemaFile",
+];
 
 /// One document. A kind without a list is not managed by it.
 #[derive(Debug, Default, Deserialize, Serialize)]
@@ -31,6 +42,8 @@ pub struct Manifest {
     pub(super) acls: Option<Vec<AclEntry>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) quotas: Option<Vec<QuotaEntry>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) schemas: Option<Vec<SchemaEntry>>,
 }
 
 /// A topic.
@@ -101,14 +114,22 @@ pub struct Declared {
     pub(super) users: Option<BTreeMap<String, DeclaredUser>>,
     pub(super) acls: Option<BTreeSet<AclBinding>>,
     pub(super) quotas: Option<BTreeMap<EntityParts, BTreeMap<String, f64>>>,
+    pub(super) schemas: Option<DeclaredSchemas>,
 }
 
 impl Declared {
-    /// Adds the documents of a file. Password files are relative to its `directory`.
+    /// Whether a plan needs the schema registry.
+    pub fn needs_registry(&self, prunes: bool) -> bool {
+        self.schemas.as_ref().is_some_and(|schemas| prunes || !schemas.entries.is_empty())
+    }
+
+    /// Adds the documents of a file. Password and schema files are relative to its `directory`.
     pub fn add_text(&mut self, text: &str, directory: &Path) -> Result<(), String> {
         let mut is_empty = true;
-        for Manifest { topics, users, acls, quotas } in documents(text)? {
+        for Manifest { topics, users, acls, quotas, schemas } in documents(text)? {
             is_empty &= topics.is_none() && users.is_none() && acls.is_none() && quotas.is_none();
+            is_empty &= schemas.is_none();
+            add_all("schemas", schemas, &mut self.schemas, |all, entry| all.add(entry, directory))?;
             add_all("topics", topics, &mut self.topics, |all, entry| {
                 insert_once(all, entry.name.clone(), stored_topic(entry), Clone::clone)
             })?;
@@ -125,7 +146,8 @@ impl Declared {
         check_collisions(self.topics.iter().flat_map(BTreeMap::keys))?;
         match is_empty {
             true => {
-                Err("expected a list of topics, users, acls or quotas; see `ottla export`".into())
+                Err("expected a list of topics, users, acls, quotas or schemas; see `ottla export`"
+                    .into())
             }
             false => Ok(()),
         }

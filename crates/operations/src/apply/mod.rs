@@ -1,9 +1,10 @@
-//! Topics, users, ACLs and quotas as a file: its export, and the plan that brings a cluster to it.
+//! Topics, users, ACLs, quotas and schemas as a file: its export, and the plan that brings a cluster to it.
 
 mod manifest;
 mod migration;
 mod plan;
 mod present;
+mod schemas;
 #[cfg(test)]
 mod tests;
 
@@ -12,11 +13,13 @@ use std::collections::BTreeSet;
 use ottla_client::cluster::ClusterClient;
 use ottla_client::credentials::ClientLogin;
 use ottla_client::failure::{Failure, FailureKind};
+use ottla_client::registry::RegistryClient;
 use ottla_client::sasl::has_password;
 use ottla_model::{counted, inert_json, printable};
 use ottla_sasl::ClientCredentials;
 use plan::{ApplyPlan, PlanStep};
 use present::Present;
+use schemas::SchemaPlan;
 
 use crate::rule_flaws::warn_of_doubts;
 
@@ -42,15 +45,32 @@ pub async fn export(
     Ok(Present::read(client, None, migration).await?.into_manifest())
 }
 
+/// Adds the schemas of a registry to a manifest. A registry without any adds no list.
+pub async fn export_schemas(
+    registry: &RegistryClient,
+    manifest: &mut Manifest,
+) -> Result<(), Failure> {
+    manifest.schemas =
+        Some(schemas::export_schemas(registry).await?).filter(|entries| !entries.is_empty());
+    Ok(())
+}
+
 /// Plans the way to the declared state. With `prunes`, it deletes what is not declared.
+/// The caller passes a `registry` if [`Declared::needs_registry`].
 pub async fn checked_plan(
     client: &mut ClusterClient,
+    registry: Option<&RegistryClient>,
     declared: &Declared,
     prunes: bool,
 ) -> Result<CheckedPlan, Failure> {
     let present = Present::read(client, Some(declared), None).await?;
     let changed = changed_passwords(client, declared, &present).await?;
-    let ApplyPlan { steps, mut errors, .. } = ApplyPlan::new(declared, &present, &changed, prunes);
+    let mut plan = ApplyPlan::new(declared, &present, &changed, prunes);
+    assert_eq!(registry.is_some(), declared.needs_registry(prunes), "schemas need a registry");
+    if let Some((registry, schemas)) = registry.zip(declared.schemas.as_ref()) {
+        plan.add_schemas(Box::pin(SchemaPlan::new(registry, schemas, prunes)).await?);
+    }
+    let ApplyPlan { steps, mut errors, .. } = plan;
     errors.extend(lockout(client, &steps));
     for step in &steps {
         match step.run(client, true).await {

@@ -3,6 +3,7 @@
 //! Deletions come last, so that a failure takes nothing away before its replacement exists.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use ottla_client::acls::{create_acls, delete_acls};
 use ottla_client::cluster::ClusterClient;
@@ -18,6 +19,7 @@ use serde::Serialize;
 
 use super::manifest::{Declared, DeclaredTopic, DeclaredUser};
 use super::present::Present;
+use super::schemas::SchemaPlan;
 use crate::rule_flaws::{acl_flaw, entity_flaw};
 
 /// One change of a cluster.
@@ -44,6 +46,8 @@ pub enum PlanStep {
         configs: Vec<(String, Option<String>, Option<String>)>,
     },
     CreateAcls(Vec<AclBinding>),
+    AddSchemas(Arc<SchemaPlan>),
+    DeleteSchemas(Arc<SchemaPlan>),
     DeleteAcls(Vec<AclBinding>),
     DeleteQuotas(QuotaRow),
     DeleteUser(UserRow),
@@ -55,7 +59,7 @@ pub enum PlanStep {
 pub struct PlanLine {
     /// `create`, `update` or `delete`.
     pub action: &'static str,
-    /// `topic`, `config`, `user`, `acl` or `quota`.
+    /// `topic`, `config`, `user`, `acl`, `quota`, `schema` or `compatibility`.
     pub kind: &'static str,
     /// Its subject.
     pub name: String,
@@ -89,6 +93,21 @@ impl ApplyPlan {
         let deletions = std::mem::take(&mut plan.deletions);
         plan.steps.extend(deletions.into_iter().filter(|_| prunes));
         plan
+    }
+
+    /// Adds the changes of the registry. They follow the new ACLs, and precede the other deletions.
+    pub fn add_schemas(&mut self, mut schemas: SchemaPlan) {
+        use PlanStep::{
+            AddSchemas, DeleteAcls, DeleteQuotas, DeleteSchemas, DeleteTopic, DeleteUser,
+        };
+        self.errors.append(&mut schemas.errors);
+        let is_deletion = |step: &PlanStep| {
+            matches!(step, DeleteAcls(_) | DeleteQuotas(_) | DeleteUser(_) | DeleteTopic(_))
+        };
+        let position = self.steps.iter().position(is_deletion).unwrap_or(self.steps.len());
+        let schemas = Arc::new(schemas);
+        self.steps
+            .splice(position..position, [AddSchemas(Arc::clone(&schemas)), DeleteSchemas(schemas)]);
     }
 
     fn add_users(
@@ -266,6 +285,8 @@ impl PlanStep {
                 lines.collect()
             }
             Self::CreateAcls(acls) => of_acls("create", acls),
+            Self::AddSchemas(schemas) => schemas.addition_lines(),
+            Self::DeleteSchemas(schemas) => schemas.deletion_lines(),
             Self::DeleteAcls(acls) => of_acls("delete", acls),
             Self::DeleteQuotas(row) => of_quotas("delete", row),
             Self::DeleteUser(user) => vec![line("delete", "user", &user.name, String::new())],
@@ -307,6 +328,8 @@ impl PlanStep {
                 set_password(client, name, password, wanted, old).await
             }
             Self::CreateAcls(acls) => create_acls(client, acls).await,
+            Self::AddSchemas(schemas) => Box::pin(schemas.add()).await,
+            Self::DeleteSchemas(schemas) => Box::pin(schemas.delete()).await,
             Self::DeleteAcls(acls) => delete_acls(client, acls).await,
             Self::DeleteUser(user) => delete_user(client, user).await,
             Self::DeleteTopic(name) => delete_topic(client, name).await,

@@ -65,6 +65,7 @@ impl Present {
             users: Some(self.users.into_iter().map(user).collect()),
             acls: self.acls.map(|acls| acl_entries(&acls)),
             quotas: Some(self.quotas.into_iter().map(quota_entry).collect()),
+            schemas: None,
         }
     }
 }

@@ -1,4 +1,4 @@
-//! `ottla apply` and `ottla export`: topics, users, ACLs and quotas as a file.
+//! `ottla apply` and `ottla export`: topics, users, ACLs, quotas and schemas as a file.
 
 use std::fs::File;
 use std::io::{self, Read as _};
@@ -9,20 +9,23 @@ use clap::{Args, ValueEnum};
 use ottla_client::cluster::ClusterClient;
 use ottla_client::credentials::secrets::{STANDARD_INPUT, file_failure};
 use ottla_client::failure::Failure;
+use ottla_client::registry::AdvertisedRegistry;
 use ottla_client::topic_changes::confirm_earlier_changes;
 use ottla_config::ByteSize;
 use ottla_model::decode_text;
 use ottla_operations::apply::{
-    Declared, MigrationPhase, PlanLine, carry_out, checked_plan, export, yaml,
+    Declared, Manifest, MigrationPhase, PlanLine, carry_out, checked_plan, export, export_schemas,
+    yaml,
 };
 
 use crate::cli::args::NodeArgs;
 use crate::cli::change_report::ChangeReport;
 use crate::cli::examples::Examples;
-use crate::cli::target::NodeAddress;
+use crate::cli::target::{NodeAddress, RegistryFlag};
 use crate::cli::topic::change::connect;
 use crate::output::{
-    OutputFormat, confirm, counted, print, print_document, print_json_with, table,
+    OutputFormat, confirm, counted, print, print_document, print_error, print_json_with, printable,
+    table,
 };
 use crate::runtime::block_on;
 
@@ -41,8 +44,8 @@ pub const EXAMPLES: &[Examples] = &[
 /// The arguments of `ottla apply`.
 #[derive(Debug, Args)]
 pub struct ApplyArgs {
-    /// YAML or JSON file with the lists topics, users, acls and quotas; repeatable. `-` is standard
-    /// input.
+    /// YAML or JSON file with the lists topics, users, acls, quotas and schemas; repeatable. `-` is
+    /// standard input.
     #[arg(short, long, value_name = "FILE", required = true, alias = "filename")]
     file: Vec<PathBuf>,
     /// Delete what the files do not declare, of the kinds that they list; asks for confirmation.
@@ -56,6 +59,8 @@ pub struct ApplyArgs {
     yes: bool,
     #[command(flatten)]
     node: NodeArgs,
+    #[command(flatten)]
+    registry: RegistryFlag,
 }
 
 /// The arguments of `ottla export`.
@@ -67,8 +72,13 @@ pub struct ExportArgs {
     /// Export a Kafka cluster for a migration: topics also get the configs that they inherit from their brokers.
     #[arg(long, value_name = "PHASE")]
     migration: Option<PhaseArg>,
+    /// Leave out the schemas, as --migration does. Only `ottla schema import` keeps their ids.
+    #[arg(long)]
+    without_schemas: bool,
     #[command(flatten)]
     address: NodeAddress,
+    #[command(flatten)]
+    registry: RegistryFlag,
 }
 
 /// A phase of a migration.
@@ -98,15 +108,40 @@ fn export_formats() -> [PossibleValue; 2] {
 }
 
 /// Prints the manifest of a cluster.
-pub fn run_export(ExportArgs { output, migration, address }: &ExportArgs) -> Result<(), Failure> {
+pub fn run_export(args: &ExportArgs) -> Result<(), Failure> {
+    let ExportArgs { output, migration, address, .. } = args;
     let manifest = block_on(async {
         let mut client = ClusterClient::open(address.broker().await?).await?;
-        export(&mut client, migration.map(PhaseArg::phase)).await
+        let mut manifest = export(&mut client, migration.map(PhaseArg::phase)).await?;
+        if migration.is_none() && !args.without_schemas {
+            match Box::pin(add_schemas(args, &mut manifest)).await {
+                // Nobody has asked for the registry, whose port may be closed to this machine.
+                Err(failure) if args.registry.given().is_none() => {
+                    print_error(&printable(&format!(
+                        "warning: the schemas are not exported: {failure}"
+                    )));
+                }
+                added => added?,
+            }
+        }
+        Ok(manifest)
     })?;
     match output.eq_ignore_ascii_case("json") {
         true => print_document(&manifest),
         false => print(&yaml(&manifest)?),
     }
+}
+
+/// Adds the schemas of the registry that is named, or that a broker serves.
+async fn add_schemas(args: &ExportArgs, manifest: &mut Manifest) -> Result<(), Failure> {
+    if args.registry.is_named(&args.address)? {
+        return export_schemas(&args.registry.client(&args.address).await?, manifest).await;
+    }
+    let advertised = AdvertisedRegistry::ask(&mut args.address.broker().await?).await?;
+    if advertised.is_served() {
+        export_schemas(&advertised.connect().await?, manifest).await?;
+    }
+    Ok(())
 }
 
 /// Brings a cluster to the state that files declare.
@@ -117,7 +152,12 @@ pub fn run_apply(args: &ApplyArgs) -> Result<(), Failure> {
 
 async fn apply(args: &ApplyArgs, declared: &Declared) -> Result<(), Failure> {
     let mut client = connect(&args.node.address, args.dry_run).await?;
-    let plan = checked_plan(&mut client, declared, args.prune).await?;
+    let registry = match declared.needs_registry(args.prune) {
+        true if args.dry_run => Some(args.registry.client(&args.node.address).await?),
+        true => Some(args.registry.announced_client(&args.node.address).await?),
+        false => None,
+    };
+    let plan = checked_plan(&mut client, registry.as_ref(), declared, args.prune).await?;
     let lines: Vec<PlanLine> = plan.lines();
     let (changes, is_table) =
         (counted(lines.len(), "change"), args.node.output == OutputFormat::Table);

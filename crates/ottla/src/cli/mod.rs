@@ -26,6 +26,7 @@ mod profile;
 mod quorum;
 mod quota;
 
+mod schema;
 mod server;
 mod storage;
 mod sweep;
@@ -61,6 +62,7 @@ use ottla_client::failure::Failure;
 use profile::ProfileCommand;
 use quorum::QuorumCommand;
 use quota::QuotaCommand;
+use schema::SchemaCommand;
 use sweep::SweepCommand;
 use topic::TopicCommand;
 use txn::TxnCommand;
@@ -117,6 +119,11 @@ pub enum Subcommands {
     /// Show transactions, and abort an open one.
     #[command(subcommand)]
     Txn(TxnCommand),
+    /// Manage the subjects and schemas of the schema registry, and import another registry.
+    ///
+    /// These commands need `registry.listen` on the brokers, or --schema-registry.
+    #[command(subcommand)]
+    Schema(SchemaCommand),
     /// Manage the users that log in with a password.
     #[command(subcommand)]
     User(UserCommand),
@@ -128,12 +135,12 @@ pub enum Subcommands {
     /// Manage the quotas of users, client ids and addresses.
     #[command(subcommand)]
     Quota(QuotaCommand),
-    /// Create and update topics, users, ACLs and quotas from files.
+    /// Create and update topics, users, ACLs, quotas and schemas from files.
     ///
     /// The command validates and prints its plan before the first change. A second run changes
     /// nothing, and only --prune deletes.
     Apply(ApplyArgs),
-    /// Print all topics, users, ACLs and quotas in the format of `ottla apply`.
+    /// Print all topics, users, ACLs, quotas and schemas in the format of `ottla apply`.
     ///
     /// Passwords cannot be exported.
     Export(ExportArgs),
@@ -232,6 +239,7 @@ fn all_examples() -> Vec<Examples> {
         topic::EXAMPLES,
         group::EXAMPLES,
         txn::EXAMPLES,
+        schema::EXAMPLES,
         user::EXAMPLES,
         acl::EXAMPLES,
         quota::EXAMPLES,
@@ -281,6 +289,7 @@ pub fn run(subcommand: Subcommands) -> Result<(), Failure> {
         Subcommands::Topic(command) => topic::run_topic(&command),
         Subcommands::Group(command) => group::run_group(&command),
         Subcommands::Txn(command) => txn::run_txn(&command),
+        Subcommands::Schema(command) => schema::run_schema(&command),
         Subcommands::User(command) => user::run_user(&command),
         Subcommands::Acl(command) => acl::run_acl(&command),
         Subcommands::Quota(command) => quota::run_quota(&command),
