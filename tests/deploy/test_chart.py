@@ -178,6 +178,12 @@ def test_settings_and_declarations_keep_their_values():
     assert [list(json.loads(text)) for text in files.values()] == [["topics", "users"], ["acls", "quotas"]]
 
 
+def test_declared_schemas_reach_the_hook():
+    schemas = [{"subject": "orders-value", "compatibility": "FULL", "schema": '["null", "long"]'}]
+    resources = render(*CASES["aws-values"], "--set=schemaRegistry.enabled=true", f"--set-json=schemas={json.dumps(schemas)}")
+    assert json.loads(named(resources, "ConfigMap", "prod-ottla-setup")["data"]["kept.json"])["schemas"] == schemas
+
+
 @pytest.mark.parametrize(
     "values, error",
     [
@@ -213,6 +219,7 @@ def test_settings_and_declarations_keep_their_values():
         ("external.type=NodePort,auth.enabled=true", "external.domain"),
         ("users[0].name=alice", "users need a login"),
         ("auth.enabled=true,users[0].name=alice,users[0].password=secret", "password"),
+        ("schemas[0].subject=a,schemas[0].schema=b", "schemas need the registry"),
         ("prune={topics}", "would delete all records"),
     ],
 )

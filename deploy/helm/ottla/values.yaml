@@ -210,7 +210,7 @@ restApi:
   # Serve the [REST API](../rest.md) from every broker, as the Service `RELEASE-rest` on port 8082.
   enabled: false
 
-# Topics, in the format of `ottla apply`. A hook applies these four lists after each install and upgrade.
+# Topics, in the format of `ottla apply`. A hook applies these five lists after each install and upgrade.
 # @schema {"items": {"$ref": "#/definitions/topic"}}
 topics: []
 # Users. Each has a `passwordSecret` in place of a `passwordFile`. Needs `auth.enabled`.
@@ -222,8 +222,11 @@ acls: []
 # Quotas.
 # @schema {"items": {"$ref": "#/definitions/quota"}}
 quotas: []
+# Schemas. Each has its text in `schema`. Needs `schemaRegistry.enabled`.
+# @schema {"items": {"$ref": "#/definitions/schema"}}
+schemas: []
 # The lists that are complete: the hook deletes all else of their kinds. **With `topics`, that includes the records.**
-# @schema {"uniqueItems": true, "items": {"enum": ["topics", "users", "acls", "quotas"]}}
+# @schema {"uniqueItems": true, "items": {"enum": ["topics", "users", "acls", "quotas", "schemas"]}}
 prune: []
 
 restore:

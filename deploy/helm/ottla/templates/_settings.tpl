@@ -109,7 +109,7 @@ A change of it restarts no controller.
 {{- $users = append $users (merge $file (omit $user "passwordSecret")) -}}
 {{- end -}}
 {{- $manifest := dict -}}
-{{- range $kind, $entries := dict "topics" $values.topics "users" $users "acls" $values.acls "quotas" $values.quotas -}}
+{{- range $kind, $entries := dict "topics" $values.topics "users" $users "acls" $values.acls "quotas" $values.quotas "schemas" ($values.schemas | default list) -}}
 {{- $isPruned := has $kind $values.prune -}}
 {{- if and (eq $isPruned (last $)) (or $entries $isPruned) }}{{ $_ := set $manifest $kind $entries }}{{ end -}}
 {{- end -}}

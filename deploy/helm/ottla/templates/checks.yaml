@@ -35,6 +35,9 @@
 {{- if and $values.acls (not (and $values.auth.enabled $values.auth.authorization)) }}
 {{- fail "acls need authorization: set auth.enabled=true and auth.authorization=true" }}
 {{- end }}
+{{- if and (or $values.schemas (has "schemas" $values.prune)) (not ($values.schemaRegistry).enabled) }}
+{{- fail "schemas need the registry: set schemaRegistry.enabled=true" }}
+{{- end }}
 {{- range $values.users }}
 {{- if eq .name $values.auth.bootstrapUser }}
 {{- fail (printf "users has %q, which is auth.bootstrapUser: set its password with auth.existingSecret" .name) }}
