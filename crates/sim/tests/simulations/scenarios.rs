@@ -91,3 +91,8 @@ fn time_catches_up_after_a_stop_and_ignores_one_wrong_clock() {
 fn a_stored_job_moves_after_a_hang_and_a_kill_and_its_old_workers_are_fenced() {
     assert_rules_hold(Subject::Jobs);
 }
+
+#[test]
+fn no_schema_id_is_given_twice_or_lost() {
+    assert_rules_hold(Subject::Schemas);
+}

@@ -26,6 +26,7 @@ mod outages;
 mod restores;
 mod rights;
 mod rule_defect;
+mod schemas;
 mod share;
 mod steps;
 mod stores;
@@ -89,6 +90,8 @@ pub enum Subject {
     Clocks,
     /// Stored jobs.
     Jobs,
+    /// The ids of schemas.
+    Schemas,
 }
 
 struct Scenario {
@@ -100,7 +103,7 @@ struct Scenario {
 }
 
 impl Subject {
-    const ALL: [Self; 18] = [
+    const ALL: [Self; 19] = [
         Self::Copies,
         Self::Restores,
         Self::HalfBroken,
@@ -119,6 +122,7 @@ impl Subject {
         Self::Stores,
         Self::Clocks,
         Self::Jobs,
+        Self::Schemas,
     ];
 
     fn scenarios(self) -> &'static [Scenario] {
@@ -141,6 +145,7 @@ impl Subject {
             Self::Stores => stores::SCENARIOS,
             Self::Clocks => clocks::SCENARIOS,
             Self::Jobs => jobs::SCENARIOS,
+            Self::Schemas => schemas::SCENARIOS,
         }
     }
 }

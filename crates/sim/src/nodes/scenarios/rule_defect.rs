@@ -12,9 +12,12 @@ use async_trait::async_trait;
 use ottla_control_api::view::{Change, WatchEvent};
 use ottla_control_api::watch::{InterestChange, Watch, WatchStart};
 use ottla_control_api::{
-    AppliedCommand, CallError, CallFuture, ControlPlane, ObjectStanding, Query, QueryResult,
+    AppliedCommand, CallError, CallFuture, ControlPlane, DocumentPage, ObjectStanding, Query,
+    QueryResult,
 };
-use ottla_format::command::{CommandBody, CommandReply, ObjectOutcome, SecurityChange};
+use ottla_format::command::{
+    CommandBody, CommandReply, DocumentChange, ObjectOutcome, SecurityChange,
+};
 use ottla_model::{AppliedIndex, Offset};
 use tokio::time::timeout;
 
@@ -149,6 +152,10 @@ pub enum RuleDefect {
     DowntimeNotConfirmed,
     /// A leader takes its own clock for the store's.
     OwnClockTrusted,
+    /// Documents are written although those that were read have changed.
+    ConditionsIgnored,
+    /// The registry does not hear that the end of the log was given up.
+    LossesNotShown,
     /// A rule of share groups is missing.
     Share(ShareDefect),
 }
@@ -201,6 +208,11 @@ fn with_doubled_batch(found: QueryResult) -> QueryResult {
     QueryResult::InlineExtents(page)
 }
 
+fn without_losses(found: QueryResult) -> QueryResult {
+    let QueryResult::Documents(page) = found else { return found };
+    QueryResult::Documents(DocumentPage { losses: 0, ..page })
+}
+
 /// Empties the offsets topic.
 fn without_records(found: QueryResult) -> QueryResult {
     let QueryResult::OffsetsTopic(mut page) = found else { return found };
@@ -235,6 +247,10 @@ impl ControlPlane for BrokenRule {
                 let applied = self.inner.propose(command);
                 let reply = CommandReply::ObjectOutcomes(vec![ObjectOutcome::Abandoned]);
                 Box::pin(async move { Ok(AppliedCommand { reply, ..applied.await? }) })
+            }
+            (RuleDefect::ConditionsIgnored, CommandBody::ChangeDocuments(change)) => {
+                let change = DocumentChange { conditions: Vec::new(), ..change.clone() };
+                self.inner.propose(CommandBody::ChangeDocuments(change))
             }
             (RuleDefect::EpochNotCarried, _) => self.inner.propose(command.open().1),
             (RuleDefect::Share(defect), _) => defect.propose(&*self.inner, command),
@@ -293,6 +309,9 @@ impl ControlPlane for BrokenRule {
             (RuleDefect::ClaimsReleasedEarly, Query::AssignMerge(mut request)) => {
                 request.unfinished = 0;
                 self.inner.query(Query::AssignMerge(request)).await
+            }
+            (RuleDefect::LossesNotShown, query) => {
+                self.inner.query(query).await.map(without_losses)
             }
             (RuleDefect::DirtyKeysSkipped, query) => {
                 self.inner.query(query).await.map(merges::without_dirty_keys)
