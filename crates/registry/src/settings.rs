@@ -124,6 +124,9 @@ pub struct SubjectConfig {
     /// Whether all schemas are normalized.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub normalize: Option<bool>,
+    /// Whether a new schema must pass the strict checks, such as of Avro's defaults. True if it is not set.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub validate_new_schemas: Option<bool>,
     /// Stored for clients.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub validate_fields: Option<bool>,
@@ -156,6 +159,7 @@ impl SubjectConfig {
         Self {
             alias: self.alias.or(base.alias),
             normalize: self.normalize.or(base.normalize),
+            validate_new_schemas: self.validate_new_schemas.or(base.validate_new_schemas),
             validate_fields: self.validate_fields.or(base.validate_fields),
             validate_rules: self.validate_rules.or(base.validate_rules),
             compatibility_level: self.compatibility_level.or(base.compatibility_level),

@@ -100,6 +100,9 @@ async fn a_deletion_has_two_steps_and_respects_references(registry: &ApiClient) 
     let registered = register(registry, "whole", &whole).await?;
     ensure!(registered["references"][0]["version"] == 1, "{registered}");
     expect(registry, "/subjects/part/versions/1/referencedby", json!([registered["id"]])).await?;
+    let resolved =
+        registry.get("/subjects/whole/versions/1/schema?format=resolved").await?.json(200)?;
+    ensure!(resolved["fields"][0]["type"]["size"] == 1, "{resolved}");
     registry.delete("/subjects/part").await?.error(42206)?;
     registry.delete("/subjects/whole?permanent=true").await?.error(40405)?;
     registry.delete("/subjects/whole/versions/1?permanent=true").await?.error(40407)?;
@@ -186,6 +189,10 @@ async fn annotations_are_merged_and_inherited(registry: &ApiClient) -> Result<()
     let bare =
         registry.post("/subjects/contract", &json!({"schema": "\"int\""})).await?.json(200)?;
     ensure!(bare["version"] == 1, "{bare}");
+    let flawed = record(json!([{"name": "n", "type": "int", "default": "none"}]));
+    refuse(registry, "flawed", &flawed, 42201).await?;
+    registry.put("/config/flawed", &json!({"validateNewSchemas": false})).await?.json(200)?;
+    register(registry, "flawed", &flawed).await?;
     registry.put("/config/nickname", &json!({"alias": "contract"})).await?.json(200)?;
     expect(registry, "/subjects/nickname/versions", json!([1, 2, 3])).await
 }

@@ -49,7 +49,7 @@ impl RegistryCall<'_> {
         let config = transaction.settings(&subject).await?.config;
         let options = LookUpOptions { normalize: options.normalize, visibility: Visibility::Live };
         let mut candidate = self.candidate(&mut transaction, &subject, &schema, options).await?;
-        candidate.parsed.check_strictly()?;
+        candidate.check_strictly(&config)?;
         self.annotate(&mut transaction, &mut candidate, &schema, versions.last(), &config).await?;
         let mut check = self.compatibility_check();
         self.incompatibilities(&mut transaction, &mut check, &candidate, &versions, &config).await

@@ -13,6 +13,7 @@ use crate::content::{SchemaContent, SchemaMetadata, json_of};
 use crate::error::{RegistryError, RegistryErrorKind, RegistryResult};
 use crate::limits::{ANNOTATION_BYTES_MAX, RESPELLED_VERSIONS_MAX};
 use crate::rule_set::RuleSet;
+use crate::settings::SubjectConfig;
 use crate::store::RegistryTransaction;
 use crate::store::values::{SchemaPlace, StoredSchema, StoredVersion};
 use crate::subject::SubjectName;
@@ -35,6 +36,15 @@ pub(super) struct SchemaCandidate {
     is_bare: bool,
     /// Whether a version with the same normalized text counts as equal.
     pub ignores_spelling: bool,
+}
+
+impl SchemaCandidate {
+    pub fn check_strictly(&self, config: &SubjectConfig) -> RegistryResult<()> {
+        match config.validate_new_schemas {
+            Some(false) => Ok(()),
+            _ => Ok(self.parsed.check_strictly()?),
+        }
+    }
 }
 
 impl RegistryCall<'_> {

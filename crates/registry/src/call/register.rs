@@ -99,7 +99,7 @@ impl RegistryCall<'_> {
 
         check_mode(settings.mode, subject, &schema)?;
         let number = next_version(subject, &versions, &schema)?;
-        candidate.parsed.check_strictly()?;
+        candidate.check_strictly(&settings.config)?;
         let reasons =
             self.incompatibilities(transaction, check, &candidate, &live, &settings.config).await?;
         if !reasons.is_empty() {

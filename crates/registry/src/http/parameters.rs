@@ -1,12 +1,12 @@
 //! The parameters that many routes share, and their descriptions.
 
 use ottla_http_server::{HttpRequest, HttpResult, HttpRoute};
+use ottla_schemas::{Schema, SchemaFormat, SchemaKey};
 use serde_json::json;
 
 use crate::subject::{SubjectName, SubjectPrefix};
 use crate::version::{SubjectVersion, VersionSelector, Visibility};
-use crate::{RegistryCall, SchemaContent};
-use ottla_schemas::{SchemaFormat, SchemaKey};
+use crate::{FoundSchema, Registry};
 
 /// The context of the path's prefix, or the default one.
 pub(super) fn context(request: &HttpRequest) -> HttpResult<SubjectName> {
@@ -66,22 +66,40 @@ impl ListWindow {
     }
 }
 
-/// Whether the request asks for the descriptor of a Protobuf schema.
-pub(super) fn wants_descriptor(request: &HttpRequest, content: &SchemaContent) -> bool {
-    content.format == SchemaFormat::Protobuf
-        && request.query_value("format").as_deref() == Some("serialized")
+/// Writes a schema in another form than the stored one.
+type SchemaRendering = fn(&Schema) -> Option<String>;
+
+/// The form that the parameter `format` asks for, if the schema has it.
+fn rendering(request: &HttpRequest, format: SchemaFormat) -> Option<SchemaRendering> {
+    match (format, request.query_value("format")?.as_str()) {
+        (SchemaFormat::Protobuf, "serialized") => Some(Schema::serialized),
+        (SchemaFormat::Avro, "resolved") => Some(Schema::resolved_text),
+        _ => None,
+    }
 }
 
-/// A version in the format that the request asks for.
+/// The text in the form that the request asks for; `None` for the stored one.
+pub(super) async fn formatted_text(
+    registry: &Registry,
+    request: &HttpRequest,
+    found: &FoundSchema,
+) -> HttpResult<Option<String>> {
+    let Some(render) = rendering(request, found.schema.format) else { return Ok(None) };
+    let schema = registry.call(request.caller()).parsed(found).await?;
+    Ok(registry.service().work_for(request.caller(), move || render(&schema)).await)
+}
+
+/// A version in the form that the request asks for.
 pub(super) async fn formatted(
-    call: &RegistryCall<'_>,
+    registry: &Registry,
     request: &HttpRequest,
     mut version: SubjectVersion,
 ) -> HttpResult<SubjectVersion> {
-    if wants_descriptor(request, &version.schema) {
+    if rendering(request, version.schema.format).is_some() {
+        let call = registry.call(request.caller());
         let found = call.by_key(SchemaKey::Id(version.id), Some(&version.subject)).await?;
-        version.schema.text =
-            call.parsed(&found).await?.serialized().unwrap_or(version.schema.text);
+        let text = formatted_text(registry, request, &found).await?;
+        version.schema.text = text.unwrap_or(version.schema.text);
     }
     Ok(version)
 }
@@ -121,7 +139,7 @@ impl SharedParameters for HttpRoute {
     fn with_format(self) -> Self {
         self.query_parameter::<String>(
             "format",
-            "With serialized, a Protobuf schema is a descriptor in base64.",
+            "serialized: a Protobuf descriptor in base64. resolved: Avro with its references inside.",
         )
     }
 

@@ -137,18 +137,6 @@ async fn find(
     Ok(call.by_key(key, Some(hint)).await?)
 }
 
-/// The descriptor, if the request asks for one.
-async fn descriptor(
-    call: &RegistryCall<'_>,
-    request: &HttpRequest,
-    found: &FoundSchema,
-) -> HttpResult<Option<String>> {
-    if !parameters::wants_descriptor(request, &found.schema) {
-        return Ok(None);
-    }
-    Ok(call.parsed(found).await?.serialized())
-}
-
 async fn schema(registry: Registry, request: HttpRequest) -> HttpResult<HttpResponse> {
     let call = registry.call(request.caller());
     let hint = parameters::subject_hint(&request)?;
@@ -162,7 +150,7 @@ async fn schema(registry: Registry, request: HttpRequest) -> HttpResult<HttpResp
     };
     let SchemaUse { subject, version, ts, is_deleted } = used;
     let origin = SchemaOrigin { subject, version: *version, ts: *ts, deleted: *is_deleted, max_id };
-    let content = match descriptor(&call, &request, &found).await? {
+    let content = match parameters::formatted_text(&registry, &request, &found).await? {
         Some(text) => StoredSchema {
             guid: found.guid,
             content: SchemaContent { text, ..found.schema.clone() },
@@ -182,8 +170,8 @@ async fn schema(registry: Registry, request: HttpRequest) -> HttpResult<HttpResp
 async fn schema_text(registry: Registry, request: HttpRequest) -> HttpResult<HttpResponse> {
     let call = registry.call(request.caller());
     let found = find(&call, &request, &parameters::subject_hint(&request)?).await?;
-    let descriptor = descriptor(&call, &request, &found).await?;
-    Ok(request.respond(StatusCode::OK, descriptor.unwrap_or_else(|| found.schema.text.clone())))
+    let text = parameters::formatted_text(&registry, &request, &found).await?;
+    Ok(request.respond(StatusCode::OK, text.unwrap_or_else(|| found.schema.text.clone())))
 }
 
 async fn uses(registry: &Registry, request: &HttpRequest) -> HttpResult<Vec<SchemaUse>> {

@@ -158,7 +158,7 @@ async fn read_version(registry: &Registry, request: &HttpRequest) -> HttpResult<
     let version = call
         .version(&subject, parameters::version(request)?, parameters::visibility(request))
         .await?;
-    parameters::formatted(&call, request, version).await
+    parameters::formatted(registry, request, version).await
 }
 
 async fn version(registry: Registry, request: HttpRequest) -> HttpResult<HttpResponse> {
@@ -184,7 +184,7 @@ async fn by_metadata(registry: Registry, request: HttpRequest) -> HttpResult<Htt
     let version = call
         .version_with_properties(&subject, &properties, parameters::visibility(&request))
         .await?;
-    Ok(request.json(&parameters::formatted(&call, &request, version).await?))
+    Ok(request.json(&parameters::formatted(&registry, &request, version).await?))
 }
 
 async fn register(registry: Registry, mut request: HttpRequest) -> HttpResult<HttpResponse> {
@@ -192,7 +192,7 @@ async fn register(registry: Registry, mut request: HttpRequest) -> HttpResult<Ht
     let call = registry.call(request.caller());
     let options = RegisterOptions { normalize: request.flag("normalize") };
     let version = call.register(&parameters::subject(&request)?, schema, options).await?;
-    Ok(request.json(&parameters::formatted(&call, &request, version).await?))
+    Ok(request.json(&parameters::formatted(&registry, &request, version).await?))
 }
 
 async fn look_up(registry: Registry, mut request: HttpRequest) -> HttpResult<HttpResponse> {
@@ -203,7 +203,7 @@ async fn look_up(registry: Registry, mut request: HttpRequest) -> HttpResult<Htt
         visibility: parameters::visibility(&request),
     };
     let version = call.look_up(&parameters::subject(&request)?, schema, options).await?;
-    Ok(request.json(&parameters::formatted(&call, &request, version).await?))
+    Ok(request.json(&parameters::formatted(&registry, &request, version).await?))
 }
 
 async fn check(registry: Registry, mut request: HttpRequest) -> HttpResult<HttpResponse> {
