@@ -8,6 +8,7 @@ pub mod codecs;
 pub mod delayed;
 pub mod edge;
 pub mod groups;
+pub mod http;
 pub mod latency;
 pub mod life;
 pub mod markers;
