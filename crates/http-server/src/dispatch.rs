@@ -18,7 +18,7 @@ use crate::caller::HttpCaller;
 use crate::credentials::HttpPeer;
 use crate::error::{HttpError, HttpResponse, HttpResult};
 use crate::gate::{GateRequest, HttpGate};
-use crate::limits::QUOTA_WAIT_MAX;
+use crate::limits::{QUOTA_WAIT_MAX, REQUEST_QUOTA_WAIT_MAX};
 use crate::media;
 use crate::memory::HttpMemory;
 use crate::request::HttpRequest;
@@ -168,11 +168,16 @@ impl HttpConnection {
     }
 
     async fn until_quota_allows(&self, caller: &Caller, wanted: QuotaUse) -> HttpResult<()> {
-        match self.port.service.quota_pause(caller, wanted) {
-            pause if pause > QUOTA_WAIT_MAX => return Err(HttpError::throttled(pause)),
-            pause if pause.is_zero() => {}
-            pause => delay(pause).await,
+        let service = &self.port.service;
+        let pause = service.quota_pause(caller, wanted);
+        if pause.is_zero() {
+            return Ok(());
         }
+        let of_requests = service.quota_pause(caller, QuotaUse::Request);
+        if pause > QUOTA_WAIT_MAX || of_requests > REQUEST_QUOTA_WAIT_MAX {
+            return Err(HttpError::throttled(pause));
+        }
+        delay(pause).await;
         Ok(())
     }
 

@@ -52,6 +52,10 @@ pub const MEMORY_WAIT_MAX: Duration = Duration::from_secs(30);
 /// The longest wait of a request for its user's quotas. One that would wait longer is refused with 429.
 pub const QUOTA_WAIT_MAX: Duration = Duration::from_secs(2);
 
+/// The same for `request_percentage`, whose pause is at most a second whatever the debt. Parallel requests would all
+/// wait that second, and then run.
+pub const REQUEST_QUOTA_WAIT_MAX: Duration = Duration::from_millis(900);
+
 /// The interval at which connections are checked for timeouts and for ended logins.
 pub const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
