@@ -31,10 +31,13 @@ pub struct RecordInJson {
     partition: i32,
     offset: i64,
     /// In milliseconds since 1970. A consumer instance has it on request.
+    #[schemars(skip_serializing_if = "Option::is_none")]
     timestamp: Option<i64>,
     /// A consumer instance has them on request.
+    #[schemars(skip_serializing_if = "Option::is_none")]
     headers: Option<Vec<HeaderInJson>>,
     /// The reason why the record has no key, value and headers here.
+    #[schemars(skip_serializing_if = "Option::is_none")]
     error: Option<String>,
 }
 
