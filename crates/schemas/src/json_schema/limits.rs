@@ -15,7 +15,7 @@ pub const PATTERN_BYTES_MAX: usize = 32 << 10;
 
 /// The sizes within which a pattern is compiled, tried in order. The first that suffices is its
 /// price. A counted repetition of a Unicode class, such as `\p{L}{1,255}`, needs the last.
-pub const AUTOMATON_SIZES_BYTES: [usize; 4] = [16 << 10, 128 << 10, 1 << 20, 16 << 20];
+pub const AUTOMATON_SIZES_BYTES: [usize; 5] = [16 << 10, 128 << 10, 1 << 20, 4 << 20, 16 << 20];
 
 /// The bytes of an automaton that are compiled in one step.
 pub const AUTOMATON_BYTES_PER_STEP: usize = 8;

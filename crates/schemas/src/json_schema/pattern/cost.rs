@@ -13,6 +13,8 @@ pub struct PatternCost {
     pub backtracks: bool,
     /// Whether a part that needs backtracking can begin at many offsets.
     restarts: bool,
+    /// Whether a part can read the rest of the text without a backtrack.
+    scans: bool,
     /// Whether the offset in the text varies at the part that is being measured.
     is_offset_variable: bool,
 }
@@ -26,7 +28,11 @@ impl PatternCost {
 
     /// The bytes that one backtrack may read again, in a text of `bytes`.
     pub fn rescanned_bytes(&self, bytes: u64) -> u64 {
-        if self.restarts { bytes } else { 0 }
+        match (self.restarts, self.scans) {
+            (false, _) => 0,
+            (true, false) => bytes.min(self.width),
+            (true, true) => bytes,
+        }
     }
 
     /// Returns the width of `part`. The parser has bounded the depth.
@@ -49,6 +55,8 @@ impl PatternCost {
                     **child,
                     Expr::Any { .. } | Expr::Delegate { .. } | Expr::Literal { .. }
                 );
+                let is_assertion = |part: &Expr| matches!(part, Expr::LookAround(..));
+                self.scans |= *hi == usize::MAX && !child.has_descendant_or_self(is_assertion);
                 // From a fixed offset, only one copy of a character is active at a time.
                 if is_character && !self.is_offset_variable {
                     self.is_offset_variable = lo != hi;
@@ -64,6 +72,7 @@ impl PatternCost {
                 let was_variable = self.is_offset_variable;
                 self.backtracks = true;
                 self.restarts |= was_variable;
+                self.scans |= !matches!(other, Expr::LookAround(..));
                 let width = self.measure_all(other.children_iter());
                 self.is_offset_variable = was_variable || !matches!(other, Expr::LookAround(..));
                 width.max(1)

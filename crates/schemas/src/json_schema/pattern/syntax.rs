@@ -3,6 +3,12 @@
 const DIGITS: &str = "0-9";
 const WORD_CHARACTERS: &str = "0-9A-Za-z_";
 
+/// The escapes that stand for a class, so that a hyphen beside them is no range.
+const CLASS_ESCAPES: [&str; 6] = ["\\d", "\\D", "\\w", "\\W", "\\s", "\\S"];
+
+/// Java's classes that are no Unicode property. Schemas from other registries have them.
+const POSIX_CLASSES: [&str; 5] = ["Alnum", "Blank", "Graph", "Print", "XDigit"];
+
 /// The same pattern for `regex`: `\d` and `\w` are ASCII, and some operators there are plain text.
 pub fn translate(pattern: &str) -> String {
     let mut translated = String::with_capacity(pattern.len());
@@ -17,6 +23,9 @@ pub fn translate(pattern: &str) -> String {
             }
             '[' | '&' | '~' if is_in_class => translated.extend(['\\', character]),
             '-' if is_in_class && translated.ends_with('-') => translated.push_str("\\-"),
+            '-' if is_in_class && CLASS_ESCAPES.iter().any(|escape| rest.starts_with(escape)) => {
+                translated.push_str("\\-")
+            }
             '[' | ']' => {
                 is_in_class = character == '[';
                 translated.push(character);
@@ -54,6 +63,7 @@ fn translate_escape(rest: &mut &str, is_in_class: bool, translated: &mut String)
         }
         's' | 'S' if is_in_class && rest.starts_with('-') => format!("\\{letter}\\"),
         'b' if is_in_class => "\\x08".to_owned(),
+        'p' => take_posix_class(rest).unwrap_or("\\p".to_owned()),
         '0' => "\\x00".to_owned(),
         'c' if rest.starts_with(|next: char| next.is_ascii_alphabetic()) => {
             format!("\\x{:02x}", take_character(rest).map_or(0, u32::from) % 32)
@@ -65,10 +75,19 @@ fn translate_escape(rest: &mut &str, is_in_class: bool, translated: &mut String)
     };
     translated.push_str(&text);
     let is_hyphen_escaped = text.ends_with('\\') && letter != '\\';
-    let has_braces = matches!(letter, 'p' | 'P' | 'u' | 'x') && rest.starts_with('{');
+    let has_braces =
+        matches!(text.as_str(), "\\p" | "\\P" | "\\u" | "\\x") && rest.starts_with('{');
     if is_hyphen_escaped || has_braces {
         translated.extend(take_character(rest));
     }
+}
+
+/// The class of `{XDigit}`.
+fn take_posix_class(rest: &mut &str) -> Option<String> {
+    let inside = rest.strip_prefix('{')?;
+    let name = POSIX_CLASSES.into_iter().find(|name| inside.starts_with(name))?;
+    *rest = inside[name.len()..].strip_prefix('}')?;
+    Some(format!("[[:{}:]]", name.to_ascii_lowercase()))
 }
 
 /// The character of `D83D\uDE00`.

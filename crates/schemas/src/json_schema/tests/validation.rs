@@ -34,6 +34,7 @@ fn strings_follow_ecmascript() {
     check(
         r"{'minLength':2,'maxLength':2} | '😀😀' 'ab' 5 | '😀' 'abc'
           {'pattern':'^\\d+\\w$'} | '12a' | '١٢a' '1é' '12a\n'
+          {'pattern':'^[+-\\d]\\p{XDigit}{2}$'} | '-aF' '100' | ',aF' '-ag'
           {'pattern':'b{'} | 'ab{c' | 'b'
           {'pattern':'^[\\w-.[&]+\\/\\<$'} | 'a-.[&/<' | ',/<'
           {'pattern':'^[\\s-a+--]\\cJ[^]$'} | '-\n\n' ',\nx' | 'b\nx'
@@ -114,7 +115,7 @@ fn large_values_of_plain_schemas_stay_within_the_budget() {
         Ok(())
     );
     let letters = format!("'{}'", "a".repeat(5_000));
-    for pattern in ["^[a-z]{0,5000}$", r"^(?!\\s*$).+", "^([a-z]{4})*$"] {
+    for pattern in ["^[a-z]{0,5000}$", r"^(?!\\s*$).+", "^([a-z]{4})*$", "^((?!ab).)*$"] {
         assert_eq!(
             validate(&schema(&format!("{{'pattern':'{pattern}'}}")), &letters),
             Ok(()),
