@@ -27,7 +27,7 @@ use tokio::time::Instant;
 
 use self::limits::{PARSED_BYTES_MAX, REMEMBERED_TOPICS_MAX, SUBJECTS_TRUST_TIME};
 use self::permit::{Freshness, PermitLookUp, SchemaClaim, SchemaPermit, TopicSubjects};
-use self::records::{BatchVerdicts, RecordScan};
+use self::records::{BatchVerdicts, ValidationScan};
 use crate::call::{Registry, RegistryCall};
 use crate::error::{RegistryError, RegistryResult};
 
@@ -78,7 +78,8 @@ impl RegistryValidator {
         let call = self.registry.call(caller).granted();
         let topic = &batches.topic;
         let subjects = self.subjects_of(&call, topic, freshness).await.map_err(not_stored)?;
-        let scan = RecordScan { batches: Arc::clone(batches), checks_keys: subjects.key.is_some() };
+        let scan =
+            ValidationScan { batches: Arc::clone(batches), checks_keys: subjects.key.is_some() };
         let service = self.registry.service();
         let first_pass = scan.clone();
         let claims = service.work_for(caller, move || first_pass.claims()).await?;

@@ -17,7 +17,7 @@ use super::permit::{RecordSide, SchemaClaim, SchemaPermit};
 
 /// The batches of a topic, and the parts of their records that are checked.
 #[derive(Clone)]
-pub struct RecordScan {
+pub struct ValidationScan {
     pub batches: Arc<TopicBatches>,
     pub checks_keys: bool,
 }
@@ -49,7 +49,7 @@ struct RecordFault {
     may_be_stale: bool,
 }
 
-impl RecordScan {
+impl ValidationScan {
     /// Collects the schemas that the records name.
     pub fn claims(&self) -> Result<SchemaClaims, ServiceError> {
         let mut claims = SchemaClaims { named: BTreeSet::new(), is_complete: true };
