@@ -83,7 +83,7 @@ struct ShownBytes {
 }
 
 /// The fetched records of a partition, and the progress of a page in them.
-pub(super) struct FetchedPartition {
+pub(super) struct ScannedPartition {
     pub index: i32,
     /// The offset of the first record that the page has not seen.
     pub next: i64,
@@ -147,7 +147,7 @@ impl RecordScan {
     }
 
     /// Adds the next records of a partition, up to its share.
-    pub fn add(&mut self, partition: &mut FetchedPartition) {
+    pub fn add(&mut self, partition: &mut ScannedPartition) {
         let aborted = partition.records.aborted.iter().map(|(id, first)| (id.0, first.0));
         let mut aborted = AbortedProducers::new(aborted.collect());
         let batches = partition.records.pieces.concat();
@@ -186,7 +186,7 @@ impl RecordScan {
     /// Returns the offset of the first record that does not fit, or that waits for a schema.
     fn add_batch(
         &mut self,
-        partition: &mut FetchedPartition,
+        partition: &mut ScannedPartition,
         batch: &PlainBatch,
     ) -> Result<Option<i64>, String> {
         let mut records = batch.records_within(HEADERS_MAX);

@@ -18,7 +18,7 @@ use tokio::time::Instant;
 
 use super::list::UpTo;
 use super::position::{SeekKind, seek};
-use super::record_page::{FetchedPartition, RecordPage, RecordScan};
+use super::record_page::{RecordPage, RecordScan, ScannedPartition};
 use super::{ApiCall, ApiError, ApiResult};
 
 /// The partitions of a cursor, which has to fit into a URL.
@@ -96,7 +96,7 @@ pub(super) async fn read_records(call: &ApiCall, query: RecordsQuery) -> ApiResu
         let partitions = wanted
             .into_iter()
             .zip(fetched)
-            .map(|((index, next), records)| FetchedPartition { index, next, records, share });
+            .map(|((index, next), records)| ScannedPartition { index, next, records, share });
         let mut work = ScanWork { scan, partitions: partitions.collect() };
         work = work.run(call, &query.topic).await?;
         scan = work.scan;
@@ -114,7 +114,7 @@ pub(super) async fn read_records(call: &ApiCall, query: RecordsQuery) -> ApiResu
 /// A page, and the result of one fetch for it.
 struct ScanWork {
     scan: RecordScan,
-    partitions: Vec<FetchedPartition>,
+    partitions: Vec<ScannedPartition>,
 }
 
 impl ScanWork {

@@ -16,7 +16,7 @@ use crate::protobuf::types::{ProtoField, ProtoMapEntry, ProtoMessage, ProtoTypes
 use crate::protobuf::wire::{self, WireEncoding, WireEntry};
 
 type Serialized = Result<Vec<u8>, FieldFault>;
-type Appended = Result<(), FieldFault>;
+type FieldWritten = Result<(), FieldFault>;
 
 pub(super) struct ProtoEncoder<'a> {
     pub types: &'a ProtoTypes,
@@ -89,7 +89,7 @@ impl ProtoEncoder<'_> {
         Ok(bytes)
     }
 
-    fn field(&mut self, field: &ProtoField, value: &JsonValue, out: &mut Vec<u8>) -> Appended {
+    fn field(&mut self, field: &ProtoField, value: &JsonValue, out: &mut Vec<u8>) -> FieldWritten {
         if let Some(map) = self.types.map_entry_of(field) {
             for (key, value) in object_of(value)?.iter() {
                 let entry = self.map_entry(&map, key, value).map_err(|fault| fault.in_item(key))?;
@@ -132,7 +132,7 @@ impl ProtoEncoder<'_> {
         field: &ProtoField,
         value: &JsonValue,
         write: impl FnOnce(WireEntry<'_>),
-    ) -> Appended {
+    ) -> FieldWritten {
         let encoding = field.kind.encoding();
         let mismatch = || expected(&format!("a value of {}", self.types.type_name(field)), value);
         if field.kind.is_packable() {
