@@ -91,6 +91,7 @@ pub const EXAMPLES: &[Examples] = &[
         &[
             "ottla topic create greetings --if-not-exists && echo hello | ottla topic produce greetings",
             "ottla topic produce orders --key-separator : < orders.txt",
+            r#"echo '{"id": 1}' | ottla topic produce orders --encode"#,
         ],
     ),
     (
@@ -100,6 +101,7 @@ pub const EXAMPLES: &[Examples] = &[
             "ottla topic consume orders --last 10 --print-key --print-headers",
             "ottla topic consume orders --from 15m --exit -o json",
             "ottla topic consume orders --partition 0 --from 2 --count 1",
+            "ottla topic consume orders --last 10 --decode",
         ],
     ),
 ];
