@@ -11,8 +11,9 @@ use ottla_client::failure::Failure;
 use ottla_client::registry::{AdvertisedRegistry, RegistryClient, RegistryUrl};
 use ottla_model::{HostPort, is_loopback};
 
-use super::{CONNECTION_HEADING, NodeAddress, print_target};
+use super::{CONNECTION_HEADING, NodeAddress};
 use crate::connection::context;
+use crate::output::print_error;
 
 /// The flag that names a schema registry.
 #[derive(Clone, Default, PartialEq, Args)]
@@ -93,7 +94,7 @@ impl RegistryFlag {
     /// [`Self::client`] for a change: prints the target.
     pub async fn announced_client(&self, address: &NodeAddress) -> Result<RegistryClient, Failure> {
         let registry = Box::pin(self.client(address)).await?;
-        print_target(None, &format!("at schema registry {}", registry.url()));
+        print_error(&format!("target: schema registry at {}", registry.url()));
         Ok(registry)
     }
 }
