@@ -16,18 +16,18 @@ use crate::logins::TimedLogin;
 
 /// The reason why the present request is the last of its connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ConnectionEnd {
+pub(crate) enum ClosingReason {
     LoginEnded,
     Draining,
 }
 
-impl From<ConnectionEnd> for HttpError {
-    fn from(end: ConnectionEnd) -> Self {
+impl From<ClosingReason> for HttpError {
+    fn from(end: ClosingReason) -> Self {
         match end {
-            ConnectionEnd::LoginEnded => {
+            ClosingReason::LoginEnded => {
                 Self::of_code(401, "the credential has ended during the request; log in again")
             }
-            ConnectionEnd::Draining => {
+            ClosingReason::Draining => {
                 Self::of_code(503, "this node is stopping; retry, or use another")
             }
         }
@@ -54,7 +54,7 @@ struct ConnectionProgress {
 /// The state that a connection shares with its listener and its requests.
 pub(crate) struct ConnectionActivity {
     progress: Mutex<ConnectionProgress>,
-    end: watch::Sender<Option<ConnectionEnd>>,
+    end: watch::Sender<Option<ClosingReason>>,
 }
 
 /// Marks a connection as busy while it lives.
@@ -124,14 +124,14 @@ impl ConnectionActivity {
         authenticator: Option<&Authenticator>,
         now: Instant,
     ) -> Option<&'static str> {
-        if *self.end.borrow() == Some(ConnectionEnd::LoginEnded) {
+        if *self.end.borrow() == Some(ClosingReason::LoginEnded) {
             return Some("login_ended");
         }
         let progress = self.progress.lock();
         if let ConnectionPhase::Busy { login: Some(login) } = &progress.phase
             && authenticator.is_some_and(|authenticator| !login.is_current(authenticator, now))
         {
-            self.end(ConnectionEnd::LoginEnded);
+            self.end(ClosingReason::LoginEnded);
         }
         match (progress.blocked_since, &progress.phase) {
             (Some(since), _) => (now - since >= STALL_TIME_MAX).then_some("stalled"),
@@ -141,24 +141,24 @@ impl ConnectionActivity {
         }
     }
 
-    pub fn end(&self, end: ConnectionEnd) {
+    pub fn end(&self, end: ClosingReason) {
         self.end.send_modify(|present| {
-            if *present != Some(ConnectionEnd::LoginEnded) {
+            if *present != Some(ClosingReason::LoginEnded) {
                 *present = Some(end);
             }
         });
     }
 
     /// Waits for any end. Cancel safe.
-    pub async fn until_ended(&self) -> ConnectionEnd {
+    pub async fn until_ended(&self) -> ClosingReason {
         let mut seen = self.end.subscribe();
         let end = seen.wait_for(Option::is_some).await.ok().and_then(|end| *end);
         end.expect("the sender is a field of this value")
     }
 
     /// Waits for the end of the request's login. Cancel safe.
-    pub async fn until_login_ended(&self) -> ConnectionEnd {
-        let end = ConnectionEnd::LoginEnded;
+    pub async fn until_login_ended(&self) -> ClosingReason {
+        let end = ClosingReason::LoginEnded;
         drop(self.end.subscribe().wait_for(|present| *present == Some(end)).await);
         end
     }

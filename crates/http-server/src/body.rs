@@ -127,19 +127,20 @@ pub(crate) async fn discard(mut body: Incoming) -> bool {
 /// The body of a streamed request. Its reader reserves memory for what it keeps.
 pub struct BodyChunks {
     body: PendingBody,
+    caller: HttpCaller,
     /// The start of the present wait, which a cancelled call leaves behind.
     silent_since: Option<Instant>,
 }
 
 impl BodyChunks {
-    pub(crate) fn new(body: PendingBody) -> Self {
-        Self { body, silent_since: None }
+    pub(crate) fn new(body: PendingBody, caller: HttpCaller) -> Self {
+        Self { body, caller, silent_since: None }
     }
 
     /// The next bytes; `None` at the end, and after an error. Cancel safe.
     ///
     /// # Errors
-    /// When the client is silent for long or breaks off, its login ends, or the node stops.
+    /// When the client is silent for long or breaks off, its login ends, or the node stops or was paused.
     pub async fn next(&mut self) -> Option<HttpResult<Bytes>> {
         if self.body.is_empty() {
             return None;
@@ -151,6 +152,7 @@ impl BodyChunks {
             end = activity.until_ended() => Err(end.into()),
             chunk = timeout_at(deadline, self.body.next_chunk()) => chunk.map_err(too_slow).flatten(),
         };
+        let chunk = chunk.and_then(|chunk| self.caller.check_lateness().map(|()| chunk));
         self.silent_since = None;
         if chunk.is_err() {
             self.body.incoming = None;

@@ -6,7 +6,10 @@ use std::sync::Arc;
 use ottla_service::Caller;
 
 use crate::activity::ConnectionActivity;
+use crate::dispatch::{HttpConnection, HttpPort};
 use crate::error::{HttpError, HttpResult};
+use crate::lateness::RequestArrival;
+use crate::logins::LoginWatch;
 use crate::memory::{HttpMemory, HttpReservation, in_time, too_large};
 
 /// The user of a request, as the service layer sees it. Cheap to clone.
@@ -16,16 +19,24 @@ pub struct HttpCaller(Arc<RequestUser>);
 struct RequestUser {
     caller: Caller,
     activity: Arc<ConnectionActivity>,
-    memory: HttpMemory,
+    port: Arc<HttpPort>,
+    arrival: RequestArrival,
 }
 
 impl HttpCaller {
     pub(crate) fn new(
         caller: Caller,
-        activity: Arc<ConnectionActivity>,
-        memory: HttpMemory,
+        connection: &HttpConnection,
+        arrival: RequestArrival,
     ) -> Self {
-        Self(Arc::new(RequestUser { caller, activity, memory }))
+        let activity = Arc::clone(&connection.activity);
+        let port = Arc::clone(&connection.port);
+        Self(Arc::new(RequestUser { caller, activity, port, arrival }))
+    }
+
+    /// Its login, for state that outlives the request. `None` on a listener without logins.
+    pub fn watch_login(&self) -> Option<LoginWatch> {
+        self.0.port.gate.watch(self.login.as_ref()?)
     }
 
     /// Waits until its login has ended or the node stops, and returns the error for the client. Valid until the end
@@ -39,7 +50,7 @@ impl HttpCaller {
     /// # Errors
     /// 413 for more than the whole budget, and 503 after a long wait.
     pub async fn reserve(&self, bytes: usize) -> HttpResult<HttpReservation> {
-        let reserved = in_time(self.0.memory.bodies.reserve(self.key(), bytes)).await?;
+        let reserved = in_time(self.memory().bodies.reserve(self.key(), bytes)).await?;
         reserved.map_err(|error| too_large(error.max))
     }
 
@@ -48,7 +59,16 @@ impl HttpCaller {
     }
 
     pub(crate) fn memory(&self) -> &HttpMemory {
-        &self.0.memory
+        &self.0.port.memory
+    }
+
+    pub(crate) fn arrival(&self) -> RequestArrival {
+        self.0.arrival
+    }
+
+    /// Refuses a request that may have waited through a long pause.
+    pub(crate) fn check_lateness(&self) -> HttpResult<()> {
+        self.0.arrival.check(self.0.port.service.fence())
     }
 }
 

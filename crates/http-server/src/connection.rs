@@ -31,6 +31,7 @@ pub(crate) async fn serve(
     client: SocketAddr,
     activity: Arc<ConnectionActivity>,
 ) -> Result<(), String> {
+    let lost_sessions = *port.service.fence().lost_sessions.borrow();
     socket.set_nodelay(true).map_err(|error| error.to_string())?;
     let (socket, peer) = tokio::select! {
         biased;
@@ -50,7 +51,7 @@ pub(crate) async fn serve(
     };
     let client_id = format!("ottla-{api}");
     let anonymous = port.service.local_caller(Principal::anonymous(), client, &client_id);
-    let connection = Arc::new(HttpConnection { port, peer, activity, anonymous });
+    let connection = Arc::new(HttpConnection { port, peer, activity, anonymous, lost_sessions });
     tokio::select! {
         biased;
         () = until_untrusted(&connection) => Err("its certificate is no longer trusted".to_owned()),

@@ -18,6 +18,7 @@ use crate::caller::HttpCaller;
 use crate::credentials::HttpPeer;
 use crate::error::{HttpError, HttpResponse, HttpResult};
 use crate::gate::{GateRequest, HttpGate};
+use crate::lateness::RequestArrival;
 use crate::limits::{QUOTA_WAIT_MAX, REQUEST_QUOTA_WAIT_MAX};
 use crate::media;
 use crate::memory::HttpMemory;
@@ -44,6 +45,8 @@ pub(crate) struct HttpConnection {
     pub activity: Arc<ConnectionActivity>,
     /// The client before any login.
     pub anonymous: Caller,
+    /// The sessions that the broker had lost when it accepted the connection.
+    pub lost_sessions: u64,
 }
 
 /// A response, with the client whose memory it uses.
@@ -55,6 +58,7 @@ pub(crate) struct ClientResponse {
 impl HttpConnection {
     pub async fn answer(&self, request: Request<Incoming>) -> ClientResponse {
         let began = Instant::now();
+        let arrival = RequestArrival { found: began, lost_sessions: self.lost_sessions };
         let (head, body) = request.into_parts();
         let body = PendingBody::new(body, Arc::clone(&self.activity));
         let awaits_continue = head.headers.contains_key(header::EXPECT);
@@ -70,6 +74,7 @@ impl HttpConnection {
         let mut response = match (admitted, found) {
             (Ok(caller), Ok(found)) => {
                 client = caller.key();
+                let caller = HttpCaller::new(caller, self, arrival);
                 let result = self.run(found, head, body, caller, accepted).await;
                 result.unwrap_or_else(|error| error.response(error_type))
             }
@@ -82,9 +87,11 @@ impl HttpConnection {
                 refusal.response(error_type)
             }
         };
-        if let Some(unread) = self.activity.take_unread()
-            && (awaits_continue || !Box::pin(discard(unread)).await)
-        {
+        let mut is_last = arrival.is_of_lost_session(self.port.service.fence());
+        if let Some(unread) = self.activity.take_unread() {
+            is_last |= awaits_continue || !Box::pin(discard(unread)).await;
+        }
+        if is_last {
             response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
         }
         // Responses have users' text, which a browser must never take for a page.
@@ -112,7 +119,7 @@ impl HttpConnection {
         found: FoundRoute<'_>,
         head: Parts,
         body: PendingBody,
-        caller: Caller,
+        caller: HttpCaller,
         accepted: Option<&'static str>,
     ) -> HttpResult<HttpResponse> {
         let HttpPort { api, service, memory, .. } = &*self.port;
@@ -133,7 +140,6 @@ impl HttpConnection {
         };
         self.until_quota_allows(&caller, route.quota).await?;
         memory.until_answers_read(caller.key()).await?;
-        let caller = HttpCaller::new(caller, Arc::clone(&self.activity), memory.clone());
         let request = HttpRequest {
             head,
             body,
@@ -145,10 +151,16 @@ impl HttpConnection {
             reservation: None,
         };
         let is_read = route.method == Method::GET && caller.login.is_some();
+        let handling = async {
+            match route.changes_state {
+                true => caller.arrival().unless_late(service.fence(), handler(request)).await,
+                false => handler(request).await,
+            }
+        };
         tokio::select! {
             biased;
             end = self.activity.until_login_ended(), if is_read => Err(end.into()),
-            result = service.timed(&caller, handler(request)) => result,
+            result = service.timed(&caller, handling) => result,
         }
     }
 

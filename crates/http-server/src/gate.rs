@@ -6,14 +6,14 @@ use axum::http::{HeaderMap, header};
 use ottla_authorizer::{Authorizer, AuthorizerOptions, Requester};
 use ottla_env::delay;
 use ottla_model::Principal;
-use ottla_sasl::Authenticator;
 use ottla_sasl::limits::FAILURE_DELAY;
+use ottla_sasl::{Authenticator, Login};
 use ottla_telemetry::Metrics;
 
 use crate::credentials::{GateRefusal, HttpPeer, HttpTls};
 use crate::error::{HttpError, HttpResult};
 use crate::hosts::{AllowedHosts, is_cross_site};
-use crate::logins::{LoginCache, TimedLogin};
+use crate::logins::{LoginCache, LoginWatch, TimedLogin};
 
 /// The protections of a listener. The default checks only hosts and origins.
 #[derive(Clone, Default)]
@@ -58,6 +58,12 @@ impl HttpGate {
     /// `None` on a listener without logins.
     pub fn authenticator(&self) -> Option<&Authenticator> {
         self.logins.as_ref().map(|logins| &*logins.authenticator)
+    }
+
+    /// `None` on a listener without logins.
+    pub fn watch(&self, login: &Arc<Login>) -> Option<LoginWatch> {
+        let authenticator = Arc::clone(&self.logins.as_ref()?.authenticator);
+        Some(LoginWatch { login: Arc::clone(login), authenticator })
     }
 
     /// Refuses a request that a page of another site has caused. A link counts too: the GET of a consumer moves its

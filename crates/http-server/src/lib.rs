@@ -6,7 +6,8 @@
 //! # Cancellation
 //!
 //! The future of a handler, and the stream of a response, are dropped when the client leaves or stalls, when its login
-//! ends, and at the end of a drain. Long work selects on [`HttpCaller::until_ended`].
+//! ends, and at the end of a drain. Long work selects on [`HttpCaller::until_ended`]. A handler that changes something is
+//! also dropped after a long pause of the broker.
 //!
 //! # Absent knowledge
 //!
@@ -17,7 +18,7 @@
 //! | --- | --- |
 //! | `server`, `roster` | accept, the limit of connections, timeouts and the drain |
 //! | `connection`, `activity` | one connection, and the record of its progress |
-//! | `dispatch` | the way of one request |
+//! | `dispatch`, `lateness` | the way of one request; the refusal of a late one |
 //! | `table`, `route`, `path`, `openapi` | the operations of an API, and their description |
 //! | `request`, `body`, `caller`, `memory` | a request as its handler sees it |
 //! | `gate`, `logins`, `hosts`, `credentials` | origins, hosts and logins |
@@ -32,6 +33,7 @@ mod dispatch;
 mod error;
 mod gate;
 mod hosts;
+mod lateness;
 pub mod limits;
 mod logins;
 mod media;
@@ -50,9 +52,10 @@ pub use credentials::{GateRefusal, HttpPeer, HttpTls};
 pub use error::{HttpError, HttpResponse, HttpResult};
 pub use gate::HttpSecurity;
 pub use hosts::AllowedHosts;
+pub use logins::LoginWatch;
 pub use memory::{HttpMemory, HttpReservation};
 pub use openapi::{bound_integers, query_parameters};
-pub use request::{HttpRequest, no_content};
+pub use request::{HttpRequest, json_fault, no_content};
 pub use route::HttpRoute;
 pub use server::{HttpServer, HttpServerParts};
 pub use table::{HttpApi, HttpApiInfo, RouteTable};

@@ -35,6 +35,21 @@ impl TimedLogin {
     }
 }
 
+/// A login on which some state depends after its request.
+#[derive(Clone)]
+pub struct LoginWatch {
+    pub(crate) login: Arc<Login>,
+    pub(crate) authenticator: Arc<Authenticator>,
+}
+
+impl LoginWatch {
+    /// Whether its user is deleted or revoked, or its delegation token has ended. A new user of the same name does not
+    /// undo that. A new password is no end.
+    pub fn has_ended(&self) -> bool {
+        matches!(self.authenticator.standing(&self.login), LoginStanding::Ended(_))
+    }
+}
+
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct LoginKey {
     /// The salted hash of the header.

@@ -26,14 +26,14 @@ pub struct HttpMemory {
 }
 
 /// A part of a response, which counts until the socket has taken it.
-struct ChargedBytes {
+struct UnreadAnswer {
     bytes: Bytes,
     client: ClientKey,
     unread: watch::Sender<BTreeMap<ClientKey, usize>>,
     _reservation: Reservation,
 }
 
-impl Drop for ChargedBytes {
+impl Drop for UnreadAnswer {
     fn drop(&mut self) {
         self.unread.send_modify(|unread| {
             let before = unread.remove(&self.client).unwrap_or_default();
@@ -43,7 +43,7 @@ impl Drop for ChargedBytes {
     }
 }
 
-impl AsRef<[u8]> for ChargedBytes {
+impl AsRef<[u8]> for UnreadAnswer {
     fn as_ref(&self) -> &[u8] {
         &self.bytes
     }
@@ -87,7 +87,7 @@ impl HttpMemory {
         let reservation = self.answers.charge(client, bytes.len());
         let unread = self.unread.clone();
         unread.send_modify(|unread| *unread.entry(client).or_default() += bytes.len());
-        Bytes::from_owner(ChargedBytes { bytes, client, unread, _reservation: reservation })
+        Bytes::from_owner(UnreadAnswer { bytes, client, unread, _reservation: reservation })
     }
 }
 

@@ -159,15 +159,16 @@ impl HttpRequest {
         match body.trim_ascii() {
             b"" | b"null" => Err(HttpError::of_code(422, "this request needs a JSON object")),
             // serde also reads a struct from an array.
-            json @ [b'{', ..] => serde_json::from_slice(json)
-                .map_err(|error| HttpError::of_code(400, format!("invalid body: {error}"))),
+            json @ [b'{', ..] => serde_json::from_slice(json).map_err(|error| {
+                HttpError::of_code(400, format!("invalid body: {}", json_fault(&error)))
+            }),
             _ => Err(HttpError::of_code(400, "invalid body: expected a JSON object")),
         }
     }
 
     /// The body as a stream, which may outlive the handler in a streamed response.
     pub fn take_body(&mut self) -> BodyChunks {
-        BodyChunks::new(self.body.take())
+        BodyChunks::new(self.body.take(), self.caller.clone())
     }
 
     /// A response with the status 200.
@@ -188,6 +189,19 @@ impl HttpRequest {
     pub fn respond(&self, status: StatusCode, body: impl Into<Body>) -> HttpResponse {
         media::response(status, self.accepted, body.into())
     }
+}
+
+/// The fault of a body in JSON, in a bounded text and without the names of this program's types.
+pub fn json_fault(error: &serde_json::Error) -> String {
+    let text = error.to_string();
+    let text = match text.rsplit_once("expected struct ") {
+        Some((found, _)) => {
+            format!("{found}expected an object at line {} column {}", error.line(), error.column())
+        }
+        None => text,
+    };
+    // Serde quotes the offending text, however long it is.
+    text[..text.floor_char_boundary(512)].to_owned()
 }
 
 /// A response with the status 204.

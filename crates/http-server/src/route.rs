@@ -18,6 +18,8 @@ pub struct HttpRoute {
     pub(crate) id: &'static str,
     pub(crate) summary: &'static str,
     pub(crate) quota: QuotaUse,
+    /// Whether a late request is refused.
+    pub(crate) changes_state: bool,
     /// Empty: the media types of the API.
     pub(crate) consumes: &'static [&'static str],
     /// Empty: the media types of the API.
@@ -67,6 +69,7 @@ pub(crate) struct RouteExample {
 impl HttpRoute {
     fn new(method: Method, path: &'static str, id: &'static str, summary: &'static str) -> Self {
         Self {
+            changes_state: method != Method::GET,
             method,
             path,
             pattern: PathPattern::new(path),
@@ -201,6 +204,11 @@ impl HttpRoute {
     fn with_response(mut self, status: StatusCode, content: RouteContent) -> Self {
         self.responses.push(RouteResponse { status, content });
         self
+    }
+
+    /// Declares that a GET changes something, as the other methods do.
+    pub fn changing_state(self) -> Self {
+        Self { changes_state: true, ..self }
     }
 
     /// The quotas that must have room before the handler runs. The default is that of requests.

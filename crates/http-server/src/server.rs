@@ -13,7 +13,7 @@ use tokio::sync::oneshot;
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
-use crate::activity::{ConnectionActivity, ConnectionEnd};
+use crate::activity::{ClosingReason, ConnectionActivity};
 use crate::connection;
 use crate::dispatch::HttpPort;
 use crate::gate::{HttpGate, HttpSecurity};
@@ -115,7 +115,7 @@ impl HttpConnections {
             self.open.set(self.tasks.len() as i64);
         }
         drop(listener);
-        self.roster.entries().for_each(|entry| entry.activity.end(ConnectionEnd::Draining));
+        self.roster.entries().for_each(|entry| entry.activity.end(ClosingReason::Draining));
         let finished = async { while self.tasks.join_next().await.is_some() {} };
         if timeout(DRAIN_TIME_MAX, finished).await.is_err() {
             let listener = self.port.api.info.name;

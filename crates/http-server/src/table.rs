@@ -14,9 +14,9 @@ use crate::request::HttpRequest;
 use crate::route::HttpRoute;
 use crate::{media, openapi};
 
-type PendingResponse = BoxFuture<'static, HttpResult<HttpResponse>>;
+type PendingHttpResponse = BoxFuture<'static, HttpResult<HttpResponse>>;
 
-type StatefulHandler<S> = Box<dyn Fn(S, HttpRequest) -> PendingResponse + Send + Sync>;
+type StatefulHandler<S> = Box<dyn Fn(S, HttpRequest) -> PendingHttpResponse + Send + Sync>;
 
 /// The operations of an API whose handlers get an `S`.
 pub struct RouteTable<S> {
@@ -61,7 +61,7 @@ pub struct HttpApiInfo {
 }
 
 pub(crate) enum RouteAction {
-    Handle(Box<dyn Fn(HttpRequest) -> PendingResponse + Send + Sync>),
+    Handle(Box<dyn Fn(HttpRequest) -> PendingHttpResponse + Send + Sync>),
     /// Returns the OpenAPI file, also without a credential.
     Describe,
 }

@@ -146,7 +146,7 @@ mod tests {
 
     /// Sections and settings that may differ between nodes.
     const OF_ONE_NODE: &str = "node rpc admin object_store fetch cache log tls security oauth \
-        console monitoring \
+        console monitoring registry rest \
         kafka.security_protocol kafka.listener_protocols kafka.listener_mechanisms \
         kafka.listener_client_auth kafka.listen \
         kafka.balanced_listeners kafka.fallback_addresses kafka.advertise_domain \
