@@ -4,9 +4,9 @@ use std::borrow::Cow;
 use std::fmt;
 use std::marker::PhantomData;
 
-use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
+use base64::{DecodeSliceError, Engine as _};
 use bytes::{Bytes, BytesMut};
 use schemars::{JsonSchema, SchemaGenerator};
 use serde::de::{Error as _, SeqAccess, Visitor};
@@ -95,7 +95,10 @@ pub fn decode_base64(json: &str, arena: &mut BytesMut) -> Result<Bytes, String> 
     arena.resize(base64::decoded_len_estimate(text.len()), 0);
     let decoded = LENIENT_BASE64.decode_slice(text.as_bytes(), arena);
     arena.truncate(*decoded.as_ref().unwrap_or(&0));
-    decoded.map_err(|error| format!("expected base64: {error}"))?;
+    decoded.map_err(|error| match error {
+        DecodeSliceError::DecodeError(cause) => format!("expected base64: {cause}"),
+        DecodeSliceError::OutputSliceTooSmall => "expected base64".to_owned(),
+    })?;
     Ok(arena.split().freeze())
 }
 

@@ -22,7 +22,7 @@
 //! | `reading` | pages of records; the read by offset; the live tail |
 //! | `writing` | the produce of v2, and the streamed one of v3 |
 //! | `schemas` | the schemas of keys and values, from the registry |
-//! | `formats`, `json_text`, `time` | the encodings of data |
+//! | `formats`, `json_text`, `scalars`, `time` | the encodings of data |
 //! | `errors`, `limits` | error codes; bounds |
 
 mod api;
@@ -35,6 +35,7 @@ mod limits;
 mod metadata;
 mod queues;
 mod reading;
+mod scalars;
 mod schemas;
 mod state;
 mod time;

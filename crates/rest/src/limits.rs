@@ -50,6 +50,9 @@ pub const FETCH_BYTES: usize = 1 << 20;
 /// A page reserves this many bytes for each fetched one: for compression, base64 and the names of fields.
 pub const PAGE_GROWTH: usize = 16;
 
+/// The same for a reader that names its `max_bytes`, up to twice those. Repetitive records compress this well.
+pub const ASKED_PAGE_GROWTH: usize = 4_096;
+
 /// A page reserves these bytes besides.
 pub const PAGE_BYTES_MIN: usize = 256 << 10;
 
@@ -124,6 +127,9 @@ pub const PARTITIONS_MAX: usize = 4_096;
 
 /// The interval of an instance's heartbeats. It is below the group's, so that a new member gets partitions soon.
 pub const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The interval at which an instance checks the login that has created it. Each request checks it, too.
+pub const LOGIN_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// After a subscription, polls wait this long for partitions, whatever their `timeout`. Other instances need two heartbeats.
 pub const ASSIGNMENT_WAIT: Duration = Duration::from_secs(3);

@@ -13,7 +13,7 @@ use serde::Serialize;
 
 use crate::RestState;
 use crate::errors::{
-    UNKNOWN_PARTITION, UNKNOWN_TOPIC, failure, of_topic, quoted, unknown_partition,
+    DENIED, UNKNOWN_PARTITION, UNKNOWN_TOPIC, failure, of_topic, quoted, unknown_partition,
 };
 use crate::limits::RETRY_TIME;
 
@@ -167,7 +167,13 @@ async fn get_topic(state: RestState, request: HttpRequest) -> HttpResult<HttpRes
     let topic = find_topic(service, request.caller(), name).await?;
     let resource = ConfigResource { kind: ResourceKind::TOPIC, name };
     let reader = service.read_configs(request.caller(), vec![resource]).await;
-    let configs = reader.describe(resource).map_err(|error| of_topic(name, error))?;
+    let configs = reader.describe(resource).map_err(|error| match of_topic(name, error) {
+        error if error.code == DENIED => {
+            let advice = "its configs need the right DescribeConfigs; its /partitions do not";
+            failure(DENIED, format!("{}: {advice}", error.message))
+        }
+        error => error,
+    })?;
     Ok(request.json(&TopicV2 {
         name: name.to_owned(),
         configs: configs.into_iter().map(|config| (config.name, config.value)).collect(),

@@ -149,3 +149,28 @@ async fn an_instance_outlasts_a_join_and_hands_over_at_a_stop() -> Result<()> {
     scratch.done();
     Ok(())
 }
+
+#[tokio::test]
+#[ignore = "make test-long"]
+async fn the_requests_in_a_frozen_owner_leave_its_successor_alone() -> Result<()> {
+    ottla_tests::isolate!(Heavy);
+    let scratch = Scratch::new("rest-late")?;
+    let (mut cluster, brokers, instance) = start(&scratch).await?;
+    cluster.brokers[0].process()?.signal("STOP").await?;
+    let mut waiting = Vec::new();
+    for (method, path) in [("POST", "/offsets"), ("GET", "/records"), ("DELETE", "")] {
+        let mut connection = brokers[0].connect().await?;
+        connection.send_head(method, &format!("{instance}{path}"), Some(0)).await?;
+        waiting.push(connection);
+    }
+    brokers[1].get(&format!("{instance}/records")).await?.error(40403)?;
+    create_instance(&brokers[1], "g", "worker", json!({})).await?;
+    subscribe(&brokers[1], &instance, "t").await?;
+    cluster.brokers[0].process()?.signal("CONT").await?;
+    for mut connection in waiting {
+        ensure!(connection.reply().await?.json(503)?["error_code"] == 50003);
+    }
+    ensure!(numbers(&poll(&brokers[1], &instance, 60).await?) == (0..60).collect::<Vec<_>>());
+    scratch.done();
+    Ok(())
+}

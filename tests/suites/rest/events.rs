@@ -39,6 +39,13 @@ async fn events_pass_between_http_and_a_kafka_client() -> Result<()> {
     let records =
         rest.get("/topics/mixed/partitions/0/records?format=cloudevents").await?.json(200)?;
     ensure!(column(&records["records"], "value") == json!([event, event, null]), "{records}");
+
+    let mut outer = json!({"specversion": "1.0", "id": "outer", "source": "s", "type": "t"});
+    outer["datacontenttype"] = "application/cloudevents+json".into();
+    outer["data"] = event;
+    as_batch.post("/topics/mixed/events", &json!([outer])).await?.json(200)?;
+    let read = rest.get("/topics/mixed/partitions/0/events/3").await?;
+    ensure!(read.json(200)? == outer && read.header("ce-id").is_none(), "{}", read.text());
     scratch.done();
     Ok(())
 }

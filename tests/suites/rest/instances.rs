@@ -26,6 +26,7 @@ async fn an_instance_behaves_as_in_confluents_proxy() -> Result<()> {
     an_unreadable_record_is_never_skipped(&server).await?;
     two_instances_share_a_pattern(&server).await?;
     a_vanished_client_skips_nothing(&server).await?;
+    a_new_topic_inherits_no_position(&server).await?;
 
     let instance = create_instance(&rest, "stopped", "a", json!({})).await?;
     subscribe(&rest, &instance, "one").await?;
@@ -182,5 +183,30 @@ async fn a_vanished_client_skips_nothing(server: &Ottla) -> Result<()> {
     rest.get(&format!("{instance}/assignments")).await?.json(200)?;
     produce_numbers(&rest, "late", 0..1, 1).await?;
     ensure!(numbers(&poll(&rest, &instance, 1).await?) == [0]);
+    Ok(())
+}
+
+async fn a_new_topic_inherits_no_position(server: &Ottla) -> Result<()> {
+    let rest = server.rest();
+    topic::create(&server.bootstrap(), "again", 1).await?;
+    produce_numbers(&rest, "again", 0..3, 1).await?;
+    let subscribed = create_instance(&rest, "subscribed", "a", json!({})).await?;
+    subscribe(&rest, &subscribed, "again").await?;
+    let assigned = create_instance(&rest, "assigned", "a", json!({})).await?;
+    let as_text = json!({"partitions": [{"topic": "again", "partition": "0"}]});
+    rest.post(&format!("{assigned}/assignments"), &as_text).await?.json(204)?;
+    for instance in [&subscribed, &assigned] {
+        poll(&rest, instance, 3).await?;
+    }
+    topic::delete(&server.bootstrap(), "again").await?;
+    topic::create(&server.bootstrap(), "again", 1).await?;
+    produce_numbers(&rest, "again", 10..15, 1).await?;
+    for instance in [&subscribed, &assigned] {
+        let offsets = format!("{instance}/offsets");
+        rest.post(&offsets, &offset_in("again", 2)).await?.error(40401)?;
+        let read = numbers(&poll(&rest, instance, 1).await?);
+        ensure!(read == [10, 11, 12, 13, 14], "{instance}: {read:?}");
+        rest.post(&offsets, &offset_in("again", 2)).await?.json(200)?;
+    }
     Ok(())
 }

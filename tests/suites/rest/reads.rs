@@ -16,6 +16,7 @@ async fn readers_without_an_instance_miss_no_record() -> Result<()> {
     a_read_passes_aborted_records(&server).await?;
     a_huge_batch_is_read_in_pages(&server).await?;
     a_tail_resumes_behind_any_event(&server).await?;
+    a_tail_reports_a_new_topic(&server).await?;
     let mut tail = SeparatedStream::of_events(&server.rest(), "/topics/live/tail").await?;
     server.stop().await?;
     let last = tail.next_event().await?;
@@ -88,6 +89,9 @@ async fn a_huge_batch_is_read_in_pages(server: &Ottla) -> Result<()> {
         next = page["next_offset"].clone();
     }
     ensure!(lengths == [Some(1 << 20), Some(1 << 20), None, Some(1 << 20), Some(4)], "{lengths:?}");
+    let path = "/topics/packed/partitions/0/records?format=string&max_bytes=3000000";
+    let asked = server.rest().get(path).await?.json(200)?;
+    ensure!(asked["records"][1]["offset"] == 1, "max_bytes does not lengthen a page");
     Ok(())
 }
 
@@ -97,7 +101,7 @@ async fn a_tail_resumes_behind_any_event(server: &Ottla) -> Result<()> {
     produce_numbers(&rest, "live", 0..2, 2).await?;
     let path = "/topics/live/tail?format=json";
     let mut tail = SeparatedStream::of_events(&rest, path).await?;
-    ensure!(tail.next().await?.is_some_and(|opening| opening.ends_with("id: 0:1,1:1")));
+    ensure!(tail.next().await?.is_some_and(|opening| opening.contains("id: 0:1,1:1@")));
     produce_numbers(&rest, "live", 2..8, 2).await?;
     let mut records = Vec::new();
     for _ in 2..8 {
@@ -116,7 +120,8 @@ async fn a_tail_resumes_behind_any_event(server: &Ottla) -> Result<()> {
     let mut odd =
         SeparatedStream::of_events(&rest, &format!("{path}&partitions=1&from=earliest")).await?;
     ensure!(
-        odd.next_event().await?["data"]["value"] == 1 && odd.next_event().await?["id"] == "1:2"
+        odd.next_event().await?["data"]["value"] == 1
+            && odd.next_event().await?["id"].as_str().is_some_and(|id| id.starts_with("1:2@"))
     );
     topic::delete_records(&mut RawClient::connect(&server.bootstrap()).await?, "live", 3).await?;
     let mut late =
@@ -130,4 +135,21 @@ async fn a_tail_resumes_behind_any_event(server: &Ottla) -> Result<()> {
     ensure!(late.next_event().await?["data"]["value"] == 6);
     rest.header("last-event-id", "7").get(path).await?.error(400)?;
     rest.get(&format!("{path}&partitions=2")).await?.error(40402).map(drop)
+}
+
+async fn a_tail_reports_a_new_topic(server: &Ottla) -> Result<()> {
+    let rest = server.rest();
+    let path = "/topics/again/tail?format=json&from=earliest";
+    topic::create(&server.bootstrap(), "again", 1).await?;
+    produce_numbers(&rest, "again", 0..1, 1).await?;
+    let old = SeparatedStream::of_events(&rest, path).await?.next_event().await?;
+    topic::delete(&server.bootstrap(), "again").await?;
+    topic::create(&server.bootstrap(), "again", 1).await?;
+    produce_numbers(&rest, "again", 10..12, 1).await?;
+    let resuming = rest.header("last-event-id", old["id"].as_str().context("no id")?);
+    let mut tail = SeparatedStream::of_events(&resuming, path).await?;
+    let gap = tail.next_event().await?;
+    ensure!(gap["data"] == json!({"partition": 0, "offset": 1, "next_offset": 0}), "{gap}");
+    ensure!(tail.next_event().await?["data"]["value"] == 10);
+    Ok(())
 }

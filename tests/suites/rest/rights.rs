@@ -1,9 +1,13 @@
 //! Every route acts as its caller.
 
+use std::time::Duration;
+
 use anyhow::{Result, ensure};
 use ottla_tests::Scratch;
+use ottla_tests::api_client::ApiClient;
 use ottla_tests::ottla::Ottla;
 use ottla_tests::security::{ADMIN, PASSWORD, SecurityFiles};
+use ottla_tests::wait::{SOON, Wait};
 use serde_json::json;
 
 use super::queues::{acknowledge, fetch};
@@ -57,8 +61,44 @@ async fn a_user_reaches_only_its_topics_groups_and_instances() -> Result<()> {
     );
     ada.get(&format!("{instance}/records")).await?.error(40301)?;
     ada.get("/topics/ada-1/tail").await?.error(40301)?;
+    files
+        .ask(&server, "acl create --deny-principal ada --topic ada-1 --operation describe")
+        .await?;
+    until_empty(admin, "ada-group").await?;
+    subscribe(ada, &instance, "ada-2").await?;
+    poll(ada, &instance, 1).await?;
     files.ask(&server, "user revoke ada").await?;
     revoked.connection.until_closed().await?;
+    until_empty(admin, "ada-group").await?;
+
+    files.create_user(&server, "bob").await?;
+    files
+        .ask(
+            &server,
+            "acl create --allow-principal User:bob --topic ada-2 --group bob --operation read",
+        )
+        .await?;
+    let bob = &secured.basic("bob", PASSWORD);
+    ensure!(bob.get("/topics/ada-2").await?.error(40301)?.contains("DescribeConfigs"));
+    let instance = create_instance(bob, "bob", "a", json!({})).await?;
+    files.ask(&server, "user delete bob --yes").await?;
+    files.create_user(&server, "bob").await?;
+    bob.get(&format!("{instance}/subscription")).await?.error(40403)?;
     scratch.done();
     Ok(())
+}
+
+/// Waits until a group has no member. That takes less than the 45 seconds after which a session ends.
+async fn until_empty(admin: &ApiClient, group: &str) -> Result<()> {
+    let clusters = admin.get("/v3/clusters").await?.json(200)?;
+    let cluster = clusters["data"][0]["cluster_id"].as_str().unwrap_or_default();
+    let path = format!("/v3/clusters/{cluster}/consumer-groups/{group}/consumers");
+    let wait = Wait::new("the departure of an instance", SOON.min(Duration::from_secs(30)));
+    loop {
+        let members = admin.get(&path).await?;
+        if members.status == 404 || members.json(200)?["data"] == json!([]) {
+            return Ok(());
+        }
+        wait.pause().await?;
+    }
 }

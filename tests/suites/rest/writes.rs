@@ -124,6 +124,13 @@ async fn a_bad_record_fails_alone(server: &Ottla) -> Result<()> {
     for (record, code) in bad.iter().zip([42203, 41301, 42207, 42207, 40402]) {
         produce(&rest, "binary", "strict", &json!({"records": [record]})).await?.error(code)?;
     }
+    let crowded = json!({"headers": vec![json!({"name": "h"}); 1_001]});
+    let records = json!({"records": [crowded, {"value": "!!"}, {"partition": "0"}]});
+    let stored = produce(&rest, "binary", "bytes", &records).await?.json(200)?;
+    ensure!(column(&stored["offsets"], "error_code") == json!([42203, 42203, null]), "{stored}");
+    ensure!(!stored.to_string().contains("DecodeError"), "{stored}");
+    let message = produce(&rest, "json", "bytes", &json!({"records": [7]})).await?.error(422)?;
+    ensure!(message.contains("expected an object"), "{message}");
     Ok(())
 }
 
@@ -169,14 +176,17 @@ async fn a_stream_is_answered_while_it_is_sent(server: &Ottla) -> Result<()> {
 
     let bad = r#"ARY", "data": "!"}} {"value": nope} stray {"partition_id": 99} {"value": {"type": "XML"}}"#;
     let good = r#"{"partition_id": 0, "value": {"type": "BINARY", "data": "YQ=="}}"#;
-    answers.connection.send_chunk(format!("{bad}{}{{\"cut", good.repeat(3_000)).as_bytes()).await?;
+    answers
+        .connection
+        .send_chunk(format!("{bad}{{\"key\": null\n{}{{\"cut", good.repeat(3_000)).as_bytes())
+        .await?;
     answers.connection.send_chunk(b"").await?;
     let mut all = Vec::new();
     while let Some(answer) = answers.next().await? {
         let answer: Value = serde_json::from_str(&answer)?;
         all.push(answer["offset"].as_i64().or(answer["error_code"].as_i64().map(|code| -code)));
     }
-    let expected = [-400, -400, -400, -404, -400].into_iter().chain(1..=3_000).chain([-400]);
+    let expected = [-400, -400, -400, -404, -400, -400].into_iter().chain(1..=3_000).chain([-400]);
     ensure!(all == expected.map(Some).collect::<Vec<_>>(), "{all:?}");
     rest.post("/v3/clusters/other/topics/streamed/records", &first).await?.error(404).map(drop)
 }

@@ -201,8 +201,15 @@ impl CloudEvent {
         self
     }
 
-    /// The record of the event.
+    /// Whether it has a binary mode. If its data has the media type of an event, readers would take the data for the event.
+    pub fn has_binary_mode(&self) -> bool {
+        let media_type = self.attributes.get(CONTENT_TYPE);
+        !media_type.is_some_and(|name| essence(name).starts_with("application/cloudevents"))
+    }
+
+    /// The record of the event: in this mode, if it has it.
     pub fn into_record(self, mode: EventMode) -> NewRecord {
+        let mode = if self.has_binary_mode() { mode } else { EventMode::Structured };
         let key = self.attributes.get(PARTITION_KEY).cloned().map(Bytes::from);
         match mode {
             EventMode::Binary => {

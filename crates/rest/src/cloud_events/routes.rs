@@ -1,6 +1,6 @@
 //! Writes and reads of events.
 
-use axum::http::{HeaderValue, StatusCode, header};
+use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 use bytes::Bytes;
 use ottla_http_server::{HttpError, HttpRequest, HttpResponse, HttpResult, HttpRoute, RouteTable};
 use ottla_model::Offset;
@@ -164,19 +164,18 @@ async fn read_event(state: RestState, request: HttpRequest) -> HttpResult<HttpRe
     let is_structured = request.accepted() == EVENT_JSON;
     let render = move || {
         let event = event_of(record)?;
-        if is_structured {
+        if is_structured || !event.has_binary_mode() {
             let mut text = Vec::new();
             event.put_structured(&mut text);
-            return Ok((None, Bytes::from(text)));
+            let media_type = (header::CONTENT_TYPE, HeaderValue::from_static(EVENT_JSON));
+            return Ok((HeaderMap::from_iter([media_type]), Bytes::from(text)));
         }
         let headers = to_http(&event).map_err(|reason| no_event(offset, &reason))?;
-        HttpResult::Ok((Some(headers), event.data.unwrap_or_default()))
+        HttpResult::Ok((headers, event.data.unwrap_or_default()))
     };
     let (headers, body) = state.backend.convert(request.caller(), None, render).await?;
     let mut response = request.respond(StatusCode::OK, counted_bytes(body, page.memory));
-    if let Some(headers) = headers {
-        *response.headers_mut() = headers;
-    }
+    *response.headers_mut() = headers;
     // The data and its media type are a producer's. A browser must not run them as a page of this origin.
     let policy = HeaderValue::from_static("sandbox; default-src 'none'");
     response.headers_mut().insert(header::CONTENT_SECURITY_POLICY, policy);

@@ -93,6 +93,7 @@ pub struct SubscribedTopicsV2 {
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct NamedPartitionV2 {
     pub topic: String,
+    #[serde(deserialize_with = "crate::scalars::integer")]
     pub partition: i32,
 }
 
@@ -112,8 +113,11 @@ pub struct AssignmentV2 {
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct NamedOffsetV2 {
     pub topic: String,
+    #[serde(deserialize_with = "crate::scalars::integer")]
     pub partition: i32,
+    #[serde(deserialize_with = "crate::scalars::integer")]
     pub offset: i64,
+    #[serde(default, deserialize_with = "crate::scalars::optional_text")]
     pub metadata: Option<String>,
 }
 
@@ -127,6 +131,7 @@ pub struct OffsetListV2 {
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct NamedTimeV2 {
     pub topic: String,
+    #[serde(deserialize_with = "crate::scalars::integer")]
     pub partition: i32,
     pub timestamp: SentTimestamp,
 }

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_groups::GroupError;
 use ottla_http_server::{HttpError, HttpResult};
-use ottla_model::{ClientName, Offset, PartitionId};
+use ottla_model::{ClientName, Offset, PartitionId, TopicId};
 use ottla_service::records::GroupMembership;
 use ottla_service::{Caller, ServiceError, ServiceErrorKind as Kind};
 use ottla_wire::key_hash::{java_hash, librdkafka_hash};
@@ -39,6 +39,8 @@ pub struct InstanceConsumer {
     /// `None`: its partitions, if it has any, are assigned by hand.
     pub subscription: Option<InstanceSubscription>,
     pub partitions: BTreeMap<PartitionId, InstancePartition>,
+    /// The ids that topics had when their last records were delivered.
+    pub read_topics: BTreeMap<ClientName, TopicId>,
     pub fetcher: PageFetcher,
     /// The number of the response whose fate is unknown.
     pub delivery: Option<u64>,
@@ -71,10 +73,12 @@ pub struct InstancePartition {
     pub committed: Option<Offset>,
     /// Whether the last poll has delivered records that are not committed.
     pub is_in_work: bool,
+    /// Whether its topic is deleted. Its position is then never committed.
+    pub is_deleted: bool,
 }
 
 impl InstancePartition {
-    fn new(topic: ClientName) -> Self {
+    pub fn new(topic: ClientName) -> Self {
         Self {
             topic,
             position: None,
@@ -82,6 +86,7 @@ impl InstancePartition {
             first_end: None,
             committed: None,
             is_in_work: false,
+            is_deleted: false,
         }
     }
 }
@@ -101,6 +106,7 @@ impl InstanceConsumer {
             settings,
             subscription: None,
             partitions: BTreeMap::new(),
+            read_topics: BTreeMap::new(),
             delivery: None,
             next_commit: Instant::now(),
         }
@@ -152,6 +158,11 @@ impl InstanceConsumer {
         )
     }
 
+    fn new_member(&self) -> GroupMembership {
+        let service = &self.backend.service;
+        GroupMembership::new(service, self.caller.clone(), &self.key.group, &self.member_id())
+    }
+
     async fn subscribe(&mut self, wanted: SubscriptionV2) -> HttpResult<()> {
         let (topics, pattern) = checked_subscription(wanted)?;
         let has_other_kind = match &self.subscription {
@@ -165,15 +176,10 @@ impl InstanceConsumer {
         if has_other_kind {
             return Err(exclusive());
         }
-        let member_id = self.member_id();
+        let member = self.new_member();
         let is_new = self.subscription.is_none();
         let subscription = self.subscription.get_or_insert_with(|| InstanceSubscription {
-            member: GroupMembership::new(
-                &self.backend.service,
-                self.caller.clone(),
-                &self.key.group,
-                &member_id,
-            ),
+            member,
             topics: Vec::new(),
             pattern: String::new(),
             settles: Instant::now(),
@@ -225,6 +231,7 @@ impl InstanceConsumer {
     /// Gives up all partitions without a commit.
     pub async fn leave(&mut self) {
         self.partitions.clear();
+        self.read_topics.clear();
         if let Some(subscription) = self.subscription.take()
             && let Err(error) = Box::pin(subscription.member.leave()).await
         {
@@ -270,15 +277,34 @@ impl InstanceConsumer {
         if result.is_ok() {
             result = self.note_first_ends().await;
         }
-        if let Some(subscription) = &mut self.subscription
-            && result.is_err_and(|error| error.code == DENIED)
-        {
-            subscription.next_heartbeat = None;
+        if result.is_err_and(|error| error.code == DENIED) {
+            Box::pin(self.suspend_membership()).await;
         }
     }
 
-    /// Sends a heartbeat if one is due, and follows the assignment.
+    /// Leaves the group until the next request. A member without heartbeats would hold up all others until its session ends.
+    async fn suspend_membership(&mut self) {
+        let mut successor = self.new_member();
+        let Some(subscription) = &mut self.subscription else { return };
+        successor.subscribe(&subscription.topics, &subscription.pattern);
+        subscription.next_heartbeat = None;
+        let member = std::mem::replace(&mut subscription.member, successor);
+        self.partitions.clear();
+        if member.has_joined()
+            && let Err(error) = member.leave().await
+        {
+            tracing::debug!(group = self.key.group, %error, "a consumer instance cannot leave its group");
+        }
+    }
+
+    /// Sends a heartbeat if one is due, and follows the assignment and its topics.
     pub async fn keep_up(&mut self) -> HttpResult<()> {
+        self.keep_membership().await?;
+        self.follow_topics().await;
+        Ok(())
+    }
+
+    async fn keep_membership(&mut self) -> HttpResult<()> {
         let Some(subscription) = &mut self.subscription else { return Ok(()) };
         // Before the heartbeat, too: a cancelled poll may have lost a partition that now returns.
         follow(&mut self.partitions, subscription.member.assigned());
@@ -290,10 +316,12 @@ impl InstanceConsumer {
             self.partitions.iter().filter(|(_, own)| own.is_in_work || own.delivering.is_some());
         let result = Box::pin(subscription.member.keep_up(held.map(|(id, _)| *id).collect())).await;
         follow(&mut self.partitions, subscription.member.assigned());
-        if result.is_err() {
-            subscription.next_heartbeat = None;
+        let result = result.map_err(of_group);
+        if let Err(error) = &result {
+            // After a denial, the next beat leaves the group.
+            subscription.next_heartbeat = (error.code == DENIED).then(Instant::now);
         }
-        result.map_err(of_group)
+        result
     }
 
     fn subscribed_topics(&self) -> InstanceReply {

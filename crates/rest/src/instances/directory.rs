@@ -9,7 +9,7 @@ use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use ottla_control_api::BrokerInfo;
 use ottla_env::VitalTasks;
-use ottla_http_server::{HttpError, HttpResult};
+use ottla_http_server::{HttpCaller, HttpError, HttpResult};
 use ottla_model::BrokerId;
 use ottla_rpc::{Method, RpcError};
 use ottla_service::Caller;
@@ -88,7 +88,7 @@ impl InstanceDirectory {
     /// Creates an instance on this broker.
     pub(super) async fn create(
         &self,
-        caller: &Caller,
+        caller: &HttpCaller,
         key: &InstanceKey,
         origin: NameOrigin,
         settings: InstanceSettings,
@@ -107,9 +107,10 @@ impl InstanceDirectory {
             return Err(unavailable("this broker stops; create the instance at another one"));
         }
         claim.confirm()?;
-        let caller = Caller { login: None, request: None, ..caller.clone() };
+        let login = caller.watch_login();
+        let caller = Caller { login: None, request: None, ..Caller::clone(caller) };
         let consumer = InstanceConsumer::new(self.backend.clone(), caller, key.clone(), settings);
-        let running = Box::pin(InstanceTask::new(consumer, inbox).run(is_stopping));
+        let running = Box::pin(InstanceTask::new(consumer, inbox, login).run(is_stopping));
         drop(self.tasks.spawn("a consumer instance", async move {
             let deletion = running.await;
             // Before the reply, so that the name is free for the client's next request.

@@ -8,6 +8,8 @@
 //! * A poll moves no position by itself. The broker that has the client reports whether the response was delivered.
 //!   Without that report, the next poll returns the records again.
 //! * A commit without offsets, also an automatic one, stores only those positions.
+//! * A position belongs to the id of a topic. A topic that is created again inherits none.
+//! * An instance ends with the login that has created it.
 //! * An instance ends with its owner's process or session. "Not found" means that every registered broker has said so.
 //!
 //! | Module | Task |
@@ -18,10 +20,12 @@
 //! | `table` | the instances of this broker |
 //! | `task` | the life of one instance |
 //! | `poll`, `offsets`, `consumer` | its records; its positions and commits; its partitions |
+//! | `deleted_topics` | the end of its positions with their topic |
 //! | `commands` | the operations on it |
 
 mod commands;
 mod consumer;
+mod deleted_topics;
 mod directory;
 mod offsets;
 mod poll;

@@ -257,10 +257,16 @@ impl InstanceConsumer {
 
     /// Stores the named offsets plus one, or else its positions.
     pub async fn commit(&mut self, named: Option<OffsetListV2>) -> HttpResult<InstanceReply> {
-        let named = named.map(|named| behind_named(&named.offsets.0)).transpose()?;
+        let stored = named.as_ref().map(|named| behind_named(&named.offsets.0)).transpose()?;
         let give_up = Instant::now() + RETRY_TIME;
         loop {
-            let offsets = named.clone().unwrap_or_else(|| self.positions_where(|_| true));
+            if let Some(named) = &named {
+                self.check_named_topics(&named.offsets.0).await?;
+            }
+            let offsets = match &stored {
+                Some(offsets) => offsets.clone(),
+                None => self.positions_where(|_| true).await,
+            };
             match self.store(&offsets).await {
                 Ok(()) => return Ok(InstanceReply::json(&[(); 0])),
                 Err(failure) if passes(failure.kind) && Instant::now() < give_up => {}
@@ -278,7 +284,7 @@ impl InstanceConsumer {
         if !self.settings.commits_automatically || Instant::now() < self.next_commit {
             return;
         }
-        let offsets = self.positions_where(|own| own.position != own.committed);
+        let offsets = self.positions_where(|own| own.position != own.committed).await;
         if let Err(CommitFailure { kind, .. }) = self.store(&offsets).await {
             tracing::debug!(group = self.key.group, ?kind, "a consumer instance cannot commit");
             self.next_commit = Instant::now() + HEARTBEAT_INTERVAL;
@@ -291,11 +297,13 @@ impl InstanceConsumer {
         self.commit_automatically().await;
     }
 
-    fn positions_where(
-        &self,
+    /// Its positions in existing topics. They are to be stored at once, while their names have the same topics.
+    async fn positions_where(
+        &mut self,
         is_wanted: impl Fn(&InstancePartition) -> bool,
     ) -> ByTopic<CommittedOffset> {
-        let wanted = self.partitions.iter().filter(|(_, own)| is_wanted(own));
+        self.follow_topics().await;
+        let wanted = self.partitions.iter().filter(|(_, own)| !own.is_deleted && is_wanted(own));
         by_topic(wanted.filter_map(|(id, own)| {
             let offset =
                 CommittedOffset { offset: own.position?, leader_epoch: -1, metadata: "".into() };

@@ -14,7 +14,7 @@ use super::consumer::InstanceConsumer;
 use crate::errors::{
     ILLEGAL_STATE, UNKNOWN_TOPIC, UNREADABLE_RECORD, WRONG_FORMAT, failure, of_topic,
 };
-use crate::limits::{ASSIGNMENT_WAIT, RETRY_PAUSE};
+use crate::limits::{ASSIGNMENT_WAIT, PARTITIONS_MAX, RETRY_PAUSE};
 use crate::reading::{
     CollectedPage, PageTerms, PartitionEnd, ReadPosition, RecordStyle, RenderState,
     RenderedRecords, counted_bytes, render, wait_of,
@@ -178,10 +178,15 @@ impl InstanceConsumer {
     /// Moves the positions behind the pending response if it was delivered.
     pub fn settle(&mut self, is_delivered: bool) {
         self.delivery = None;
-        for own in self.partitions.values_mut() {
+        if self.read_topics.len() > PARTITIONS_MAX {
+            // A pattern may match ever new topics.
+            self.read_topics.clear();
+        }
+        for (id, own) in &mut self.partitions {
             if let Some(next) = own.delivering.take().filter(|_| is_delivered) {
                 own.position = Some(next);
                 own.is_in_work = true;
+                self.read_topics.insert(own.topic.clone(), id.topic);
             }
         }
     }

@@ -90,7 +90,8 @@ pub fn add_routes(table: &mut RouteTable<RestState>) {
         run(state, request, InstanceCommand::GetAssignment)
     });
     add_offset_routes(table);
-    let route = HttpRoute::get(RECORDS, "pollRecords", "Returns the next records.");
+    let route =
+        HttpRoute::get(RECORDS, "pollRecords", "Returns the next records.").changing_state();
     table
         .add(route.query::<PollQuery>().returns::<Vec<RecordInJson>>().quota(QuotaUse::Read), poll);
 }

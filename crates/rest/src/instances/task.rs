@@ -2,7 +2,7 @@
 
 use std::pin::pin;
 
-use ottla_http_server::HttpResult;
+use ottla_http_server::{HttpLoginWatch, HttpResult};
 use ottla_service::stop::StopPhase;
 use ottla_service::{Caller, Service};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use super::commands::{DeliveryReport, InstanceCommand, InstanceReply};
 use super::consumer::InstanceConsumer;
-use crate::limits::{DELIVERY_WAIT, INSTANCE_IDLE_MAX, INSTANCES_STOP_MAX};
+use crate::limits::{DELIVERY_WAIT, INSTANCE_IDLE_MAX, INSTANCES_STOP_MAX, LOGIN_CHECK_INTERVAL};
 
 /// The way back to the sender of a request. Dropping it says that the instance has ended.
 pub type ReplySender = oneshot::Sender<HttpResult<InstanceReply>>;
@@ -34,28 +34,44 @@ pub struct InstanceTask {
     inbox: InstanceInbox,
     /// A request that has arrived during a poll.
     next: Option<InstanceRequest>,
+    /// The login that has created it.
+    login: Option<HttpLoginWatch>,
 }
 
 impl InstanceTask {
-    pub fn new(consumer: InstanceConsumer, inbox: InstanceInbox) -> Self {
-        Self { consumer, inbox, next: None }
+    pub fn new(
+        consumer: InstanceConsumer,
+        inbox: InstanceInbox,
+        login: Option<HttpLoginWatch>,
+    ) -> Self {
+        Self { consumer, inbox, next: None, login }
     }
 
     /// Runs until the instance has ended, and has left its group. Returns the request that has deleted it.
     pub async fn run(mut self, mut is_stopping: watch::Receiver<bool>) -> Option<ReplySender> {
         let service = self.consumer.backend.service.clone();
         let lost_sessions = *service.fence().lost_sessions.borrow();
+        let login = self.login.clone();
         tokio::select! {
             biased;
             // The other brokers have declared it lost, and its successor may have its member id.
             () = service.fence().until_session_lost(lost_sessions) => return None,
             () = until_stopping(&service, &mut is_stopping) => {}
+            () = until_login_ended(login) => {}
             deletion = Box::pin(self.serve()) => return deletion,
+        }
+        if self.has_lost_login() {
+            drop(timeout(INSTANCES_STOP_MAX, Box::pin(self.consumer.leave())).await);
+            return None;
         }
         self.take_report();
         // Otherwise its partitions wait for the end of its session.
         drop(timeout(INSTANCES_STOP_MAX, Box::pin(self.consumer.unsubscribe())).await);
         None
+    }
+
+    fn has_lost_login(&self) -> bool {
+        self.login.as_ref().is_some_and(HttpLoginWatch::has_ended)
     }
 
     async fn serve(&mut self) -> Option<ReplySender> {
@@ -81,6 +97,11 @@ impl InstanceTask {
                     }
                 },
             };
+            // The request may be that of a new user with the same name.
+            if self.has_lost_login() {
+                self.consumer.leave().await;
+                return None;
+            }
             if let Some(deletion) = self.answer(request).await {
                 return Some(deletion);
             }
@@ -144,6 +165,13 @@ impl InstanceTask {
         drop(timeout(DELIVERY_WAIT, self.inbox.reports.wait_for(is_of_pending)).await);
         self.take_report();
         self.consumer.settle(false);
+    }
+}
+
+async fn until_login_ended(login: Option<HttpLoginWatch>) {
+    let Some(login) = login else { return std::future::pending().await };
+    while !login.has_ended() {
+        ottla_env::delay(LOGIN_CHECK_INTERVAL).await;
     }
 }
 

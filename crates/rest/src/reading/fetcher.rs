@@ -19,7 +19,7 @@ use tokio::time::{Instant, timeout};
 use super::collector::{CollectedRecord, RecordCollector};
 use crate::errors::{KAFKA_ERROR, failure, of_topic, unavailable};
 use crate::limits::{
-    FETCH_BYTES, PAGE_BYTES_MAX, PAGE_BYTES_MIN, PAGE_GROWTH, PAGE_MEMORY_WAIT,
+    ASKED_PAGE_GROWTH, FETCH_BYTES, PAGE_BYTES_MAX, PAGE_BYTES_MIN, PAGE_GROWTH, PAGE_MEMORY_WAIT,
     PRESSED_PAGES_SHARE, RETRY_PAUSE,
 };
 use crate::state::RestBackend;
@@ -149,7 +149,8 @@ impl PageFetcher {
         }
         let stored_bytes = fetched.iter().map(|batches| batches.records.length).sum();
         let memory =
-            reserve_page(&self.backend, &caller, page_bytes(&self.backend, stored_bytes)).await?;
+            reserve_page(&self.backend, &caller, page_bytes(&self.backend, stored_bytes, terms))
+                .await?;
         let collector =
             RecordCollector::new(terms.records_max, terms.data_bytes_max, memory.bytes());
         let collecting = move || collect(fetched, collector, ends, memory);
@@ -159,10 +160,12 @@ impl PageFetcher {
 
 /// The memory for a page whose batches have these bytes. Pages are short while many are unread, so that it takes
 /// hundreds of stalled readers to hold up the others.
-fn page_bytes(backend: &RestBackend, stored_bytes: usize) -> usize {
+fn page_bytes(backend: &RestBackend, stored_bytes: usize, terms: PageTerms) -> usize {
+    let asked = Some(terms.data_bytes_max).filter(|bytes| *bytes < usize::MAX).unwrap_or(0);
+    let asked = asked.saturating_mul(2).min(stored_bytes.saturating_mul(ASKED_PAGE_GROWTH));
     match backend.pages.used() > backend.pages.total() / PRESSED_PAGES_SHARE {
         true => PAGE_BYTES_MIN,
-        false => stored_bytes.saturating_mul(PAGE_GROWTH).saturating_add(PAGE_BYTES_MIN),
+        false => stored_bytes.saturating_mul(PAGE_GROWTH).max(asked).saturating_add(PAGE_BYTES_MIN),
     }
 }
 

@@ -1,7 +1,7 @@
 //! A live tail by server-sent events.
 //!
-//! The id of an event has the next offset of every partition, such as `0:12,1:7`. So any broker continues behind any event,
-//! and keeps nothing between connections. The tail reads a page only when the client has taken the one before.
+//! The id of an event has the next offset of every partition, and the id of the topic, such as `0:12,1:7@ID`. So any broker
+//! continues behind any event, and keeps nothing between connections. The tail reads a page only when the client has taken the one before.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -54,6 +54,14 @@ struct TopicTail {
     isolation: IsolationLevel,
 }
 
+/// The id of an event.
+struct TailEventId {
+    /// The next offsets, by the index of their partition.
+    offsets: BTreeMap<i32, Offset>,
+    /// The id of the topic. A client that makes an id by itself may leave it out.
+    topic: Option<String>,
+}
+
 pub async fn tail(state: RestState, request: HttpRequest) -> HttpResult<HttpResponse> {
     let query: TailQuery = request.query()?;
     let caller = request.caller();
@@ -68,11 +76,13 @@ pub async fn tail(state: RestState, request: HttpRequest) -> HttpResult<HttpResp
         isolation: query.isolation.unwrap_or(ReadIsolation::ReadCommitted).into(),
     };
     let last_id = request.header("last-event-id").or(query.last_event_id.as_deref());
-    Box::pin(tail.start(&query, last_id.filter(|id| !id.is_empty()))).await?;
+    let last_id = last_id.filter(|id| !id.is_empty()).map(parse_id).transpose()?;
+    let gaps = Box::pin(tail.start(&query, last_id)).await?;
     // A client that reconnects before the first record continues from here.
     let mut opening = b": ottla\n".to_vec();
     tail.put_id(&mut opening);
     opening.push(b'\n');
+    opening.extend(gaps);
     // Before the response, so that a denial is its status.
     let first = Box::pin(tail.read_events(Instant::now())).await?;
     let later = stream::unfold(Some(tail), |tail| async move {
@@ -100,19 +110,31 @@ fn named_event(name: &str, data: &impl serde::Serialize) -> Vec<u8> {
     event
 }
 
-fn parse_id(id: &str) -> HttpResult<BTreeMap<i32, Offset>> {
+fn gap_event(index: i32, offset: Offset, next: Offset) -> Vec<u8> {
+    let gap = serde_json::json!({"partition": index, "offset": offset.0, "next_offset": next.0});
+    named_event("gap", &gap)
+}
+
+fn parse_id(id: &str) -> HttpResult<TailEventId> {
     let parse = |position: &str| {
         let (index, offset) = position.split_once(':')?;
         Some((index.parse().ok()?, Offset(offset.parse().ok().filter(|offset| *offset >= 0)?)))
     };
-    let positions: Option<_> = id.split(',').map(parse).collect();
-    positions.ok_or_else(|| {
+    let mut parts = id.splitn(2, '@');
+    let offsets: Option<_> = parts.next().unwrap_or_default().split(',').map(parse).collect();
+    let topic = parts.next().map(str::to_owned);
+    offsets.map(|offsets| TailEventId { offsets, topic }).ok_or_else(|| {
         failure(BAD_REQUEST, format!("{} is no event id, such as 0:12,1:7", quoted(id)))
     })
 }
 
 impl TopicTail {
-    async fn start(&mut self, query: &TailQuery, last_id: Option<&str>) -> HttpResult<()> {
+    /// Finds the first positions. Returns events that report gaps if `last_id` is of an earlier topic with this name.
+    async fn start(
+        &mut self,
+        query: &TailQuery,
+        mut last_id: Option<TailEventId>,
+    ) -> HttpResult<Vec<u8>> {
         let mut indexes: Vec<i32> = match &query.partitions {
             None => (0..self.topic.partitions).collect(),
             Some(list) => {
@@ -127,12 +149,18 @@ impl TopicTail {
         indexes.sort_unstable();
         indexes.dedup();
         check_count(indexes.len())?;
-        let start = ReadStart::parse(query.from.as_deref().unwrap_or("latest"))?;
-        let offsets = match (last_id.map(parse_id).transpose()?, start) {
+        let mut start = ReadStart::parse(query.from.as_deref().unwrap_or("latest"))?;
+        let own_id = self.topic.id.to_string();
+        let outdated =
+            last_id.take_if(|last| last.topic.as_ref().is_some_and(|topic| *topic != own_id));
+        if outdated.is_some() {
+            start = ReadStart::Found(OffsetTarget::Earliest);
+        }
+        let offsets = match (last_id, start) {
             // A partition that the id lacks is younger than it.
             (Some(known), _) => indexes
                 .iter()
-                .map(|index| known.get(index).copied().unwrap_or(Offset::ZERO))
+                .map(|index| known.offsets.get(index).copied().unwrap_or(Offset::ZERO))
                 .collect(),
             (None, ReadStart::Offset(offset)) => vec![offset; indexes.len()],
             (None, ReadStart::Found(target)) => {
@@ -145,11 +173,16 @@ impl TopicTail {
                     .await?
             }
         };
+        let mut gaps = Vec::new();
         for (index, offset) in indexes.into_iter().zip(offsets) {
+            if let Some(outdated) = &outdated {
+                let old = outdated.offsets.get(&index).copied().unwrap_or(Offset::ZERO);
+                gaps.extend(gap_event(index, old, offset));
+            }
             let partition = find_partition(&self.topic, index)?;
             self.positions.push(ReadPosition { topic: self.topic.name.clone(), partition, offset });
         }
-        Ok(())
+        Ok(gaps)
     }
 
     /// Waits for events. A quiet tail gets a comment, which also shows whether the client is still there.
@@ -244,9 +277,7 @@ impl TopicTail {
         }
         self.positions[source].offset = next;
         self.put_id(out);
-        let gap =
-            serde_json::json!({"partition": index, "offset": offset.0, "next_offset": next.0});
-        out.extend(named_event("gap", &gap));
+        out.extend(gap_event(index, offset, next));
         Ok(())
     }
 
@@ -258,7 +289,7 @@ impl TopicTail {
             out.push(b':');
             put_json(&position.offset.0, out);
         }
-        out.push(b'\n');
+        out.extend_from_slice(format!("@{}\n", self.topic.id).as_bytes());
     }
 }
 

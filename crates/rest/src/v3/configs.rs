@@ -40,6 +40,8 @@ struct OwnedConfigResource {
 /// The new value of a config.
 #[derive(Deserialize, JsonSchema)]
 struct ConfigValueBody {
+    #[serde(default, deserialize_with = "crate::scalars::optional_text")]
+    #[schemars(extend("type" = ["string", "number", "boolean", "null"]))]
     value: Option<String>,
 }
 
@@ -54,6 +56,8 @@ struct ConfigBatchBody {
 #[derive(Deserialize, JsonSchema)]
 struct ConfigChangeBody {
     name: String,
+    #[serde(default, deserialize_with = "crate::scalars::optional_text")]
+    #[schemars(extend("type" = ["string", "number", "boolean", "null"]))]
     value: Option<String>,
     /// The default is `SET`.
     operation: Option<ConfigChangeVerb>,

@@ -38,7 +38,9 @@ struct TopicResource {
 struct TopicCreationBody {
     topic_name: String,
     /// The default is the broker's `num.partitions`.
+    #[serde(default, deserialize_with = "crate::scalars::optional_integer")]
     partitions_count: Option<i32>,
+    #[serde(default, deserialize_with = "crate::scalars::optional_integer")]
     replication_factor: Option<i16>,
     /// The replicas of each partition, in place of the two numbers.
     replicas_assignments: Option<Vec<ReplicaAssignmentBody>>,
@@ -49,6 +51,7 @@ struct TopicCreationBody {
 
 #[derive(Deserialize, JsonSchema)]
 struct ReplicaAssignmentBody {
+    #[serde(deserialize_with = "crate::scalars::integer")]
     partition_id: i32,
     broker_ids: Vec<i32>,
 }
@@ -56,6 +59,8 @@ struct ReplicaAssignmentBody {
 #[derive(Deserialize, JsonSchema)]
 struct NewConfigBody {
     name: String,
+    #[serde(default, deserialize_with = "crate::scalars::optional_text")]
+    #[schemars(extend("type" = ["string", "number", "boolean", "null"]))]
     value: Option<String>,
 }
 
@@ -63,6 +68,7 @@ struct NewConfigBody {
 #[derive(Deserialize, JsonSchema)]
 struct TopicGrowthBody {
     /// The number of its partitions afterwards.
+    #[serde(deserialize_with = "crate::scalars::integer")]
     partitions_count: i32,
 }
 

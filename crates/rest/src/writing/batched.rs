@@ -27,9 +27,11 @@ pub struct ProduceRequestV2<'a> {
     records: BoundedList<SentRecordV2<'a>, RECORDS_PER_PRODUCE_MAX>,
     /// It is registered under the subject TOPIC-key.
     key_schema: Option<String>,
+    #[serde(default, deserialize_with = "crate::scalars::optional_integer")]
     key_schema_id: Option<i32>,
     /// It is registered under the subject TOPIC-value.
     value_schema: Option<String>,
+    #[serde(default, deserialize_with = "crate::scalars::optional_integer")]
     value_schema_id: Option<i32>,
 }
 
@@ -45,9 +47,11 @@ struct SentRecordV2<'a> {
     #[schemars(with = "serde_json::Value")]
     value: Option<&'a RawValue>,
     /// By default, the key chooses it as in the Java client.
+    #[serde(default, deserialize_with = "crate::scalars::optional_integer")]
     partition: Option<i32>,
-    #[serde(borrow)]
-    headers: Option<SentHeaders<'a>>,
+    #[serde(borrow, default)]
+    #[schemars(with = "Option<SentHeaders<'static>>")]
+    headers: Option<&'a RawValue>,
     /// By default, the broker's time.
     timestamp: Option<SentTimestamp>,
 }

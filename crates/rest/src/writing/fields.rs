@@ -1,7 +1,7 @@
 //! Keys, values, headers and timestamps from JSON.
 
 use bytes::{Bytes, BytesMut};
-use ottla_http_server::HttpError;
+use ottla_http_server::{HttpError, json_fault};
 use ottla_model::TimestampMs;
 use ottla_service::records::{NewRecord, RecordHeader};
 use schemars::JsonSchema;
@@ -40,10 +40,7 @@ pub fn unconvertible(part: &str, reason: impl std::fmt::Display) -> HttpError {
 /// The error of a body that is no JSON, or not the expected one.
 pub fn malformed(error: &serde_json::Error) -> HttpError {
     let code = if error.is_data() { UNPROCESSABLE } else { BAD_REQUEST };
-    // Serde quotes the offending text, however long it is.
-    let reason = error.to_string();
-    let reason = &reason[..reason.floor_char_boundary(512)];
-    failure(code, format!("cannot read the JSON: {reason}"))
+    failure(code, format!("cannot read the JSON: {}", json_fault(error)))
 }
 
 /// The bytes of a key or a value. For a format with a schema, they are its JSON, which is still to be encoded.
@@ -99,18 +96,21 @@ impl RecordEncoder {
     }
 }
 
-/// The headers as they are stored.
+/// The headers as they are stored. They are parsed only here, so that a fault in them costs one record.
 pub fn header_bytes(
-    headers: Option<SentHeaders<'_>>,
+    json: Option<&RawValue>,
     arena: &mut BytesMut,
 ) -> Result<Vec<RecordHeader>, HttpError> {
+    let Some(json) = json else { return Ok(Vec::new()) };
+    let headers: SentHeaders<'_> = serde_json::from_str(json.get())
+        .map_err(|error| unconvertible("headers", json_fault(&error)))?;
     let convert = |SentHeader { name, value }| {
         let value = value.map(|json| decode_base64(json.get(), arena)).transpose();
         let value =
             value.map_err(|reason| unconvertible(&format!("header {}", quoted(&name)), reason))?;
         Ok((Bytes::from(name), value))
     };
-    headers.unwrap_or_default().0.into_iter().map(convert).collect()
+    headers.0.into_iter().map(convert).collect()
 }
 
 /// The timestamp as it is stored.

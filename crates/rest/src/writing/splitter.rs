@@ -1,7 +1,7 @@
 //! Finds the objects in a stream of concatenated JSON, by their brackets and strings alone.
 //!
 //! A fault costs one object. Text between objects is one fault, up to the next `{`. A line break ends an object whose
-//! string is open, because no string has one.
+//! string is open, because no string has one. A line that begins with `{` ends an open object that can have no value there.
 
 use bytes::{Buf as _, Bytes};
 
@@ -34,13 +34,25 @@ pub struct ObjectSplitter {
     /// The present object, as far as earlier chunks had it. Empty once it is too long.
     begun: Vec<u8>,
     is_too_long: bool,
+    /// The last byte outside of strings.
+    previous: u8,
+    /// Whether a value can follow the last such byte that is no white space.
+    allows_value: bool,
 }
 
 impl ObjectSplitter {
     /// The start of a stream whose objects have at most `bytes_max`.
     pub fn new(bytes_max: usize) -> Self {
         let state = SplitState::BetweenObjects;
-        Self { bytes_max, state, depth: 0, begun: Vec::new(), is_too_long: false }
+        Self {
+            bytes_max,
+            state,
+            depth: 0,
+            begun: Vec::new(),
+            is_too_long: false,
+            previous: 0,
+            allows_value: false,
+        }
     }
 
     /// The memory of the object that is not complete yet.
@@ -96,9 +108,18 @@ impl ObjectSplitter {
                 (SplitState::InString, _) => continue,
                 (SplitState::AfterBackslash, _) => self.state = SplitState::InString,
                 (_, b'"') => self.state = SplitState::InString,
+                (_, b'{') if self.depth > 0 && self.previous == b'\n' && !self.allows_value => {
+                    self.depth = 0;
+                    self.state = SplitState::BetweenObjects;
+                    return Some(place);
+                }
                 (_, b'{') => self.depth += 1,
                 (_, b'}') => self.depth -= 1,
                 _ => {}
+            }
+            self.previous = *byte;
+            if !byte.is_ascii_whitespace() {
+                self.allows_value = matches!(byte, b':' | b',' | b'[');
             }
             if self.depth == 0 {
                 self.state = SplitState::BetweenObjects;
@@ -115,13 +136,13 @@ mod tests {
 
     #[test]
     fn a_fault_costs_one_object_wherever_the_chunks_end() {
-        let stream =
-            "{\"a\":\"}\\\"\"} oops, 1 {\"b\":{}}\n{\"open\n{\"long\":\"0123456789\"}{}{\"end\":";
+        let stream = "{\"a\":\"}\\\"\"} oops, 1 {\"b\":{}}\n{\"open\n{\"c\":\n{}\n{\"long\":\"0123456789\"}{}{\"end\":";
         let expected = [
             Ok(Bytes::from("{\"a\":\"}\\\"\"}")),
             Err(SplitFault::NoObject),
             Ok(Bytes::from("{\"b\":{}}")),
             Ok(Bytes::from("{\"open\n")),
+            Ok(Bytes::from("{\"c\":\n{}\n")),
             Err(SplitFault::TooLong),
             Ok(Bytes::from("{}")),
         ];

@@ -22,9 +22,11 @@ use crate::time::SentTimestamp;
 #[serde(deny_unknown_fields)]
 pub struct StreamedRecord<'a> {
     /// By default, the key chooses it as in the Java client.
+    #[serde(default, deserialize_with = "crate::scalars::optional_integer")]
     partition_id: Option<i32>,
-    #[serde(borrow)]
-    headers: Option<SentHeaders<'a>>,
+    #[serde(borrow, default)]
+    #[schemars(with = "Option<SentHeaders<'static>>")]
+    headers: Option<&'a RawValue>,
     #[serde(borrow)]
     key: Option<StreamedData<'a>>,
     #[serde(borrow)]
@@ -42,7 +44,9 @@ struct StreamedData<'a> {
     format: Option<String>,
     subject: Option<String>,
     subject_name_strategy: Option<SubjectStrategy>,
+    #[serde(default, deserialize_with = "crate::scalars::optional_integer")]
     schema_id: Option<i32>,
+    #[serde(default, deserialize_with = "crate::scalars::optional_integer")]
     schema_version: Option<i32>,
     /// It is registered if it is new.
     schema: Option<String>,
@@ -111,7 +115,10 @@ impl ParsedRecord {
     pub fn parse(object: SplitObject, arena: &mut BytesMut) -> HttpResult<Self> {
         let object = object.map_err(|fault| match fault {
             SplitFault::NoObject => failure(BAD_REQUEST, "expected a JSON object for each record"),
-            SplitFault::Unfinished => failure(BAD_REQUEST, "the request ends within an object"),
+            SplitFault::Unfinished => failure(
+                BAD_REQUEST,
+                "the request ends within an object; nothing from its opening brace on is stored",
+            ),
             SplitFault::TooLong => {
                 failure(RECORD_TOO_LARGE, format!("the object exceeds {PRODUCE_BYTES_MAX} bytes"))
             }
