@@ -9,7 +9,7 @@ use crate::activity::ConnectionActivity;
 use crate::dispatch::{HttpConnection, HttpPort};
 use crate::error::{HttpError, HttpResult};
 use crate::lateness::RequestArrival;
-use crate::logins::LoginWatch;
+use crate::logins::HttpLoginWatch;
 use crate::memory::{HttpMemory, HttpReservation, in_time, too_large};
 
 /// The user of a request, as the service layer sees it. Cheap to clone.
@@ -35,7 +35,7 @@ impl HttpCaller {
     }
 
     /// Its login, for state that outlives the request. `None` on a listener without logins.
-    pub fn watch_login(&self) -> Option<LoginWatch> {
+    pub fn watch_login(&self) -> Option<HttpLoginWatch> {
         self.0.port.gate.watch(self.login.as_ref()?)
     }
 

@@ -8,6 +8,7 @@ use hyper::Request;
 use hyper::body::Incoming;
 use ottla_env::delay;
 use ottla_model::ClientKey;
+use ottla_model::admin_port::realm_of;
 use ottla_service::{Caller, QuotaUse, Service};
 use ottla_tls::Acceptor;
 use tokio::time::Instant;
@@ -94,11 +95,24 @@ impl HttpConnection {
         if is_last {
             response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
         }
+        if response.status() == StatusCode::UNAUTHORIZED {
+            self.add_challenges(&mut response);
+        }
         // Responses have users' text, which a browser must never take for a page.
         let no_sniffing = HeaderValue::from_static("nosniff");
         response.headers_mut().insert(header::X_CONTENT_TYPE_OPTIONS, no_sniffing);
         self.count(served, response.status(), began);
         ClientResponse { response, client }
+    }
+
+    /// The realm lets a command recognize its cluster before it sends a password.
+    fn add_challenges(&self, response: &mut HttpResponse) {
+        let cluster = self.port.service.cluster_id().to_string();
+        for scheme in ["Basic", "Bearer"] {
+            let challenge = format!("{scheme} realm=\"{}\"", realm_of(&cluster));
+            let challenge = HeaderValue::try_from(challenge).expect("a cluster id is ASCII");
+            response.headers_mut().append(header::WWW_AUTHENTICATE, challenge);
+        }
     }
 
     async fn admit(&self, head: &Parts, served: Option<&ServedRoute>) -> HttpResult<Caller> {

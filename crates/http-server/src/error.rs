@@ -4,7 +4,7 @@ use std::fmt;
 use std::time::Duration;
 
 use axum::body::Body;
-use axum::http::{HeaderValue, StatusCode, header};
+use axum::http::{StatusCode, header};
 use axum::response::IntoResponse;
 use ottla_groups::GroupError;
 use ottla_service::{ServiceError, ServiceErrorKind as Kind};
@@ -64,11 +64,6 @@ impl HttpError {
         let headers = response.headers_mut();
         if let Some(pause) = self.retry_after {
             headers.insert(header::RETRY_AFTER, whole_seconds(pause).into());
-        }
-        if self.status == StatusCode::UNAUTHORIZED {
-            for challenge in ["Basic realm=\"ottla\"", "Bearer realm=\"ottla\""] {
-                headers.append(header::WWW_AUTHENTICATE, HeaderValue::from_static(challenge));
-            }
         }
         response
     }

@@ -13,7 +13,7 @@ use ottla_telemetry::Metrics;
 use crate::credentials::{GateRefusal, HttpPeer, HttpTls};
 use crate::error::{HttpError, HttpResult};
 use crate::hosts::{AllowedHosts, is_cross_site};
-use crate::logins::{LoginCache, LoginWatch, TimedLogin};
+use crate::logins::{HttpLoginWatch, LoginCache, TimedLogin};
 
 /// The protections of a listener. The default checks only hosts and origins.
 #[derive(Clone, Default)]
@@ -61,9 +61,9 @@ impl HttpGate {
     }
 
     /// `None` on a listener without logins.
-    pub fn watch(&self, login: &Arc<Login>) -> Option<LoginWatch> {
+    pub fn watch(&self, login: &Arc<Login>) -> Option<HttpLoginWatch> {
         let authenticator = Arc::clone(&self.logins.as_ref()?.authenticator);
-        Some(LoginWatch { login: Arc::clone(login), authenticator })
+        Some(HttpLoginWatch { login: Arc::clone(login), authenticator })
     }
 
     /// Refuses a request that a page of another site has caused. A link counts too: the GET of a consumer moves its

@@ -52,7 +52,7 @@ pub use credentials::{GateRefusal, HttpPeer, HttpTls};
 pub use error::{HttpError, HttpResponse, HttpResult};
 pub use gate::HttpSecurity;
 pub use hosts::AllowedHosts;
-pub use logins::LoginWatch;
+pub use logins::HttpLoginWatch;
 pub use memory::{HttpMemory, HttpReservation};
 pub use openapi::{bound_integers, query_parameters};
 pub use request::{HttpRequest, json_fault, no_content};

@@ -37,12 +37,12 @@ impl TimedLogin {
 
 /// A login on which some state depends after its request.
 #[derive(Clone)]
-pub struct LoginWatch {
+pub struct HttpLoginWatch {
     pub(crate) login: Arc<Login>,
     pub(crate) authenticator: Arc<Authenticator>,
 }
 
-impl LoginWatch {
+impl HttpLoginWatch {
     /// Whether its user is deleted or revoked, or its delegation token has ended. A new user of the same name does not
     /// undo that. A new password is no end.
     pub fn has_ended(&self) -> bool {

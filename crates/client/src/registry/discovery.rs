@@ -112,10 +112,7 @@ impl AdvertisedRegistry {
             let challenge =
                 answer.headers().get(WWW_AUTHENTICATE).and_then(|value| value.to_str().ok());
             let realm = challenge.and_then(|text| text.split_once("realm=\"")?.1.split('"').next());
-            if realm != Some("ottla") {
-                return Ok(realm == Some(realm_of(&self.cluster)));
-            }
-            return Ok(self.is_named_by(&registry.get(CLUSTER_PATH).await?));
+            return Ok(realm == Some(realm_of(&self.cluster)));
         }
         Ok(self.is_named_by(&serde_json::from_slice(answer.body()).unwrap_or_default()))
     }
