@@ -26,7 +26,8 @@ mod validation;
 mod version;
 
 pub use call::{
-    Deletion, LookUpOptions, RegisterOptions, Registry, RegistryCall, SchemaListing, SettingSource,
+    LookUpOptions, RegisterOptions, Registry, RegistryCall, SchemaDeletion, SchemaListing,
+    SettingSource,
 };
 pub use content::{SchemaContent, SchemaMetadata, SchemaReference};
 pub use error::{RegistryError, RegistryErrorKind, RegistryResult};

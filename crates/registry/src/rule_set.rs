@@ -38,6 +38,13 @@ pub struct ContractRule {
     pub fields: BTreeMap<String, Value>,
 }
 
+impl ContractRule {
+    /// Whether its mode is one of a migration; `None` without a mode.
+    fn migrates(&self) -> Option<bool> {
+        Some(matches!(self.fields.get("mode")?.as_str()?, "UPGRADE" | "DOWNGRADE" | "UPDOWN"))
+    }
+}
+
 impl RuleSet {
     pub(crate) fn check(&self) -> RegistryResult<()> {
         for rules in [&self.migration_rules, &self.domain_rules, &self.encoding_rules] {
@@ -46,6 +53,13 @@ impl RuleSet {
                 let text = "Invalid rule set: give each rule a name that is unique in its list";
                 return Err(RegistryErrorKind::InvalidRuleSet.saying(text));
             }
+        }
+        let mut others = self.domain_rules.iter().chain(&self.encoding_rules);
+        if self.migration_rules.iter().any(|rule| rule.migrates() == Some(false))
+            || others.any(|rule| rule.migrates() == Some(true))
+        {
+            let text = "Invalid rule set: migration rules, and only they, have the mode UPGRADE, DOWNGRADE or UPDOWN";
+            return Err(RegistryErrorKind::InvalidRuleSet.saying(text));
         }
         Ok(())
     }

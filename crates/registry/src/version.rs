@@ -37,6 +37,12 @@ pub struct NewSchema {
     pub guid: Option<String>,
     /// The time of its registration in milliseconds, in the mode IMPORT.
     pub ts: Option<i64>,
+    /// Must be empty: the registry does not edit the tags in a schema.
+    #[serde(default, deserialize_with = "or_default")]
+    pub schema_tags_to_add: Vec<serde_json::Value>,
+    /// Must be empty too.
+    #[serde(default, deserialize_with = "or_default")]
+    pub schema_tags_to_remove: Vec<serde_json::Value>,
 }
 
 impl NewSchema {

@@ -194,7 +194,10 @@ async fn annotations_are_merged_and_inherited(registry: &ApiClient) -> Result<()
     registry.put("/config/flawed", &json!({"validateNewSchemas": false})).await?.json(200)?;
     register(registry, "flawed", &flawed).await?;
     registry.put("/config/nickname", &json!({"alias": "contract"})).await?.json(200)?;
-    expect(registry, "/subjects/nickname/versions", json!([1, 2, 3])).await
+    expect(registry, "/subjects/nickname/versions", json!([1, 2, 3])).await?;
+    registry.put("/config/flawed", &json!({"alias": "contract"})).await?.json(200)?;
+    ensure!(registry.delete("/subjects/flawed").await?.json(200)? == json!([1]));
+    expect(registry, "/subjects/contract/versions", json!([1, 2, 3])).await
 }
 
 async fn normalization_ignores_order(registry: &ApiClient) -> Result<()> {

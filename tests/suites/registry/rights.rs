@@ -42,7 +42,13 @@ async fn a_user_sees_and_changes_only_its_subjects() -> Result<()> {
     let referring = json!({"schema": "[\"null\",\"Salary\"]", "references": reference});
     admin.put("/config/nickname", &json!({"alias": "payroll-value"})).await?.json(200)?;
     admin.put("/mode/orders-key", &json!({"mode": "IMPORT"})).await?.json(200)?;
+    let mut imported = referring.clone();
+    imported["id"] = json!(3);
+    register(admin, "orders-key", &imported).await?;
+    ada.get("/schemas/ids/3").await?.json(200)?;
     for refused in [
+        ada.get("/schemas/ids/3?format=resolved").await?,
+        ada.put("/last-id/:.:", &json!({"id": 99})).await?,
         ada.get("/subjects/payroll-value/versions/1").await?,
         ada.get("/subjects/nickname/versions/1").await?,
         ada.post("/subjects/payroll-value", &secret).await?,

@@ -21,7 +21,7 @@ use crate::version::{VersionSelector, Visibility};
 
 /// The two steps of a deletion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Deletion {
+pub enum SchemaDeletion {
     /// Records of the schema stay readable.
     Soft,
     /// Only after a soft one.
@@ -29,20 +29,25 @@ pub enum Deletion {
 }
 
 impl RegistryCall<'_> {
-    /// Deletes one version of a subject or all, and returns their numbers. Needs DELETE on the subject.
+    /// Deletes one version of a subject or all, and returns their numbers. Needs DELETE on the subject. An alias
+    /// is followed only by a subject without versions.
     pub async fn delete(
         &self,
         subject: &SubjectName,
         selector: Option<VersionSelector>,
-        deletion: Deletion,
+        deletion: SchemaDeletion,
     ) -> RegistryResult<Vec<i32>> {
-        let subject = self.unaliased(subject).await?;
+        // A list shows the subject's own versions, so the caller means those.
+        let subject = match self.begin().versions(subject).await?.is_empty() {
+            true => self.unaliased(subject).await?,
+            false => subject.clone(),
+        };
         self.require(AclOperation::Delete, &subject)?;
         let audit = self.audit("DeleteSchemas", &subject);
         let deleted = Box::pin(self.delete_versions(&subject, selector, deletion)).await;
         let numbers = deleted.as_deref().unwrap_or_default();
         let audit = audit.with("versions", format_args!("{numbers:?}"));
-        audit.with("permanent", deletion == Deletion::Permanent).finish(&deleted);
+        audit.with("permanent", deletion == SchemaDeletion::Permanent).finish(&deleted);
         if deleted.is_ok() {
             delay(CACHE_TRUST_TIME).await;
         }
@@ -53,7 +58,7 @@ impl RegistryCall<'_> {
         &self,
         subject: &SubjectName,
         selector: Option<VersionSelector>,
-        deletion: Deletion,
+        deletion: SchemaDeletion,
     ) -> RegistryResult<Vec<i32>> {
         let mut attempts = self.attempts();
         loop {
@@ -70,10 +75,10 @@ impl RegistryCall<'_> {
             transaction.settings(subject).await?.mode.check_writable(subject)?;
             check_referrers(transaction, subject, &chosen, selector, deletion).await?;
             match deletion {
-                Deletion::Soft => hide(transaction, &chosen),
-                Deletion::Permanent => remove(transaction, &chosen).await?,
+                SchemaDeletion::Soft => hide(transaction, &chosen),
+                SchemaDeletion::Permanent => remove(transaction, &chosen).await?,
             }
-            if deletion == Deletion::Permanent && chosen.len() == versions.len() {
+            if deletion == SchemaDeletion::Permanent && chosen.len() == versions.len() {
                 transaction.put(self.keys.config(subject), None::<&SubjectConfig>);
                 transaction.put(self.keys.mode(subject), None::<&RegistryMode>);
             }
@@ -113,10 +118,10 @@ fn choose(
     subject: &SubjectName,
     versions: &[StoredVersion],
     selector: Option<VersionSelector>,
-    deletion: Deletion,
+    deletion: SchemaDeletion,
 ) -> RegistryResult<Vec<StoredVersion>> {
     use RegistryErrorKind::{SubjectDeleted, SubjectNotDeleted, VersionDeleted, VersionNotDeleted};
-    let is_soft = deletion == Deletion::Soft;
+    let is_soft = deletion == SchemaDeletion::Soft;
     let Some(selector) = selector else {
         let live: Vec<_> = versions.iter().filter(|version| version.is_live()).cloned().collect();
         return match (is_soft, live.is_empty()) {
@@ -151,7 +156,7 @@ async fn check_referrers(
     subject: &SubjectName,
     chosen: &[StoredVersion],
     selector: Option<VersionSelector>,
-    deletion: Deletion,
+    deletion: SchemaDeletion,
 ) -> RegistryResult<()> {
     let only = selector.and(chosen.first()).map(|version| version.number);
     let referrers = transaction.referrers(subject, only).await?;
@@ -161,7 +166,7 @@ async fn check_referrers(
             && chosen.binary_search_by_key(&used.number, |version| version.number).is_ok()
     };
     let is_obstacle = |used: &&StoredVersion| {
-        (used.is_live() || deletion == Deletion::Permanent) && !is_chosen(used)
+        (used.is_live() || deletion == SchemaDeletion::Permanent) && !is_chosen(used)
     };
     match uses.iter().flatten().find(is_obstacle) {
         None => Ok(()),

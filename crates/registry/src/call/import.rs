@@ -7,7 +7,7 @@ use uuid::Uuid;
 
 use super::RegistryCall;
 use super::look_up::LookUpOptions;
-use super::register::{PlannedId, PlannedVersion, next_version};
+use super::register::{PlannedId, PlannedVersion, next_version, reserve_id};
 use crate::error::{RegistryError, RegistryErrorKind, RegistryResult};
 use crate::store::RegistryTransaction;
 use crate::store::values::{SchemaPlace, StoredSchema, StoredVersion};
@@ -15,6 +15,21 @@ use crate::subject::SubjectName;
 use crate::version::{NewSchema, SubjectVersion, Visibility};
 
 impl RegistryCall<'_> {
+    /// Keeps the later ids of a context above one that another registry has assigned. Needs ALTER on the cluster.
+    pub async fn raise_last_id(&self, context: &SubjectName, id: i32) -> RegistryResult<()> {
+        self.require_on_cluster(AclOperation::Alter)?;
+        let mut attempts = self.attempts();
+        loop {
+            let transaction = &mut self.begin();
+            reserve_id(transaction, context, PlannedId::Imported(id)).await?;
+            if self.commit(transaction).await? {
+                self.audit("RaiseSchemaId", context).with("id", id).succeed();
+                return Ok(());
+            }
+            attempts.after_conflict().await?;
+        }
+    }
+
     /// `None` after a conflict. Needs ALTER on the cluster: all subjects of a context share its ids.
     pub(super) async fn try_to_import(
         &self,

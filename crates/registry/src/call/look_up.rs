@@ -103,6 +103,11 @@ impl RegistryCall<'_> {
         options: LookUpOptions,
     ) -> RegistryResult<SchemaCandidate> {
         let text = schema.schema.clone().filter(|text| !text.trim().is_empty());
+        if !schema.schema_tags_to_add.is_empty() || !schema.schema_tags_to_remove.is_empty() {
+            let text =
+                "this registry does not edit tags: write them into the schema or its metadata";
+            return Err(RegistryError::invalid_schema(text));
+        }
         schema.rule_set.iter().try_for_each(RuleSet::check)?;
         let mut content = SchemaContent {
             format: schema.format()?,

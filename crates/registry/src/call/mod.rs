@@ -27,7 +27,7 @@ use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
-pub use self::delete::Deletion;
+pub use self::delete::SchemaDeletion;
 pub use self::look_up::LookUpOptions;
 pub use self::read::SchemaListing;
 pub use self::register::RegisterOptions;

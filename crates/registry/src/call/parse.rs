@@ -21,6 +21,12 @@ struct PendingReference {
     reference: SchemaReference,
 }
 
+/// The schema that a reference names.
+struct ReferenceTarget {
+    subject: SubjectName,
+    content: SchemaContent,
+}
+
 impl RegistryCall<'_> {
     /// The parsed form of a schema, for records.
     pub async fn parsed(&self, found: &FoundSchema) -> RegistryResult<Arc<Schema>> {
@@ -51,6 +57,19 @@ impl RegistryCall<'_> {
         let bytes = schema.memory_bytes();
         cache.insert(epoch, |entries| entries.parsed.insert(key, Arc::clone(&schema), bytes));
         Ok(schema)
+    }
+
+    /// Checks that the caller may read all schemas that one refers to, directly or not.
+    pub(crate) async fn require_references(&self, found: &FoundSchema) -> RegistryResult<()> {
+        if self.service().security().authorizer.is_none() {
+            return Ok(());
+        }
+        let transaction = &mut self.begin();
+        let read = read_references(transaction, &found.context, &found.schema, Visibility::All);
+        let referenced = Box::pin(read).await?;
+        referenced
+            .values()
+            .try_for_each(|schema| self.require(AclOperation::Describe, &schema.subject))
     }
 
     /// Checks the caller's right on each reference, and replaces the version -1 by the latest.
@@ -100,7 +119,7 @@ async fn read_references(
     subject: &SubjectName,
     content: &SchemaContent,
     mut visibility: Visibility,
-) -> RegistryResult<BTreeMap<String, SchemaContent>> {
+) -> RegistryResult<BTreeMap<String, ReferenceTarget>> {
     let mut found = BTreeMap::new();
     let mut bytes = 0;
     let mut names = BTreeSet::new();
@@ -121,11 +140,13 @@ async fn read_references(
         for (targets, versions) in level.chunks(16).zip(versions.chunks(16)) {
             let places: Vec<_> = versions.iter().map(StoredVersion::schema).collect();
             let schemas = transaction.schemas(&places).await?;
-            for ((target, place), schema) in targets.iter().zip(&places).zip(schemas) {
+            for ((target, version), schema) in targets.iter().zip(versions).zip(schemas) {
                 check_format(&target.reference, schema.content.format, content.format)?;
                 bytes += schema.content.text.len();
-                next.extend(pending(&place.context, &schema.content, &mut names));
-                found.insert(target.reference.name.clone(), schema.content);
+                next.extend(pending(&version.subject, &schema.content, &mut names));
+                let read =
+                    ReferenceTarget { subject: version.subject.clone(), content: schema.content };
+                found.insert(target.reference.name.clone(), read);
             }
             if bytes > REFERENCED_BYTES_MAX {
                 let text = format!("its references have more than {REFERENCED_BYTES_MAX} bytes");
@@ -174,11 +195,12 @@ fn pending(
 /// Moves each schema behind those that it refers to. The recursion is at most [`REFERENCES_MAX`] deep.
 fn order_by_dependency(
     references: &[SchemaReference],
-    by_name: &mut BTreeMap<String, SchemaContent>,
+    by_name: &mut BTreeMap<String, ReferenceTarget>,
     ordered: &mut Vec<ReferencedSchema>,
 ) {
     for reference in references {
-        if let Some((name, content)) = by_name.remove_entry(&reference.name) {
+        if let Some((name, ReferenceTarget { content, .. })) = by_name.remove_entry(&reference.name)
+        {
             order_by_dependency(&content.references, by_name, ordered);
             ordered.push(ReferencedSchema { name, text: content.text });
         }

@@ -255,7 +255,7 @@ async fn identify(
 }
 
 /// Takes the next id of a context, or keeps later registrations above an imported one.
-async fn reserve_id(
+pub(super) async fn reserve_id(
     transaction: &mut RegistryTransaction<'_>,
     subject: &SubjectName,
     planned: PlannedId,

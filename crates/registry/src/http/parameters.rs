@@ -85,7 +85,12 @@ pub(super) async fn formatted_text(
     found: &FoundSchema,
 ) -> HttpResult<Option<String>> {
     let Some(render) = rendering(request, found.schema.format) else { return Ok(None) };
-    let schema = registry.call(request.caller()).parsed(found).await?;
+    let call = registry.call(request.caller());
+    // A descriptor only names its imports.
+    if found.schema.format == SchemaFormat::Avro {
+        call.require_references(found).await?;
+    }
+    let schema = call.parsed(found).await?;
     Ok(registry.service().work_for(request.caller(), move || render(&schema)).await)
 }
 

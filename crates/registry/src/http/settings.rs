@@ -28,6 +28,12 @@ struct ModeBody<M> {
     mode: M,
 }
 
+/// The highest id that another registry has assigned.
+#[derive(Serialize, Deserialize, JsonSchema)]
+struct LastIdBody {
+    id: i32,
+}
+
 pub(super) fn add_routes(table: &mut RouteTable<Registry>) {
     let of_subject = |route: HttpRoute| {
         route
@@ -93,7 +99,18 @@ pub(super) fn add_routes(table: &mut RouteTable<Registry>) {
         table.add(route.returns::<ModeBody<RegistryMode>>(), delete_mode);
     }
 
-    let route = HttpRoute::get("/contexts", "listContexts", "Lists the contexts.");
+    add_context_routes(table);
+}
+
+fn add_context_routes(table: &mut RouteTable<Registry>) {
+    let route = HttpRoute::put(
+        "/last-id/{name}",
+        "raiseLastId",
+        "Keeps the new ids of a context above an id.",
+    );
+    table.add(route.body::<LastIdBody>().returns::<LastIdBody>(), raise_last_id);
+    let route = HttpRoute::get("/contexts", "listContexts", "Lists the contexts.")
+        .query_parameter::<String>("contextPrefix", "The beginning of their names.");
     table.add(route.with_window().returns::<Vec<String>>(), contexts);
     let route = HttpRoute::delete(
         "/contexts/{name}",
@@ -137,8 +154,8 @@ async fn mode(registry: Registry, request: HttpRequest) -> HttpResult<HttpRespon
 }
 
 async fn change_mode(registry: Registry, mut request: HttpRequest) -> HttpResult<HttpResponse> {
-    let body: ModeBody<String> = request.read_json(REQUEST_BYTES_MAX).await?;
-    let mode = RegistryMode::parse(&body.mode)?;
+    let body: ModeBody<Option<String>> = request.read_json(REQUEST_BYTES_MAX).await?;
+    let mode = RegistryMode::parse(&body.mode.unwrap_or_default())?;
     let subject = parameters::subject(&request)?;
     registry
         .call(request.caller())
@@ -156,7 +173,16 @@ async fn delete_mode(registry: Registry, request: HttpRequest) -> HttpResult<Htt
 async fn contexts(registry: Registry, request: HttpRequest) -> HttpResult<HttpResponse> {
     let contexts = registry.call(request.caller()).contexts().await?;
     let names = contexts.iter().map(|context| format!(".{}", context.context()));
+    let prefix = request.query_value("contextPrefix").unwrap_or_default();
+    let names = names.filter(|name| name.starts_with(&prefix));
     Ok(request.json(&ListWindow::of(&request)?.cut(names)))
+}
+
+async fn raise_last_id(registry: Registry, mut request: HttpRequest) -> HttpResult<HttpResponse> {
+    let body: LastIdBody = request.read_json(REQUEST_BYTES_MAX).await?;
+    let context = SubjectName::of_context(request.parameter("name"))?;
+    registry.call(request.caller()).raise_last_id(&context, body.id).await?;
+    Ok(request.json(&body))
 }
 
 async fn delete_context(registry: Registry, request: HttpRequest) -> HttpResult<HttpResponse> {

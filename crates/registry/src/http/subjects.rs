@@ -8,7 +8,7 @@ use serde::Serialize;
 use super::parameters::{self, ListWindow, SharedParameters};
 use crate::limits::REQUEST_BYTES_MAX;
 use crate::{
-    Deletion, LookUpOptions, NewSchema, RegisterOptions, Registry, RegistryErrorKind,
+    LookUpOptions, NewSchema, RegisterOptions, Registry, RegistryErrorKind, SchemaDeletion,
     SubjectVersion,
 };
 
@@ -225,8 +225,8 @@ async fn check(registry: Registry, mut request: HttpRequest) -> HttpResult<HttpR
     }))
 }
 
-fn deletion(request: &HttpRequest) -> Deletion {
-    if request.flag("permanent") { Deletion::Permanent } else { Deletion::Soft }
+fn deletion(request: &HttpRequest) -> SchemaDeletion {
+    if request.flag("permanent") { SchemaDeletion::Permanent } else { SchemaDeletion::Soft }
 }
 
 async fn delete_subject(registry: Registry, request: HttpRequest) -> HttpResult<HttpResponse> {
