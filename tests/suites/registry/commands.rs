@@ -89,7 +89,11 @@ async fn schemas_are_registered_checked_exported_applied_and_deleted() -> Result
     let mut other = Ottla::new(&scratch, "other")?.with_http()?;
     other.start().await?;
     let copy = Terminal::new(&scratch, &other);
-    terminal.run("ottla export > state.yaml", 0).await?;
+    let registry = server.registry();
+    registry.put("/config", &json!({"compatibility": "NONE"})).await?.json(200)?;
+    super::register(&registry, "hidden", &json!({"schema": "\"int\""})).await?;
+    registry.put("/config/hidden", &json!({"alias": "money"})).await?.json(200)?;
+    terminal.run("ottla export > state.yaml && grep NONE state.yaml", 0).await?;
     terminal.expect("ottla apply -f state.yaml --prune", 0, "up to date").await?;
     copy.run("ottla apply -f state.yaml", 0).await?;
     copy.expect("ottla apply -f state.yaml --prune", 0, "up to date").await?;

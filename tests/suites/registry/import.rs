@@ -104,9 +104,35 @@ async fn an_import_keeps_ids_can_be_repeated_and_overwrites_nothing() -> Result<
         target.get(&format!("/mode/{subject}")).await?.error(40409)?;
     }
 
+    import_what_is_hidden(terminal, source, target).await?;
     import_from_an_older_registry(terminal, target).await?;
     grant_rights_by_subject(terminal, &target.basic("ada", PASSWORD)).await?;
     scratch.done();
+    Ok(())
+}
+
+/// Versions behind an alias, a version that the source has replaced, and an id without a schema.
+async fn import_what_is_hidden(
+    terminal: &Terminal,
+    source: &ApiClient,
+    target: &ApiClient,
+) -> Result<()> {
+    let import = &format!("ottla schema import --from {}", source.url());
+    register(source, ":.us:old", &named("Old")).await?;
+    register(source, ":.us:new", &named("New")).await?;
+    source.put("/config/:.us:old", &json!({"alias": "new"})).await?.json(200)?;
+    terminal.run(import, 3).await?;
+    ensure!(target.get("/schemas/ids/1?subject=:.us:").await?.text().contains("Old"));
+
+    source.delete("/subjects/:.us:new").await?.json(200)?;
+    register(source, ":.us:new", &named("New")).await?;
+    source.delete("/subjects/:.us:new").await?.json(200)?;
+    ensure!(register(source, ":.us:gone", &named("Gone")).await?["id"] == 3);
+    source.delete("/subjects/:.us:gone").await?.json(200)?;
+    source.delete("/subjects/:.us:gone?permanent=true").await?.json(200)?;
+    terminal.run(import, 3).await?;
+    target.get("/subjects/:.us:new/versions").await?.error(40401)?;
+    ensure!(register(target, ":.us:fresh", &named("Fresh")).await?["id"] == 4);
     Ok(())
 }
 

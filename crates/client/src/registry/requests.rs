@@ -34,9 +34,15 @@ impl RemoteVisibility {
     }
 }
 
-#[derive(Deserialize)]
+#[derive(Serialize, Deserialize)]
 struct RemoteId {
     id: i32,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct RemoteMaxId {
+    max_id: Option<i32>,
 }
 
 #[derive(Deserialize)]
@@ -131,6 +137,42 @@ impl RegistryClient {
     ) -> RegistryOutcome<RemoteVersion> {
         self.get(&format!("{}/versions/{version}?{}", subject_path(subject), visibility.query()))
             .await
+    }
+
+    /// The versions of a subject itself. Its other routes answer for its alias, if it has one.
+    pub async fn own_versions(
+        &self,
+        subject: &str,
+        visibility: RemoteVisibility,
+    ) -> RegistryOutcome<Vec<RemoteVersion>> {
+        let path =
+            format!("/schemas?subjectPrefix={}&{}", percent_encoded(subject), visibility.query());
+        let mut versions: Vec<RemoteVersion> = self.get(&path).await?;
+        versions.retain(|version| version.subject == subject);
+        Ok(versions)
+    }
+
+    /// The highest id that the context of a version has assigned, if the registry reports it.
+    pub async fn last_id(&self, beside: &RemoteVersion) -> RegistryOutcome<Option<i32>> {
+        let subject = percent_encoded(&beside.subject);
+        let path = format!("/schemas/ids/{}?fetchMaxId=true&subject={subject}", beside.id);
+        Ok(found(self.get::<RemoteMaxId>(&path).await)?.and_then(|schema| schema.max_id))
+    }
+
+    /// Keeps the new ids of a context, named by its prefix, above an id. Only Ottla's registry can.
+    pub async fn raise_last_id(&self, context: &str, id: i32) -> RegistryOutcome<()> {
+        let path = format!(
+            "/last-id/{}",
+            percent_encoded(if context.is_empty() { ":.:" } else { context })
+        );
+        if_supported(self.write::<IgnoredAny>(Method::PUT, &path, &RemoteId { id }).await).map(drop)
+    }
+
+    /// The compatibility level of a subject, also an inherited one.
+    pub async fn effective_level(&self, subject: &str) -> RegistryOutcome<Option<String>> {
+        let path = format!("{}?defaultToGlobal=true", scope_path("config", subject));
+        let config: RemoteConfig = found(self.get(&path).await)?.unwrap_or_default();
+        Ok(config.get("compatibilityLevel").and_then(|level| level.as_str()).map(str::to_owned))
     }
 
     /// The schema with an id or a GUID. `subject` selects the context of an id.

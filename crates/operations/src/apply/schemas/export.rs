@@ -32,7 +32,7 @@ pub async fn export_schemas(registry: &RegistryClient) -> Result<Vec<SchemaEntry
     Ok(entries.into_values().collect())
 }
 
-/// A version, and for the latest one the subject's own level. `None`: the subject is deleted, or is an alias.
+/// A version, and for the latest one the subject's level. `None`: the subject is deleted, or is an alias.
 async fn read_entry(
     registry: &RegistryClient,
     key: &SchemaEntryKey,
@@ -47,7 +47,12 @@ async fn read_entry(
         return Ok(Some((version, None)));
     }
     let config = registry.config(&key.subject).await?;
-    Ok(Some((version, config.get("compatibility").and_then(Value::as_str).map(str::to_owned))))
+    let level = match config.get("compatibility").and_then(Value::as_str) {
+        Some(own) => Some(own.to_owned()),
+        // Another registry would not have the level that this subject inherits.
+        None => registry.effective_level(&key.subject).await?.filter(|level| level != "BACKWARD"),
+    };
+    Ok(Some((version, level)))
 }
 
 fn entry_of(version: RemoteVersion, compatibility: Option<String>) -> SchemaEntry {

@@ -63,12 +63,17 @@ impl SchemaPlan {
         let subjects = registry.subjects(RemoteVisibility::Live).await?;
         let undeclared =
             subjects.iter().filter(|subject| prunes && declared.last_of(subject).is_none());
+        // A manifest cannot declare the versions that an alias hides.
+        let prunable = undeclared.map(|subject| async move {
+            Ok((!registry.config(subject).await?.contains_key("alias")).then(|| subject.clone()))
+        });
+        let deletions = concurrently(prunable).await?.into_iter().flatten().collect();
         let mut plan = Self {
             registry: registry.clone(),
             levels: level_changes(registry, declared, prunes).await?,
             present: BTreeMap::new(),
             additions: Vec::new(),
-            deletions: undeclared.cloned().collect(),
+            deletions,
             errors: Vec::new(),
             subjects,
         };
@@ -290,7 +295,15 @@ async fn level_changes(
         let after = declared.levels.get(subject).copied();
         // The API removes only a whole config, and a manifest has none of its other settings.
         let is_change = before.as_deref() != after && (after.is_some() || config.len() == 1);
-        Ok(is_change.then(|| LevelChange { subject: subject.clone(), before, after }))
+        // An export names the level that a subject inherits, unless that is the default.
+        let is_inherited = before.is_none()
+            && after.is_some_and(|level| level != "BACKWARD")
+            && registry.effective_level(subject).await?.as_deref() == after;
+        Ok((is_change && !is_inherited).then(|| LevelChange {
+            subject: subject.clone(),
+            before,
+            after,
+        }))
     });
     Ok(concurrently(changes).await?.into_iter().flatten().collect())
 }

@@ -24,7 +24,7 @@ mod snapshot;
 use std::collections::BTreeMap;
 
 use ottla_client::failure::Failure;
-use ottla_client::registry::RegistryClient;
+use ottla_client::registry::{RegistryClient, context_prefix};
 use serde::Serialize;
 
 use crate::progress::{self, StepUnit};
@@ -89,8 +89,9 @@ pub async fn import_registry(
     target: &RegistryClient,
     options: ImportOptions,
 ) -> Result<SchemaImportReport, Failure> {
-    let wanted = Box::pin(RegistrySnapshot::of_source(source)).await?;
+    let mut wanted = Box::pin(RegistrySnapshot::of_source(source)).await?;
     let before = Box::pin(wanted.counterpart(target, "reading the target")).await?;
+    wanted.add_replaced_versions(&before);
     let states = Box::pin(comparison::compare(&wanted, &before, target)).await?;
     let plan = SchemaImportPlan::new(&wanted, &states);
     let mut conflicts = plan.conflicts.clone();
@@ -107,6 +108,7 @@ pub async fn import_registry(
         let copier = copy::SchemaCopier { wanted: &wanted, before: &before, target };
         let copied = async {
             copier.copy(&plan, &mut conflicts).await?;
+            copy_last_ids(&wanted, source, target).await?;
             report.warnings = settings::copy_settings(&wanted, &before, target, options).await?;
             wanted.counterpart(target, "reading back").await
         };
@@ -117,6 +119,7 @@ pub async fn import_registry(
         report.settings = settings::changed_count(&before, &after);
         report.warnings.extend(settings::differences(&wanted, &after, options));
     }
+    report.warnings.extend(surplus_warnings(&wanted, &before));
     report.warnings.extend(settings::read_only_warning(&wanted, options));
     for (key, state) in &states {
         match (conflicts.remove(key), state) {
@@ -132,6 +135,35 @@ pub async fn import_registry(
         }
     }
     Ok(report)
+}
+
+/// Records may still have the id of a schema that the source has deleted permanently. The target must not assign it.
+async fn copy_last_ids(
+    wanted: &RegistrySnapshot,
+    source: &RegistryClient,
+    target: &RegistryClient,
+) -> Result<(), Failure> {
+    let samples: BTreeMap<&str, _> = wanted
+        .versions
+        .iter()
+        .map(|(key, read)| (context_prefix(&key.subject), &read.version))
+        .collect();
+    for (context, sample) in samples {
+        if let Some(id) = source.last_id(sample).await? {
+            target.raise_last_id(context, id).await?;
+        }
+    }
+    Ok(())
+}
+
+fn surplus_warnings(wanted: &RegistrySnapshot, found: &RegistrySnapshot) -> Vec<String> {
+    let surplus = found
+        .versions
+        .iter()
+        .filter(|(key, read)| !read.is_deleted && !wanted.versions.contains_key(key));
+    surplus
+        .map(|(key, _)| format!("only the target has version {} of {}", key.version, key.subject))
+        .collect()
 }
 
 /// Adds a conflict for each version that does not read back: by its number, its id and its GUID.

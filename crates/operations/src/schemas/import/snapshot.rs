@@ -89,17 +89,57 @@ impl RegistrySnapshot {
         step: &str,
     ) -> Result<Self, Failure> {
         progress::begin_counted(step, StepUnit::Subjects, subjects.len() as u64);
-        let versions =
-            concurrently(subjects.iter().map(|subject| read_versions(registry, subject))).await?;
+        let settings =
+            concurrently(scopes.iter().map(|scope| read_settings(registry, scope))).await?;
+        let settings: BTreeMap<String, ScopeSettings> =
+            scopes.iter().cloned().zip(settings).collect();
+        let reads = subjects.iter().map(|subject| async {
+            match settings[subject].config.contains_key("alias") {
+                true => read_own_versions(registry, subject).await,
+                false => read_versions(registry, subject).await,
+            }
+        });
+        let versions = concurrently(reads).await?;
         let key_of = |read: &SnapshotVersion| SchemaVersionKey {
             subject: read.version.subject.clone(),
             version: read.version.version,
         };
         let versions = versions.into_iter().flatten().map(|read| (key_of(&read), read)).collect();
-        let settings =
-            concurrently(scopes.iter().map(|scope| read_settings(registry, scope))).await?;
-        Ok(Self { subjects, versions, settings: scopes.iter().cloned().zip(settings).collect() })
+        Ok(Self { subjects, versions, settings })
     }
+
+    /// Adds the versions of the target that the source has replaced, as soft-deleted ones. A registry removes a
+    /// soft-deleted version when its schema is registered again.
+    pub fn add_replaced_versions(&mut self, target: &Self) {
+        for (key, found) in &target.versions {
+            let mut later =
+                self.versions.range(key..).take_while(|(other, _)| other.subject == key.subject);
+            if !self.versions.contains_key(key)
+                && later.any(|(_, own)| own.version.id == found.version.id)
+            {
+                self.versions.insert(
+                    key.clone(),
+                    SnapshotVersion { version: found.version.clone(), is_deleted: true },
+                );
+            }
+        }
+    }
+}
+
+/// The versions that an alias hides. Records may still have their ids.
+async fn read_own_versions(
+    registry: &RegistryClient,
+    subject: &str,
+) -> Result<Vec<SnapshotVersion>, Failure> {
+    let all = registry.own_versions(subject, RemoteVisibility::WithDeleted).await?;
+    let live = registry.own_versions(subject, RemoteVisibility::Live).await?;
+    let live: BTreeSet<i32> = live.iter().map(|version| version.version).collect();
+    progress::advance(1);
+    let with_state = |version: RemoteVersion| SnapshotVersion {
+        is_deleted: !live.contains(&version.version),
+        version,
+    };
+    Ok(all.into_iter().map(with_state).collect())
 }
 
 async fn read_versions(
@@ -115,7 +155,7 @@ async fn read_versions(
             .version(subject, VersionChoice::Number(number), RemoteVisibility::WithDeleted)
             .await
         {
-            // An alias answers with the versions of another subject.
+            // A registry may answer with the subject of this name in another context.
             Ok(version) if version.subject == subject => {
                 versions.push(SnapshotVersion { version, is_deleted: !live.contains(&number) });
             }
