@@ -58,7 +58,7 @@ pub async fn register_schema(
 
 /// The versions that a deletion removes. The caller confirms them before it runs.
 #[derive(Debug, Serialize)]
-pub struct SchemaDeletion {
+pub struct SubjectDeletion {
     /// Their subject.
     pub subject: String,
     /// Their numbers.
@@ -70,7 +70,7 @@ pub struct SchemaDeletion {
     only: Option<i32>,
 }
 
-impl SchemaDeletion {
+impl SubjectDeletion {
     /// Finds one version of a subject, or all.
     ///
     /// # Errors

@@ -9,7 +9,7 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use ottla_client::failure::Failure;
 use ottla_client::limits::REGISTRY_REQUESTS_MAX;
 
-pub use change::{SchemaDeletion, SchemaRegistration, register_schema};
+pub use change::{SchemaRegistration, SubjectDeletion, register_schema};
 pub use import::{ImportConflict, ImportOptions, SchemaImportReport, import_registry};
 pub use listing::{SubjectRow, SubjectVersionRow, list_subjects, list_versions};
 pub use source_text::{

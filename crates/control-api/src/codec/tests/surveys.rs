@@ -37,12 +37,15 @@ pub(super) fn results() -> [QueryResult; 4] {
         }]),
         QueryResult::CrowdedTables(
             crate::BoundedTable::ALL
+                .into_iter()
+                // It has a sample of its own.
+                .filter(|table| *table != crate::BoundedTable::Documents)
                 .map(|table| crate::CrowdedTable {
                     table,
                     percent: 81,
                     main_user: Some(("a-".to_owned(), 50)),
                 })
-                .into(),
+                .collect(),
         ),
         QueryResult::SurveyedObjects(SurveyedObjects {
             levels: vec![totals],

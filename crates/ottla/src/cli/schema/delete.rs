@@ -3,7 +3,7 @@
 use clap::Args;
 use ottla_client::failure::Failure;
 use ottla_client::registry::VersionChoice;
-use ottla_operations::schemas::SchemaDeletion;
+use ottla_operations::schemas::SubjectDeletion;
 
 use super::{RegistryArgs, subject_name};
 use crate::cli::change_report::ChangeReport;
@@ -45,7 +45,7 @@ pub async fn delete(args: &DeleteSchemaArgs) -> Result<(), Failure> {
     };
     let registry = args.registry.client_for_change(args.dry_run).await?;
     let deletion =
-        match SchemaDeletion::plan(&registry, subject, args.version, args.permanent).await {
+        match SubjectDeletion::plan(&registry, subject, args.version, args.permanent).await {
             Err(failure) if failure.is_not_found() && args.if_exists => {
                 return unchanged(failure.to_string()).print(output);
             }

@@ -33,7 +33,10 @@ pub struct RegistryFlag {
 /// A URL may have a password.
 impl fmt::Debug for RegistryFlag {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.debug_struct("RegistryFlag").finish_non_exhaustive()
+        formatter
+            .debug_struct("RegistryFlag")
+            .field("is_set", &self.schema_registry.is_some())
+            .finish_non_exhaustive()
     }
 }
 
