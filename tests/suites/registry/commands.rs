@@ -161,6 +161,7 @@ async fn apply_a_manifest(terminal: &Terminal) -> Result<()> {
 
 async fn delete(terminal: &Terminal) -> Result<()> {
     terminal.expect("ottla schema delete money --yes", 1, "references").await?;
+    terminal.expect("ottla schema delete hidden --yes", 1, "an alias of money").await?;
     terminal.expect("ottla schema delete money --version latest --dry-run", 0, "version 3").await?;
     terminal.expect("echo no | ottla schema delete orders-value", 1, "not confirmed").await?;
     terminal.run("echo orders-value | ottla schema delete orders-value", 0).await?;

@@ -81,6 +81,13 @@ impl SubjectDeletion {
         choice: Option<VersionChoice>,
         permanent: bool,
     ) -> Result<Self, Failure> {
+        // The registry would answer for the other subject, and might delete that one.
+        let config = registry.config(subject).await?;
+        if let Some(other) = config.get("alias").and_then(|alias| alias.as_str()) {
+            let reason = printable(&format!("subject {subject} is an alias of {other}"));
+            let advice = "name that subject, or first remove the alias by DELETE /config/SUBJECT";
+            return Err(Failure::new(reason).with_advice(advice));
+        }
         let visibility =
             if permanent { RemoteVisibility::WithDeleted } else { RemoteVisibility::Live };
         let mut versions = registry.versions(subject, visibility).await?;
