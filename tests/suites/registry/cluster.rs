@@ -29,16 +29,16 @@ async fn keep_registering(registry: ApiClient, name: String, registered: Registe
         match register(&registry, &format!("s{}", number % 2), &schema(&format!("{name}-{number}")))
             .await
         {
-            Ok(version) => registered.lock().unwrap().push(version),
+            Ok(version) => registered.lock().expect("no holder panics").push(version),
             Err(_) => delay(Duration::from_millis(50)).await,
         }
     }
 }
 
 async fn until_more(registered: &Registered) -> Result<()> {
-    let wanted = registered.lock().unwrap().len() + 20;
+    let wanted = registered.lock().expect("no holder panics").len() + 20;
     let wait = Wait::new("further registrations", 2 * SOON);
-    while registered.lock().unwrap().len() < wanted {
+    while registered.lock().expect("no holder panics").len() < wanted {
         wait.pause().await?;
     }
     Ok(())
@@ -86,7 +86,7 @@ async fn no_id_is_given_to_two_schemas() -> Result<()> {
     until_more(&registered).await?;
     clients.shutdown().await;
 
-    let registered = registered.lock().unwrap().clone();
+    let registered = registered.lock().expect("no holder panics").clone();
     let mut ids = BTreeMap::new();
     for (version, registry) in registered.iter().zip(registries.iter().cycle()) {
         let earlier = ids.insert(version["id"].to_string(), version);

@@ -144,7 +144,7 @@ async fn import_from_an_older_registry(terminal: &Terminal, target: &ApiClient) 
         &format!("schema.registry.url=http://{address}/api\nbasic.auth.user.info=key:se/cret"),
     )?;
     let logins: Mutex<Vec<Option<String>>> = Mutex::default();
-    let take_logins = || std::mem::take(&mut *logins.lock().unwrap());
+    let take_logins = || std::mem::take(&mut *logins.lock().expect("no holder panics"));
     let importing = async {
         terminal.run(&format!("ottla schema import --from http://{address}/api"), 5).await?;
         ensure!(take_logins() == [None], "the source got the login of the target");
@@ -174,7 +174,7 @@ async fn serve_older_registry(
         let mut head = String::new();
         while socket.read_line(&mut head).await? > "\r\n".len() {}
         let login = head.lines().find_map(|line| line.strip_prefix("authorization: "));
-        logins.lock().unwrap().push(login.map(str::to_owned));
+        logins.lock().expect("no holder panics").push(login.map(str::to_owned));
         let path = head.strip_prefix("GET /api").and_then(|rest| rest.split([' ', '?']).next());
         let version = json!({"subject": "legacy", "version": 7, "id": 100_042, "schema": "{ \"type\": \"long\" }", "references": null});
         let (status, body) = match path.context("the import has written to its source")? {

@@ -35,7 +35,7 @@ async fn check(scratch: &Scratch, node: &Ottla, api: &ApiClient, name: &str) -> 
     check.args(["--auth", &format!("{ADMIN}:{PASSWORD}")]);
     check.args(["--phases", short_or("fuzzing", "examples,coverage,fuzzing")]);
     check.args(["--mode", short_or("positive", "all"), "--max-examples", short_or("3", "30")]);
-    println!("{}", process::run(check, short_or(5, 30) * SOON).await?);
+    process::run(check, short_or(5, 30) * SOON).await?;
     ensure!(!node.output().contains("panic"));
     Ok(())
 }
