@@ -104,7 +104,11 @@ fn every_flag_reaches_its_command() {
     for (words, command) in all_leaves() {
         let required = command.get_arguments().filter(|arg| arg.is_required_set());
         let plain = required.fold(words.clone(), |words, arg| with(&words, arg));
-        assert!(parsed(&plain).is_some(), "{plain:?}");
+        // A command may require one of several arguments.
+        let completed = command.get_arguments().map(|arg| with(&plain, arg));
+        let mut lines = std::iter::once(plain.clone()).chain(completed);
+        let plain =
+            lines.find(|line| parsed(line).is_some()).unwrap_or_else(|| panic!("{plain:?}"));
         let is_optional = |arg: &&Arg| !arg.is_required_set() && arg.get_id() != "help";
         let flags: Vec<&Arg> = command.get_arguments().filter(is_optional).collect();
         for flag in &flags {
