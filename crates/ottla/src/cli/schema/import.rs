@@ -64,7 +64,15 @@ struct ImportSourceArgs {
 /// A URL may have a password.
 impl fmt::Debug for ImportSourceArgs {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.debug_struct("ImportSourceArgs").finish_non_exhaustive()
+        formatter
+            .debug_struct("ImportSourceArgs")
+            .field("has_url", &self.from.is_some())
+            .field("from_user", &self.from_user)
+            .field("from_password_file", &self.from_password_file)
+            .field("from_token_file", &self.from_token_file)
+            .field("from_tls_ca", &self.from_tls_ca)
+            .field("from_config", &self.from_config)
+            .finish()
     }
 }
 
