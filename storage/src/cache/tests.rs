@@ -44,7 +44,10 @@ impl World {
     /// An object whose bytes are the numbers of their blocks.
     async fn object(&self, seq: u64, size: u64) -> ObjectRef {
         let name = object_name(seq);
-        let bytes: Vec<u8> = (0..size).map(|at| (at / BLOCK_BYTES) as u8).collect();
+        let mut bytes = vec![0; size as usize];
+        for (number, block) in bytes.chunks_mut(BLOCK_BYTES as usize).enumerate() {
+            block.fill(number as u8);
+        }
         let payload = Payload::from(Bytes::from(bytes));
         self.store.put(&keys::object(CLUSTER, &name), payload).await.unwrap();
         ObjectRef { id: ObjectId(seq), name, size }
@@ -68,7 +71,7 @@ fn write(cache: &Cache, seq: u64, bytes: usize) -> ObjectName {
     name
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn consecutive_blocks_are_read_together_and_cached() {
     let world = World::new(64 * MIB);
     let object = world.object(1, 3 * BLOCK_BYTES + 10).await;
@@ -163,7 +166,7 @@ async fn a_read_without_waiters_ends_and_can_begin_again() {
     assert_eq!(world.read(&object, 0..1, ReadClass::Tail).await, [0]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_cache_keeps_its_byte_budget() {
     let world = World::new(20 * MIB);
     for seq in 0..50 {
@@ -176,7 +179,7 @@ async fn the_cache_keeps_its_byte_budget() {
     assert_eq!(world.metrics.memory.bytes.with(["cache"]).get(), world.cache.bytes() as i64);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_long_catch_up_evicts_nothing_of_the_tail() {
     let world = World::new(20 * MIB);
     let name = write(&world.cache, 1_000, 4 * MIB);
@@ -190,7 +193,7 @@ async fn a_long_catch_up_evicts_nothing_of_the_tail() {
     assert!(world.cache.block(&BlockKey { object: hot.name, block: 0 }).is_some());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn catch_up_borrows_free_tail_space_and_returns_it() {
     let world = World::new(20 * MIB);
     for seq in 0..15 {
@@ -209,7 +212,7 @@ async fn catch_up_borrows_free_tail_space_and_returns_it() {
     assert!(world.cache.written(&object_name(119)).is_some());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn completely_served_blocks_are_evicted_first() {
     let world = World::new(5 * MIB);
     for seq in 0..4 {
@@ -227,7 +230,7 @@ async fn completely_served_blocks_are_evicted_first() {
     assert_eq!(held, [0, 2, 3, 4]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_read_is_cached_and_evicted_as_a_whole() {
     let world = World::new(12 * MIB);
     let object = world.object(1, 8 * BLOCK_BYTES).await;
@@ -252,7 +255,7 @@ async fn a_read_is_cached_and_evicted_as_a_whole() {
     assert_eq!(world.cache.bytes(), 5 * (BLOCK_BYTES as usize + CACHE_ENTRY_OVERHEAD_BYTES));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn blocks_of_an_object_from_several_reads_are_found() {
     let world = World::new(64 * MIB);
     let object = world.object(1, 12 * BLOCK_BYTES).await;
@@ -315,7 +318,7 @@ async fn stuck_catch_up_reads_do_not_delay_the_tail() {
     assert_eq!(world.read(&object, 0..1, ReadClass::Tail).await, [0]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn removed_blocks_are_read_again() {
     let world = World::new(64 * MIB);
     let object = world.object(1, BLOCK_BYTES).await;
@@ -326,7 +329,7 @@ async fn removed_blocks_are_read_again() {
     assert_eq!(world.store.reads().len(), 2);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn blocks_of_neighbouring_objects_are_not_confused() {
     let world = World::new(64 * MIB);
     let (first, second) =

@@ -13,7 +13,7 @@ use super::world::{CLUSTER, World, bases, finished, partition, request, sized};
 use crate::read::ReadError;
 use ottla_test_kit::values::bounds;
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_damaged_block_is_read_again_once() {
     let world = World::new().await;
     world.append(0, 0, &[sized(5, 100_000)]).await;
@@ -25,7 +25,7 @@ async fn a_damaged_block_is_read_again_once() {
 }
 
 /// Clients give up when they are told that records are damaged. These are not: another read may be whole.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn bytes_that_change_on_the_way_are_read_until_they_are_whole_or_the_client_asks_again() {
     let world = World::new().await;
     world.append(0, 0, &[sized(5, 100_000)]).await;
@@ -43,7 +43,7 @@ async fn bytes_that_change_on_the_way_are_read_until_they_are_whole_or_the_clien
     assert!(matches!(fetched[0].error, Some(ReadError::Storage(_))), "{:?}", fetched[0].error);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn lasting_damage_fails_only_its_partition_and_only_behind_the_good_batches() {
     let world = World::new().await;
     let mut bad = sized(1, 300).to_vec();
@@ -61,7 +61,7 @@ async fn lasting_damage_fails_only_its_partition_and_only_behind_the_good_batche
     assert_eq!(bases(&fetched[1]), [0]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_refused_read_fails_only_its_partitions() {
     let world = World::new().await;
     world.append(0, 0, &[sized(2, 300)]).await;
@@ -89,7 +89,7 @@ async fn a_hanging_read_does_not_block_the_other_partitions_of_its_fetch() {
     assert_eq!(bases(&fetched[1]), [0]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_missing_object_is_located_again_once() {
     let world = World::new().await;
     let gone = world.append(0, 0, &[sized(2, 300)]).await;
@@ -105,7 +105,7 @@ async fn a_missing_object_is_located_again_once() {
 }
 
 /// The plan gives all bytes of the response to the first partition, which then has no records.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_missing_object_does_not_starve_the_partitions_behind_its_own() {
     let world = World::new().await;
     let batch = sized(2, 300);
@@ -143,7 +143,7 @@ async fn a_hanging_store_is_not_asked_for_each_partition_that_the_plan_left_out(
     assert!(fetched[1..].iter().all(|rest| rest.error.is_none() && rest.records.length == 0));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_missing_object_may_be_replaced_by_an_inline_extent() {
     let world = World::new().await;
     let gone = world.append(0, 0, &[sized(2, 300)]).await;
@@ -157,7 +157,7 @@ async fn a_missing_object_may_be_replaced_by_an_inline_extent() {
 }
 
 /// The merged extent begins before the missing object, with batches that the same fetch has read.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn records_are_not_repeated_from_a_merged_object() {
     let world = World::new().await;
     let batches = [sized(2, 200), sized(3, 300)];
@@ -174,7 +174,7 @@ async fn records_are_not_repeated_from_a_merged_object() {
     assert_eq!(bases(&world.fetch(&[(0, 2)]).await[0]), [2]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn damaged_inline_bytes_are_an_error_behind_the_good_batches() {
     let world = World::new().await;
     let mut bad = sized(1, 300).to_vec();
@@ -188,7 +188,7 @@ async fn damaged_inline_bytes_are_an_error_behind_the_good_batches() {
     assert!(world.store.reads().is_empty());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn final_headers_outside_of_their_extent_are_not_served() {
     let world = World::new().await;
     let flags = ExtentFlags::NONE;
@@ -202,7 +202,7 @@ async fn final_headers_outside_of_their_extent_are_not_served() {
     assert!(matches!(world.fetch(&[(1, 5)]).await[0].error, Some(ReadError::Corrupt(_))));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_object_with_a_foreign_header_is_not_served() {
     let world = World::new().await;
     let extents = world.object_with(&[(0, &[sized(2, 300)])], None, false).await;
@@ -211,7 +211,7 @@ async fn an_object_with_a_foreign_header_is_not_served() {
 }
 
 /// A request for the header alone would double the requests of a consumer that catches up.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_read_from_the_middle_of_an_object_is_one_request() {
     let world = World::new().await;
     let filler = vec![sized(1, 1_000_000); 3];

@@ -22,7 +22,7 @@ async fn mixed(world: &World) {
     world.publish(0, bounds(0, 9), extents).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn inline_extents_are_served_between_those_of_objects() {
     let world = World::new().await;
     mixed(&world).await;
@@ -31,7 +31,7 @@ async fn inline_extents_are_served_between_those_of_objects() {
     assert_eq!(world.store.reads().len(), 2, "one of each object");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn inline_extents_are_served_without_the_store() {
     let world = World::new().await;
     world.publish(0, bounds(0, 4), vec![World::inline(0, &[sized(3, 300), sized(1, 300)])]).await;
@@ -41,7 +41,7 @@ async fn inline_extents_are_served_without_the_store() {
     assert!(world.store.reads().is_empty());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn evicted_inline_extents_come_from_the_leader() {
     let world = World::new().await;
     let inline = World::inline(0, &[sized(3, 300)]);
@@ -51,7 +51,7 @@ async fn evicted_inline_extents_come_from_the_leader() {
     assert_eq!(world.control.extent_queries(), 1);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn extents_of_all_kinds_can_be_read_in_parts() {
     let world = World::new().await;
     mixed(&world).await;
@@ -70,7 +70,7 @@ async fn extents_of_all_kinds_can_be_read_in_parts() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn timestamps_are_found_in_inline_extents() {
     let world = World::new().await;
     let batches = [batch_of(&[10, 30, 20], 10, false), batch_of(&[40, 50], 10, true)];
@@ -84,7 +84,7 @@ async fn timestamps_are_found_in_inline_extents() {
     assert!(world.store.reads().is_empty());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_merged_object_keeps_the_offsets_of_its_headers() {
     let world = World::new().await;
     // Key compaction removed the offsets 2 to 9 and 13.
@@ -104,7 +104,7 @@ async fn a_merged_object_keeps_the_offsets_of_its_headers() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_consumer_continues_behind_a_gap_without_another_scan() {
     let world = World::new().await;
     let batches: Vec<_> = (0..40).map(|at| finished(&sized(1, 100_000), at * 7, None)).collect();
@@ -123,7 +123,7 @@ async fn a_consumer_continues_behind_a_gap_without_another_scan() {
 
 /// The end of the object is damaged. It is read once. Without the time index, each look-up reads the whole extent that
 /// holds its record.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn each_look_up_by_time_without_a_time_index_reads_one_extent() {
     let world = World::new().await;
     // Three extents of 4 MB, with a record in each batch.
@@ -147,7 +147,7 @@ async fn each_look_up_by_time_without_a_time_index_reads_one_extent() {
     assert!(whole.iter().all(|length| (OBJECT_END_BYTES..=longest).contains(length)), "{reads:?}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn each_batch_of_a_merged_object_keeps_its_append_time() {
     let world = World::new().await;
     let sent = batch_of(&[5, 6], 10, false);

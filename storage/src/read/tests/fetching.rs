@@ -11,7 +11,7 @@ use crate::limits::{BLOCK_BYTES, FETCH_BLOCKS_MAX};
 use crate::write::WrittenObjects as _;
 use ottla_test_kit::values::bounds;
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn batches_are_served_with_their_offsets_and_unchanged_records() {
     let world = World::new().await;
     let batches = [sized(3, 300), sized(1, 5_000), sized(2, 200)];
@@ -29,7 +29,7 @@ async fn batches_are_served_with_their_offsets_and_unchanged_records() {
     assert_eq!(world.store.reads().len(), reads);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn large_batches_are_not_copied() {
     let world = World::new().await;
     let batch = sized(10, 100_000);
@@ -45,7 +45,7 @@ async fn large_batches_are_not_copied() {
     assert!(world.store.reads().is_empty());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_offset_inside_a_batch_gets_the_whole_batch() {
     let world = World::new().await;
     world.append(0, 0, &[sized(5, 300), sized(5, 300), sized(5, 300)]).await;
@@ -53,7 +53,7 @@ async fn an_offset_inside_a_batch_gets_the_whole_batch() {
     assert_eq!(bases(&world.fetch(&[(0, 14)]).await[0]), [10]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn four_partitions_get_equal_shares_over_rounds() {
     let world = World::new().await;
     let batches = vec![sized(1, 1_000); 16];
@@ -76,7 +76,7 @@ async fn four_partitions_get_equal_shares_over_rounds() {
     assert_eq!(next, [8; 4]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn partitions_behind_the_byte_limit_have_offsets_but_no_records() {
     let world = World::new().await;
     for index in 0..3 {
@@ -91,7 +91,7 @@ async fn partitions_behind_the_byte_limit_have_offsets_but_no_records() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_first_batch_beyond_every_limit_is_sent() {
     let world = World::new().await;
     let large = sized(3, 3 * BLOCK_BYTES as usize);
@@ -104,7 +104,7 @@ async fn a_first_batch_beyond_every_limit_is_sent() {
     assert_eq!(fetched[0].records.length, large.len());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_large_extent_is_read_in_parts_without_another_scan() {
     let world = World::new().await;
     let batches = vec![sized(1, 100_000); 40];
@@ -120,7 +120,7 @@ async fn a_large_extent_is_read_in_parts_without_another_scan() {
     assert!(read <= 40 * 100_000 + 1_000, "{read}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn small_extents_of_many_objects_are_bounded_and_copied() {
     let world = World::new().await;
     let filler = vec![sized(1, 900_000); 2];
@@ -139,7 +139,7 @@ async fn small_extents_of_many_objects_are_bounded_and_copied() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_response_that_pins_a_much_larger_read_is_copied() {
     let world = World::new().await;
     let large = vec![sized(1, 600_000); 11];
@@ -157,7 +157,7 @@ async fn a_response_that_pins_a_much_larger_read_is_copied() {
     assert_eq!(one[0].records.pieces.len(), 1, "600 KB would keep 7 MB in memory");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn log_append_time_is_in_the_response() {
     let world = World::new().await;
     let time = Some(TimestampMs(77_000));

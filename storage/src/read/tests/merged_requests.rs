@@ -86,7 +86,7 @@ async fn merged_world() -> World {
     world
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn one_request_brings_megabytes_of_many_partitions() {
     for next_order in [NextOrder::ServedLast, NextOrder::Rotated, NextOrder::RotatedDownwards] {
         let bytes = read_everything(&merged_world().await, next_order).await;

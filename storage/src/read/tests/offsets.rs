@@ -10,7 +10,7 @@ use crate::limits::LEADER_QUERY_TIME_MAX;
 use crate::read::{IsolationLevel, ReadError};
 use ottla_test_kit::values::bounds;
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn read_committed_stops_at_the_last_stable_offset() {
     let world = World::new().await;
     let extents = world.object(&[(0, &[sized(2, 200), sized(2, 200), sized(2, 200)])]).await;
@@ -25,7 +25,7 @@ async fn read_committed_stops_at_the_last_stable_offset() {
     assert_eq!(at_end[0].bounds, stable);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn out_of_range_is_decided_by_the_leader() {
     let world = World::new().await;
     world.append(0, 0, &[sized(2, 200)]).await;
@@ -46,7 +46,7 @@ async fn out_of_range_is_decided_by_the_leader() {
     assert!(matches!(world.fetch(&[(0, 9)]).await[0].error, Some(ReadError::Unavailable(_))));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_fetch_shows_no_older_offsets_than_any_earlier_query() {
     let world = World::new().await;
     world.append(0, 0, &[sized(2, 200)]).await;
@@ -68,7 +68,7 @@ async fn a_fetch_shows_no_older_offsets_than_any_earlier_query() {
     assert_eq!(seen_by_a_fetch().await, ahead);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn offsets_of_a_stale_reply_are_not_shown() {
     let world = World::new().await;
     world.append(0, 0, &[sized(2, 200)]).await;
@@ -78,7 +78,7 @@ async fn offsets_of_a_stale_reply_are_not_shown() {
     assert_eq!(unknown, Err(ReadError::UnknownPartition));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_unknown_partition_does_not_disturb_the_others() {
     let world = World::new().await;
     world.append(0, 0, &[sized(2, 200)]).await;
@@ -87,7 +87,7 @@ async fn an_unknown_partition_does_not_disturb_the_others() {
     assert_eq!(bases(&fetched[1]), [0]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn older_records_are_found_through_the_control_plane() {
     let world = World::new().await;
     let old = world.object(&[(0, &[sized(5, 500)])]).await;

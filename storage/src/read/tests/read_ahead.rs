@@ -7,7 +7,7 @@ use ottla_test_kit::values::bounds;
 use super::world::{World, bases, finished, request, sized};
 use crate::limits::{BLOCK_BYTES, READ_AHEAD_BLOCKS_MAX};
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_partition_that_comes_next_is_read_ahead() {
     for served_come_last in [false, true] {
         let world = World::new().await;

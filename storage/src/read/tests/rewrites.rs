@@ -162,7 +162,7 @@ fn record(time: i64, key: i64, value: Option<String>) -> KeyedRecord {
     KeyedRecord { time, key: Some(key.to_string()), value, headers: vec![] }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn random_histories_keep_the_last_record_of_each_key_with_any_memory() {
     for seed in 0..24 {
         let (mut compactor, random) = (Compactor::new().await, Random::seeded(seed));
@@ -210,7 +210,7 @@ async fn random_histories_keep_the_last_record_of_each_key_with_any_memory() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_partition_with_many_mapfuls_of_keys_is_written_a_few_times_in_committed_rounds() {
     let mut compactor = Compactor::new().await;
     // About 160 keys.
@@ -229,7 +229,7 @@ async fn a_partition_with_many_mapfuls_of_keys_is_written_a_few_times_in_committ
     assert!((stored / 2..4 * stored).contains(&written), "{written} of {stored} bytes");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_tombstone_stays_for_its_time_after_its_cleaning_and_while_it_ends_its_partition() {
     let mut compactor = Compactor::new().await;
     compactor.write(0, vec![record(5, 1, Some("v".into()))]).await;
@@ -247,7 +247,7 @@ async fn a_tombstone_stays_for_its_time_after_its_cleaning_and_while_it_ends_its
     assert_eq!(compactor.read(0, 1).await, [(3, next)]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_last_record_without_a_key_stays() {
     let mut compactor = Compactor::new().await;
     let keyless = KeyedRecord { key: None, ..record(5, 0, Some("v".into())) };
@@ -256,7 +256,7 @@ async fn a_last_record_without_a_key_stays() {
     assert_eq!(compactor.read(0, 1).await, [(1, keyless)]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_long_extent_is_read_and_rewritten_in_slices_and_a_seek_takes_two_requests() {
     let mut compactor = Compactor::new().await;
     let changes = [(MergeConfigs::LARGE_FROM.to_owned(), Some("0".to_owned()))].into();
@@ -309,7 +309,7 @@ async fn a_long_extent_is_read_and_rewritten_in_slices_and_a_seek_takes_two_requ
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_damaged_base_offset_is_neither_served_nor_merged() {
     // The first batch is at offset 0 or, after a gap, at 1. The flipped bit moves it into a gap.
     for keys in [[1, 2, 2, 2], [2, 1, 2, 2]] {

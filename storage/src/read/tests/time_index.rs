@@ -40,7 +40,7 @@ fn at(time: i64) -> TimestampQuery {
     TimestampQuery::AtOrAfter(TimestampMs(time))
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn look_ups_read_the_time_index_and_the_block_of_a_part_once() {
     let world = World::new().await;
     let extents = publish(&world, |_, batch| batch).await;
@@ -63,7 +63,7 @@ async fn look_ups_read_the_time_index_and_the_block_of_a_part_once() {
 }
 
 /// Large batches may be stored unchecked. Then the index has the times that their headers claim.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_record_behind_a_false_time_is_found() {
     let world = World::new().await;
     let claim = |at: i64, batch: Bytes| match at {
@@ -78,7 +78,7 @@ async fn a_record_behind_a_false_time_is_found() {
     assert_eq!(find(&world, TimestampQuery::Max).await, Some((119, 1_119)));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_damaged_base_offset_of_a_part_is_not_returned() {
     for offset in [20, 21, 39] {
         let world = World::new().await;

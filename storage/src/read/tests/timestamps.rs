@@ -25,7 +25,7 @@ use ottla_test_kit::values::bounds;
 
 const OTHER: ClientKey = ClientKey::of_address(IpAddr::V4(Ipv4Addr::new(127, 0, 0, 2)));
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn timestamps_are_found_exact_to_the_record() {
     let world = World::new().await;
     for gzip in [false, true] {
@@ -51,7 +51,7 @@ async fn timestamps_are_found_exact_to_the_record() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn timestamps_respect_isolation_log_start_and_append_time() {
     let world = World::new().await;
     let batches = [batch_of(&[100, 101], 5, true), batch_of(&[200, 201], 5, true)];
@@ -83,7 +83,7 @@ fn claiming(max: i64, first: i64, gzip: bool) -> Bytes {
 
 /// As the write path stores them: the extent's maximum is that of its records, and the bytes are as
 /// they were sent.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_largest_timestamp_of_a_header_is_not_trusted() {
     let world = World::new().await;
     let claims = [-1, 0, 1_150, i64::MAX];
@@ -117,7 +117,7 @@ async fn the_largest_timestamp_of_a_header_is_not_trusted() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn records_without_timestamps_have_no_latest_one() {
     let world = World::new().await;
     world.append(0, 0, &[batch_of(&[-1, -1], 5, false)]).await;
@@ -127,7 +127,7 @@ async fn records_without_timestamps_have_no_latest_one() {
 }
 
 /// Stored unchecked, as an operator may choose for large batches.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_unreadable_batch_hides_only_its_own_records() {
     let world = World::new().await;
     let batches = [batch_of(&[100, 101], 5, true), damaged_at_its_end(), batch_of(&[900], 5, true)];
@@ -148,7 +148,7 @@ fn with_false_maximum() -> Bytes {
     })
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_search_continues_behind_a_false_maximum() {
     let world = World::new().await;
     world.append(0, 0, &[with_false_maximum()]).await;
@@ -159,7 +159,7 @@ async fn the_search_continues_behind_a_false_maximum() {
     assert_eq!(found, Ok(Some((Offset(4), TimestampMs(400)))));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_record_far_behind_a_false_maximum_is_found() {
     let world = World::new().await;
     world.append(0, 0, &[with_false_maximum()]).await;
@@ -172,7 +172,7 @@ async fn a_record_far_behind_a_false_maximum_is_found() {
     assert_eq!(found, Ok(Some((Offset(42), TimestampMs(400)))));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_abandoned_look_up_is_an_error_and_not_no_record() {
     let world = World::new().await;
     for at in 0..20 {
@@ -193,7 +193,7 @@ fn damaged_at_its_end() -> Bytes {
     batch::changed(&batch::gzipped(&records), |bytes| bytes.truncate(bytes.len() - 2_000))
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_batch_is_scanned_only_up_to_the_record() {
     let world = World::new().await;
     world.append(0, 0, &[damaged_at_its_end()]).await;
@@ -273,7 +273,7 @@ async fn look_up_often(world: &World, time: i64, expected: (Offset, TimestampMs)
     assert_eq!(used(), 0);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn look_ups_scan_records_only_with_a_permit() {
     let world = World::new().await;
     world.append(0, 0, &[batch_of(&[100, 200], 5, true)]).await;
@@ -289,7 +289,7 @@ async fn look_ups_scan_records_only_with_a_permit() {
     assert_eq!(all_permits(&world).len(), RECORD_SCANS_MAX);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn look_ups_read_only_with_memory() {
     let world = World::new().await;
     world.append(0, 0, &[batch_of(&[100], 20, false)]).await;
