@@ -2,6 +2,9 @@
 
 CARGO ?= cargo
 RELEASE_BINARY := target/release/ottla
+# The binary that is packaged and tested as a release. RELEASE=0 takes the one that `make test` has built.
+PACKAGED_BINARY := $(if $(filter 0,$(RELEASE)),target/debug/ottla,$(RELEASE_BINARY))
+PACKAGED_BUILD := $(if $(filter 0,$(RELEASE)),,build)
 # Cargo compiles a dependency again for each set of features. With --workspace, the server and all tests have the same set.
 # OPTIMISED=1 gives a target the build of `make test`, which is quicker to run and slower to compile.
 WORKSPACE = --locked --workspace $(if $(filter 1,$(OPTIMISED)),--config .cargo/optimised.toml)
@@ -29,7 +32,8 @@ endif
 
 test test-release test-long simulations sim faults torture: export OPTIMISED ?= 1
 # These describe the binary that users get.
-release-suites test-long faults torture bench: export OTTLA_BIN ?= $(CURDIR)/$(RELEASE_BINARY)
+test-long faults torture bench: export OTTLA_BIN ?= $(CURDIR)/$(RELEASE_BINARY)
+release-suites deploy-suites: export OTTLA_BIN ?= $(CURDIR)/$(PACKAGED_BINARY)
 
 help: ## Lists the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/^([a-z0-9-]+):.*## (.*)/  make \1\t\2/' | expand -t 24
@@ -46,8 +50,8 @@ dev: ## Builds the development binary, target/debug/ottla
 build: ## Builds the release binary, target/release/ottla
 	$(PHASE) $(CARGO) build --release --locked -p ottla
 
-dist: build ## Writes the packages, the image and the chart to dist/
-	deploy/package/dist.py $(RELEASE_BINARY) dist
+dist: $(PACKAGED_BUILD) ## Writes the packages, the image and the chart to dist/
+	deploy/package/dist.py $(PACKAGED_BINARY) dist
 
 test: ## Runs the unit tests, the simulations and the end-to-end suites; installs their tools into .tools/
 	@$(REPORT) $(MAKE) test-phases
@@ -57,12 +61,12 @@ test-phases:
 	$(MAKE) --jobs=2 test-tools test-programs
 	$(MAKE) --jobs=2 --keep-going suites unit simulations
 
-test-release: ## Tests the release binary: packages, Kubernetes, an upgrade from the last release, each client library
+test-release: ## Tests the release binary: packages, Kubernetes, an upgrade from the last release, each client library (RELEASE=0: with the binary of `make test`)
 	@$(REPORT) $(MAKE) release-phases
 
 # The suites are last, because they wait for Cargo's lock while `make verify` runs beside them.
 release-phases:
-	$(MAKE) --jobs=2 release-tools build
+	$(MAKE) --jobs=2 release-tools $(PACKAGED_BUILD)
 	$(MAKE) --keep-going deploy-suites test-kubernetes release-suites
 
 release-suites:
@@ -82,13 +86,13 @@ check: ## Runs the unit tests of all crates (ONLY=name for some)
 unit: librdkafka
 	$(PHASE) $(TIMED_TEST) --tests -- --test-threads=$$((2 * $(CORES))) $(ONLY)
 
-test-deploy: build ## Tests the packages, and the chart without a cluster
+test-deploy: $(PACKAGED_BUILD) ## Tests the packages, and the chart without a cluster
 	$(MAKE) deploy-suites
 
 deploy-suites:
 	$(PHASE) tests/deploy/run.sh
 
-test-kubernetes: build ## Tests the chart on a real Kubernetes; needs root (STEPS="scale drain" for some steps, KEEP=1)
+test-kubernetes: $(PACKAGED_BUILD) ## Tests the chart on a real Kubernetes; needs root (STEPS="scale drain" for some steps, KEEP=1)
 	$(PHASE) tests/kubernetes/run.sh $(STEPS)
 
 test-flink: dev librdkafka ## Tests Flink's exactly-once sink and its Avro serializer

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Packages the release binary, and tests the packages and the chart. Arguments go to pytest.
+# Packages the release binary or that of OTTLA_BIN, and tests the packages and the chart. Arguments go to pytest.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 tools=${OTTLA_TOOLS:-.tools}
@@ -12,5 +12,5 @@ skip() {
 [ "${CI:-}" = true ] || command -v dpkg-deb >/dev/null || skip dpkg-deb
 tests/tools/install.sh helm promtool deploy-tests
 for tool in helm promtool deploy-tests; do [ ! -f "$tools/missing/$tool" ] || skip "$tool"; done
-deploy/package/dist.py target/release/ottla dist
+deploy/package/dist.py "${OTTLA_BIN:-target/release/ottla}" dist
 exec "$tools/deploy-tests/bin/python" -B -m pytest -q -rs -p no:cacheprovider tests/deploy "$@"
