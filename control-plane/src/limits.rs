@@ -73,6 +73,12 @@ pub const OPEN_FILES_MAX: u64 = 20;
 /// The checkpoint's page cache. It is written often and read once per start.
 pub const CHECKPOINT_CACHE_BYTES: u64 = 16 * 1024 * 1024;
 
+/// The changes in one atomic batch of the checkpoint. sled holds about 7 KB for each until the batch ends.
+pub const CHECKPOINT_BATCH_CHANGES_MAX: usize = 4_096;
+
+/// The changes whose garbage one collection frees, at least. It takes 512 allocations, and a change leaves a few.
+pub const CHECKPOINT_CHANGES_PER_COLLECTION: usize = 32;
+
 /// A checkpoint is written anew when its files are larger than the state in memory by this much. Small
 /// states never reach it, a large one every quarter of an hour under full load.
 pub const CHECKPOINT_SPARE_BYTES: u64 = 64 * 1024 * 1024;

@@ -15,9 +15,10 @@
 //! # Order
 //!
 //! [`State::cut_checkpoint`] returns a cheap copy and the keys that changed since the last call, while
-//! entries are applied. The present records of these keys and the new head go to sled as one batch of
-//! one tree, so that the tree always holds one whole state. After a failed write its content is
-//! unknown: the tree is deleted and written anew.
+//! entries are applied. The present records of these keys and then the new head go to sled. They are one
+//! batch unless they are many. A crash between two batches leaves records that contradict the head's
+//! digest, and so costs a longer replay. After a failed write the tree's content is unknown: it is
+//! deleted and written anew.
 //!
 //! # Crash
 //!
@@ -37,6 +38,7 @@
 //! A queue of changes towards sled: it grows when sled is slow. The set holds each key once and is
 //! bounded; beyond the bound everything counts as changed.
 
+mod batches;
 mod tree;
 mod writer;
 

@@ -11,6 +11,7 @@ use ottla_model::{AppliedIndex, TimestampMs, TopicId, TopicName};
 use ottla_telemetry::Metrics;
 
 use super::*;
+use crate::limits::CHECKPOINT_BATCH_CHANGES_MAX;
 use crate::raft::StateMachine;
 use crate::raft_log::{AppliedIndexes, LogEntry, LogIdentity, LogOptions, RaftLog};
 
@@ -122,6 +123,31 @@ fn another_state_replaces_the_whole_content() {
     write(&mut checkpoint, &mut other, b"");
     drop(checkpoint);
     assert_eq!(loaded(&path).unwrap().state.identity(), other.identity());
+}
+
+#[test]
+fn writes_of_several_batches_are_read_back_and_a_part_of_one_is_not_believed() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("checkpoint");
+    let (mut checkpoint, _) = Checkpoint::open(&path, CLUSTER).unwrap();
+    let topics = CHECKPOINT_BATCH_CHANGES_MAX as u64 / 3;
+    let mut state = State::new(CLUSTER);
+    for first in [1, topics + 1] {
+        state = State::new(CLUSTER);
+        create(&mut state, first..=first + topics);
+        assert!(state.records().count() > CHECKPOINT_BATCH_CHANGES_MAX);
+        write(&mut checkpoint, &mut state, b"");
+    }
+    drop(checkpoint);
+    assert_eq!(loaded(&path).unwrap().state.identity(), state.identity());
+
+    create(&mut state, 3 * topics..=4 * topics);
+    let (copy, dirty) = state.cut_checkpoint();
+    let tree = SledTree::open(&path).unwrap();
+    let mut unfinished = batches::SledBatches::new(&tree.0);
+    copy.changed_records(&dirty, &mut |change| unfinished.add(change).unwrap());
+    tree.0.flush().unwrap();
+    assert!(tree.load(CLUSTER).is_err());
 }
 
 #[test]

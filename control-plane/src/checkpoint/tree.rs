@@ -14,6 +14,7 @@ use ottla_format::software_version::SoftwareVersion;
 use ottla_format::state::StateRecord;
 use ottla_model::ClusterId;
 
+use super::batches::SledBatches;
 use super::{CheckpointError, LoadedCheckpoint};
 use crate::limits::{CHECKPOINT_CACHE_BYTES, CHECKPOINT_CLOSE_MS_MAX};
 use crate::state::State;
@@ -23,7 +24,7 @@ use crate::state::load::{StateIdentity, StateLoader};
 
 /// An open tree.
 #[derive(Debug)]
-pub(super) struct SledTree(sled::Db);
+pub(super) struct SledTree(pub(super) sled::Db);
 
 /// Calls sled and turns its panics into errors. The caller deletes the tree after any error, so
 /// nothing half-changed is seen again.
@@ -124,29 +125,20 @@ impl SledTree {
         meta: &[u8],
     ) -> Result<(), CheckpointError> {
         catch_panic(|| {
-            let mut batch = sled::Batch::default();
-            let mut failed = None;
-            copy.changed_records(dirty, &mut |change| match change {
-                RecordChange::Put((key, value)) => batch.insert(key, value),
-                RecordChange::Remove(key) => batch.remove(key),
-                RecordChange::RemovePrefix(prefix) => {
-                    for key in self.0.scan_prefix(prefix).keys() {
-                        match key {
-                            Ok(key) => batch.remove(key),
-                            Err(error) => failed = Some(error),
-                        }
-                    }
+            let mut batches = SledBatches::new(&self.0);
+            let mut added = Ok(());
+            copy.changed_records(dirty, &mut |change| {
+                if added.is_ok() {
+                    added = batches.add(change);
                 }
             });
-            if let Some(error) = failed {
-                return Err(error.into());
-            }
+            added?;
             let StateIdentity { cluster, applied, digest } = copy.identity();
             let (feature_level, software) = (copy.feature_level(), SoftwareVersion::THIS);
             let meta = meta.to_vec();
             let head = CheckpointHead { feature_level, software, cluster, applied, digest, meta };
-            batch.insert(CHECKPOINT_HEAD_KEY.as_slice(), head.encode());
-            self.0.apply_batch(batch)?;
+            batches.add(RecordChange::Put((CHECKPOINT_HEAD_KEY.to_vec(), head.encode())))?;
+            batches.finish()?;
             self.0.flush()?;
             Ok(())
         })

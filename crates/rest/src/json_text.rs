@@ -5,21 +5,35 @@ use std::fmt;
 use std::marker::PhantomData;
 
 use base64::engine::general_purpose::STANDARD;
-use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
-use base64::{DecodeSliceError, Engine as _};
+use base64::engine::{DecodePaddingMode, GeneralPurposeConfig};
+use base64::{DecodeSliceError, Engine};
 use bytes::{Bytes, BytesMut};
 use schemars::{JsonSchema, SchemaGenerator};
 use serde::de::{Error as _, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::value::RawValue;
 
-/// Java's decoder: the padding is optional.
-const LENIENT_BASE64: GeneralPurpose = GeneralPurpose::new(
-    &base64::alphabet::STANDARD,
-    GeneralPurposeConfig::new()
-        .with_decode_padding_mode(DecodePaddingMode::Indifferent)
-        .with_decode_allow_trailing_bits(true),
-);
+/// As in Java's decoder, the padding is optional.
+const LENIENT_PADDING: GeneralPurposeConfig = GeneralPurposeConfig::new()
+    .with_decode_padding_mode(DecodePaddingMode::Indifferent)
+    .with_decode_allow_trailing_bits(true);
+
+#[cfg(target_arch = "x86_64")]
+fn lenient_base64() -> &'static impl Engine {
+    use std::sync::LazyLock;
+
+    use base64::engine::Simd;
+
+    static ENGINE: LazyLock<Simd> = LazyLock::new(|| Simd::standard(LENIENT_PADDING));
+    &*ENGINE
+}
+
+#[cfg(not(target_arch = "x86_64"))]
+fn lenient_base64() -> &'static impl Engine {
+    use base64::engine::GeneralPurpose;
+
+    &const { GeneralPurpose::new(&base64::alphabet::STANDARD, LENIENT_PADDING) }
+}
 
 /// Appends a value as JSON.
 pub fn put_json(value: &(impl Serialize + ?Sized), out: &mut Vec<u8>) {
@@ -93,7 +107,7 @@ pub fn text_of(json: &str) -> Option<Cow<'_, str>> {
 pub fn decode_base64(json: &str, arena: &mut BytesMut) -> Result<Bytes, String> {
     let text = text_of(json).ok_or("expected a string in base64")?;
     arena.resize(base64::decoded_len_estimate(text.len()), 0);
-    let decoded = LENIENT_BASE64.decode_slice(text.as_bytes(), arena);
+    let decoded = lenient_base64().decode_slice(text.as_bytes(), arena);
     arena.truncate(*decoded.as_ref().unwrap_or(&0));
     decoded.map_err(|error| match error {
         DecodeSliceError::DecodeError(cause) => format!("expected base64: {cause}"),
