@@ -180,6 +180,19 @@ impl ValidatedCluster {
         Ok(())
     }
 
+    async fn check_batches_of_several_schemas(&mut self) -> Result<()> {
+        let first = register(&self.registry, "full-value", &order("full")).await?;
+        let second = register(&self.registry, "full-value", &order("second")).await?;
+        let foreign = register(&self.registry, "foreign-value", &order("elsewhere")).await?;
+        let values = [&first, &second, &foreign].map(|version| framed(version, ORDER));
+        let records = values.each_ref().map(|value| of_value(value));
+        let stored = self.send("full", &records[..2], Compression::Zstd).await?;
+        ensure!(stored.error_code == 0, "{stored:?}");
+        let refused = self.send("full", &records, Compression::Zstd).await?.record_errors;
+        ensure!(refused.iter().map(|error| error.batch_index).eq([2]), "{refused:?}");
+        Ok(())
+    }
+
     async fn check_keys(&mut self) -> Result<()> {
         self.create("keyed", "full").await?;
         let value = framed(&register(&self.registry, "keyed-value", &order("")).await?, ORDER);
@@ -237,6 +250,7 @@ async fn a_topic_refuses_and_names_the_records_that_do_not_fit_its_schemas() -> 
     validated.check_example().await?;
     validated.check_levels().await?;
     validated.check_batches().await?;
+    validated.check_batches_of_several_schemas().await?;
     validated.check_keys().await?;
     validated.check_formats_and_record_names().await?;
 

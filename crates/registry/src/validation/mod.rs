@@ -5,8 +5,11 @@
 //! needed only to name the records at fault. The passes run off the serving threads, in the
 //! caller's turn, and hold one record at a time.
 //!
-//! The first attempt uses the broker's caches. A refusal that a stale entry may have caused is
-//! checked again with the leader, so a schema that another broker has just registered is accepted.
+//! Most batches name one schema. So at the level `full`, the first attempt takes the schemas of each
+//! batch's first record only, and decompresses the rest once. It can only accept.
+//!
+//! Attempts use the broker's caches. A refusal that a stale entry may have caused is checked again
+//! with the leader, so a schema that another broker has just registered is accepted.
 
 mod limits;
 mod permit;
@@ -27,7 +30,7 @@ use tokio::time::Instant;
 
 use self::limits::{PARSED_BYTES_MAX, REMEMBERED_TOPICS_MAX, SUBJECTS_TRUST_TIME};
 use self::permit::{Freshness, PermitLookUp, SchemaClaim, SchemaPermit, TopicSubjects};
-use self::records::{BatchVerdicts, ValidationScan};
+use self::records::{BatchVerdicts, ClaimScope, ValidationScan};
 use crate::call::{Registry, RegistryCall};
 use crate::error::{RegistryError, RegistryResult};
 
@@ -59,11 +62,18 @@ impl SchemaValidator for RegistryValidator {
         batches: TopicBatches,
     ) -> Result<Vec<Result<(), BatchRejection>>, ServiceError> {
         let batches = Arc::new(batches);
-        let verdicts = self.attempt(caller, &batches, Freshness::Cached).await?;
+        let attempt = |scope, freshness| self.attempt(caller, &batches, scope, freshness);
+        if batches.topic.settings.schema_validation == SchemaValidation::Full {
+            let verdicts = attempt(ClaimScope::FirstRecords, Freshness::Cached).await?;
+            if verdicts.results.iter().all(Result::is_ok) {
+                return Ok(verdicts.results);
+            }
+        }
+        let verdicts = attempt(ClaimScope::AllRecords, Freshness::Cached).await?;
         if !verdicts.may_be_stale {
             return Ok(verdicts.results);
         }
-        Ok(self.attempt(caller, &batches, Freshness::Current).await?.results)
+        Ok(attempt(ClaimScope::AllRecords, Freshness::Current).await?.results)
     }
 }
 
@@ -72,14 +82,15 @@ impl RegistryValidator {
         &self,
         caller: &Caller,
         batches: &Arc<TopicBatches>,
+        scope: ClaimScope,
         freshness: Freshness,
     ) -> Result<BatchVerdicts, ServiceError> {
         // The right to write the topic covers the look-ups.
         let call = self.registry.call(caller).granted();
         let topic = &batches.topic;
         let subjects = self.subjects_of(&call, topic, freshness).await.map_err(not_stored)?;
-        let scan =
-            ValidationScan { batches: Arc::clone(batches), checks_keys: subjects.key.is_some() };
+        let checks_keys = subjects.key.is_some();
+        let scan = ValidationScan { batches: Arc::clone(batches), checks_keys, scope };
         let service = self.registry.service();
         let first_pass = scan.clone();
         let claims = service.work_for(caller, move || first_pass.claims()).await?;

@@ -20,6 +20,15 @@ use super::permit::{RecordSide, SchemaClaim, SchemaPermit};
 pub struct ValidationScan {
     pub batches: Arc<TopicBatches>,
     pub checks_keys: bool,
+    pub scope: ClaimScope,
+}
+
+/// The records whose schemas the first pass collects.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum ClaimScope {
+    /// The first of each batch. The second pass then leaves a batch at its first refusal.
+    FirstRecords,
+    AllRecords,
 }
 
 /// The result of the first pass.
@@ -52,7 +61,8 @@ struct RecordFault {
 impl ValidationScan {
     /// Collects the schemas that the records name.
     pub fn claims(&self) -> Result<SchemaClaims, ServiceError> {
-        let mut claims = SchemaClaims { named: BTreeSet::new(), is_complete: true };
+        let reads_all = self.scope == ClaimScope::AllRecords;
+        let mut claims = SchemaClaims { named: BTreeSet::new(), is_complete: reads_all };
         let mut scratch = Scratch::default();
         for batch in &self.batches.batches {
             self.each_record(batch, &mut scratch, |_, record| {
@@ -60,7 +70,7 @@ impl ValidationScan {
                 for framed in record.into_iter().flat_map(|record| self.checked_data(record)) {
                     claims.is_complete &= framed.claim().is_ok_and(|claim| claims.add(claim));
                 }
-                ControlFlow::Continue(())
+                if reads_all { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
             })?;
         }
         Ok(claims)
@@ -73,6 +83,10 @@ impl ValidationScan {
     ) -> Result<BatchVerdicts, ServiceError> {
         let mut verdicts = BatchVerdicts { results: Vec::new(), may_be_stale: false };
         let mut scratch = Scratch::default();
+        let refused_max = match self.scope {
+            ClaimScope::FirstRecords => 1,
+            ClaimScope::AllRecords => self.batches.refused_max,
+        };
         for batch in &self.batches.batches {
             let mut refused = Vec::new();
             self.each_record(batch, &mut scratch, |index, record| {
@@ -83,7 +97,7 @@ impl ValidationScan {
                     verdicts.may_be_stale |= fault.may_be_stale;
                     refused.push((index, fault.reason.chars().take(REASON_CHARS_MAX).collect()));
                 }
-                match refused.len() < self.batches.refused_max {
+                match refused.len() < refused_max {
                     true => ControlFlow::Continue(()),
                     false => ControlFlow::Break(()),
                 }
