@@ -151,6 +151,15 @@ pub fn group(error: GroupError) -> Kafka {
     }
 }
 
+/// The same for SyncGroup and Heartbeat. Kafka never answers them with COORDINATOR_LOAD_IN_PROGRESS, and Java's consumer
+/// fails for good on it.
+pub fn of_classic_member(error: GroupError) -> Kafka {
+    match error {
+        GroupError::Loading => Kafka::CoordinatorNotAvailable,
+        error => group(error),
+    }
+}
+
 fn transaction(refusal: TransactionRefusal) -> Kafka {
     match refusal {
         TransactionRefusal::Stale | TransactionRefusal::Full => Kafka::CoordinatorNotAvailable,

@@ -66,7 +66,7 @@ pub(crate) async fn respond(
     drop(request);
     let code = match groups.heartbeat(group, heartbeat).await {
         Ok(()) => 0,
-        Err(error) => errors::group(error).code(),
+        Err(error) => errors::of_classic_member(error).code(),
     };
     HeartbeatResponse::default().with_error_code(code)
 }

@@ -53,7 +53,7 @@ async fn handle(
 }
 
 fn refuse(error: GroupError) -> SyncGroupResponse {
-    SyncGroupResponse::default().with_error_code(errors::group(error).code())
+    SyncGroupResponse::default().with_error_code(errors::of_classic_member(error).code())
 }
 
 impl ApiResponse for SyncGroupResponse {

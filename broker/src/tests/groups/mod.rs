@@ -73,6 +73,18 @@ async fn join(groups: &GroupCoordinator, version: i16, member_id: &StrBytes) -> 
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_member_of_a_group_that_cannot_be_read_gets_an_error_that_java_retries() {
+    let control = MemoryControl::default();
+    let groups = coordinator_over(&control);
+    control.set_unavailable(true);
+    let retried = Kafka::CoordinatorNotAvailable.code();
+    let sync = SyncGroupRequest::default().with_group_id(group()).with_member_id(text("m"));
+    assert_eq!(sync_group::respond(service(&groups), 4, sync).await.error_code, retried);
+    let beat = HeartbeatRequest::default().with_group_id(group()).with_member_id(text("m"));
+    assert_eq!(heartbeat::respond(service(&groups), beat).await.error_code, retried);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_member_joins_syncs_and_leaves_in_every_version() {
     for version in 0..=9 {
         let groups = coordinator_over(&MemoryControl::default());
