@@ -56,6 +56,9 @@ pub const PUSH_TIME_MAX: Duration = Duration::from_secs(10);
 /// The series of one OTLP request. Collectors accept 4 MiB.
 pub const OTLP_SERIES_MAX: usize = 5_000;
 
+/// Bytes of an OTLP response that are read for its rejected points.
+pub const OTLP_RESPONSE_BYTES_MAX: usize = 4 << 20;
+
 /// Bytes of a refusal that are read for its reason. A proxy's page of errors has a few thousand.
 pub const OTLP_REASON_BYTES_MAX: usize = 16 << 10;
 

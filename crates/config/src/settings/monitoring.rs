@@ -40,7 +40,8 @@ section! {
         /// URL of a receiver of OTLP over HTTP, such as `http://collector:4318`. `/v1/metrics` is
         /// appended unless the path ends with it. Not set: no push.
         otlp_endpoint: Option<String> = "";
-        /// HTTP headers of these requests, as `name=value`, comma-separated.
+        /// HTTP headers of these requests, as `name=value`, comma-separated. Percent escapes are
+        /// decoded, as in `OTEL_EXPORTER_OTLP_HEADERS`.
         otlp_headers: Option<Secret> = "";
         /// Host and UDP port of a StatsD server. Not set: no push.
         statsd_address: Option<HostPort> = "";

@@ -42,10 +42,26 @@ pub struct PushSource {
     pub clock: Clock,
 }
 
+/// The answer of a receiver that has accepted a push.
+#[derive(Debug, Default)]
+struct PushReceipt {
+    /// The points that it has dropped.
+    rejected: u64,
+    /// Its reason; without dropped points, a warning.
+    message: String,
+}
+
+impl PushReceipt {
+    fn outcome(&self) -> &'static str {
+        if self.rejected > 0 { "rejected" } else { "ok" }
+    }
+}
+
 impl PushReceiver {
     /// Pushes after each interval. Never returns.
     pub async fn run(mut self, source: &PushSource, interval: Duration) {
-        let (started, mut had_failed) = (source.clock.now(), false);
+        let started = source.clock.now();
+        let mut previous = Ok(PushReceipt::default());
         loop {
             delay(interval).await;
             source.metrics.refresh_process();
@@ -57,26 +73,52 @@ impl PushReceiver {
                     ("otlp", timeout(PUSH_TIME_MAX, receiver.push(source, started, &sampled)).await)
                 }
                 Self::Statsd(receiver) => {
-                    ("statsd", timeout(PUSH_TIME_MAX, receiver.push(source, &sampled)).await)
+                    let pushed = timeout(PUSH_TIME_MAX, receiver.push(source, &sampled)).await;
+                    ("statsd", pushed.map(|sent| sent.map(|()| PushReceipt::default())))
                 }
             };
             let pushed = pushed.unwrap_or_else(|_| Err("timed out".to_owned()));
-            match (&pushed, had_failed) {
-                (Err(error), false) => tracing::warn!(
-                    protocol,
-                    error,
-                    "cannot push metrics; check the receiver in [monitoring]"
-                ),
-                (Ok(()), true) => tracing::info!(protocol, "pushing metrics again"),
-                _ => {}
-            }
-            had_failed = pushed.is_err();
-            source
-                .metrics
-                .monitor()
-                .pushes
-                .with([protocol, if had_failed { "failed" } else { "ok" }])
-                .inc();
+            log_change(protocol, &previous, &pushed);
+            let outcome = pushed.as_ref().map_or("failed", PushReceipt::outcome);
+            source.metrics.monitor().pushes.with([protocol, outcome]).inc();
+            previous = pushed;
         }
+    }
+}
+
+/// Logs the first of a series of equal outcomes.
+fn log_change(
+    protocol: &str,
+    previous: &Result<PushReceipt, String>,
+    pushed: &Result<PushReceipt, String>,
+) {
+    let before = previous.as_ref().map_or("failed", PushReceipt::outcome);
+    match pushed {
+        Err(error) if before != "failed" => tracing::warn!(
+            protocol,
+            error,
+            "cannot push metrics; check the receiver in [monitoring]"
+        ),
+        Err(_) => {}
+        Ok(PushReceipt { rejected: 0, message }) => {
+            if before != "ok" {
+                tracing::info!(protocol, "pushing metrics again");
+            }
+            let was_warned = previous.as_ref().is_ok_and(|receipt| !receipt.message.is_empty());
+            if !message.is_empty() && !was_warned {
+                tracing::warn!(
+                    protocol,
+                    reason = message,
+                    "the receiver of metrics sends a warning"
+                );
+            }
+        }
+        Ok(PushReceipt { rejected, message }) if before != "rejected" => tracing::warn!(
+            protocol,
+            rejected,
+            reason = message,
+            "the receiver drops points of the pushed metrics; check its limits"
+        ),
+        Ok(_) => {}
     }
 }

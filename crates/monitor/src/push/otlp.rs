@@ -1,6 +1,10 @@
 //! OTLP over HTTP with protobuf. Counters and histograms are cumulative, so a lost request loses no count.
+//!
+//! A receiver that drops points still answers 200, with a `partial_success`. Those points are not sent again.
 
-use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsServiceRequest;
+use opentelemetry_proto::tonic::collector::metrics::v1::{
+    ExportMetricsServiceRequest, ExportMetricsServiceResponse,
+};
 use opentelemetry_proto::tonic::common::v1::{AnyValue, InstrumentationScope, KeyValue, any_value};
 use opentelemetry_proto::tonic::metrics::v1::metric::Data;
 use opentelemetry_proto::tonic::metrics::v1::{
@@ -10,13 +14,14 @@ use opentelemetry_proto::tonic::metrics::v1::{
 use opentelemetry_proto::tonic::resource::v1::Resource;
 use ottla_model::{SOFTWARE_VERSION, TimestampMs, outside_reason};
 use ottla_telemetry::metrics::{SampledMetric, SampledSeries, SampledValue};
+use percent_encoding::percent_decode_str;
 use prost::Message as _;
 use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 use reqwest::redirect::Policy;
 use reqwest::{Client, Response, Url};
 
-use super::PushSource;
-use crate::limits::{OTLP_REASON_BYTES_MAX, OTLP_SERIES_MAX};
+use super::{PushReceipt, PushSource};
+use crate::limits::{OTLP_REASON_BYTES_MAX, OTLP_RESPONSE_BYTES_MAX, OTLP_SERIES_MAX};
 
 const PATH: &str = "/v1/metrics";
 
@@ -46,14 +51,15 @@ impl OtlpReceiver {
         let header = |pair: &str| {
             let (name, value) = pair.split_once('=')?;
             // The spelling of OTEL_EXPORTER_OTLP_HEADERS.
-            let mut value = HeaderValue::try_from(value.trim().replace("%20", " ")).ok()?;
+            let decoded = |text: &str| percent_decode_str(text.trim()).collect::<Vec<u8>>();
+            let mut value = HeaderValue::from_bytes(&decoded(value)).ok()?;
             value.set_sensitive(true);
-            Some((HeaderName::try_from(name.trim()).ok()?, value))
+            Some((HeaderName::from_bytes(&decoded(name)).ok()?, value))
         };
         let headers: Option<HeaderMap> =
             headers.split([',', '\n']).filter(|pair| !pair.trim().is_empty()).map(header).collect();
         let headers =
-            headers.ok_or("monitoring.otlp_headers: expected name=value, separated by commas")?;
+            headers.ok_or("monitoring.otlp_headers: expected name=value, separated by commas and without control characters")?;
         let values = headers.values().cloned().collect();
         let mut client =
             Client::builder().redirect(Policy::none()).user_agent("ottla").default_headers(headers);
@@ -72,14 +78,15 @@ impl OtlpReceiver {
         source: &PushSource,
         started: TimestampMs,
         sampled: &[SampledMetric],
-    ) -> Result<(), String> {
+    ) -> Result<PushReceipt, String> {
+        let mut receipt = PushReceipt::default();
         let times = [started, source.clock.now()]
             .map(|time| time.0.unsigned_abs().saturating_mul(1_000_000));
         let (mut metrics, mut count) = (Vec::new(), 0);
         for SampledMetric { name, help, series } in sampled {
             for series in series.chunks(OTLP_SERIES_MAX) {
                 if count + series.len() > OTLP_SERIES_MAX {
-                    self.send(source, std::mem::take(&mut metrics)).await?;
+                    self.send(source, std::mem::take(&mut metrics), &mut receipt).await?;
                     count = 0;
                 }
                 count += series.len();
@@ -91,10 +98,16 @@ impl OtlpReceiver {
                 });
             }
         }
-        self.send(source, metrics).await
+        self.send(source, metrics, &mut receipt).await?;
+        Ok(receipt)
     }
 
-    async fn send(&self, source: &PushSource, metrics: Vec<Metric>) -> Result<(), String> {
+    async fn send(
+        &self,
+        source: &PushSource,
+        metrics: Vec<Metric>,
+        receipt: &mut PushReceipt,
+    ) -> Result<(), String> {
         let attributes = vec![
             attribute("service.name", "ottla"),
             attribute("service.namespace", &source.cluster),
@@ -111,26 +124,50 @@ impl OtlpReceiver {
         let request =
             self.client.post(self.url.clone()).header(CONTENT_TYPE, "application/x-protobuf");
         let response = request.body(body).send().await.map_err(|error| cause(&error))?;
-        match response.status() {
-            status if status.is_success() => Ok(()),
-            status => Err(format!("HTTP status {status}: {}", self.reason_in(response).await)),
+        let status = response.status();
+        if !status.is_success() {
+            return Err(format!("HTTP status {status}: {}", self.reason_in(response).await));
         }
+        self.add_partial_success(&body_of(response, OTLP_RESPONSE_BYTES_MAX).await, receipt);
+        Ok(())
+    }
+
+    /// Some receivers answer with another body, which reports nothing.
+    fn add_partial_success(&self, body: &[u8], receipt: &mut PushReceipt) {
+        let response = ExportMetricsServiceResponse::decode(body).unwrap_or_default();
+        let Some(partial) = response.partial_success else { return };
+        let rejected = u64::try_from(partial.rejected_data_points).unwrap_or(0);
+        let is_first_rejection = rejected > 0 && receipt.rejected == 0;
+        if is_first_rejection || receipt.message.is_empty() {
+            receipt.message = self.without_secrets(&partial.error_message);
+        }
+        receipt.rejected = receipt.rejected.saturating_add(rejected);
     }
 
     /// The receiver's words: a collector sends a `Status`, and a proxy before it sends text.
-    async fn reason_in(&self, mut response: Response) -> String {
-        let mut body = Vec::new();
-        while body.len() < OTLP_REASON_BYTES_MAX
-            && let Ok(Some(chunk)) = response.chunk().await
-        {
-            body.extend_from_slice(&chunk);
-        }
+    async fn reason_in(&self, response: Response) -> String {
+        let body = body_of(response, OTLP_REASON_BYTES_MAX).await;
         let status = RefusalStatus::decode(&*body).ok().filter(|one| !one.message.is_empty());
         let text = status.map_or_else(|| String::from_utf8_lossy(&body).into(), |one| one.message);
+        self.without_secrets(&text)
+    }
+
+    fn without_secrets(&self, text: &str) -> String {
         let values = self.headers.iter().filter_map(|value| value.to_str().ok());
         let secrets: Vec<&str> = values.filter_map(|value| value.rsplit(' ').next()).collect();
-        outside_reason(&text, &secrets)
+        outside_reason(text, &secrets)
     }
+}
+
+/// The beginning of a body.
+async fn body_of(mut response: Response, bytes_max: usize) -> Vec<u8> {
+    let mut body = Vec::new();
+    while body.len() < bytes_max
+        && let Ok(Some(chunk)) = response.chunk().await
+    {
+        body.extend_from_slice(&chunk);
+    }
+    body
 }
 
 /// The text of a `google.rpc.Status`.
@@ -195,6 +232,8 @@ fn cause(error: &dyn std::error::Error) -> String {
 
 #[cfg(test)]
 mod tests {
+    use opentelemetry_proto::tonic::collector::metrics::v1::ExportMetricsPartialSuccess;
+
     use super::*;
 
     #[test]
@@ -209,5 +248,32 @@ mod tests {
         {
             assert!(!OtlpReceiver::new(endpoint, headers).unwrap_err().contains("hush"));
         }
+    }
+
+    #[test]
+    fn every_escape_of_a_header_is_decoded_once() {
+        let headers = "a=Basic%20dTpwdw%3D%3d,b=1%2C2+%2541,c=100%";
+        let receiver = OtlpReceiver::new("http://127.0.0.1:1", headers).unwrap();
+        assert_eq!(receiver.headers, ["Basic dTpwdw==", "1,2+%41", "100%"]);
+        assert!(OtlpReceiver::new("http://127.0.0.1:1", "a=1%0D%0Ab:2").is_err());
+    }
+
+    #[test]
+    fn rejected_points_add_up_and_their_reason_replaces_a_mere_warning() {
+        let receiver = OtlpReceiver::new("http://127.0.0.1:1", "a=Bearer%20hush-hush").unwrap();
+        let mut receipt = PushReceipt::default();
+        receiver.add_partial_success(b"OK", &mut receipt);
+        assert_eq!(receipt.outcome(), "ok");
+        for (rejected_data_points, message, outcome) in
+            [(0, "old", "ok"), (3, "limit of hush-hush", "rejected"), (4, "again", "rejected")]
+        {
+            let partial =
+                ExportMetricsPartialSuccess { rejected_data_points, error_message: message.into() };
+            let response = ExportMetricsServiceResponse { partial_success: Some(partial) };
+            receiver.add_partial_success(&response.encode_to_vec(), &mut receipt);
+            assert_eq!(receipt.outcome(), outcome);
+        }
+        assert_eq!(receipt.rejected, 7);
+        assert!(receipt.message.starts_with("limit of") && !receipt.message.contains("hush"));
     }
 }

@@ -27,7 +27,8 @@ group! {
         canary_seconds: Histogram = "ottla_canary_seconds", buckets buckets::STORE_SECONDS;
         /// Round trips of this broker's canary that have failed since the last success.
         canary_failures: Gauge = "ottla_canary_consecutive_failures";
-        /// Pushes of metrics, by protocol (otlp, statsd) and outcome (ok, failed).
+        /// Pushes of metrics, by protocol (otlp, statsd) and outcome (ok, failed, or rejected if the
+        /// receiver has dropped some points).
         pushes: CounterVec<2> = "ottla_metric_pushes_total", labels ["protocol", "outcome"];
     }
 }
