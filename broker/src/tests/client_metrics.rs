@@ -102,3 +102,13 @@ async fn the_number_of_subscriptions_is_bounded() {
     assert_eq!(change(&mut client, "more", &[("metrics", "*")]).await, POLICY_VIOLATION);
     assert_eq!(change(&mut client, "0", &[("metrics", "a.")]).await, 0, "a known one changes");
 }
+
+/// librdkafka logs a line for a new instance id unless the subscription id is 0. Java refuses a nil instance id.
+#[tokio::test]
+async fn a_client_without_a_subscription_gets_an_instance_id_and_the_subscription_id_0() {
+    let world = World::start().await;
+    let mut client = world.client().await;
+    let response = client.call(0, &GetTelemetrySubscriptionsRequest::default()).await;
+    assert_eq!((response.error_code, response.subscription_id), (0, 0));
+    assert!(!response.client_instance_id.is_nil() && response.requested_metrics.is_empty());
+}

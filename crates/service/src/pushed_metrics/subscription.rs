@@ -192,7 +192,8 @@ fn compile(expression: &str) -> Option<Regex> {
 /// The metrics that a client should push: those of all subscriptions for it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Subscribed {
-    /// Follows from the content and the client, so that all brokers know it.
+    /// Follows from the content and the client, so that all brokers know it. It is 0 for a client without a
+    /// subscription: librdkafka logs its new instance id beside any other.
     pub id: i32,
     /// Beginnings of names; `*` for all.
     pub metrics: Vec<String>,
@@ -204,7 +205,9 @@ impl Subscribed {
     /// The metrics that a client should push, and how often.
     pub fn new(all: &[MetricsSubscription], client: &ClientTraits) -> Self {
         let (mut metrics, mut interval) = (BTreeSet::new(), INTERVAL_DEFAULT);
+        let mut is_subscribed = false;
         for subscription in all.iter().filter(|subscription| subscription.is_for(client)) {
+            is_subscribed = true;
             metrics.extend(subscription.metrics.iter().map(String::as_str));
             interval = interval.min(subscription.interval);
         }
@@ -216,7 +219,7 @@ impl Subscribed {
         // FNV-1a: equal in every process.
         let hash = |hash: u32, byte: u8| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193);
         let id = content.bytes().fold(0x811c_9dc5, hash).cast_signed();
-        Self { id, metrics, interval }
+        Self { id: if is_subscribed { id } else { 0 }, metrics, interval }
     }
 }
 
