@@ -1,6 +1,6 @@
 //! Accepts the connections of all listeners and owns their tasks.
 //!
-//! Three bounds hold: on all connections, on those of one address (of IPv6, of one /64), and on new
+//! Three bounds hold: on all connections, on those of one address (of IPv6, of one prefix), and on new
 //! ones per second. Connections above the first two are closed at once, and do not count for the
 //! third: an address that is refused again and again would use up the rate of all others. The same
 //! holds for an address with too many TLS handshakes waiting. Connections above the rate wait in the
@@ -232,7 +232,7 @@ impl Connections {
         address: SocketAddr,
     ) -> bool {
         let ip = address.ip().to_canonical();
-        let share = ClientKey::of_address(ip);
+        let share = ClientKey::of_peer(ip);
         let of_address = self.per_share.get(&share).copied().unwrap_or(0);
         let all = self.tasks.len();
         let of_address_max = self.service.options().edge.connections_per_address_max as usize;

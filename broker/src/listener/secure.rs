@@ -49,7 +49,7 @@ pub(super) async fn open(
     let memory = service.metrics().memory.bytes.with(["connections"]);
     memory.add(CONNECTION_BYTES as i64);
     let mut connection = TlsConnection { client, certificate: None, memory };
-    let acceptor = tls.acceptor.with_client_auth(listener.client_auth);
+    let acceptor = tls.acceptor_of(listener);
     let handshake = tokio::select! {
         biased;
         () = service.stop().until(StopPhase::Farewell) => return None,

@@ -1,5 +1,6 @@
 //! Listeners with TLS.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,7 +27,8 @@ async fn start(certificates: Option<Arc<Certificates>>) -> World {
         parts.security.tls = certificates.map(|certificates| {
             let acceptor =
                 Acceptor::new(certificates, AcceptOptions::new("kafka"), parts.metrics.clone());
-            Arc::new(ListenerTls { acceptor, rules: "RULE:^CN=(a.*)$/$1/U".parse().unwrap() })
+            let rules = "RULE:^CN=(a.*)$/$1/U".parse().unwrap();
+            Arc::new(ListenerTls { acceptor, rules, by_listener: BTreeMap::new() })
         });
     });
     world.await

@@ -127,7 +127,7 @@ impl HttpConnections {
 
     async fn admit(&mut self, socket: Socket, client: SocketAddr) {
         let client = SocketAddr::new(client.ip().to_canonical(), client.port());
-        let address = ClientKey::of_address(client.ip());
+        let address = ClientKey::of_peer(client.ip());
         if self.tasks.len() >= self.connections_max && !self.make_room(address).await {
             return self.count_closed("full");
         }

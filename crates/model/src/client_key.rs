@@ -5,6 +5,9 @@
 //! rejected: a /56 may be a site with many tenants. An IPv4 client on a dual-stack socket has the
 //! share of its IPv4 address.
 //!
+//! In Kubernetes, one /64 may hold all pods of a node or a subnet. `kafka.ipv6_prefix_length` changes
+//! the prefix for the whole process, because all its ports must agree on what one host is.
+//!
 //! Each authenticated principal at an address has its own share, so tenants behind one proxy do not
 //! wait for each other. The principal alone was rejected as a key: a fleet of hosts with one user
 //! would have the share of one host.
@@ -13,11 +16,15 @@
 
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::sync::atomic::{AtomicU16, Ordering};
 
 use crate::Principal;
 
-/// The network part of an IPv6 address.
-const NETWORK_BITS: u128 = u128::MAX << 64;
+/// The leading bits of an IPv6 address that name a host, unless a setting says otherwise.
+const IPV6_PREFIX_LENGTH_DEFAULT: u16 = 64;
+
+/// The same in this process.
+static IPV6_PREFIX_LENGTH: AtomicU16 = AtomicU16::new(IPV6_PREFIX_LENGTH_DEFAULT);
 
 /// The constants of FNV-1a, a hash that is the same in every process.
 const HASH_BASIS: u32 = 0x811c_9dc5;
@@ -35,12 +42,28 @@ impl ClientKey {
     /// The key of work that no client causes.
     pub const NONE: Self = Self::of_address(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
 
-    /// The key of the anonymous clients at an address.
+    /// Sets the leading bits of an IPv6 address that name a host. A node calls it before it listens.
+    pub fn set_ipv6_prefix_length(length: u16) {
+        assert!((1..=128).contains(&length), "an IPv6 address has 128 bits");
+        IPV6_PREFIX_LENGTH.store(length, Ordering::Relaxed);
+    }
+
+    /// The key of the anonymous clients that connect from an address.
+    pub fn of_peer(address: IpAddr) -> Self {
+        Self::within(address, IPV6_PREFIX_LENGTH.load(Ordering::Relaxed))
+    }
+
+    /// [`Self::of_peer`] for constants: it ignores [`Self::set_ipv6_prefix_length`].
     pub const fn of_address(address: IpAddr) -> Self {
+        Self::within(address, IPV6_PREFIX_LENGTH_DEFAULT)
+    }
+
+    const fn within(address: IpAddr, ipv6_prefix_length: u16) -> Self {
+        let network_bits = u128::MAX << (128 - ipv6_prefix_length);
         let address = match address.to_canonical() {
             IpAddr::V4(address) => IpAddr::V4(address),
             IpAddr::V6(address) => {
-                IpAddr::V6(Ipv6Addr::from_bits(address.to_bits() & NETWORK_BITS))
+                IpAddr::V6(Ipv6Addr::from_bits(address.to_bits() & network_bits))
             }
         };
         Self { address, principal: 0 }
@@ -94,6 +117,19 @@ mod tests {
         assert_eq!(here.with_principal(&alice), here.with_principal(&alice));
         for other in [here, here.with_principal(&bob), there.with_principal(&alice)] {
             assert_ne!(here.with_principal(&alice), other);
+        }
+    }
+
+    #[test]
+    fn the_prefix_length_decides_which_ipv6_peers_are_one_host() {
+        let peer = |address: &str| ClientKey::of_peer(address.parse().unwrap()).to_string();
+        assert_eq!(peer("2001:db8:1:2:3::7"), "2001:db8:1:2::");
+        for (length, host) in
+            [(128, "2001:db8:1:2:3::7"), (80, "2001:db8:1:2:3::"), (48, "2001:db8:1::")]
+        {
+            ClientKey::set_ipv6_prefix_length(length);
+            assert_eq!(peer("2001:db8:1:2:3::7"), host);
+            assert_eq!(peer("::ffff:192.0.2.7"), "192.0.2.7");
         }
     }
 }

@@ -82,6 +82,19 @@ fn check_names(listeners: &[ListenerOptions], kafka: &KafkaSecurity) -> Result<(
             "kafka.listener_client_auth names {name}, but this node has no such listener with TLS"
         );
     }
+    let certificates = &kafka.listener_certificate_file.0;
+    let keys = &kafka.listener_key_file.0;
+    for name in certificates.keys().chain(keys.keys()) {
+        require!(
+            certificates.contains_key(name) && keys.contains_key(name),
+            "kafka.listener_certificate_file and kafka.listener_key_file belong together: name \
+             {name} in both, with the same file if it has both"
+        );
+        require!(
+            protocol(name).is_some_and(SecurityProtocol::has_tls),
+            "kafka.listener_certificate_file names {name}, but this node has no such listener with TLS"
+        );
+    }
     Ok(())
 }
 
@@ -110,21 +123,51 @@ fn check_needs(listeners: &[ListenerOptions], config: &Config) -> Result<(), Opt
     Ok(())
 }
 
-/// The reasons for which clients will refuse the certificate. They are warnings: a client can turn its checks off.
+/// The reasons for which clients will refuse a certificate. They are warnings: a client can turn its checks off.
 pub(super) fn certificate_warnings(listeners: &[ListenerOptions], config: &Config) -> Vec<String> {
-    let with_tls: Vec<_> = listeners.iter().filter(|one| one.protocol.has_tls()).collect();
-    if with_tls.is_empty() || !config.node.roles.has(Role::Broker) {
+    if !config.node.roles.has(Role::Broker) {
         return Vec::new();
     }
-    let (certificate, key) = (config.tls.certificate_file.clone(), config.tls.key_file.clone());
-    let (files, clock) = (TlsFiles { certificate, key, ..TlsFiles::default() }, Clock::system());
+    let kafka = &config.kafka_security;
+    let (own, shared): (Vec<_>, Vec<_>) = listeners
+        .iter()
+        .filter(|listener| listener.protocol.has_tls())
+        .partition(|listener| kafka.listener_certificate_file.0.contains_key(&listener.name));
+    let files = TlsFiles {
+        certificate: config.tls.certificate_file.clone(),
+        key: config.tls.key_file.clone(),
+        ..TlsFiles::default()
+    };
+    let mut warnings = certificate_flaws("tls.certificate_file", files, &shared);
+    for listener in own {
+        let files = TlsFiles {
+            certificate: kafka.listener_certificate_file.0.get(&listener.name).cloned(),
+            key: kafka.listener_key_file.0.get(&listener.name).cloned(),
+            ..TlsFiles::default()
+        };
+        let setting = format!("kafka.listener_certificate_file.{}", listener.name);
+        warnings.extend(certificate_flaws(&setting, files, &[listener]));
+    }
+    warnings
+}
+
+/// The warnings about the certificate that these listeners present.
+fn certificate_flaws(
+    setting: &str,
+    files: TlsFiles,
+    listeners: &[&ListenerOptions],
+) -> Vec<String> {
+    if listeners.is_empty() {
+        return Vec::new();
+    }
+    let clock = Clock::system();
     let Some(own) =
         Certificates::load("tls", files, clock.clone()).ok().and_then(|loaded| loaded.own())
     else {
         return Vec::new();
     };
     let uncovered =
-        with_tls.iter().filter(|one| !own.is_valid_for(&one.advertise.host)).map(|one| {
+        listeners.iter().filter(|one| !own.is_valid_for(&one.advertise.host)).map(|one| {
             format!(
                 "lacks the subject alternative name {}, which listener {} advertises",
                 one.advertise.host, one.name
@@ -136,9 +179,7 @@ pub(super) fn certificate_warnings(listeners: &[ListenerOptions], config: &Confi
     ];
     let flaws = uncovered.chain(others.into_iter().flatten());
     flaws
-        .map(|flaw| {
-            format!("tls.certificate_file: clients will refuse the certificate, because it {flaw}")
-        })
+        .map(|flaw| format!("{setting}: clients will refuse the certificate, because it {flaw}"))
         .collect()
 }
 
@@ -205,6 +246,8 @@ mod tests {
             ("kafka.listener_protocols=PLAINTEXT:SSL", "named after a protocol"),
             ("kafka.listener_mechanisms=PLAINTEXT:PLAIN", "no such listener with SASL"),
             ("kafka.listener_client_auth=PLAINTEXT:required", "no such listener with TLS"),
+            ("kafka.security_protocol=SSL kafka.listener_key_file=SSL:k", "name SSL in both"),
+            ("kafka.listener_certificate_file=A:c kafka.listener_key_file=A:k", "names A, but"),
             ("kafka.security_protocol=SSL tls.client_auth=required", "set tls.ca_file"),
             ("kafka.security_protocol=SASL_SSL tls.client_auth=required tls.ca_file=a", "has none"),
         ] {

@@ -29,7 +29,7 @@ impl PendingCallers {
         }
         let mark = PendingMark::default();
         let watched = Arc::downgrade(&mark.0);
-        self.0.push_back((ClientKey::of_address(from), watched, spawn(mark)));
+        self.0.push_back((ClientKey::of_peer(from), watched, spawn(mark)));
     }
 
     fn close_one(&mut self) {

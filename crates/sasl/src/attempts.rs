@@ -101,7 +101,7 @@ impl Attempts {
         kind: AttemptKind,
     ) -> Result<Arc<AttemptAccount>, LoginError> {
         let mut accounts = self.accounts.lock();
-        let (key, now) = ((ClientKey::of_address(client), kind), Instant::now());
+        let (key, now) = ((ClientKey::of_peer(client), kind), Instant::now());
         if accounts.pruned.is_none_or(|pruned| now >= pruned + limits::ATTEMPTS_BURST) {
             accounts.pruned = Some(now);
             accounts.by_client.retain(|_, account| {

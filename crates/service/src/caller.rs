@@ -110,7 +110,7 @@ impl Caller {
 
     /// The key of the client's shares: of budgets, turns and groups' memory.
     pub fn key(&self) -> ClientKey {
-        ClientKey::of_address(self.address.ip()).with_principal(&self.principal)
+        ClientKey::of_peer(self.address.ip()).with_principal(&self.principal)
     }
 
     /// Keeps the beginning of a client id, as Kafka reads it: the bytes need not be UTF-8.

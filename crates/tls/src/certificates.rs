@@ -7,6 +7,7 @@
 //! revocation. Files that are missing, incomplete or do not match leave the previous content in use.
 
 use std::fmt;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,14 +19,14 @@ use rustls::time_provider::TimeProvider;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use crate::files::{CertificateError, OwnIdentity, PemFiles, TlsFiles, TlsPem};
+use crate::files::{CertificateError, FileSettings, OwnIdentity, PemFiles, TlsFiles, TlsPem};
 use crate::limits;
 use crate::x509::{PeerCertificate, PeerUsage, TrustedPeers, date};
 
 /// The own certificate and the trusted authorities of a process. Either may be absent.
 pub struct Certificates {
-    /// The section of the settings, and the paths. `None`: the content came from memory.
-    source: Option<(&'static str, TlsFiles)>,
+    /// The settings, and the paths. `None`: the content came from memory.
+    source: Option<(FileSettings, TlsFiles)>,
     /// The content at the start.
     initial: PemFiles,
     identity: watch::Sender<Option<Arc<OwnIdentity>>>,
@@ -57,7 +58,32 @@ impl Certificates {
         files: TlsFiles,
         clock: Clock,
     ) -> Result<Arc<Self>, CertificateError> {
-        Self::new(PemFiles::read(section, &files), Some((section, files)), clock)
+        let settings = FileSettings::Section(section);
+        Self::new(PemFiles::read(&settings, &files), Some((settings, files)), clock)
+    }
+
+    /// Reads the own certificate of a Kafka listener. Blocks. The result shares the authorities of `self`, also after
+    /// their renewal.
+    ///
+    /// # Errors
+    /// As [`Self::load`].
+    pub fn for_listener(
+        &self,
+        listener: &str,
+        certificate: PathBuf,
+        key: PathBuf,
+    ) -> Result<Arc<Self>, CertificateError> {
+        let settings = FileSettings::Listener(listener.to_owned());
+        let files =
+            TlsFiles { certificate: Some(certificate), key: Some(key), ..TlsFiles::default() };
+        let initial = PemFiles::read(&settings, &files);
+        Ok(Arc::new(Self {
+            source: Some((settings, files)),
+            identity: watch::Sender::new(initial.identity(self.clock.now())?.map(Arc::new)),
+            initial,
+            trusted: self.trusted.clone(),
+            clock: self.clock.clone(),
+        }))
     }
 
     /// The same from memory. The result never changes.
@@ -67,7 +93,7 @@ impl Certificates {
 
     fn new(
         initial: PemFiles,
-        source: Option<(&'static str, TlsFiles)>,
+        source: Option<(FileSettings, TlsFiles)>,
         clock: Clock,
     ) -> Result<Arc<Self>, CertificateError> {
         let identity = watch::Sender::new(initial.identity(clock.now())?.map(Arc::new));
@@ -128,15 +154,16 @@ impl Certificates {
     /// Follows the changes of the files, and keeps the metrics of expiry. Never returns.
     pub async fn keep_current(self: Arc<Self>, metrics: Arc<Metrics>) {
         self.report_expiry(&metrics);
-        let Some((section, files)) = self.source.clone() else {
+        let Some((settings, files)) = self.source.clone() else {
             return std::future::pending().await;
         };
         for outcome in ["ok", "failed"] {
             metrics.security().reloads.with([outcome]).add(0);
         }
         let read = || {
+            let settings = settings.clone();
             let files = files.clone();
-            ottla_env::spawn_blocking(move || PemFiles::read(section, &files))
+            ottla_env::spawn_blocking(move || PemFiles::read(&settings, &files))
         };
         let mut seen = self.initial.clone();
         let mut upcoming = None;
@@ -199,10 +226,13 @@ impl Certificates {
 
     /// The earliest expiry in the own chain and in the CA file, each with the name of its setting.
     pub fn expiries(&self) -> Vec<(String, TimestampMs)> {
-        let section = self.source.as_ref().map_or("tls", |(section, _)| section);
+        let settings =
+            self.source.as_ref().map_or(&FileSettings::Section("tls"), |(settings, _)| settings);
         let own = self.identity().map(|identity| ("certificate", identity.not_after));
-        let trusted = self.trusted().and_then(|trusted| Some(("ca", trusted.not_after()?)));
-        let named = |(name, not_after)| (format!("{section}.{name}_file"), not_after);
+        // A listener only shares the authorities.
+        let trusted = self.trusted().filter(|_| matches!(settings, FileSettings::Section(_)));
+        let trusted = trusted.and_then(|trusted| Some(("ca", trusted.not_after()?)));
+        let named = |(name, not_after)| (settings.name(name), not_after);
         own.into_iter().chain(trusted).map(named).collect()
     }
 

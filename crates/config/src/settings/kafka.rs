@@ -1,6 +1,7 @@
 //! The settings of the listeners for Kafka clients.
 
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use ottla_model::{ClientAuth, ClientZones, HostPort, SecurityProtocol};
@@ -50,8 +51,8 @@ section! {
         /// Maximum number of client connections. The open file limit can lower it. A small
         /// `node.memory_limit` lowers the default.
         connections_max: u32 = "50000", range "1" to "1000000";
-        /// Maximum number of client connections from one IPv4 address or one IPv6 /64. Loopback
-        /// addresses are exempt.
+        /// Maximum number of client connections from one IPv4 address or one IPv6 prefix of
+        /// `ipv6_prefix_length`. Loopback addresses are exempt.
         connections_per_address: u32 = "1000", range "1" to "1000000";
         /// Maximum number of new client connections per second; the rest wait. 0: no limit.
         connections_rate: u32 = "500", range "0" to "1000000";
@@ -80,6 +81,14 @@ section! {
         /// Demand for client certificates by listener: `SASL_SSL:required`. Without an entry, an SSL
         /// listener has `tls.client_auth`, and a SASL_SSL listener asks for none.
         listener_client_auth: ListenerMap<ClientAuth> = "";
+        /// Certificates by listener: `OUTSIDE:/etc/ottla/public.crt`. A listener without an entry has
+        /// `tls.certificate_file`. A path has no space or comma.
+        listener_certificate_file: ListenerMap<PathBuf> = "";
+        /// The private keys of these certificates: `OUTSIDE:/etc/ottla/public.key`.
+        listener_key_file: ListenerMap<PathBuf> = "";
+        /// Leading bits of an IPv6 address that count as one host, in the limits and shares of
+        /// connections, handshakes, logins and memory. Use 128 where pods share a /64.
+        ipv6_prefix_length: u16 = "64", range "32" to "128";
     }
 }
 

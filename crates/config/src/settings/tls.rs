@@ -30,8 +30,8 @@ section! {
         principal_mapping_rules: String = "DEFAULT";
         /// Close a connection whose client takes longer than this for the TLS handshake.
         handshake_timeout: Duration = "10s", range "100ms" to "1m";
-        /// Maximum number of TLS handshakes per second from one IPv4 address or one IPv6 /64, after a
-        /// burst of four times as many. The rest wait for up to 10 seconds. 0: no limit.
+        /// Maximum number of TLS handshakes per second from one IPv4 address or one IPv6 prefix of
+        /// `kafka.ipv6_prefix_length`, after a burst of four times as many. The rest wait for up to 10 seconds. 0: no limit.
         handshakes_per_address: u32 = "250", range "0" to "1000000";
     }
 }

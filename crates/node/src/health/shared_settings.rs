@@ -149,6 +149,7 @@ mod tests {
         console monitoring registry rest \
         kafka.security_protocol kafka.listener_protocols kafka.listener_mechanisms \
         kafka.listener_client_auth kafka.listen \
+        kafka.listener_certificate_file kafka.listener_key_file kafka.ipv6_prefix_length \
         kafka.balanced_listeners kafka.fallback_addresses kafka.advertise_domain \
         kafka.advertise kafka.listeners kafka.advertised_listeners kafka.connections_max \
         kafka.connections_per_address kafka.connections_rate kafka.connections_max_idle \

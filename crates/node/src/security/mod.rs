@@ -30,7 +30,7 @@ use ottla_control_api::security::SecurityStore;
 use ottla_env::{Clock, Random, StoppableTask};
 use ottla_http::{AdminLogin, AdminSecurity};
 use ottla_http_server::{AllowedHosts, HttpSecurity, HttpTls};
-use ottla_model::Principal;
+use ottla_model::{ClientKey, Principal};
 use ottla_monitor::health::Finding;
 use ottla_rpc::{ControlService, NodeTransport};
 use ottla_service::{BrokerSecurity, ListenerOptions};
@@ -63,6 +63,7 @@ pub struct SecurityOptions {
     authorizer: Option<AuthorizerOptions>,
     nodes: Option<NodeTlsOptions>,
     admin: AdminOptions,
+    ipv6_prefix_length: u16,
 }
 
 impl SecurityOptions {
@@ -104,6 +105,7 @@ impl SecurityOptions {
             authorizer,
             nodes,
             admin,
+            ipv6_prefix_length: config.kafka_security.ipv6_prefix_length,
         })
     }
 
@@ -153,17 +155,24 @@ pub(crate) struct NodeSecurity {
 /// The source of a node's warnings.
 #[derive(Clone)]
 pub(crate) struct SecurityWarnings {
-    unsecured: Vec<Finding>,
+    /// Those that hold until a restart.
+    lasting: Vec<Finding>,
     certificates: Vec<Arc<Certificates>>,
     clock: Clock,
 }
 
 impl SecurityWarnings {
+    /// Adds findings that hold until a restart.
+    pub fn with(mut self, findings: Vec<Finding>) -> Self {
+        self.lasting.extend(findings);
+        self
+    }
+
     /// The warnings at this moment.
     pub fn current(&self) -> Vec<Finding> {
         let now = self.clock.now();
         let expiring = self.certificates.iter().flat_map(|files| warnings::expiring_in(files, now));
-        self.unsecured.iter().cloned().chain(expiring).collect()
+        self.lasting.iter().cloned().chain(expiring).collect()
     }
 }
 
@@ -175,6 +184,7 @@ impl NodeSecurity {
         metrics: &Arc<Metrics>,
     ) -> Result<Self, OptionsError> {
         let (options, store, mut tasks) = (&node.security, SecurityStore::default(), Vec::new());
+        ClientKey::set_ipv6_prefix_length(options.ipv6_prefix_length);
         let loaded = options.tls.as_ref().map(|tls| tls.load(clock.clone())).transpose();
         let for_clients = loaded.map_err(|error| OptionsError::Invalid(error.to_string()))?;
         let for_nodes = options.nodes.as_ref().map(|nodes| nodes.load(for_clients.as_ref(), clock));
@@ -182,6 +192,11 @@ impl NodeSecurity {
         let mut certificates: Vec<_> = for_clients.iter().cloned().collect();
         certificates.extend(for_nodes.iter().map(|nodes| Arc::clone(nodes.certificates())));
         certificates.dedup_by(|one, other| Arc::ptr_eq(one, other));
+        let by_listener = match options.tls.as_ref().zip(for_clients.as_ref()) {
+            Some((tls, shared)) => tls.load_listeners(shared)?,
+            None => BTreeMap::new(),
+        };
+        certificates.extend(by_listener.values().cloned());
         tasks.extend(certificates.iter().map(|certificates| {
             let renewal = Arc::clone(certificates).keep_current(Arc::clone(metrics));
             StoppableTask::cancelled_at_stop("the renewal of certificates", renewal)
@@ -216,11 +231,13 @@ impl NodeSecurity {
             exposes_names: options.admin.exposes_names,
             has_console: options.admin.console.enabled,
         };
-        let tls = tls.map(|(tls, certificates)| tls.for_broker(certificates, Arc::clone(metrics)));
+        let tls = tls.map(|(tls, certificates)| {
+            tls.for_broker(certificates, by_listener, Arc::clone(metrics))
+        });
         let broker =
             BrokerSecurity { tls, authenticator, authorizer, store, names: options.names.clone() };
-        let unsecured = warnings::unsecured_listeners(node);
-        let warnings = SecurityWarnings { unsecured, certificates, clock: clock.clone() };
+        let lasting = warnings::unsecured_listeners(node);
+        let warnings = SecurityWarnings { lasting, certificates, clock: clock.clone() };
         for Finding { id, message, remedy, .. } in warnings.current() {
             tracing::warn!(warning = id, "{message}; {remedy}");
         }

@@ -1,10 +1,17 @@
 //! The protections that follow from settings.
 
+use std::sync::Arc;
+use std::time::Duration;
+
 use ottla_config::{Config, Sources};
+use ottla_env::{Clock, delay};
 use ottla_model::TimestampMs;
 use ottla_rpc::NodeTlsMode;
+use ottla_telemetry::Metrics;
 use ottla_tls::testing::TestAuthority;
+use tokio::time::timeout;
 
+use super::NodeSecurity;
 use super::warnings::{expiring, lockouts, unsecured_listeners};
 use crate::options::NodeOptions;
 
@@ -127,4 +134,59 @@ fn settings_that_lock_nodes_or_the_operator_out_are_warned_of() {
         assert_eq!(found.len(), usize::from(expected.is_some()), "{settings}: {found:?}");
         assert!(found.concat().contains(expected.unwrap_or_default()), "{settings}: {found:?}");
     }
+}
+
+#[test]
+fn the_certificate_of_a_listener_is_checked_in_place_of_the_shared_one() {
+    let listeners = format!(
+        "{TLS} KAFKA__LISTENERS=SSL://127.0.0.1:9095 KAFKA__LISTENER_KEY_FILE=SSL:@.key \
+         KAFKA__LISTENER_CERTIFICATE_FILE=SSL:"
+    );
+    let error = options(&format!("{listeners}@.gone")).unwrap_err();
+    assert!(error.starts_with("kafka.listener_certificate_file.SSL ("), "{error}");
+    options(&format!("{listeners}@.gone NODE__ROLES=controller")).unwrap();
+    let warnings = with_config(&format!("{listeners}@.crt"), |config| {
+        let options = NodeOptions::new(config).unwrap();
+        crate::listener_security::certificate_warnings(&options.broker.listeners, config)
+    });
+    let [warning] = &warnings[..] else { panic!("{warnings:?}") };
+    assert!(warning.starts_with("kafka.listener_certificate_file.SSL: clients will"), "{warning}");
+}
+
+#[tokio::test]
+async fn a_listener_presents_its_own_certificate_and_renews_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let public = TestAuthority::new("public");
+    let issue = |host| public.write(&public.server(&[host]), folder.path(), "public").unwrap();
+    issue("old.example");
+    let stem = folder.path().join("public").display().to_string();
+    let settings = format!(
+        "{TLS} KAFKA__SECURITY_PROTOCOL=SASL_SSL KAFKA__LISTENERS=SSL://127.0.0.1:9095 \
+         KAFKA__LISTENER_CERTIFICATE_FILE=SSL:{stem}.crt KAFKA__LISTENER_KEY_FILE=SSL:{stem}.key"
+    );
+    let metrics = Metrics::new();
+    let (listeners, security) = with_config(&settings, |config| {
+        let options = NodeOptions::new(config).unwrap();
+        let security = NodeSecurity::start(&options, &Clock::system(), &metrics).unwrap();
+        (options.broker.listeners, security)
+    });
+    let tls = security.broker.tls.clone().unwrap();
+    let presented = |at: usize| Arc::clone(tls.acceptor_of(&listeners[at]).certificates());
+    let presents = |at, host| presented(at).own().unwrap().is_valid_for(host);
+    assert!(presents(0, "n1.example") && presents(1, "old.example"));
+    assert!(presented(1).has_authorities());
+    let watched = security.warnings.certificates.iter().flat_map(|files| files.expiries());
+    let watched: Vec<String> = watched.map(|(setting, _)| setting).collect();
+    assert_eq!(
+        watched,
+        ["tls.certificate_file", "tls.ca_file", "kafka.listener_certificate_file.SSL"]
+    );
+    issue("new.example");
+    let renewed = async {
+        while !presents(1, "new.example") {
+            delay(Duration::from_millis(50)).await;
+        }
+    };
+    timeout(Duration::from_secs(120), renewed).await.expect("the renewed certificate");
+    security.stop().await;
 }

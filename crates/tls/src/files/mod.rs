@@ -29,6 +29,25 @@ pub struct TlsFiles {
     pub revocations: Option<PathBuf>,
 }
 
+/// The settings that have the paths of [`TlsFiles`].
+#[derive(Clone, Debug)]
+pub(crate) enum FileSettings {
+    /// Those of this section.
+    Section(&'static str),
+    /// The entries of the Kafka listener with this name.
+    Listener(String),
+}
+
+impl FileSettings {
+    /// The setting of a file such as `certificate`, in messages and metrics.
+    pub fn name(&self, file: &str) -> String {
+        match self {
+            Self::Section(section) => format!("{section}.{file}_file"),
+            Self::Listener(listener) => format!("kafka.listener_{file}_file.{listener}"),
+        }
+    }
+}
+
 /// The content of [`TlsFiles`].
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct TlsPem {
@@ -103,10 +122,10 @@ pub(crate) struct PemFiles {
 }
 
 impl PemFiles {
-    /// Reads the files, whose settings are in `section`. Blocks.
-    pub fn read(section: &str, files: &TlsFiles) -> Self {
+    /// Reads the files. Blocks.
+    pub fn read(settings: &FileSettings, files: &TlsFiles) -> Self {
         let read = |name: &str, path: &Option<PathBuf>| {
-            path.as_ref().map(|path| PemFile::read(&format!("{section}.{name}_file"), path))
+            path.as_ref().map(|path| PemFile::read(&settings.name(name), path))
         };
         Self {
             own: [read("certificate", &files.certificate), read("key", &files.key)],

@@ -82,6 +82,11 @@ impl Acceptor {
         Self { options: AcceptOptions { client_auth, ..self.options.clone() }, ..self.clone() }
     }
 
+    /// A clone with other certificates.
+    pub fn with_certificates(&self, certificates: Arc<Certificates>) -> Self {
+        Self { certificates, ..self.clone() }
+    }
+
     /// The certificates that it uses.
     pub fn certificates(&self) -> &Arc<Certificates> {
         &self.certificates
@@ -89,7 +94,7 @@ impl Acceptor {
 
     /// Whether a further handshake of this address would be refused for its rate.
     pub fn is_throttling(&self, from: IpAddr) -> bool {
-        self.turns.is_exhausted(ClientKey::of_address(from))
+        self.turns.is_exhausted(ClientKey::of_peer(from))
     }
 
     /// Runs the handshake of a new connection, and counts its outcome.
@@ -137,7 +142,7 @@ impl Acceptor {
         from: IpAddr,
     ) -> Result<Secured, HandshakeError> {
         let hello = records.next().await?;
-        let lane = records.off_the_clock(self.turns.admit(ClientKey::of_address(from))).await?;
+        let lane = records.off_the_clock(self.turns.admit(ClientKey::of_peer(from))).await?;
         let demand = PeerDemand::OfClient(self.options.client_auth, self.options.usage);
         let verifier = PeerVerifier::new(self.certificates.trusted(), demand);
         let connection =
