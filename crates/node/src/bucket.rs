@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use ottla_config::Role;
 use ottla_control_api::{ControlPlane, Retriable, TypedCalls as _, queries, retry};
 use ottla_control_plane::controller::{
     Controller, OpenedController, StaleCopyError, StartError, StoreProofError, prove_store,
@@ -12,13 +13,16 @@ use ottla_control_plane::controller::{
 use ottla_control_plane::limits::CLAIM_STEP;
 use ottla_env::{Random, delay};
 use ottla_model::ClusterId;
+use ottla_monitor::health::Finding;
 use ottla_object_io::{
-    ClaimError, CloudStore, Store, StoreError, check_bucket, claim_bucket, keys,
+    BucketRules, BucketSurcharge, ClaimError, CloudStore, Store, StoreError, check_bucket,
+    claim_bucket, keys,
 };
 use tokio::time::{Instant, timeout};
 
 use crate::fence_check::FenceCheck;
 use crate::limits::CLAIM_WAIT_REPORTED;
+use crate::start_context::StartContext;
 use crate::start_error::NodeStartError;
 use crate::unfinished_copy::UnfinishedCopy;
 
@@ -89,19 +93,54 @@ async fn until_owner(controller: &Controller) -> Result<bool, StoreError> {
     }
 }
 
-/// Reports the properties of the cluster's store. Returns the proof of the fence if it has no result yet.
-pub async fn report(store: &dyn Store, fence: Option<FenceCheck>) -> Option<FenceCheck> {
-    let cloud = store.cloud()?;
+/// The properties of a store that outlast the start.
+#[derive(Default)]
+pub struct StoreProperties {
+    /// The proof of the fence, if it has no result yet.
+    pub fence: Option<FenceCheck>,
+    /// The notices about the bucket's location, class and replication.
+    pub notices: Vec<Finding>,
+}
+
+/// Reports the properties of the cluster's store.
+pub async fn report(
+    context: &StartContext<'_>,
+    store: &dyn Store,
+    fence: Option<FenceCheck>,
+) -> StoreProperties {
+    let Some(cloud) = store.cloud() else { return StoreProperties::default() };
     let proof = async {
         let fence = fence?;
         let is_decided = timeout(REPORT_WAIT_MAX, fence.attempt()).await.unwrap_or(false);
         (!is_decided).then_some(fence)
     };
-    tokio::join!(proof, report_settings(cloud)).0
+    let (fence, rules) = tokio::join!(proof, report_settings(cloud));
+    StoreProperties { fence, notices: report_surcharges(context, &rules) }
+}
+
+/// Exports the prices that the bucket adds, and returns this node's notices.
+fn report_surcharges(context: &StartContext<'_>, rules: &BucketRules) -> Vec<Finding> {
+    let zone = &context.options.broker.az.0;
+    let distance =
+        rules.region.as_ref().and_then(|region| BucketSurcharge::of_distance(region, zone));
+    if let Some(distance) = &distance {
+        tracing::warn!("{}", distance.warning());
+    }
+    for surcharge in rules.surcharges.iter().chain(&distance) {
+        let labels = [surcharge.item, surcharge.cause.as_str()];
+        context.metrics.object_store.surcharge.set(labels, surcharge.dollars());
+    }
+    // Every broker would repeat the notices that are the same for all nodes.
+    let is_controller = context.options.cluster.roles.has(Role::Controller);
+    let shared = rules.surcharges.iter().filter(|_| is_controller);
+    let warnings = shared.chain(&distance).map(BucketSurcharge::warning);
+    warnings
+        .map(|warning| Finding::new("costly_bucket", None, warning.problem, warning.advice))
+        .collect()
 }
 
 /// Logs how uploads are verified, and the bucket's settings that lose records or cost money.
-async fn report_settings(cloud: &CloudStore) {
+async fn report_settings(cloud: &CloudStore) -> BucketRules {
     let (verification, rules) =
         tokio::join!(cloud.verification(REPORT_WAIT_MAX), cloud.rules(REPORT_WAIT_MAX));
     // The probe logs its own result.
@@ -121,6 +160,7 @@ async fn report_settings(cloud: &CloudStore) {
             tracing::info!("{warning}");
         }
     }
+    rules
 }
 
 /// Proves that the store is the leader's. A node waits for a leader without a bound, and says so.

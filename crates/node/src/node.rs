@@ -189,8 +189,10 @@ impl Node {
         let local = controller.as_ref().map(|(controller, ..)| *controller);
         bucket::claim((&*patient, url), (&*control, local), cluster, &context.random).await?;
         let fence = controller.as_mut().and_then(|(_, checks, _)| checks.fence.take());
-        let fence = Box::pin(bucket::report(&*store, fence)).await;
-        let own = OwnHealth::new(context, &self.rpc, store.clone(), self.security.warnings.clone());
+        let bucket::StoreProperties { fence, notices } =
+            Box::pin(bucket::report(context, &*store, fence)).await;
+        let warnings = self.security.warnings.clone().with(notices);
+        let own = OwnHealth::new(context, &self.rpc, store.clone(), warnings);
         local.inspect(|controller| own.observer.follow(controller.leadership()));
         let parts =
             controller.as_ref().map(|(controller, _, disk)| (controller.api(), Arc::clone(disk)));

@@ -13,7 +13,7 @@ use ottla_model::TimestampMs;
 use thiserror::Error;
 
 use crate::limits::BUCKET_RULES_TIME_MAX;
-use crate::{StoreOptions, StoreUrl, backend, open_backend};
+use crate::{BucketSurcharge, StoreOptions, StoreUrl, backend, open_backend};
 
 /// The settings of a bucket that concern its objects.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -28,6 +28,10 @@ pub struct BucketRules {
     pub unfinished_uploads: usize,
     /// The time for which Google keeps and bills deleted objects.
     pub soft_delete: Duration,
+    /// The charges of its location, storage class and replication.
+    pub surcharges: Vec<BucketSurcharge>,
+    /// Its region, if it is in a single one of Amazon or Google.
+    pub region: Option<String>,
     /// The store's prefix in the bucket.
     pub prefix: String,
     /// The settings that could not be read.
@@ -88,16 +92,21 @@ impl HiddenRules {
     pub(crate) const LIFECYCLE: &str = "lifecycle rules";
     /// The setting that can keep deleted objects.
     pub(crate) const VERSIONING: &str = "versioning";
+    /// The setting that copies objects to another region.
+    pub(crate) const REPLICATION: &str = "replication";
     /// Google shows all settings or none.
     pub(crate) const OF_GOOGLE: &str = "lifecycle rules and soft delete policy";
 
     /// Whether the hidden setting can keep deleted objects. A store that does not implement it keeps none.
     pub fn may_keep_deleted_objects(&self) -> bool {
-        let is_absent =
-            ["NotImplemented", "VersioningNotConfigured", "the store responds with status 501"]
-                .iter()
-                .any(|start| self.reason.starts_with(start));
-        [Self::VERSIONING, Self::OF_GOOGLE].contains(&self.setting) && !is_absent
+        [Self::VERSIONING, Self::OF_GOOGLE].contains(&self.setting) && !self.is_absent()
+    }
+
+    /// Whether the store does not implement the setting.
+    pub(crate) fn is_absent(&self) -> bool {
+        ["NotImplemented", "VersioningNotConfigured", "the store responds with status 501"]
+            .iter()
+            .any(|start| self.reason.starts_with(start))
     }
 
     /// Whether the hidden setting costs money unless somebody has changed its default.
@@ -112,8 +121,13 @@ impl HiddenRules {
             Self::LIFECYCLE => format!("{self}; {rules}"),
             Self::OF_GOOGLE => format!(
                 "{self}; {rules}. Soft delete is on by default, and bills each of a record's three \
-                 copies for 7 more days: {SOFT_DELETE_ADVICE}"
+                 copies for 7 more days: {SOFT_DELETE_ADVICE}. A bucket is also multi-regional by \
+                 default, which bills each written byte: make sure that it has one region and the \
+                 class STANDARD"
             ),
+            Self::REPLICATION => {
+                format!("{self}; make sure that no copy to another region bills each written byte")
+            }
             _ => self.to_string(),
         }
     }
@@ -128,7 +142,10 @@ const ARCHIVE_CLASSES: [&str; 2] = ["GLACIER", "DEEP_ARCHIVE"];
 impl BucketRules {
     /// Reads the settings of the bucket; `None` for a store that shows none.
     pub async fn read(url: &StoreUrl, options: &StoreOptions) -> Option<Self> {
-        let (StoreUrl::S3 { prefix, .. } | StoreUrl::Google { prefix, .. }) = url else {
+        let (StoreUrl::S3 { prefix, .. }
+        | StoreUrl::Google { prefix, .. }
+        | StoreUrl::Azure { prefix, .. }) = url
+        else {
             return None;
         };
         match open_backend(&url.to_string(), options) {
@@ -190,6 +207,7 @@ impl BucketRules {
                 loses_records: false,
             });
         }
+        warnings.extend(self.surcharges.iter().map(BucketSurcharge::warning));
         if self.unfinished_uploads > 0 {
             warnings.push(BucketWarning {
                 problem: format!("{} multipart uploads are incomplete", self.unfinished_uploads),

@@ -60,6 +60,7 @@ mod reliable;
 mod request_budget;
 mod retry_budget;
 mod store;
+mod surcharge;
 mod temporary;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
@@ -87,6 +88,7 @@ pub use open::{
 pub use patient::PatientStore;
 pub use payload::Payload;
 pub use store::{DeleteResults, ListedObject, ListedPart, PutResult, ReadCause, Store};
+pub use surcharge::BucketSurcharge;
 pub use temporary::TemporaryObjects;
 pub use url::{StoreUrl, UrlError};
 

@@ -11,6 +11,8 @@ pub struct BucketSettings {
     pub warnings: Vec<String>,
     /// Settings that cost money.
     pub notes: Vec<String>,
+    /// The bucket's region, if it is known.
+    pub region: Option<String>,
 }
 
 impl BucketSettings {
@@ -24,7 +26,8 @@ impl BucketSettings {
             rules.warnings().into_iter().partition(|warning| warning.loses_records);
         let note = |warning: BucketWarning| format!("{}: {}", warning.problem, warning.advice);
         let warnings = rules.hidden.iter().map(|hidden| hidden.warning(&rules.prefix)).collect();
-        Self { problems, warnings, notes: others.into_iter().map(note).collect() }
+        let notes = others.into_iter().map(note).collect();
+        Self { problems, warnings, notes, region: rules.region.clone() }
     }
 }
 

@@ -21,6 +21,10 @@ pub const CURRENCY: &str = "USD";
 /// The cause of the traffic of the inline route.
 const INLINE: &str = "inline records";
 const THOUSAND: f64 = 1_000.0;
+/// The items whose prices follow from the bucket's settings. Each node reports them.
+const SURCHARGES: [&str; 3] = ["replication", "storage-class", CROSS_REGION];
+/// The one among them that also bills reads, and only on some nodes.
+const CROSS_REGION: &str = "cross-region";
 
 /// A price that replaces a default. It is parsed from `NAME=PRICE`.
 #[derive(Clone, Debug, PartialEq)]
@@ -30,11 +34,11 @@ impl FromStr for Price {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let known = || PRICES.map(|(name, _)| name).join(", ");
+        let names = || PRICES.into_iter().map(|(name, _)| name).chain(SURCHARGES);
+        let known = || names().collect::<Vec<_>>().join(", ");
         let (name, price) = text.split_once('=').ok_or("expected a price such as get=0.0004")?;
-        let (name, _) = PRICES
-            .into_iter()
-            .find(|(known, _)| *known == name)
+        let name = names()
+            .find(|known| *known == name)
             .ok_or_else(|| format!("unknown price '{name}'; expected one of {}", known()))?;
         match price.parse() {
             Ok(price) if price >= 0.0 && f64::is_finite(price) => Ok(Self(name, price)),
@@ -89,6 +93,18 @@ impl NodeCounters {
         Ok(Self { window: window.ok_or(NoRates::ClockAhead)?, text })
     }
 
+    /// The item, cause and price of each charge that the bucket's settings add.
+    fn surcharges(&self) -> impl Iterator<Item = (&'static str, &str, f64)> {
+        let samples = self.text.lines().filter_map(Sample::parse);
+        samples.filter(|sample| sample.name == "ottla_objectstore_surcharge_dollars").filter_map(
+            |sample| {
+                let item =
+                    SURCHARGES.into_iter().find(|item| sample.label("item") == Some(*item))?;
+                Some((item, sample.label("cause")?, sample.value))
+            },
+        )
+    }
+
     /// The node's zone; empty if it states none.
     fn zone(&self) -> &str {
         let mut samples = self.text.lines().filter_map(Sample::parse);
@@ -131,6 +147,7 @@ pub async fn estimate(
             line.cost /= THOUSAND;
         }
     }
+    lines.extend(surcharges(&nodes, &prices));
     lines.sort_by(|one, other| other.cost.total_cmp(&one.cost));
     Ok(lines)
 }
@@ -146,6 +163,29 @@ fn counted<'a>(nodes: impl Iterator<Item = &'a NodeCounters>) -> Vec<CostLine> {
     }
     let line = |((item, cause), per_month)| CostLine { item, cause, per_month, cost: 0.0 };
     monthly.into_iter().map(line).collect()
+}
+
+/// The charges of the bucket's location, class and replication. `prices` replace those that the nodes report.
+fn surcharges(nodes: &[&NodeCounters], prices: &BTreeMap<&str, f64>) -> Vec<CostLine> {
+    let mut lines: Vec<CostLine> = Vec::new();
+    for (item, cause, reported) in nodes.iter().flat_map(|node| node.surcharges()) {
+        if lines.iter().any(|line| line.item == item && line.cause == cause) {
+            continue;
+        }
+        // A node that cannot read the bucket's settings writes to the same bucket.
+        let pays = |node: &&NodeCounters| {
+            item != CROSS_REGION || node.surcharges().any(|(other, ..)| other == item)
+        };
+        let is_billed = |line: &&CostLine| {
+            line.item == "upload" || (line.item == "download" && item == CROSS_REGION)
+        };
+        let traffic = counted(nodes.iter().copied().filter(pays));
+        let billed = traffic.iter().filter(is_billed);
+        let per_month = billed.fold(0.0, |sum, line| sum + line.per_month);
+        let cost = per_month * prices.get(item).copied().unwrap_or(reported);
+        lines.push(CostLine { item, cause: cause.to_owned(), per_month, cost });
+    }
+    lines
 }
 
 /// The stored bytes of each topic, and what else is in the objects.
@@ -290,5 +330,28 @@ mod tests {
         for wrong in ["get", "gold=1", "get=cheap", "get=-1", "get=inf"] {
             assert!(wrong.parse::<Price>().is_err(), "{wrong}");
         }
+    }
+
+    #[test]
+    fn replication_bills_the_writes_of_all_nodes_and_a_distance_the_traffic_of_the_far_ones() {
+        let node = |surcharges: &[&str]| {
+            let mut text = "ottla_objectstore_bytes_total{cause=\"wal\",dir=\"out\"} 1073741824\n\
+                ottla_objectstore_bytes_total{cause=\"tail\",dir=\"in\"} 2147483648\n"
+                .to_owned();
+            for item in surcharges {
+                text += &format!(
+                    "ottla_objectstore_surcharge_dollars{{cause=\"a b\",item=\"{item}\"}} 0.5\n"
+                );
+            }
+            NodeCounters { window: Duration::from_secs(30 * 86_400), text }
+        };
+        let nodes = [node(&["replication", CROSS_REGION]), node(&["replication"]), node(&[])];
+        let costs = |prices| {
+            let lines = surcharges(&nodes.each_ref(), &prices).into_iter();
+            lines.map(|line| (line.item, line.cost)).collect::<Vec<_>>()
+        };
+        assert_eq!(costs(BTreeMap::new()), [("replication", 1.5), (CROSS_REGION, 1.5)]);
+        assert_eq!(costs([("replication", 2.0)].into())[0], ("replication", 6.0));
+        assert_eq!("replication=2".parse(), Ok(Price("replication", 2.0)));
     }
 }

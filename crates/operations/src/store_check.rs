@@ -76,11 +76,20 @@ pub async fn check_store(
     if let Some(access) = CloudAccess::resolve(&url, &options)? {
         report.add_access(access);
     }
-    let interrupted = tokio::select! {
+    let mut interrupted = tokio::select! {
         biased;
         signal = next_signal() => Some(signal),
         () = report.fill(Arc::clone(&objects) as _, requests, &random) => None,
     };
+    // Before the cleanup, because only an object shows Azure's default tier.
+    let mut settings = BucketSettings::default();
+    if interrupted.is_none() {
+        tokio::select! {
+            biased;
+            signal = next_signal() => interrupted = Some(signal),
+            read = BucketSettings::read(&url, &options) => settings = read,
+        }
+    }
     let deleted = tokio::select! {
         biased;
         signal = next_signal() => return Err(StoreCheckError::CleanupInterrupted(signal, folder)),
@@ -93,9 +102,7 @@ pub async fn check_store(
         });
     }
     remove_directories(&directories);
-    if interrupted.is_none() {
-        report.add_settings(BucketSettings::read(&url, &options).await);
-    }
+    report.add_settings(settings);
     match interrupted {
         Some(signal) => Err(StoreCheckError::Interrupted(signal)),
         None => Ok(report),
@@ -234,6 +241,9 @@ impl StoreReport {
         self.problems.extend(settings.problems.into_iter().map(problem));
         self.warnings.extend(settings.warnings);
         self.notes.extend(settings.notes);
+        self.notes.extend(settings.region.map(|region| {
+            format!("the bucket is in {region}: nodes elsewhere pay for every byte that they move")
+        }));
     }
 
     async fn fill(&mut self, store: Arc<dyn Store>, requests: usize, random: &Random) {

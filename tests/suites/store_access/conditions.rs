@@ -165,3 +165,23 @@ async fn a_full_bucket_is_read_after_a_restart_and_a_forced_sweep_makes_room() -
     scratch.done();
     Ok(())
 }
+
+#[tokio::test]
+async fn the_check_doctor_and_the_cost_name_a_replicated_bucket() -> Result<()> {
+    const REPLICATION: &str = "<ReplicationConfiguration><Role>a</Role><Rule><ID>abroad</ID>\
+        <Status>Enabled</Status><Destination><Bucket>b</Bucket></Destination></Rule>\
+        </ReplicationConfiguration>";
+    ottla_tests::isolate!(Light);
+    let scratch = Scratch::new("store-replicated")?;
+    let s3 = MockS3::start().await;
+    s3.intercept(|request| request.has("replication").then(|| MockResponse::new(200, REPLICATION)));
+    let mut server = node(&scratch, &s3)?;
+    server.start().await?;
+    until_doctor_finds(&server, "costly_bucket").await?;
+    for command in ["cluster cost", "object-store check --requests 1"] {
+        let said = server.succeed(command).await?;
+        ensure!(said.contains("the replication rule abroad"), "{command}: {said}");
+    }
+    scratch.done();
+    Ok(())
+}

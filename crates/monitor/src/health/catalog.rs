@@ -84,6 +84,7 @@ pub const CATALOG: &[(&str, Severity, &str)] = &[
     ("tiny_batches", Notice, "ottla client list"),
     ("version_skew", Notice, "ottla cluster upgrade status"),
     ("not_observed", Notice, "ottla quorum status"),
+    ("costly_bucket", Notice, "ottla cluster cost"),
 ];
 
 pub(super) fn runbook_url(id: &str) -> String {

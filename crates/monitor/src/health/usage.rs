@@ -9,11 +9,12 @@ use serde::{Deserialize, Serialize};
 use super::facts::{ClusterFacts, NodeAnswer};
 
 /// The metrics of a node's usage, by the beginning of their names.
-const USAGE_METRICS: [&str; 7] = [
+const USAGE_METRICS: [&str; 8] = [
     "process_start_time_seconds",
     "ottla_node_info",
     "ottla_objectstore_requests_total",
     "ottla_objectstore_bytes_total",
+    "ottla_objectstore_surcharge_dollars",
     "ottla_kafka_sent_bytes_total",
     "ottla_kafka_received_bytes_total",
     "ottla_produce_route_bytes_total",

@@ -14,8 +14,10 @@ use super::cloud::{
     CloudService, CloudStore, RequestSigner, RuleSource, UploadChecksum, UploadConnector,
 };
 use crate::access::google_builder;
+use crate::surcharge::BETWEEN_REGIONS;
 use crate::{
-    BucketRules, Encryption, HiddenRules, LifecycleAction, LifecycleRule, OpenError, S3Options,
+    BucketRules, BucketSurcharge, Encryption, HiddenRules, LifecycleAction, LifecycleRule,
+    OpenError, S3Options,
 };
 
 /// Opens a bucket.
@@ -116,8 +118,39 @@ fn rules_in(bucket: &Value) -> BucketRules {
         keeps_versions: bucket["versioning"]["enabled"] == true,
         lifecycle: (1..).zip(rules).flat_map(|(number, rule)| deletions(number, rule)).collect(),
         soft_delete: Duration::from_secs(seconds.unwrap_or_default()),
+        surcharges: replication(bucket).into_iter().chain(cold_class(bucket)).collect(),
+        region: location(bucket).filter(|_| bucket["locationType"] == "region"),
         ..BucketRules::default()
     }
+}
+
+fn location(bucket: &Value) -> Option<String> {
+    bucket["location"].as_str().map(|name| ottla_model::outside_reason(name, &[""; 0]))
+}
+
+/// The replication of a bucket in two or more regions.
+fn replication(bucket: &Value) -> Option<BucketSurcharge> {
+    let kind = bucket["locationType"].as_str();
+    let kind = kind.filter(|kind| ["multi-region", "dual-region"].contains(kind))?;
+    let location = location(bucket).unwrap_or_default();
+    let is_turbo = bucket["rpo"] == "ASYNC_TURBO";
+    let is_pacific = ["ASIA", "AU", "IN"].iter().any(|start| location.starts_with(start));
+    let dollars = match (is_pacific, is_turbo) {
+        (false, false) => BETWEEN_REGIONS,
+        (false, true) => 0.04,
+        (true, false) => 0.08,
+        (true, true) => 0.11,
+    };
+    let turbo = if is_turbo { " with turbo replication" } else { "" };
+    let advice = "unless you need that copy, move to a bucket in the nodes' region: `gcloud storage \
+                  buckets create gs://BUCKET --location REGION`";
+    let cause = format!("the {kind} location {location}{turbo}");
+    Some(BucketSurcharge::replication(cause, dollars, advice))
+}
+
+fn cold_class(bucket: &Value) -> Option<BucketSurcharge> {
+    let advice = "run `gcloud storage buckets update gs://BUCKET --default-storage-class STANDARD`";
+    BucketSurcharge::of_class(bucket["storageClass"].as_str()?, advice)
 }
 
 /// The deletions of a rule, one for each prefix. Objects of every storage class can be read at once.
@@ -182,5 +215,22 @@ mod tests {
         assert!(warnings("604800")[0].problem.contains("for 7 more days"));
         assert_eq!(warnings("0"), []);
         assert_eq!(rules_in(&json!([])).warnings(), []);
+    }
+
+    #[test]
+    fn several_regions_and_a_cold_class_have_a_price() {
+        for (location, kind, class, rpo, prices) in [
+            ("US-EAST1", "region", "STANDARD", "DEFAULT", vec![]),
+            ("US", "multi-region", "NEARLINE", "DEFAULT", vec![0.02, 0.01]),
+            ("ASIA", "multi-region", "STANDARD", "DEFAULT", vec![0.08]),
+            ("EUR4", "dual-region", "STANDARD", "ASYNC_TURBO", vec![0.04]),
+        ] {
+            let bucket = json!({"location": location, "locationType": kind, "storageClass": class, "rpo": rpo});
+            let rules = rules_in(&bucket);
+            let found: Vec<f64> = rules.surcharges.iter().map(BucketSurcharge::dollars).collect();
+            assert_eq!(found, prices, "{bucket}");
+            assert_eq!(rules.warnings().len(), prices.len());
+            assert_eq!(rules.region.is_some(), kind == "region");
+        }
     }
 }

@@ -34,6 +34,9 @@ impl MockBucket {
             "GET" if request.has("lifecycle") => {
                 MockResponse::error(404, "NoSuchLifecycleConfiguration")
             }
+            "GET" if request.has("replication") => {
+                MockResponse::error(404, "ReplicationConfigurationNotFoundError")
+            }
             "GET" if request.has("uploads") => {
                 MockResponse::new(200, "<ListMultipartUploadsResult/>")
             }

@@ -2,7 +2,7 @@
 
 use super::buckets;
 use super::define::group;
-use super::handle::{Counter, CounterVec, Gauge, GaugeVec, HistogramVec};
+use super::handle::{Counter, CounterVec, FloatGaugeVec, Gauge, GaugeVec, HistogramVec};
 
 group! {
     /// Requests to the object store, which a provider charges for.
@@ -19,6 +19,9 @@ group! {
             buckets buckets::STORE_SECONDS;
         /// Payload bytes by direction (in: read from the store, out: written to it) and cause.
         bytes: CounterVec<2> = "ottla_objectstore_bytes_total", labels ["dir", "cause"];
+        /// List price of each written GiB that the bucket's settings add, by item (replication,
+        /// storage-class, cross-region) and cause. A node reads the settings at its start.
+        surcharge: FloatGaugeVec<2> = "ottla_objectstore_surcharge_dollars", labels ["item", "cause"];
         /// Requests in flight.
         inflight: Gauge = "ottla_objectstore_inflight";
         /// Current limit on requests in flight, by kind (tail_read, other_read, list, delete). It

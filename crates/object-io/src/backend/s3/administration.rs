@@ -7,15 +7,17 @@ use aws_sdk_s3::Client;
 use aws_sdk_s3::error::{ProvideErrorMetadata, SdkError};
 use aws_sdk_s3::types::{
     BucketVersioningStatus, ExpirationStatus, LifecycleRule as S3Rule, MultipartUpload,
+    ReplicationRule, ReplicationRuleStatus,
 };
 use ottla_model::TimestampMs;
 use tokio::time::timeout;
 
-use crate::S3Options;
 use crate::access::{S3Access, error_chain};
 use crate::backend::cloud::RuleSource;
 use crate::bucket_rules::{BucketRules, HiddenRules, LifecycleAction, LifecycleRule};
 use crate::limits::{LIST_ENTRIES_MAX, LIST_PAGES_MAX, READ_TIMEOUT};
+use crate::surcharge::BETWEEN_REGIONS;
+use crate::{BucketSurcharge, S3Options};
 
 const VERSIONING: &str = HiddenRules::VERSIONING;
 const UPLOADS: &str = "unfinished uploads";
@@ -43,7 +45,7 @@ impl RuleSource for S3Rules {
         let client = access.sdk_client(READ_TIMEOUT);
         let lifecycle = async {
             match client.get_bucket_lifecycle_configuration().bucket(bucket).send().await {
-                Ok(found) => Ok(found.rules().iter().flat_map(actions).collect()),
+                Ok(found) => Ok(found.rules.unwrap_or_default()),
                 Err(error) if error.code() == Some("NoSuchLifecycleConfiguration") => {
                     Ok(Vec::new())
                 }
@@ -57,22 +59,87 @@ impl RuleSource for S3Rules {
         };
         let below = if prefix.is_empty() { String::new() } else { format!("{prefix}/") };
         let uploads = list_uploads(&client, bucket, &below, UPLOADS_COUNTED);
-        let (lifecycle, versioning, uploads) = tokio::join!(
+        let (lifecycle, versioning, uploads, replication) = tokio::join!(
             within(patience, HiddenRules::LIFECYCLE, Box::pin(lifecycle)),
             within(patience, VERSIONING, Box::pin(versioning)),
             within(patience, UPLOADS, Box::pin(uploads)),
+            within(
+                patience,
+                HiddenRules::REPLICATION,
+                Box::pin(replication(&client, bucket, &below))
+            ),
         );
-        let errors = [lifecycle.as_ref().err(), versioning.as_ref().err(), uploads.as_ref().err()];
+        let keeps_versions = versioning == Ok(Some(BucketVersioningStatus::Enabled));
+        // Replication needs versioning.
+        let unknown =
+            replication.as_ref().err().filter(|error| keeps_versions && !error.is_absent());
+        let errors =
+            [lifecycle.as_ref().err(), versioning.as_ref().err(), uploads.as_ref().err(), unknown];
+        let hidden = errors.into_iter().flatten().cloned().collect();
+        let lifecycle = lifecycle.unwrap_or_default();
+        let class = lifecycle.iter().find_map(|rule| early_transition(rule, &below));
+        // Other services have regions in name only.
+        let is_amazon = access.bucket_url().contains(".amazonaws.com");
         BucketRules {
-            hidden: errors.into_iter().flatten().cloned().collect(),
+            hidden,
+            surcharges: replication.ok().flatten().into_iter().chain(class).collect(),
+            region: is_amazon.then(|| access.region().to_owned()),
             prefix: prefix.clone(),
-            lifecycle: lifecycle.unwrap_or_default(),
-            keeps_versions: versioning == Ok(Some(BucketVersioningStatus::Enabled)),
+            lifecycle: lifecycle.iter().flat_map(actions).collect(),
+            keeps_versions,
             has_suspended_versions: versioning == Ok(Some(BucketVersioningStatus::Suspended)),
             unfinished_uploads: uploads.unwrap_or_default().len(),
             ..BucketRules::default()
         }
     }
+}
+
+/// The first rule that replicates the objects below a key. S3 does not tell the region of its destination.
+async fn replication(
+    client: &Client,
+    bucket: &str,
+    below: &str,
+) -> Result<Option<BucketSurcharge>, HiddenRules> {
+    let found = match client.get_bucket_replication().bucket(bucket).send().await {
+        Ok(found) => found.replication_configuration,
+        Err(error) if error.code() == Some("ReplicationConfigurationNotFoundError") => None,
+        Err(error) => return Err(hidden(HiddenRules::REPLICATION, error)),
+    };
+    let rules = found.map(|found| found.rules).unwrap_or_default();
+    let advice = "unless you need that copy, limit the rule to other prefixes. A destination in the \
+                  same region costs requests and storage instead";
+    Ok(rules.iter().find(|rule| replicates(rule, below)).map(|rule| {
+        let id = ottla_model::outside_reason(rule.id().unwrap_or("without an id"), &[""; 0]);
+        BucketSurcharge::replication(format!("the replication rule {id}"), BETWEEN_REGIONS, advice)
+    }))
+}
+
+fn replicates(rule: &ReplicationRule, below: &str) -> bool {
+    let filter = rule.filter();
+    let all = filter.and_then(|filter| filter.and());
+    let has_tags = filter.is_some_and(|filter| filter.tag().is_some())
+        || all.is_some_and(|all| !all.tags().is_empty());
+    #[expect(deprecated, reason = "older rules have their prefix there")]
+    let of_rule = rule.prefix();
+    let of_filter = filter.and_then(|filter| filter.prefix()).or(all.and_then(|all| all.prefix()));
+    let prefix = of_filter.or(of_rule).unwrap_or_default();
+    rule.status() == &ReplicationRuleStatus::Enabled && !has_tags && overlaps(prefix, below)
+}
+
+/// The cold class to which a rule moves objects within a day. A bucket of S3 has no default class.
+fn early_transition(rule: &S3Rule, below: &str) -> Option<BucketSurcharge> {
+    actions(rule).first().filter(|action| overlaps(&action.prefix, below))?;
+    let is_early = |days: Option<i32>| days.is_some_and(|days| days <= 1);
+    let early = rule.transitions().iter().filter(|transition| is_early(transition.days()));
+    let advice = "let the lifecycle rule move only objects that will stay for that long";
+    early
+        .filter_map(|transition| transition.storage_class())
+        .find_map(|class| BucketSurcharge::of_class(class.as_str(), advice))
+}
+
+/// Whether a key can begin with both.
+fn overlaps(prefix: &str, other: &str) -> bool {
+    prefix.starts_with(other) || other.starts_with(prefix)
 }
 
 async fn within<T>(

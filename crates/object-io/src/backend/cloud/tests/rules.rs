@@ -44,7 +44,7 @@ async fn a_denied_question_hides_only_its_own_setting() {
     let s3 = MockS3::start().await;
     let (id, prefix) = ("monthly".to_owned(), "ottla/".to_owned());
     let rule = LifecycleRule { id, prefix, action: LifecycleAction::Delete };
-    for denied in ["nothing", "lifecycle", "versioning", "uploads"] {
+    for denied in ["nothing", "lifecycle", "versioning", "uploads", "replication"] {
         s3.intercept(move |request| match request.has(denied) {
             true => Some(MockResponse::error(403, "AccessDenied")),
             false => about_bucket(request),
@@ -99,4 +99,63 @@ async fn soft_delete_is_named_whether_google_shows_it_or_not() {
         warning.contains("storage.buckets.get") && warning.contains("Soft delete"),
         "{warning}"
     );
+}
+
+async fn surcharges(url: &str, s3: &MockS3) -> Vec<String> {
+    let rules = BucketRules::read(&url.parse().unwrap(), &s3.options()).await.unwrap();
+    assert_eq!(rules.hidden, []);
+    rules.surcharges.into_iter().map(|surcharge| surcharge.cause).collect()
+}
+
+#[tokio::test]
+async fn replication_and_an_early_transition_of_s3_count_only_for_the_own_prefix() {
+    let s3 = MockS3::start().await;
+    for (prefix, expected) in [
+        ("ottla/", vec!["the replication rule r", "the storage class GLACIER_IR"]),
+        ("logs/", vec![]),
+    ] {
+        let rule =
+            format!("<ID>r</ID><Status>Enabled</Status><Filter><Prefix>{prefix}</Prefix></Filter>");
+        s3.intercept(move |request| {
+            let body = if request.has("replication") {
+                format!(
+                    "<ReplicationConfiguration><Role>a</Role><Rule>{rule}<Destination><Bucket>b\
+                     </Bucket></Destination></Rule></ReplicationConfiguration>"
+                )
+            } else if request.has("lifecycle") {
+                format!(
+                    "<LifecycleConfiguration><Rule>{rule}<Transition><Days>0</Days><StorageClass>\
+                     GLACIER_IR</StorageClass></Transition></Rule></LifecycleConfiguration>"
+                )
+            } else {
+                return None;
+            };
+            Some(MockResponse::new(200, body))
+        });
+        assert_eq!(surcharges(URL, &s3).await, expected);
+    }
+}
+
+#[tokio::test]
+async fn azure_shows_its_redundancy_and_the_default_tier_of_a_blob() {
+    let s3 = MockS3::start().await;
+    for (sku, tier, expected) in [
+        ("Standard_RAGRS", "Cool", vec!["the geo-redundancy RAGRS", "the storage class Cool"]),
+        ("Standard_ZRS", "Hot", vec![]),
+    ] {
+        s3.intercept(move |request| {
+            assert!(
+                request.header("authorization").is_some_and(|key| key.starts_with("SharedKey"))
+            );
+            let page = format!(
+                "<Blob><AccessTier>Cold</AccessTier></Blob><Blob><AccessTier>{tier}</AccessTier>\
+                 <AccessTierInferred>true</AccessTierInferred></Blob>"
+            );
+            Some(match request.query.get("prefix").map(String::as_str) {
+                Some("ottla/") => MockResponse::new(200, page),
+                _ => MockResponse::new(200, "").with_header("x-ms-sku-name", sku),
+            })
+        });
+        assert_eq!(surcharges("az://records/ottla", &s3).await, expected);
+    }
 }

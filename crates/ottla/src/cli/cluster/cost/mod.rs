@@ -23,7 +23,8 @@ pub struct CostArgs {
     /// Override a price in USD, such as `get=0.0004`; repeatable [default: Amazon S3 in us-east-1]
     ///
     /// `put`, `list` and `get` are per 1,000 requests, and `storage` is per GiB-month. `upload`,
-    /// `download` (both 0 by default) and `cross-zone` are per GiB.
+    /// `download` (both 0 by default) and `cross-zone` are per GiB. So are `replication`,
+    /// `storage-class` and `cross-region`, which apply if the bucket's settings cause them.
     #[arg(long, value_name = "NAME=PRICE")]
     price: Vec<Price>,
     /// Output format.
