@@ -40,6 +40,80 @@ pub fn login_options(text: &str) -> Result<Vec<(String, String)>, String> {
     }
 }
 
+/// The value of `sasl.jaas.config` that a JAAS file stands for: its section `KafkaClient`, or its only entry.
+/// `None`: the text is no JAAS file.
+pub fn entry_of_file(text: &str) -> Option<Result<String, String>> {
+    let text = without_comments(text);
+    let mut letters = text.chars().peekable();
+    let is_name = |letter: &char| letter.is_alphanumeric() || "._-".contains(*letter);
+    let name = |letters: &mut Peekable<Chars<'_>>| -> String {
+        peek(letters);
+        std::iter::from_fn(|| letters.next_if(is_name)).collect()
+    };
+    let mut section = name(&mut letters);
+    if section.ends_with("LoginModule") {
+        return Some(Ok(text.clone()));
+    }
+    if section.is_empty() || peek(&mut letters) != Some('{') || !text.contains("LoginModule") {
+        return None;
+    }
+    while peek(&mut letters) == Some('{') {
+        letters.next();
+        let mut entry = String::new();
+        while let Some(letter) = letters.next().filter(|letter| *letter != '}') {
+            entry.push(letter);
+            copy_quoted(letter, &mut letters, &mut entry);
+        }
+        if section == "KafkaClient" {
+            return Some(Ok(entry));
+        }
+        peek(&mut letters);
+        letters.next_if_eq(&';');
+        section = name(&mut letters);
+    }
+    Some(Err("it has no section KafkaClient; add one with the client's login".to_owned()))
+}
+
+/// The text without `//`, `#` and `/* */` comments.
+fn without_comments(text: &str) -> String {
+    let mut letters = text.chars().peekable();
+    let mut plain = String::new();
+    while let Some(letter) = letters.next() {
+        match (letter, letters.peek().copied()) {
+            ('/', Some('/')) | ('#', _) => while letters.next_if(|next| *next != '\n').is_some() {},
+            ('/', Some('*')) => {
+                letters.next();
+                while letters
+                    .next()
+                    .is_some_and(|next| next != '*' || letters.next_if_eq(&'/').is_none())
+                {
+                }
+                plain.push(' ');
+            }
+            _ => {
+                plain.push(letter);
+                copy_quoted(letter, &mut letters, &mut plain);
+            }
+        }
+    }
+    plain
+}
+
+/// Copies the rest of a quoted text, if `opening` begins one.
+fn copy_quoted(opening: char, letters: &mut Peekable<Chars<'_>>, copy: &mut String) {
+    if !matches!(opening, '"' | '\'') {
+        return;
+    }
+    while let Some(letter) = letters.next() {
+        copy.push(letter);
+        match letter {
+            '\\' => copy.extend(letters.next()),
+            _ if letter == opening => return,
+            _ => {}
+        }
+    }
+}
+
 /// The next character that is no white space.
 fn peek(letters: &mut Peekable<Chars<'_>>) -> Option<char> {
     while letters.next_if(|letter| letter.is_whitespace()).is_some() {}

@@ -4,5 +4,7 @@
 
 pub mod jaas;
 mod jks;
+pub mod placeholders;
+pub mod prefixes;
 pub mod properties;
 pub mod stores;

@@ -68,14 +68,14 @@ pub fn unescaped(raw: &str) -> Option<String> {
     String::from_utf16(&units).ok()
 }
 
-/// A value as a file has it. It stays one line, and keeps the white space at its ends.
+/// A value as a file has it. It stays one line, keeps the white space at its ends, and has no placeholder.
 pub fn escaped(value: &str) -> String {
     let mut text = String::new();
     for letter in value.chars() {
         match letter {
             '\\' => text.push_str(r"\\"),
             '\n' => text.push_str(r"\n"),
-            _ if letter.is_control() || letter.is_whitespace() => {
+            _ if letter.is_control() || letter.is_whitespace() || letter == '$' => {
                 text.push_str(&format!("\\u{:04x}", u32::from(letter)));
             }
             _ => text.push(letter),

@@ -4,6 +4,7 @@
 //!
 //! No type here shows a secret in its `Debug` form, and no error repeats the value of a secret key.
 
+mod file;
 mod keys;
 mod login;
 mod options;

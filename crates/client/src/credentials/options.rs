@@ -6,51 +6,20 @@ use std::path::{self, Path, PathBuf};
 
 use ottla_client_files::{jaas, properties};
 use ottla_config::Config;
-use ottla_model::{HostPort, SaslMechanism, SecurityProtocol, decode_text, printable};
+use ottla_model::{HostPort, SaslMechanism, SecurityProtocol};
 
 use super::keys::{ClientProperty, ClientValueKind};
-use super::secrets::{STANDARD_INPUT, read_small};
+use super::secrets::STANDARD_INPUT;
 use crate::address::{ListenerSet, admin_address, kafka_address};
 use crate::failure::Failure;
 
 const MASK: &str = "***";
-
-/// Names whose values have no escapes, because only librdkafka's tools read them.
-const WITHOUT_ESCAPES: [&str; 2] = ["sasl.username", "sasl.password"];
 
 /// Values by their keys. None is empty.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct ClientOptions(BTreeMap<ClientProperty, String>);
 
 impl ClientOptions {
-    /// Reads a properties file.
-    ///
-    /// # Errors
-    /// One line with the file, and the line in it.
-    pub fn read(path: &Path) -> Result<Self, Failure> {
-        let bytes = read_small(path)?;
-        // Java reads these files as ISO 8859-1.
-        let text = decode_text(&bytes);
-        let text = text.unwrap_or_else(|_| bytes.iter().copied().map(char::from).collect());
-        Self::parse(&text)
-            .map_err(|reason| Failure::new(printable(&format!("{}, {reason}", path.display()))))
-    }
-
-    /// Reads the text of a properties file. Keys of producers and consumers are ignored.
-    pub fn parse(text: &str) -> Result<Self, String> {
-        let mut options = Self::default();
-        for line in properties::entries(text) {
-            let value = match WITHOUT_ESCAPES.contains(&line.key.as_str()) {
-                true => Some(line.raw.trim().to_owned()),
-                false => properties::unescaped(line.raw.trim()),
-            };
-            let invalid = || "invalid \\u escape; write a backslash as \\\\".to_owned();
-            let added = value.ok_or_else(invalid).and_then(|value| options.add(&line.key, &value));
-            added.map_err(|reason| format!("line {}: {reason}", line.number))?;
-        }
-        Ok(options)
-    }
-
     /// The bootstrap user of a node, and the protocol of its Kafka listener.
     pub fn of_node(config: &Config, protocol: SecurityProtocol) -> Self {
         let (mut options, security) = (Self::default(), &config.security);
@@ -86,7 +55,7 @@ impl ClientOptions {
                 }
             }
             ("config.providers", _) if !value.is_empty() => {
-                return Err(format!("{name} is not supported; write the values themselves"));
+                return Err(format!("{name} works only in a file; pass --command-config"));
             }
             (_, None) => return Ok(false),
             // Java's way to turn the check off.

@@ -20,8 +20,8 @@ pub(super) const TARGETS: &[Target] = &[
     },
     Target {
         name: "jaas",
-        read: |bytes| Ok(jaas::login_options(str::from_utf8(bytes)?).map(drop)?),
-        examples: |_| Ok(vec![LOGIN.into()]),
+        read: read_login,
+        examples: |_| Ok(vec![LOGIN.into(), format!("/* a */ KafkaClient {{ {LOGIN} }};").into()]),
         reseal: None,
     },
     Target {
@@ -31,6 +31,12 @@ pub(super) const TARGETS: &[Target] = &[
         reseal: None,
     },
 ];
+
+fn read_login(bytes: &[u8]) -> Verdict {
+    let text = str::from_utf8(bytes)?;
+    let entry = jaas::entry_of_file(text).transpose()?;
+    Ok(jaas::login_options(entry.as_deref().unwrap_or(text)).map(drop)?)
+}
 
 fn read_properties(bytes: &[u8]) -> Verdict {
     for line in properties::entries(str::from_utf8(bytes)?) {
